@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -131,6 +133,25 @@ func (s *State) eligibleApprovers(e *Effect, b ballot, at events.Instant) (out [
 		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.isOwnedBy(u) && len(out) < maxApprovers &&
 			b.isEligible(u) && !b.isWaitingForOthers(u) {
 			out = append(out, events.ActorOf(u.Tenant, u.Principal))
+		}
+	}
+	return out
+}
+
+// AwaitedApprovers returns the users whose signature would bring a waiting effect closer to its
+// permit. Unlike the approvers in a view, they exclude the members of a group that has signed.
+func (s *State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.User) {
+	if e.State != wire.StatePrepared {
+		return nil
+	}
+	b := s.ballot(e, at)
+	for _, u := range s.Users() {
+		if u.Role != events.RoleApprover || u.Tenant != e.Tenant || u.Expired(at) || e.isOwnedBy(u) || !b.isEligible(u) {
+			continue
+		}
+		isNeededBy := func(q policy.Quorum) bool { return q.Includes(u) && b.count(q) < q.Count }
+		if b.isCompleteWith(u) || !b.hasSigned(u) && slices.ContainsFunc(b.quorums, isNeededBy) {
+			out = append(out, u)
 		}
 	}
 	return out

@@ -85,6 +85,8 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.PasskeysChanged:
 		s.setRules(s.rules.withPasskeys(d))
 		s.head.Retractions++
+	case events.AccountPinned:
+		s.setRules(s.rules.withAccount(d))
 	case events.TokenAdded:
 		s.setRules(s.rules.withToken(d.Token, ev.Time))
 	case events.TokenRemoved:

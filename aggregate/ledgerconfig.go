@@ -190,7 +190,7 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 	if refusal := checkUsers(users); refusal != nil {
 		return refusal
 	}
-	if refusal := t.s.checkGroups(users); refusal != nil {
+	if refusal := cmp.Or(t.s.checkGroups(users), t.s.checkEmails(users)); refusal != nil {
 		return refusal
 	}
 	if refusal := t.s.checkIdentities(users); refusal != nil {

@@ -15,9 +15,14 @@ const MaxPasskeys = 16
 // Passkeys returns a user's passkeys. The caller must not modify them.
 func (s *State) Passkeys(u events.User) []events.Passkey { return s.rules.passkeys[u.Identity()] }
 
+// SigningPasskeys returns the passkeys with which a user may sign statements.
+func (s *State) SigningPasskeys(u events.User) []events.Passkey {
+	return slices.DeleteFunc(slices.Clone(s.Passkeys(u)), func(p events.Passkey) bool { return p.SignInOnly })
+}
+
 // signingKeys returns the keys that a user may sign with.
 func (t *draft) signingKeys(u events.User, s policy.Signed) policy.Keys {
-	return policy.Keys{Public: u.KeyNamed(s.PublicKey, t.in.At), Passkeys: t.s.Passkeys(u)}
+	return policy.Keys{Public: u.KeyNamed(s.PublicKey, t.in.At), Passkeys: t.s.SigningPasskeys(u)}
 }
 
 // HolderOf returns the user who owns the passkey with the given ID.
@@ -37,11 +42,14 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 			"effectd ledger upgrade")
 	}
 	u, known := t.s.User(c.User)
+	c.Passkey.SignInOnly = c.Passkey.SignInOnly || !Signs(u.Role)
 	switch {
 	case !known || u.Identity() != c.UserID:
 		return wire.FieldError(wire.InvalidRequest, "user", string(c.User)+" is not the user who was invited; create a new invitation")
-	case !Signs(u.Role):
-		return wire.FieldError(wire.InvalidRequest, "user", "only approvers and operators can have passkeys")
+	case !CanHavePasskeys(u.Role):
+		return wire.FieldError(wire.InvalidRequest, "user", "only approvers, operators and auditors can have passkeys")
+	case c.Passkey.SignInOnly && t.s.Format() < 4:
+		return wire.NewError(wire.Unsupported, "an auditor's passkey requires log format 4; run effectd ledger upgrade")
 	}
 	if err := policy.CheckPasskey(c.Passkey); err != nil {
 		return wire.FieldError(wire.InvalidRequest, "passkey", err.Error())
@@ -72,6 +80,9 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 // Signs reports whether users with role r can sign statements, such as approvals and settlements.
 func Signs(r events.Role) bool { return r == events.RoleApprover || r == events.RoleOperator }
 
+// CanHavePasskeys reports whether users with role r can register passkeys.
+func CanHavePasskeys(r events.Role) bool { return Signs(r) || r == events.RoleAuditor }
+
 // decide removes a user's passkey, for example after the device is lost.
 func (c RemovePasskey) decide(t *draft) *wire.Error {
 	u, known := t.s.User(c.User)
@@ -89,12 +100,12 @@ func (c RemovePasskey) decide(t *draft) *wire.Error {
 }
 
 // hasSigningKey reports whether key is a current or retired key of u. If isPasskey is set, it
-// instead reports whether key is one of u's registered passkeys.
+// instead reports whether key is one of the passkeys with which u may sign.
 func (r *rules) hasSigningKey(u events.User, key string, isPasskey bool) bool {
 	if !isPasskey {
 		return r.ownsKey(u, key)
 	}
-	return slices.ContainsFunc(r.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key })
+	return slices.ContainsFunc(r.passkeys[u.Identity()], func(k events.Passkey) bool { return k.PublicKey == key && !k.SignInOnly })
 }
 
 // withPasskeys returns a copy of the rules in which the user has the passkeys listed in d.

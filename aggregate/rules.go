@@ -20,6 +20,7 @@ type rules struct {
 	// maps each retired key to its user (since log format 2)
 	keys     map[string]string
 	passkeys map[string][]events.Passkey // keyed by user identity (since log format 2)
+	accounts map[string]events.Account   // keyed by user identity (since log format 4)
 	// bearer tokens, keyed by ID (since log format 3)
 	tokens   map[string]events.Token
 	versions map[events.OperationName][]*Operation // each operation's versions, oldest first
@@ -93,7 +94,7 @@ func (r *rules) withUsers(d events.AccessChanged) *rules {
 	for _, u := range d.Users {
 		n.users[events.ActorOf(u.Tenant, u.Principal)] = u
 	}
-	return n.withoutOrphanedPasskeys().withoutOrphanedTokens(r)
+	return n.withoutOrphanedPasskeys().withoutOrphanedTokens(r).withoutOrphanedAccounts(r)
 }
 
 // withPolicy returns a copy of the rules with a new policy. The log is authoritative, so the new

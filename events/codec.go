@@ -216,7 +216,7 @@ func Types() []Data {
 		Archived{},
 		Paused{}, Resumed{}, Approved{},
 		TaskAmended{},
-		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{},
+		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{}, AccountPinned{},
 	}
 }
 
@@ -269,6 +269,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeCorroborated:        newDataDecoder[Corroborated](),
 	TypeEvidenceUnapplied:   newDataDecoder[EvidenceUnapplied](),
 	TypeRetained:            newDataDecoder[Retained](),
+	TypeAccountPinned:       newDataDecoder[AccountPinned](),
 	TypeConfigApplied:       newDataDecoder[ConfigApplied](),
 	TypeMarkForgotten:       newDataDecoder[MarkForgotten](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),

@@ -64,6 +64,7 @@ const (
 	TypeRetained          Type = "retained"           // added in log format 4
 	TypeMarkForgotten     Type = "mark-forgotten"     // added in log format 4
 	TypeConfigApplied     Type = "config-applied"     // added in log format 4
+	TypeAccountPinned     Type = "account-pinned"     // added in log format 4
 	TypeStepEnded         Type = "step-ended"         // added in log format 4
 )
 

@@ -10,6 +10,9 @@ type Passkey struct {
 	Origin    string `json:"origin"`     // such as "https://ledger.example.org"
 	PublicKey string `json:"public_key"` // base64url-encoded SubjectPublicKeyInfo (RFC 5280)
 	RPID      string `json:"rp_id"`      // relying party ID, which is the host name in Origin
+	// SignInOnly is set if the passkey opens the console but cannot sign statements, whatever its
+	// user's role becomes. It was added in log format 4.
+	SignInOnly bool `json:"sign_in_only,omitzero"`
 }
 
 // PasskeysChanged records a change to a user's passkeys, and lists all of the passkeys that the

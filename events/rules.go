@@ -160,6 +160,9 @@ type User struct {
 	// ID is the user's original public key. It is set only if the key has been rotated, and was
 	// added in log format 2.
 	ID string `json:"user_id,omitzero"`
+	// Email is the normalized address that identifies the user in single sign-on. Added in log format
+	// 4.
+	Email string `json:"email,omitzero"`
 	// ExpiresAt is when the user and the user's key expire. Zero means never. Added in log format
 	// 2.
 	ExpiresAt Instant `json:"expires_at,omitzero"`

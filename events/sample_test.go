@@ -147,6 +147,7 @@ var sampleDataAfterFormat1 = []Data{
 	StepEnded{By: "main/operator", Detail: "paid by hand", Reason: ReasonRevoked},
 	MarkForgotten{Location: "/mnt/backup", Mark: "backup", Node: "node-1"},
 	ConfigApplied{Revision: 7},
+	AccountPinned{Account: Account{Issuer: "https://id.example.org", Subject: "248289761001"}, User: "main/approver"},
 }
 
 var (

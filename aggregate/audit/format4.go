@@ -27,7 +27,7 @@ func (a *Audit) checkOlderFormat(ev *events.Event) {
 func describeFormat4Feature(data events.Data) string {
 	what, used := "", false
 	switch d := data.(type) {
-	case events.Corrected, events.Corroborated, events.EvidenceUnapplied, events.Retained, events.StepEnded, events.MarkForgotten, events.ConfigApplied:
+	case events.Corrected, events.Corroborated, events.EvidenceUnapplied, events.Retained, events.StepEnded, events.MarkForgotten, events.ConfigApplied, events.AccountPinned:
 		what, used = "the event type "+string(d.Type()), true
 	case events.Prepared:
 		what, used = "a token in an effect's context", d.Context.Auth.TokenID != "" || d.Context.Auth.Source == events.AuthToken
@@ -50,6 +50,10 @@ func describeFormat4Feature(data events.Data) string {
 		what, used = "a stated or released cost", len(d.StatedCost)+len(d.Released) > 0
 	case events.Contradicted:
 		what, used = "a contradiction that lists its values", len(d.Differs)+len(d.StatedCost) > 0 || d.ProviderRef != "" || d.Means != ""
+	case events.AccessChanged:
+		what, used = "a user with an email address", slices.ContainsFunc(d.Users, func(u events.User) bool { return u.Email != "" })
+	case events.PasskeysChanged:
+		what, used = "a passkey that only signs in", slices.ContainsFunc(d.Passkeys, func(p events.Passkey) bool { return p.SignInOnly })
 	case events.TaskOpened:
 		what, used = "a limit that names its approvers", slices.ContainsFunc(d.Limits, namesApprovers)
 	case events.TaskAmended:

@@ -23,10 +23,11 @@ type rules struct {
 	// keys maps each current or retired public key to the identity of its owner. It is used in log
 	// format 2 and later.
 	keys     map[string]string
-	passkeys map[string][]events.Passkey // keyed by user identity (log format 2 and later)
-	tokens   map[string]events.Token     // bearer tokens, keyed by ID (log format 3 and later)
-	access   int64                       // revision of the user list
-	revision int64                       // revision of the policy
+	passkeys map[string][]events.Passkey  // keyed by user identity (log format 2 and later)
+	accounts map[addressee]events.Account // log format 4 and later
+	tokens   map[string]events.Token      // bearer tokens, keyed by ID (log format 3 and later)
+	access   int64                        // revision of the user list
+	revision int64                        // revision of the policy
 	digest   events.Digest
 	policy   *policy.Policy
 	// hasQuorums is true if the policy uses the `@approvals` or `@approvers` annotation, and the
@@ -48,7 +49,7 @@ type contract struct {
 }
 
 func newRules() rules {
-	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, tokens: map[string]events.Token{}, contracts: map[contractVersion]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
+	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, accounts: map[addressee]events.Account{}, tokens: map[string]events.Token{}, contracts: map[contractVersion]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
 }
 
 // applyRuleChange checks and applies a rule change. Only the ledger itself may write rule changes.
@@ -103,6 +104,8 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		a.checkAccessChanged(d)
 	case events.PasskeysChanged:
 		a.checkPasskeysChanged(d)
+	case events.AccountPinned:
+		a.checkAccountPinned(d)
 	case events.TokenAdded:
 		a.checkTokenAdded(d.Token)
 	case events.TokenRemoved:
@@ -191,6 +194,7 @@ func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 	}
 	a.rules.recordNewUsers(before)
 	a.rules.retainPasskeys(who)
+	a.checkEmails(d.Users)
 	a.rules.dropTokensOfFormerUsers(before)
 }
 

@@ -101,6 +101,8 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 		return joinNonEmpty("revision "+Number(d.Revision), Count(len(d.Users), "user", "users"))
 	case events.PasskeysChanged:
 		return joinNonEmpty(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
+	case events.AccountPinned:
+		return joinNonEmpty(string(d.User), d.Account.Issuer)
 	case events.MarkForgotten:
 		return joinNonEmpty(d.Mark, d.Location, d.Node)
 	case events.Archived:

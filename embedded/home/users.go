@@ -49,6 +49,7 @@ type NewUser struct {
 	NoLog      bool           // deny an auditor access to the log
 	ExpiresAt  events.Instant // if 0, the user never expires
 	Groups     []string       // the user's groups, which a policy can refer to in `@approvers`
+	Email      string         // the address that identifies the user in single sign-on
 }
 
 type usersFile struct {
@@ -61,6 +62,7 @@ type userRow struct {
 	Principal   string   `yaml:"principal"`
 	Role        string   `yaml:"role"`
 	PublicKey   string   `yaml:"public_key"`
+	Email       string   `yaml:"email,omitempty"`
 	Operations  []string `yaml:"operations,omitempty,flow"`
 	Groups      []string `yaml:"groups,omitempty,flow"`
 	Log         *bool    `yaml:"log,omitempty"`
@@ -86,7 +88,7 @@ func (h *Home) Users() ([]events.User, error) {
 	users := make([]events.User, len(file.Users))
 	for i, r := range file.Users {
 		users[i] = events.User{Tenant: events.Tenant(r.Tenant), Principal: events.Principal(r.Principal), Role: events.Role(r.Role),
-			PublicKey: r.PublicKey, Operations: r.Operations, Groups: r.Groups, FormerKey: r.FormerKey}
+			PublicKey: r.PublicKey, Operations: r.Operations, Groups: r.Groups, Email: events.NormalizeEmail(r.Email), FormerKey: r.FormerKey}
 		if r.ID != r.PublicKey {
 			users[i].ID = r.ID
 		}
@@ -137,7 +139,7 @@ func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	if n.Tenant == "" {
 		n.Tenant = DefaultTenant
 	}
-	u = events.User{Tenant: n.Tenant, Principal: n.Principal, Role: n.Role, PublicKey: n.PublicKey, Operations: n.Operations, Groups: n.Groups, ID: n.ID, ExpiresAt: n.ExpiresAt}
+	u = events.User{Tenant: n.Tenant, Principal: n.Principal, Role: n.Role, PublicKey: n.PublicKey, Operations: n.Operations, Groups: n.Groups, Email: events.NormalizeEmail(n.Email), ID: n.ID, ExpiresAt: n.ExpiresAt}
 	if n.NoLog {
 		u.Log = new(bool)
 	}
@@ -287,7 +289,7 @@ func (h *Home) writeUsers(users []events.User) error {
 	file := usersFile{Users: make([]userRow, len(users))}
 	for i, u := range users {
 		file.Users[i] = userRow{Tenant: string(u.Tenant), Principal: string(u.Principal), Role: string(u.Role), PublicKey: u.PublicKey, Operations: u.Operations,
-			Groups: u.Groups, Log: u.Log, ID: u.ID, FormerKey: u.FormerKey}
+			Groups: u.Groups, Email: u.Email, Log: u.Log, ID: u.ID, FormerKey: u.FormerKey}
 		if u.FormerKey != "" {
 			file.Users[i].FormerUntil = u.FormerUntil.String()
 		}

@@ -67,6 +67,9 @@ func CheckUsers(users []events.User) error {
 			}
 		}
 	}
+	if err := events.CheckEmails(users); err != nil {
+		errs = append(errs, err)
+	}
 	if len(errs) > 0 {
 		return fmt.Errorf("users: %w", errors.Join(errs...))
 	}

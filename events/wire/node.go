@@ -198,9 +198,15 @@ type PasskeyChange struct {
 	Remove string          `json:"remove,omitzero"` // credential ID of the passkey to remove
 }
 
+// An AccountPin binds the user who has an email address to an account at an OpenID provider.
+type AccountPin struct {
+	Email   string         `json:"email"`
+	Account events.Account `json:"account"`
+}
+
 // A ProposeRequest proposes exactly one change to the ledger's rules. It can set the user list, the
-// policy or the limits, register a contract, retire an operation version, or add or remove a
-// passkey or token.
+// policy or the limits, register a contract, retire an operation version, add or remove a passkey
+// or token, or pin an account.
 //
 // For a change to the user list, policy or limits, Replaces is the revision that the proposal is
 // based on. Zero means the current revision.
@@ -220,6 +226,7 @@ type ProposeRequest struct {
 	// limits come from, or zero. It requires log format 4, as does Config.
 	ConfigRevision int64         `json:"config_revision,omitzero"`
 	Config         *ConfigChange `json:"config,omitzero"`
+	Pin            *AccountPin   `json:"pin,omitzero"` // requires log format 4
 }
 
 // A ConfigChange proposes to record a revision of the configuration directory as applied. The other
@@ -236,14 +243,14 @@ func (r *ProposeRequest) check() *Error {
 		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
 	parts := 0
-	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil, r.Token != nil, r.Config != nil} {
+	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil, r.Token != nil, r.Config != nil, r.Pin != nil} {
 		if named {
 			parts++
 		}
 	}
 	if parts != 1 {
 		return NewError(InvalidRequest, "exactly one of \"users\", \"policy\", \"contract\", \"retire\", \"limits\", "+
-			"\"passkey\", \"token\" and \"config\" must be set")
+			"\"passkey\", \"token\", \"config\" and \"pin\" must be set")
 	}
 	return CheckID("ledger_id", r.LedgerID)
 }

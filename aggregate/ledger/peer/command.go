@@ -60,6 +60,8 @@ func encodeProposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest
 		r.Passkey = &wire.PasskeyChange{User: c.User, UserID: c.UserID, Add: &c.Passkey}
 	case aggregate.RemovePasskey:
 		r.Passkey = &wire.PasskeyChange{User: c.User, Remove: c.ID}
+	case aggregate.PinAccount:
+		r.Pin = (*wire.AccountPin)(&c)
 	case aggregate.AddToken:
 		r.Token = &wire.TokenChange{Token: c.Token, UserID: c.UserID}
 	case aggregate.RemoveToken:
@@ -86,6 +88,8 @@ func commandFromProposal(r wire.ProposeRequest) (aggregate.Command, *wire.Error)
 		return aggregate.AddPasskey{User: r.Passkey.User, UserID: r.Passkey.UserID, Passkey: *r.Passkey.Add}, nil
 	case r.Passkey != nil:
 		return aggregate.RemovePasskey{User: r.Passkey.User, ID: r.Passkey.Remove}, nil
+	case r.Pin != nil:
+		return aggregate.PinAccount(*r.Pin), nil
 	case r.Token != nil && r.Token.Remove:
 		return aggregate.RemoveToken{User: r.Token.Token.User, ID: r.Token.Token.ID}, nil
 	case r.Token != nil:

@@ -23,6 +23,7 @@ func TestProposalsSurviveRoundTrip(t *testing.T) {
 		aggregate.AddPasskey{User: "main/approver", UserID: "U", Passkey: phone},
 		aggregate.RemovePasskey{User: "main/approver", ID: phone.ID},
 		aggregate.AddToken{Token: events.Token{ExpiresAt: 5, ID: "1", SHA256: "12", User: "main/producer"}, UserID: "U"},
+		aggregate.PinAccount{Email: "ana@example.org", Account: events.Account{Issuer: "https://id.example.org", Subject: "1"}},
 		aggregate.RemoveToken{User: "main/producer", ID: "1"},
 	} {
 		r, ok := encodeProposal(rehearsal.LedgerID, c)

@@ -209,6 +209,9 @@ func describeUsers(users []events.User) []string {
 		if len(u.Groups) > 0 {
 			lines[i] += " groups: " + strings.Join(u.Groups, ",")
 		}
+		if u.Email != "" {
+			lines[i] += " email: " + u.Email
+		}
 		if u.Log != nil && !*u.Log {
 			lines[i] += " log: false"
 		}

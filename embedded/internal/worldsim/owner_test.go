@@ -74,6 +74,9 @@ func (w *world) applyUsers() {
 	for _, p := range w.people {
 		if !p.isGone {
 			users = append(users, events.User{Tenant: tenant, Principal: p.name, Role: p.role, Groups: p.groups, PublicKey: p.key.public})
+			if !w.isInFormerFormat() {
+				users[len(users)-1].Email = string(p.name) + "@example.org"
+			}
 		}
 	}
 	w.mustCommand(aggregate.ChangeAccess{Users: users})
@@ -227,6 +230,9 @@ func (w *world) maintain() {
 	head := w.node.ledger.State().Head()
 	if head.Format >= 4 {
 		w.mustCommand(aggregate.ApplyConfig{Revision: head.ConfigRevision + 1})
+		if u := w.node.ledger.State().Users()[0]; u.Email != "" {
+			w.mustCommand(aggregate.PinAccount{Email: u.Email, Account: events.Account{Issuer: "https://id.example.org", Subject: u.Identity()}})
+		}
 	}
 	former := "key 0"
 	if len(head.Keys) > 0 {
