@@ -3,14 +3,19 @@ package embedded
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/console"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/sso"
 	"github.com/effectd/effectd/embedded/internal/web"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -90,8 +95,12 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	if n.connections.cert != nil {
 		names = append(names, strings.ToLower(n.connections.cert.current.Load().Name))
 	}
-	c, err := console.New(console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.config.Console.URL,
-		Units: n.dir.config.DisplayUnits(), Logger: n.logger})
+	config := console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.config.Console.URL,
+		Units: n.dir.config.DisplayUnits(), Logger: n.logger, SessionFile: filepath.Join(n.dir.home.Dir(), "sessions.json")}
+	if err := n.configureSSO(&config); err != nil {
+		return err
+	}
+	c, err := console.New(config)
 	if err != nil {
 		return err
 	}
@@ -111,6 +120,31 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	if left := usersWithForeignPasskeys(n.store.projection.State(), n.announcer.consoleURL); len(left) > 0 {
 		n.logger.Warn("some users cannot sign with their passkeys, because the passkeys were registered at a different "+
 			"console address; invite those users again, or set console.url in effectd.yaml to the previous address", "address", n.announcer.consoleURL, "users", left)
+	}
+	return nil
+}
+
+// configureSSO adds the settings for single sign-on to c, if it is enabled.
+func (n *Node) configureSSO(c *console.Config) error {
+	h, oidc := n.dir.home, n.dir.config.Console.OIDC
+	if oidc.Issuer == "" {
+		return nil
+	}
+	c.Provider = sso.New(oidc, func() string {
+		if named, err := n.dir.config.Secret(h.SecretsDir(), oidc.ClientSecret); err == nil {
+			return named
+		}
+		return oidc.ClientSecret
+	}, time.Now)
+	if !oidc.Required {
+		return nil
+	}
+	var err error
+	if c.LocalToken, err = home.Token(h.ConsoleTokenFile()); c.LocalToken == "" {
+		return fmt.Errorf("console: %w", err)
+	}
+	if err != nil { // a full disk must not keep the node from starting
+		n.logger.Warn("\"effectd console\" cannot sign in until the node restarts, because its token cannot be saved", "error", err)
 	}
 	return nil
 }

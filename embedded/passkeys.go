@@ -18,7 +18,7 @@ func (cn consoleNode) Invited(secret string) (console.Invited, bool) {
 		return console.Invited{}, false
 	}
 	u, ok := cn.node.rules.Invitee(i)
-	return console.Invited{User: i.User, Role: u.Role, By: i.InvitedBy}, ok
+	return console.Invited{User: i.User, Role: u.Role, By: i.InvitedBy, SignInOnly: i.SignInOnly || !aggregate.Signs(u.Role)}, ok
 }
 
 // Register implements [console.Node].
@@ -32,6 +32,16 @@ func (cn consoleNode) Register(ctx context.Context, secret string, p events.Pass
 		n.logger.Warn("cannot write the new passkey to node.json", "error", err)
 	}
 	return cn.Await(ctx, n.ledger.State().Seq())
+}
+
+// PinAccount implements [console.Node].
+func (cn consoleNode) PinAccount(ctx context.Context, email string, a events.Account) error {
+	if err := cn.node.rules.PinAccount(ctx, aggregate.PinAccount{Email: email, Account: a}); err != nil {
+		return err
+	}
+	// The leader may have recorded the account earlier, in an entry that this node has not read.
+	_, err := cn.node.currentState(ctx)
+	return err
 }
 
 // wallClock returns the current time for checking invitation expiry. It is independent of ledger

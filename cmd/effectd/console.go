@@ -44,7 +44,7 @@ func (c *consoleCmd) Run(e *env) error {
 	user := events.ActorOf(who.Tenant, who.Principal)
 	client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: who.Trust}}
 	defer client.CloseIdleConnections()
-	url, err := console.Link(e.ctx, client, at, user, func(text string) (policy.Signed, error) { return who.Sign(text) })
+	url, err := console.LocalLink(e.ctx, client, at, c.localToken(), user, func(text string) (policy.Signed, error) { return who.Sign(text) })
 	if err != nil {
 		return fmt.Errorf("sign in to %s as %s: %w", at, user, err)
 	}
@@ -59,6 +59,18 @@ func (c *consoleCmd) Run(e *env) error {
 		e.note("If that address is unreachable, open this link on the node's machine: %s%s", at, path)
 	}
 	return nil
+}
+
+// localToken returns the token that proves access to the node's data directory, or "" if there is
+// none. Only a console that requires single sign-on needs it, and that console explains its absence.
+func (c *consoleCmd) localToken() (token string) {
+	if c.URL != "" {
+		return ""
+	}
+	if h, err := home.Open(c.Data, ""); err == nil {
+		token, _ = home.ReadSecret(h.ConsoleTokenFile())
+	}
+	return strings.TrimSpace(token)
 }
 
 // resolveUserAndAddresses returns the user's identity, the console address from which to request

@@ -18,7 +18,7 @@ import (
 // userInviteCmd creates an invitation link with which a user can register a passkey.
 type userInviteCmd struct {
 	dataDirFlag
-	Name   string `arg:"" help:"Name of an approver or operator."`
+	Name   string `arg:"" help:"Name of an approver, operator or auditor."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
 }
 
@@ -36,8 +36,8 @@ func (c *userInviteCmd) Run(e *env) error {
 		return err
 	}
 	who := events.ActorOf(u.Tenant, u.Principal)
-	if !aggregate.Signs(u.Role) {
-		return clierr.Hint(fmt.Errorf("%s has the role %s, which cannot sign decisions", who, u.Role), "invite an approver or an operator instead; "+
+	if !aggregate.CanHavePasskeys(u.Role) {
+		return clierr.Hint(fmt.Errorf("%s has the role %s, which cannot sign decisions or have a passkey", who, u.Role), "invite an approver, operator or auditor instead; "+
 			"to see each user's role, run: effectd user list")
 	}
 	node, err := connect.Node(h)
@@ -48,7 +48,7 @@ func (c *userInviteCmd) Run(e *env) error {
 		return clierr.Hint(errors.New("cannot register a passkey, because the console is disabled on this node"), "restart the node with --console 127.0.0.1:8222")
 	}
 	until := events.InstantOf(e.now().Add(home.InvitationLife))
-	secret, err := h.Invite(home.Invitation{User: who, PublicKey: u.PublicKey, InvitedBy: inviterName(), Until: until})
+	secret, err := h.Invite(home.Invitation{User: who, PublicKey: u.PublicKey, InvitedBy: inviterName(), Until: until, SignInOnly: !aggregate.Signs(u.Role)})
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,11 @@ func (c *userInviteCmd) Run(e *env) error {
 		User  events.Actor   `json:"user"`
 		Until events.Instant `json:"until"`
 	}{url, who, until}, func(p *page) { p.line(url) })
-	e.note("Share this link only with %s. Anyone who opens it within the next hour can register a passkey and use it to sign as %s.", who, who)
+	use := "sign"
+	if !aggregate.Signs(u.Role) {
+		use = "sign in"
+	}
+	e.note("Share this link only with %s. Anyone who opens it within the next hour can register a passkey and use it to %s as %s.", who, use, who)
 	return nil
 }
 

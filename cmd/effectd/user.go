@@ -35,6 +35,7 @@ type userAddCmd struct {
 	Tenant     string   `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 	Operations []string `placeholder:"NAME" help:"Operations that the user is allowed to execute. Applies only to the executor role."`
 	Group      []string `placeholder:"NAME" help:"Add the user to this group. A policy can use @approvers to require approval from a group. Repeat the flag to specify multiple groups."`
+	Email      string   `placeholder:"ADDRESS" help:"Email address that identifies the user in single sign-on."`
 	Expires    string   `placeholder:"TIME|30d" help:"When the user and their key expire, as a time or a duration (default: never)."`
 	NoLog      bool     `help:"Prevent an auditor from reading the log and the feed. The auditor is limited to signed heads, proofs and effect histories, and cannot see payloads."`
 
@@ -54,7 +55,7 @@ func (c *userAddCmd) Run(e *env) error {
 	e.warnAboutMinutes("expires", c.Expires)
 	// `at` was validated above; if it is empty, the user never expires
 	expiresAt, _ := events.ParseInstant(at)
-	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, NoLog: c.NoLog})
+	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, Email: c.Email, NoLog: c.NoLog})
 	if err != nil {
 		return err
 	}
@@ -64,7 +65,7 @@ func (c *userAddCmd) Run(e *env) error {
 	}
 	// Older log formats cannot record these settings, so remove the user again if the node refused
 	// the change.
-	if err != nil && (c.NoLog || c.Expires != "" || len(c.Group) > 0) && node.Refused != "" {
+	if err != nil && (c.NoLog || c.Expires != "" || len(c.Group) > 0 || c.Email != "") && node.Refused != "" {
 		return errors.Join(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
 	if err != nil {
@@ -84,6 +85,7 @@ func (c *userAddCmd) Run(e *env) error {
 		p.field("user", string(events.ActorOf(u.Tenant, u.Principal)))
 		p.field("role", string(u.Role))
 		p.field("groups", strings.Join(u.Groups, ", "))
+		p.field("email", u.Email)
 		p.field("key", file)
 		p.field("status", describeUserStatus(known))
 		printLoaded(p, node.Loaded)
@@ -234,7 +236,14 @@ func (c *userListCmd) Run(e *env) error {
 		return nil
 	}
 	e.printPage(func(p *page) {
-		p.row("USER", "ROLE", "EXPIRES", "OPERATIONS", "PUBLIC KEY")
+		hasEmails := slices.ContainsFunc(users, func(u events.User) bool { return u.Email != "" })
+		row := func(email string, cells ...string) {
+			if hasEmails {
+				cells = append(cells, email)
+			}
+			p.row(cells...)
+		}
+		row("EMAIL", "USER", "ROLE", "EXPIRES", "OPERATIONS", "PUBLIC KEY")
 		for _, u := range users {
 			expires := ""
 			if u.ExpiresAt != 0 {
@@ -244,7 +253,7 @@ func (c *userListCmd) Run(e *env) error {
 			if p.width > 0 { // the full key is too wide for a terminal
 				key = key[:min(len(key), 12)] + "…"
 			}
-			p.row(string(events.ActorOf(u.Tenant, u.Principal)), describeRole(u), expires, strings.Join(u.Operations, ", "), key)
+			row(u.Email, string(events.ActorOf(u.Tenant, u.Principal)), describeRole(u), expires, strings.Join(u.Operations, ", "), key)
 		}
 	})
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/sso"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -60,22 +61,29 @@ type Config struct {
 	Units  words.Units // how to display amounts
 	Logger *slog.Logger
 	Now    func() time.Time // the wall clock; default: time.Now
+
+	SessionFile string        // where sessions survive a restart; if empty, they do not
+	Provider    *sso.Provider // nil if single sign-on is disabled
+	LocalToken  string        // see [LocalLink]
 }
 
 // A Console serves the web console's pages. It is safe for concurrent use.
 type Console struct {
-	node      Node
-	hosts     []string
-	public    string
-	units     words.Units
-	logger    *slog.Logger
-	sessions  *sessionStore
-	history   *history
-	followers liveTracker
-	pages     map[string]*template.Template
-	handler   http.Handler
-	ctx       context.Context // canceled by Close
-	cancel    context.CancelFunc
+	node       Node
+	hosts      []string
+	public     string
+	units      words.Units
+	logger     *slog.Logger
+	sessions   *sessionStore
+	provider   *sso.Provider
+	attempts   attemptStore
+	localToken string
+	history    *history
+	followers  liveTracker
+	pages      map[string]*template.Template
+	handler    http.Handler
+	ctx        context.Context // canceled by Close
+	cancel     context.CancelFunc
 }
 
 //go:embed pages
@@ -89,7 +97,8 @@ func New(c Config) (*Console, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, units: c.Units, logger: c.Logger, sessions: newSessionStore(c.Now)}
+	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, units: c.Units, logger: c.Logger,
+		sessions: newSessionStore(c.Now, c.SessionFile, c.Logger), provider: c.Provider, localToken: c.LocalToken}
 	if c.Public != "" {
 		s.hosts = append(slices.Clone(c.Hosts), originHostname(c.Public))
 	}
@@ -107,6 +116,11 @@ func New(c Config) (*Console, error) {
 	mux.HandleFunc("POST /sign-in/{link}", s.signIn)
 	mux.HandleFunc("POST /sign-in/passkeys/challenges", s.servePasskeyChallenge)
 	mux.HandleFunc("POST /sign-in/passkeys", s.signInWithPasskey)
+	if s.provider != nil {
+		mux.HandleFunc("GET "+ssoPath, s.beginSSO)
+		mux.HandleFunc("GET "+callbackPath, s.finishSSO)
+		mux.HandleFunc("GET "+registeredPath, s.serveRegistered)
+	}
 	mux.HandleFunc("GET /invitations/{link}", s.serveInvitation)
 	mux.HandleFunc("POST /invitations/{link}", s.register)
 	for pattern, show := range map[string]func(*userRequest){

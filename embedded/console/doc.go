@@ -13,7 +13,8 @@
 //	C2  Every change is made by a POST request with a CSRF token that only console pages contain.
 //	C3  A sign-in link can be used only once. It is consumed by a POST request, so merely opening
 //	    the link does not use it up.
-//	C4  A session ends when it expires, or when its user or the key that opened it is removed.
+//	C4  A session ends when it expires, when its user is removed or gets a new key, or when the
+//	    passkey, account or setting that it relies on is gone. A restart neither ends nor revives it.
 //	C5  User input is rendered as text and never affects a page's layout or behavior.
 //	C6  Pages can be read without JavaScript. The cost of rendering a page grows with the number
 //	    of open effects and tasks, and not with the length of the ledger's history. Counting or
@@ -29,4 +30,6 @@
 //	    The console only puts that decision into words.
 //	C13 A change of an amount is shown as old and new value before it is made, in the unit in which
 //	    it is displayed everywhere else.
+//	C14 A session from single sign-on works only if the provider has confirmed it within the last
+//	    hour. Like any session, it cannot sign a statement or register a passkey.
 package console

@@ -62,10 +62,8 @@ func TestPastPageFailsOnUnreadableStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	who := endpoint.Caller{Tenant: "main", Principal: "auditor"}
 	user, _ := w.State.User(rehearsal.Auditor.Actor())
-	link, _ := s.sessions.newSignInLink(who, user.PublicKey)
-	secret, _ := s.sessions.startSession(link, "")
+	secret, _ := s.sessions.startSession(s.newGrant(user), "")
 	get := func() *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodGet, "http://localhost/effects?at=2026-01-01T00:00:01Z", nil)
 		r.AddCookie(&http.Cookie{Name: "effectd", Value: secret})
@@ -106,8 +104,7 @@ func TestPageIncludesAcknowledgedWrites(t *testing.T) {
 	}
 	defer s.Close()
 	user, _ := w.State.User(rehearsal.Auditor.Actor())
-	link, _ := s.sessions.newSignInLink(endpoint.Caller{Tenant: "main", Principal: "auditor"}, user.PublicKey)
-	secret, _ := s.sessions.startSession(link, "")
+	secret, _ := s.sessions.startSession(s.newGrant(user), "")
 	_, _, revision := w.State.Policy()
 	w.Do(aggregate.ChangePolicy{Text: "permit (principal, action, resource); // just now", Replaces: revision})
 	r, answer := httptest.NewRequest(http.MethodGet, "http://localhost/policy", nil), httptest.NewRecorder()

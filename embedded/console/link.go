@@ -3,7 +3,10 @@ package console
 import (
 	"bytes"
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +19,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
 const (
@@ -46,6 +48,13 @@ type linkResponse struct {
 // Link asks a console for a sign-in link. The link can be used once and is valid for one minute.
 // The `sign` function must sign the given text with the user's key.
 func Link(ctx context.Context, c *http.Client, console string, user events.Actor, sign func(text string) (policy.Signed, error)) (string, error) {
+	return LocalLink(ctx, c, console, "", user, sign)
+}
+
+// LocalLink is like [Link], but also proves that the caller has read `token` from the node's data
+// directory. A console that requires single sign-on issues no other link. The peer's address would
+// prove nothing, because a proxy or a tunnel also connects from the node's machine.
+func LocalLink(ctx context.Context, c *http.Client, console, token string, user events.Actor, sign func(text string) (policy.Signed, error)) (string, error) {
 	at, err := url.Parse(console)
 	if err != nil {
 		return "", fmt.Errorf("parse console URL: %w", err)
@@ -58,8 +67,14 @@ func Link(ctx context.Context, c *http.Client, console string, user events.Actor
 	if err != nil {
 		return "", err
 	}
-	issued, err := post[linkResponse](ctx, c, console+linkPath, events.CanonicalOf(signed))
+	issued, err := post[linkResponse](ctx, c, console+linkPath+"?proof="+localProof(token, challenge), events.CanonicalOf(signed))
 	return console + issued.Path, err
+}
+
+func localProof(token, challenge string) string {
+	mac := hmac.New(sha256.New, []byte(token))
+	mac.Write([]byte(challenge))
+	return hex.EncodeToString(mac.Sum(nil))
 }
 
 func post[Reply any](ctx context.Context, c *http.Client, to string, body []byte) (reply Reply, err error) {
@@ -110,7 +125,7 @@ func (c *Console) serveLink(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the sign-in request is invalid or unsupported; use the same version of effectd as the node", http.StatusBadRequest)
 		return
 	}
-	tenant, principal, _ := strings.Cut(string(statement.User), "/")
+	isLocal := c.localToken != "" && hmac.Equal([]byte(r.URL.Query().Get("proof")), []byte(localProof(c.localToken, statement.Challenge)))
 	user, known := c.node.State().User(statement.User)
 	switch {
 	case statement.Console != r.Host:
@@ -119,8 +134,12 @@ func (c *Console) serveLink(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the sign-in challenge has expired or was already used; try again", http.StatusForbidden)
 	case !known || user.Expired(c.node.Now()) || !isSignedBy(signed, user.PublicKey):
 		http.Error(w, "this key is not valid for user "+string(statement.User), http.StatusForbidden)
+	case c.isSSORequired() && !isLocal:
+		http.Error(w, "this console requires single sign-on; open it in a browser, or run effectd console --data DIR on the node's machine", http.StatusForbidden)
 	default:
-		secret, ok := c.sessions.newSignInLink(endpoint.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(principal)}, user.PublicKey)
+		g := c.newGrant(user)
+		g.IsLocal = isLocal
+		secret, ok := c.sessions.newSignInLink(g)
 		if !ok {
 			http.Error(w, "too many unused sign-in links; try again in a minute", http.StatusTooManyRequests)
 			return

@@ -205,7 +205,7 @@ func (p *page) Others() (all []events.Actor) {
 }
 
 // Token returns the CSRF token that every form must include.
-func (p *page) Token() string { return p.session.token }
+func (p *page) Token() string { return p.session.Token }
 
 // Ledger returns the ledger ID.
 func (p *page) Ledger() events.LedgerID { return p.node.State().Head().LedgerID }

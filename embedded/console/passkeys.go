@@ -12,7 +12,6 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
 // Invited identifies the user who may register a passkey through an invitation link.
@@ -20,15 +19,20 @@ type Invited struct {
 	User events.Actor
 	Role events.Role
 	By   string // description of the inviter
+	// SignInOnly is set if the passkey will not be able to sign statements.
+	SignInOnly bool
 }
 
-// A registrar registers passkeys.
+// A registrar records the means by which users sign in.
 type registrar interface {
 	// Invited returns the user that an invitation is for, without consuming the invitation.
 	Invited(secret string) (Invited, bool)
 	// Register consumes the invitation and registers the passkey. It returns once the passkey is
 	// visible in the node's state.
 	Register(ctx context.Context, secret string, p events.Passkey) error
+	// PinAccount binds the user who has an email address to an account. It returns once the account
+	// is visible in the node's state.
+	PinAccount(ctx context.Context, email string, a events.Account) error
 }
 
 const invalidInvitationMessage = "This invitation has already been used, is more than an hour old, or was created on another node. Ask the " +
@@ -48,7 +52,8 @@ type invitation struct {
 	Handle string
 	// Existing lists the user's passkeys for this origin. The device must not overwrite any of
 	// them.
-	Existing []string
+	Existing      []string
+	IsSSORequired bool
 }
 
 // serveInvitation serves the registration page without consuming the invitation (invariant C3).
@@ -56,18 +61,26 @@ func (c *Console) serveInvitation(w http.ResponseWriter, r *http.Request) {
 	link := r.PathValue("link")
 	who, ok := c.node.Invited(link)
 	if !ok {
-		c.renderSignedOut(w, http.StatusGone, invalidInvitationMessage)
+		c.renderSignedOut(w, r, http.StatusGone, invalidInvitationMessage)
 		return
 	}
 	here, state := c.origin(r), c.node.State()
 	user, _ := state.User(who.User)
 	ledger := state.Head().LedgerID
+	// A passkey that only signs in has its own handle, so that it does not stand in the way of one
+	// that signs if the user's role changes.
+	handle := []string{string(ledger), string(who.User), user.Identity(), here}
+	if who.SignInOnly {
+		handle = append(handle, "sign-in")
+	}
+	existing := slices.DeleteFunc(slices.Clone(state.Passkeys(user)), func(p events.Passkey) bool { return p.SignInOnly != who.SignInOnly })
 	c.render(w, http.StatusOK, "invited", &page{Title: "Register a passkey", Body: invitation{Invited: who, Ledger: ledger, Statement: link, Link: link,
-		Origin: here, Unnamed: net.ParseIP(originHostname(here)) != nil,
-		Handle: strings.Join([]string{string(ledger), string(who.User), user.Identity(), here}, " "), Existing: passkeysForOrigin(here, state.Passkeys(user))}})
+		Origin: here, Unnamed: net.ParseIP(originHostname(here)) != nil, IsSSORequired: c.isSSORequired(),
+		Handle: strings.Join(handle, " "), Existing: passkeysForOrigin(here, existing)}})
 }
 
-// register stores the invited user's passkey and signs the user in.
+// register stores the invited user's passkey, and signs the user in unless single sign-on is
+// required. Only the invitation authorizes it, never a session.
 func (c *Console) register(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	link := r.PathValue("link")
@@ -76,25 +89,36 @@ func (c *Console) register(w http.ResponseWriter, r *http.Request) {
 		err = c.node.Register(r.Context(), link, p)
 	}
 	if err != nil {
-		c.renderSignedOut(w, http.StatusBadRequest, "The passkey was not registered: "+policy.Legible(err.Error()))
+		c.renderSignedOut(w, r, http.StatusBadRequest, "The passkey was not registered: "+policy.Legible(err.Error()))
 		return
 	}
-	c.startPasskeySession(w, r, p.ID, "/approvals")
+	switch user, _ := c.node.State().HolderOf(p.ID); {
+	case c.isSSORequired():
+		http.Redirect(w, r, registeredPath, http.StatusSeeOther)
+	case user.Role == events.RoleAuditor:
+		c.startPasskeySession(w, r, p.ID, "/")
+	default:
+		c.startPasskeySession(w, r, p.ID, "/approvals")
+	}
+}
+
+const registeredPath = "/sign-in/registered"
+
+// serveRegistered confirms a registration that has not signed the user in.
+func (c *Console) serveRegistered(w http.ResponseWriter, _ *http.Request) {
+	c.render(w, http.StatusOK, "registered", &page{Title: "Passkey registered"})
 }
 
 // startPasskeySession starts a session for the owner of a passkey.
 func (c *Console) startPasskeySession(w http.ResponseWriter, r *http.Request, passkey, to string) {
 	user, known := c.node.State().HolderOf(passkey)
 	if !known || user.Expired(c.node.Now()) {
-		c.renderSignedOut(w, http.StatusForbidden, "This passkey no longer belongs to any user of this ledger.")
+		c.renderSignedOut(w, r, http.StatusForbidden, "This passkey no longer belongs to any user of this ledger.")
 		return
 	}
-	link, ok := c.sessions.newSignInLink(endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}, passkey)
-	if !ok {
-		c.renderSignedOut(w, http.StatusTooManyRequests, "Too many sign-ins are in progress. Try again in a minute.")
-		return
-	}
-	c.completeSignIn(w, r, link, to)
+	g := c.newGrant(user)
+	g.Passkey = passkey
+	c.openSession(w, r, g, c.sessionID(r), to)
 }
 
 // servePasskeyChallenge issues a sign-in statement for a passkey to sign.
@@ -109,28 +133,32 @@ func (c *Console) servePasskeyChallenge(w http.ResponseWriter, r *http.Request) 
 
 // signInWithPasskey verifies a signed statement from servePasskeyChallenge and starts a session.
 func (c *Console) signInWithPasskey(w http.ResponseWriter, r *http.Request) {
+	if c.isSSORequired() {
+		c.renderSignedOut(w, r, http.StatusForbidden, ssoRequiredMessage)
+		return
+	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	text, signed := r.PostFormValue("statement"), parseWebAuthn(r)
 	var statement signInStatement
 	err := json.Unmarshal([]byte(text), &statement, json.RejectUnknownMembers(true))
 	if err != nil || statement.V != 1 || statement.Purpose != signInPurpose || statement.Console != r.Host || !c.sessions.consumeChallenge(statement.Challenge) {
-		c.renderSignedOut(w, http.StatusForbidden, "The sign-in request has expired or was signed for another site. Sign in again.")
+		c.renderSignedOut(w, r, http.StatusForbidden, "The sign-in request has expired or was signed for another site. Sign in again.")
 		return
 	}
 	state := c.node.State() // use one snapshot, because the passkey may be removed concurrently
 	user, known := state.HolderOf(signed.CredentialID)
 	if !known {
-		c.renderSignedOut(w, http.StatusForbidden, "This passkey is not registered with the ledger. Ask the ledger's owner for an invitation.")
+		c.renderSignedOut(w, r, http.StatusForbidden, "This passkey is not registered with the ledger. Ask the ledger's owner for an invitation.")
 		return
 	}
 	passkeys := state.Passkeys(user)
 	i := slices.IndexFunc(passkeys, func(p events.Passkey) bool { return p.ID == signed.CredentialID })
 	if at := passkeys[i].Origin; at != c.origin(r) {
-		c.renderSignedOut(w, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in at that address. If the console has moved, ask the ledger's owner for a new invitation.")
+		c.renderSignedOut(w, r, http.StatusForbidden, "This passkey was registered on "+at+" and works only there. Sign in at that address. If the console has moved, ask the ledger's owner for a new invitation.")
 		return
 	}
 	if err := policy.VerifyPasskey(text, signed, passkeys[i]); err != nil {
-		c.renderSignedOut(w, http.StatusForbidden, "Sign-in failed: "+policy.Legible(err.Error()))
+		c.renderSignedOut(w, r, http.StatusForbidden, "Sign-in failed: "+policy.Legible(err.Error()))
 		return
 	}
 	c.startPasskeySession(w, r, signed.CredentialID, c.takeReturnPath(w, r))
@@ -142,17 +170,11 @@ func parseWebAuthn(r *http.Request) events.WebAuthn {
 		CredentialID: r.PostFormValue("credential_id"), Signature: r.PostFormValue("signature")}
 }
 
-// hasKey reports whether key, the public key or passkey ID with which a session was started, still
-// belongs to u.
-func (c *Console) hasKey(u events.User, key string) bool {
-	return u.PublicKey == key || slices.ContainsFunc(c.node.State().Passkeys(u), func(p events.Passkey) bool { return p.ID == key })
-}
-
-// Passkeys returns the IDs of the user's passkeys for this origin.
+// Passkeys returns the IDs of the passkeys with which the user can sign on this origin.
 func (p *page) Passkeys() []string { return p.passkeyIDs() }
 
 func (v *userRequest) passkeyIDs() []string {
-	return passkeysForOrigin(v.origin(v.r), v.node.State().Passkeys(v.user))
+	return passkeysForOrigin(v.origin(v.r), v.node.State().SigningPasskeys(v.user))
 }
 
 // passkeysForOrigin returns the IDs of the passkeys that were registered for an origin.
@@ -173,7 +195,7 @@ func (p *page) Approves() bool {
 // Elsewhere returns the origin of the user's most recent passkey if all of the user's passkeys were
 // registered for other origins. Otherwise it returns "".
 func (p *page) Elsewhere() string {
-	if has := p.node.State().Passkeys(p.user); len(has) > 0 && len(p.Passkeys()) == 0 {
+	if has := p.node.State().SigningPasskeys(p.user); len(has) > 0 && len(p.Passkeys()) == 0 {
 		return has[len(has)-1].Origin
 	}
 	return ""

@@ -25,12 +25,12 @@ func isPageRequest(r *http.Request) bool {
 
 // promptSignIn renders the sign-in page for a request without a session.
 func (c *Console) promptSignIn(w http.ResponseWriter, r *http.Request) {
-	body := signedOutPage{}
+	next := ""
 	if isPageRequest(r) && r.URL.RequestURI() != "/" {
-		body.Next = sanitizeLocalPath(r.URL.RequestURI())
-		c.setNamedCookie(w, r, c.returnCookieName(r), url.QueryEscape(body.Next), returnTTL)
+		next = sanitizeLocalPath(r.URL.RequestURI())
+		c.setNamedCookie(w, r, c.returnCookieName(r), url.QueryEscape(next), returnTTL)
 	}
-	c.render(w, http.StatusUnauthorized, "signedout", &page{Title: "Sign in", Body: body})
+	c.renderSignInPage(w, r, http.StatusUnauthorized, "", next)
 }
 
 // takeReturnPath returns the path of the page to open after signing in, and deletes the cookie that

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/subtle"
+	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
 // These constants limit the lifetime and the number of sessions, links and challenges. When the
@@ -19,24 +20,47 @@ const (
 	linkTTL           = time.Minute
 	challengeTTL      = 30 * time.Second
 	maxSessionEntries = 10_000
+	// One user must not be able to use up the sessions. A further
+	// sign-in ends the user's oldest session.
+	maxSessionsPerUser = 100
 )
 
+// A grant records who has signed in, and how. A session lasts only while its grant is valid
+// (invariant C4).
+type grant struct {
+	Tenant    events.Tenant    `json:"tenant"`
+	Principal events.Principal `json:"principal"`
+	Key       string           `json:"key"` // the user's public key at that time, however the user signed in
+	Seq       uint64           `json:"seq"` // last log entry at that time
+	// At most one of the following is set. If none is, the user signed in with Key.
+	Passkey string         `json:"passkey,omitzero"`
+	Account events.Account `json:"account,omitzero"`
+	IsLocal bool           `json:"local,omitzero"` // signed in with Key, provably on the node's machine
+}
+
+// name returns the user's tenant and principal.
+func (g grant) name() events.Actor { return events.ActorOf(g.Tenant, g.Principal) }
+
+func (g grant) isFromSSO() bool { return g.Account != events.Account{} }
+
 // A session represents one user signed in from one browser. A browser can have several sessions,
-// but only one is active at a time.
+// but only one is active at a time. The exported fields are saved, and do not suffice to use the
+// session.
 type session struct {
-	secret  string // cookie value
-	browser string
-	who     endpoint.Caller
-	key     string // public key or passkey ID that the user signed in with
-	token   string // CSRF token (invariant C2)
-	until   time.Time
+	grant
+	Browser string    `json:"browser"`
+	Token   string    `json:"token"` // CSRF token (invariant C2)
+	Until   time.Time `json:"until"`
+
+	// The store's lock guards these two fields.
+	ID      events.Digest `json:"id"`      // digest of the cookie's value
+	Checked time.Time     `json:"checked"` // when the user's identity was last confirmed
+
+	hasTriedCheck atomic.Bool // whether the provider has been asked since Checked
 
 	mu     sync.Mutex
 	notice *notice // flash message for the next page
 }
-
-// name returns the user's tenant and principal.
-func (s *session) name() events.Actor { return events.ActorOf(s.who.Tenant, s.who.Principal) }
 
 // setNotice stores a flash message for the next page.
 func (s *session) setNotice(n *notice) {
@@ -56,30 +80,35 @@ func (s *session) takeNotice() *notice {
 
 // hasToken reports whether token is the session's CSRF token.
 func (s *session) hasToken(token string) bool {
-	return subtle.ConstantTimeCompare([]byte(s.token), []byte(token)) == 1
+	return subtle.ConstantTimeCompare([]byte(s.Token), []byte(token)) == 1
 }
 
 // A signInLink is an unused sign-in link.
 type signInLink struct {
-	who   endpoint.Caller
-	key   string
+	grant
 	until time.Time
 }
 
-// sessionStore stores sessions, sign-in links and challenges in memory. They do not survive a
-// restart.
+// sessionStore stores sessions, sign-in links and challenges. Only the sessions survive a restart.
 type sessionStore struct {
-	now func() time.Time
+	now    func() time.Time
+	file   string // if empty, the sessions are kept only in memory
+	logger *slog.Logger
 
 	mu         sync.Mutex
-	open       map[string]*session   // keyed by cookie value
-	offers     map[string]signInLink // keyed by link secret
-	challenges map[string]time.Time  // expiry time of each unused challenge
+	open       map[events.Digest]*session // keyed by ID
+	offers     map[string]signInLink      // keyed by link secret
+	challenges map[string]time.Time       // expiry time of each unused challenge
 }
 
-func newSessionStore(now func() time.Time) *sessionStore {
-	return &sessionStore{now: now, open: map[string]*session{}, offers: map[string]signInLink{}, challenges: map[string]time.Time{}}
+func newSessionStore(now func() time.Time, file string, logger *slog.Logger) *sessionStore {
+	s := &sessionStore{now: now, file: file, logger: logger, open: map[events.Digest]*session{}, offers: map[string]signInLink{}, challenges: map[string]time.Time{}}
+	s.load()
+	return s
 }
+
+// sessionIDOf returns the ID of the session that a cookie's value opens.
+func sessionIDOf(secret string) events.Digest { return events.DigestBytes([]byte(secret)) }
 
 // putWithRandomSecret stores v under a new random secret. It fails if the map is full of unexpired
 // entries. The caller must hold the lock.
@@ -117,11 +146,11 @@ func (s *sessionStore) consumeChallenge(challenge string) bool {
 }
 
 // newSignInLink creates a sign-in link for a user.
-func (s *sessionStore) newSignInLink(who endpoint.Caller, key string) (link string, ok bool) {
+func (s *sessionStore) newSignInLink(g grant) (link string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.now()
-	return putWithRandomSecret(s.offers, signInLink{who, key, now.Add(linkTTL)}, func(o signInLink) bool { return now.After(o.until) })
+	return putWithRandomSecret(s.offers, signInLink{g, now.Add(linkTTL)}, func(o signInLink) bool { return now.After(o.until) })
 }
 
 // peekSignInLink looks up a sign-in link without consuming it (invariant C3).
@@ -132,28 +161,77 @@ func (s *sessionStore) peekSignInLink(link string) (signInLink, bool) {
 	return o, known && !s.now().After(o.until)
 }
 
-// startSession consumes a sign-in link and starts a session. Any other users who are signed in from
-// the same browser stay signed in.
-func (s *sessionStore) startSession(link, cookie string) (secret string, ok bool) {
+// consumeSignInLink deletes a sign-in link, and returns its grant if the link was valid.
+func (s *sessionStore) consumeSignInLink(link string) (grant, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o, known := s.offers[link]
 	delete(s.offers, link)
+	return o.grant, known && !s.now().After(o.until)
+}
+
+// startSession starts a session in the browser whose active session is `before`, and returns its
+// cookie's value. Any other users who are signed in from that browser stay signed in. It fails if
+// there are too many sessions.
+func (s *sessionStore) startSession(g grant, before events.Digest) (secret string, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.save()
 	now := s.now()
-	if !known || now.After(o.until) {
-		return "", false
+	secret = rand.Text()
+	x := &session{grant: g, ID: sessionIDOf(secret), Browser: rand.Text(), Token: rand.Text(), Until: now.Add(sessionTTL), Checked: now}
+	if active := s.open[before]; active != nil && !now.After(active.Until) {
+		x.Browser = active.Browser
 	}
-	x := &session{browser: rand.Text(), who: o.who, key: o.key, token: rand.Text(), until: now.Add(sessionTTL)}
-	if before := s.open[cookie]; before != nil && !now.After(before.until) {
-		x.browser = before.browser
-	}
-	for k, sibling := range s.open {
-		if sibling.browser == x.browser && sibling.who == x.who {
-			delete(s.open, k)
+	var own []*session
+	for id, other := range s.open {
+		switch isOwn := other.name() == x.name(); {
+		case now.After(other.Until), isOwn && other.Browser == x.Browser:
+			delete(s.open, id)
+		case isOwn:
+			own = append(own, other)
 		}
 	}
-	x.secret, ok = putWithRandomSecret(s.open, x, func(x *session) bool { return now.After(x.until) })
-	return x.secret, ok
+	if len(own) >= maxSessionsPerUser {
+		delete(s.open, slices.MinFunc(own, func(a, b *session) int { return a.Until.Compare(b.Until) }).ID)
+	}
+	if len(s.open) >= maxSessionEntries {
+		return "", false
+	}
+	s.open[x.ID] = x
+	return secret, true
+}
+
+// reissue returns a new cookie value for a session, which replaces the previous one. It fails if the
+// session has ended.
+func (s *sessionStore) reissue(x *session) (secret string, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open[x.ID] != x {
+		return "", false
+	}
+	delete(s.open, x.ID)
+	secret = rand.Text()
+	x.ID = sessionIDOf(secret)
+	s.open[x.ID] = x
+	s.save()
+	return secret, true
+}
+
+// sinceCheck returns the time since the user's identity was last confirmed.
+func (s *sessionStore) sinceCheck(x *session) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.now().Sub(x.Checked)
+}
+
+// confirm records that the provider has just confirmed the user's identity.
+func (s *sessionStore) confirm(x *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x.Checked = s.now()
+	x.hasTriedCheck.Store(false)
+	s.save()
 }
 
 // siblings returns the other sessions that belong to the same browser as the given session, sorted
@@ -162,7 +240,7 @@ func (s *sessionStore) siblings(of *session) (all []*session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.open {
-		if x.browser == of.browser && x != of && !s.now().After(x.until) {
+		if x.Browser == of.Browser && x != of && !s.now().After(x.Until) {
 			all = append(all, x)
 		}
 	}
@@ -170,20 +248,21 @@ func (s *sessionStore) siblings(of *session) (all []*session) {
 	return all
 }
 
-// lookup returns the session for a cookie, or nil if it does not exist or has expired.
-func (s *sessionStore) lookup(secret string) *session {
+// lookup returns the session with an ID, or nil if it does not exist or has expired.
+func (s *sessionStore) lookup(id events.Digest) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := s.open[secret]
-	if x != nil && s.now().After(x.until) {
-		delete(s.open, secret)
-		return nil
+	if x := s.open[id]; x != nil && !s.now().After(x.Until) {
+		return x
 	}
-	return x
+	return nil
 }
 
-func (s *sessionStore) endSession(secret string) {
+func (s *sessionStore) endSessions(all ...*session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.open, secret)
+	for _, x := range all {
+		delete(s.open, x.ID)
+	}
+	s.save()
 }

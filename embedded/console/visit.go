@@ -36,6 +36,9 @@ const maxFormBytes = 1 << 20
 // requireSession wraps a page handler with the session and CSRF checks.
 func (c *Console) requireSession(show func(*userRequest)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if c.recheckIfDue(w, r) {
+			return
+		}
 		v := c.authenticateRequest(w, r)
 		switch {
 		case v == nil && isCrossSiteNavigation(r):
@@ -51,26 +54,24 @@ func (c *Console) requireSession(show func(*userRequest)) http.Handler {
 }
 
 // authenticateRequest authenticates a request. It returns nil if the request does not have a valid
-// session. A session ends when its user is removed, or when the key that the user signed in with is
-// removed (invariant C4).
+// session.
 func (c *Console) authenticateRequest(w http.ResponseWriter, r *http.Request) *userRequest {
-	cookie, err := r.Cookie(c.cookieName(r))
-	if err != nil {
-		return nil
-	}
-	open := c.sessions.lookup(cookie.Value)
-	if open == nil {
+	open := c.sessions.lookup(c.sessionID(r))
+	if open == nil || c.isOverdue(open) {
 		return nil
 	}
 	c.node.Fresh(r.Context()) // catch up with the log first (invariant C8)
 	state := c.node.State()
-	user, known := state.User(events.ActorOf(open.who.Tenant, open.who.Principal))
-	if !known || !c.hasKey(user, open.key) || user.Expired(c.node.Now()) {
-		c.sessions.endSession(cookie.Value)
+	user, valid := c.grantee(state, open.grant)
+	if !valid {
+		if state.Seq() >= open.Seq { // a projection that is being rebuilt may not have the user yet
+			c.sessions.endSessions(open)
+		}
 		return nil
 	}
-	return &userRequest{Console: c, w: w, r: r, session: open, who: open.who, user: user, began: time.Now(), seq: state.Seq(),
-		health: sync.OnceValue(func() Health { return c.node.Health(aggregate.Caller(open.who)) }), supported: map[contractVersion]map[string]bool{}}
+	who := endpoint.Caller{Tenant: user.Tenant, Principal: user.Principal}
+	return &userRequest{Console: c, w: w, r: r, session: open, who: who, user: user, began: time.Now(), seq: state.Seq(),
+		health: sync.OnceValue(func() Health { return c.node.Health(aggregate.Caller(who)) }), supported: map[contractVersion]map[string]bool{}}
 }
 
 // hasValidToken reports whether the submitted form includes this session's CSRF token (invariant

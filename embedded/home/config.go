@@ -234,6 +234,7 @@ func (c Config) Validate() error {
 	}
 	errs = append(errs, c.Notify.validate()...)
 	errs = append(errs, c.Units.validate()...)
+	errs = append(errs, c.Console.OIDC.validate()...)
 	if err := c.Archive.validate(); err != nil {
 		errs = append(errs, err)
 	}

@@ -13,6 +13,8 @@
 //	    keys/            nkey seeds
 //	    local-keys/      the keys that were created while keys/ was read-only
 //	    invitations/     pending passkey invitations and their expiry times
+//	    sessions.json    the console's sessions, without their cookies
+//	    console.token    lets effectd console sign in although single sign-on is required
 //	    nats/ projection/ tree/ anchor/ spool/
 //
 // The policy, operations and users are only proposals. They have no effect until serve loads them

@@ -24,6 +24,8 @@ type Invitation struct {
 	PublicKey string         `json:"public_key"` // the user's current key
 	InvitedBy string         `json:"invited_by"` // description of the inviter
 	Until     events.Instant `json:"until"`
+	// SignInOnly keeps the passkey from signing statements, even if the user's role changes.
+	SignInOnly bool `json:"sign_in_only,omitzero"`
 }
 
 // Invite stores an invitation and returns the secret for its link. Only the secret's digest is

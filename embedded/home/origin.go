@@ -16,6 +16,8 @@ type ConsoleConfig struct {
 	// URL is the console's public URL. It is used as the base URL for links and as the WebAuthn
 	// origin for passkeys. It defaults to the node's listen address.
 	URL string `yaml:"url"`
+	// OIDC configures single sign-on.
+	OIDC OIDCConfig `yaml:"oidc"`
 }
 
 func (c ConsoleConfig) validate() error {

@@ -79,6 +79,12 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # URL, and passkeys work only there.
 # console:
 #   url:                           # such as https://ledger.example.org; default: the listen address
+#   oidc:                          # single sign-on through an OpenID provider
+#     issuer:                      # such as https://accounts.google.com
+#     client_id:
+#     client_secret:               # the name of a secret, or the value itself
+#     required: false              # whether to turn off the other ways to sign in
+#     trust_email: false           # whether to accept an address without email_verified
 # How the console and reports display each unit. You do not need to list the cents of a currency
 # with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.
 # units:                           # such as {yen: {currency: JPY, exponent: 0}}

@@ -23,12 +23,17 @@ func (s *Syncer) AddPasskey(ctx context.Context, i home.Invitation, p events.Pas
 	if !known {
 		return wire.NewError(wire.InvalidRequest, "the user "+string(i.User)+" has been removed or replaced since the invitation was created")
 	}
-	p.InvitedBy = i.InvitedBy
+	p.InvitedBy, p.SignInOnly = i.InvitedBy, i.SignInOnly
 	if err := s.submit(ctx, aggregate.AddPasskey{User: i.User, UserID: u.Identity(), Passkey: p}); err != nil {
 		return err
 	}
 	s.cfg.Logger.Info("a passkey was registered", "user", i.User, "passkey", p.ID, "origin", p.Origin, "invited_by", i.InvitedBy)
 	return nil
+}
+
+// PinAccount records the account with which a user has signed in for the first time.
+func (s *Syncer) PinAccount(ctx context.Context, c aggregate.PinAccount) error {
+	return s.submit(ctx, c)
 }
 
 // removeLostPasskeys removes the passkeys that the owner has reported as lost. It works even if the
