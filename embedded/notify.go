@@ -2,19 +2,17 @@ package embedded
 
 import (
 	"cmp"
-	"path/filepath"
-	"time"
 
 	"github.com/effectd/effectd/embedded/internal/notify"
 )
 
 // newNotifier returns the notifier, or nil if no notification URL is configured.
 func (n *Node) newNotifier() *notify.Notifier {
-	c := n.dir.config.Notify
-	if c.URL == "" {
+	receivers := n.dir.config.Notify.Receivers()
+	if len(receivers) == 0 {
 		return nil
 	}
-	return notify.New(notify.Config{URL: c.URL, Format: c.Format, On: c.On.All(), MinAge: time.Duration(c.MinAge), File: filepath.Join(n.dir.home.Dir(), "notified.json"),
+	return notify.New(notify.Config{Receivers: receivers, Units: n.dir.config.DisplayUnits(), Dir: n.dir.home.Dir(),
 		JetStream: n.js, State: n.store.projection.State, Now: n.ledger.Instant, View: n.healthSnapshot,
 		Link: func(path string) string {
 			// Prefer the configured console URL, even if another node serves it.

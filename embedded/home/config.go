@@ -226,7 +226,6 @@ func (c Config) Validate() error {
 		{"payload_keep", c.PayloadKeep, time.Millisecond, 100 * 365 * 24 * time.Hour},
 		{"response_keep", c.ResponseKeep, time.Second, 100 * 365 * 24 * time.Hour},
 		{"feed_age", c.FeedAge, time.Minute, 100 * 365 * 24 * time.Hour},
-		{"notify.min_age", c.Notify.MinAge, time.Millisecond, 365 * 24 * time.Hour},
 	} {
 		if v := time.Duration(d.v); v != 0 && (v < d.least || v > d.most) {
 			errs = append(errs, fmt.Errorf("%s: must be between %s and %s", d.key, duration.Format(d.least), duration.Format(d.most)))
@@ -299,8 +298,7 @@ func (c Config) WithDefaults() Config {
 	setDefault(&c.Compression, "none")
 	c.Console = c.Console.withDefaults()
 	c.Archive = c.Archive.withDefaults()
-	setDefault(&c.Notify.Format, formatJSON)
-	setDefault(&c.Notify.On, Names(strings.Join(NotifyKinds(), " ")))
+	c.Notify = c.Notify.withDefaults()
 	return c
 }
 

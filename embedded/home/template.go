@@ -92,12 +92,14 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # proxy terminates TLS for the node.
 # api:
 #   url:                           # such as https://ledger.example.org; default: the listen address
-# Notifications through a webhook, ntfy or Slack. They never include payloads.
+# Notifications through a webhook, ntfy or Slack. They never include payloads. To have several
+# receivers, make notify a list.
 # notify:
 #   url:                           # default: no notifications
 #   format: json                   # or ntfy, slack
-#   on: [approval, unknown, refused, distrust, budget, pause, contradicted]
+#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent]
 #   min_age:                       # how long an effect waits before you are notified; default: no delay
+#   details: false                 # whether messages show the amount and the resource
 # TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.
 # tls:
 #   cert:                          # the embedded server's certificate chain

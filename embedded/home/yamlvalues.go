@@ -51,6 +51,9 @@ func checkValue(n ast.Node, t reflect.Type, key string) error {
 	default:
 		return nil
 	}
+	if t == reflect.TypeFor[NotifyConfig]() && n.Type() == ast.SequenceType {
+		t = reflect.TypeFor[[]notifyFields]()
+	}
 	why := operation.Ambiguity(n.GetToken())
 	if why == "" {
 		why = describeTypeMismatch(n, t)

@@ -27,6 +27,8 @@ const (
 	// maxListedOperations is the maximum number of operations that are listed in the text of a
 	// summary.
 	maxListedOperations = 10
+	// maxListedDetails is the maximum number of effects whose details a summary shows.
+	maxListedDetails = 10
 )
 
 // A delivery is one message from the feed.
@@ -187,10 +189,22 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 		what, path = "are awaiting approval", "/approvals"
 	case home.NotifyUnknown:
 		what, path = "may have happened", "/effects?state=unknown"
+	case home.NotifyUnsent:
+		what, path = "were approved but not sent", "/"
 	case home.NotifyContradicted:
 		what, path = "were contradicted", "/"
 	}
 	s.Title, s.Link = fmt.Sprintf("%d more effects %s", s.Count, what), o.link(path)
 	s.Text = s.Title + ": " + strings.Join(parts, ", ") + "."
+	for i, n := range notices {
+		if n.Amount == "" {
+			break
+		}
+		if i == maxListedDetails {
+			s.Text += fmt.Sprintf("\nand %d more", len(notices)-i)
+			break
+		}
+		s.Text += "\n" + n.Amount + ": " + n.Resource
+	}
 	return s
 }

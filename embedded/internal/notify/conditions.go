@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -42,10 +43,12 @@ func (n notificationHistory) write(file string) error {
 	return atomicfile.Write(file, text, 0o600)
 }
 
-// Conditions sends notifications about ongoing conditions until ctx is canceled. Every node reports
-// an untrusted ledger. Only the leader reports budgets and failing operations.
-func (n *Notifier) Conditions(ctx context.Context) {
-	notified, err := readNotificationHistory(n.File)
+func (n *subscriber) reportConditions(ctx context.Context) {
+	if n.Groups != "" {
+		return
+	}
+	file := filepath.Join(n.Dir, "notified"+n.suffix+".json")
+	notified, err := readNotificationHistory(file)
 	if err != nil {
 		n.Logger.Warn("cannot read the notification history; notifications may be repeated", "error", err)
 		notified = notificationHistory{}
@@ -63,7 +66,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 		}
 		if changed {
 			maps.DeleteFunc(notified, func(_ string, at time.Time) bool { return time.Since(at) >= repeatInterval })
-			if err := notified.write(n.File); err != nil {
+			if err := notified.write(file); err != nil {
 				n.Logger.Warn("cannot save the notification history; notifications may be repeated after a restart", "error", err)
 			}
 		}
@@ -71,7 +74,7 @@ func (n *Notifier) Conditions(ctx context.Context) {
 }
 
 // currentConditions returns a notice for each ongoing condition, keyed by a stable identifier.
-func (n *Notifier) currentConditions() map[string]*Notice {
+func (n *subscriber) currentConditions() map[string]*Notice {
 	all, v := map[string]*Notice{}, n.View()
 	for _, f := range v.Findings(monitor.Owner()) {
 		if c := f.Notice; c != nil && n.isEnabled(c.On) && (f.Local || v.Leads && v.Distrusted == "") {

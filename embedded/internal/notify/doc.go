@@ -9,8 +9,12 @@
 //	    acknowledged, or a condition is marked as reported, only after the receiver has accepted
 //	    the notification.
 //	N2  The notification for an ongoing condition is repeated after a day, but no sooner.
-//	N3  A notification never contains a payload, a resource name, a secret or anything that is
-//	    sufficient to approve an effect.
-//	N4  After a failed post, nothing is posted until the backoff or Retry-After delay has passed.
+//	N3  A notification never contains a payload, a secret or anything that is sufficient to approve
+//	    an effect. It has an effect's amount and resource only if the receiver asks for details.
+//	N4  After a failed post, nothing is posted to that receiver until the backoff or
+//	    Retry-After delay has passed.
 //	N5  A burst of effects produces a few individual messages, followed by summaries.
+//	N6  Each receiver has its own consumer and backoff, so one that fails delays no other.
+//	N7  A receiver with groups learns only about effects that a member can approve or has approved.
+//	N8  Users' text is never interpreted as markup.
 package notify

@@ -9,8 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Notice is a single notification. It never includes an effect's payload or resource name
-// (invariant N3).
+// A Notice is a single notification. It never includes an effect's payload (invariant N3).
 type Notice struct {
 	On        string               `json:"on"`
 	Title     string               `json:"title"`
@@ -18,18 +17,16 @@ type Notice struct {
 	Link      string               `json:"link,omitzero"`
 	EffectID  events.EffectID      `json:"effect_id,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
-	Count     int                  `json:"count,omitzero"` // number of effects in a summary
+	Amount    string               `json:"amount,omitzero"`   // the maximum cost as people read it; only with details
+	Resource  string               `json:"resource,omitzero"` // only with details
+	Count     int                  `json:"count,omitzero"`    // number of effects in a summary
 	EffectIDs []events.EffectID    `json:"effect_ids,omitempty"`
 	At        events.Instant       `json:"at"`
 }
 
 // maxTextBytes limits the size of a notice's text, because ntfy turns a message of more than 4,096
-// bytes into an attachment, and Slack splits one of more than 4,000 characters.
-const maxTextBytes = 3000
-
-// slackEscaper escapes Slack's three markup characters. Unescaped, "<!channel>" would notify
-// everyone.
-var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+// bytes into an attachment, and Slack rejects a section of more than 3,000 characters.
+const maxTextBytes = 2990
 
 // encode encodes the notice in the given format and returns the HTTP body and headers.
 func (n *Notice) encode(format string) ([]byte, http.Header) {
@@ -41,13 +38,7 @@ func (n *Notice) encode(format string) ([]byte, http.Header) {
 		}
 		return []byte(truncate(n.Text)), h
 	case home.FormatSlack:
-		text := "*" + slackEscaper.Replace(n.Title) + "*\n" + slackEscaper.Replace(truncate(n.Text))
-		if n.Link != "" {
-			text += "\n<" + slackEscaper.Replace(n.Link) + "|Open the console>"
-		}
-		return events.CanonicalOf(struct {
-			Text string `json:"text"`
-		}{text}), http.Header{"Content-Type": {"application/json"}}
+		return events.CanonicalOf(n.slackMessage()), http.Header{"Content-Type": {"application/json"}}
 	}
 	return events.CanonicalOf(struct {
 		V int `json:"v"`

@@ -46,14 +46,17 @@ var slackLinkPattern = regexp.MustCompile(`<(https?://[^<>|]+)\|[^<>|]+>`)
 // between < and > as a link or a command, and it splits a message of more than 4,000 characters.
 func parseSlackMessage(t *testing.T, r *http.Request, body string) renderedNotice {
 	t.Helper()
-	var m struct {
-		Text string `json:"text"`
-	}
+	var m slackMessage
 	if err := json.Unmarshal([]byte(body), &m, json.RejectUnknownMembers(true)); err != nil || r.Header.Get("Content-Type") != "application/json" {
 		t.Errorf("invalid_payload: %v, %s", err, r.Header.Get("Content-Type"))
 	}
 	if n := utf8.RuneCountInString(m.Text); n > 4000 {
 		t.Errorf("the message has %d characters", n)
+	}
+	for _, b := range m.Blocks {
+		if n := utf8.RuneCountInString(b.Text.Text); n == 0 || n > 3000 {
+			t.Errorf("invalid_blocks: a section has %d characters, want 1 to 3000", n)
+		}
 	}
 	link := slackLinkPattern.FindStringSubmatch(m.Text)
 	if link == nil {
@@ -98,6 +101,20 @@ func TestFormatsPreserveSpecialCharactersAndTruncateLongText(t *testing.T) {
 		}
 		if !strings.HasPrefix(long.Text, strings.TrimSuffix(got.text, "…")) || len(got.text) < 2000 {
 			t.Errorf("%s: long text rendered as %d bytes: %.100q", format, len(got.text), got.text)
+		}
+	}
+}
+
+// Slack shows users' text in a section that has no markup, and the fallback for other clients shows
+// it as code (invariant N8).
+func TestUserTextIsNotSlackMarkup(t *testing.T) {
+	for _, text := range []string{"*paid*", "_paid_", "~paid~", "``` *paid*", "https://example.org/sign", "www.example.org", "@channel", ":moneybag:", strings.Repeat("*&", 3000)} {
+		m := (&Notice{Title: "Waiting", Text: "Resource: " + text, Link: "https://ledger.example.org/"}).slackMessage()
+		if got := m.Blocks[1].Text; got.Type != "plain_text" || got.Emoji == nil || *got.Emoji || !strings.HasPrefix(got.Text, "Resource: "+text[:1]) || len(got.Text) > 3000 {
+			t.Errorf("%.20q: section = %+v, want at most 3000 bytes of plain text without emoji", text, got)
+		}
+		if parts := strings.Split(m.Text, "```"); len(parts) != 3 || strings.Contains(parts[1], "`") || !strings.HasPrefix(parts[1], "Resource: ") {
+			t.Errorf("%.20q: fallback = %q, want the text inside one code block", text, m.Text)
 		}
 	}
 }

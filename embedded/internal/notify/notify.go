@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
@@ -20,11 +23,9 @@ import (
 
 // Config configures a [Notifier].
 type Config struct {
-	URL    string
-	Format string        // see [home.NotifyConfig]
-	On     []string      // a subset of [home.NotifyKinds]
-	MinAge time.Duration // how long an effect must wait before it triggers a notification
-	File   string        // path of the file that records when each condition was last reported
+	Receivers []home.NotifyConfig
+	Units     words.Units // how to display amounts
+	Dir       string      // directory of the files that record when each condition was last reported
 
 	JetStream jetstream.JetStream
 	State     func() *aggregate.State // this node's current state
@@ -36,29 +37,87 @@ type Config struct {
 }
 
 // A Notifier sends notifications.
-type Notifier struct {
+type Notifier struct{ subscribers []*subscriber }
+
+// A subscriber sends the notifications of one receiver, independently of the others (invariant N6).
+type subscriber struct {
 	Config
-	to *receiver
+	home.NotifyConfig
+	// suffix distinguishes the names of the subscriber's consumer and file. It does not depend on the
+	// URL, so that pending notifications are delivered after a URL has been corrected.
+	suffix   string
+	triggers []events.Type
+	to       *receiver
+	problems *problemBoard
 	// firstEvent is the sequence number of the feed event at which a new consumer starts. If it is
 	// 0, the consumer starts at the next event that is published.
 	firstEvent uint64
 }
 
 // New returns a notifier. It sends nothing until [Notifier.Effects] or [Notifier.Conditions] runs.
-func New(c Config) *Notifier { return &Notifier{Config: c, to: newReceiver(c.URL, c.Format)} }
+func New(c Config) *Notifier {
+	n, problems, seen := &Notifier{}, &problemBoard{to: c.Problems}, map[string]int{}
+	for _, r := range c.Receivers {
+		s := &subscriber{Config: c, NotifyConfig: r, to: newReceiver(r.URL, r.Format), problems: problems}
+		s.triggers = s.triggerEvents()
+		audience := strings.Join(slices.Sorted(slices.Values(r.Groups.All())), " ")
+		if seen[audience]++; audience != "" || seen[audience] > 1 {
+			s.suffix = fmt.Sprintf("-%.12s-%d", events.DigestBytes([]byte(audience)), seen[audience])
+		}
+		n.subscribers = append(n.subscribers, s)
+	}
+	return n
+}
 
-// consumerName is the name of the durable feed consumer that tracks delivered notifications.
-const consumerName = "notify"
+// Effects reads the feed and sends notifications about effects until ctx is canceled. It runs only
+// on the leader.
+func (n *Notifier) Effects(ctx context.Context) { n.runEach(ctx, (*subscriber).reportEffects) }
 
-// triggerEvents maps each notification kind to the event that triggers it.
-var triggerEvents = map[string]events.Type{home.NotifyApproval: events.TypePrepared, home.NotifyUnknown: events.TypeUnknown, home.NotifyRefused: events.TypeRefused,
-	home.NotifyPause: events.TypePaused, home.NotifyContradicted: events.TypeContradicted}
+// Conditions sends notifications about ongoing conditions until ctx is canceled. Every node reports
+// an untrusted ledger. Only the leader reports budgets and failing operations.
+func (n *Notifier) Conditions(ctx context.Context) { n.runEach(ctx, (*subscriber).reportConditions) }
 
-// isEnabled reports whether notifications of the given kind are configured, or are implied by
-// "unknown".
-func (n *Notifier) isEnabled(kind string) bool {
-	isImplied := kind == monitor.NotifyFailing || kind == home.NotifyContradicted
-	return slices.Contains(n.On, kind) || isImplied && slices.Contains(n.On, home.NotifyUnknown)
+func (n *Notifier) runEach(ctx context.Context, run func(*subscriber, context.Context)) {
+	var all sync.WaitGroup
+	for _, s := range n.subscribers {
+		all.Go(func() { run(s, ctx) })
+	}
+	all.Wait()
+}
+
+// consumerPrefix begins the name of each durable feed consumer that tracks delivered notifications.
+const consumerPrefix = "notify"
+
+// triggerEvents returns the types of the events that may trigger a notification.
+func (n *subscriber) triggerEvents() (all []events.Type) {
+	for kind, types := range map[string][]events.Type{
+		home.NotifyApproval:     {events.TypePrepared},
+		home.NotifyUnknown:      {events.TypeUnknown},
+		home.NotifyRefused:      {events.TypeRefused},
+		home.NotifyPause:        {events.TypePaused},
+		home.NotifyContradicted: {events.TypeContradicted},
+		home.NotifyUnsent:       {events.TypeAdmissionRefused, events.TypeRefused, events.TypeSettled},
+	} {
+		if n.isEnabled(kind) {
+			all = append(all, types...)
+		}
+	}
+	if n.Groups != "" && n.isEnabled(home.NotifyApproval) {
+		all = append(all, events.TypeApproved)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// impliedBy maps a kind of notification to another kind that also enables it.
+var impliedBy = map[string]string{monitor.NotifyFailing: home.NotifyUnknown, home.NotifyContradicted: home.NotifyUnknown, home.NotifyUnsent: home.NotifyApproval}
+
+// isEnabled reports whether the receiver gets notifications of the given kind.
+func (n *subscriber) isEnabled(kind string) bool {
+	if n.Groups != "" && kind != home.NotifyApproval && kind != home.NotifyUnsent {
+		return false
+	}
+	return slices.Contains(n.On.All(), kind) || slices.Contains(n.On.All(), impliedBy[kind])
 }
 
 // These are the names of the health checks under which notification failures are reported.
@@ -83,25 +142,23 @@ const (
 	// feedGracePeriod is how long the feed may be unavailable before a problem is reported. Short
 	// outages are normal in a new ledger and during a failover.
 	feedGracePeriod = 10 * time.Second
+	// abandonedAfter is how long the server keeps the consumer of a receiver that has been removed
+	// from a list.
+	abandonedAfter = 7 * 24 * time.Hour
 )
 
-// Effects reads the feed and sends notifications about effects until ctx is canceled. It runs only
-// on the leader.
-func (n *Notifier) Effects(ctx context.Context) {
+func (n *subscriber) reportEffects(ctx context.Context) {
 	var subjects []string
-	for kind, event := range triggerEvents {
-		if n.isEnabled(kind) {
-			subjects = append(subjects, wire.FeedPrefix+"*.*."+string(event))
-		}
+	for _, event := range n.triggers {
+		subjects = append(subjects, wire.FeedPrefix+"*.*."+string(event))
 	}
 	if len(subjects) == 0 {
 		return
 	}
-	slices.Sort(subjects)
 	defer func() { // the next leader posts the remaining notifications
 		n.to.resetFailures()
-		n.Problems.Clear(receiverCheckName)
-		n.Problems.Clear(feedCheckName)
+		n.problems.clear(n, receiverCheckName)
+		n.problems.clear(n, feedCheckName)
 	}()
 	out := &outbox{noticeFor: n.noticeForDelivery, post: n.post, link: n.Link, bursts: map[string]*burst{}}
 	// Record the starting point now, so that no events are skipped if the feed does not exist yet.
@@ -109,7 +166,7 @@ func (n *Notifier) Effects(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := n.followFeed(ctx, subjects, out); err != nil && ctx.Err() == nil {
 			n.Logger.Debug("cannot read the feed for notifications", "error", err)
-			n.Problems.Raise(monitor.Problem{Check: feedCheckName, After: feedGracePeriod,
+			n.problems.raise(n, monitor.Problem{Check: feedCheckName, After: feedGracePeriod,
 				Message: "notifications are not being sent, because the feed cannot be read: " + err.Error()})
 			wait.For(ctx, minBackoff)
 		}
@@ -119,10 +176,13 @@ func (n *Notifier) Effects(ctx context.Context) {
 // openConsumer creates or updates the feed consumer, lowering `max_ack_pending` if the server's
 // limit requires it. A newly created consumer skips the events that were recorded before this node
 // became the leader.
-func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
-	cfg := jetstream.ConsumerConfig{Durable: consumerName, FilterSubjects: subjects, DeliverPolicy: jetstream.DeliverNewPolicy,
+func (n *subscriber) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
+	cfg := jetstream.ConsumerConfig{Durable: consumerPrefix + n.suffix, FilterSubjects: subjects, DeliverPolicy: jetstream.DeliverNewPolicy,
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1}
-	switch existing, err := n.JetStream.Consumer(ctx, wire.FeedStream, consumerName); {
+	if n.suffix != "" {
+		cfg.InactiveThreshold = abandonedAfter
+	}
+	switch existing, err := n.JetStream.Consumer(ctx, wire.FeedStream, consumerPrefix+n.suffix); {
 	case err == nil: // a consumer's start position cannot be changed
 		cfg.DeliverPolicy, cfg.OptStartSeq = existing.CachedInfo().Config.DeliverPolicy, existing.CachedInfo().Config.OptStartSeq
 	case !errors.Is(err, jetstream.ErrConsumerNotFound):
@@ -142,7 +202,7 @@ func (n *Notifier) openConsumer(ctx context.Context, subjects []string) (jetstre
 
 // followFeed reads events from the feed and adds them to the outbox, until ctx is canceled or the
 // feed cannot be read.
-func (n *Notifier) followFeed(ctx context.Context, subjects []string, out *outbox) error {
+func (n *subscriber) followFeed(ctx context.Context, subjects []string, out *outbox) error {
 	defer out.release()
 	c, err := n.openConsumer(ctx, subjects)
 	if err != nil {
@@ -178,27 +238,27 @@ func (n *Notifier) followFeed(ctx context.Context, subjects []string, out *outbo
 		if err := errors.Join(failed, batch.Error(), out.flush(ctx)); err != nil {
 			return err
 		}
-		n.Problems.Clear(feedCheckName)
+		n.problems.clear(n, feedCheckName)
 	}
 	return nil
 }
 
 // post delivers a notice, and raises a problem if the receiver keeps failing.
-func (n *Notifier) post(ctx context.Context, notice *Notice) error {
+func (n *subscriber) post(ctx context.Context, notice *Notice) error {
 	err := n.to.post(ctx, notice)
 	if err != nil && !errors.Is(err, errBackoff) {
 		n.Logger.Warn("cannot deliver a notification; retrying later", "on", notice.On, "error", err)
 	}
 	if cause := n.to.failureCause(); cause != nil {
-		n.Problems.Raise(monitor.Problem{Check: receiverCheckName,
-			Message: "notifications are not being delivered: " + cause.Error() + "; fix the receiver, or correct notify.url in effectd.yaml and restart the node"})
+		n.problems.raise(n, monitor.Problem{Check: receiverCheckName,
+			Message: "notifications are not being delivered" + n.describe() + ": " + cause.Error() + "; fix the receiver, or correct notify.url in effectd.yaml and restart the node"})
 	} else {
-		n.Problems.Clear(receiverCheckName)
+		n.problems.clear(n, receiverCheckName)
 	}
 	return err
 }
 
-func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
+func (n *subscriber) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 	ev, err := events.OpenEvent(d.Data())
 	if err != nil {
 		n.Logger.Debug("skipping a notification because the event was written by a newer version of effectd", "error", err)
@@ -207,47 +267,10 @@ func (n *Notifier) noticeForDelivery(d delivery) (*Notice, time.Duration) {
 	return n.noticeForEvent(&ev)
 }
 
-// noticeForEvent returns the notice for an event. If it is too early to decide, it returns how long
-// to wait before trying again instead. If the effect no longer needs attention, it returns nil and
-// 0.
-func (n *Notifier) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
-	if d, ok := ev.Data.(events.Paused); ok {
-		return n.noticeForPause(ev, d), 0
+// describe names the receiver in a message, unless it is the only one.
+func (n *subscriber) describe() string {
+	if len(n.Config.Receivers) == 1 {
+		return ""
 	}
-	if ev.Type == events.TypeContradicted { // reported at once, even if it has been closed since
-		return &Notice{On: home.NotifyContradicted, Title: "An effect was contradicted", EffectID: ev.EffectID, Operation: ev.Operation, At: ev.Time, Link: n.Link("/effects/" + string(ev.EffectID)),
-			Text: fmt.Sprintf("New evidence contradicts the record of %s in tenant %s. The alarm stays open until an operator corrects or acknowledges the effect: %s", ev.Operation, ev.Tenant, ev.EffectID)}, 0
-	}
-	s := n.State()
-	if s.Head().Time < ev.Time { // The feed can be ahead of this node's state.
-		return nil, minBackoff
-	}
-	e := s.Effect(ev.EffectID)
-	if e == nil {
-		if s.Unread() != nil {
-			return nil, minBackoff
-		}
-		return nil, 0
-	}
-	expectedState := map[events.Type]wire.State{events.TypePrepared: wire.StatePrepared, events.TypeUnknown: wire.StateUnknown, events.TypeRefused: wire.StateRefused}
-	if e.State != expectedState[ev.Type] || ev.Type == events.TypeRefused && e.Refused.Reason == events.ReasonWithdrawn {
-		return nil, 0
-	}
-	if left := n.MinAge - n.Now().Sub(ev.Time); left > 0 && ev.Type != events.TypeRefused {
-		return nil, left
-	}
-	who := " from " + string(e.Actor())
-	notice := &Notice{EffectID: e.ID, Operation: e.Operation(), At: ev.Time, Link: n.Link("/effects/" + string(e.ID))}
-	switch ev.Type {
-	case events.TypePrepared:
-		notice.On, notice.Title = home.NotifyApproval, "An effect is awaiting approval"
-		notice.Text = fmt.Sprintf("%s%s needs approval by %s: %s", e.Operation(), who, e.ExpiresAt().Time().Format("2006-01-02 15:04 UTC"), e.ID)
-	case events.TypeUnknown:
-		notice.On, notice.Title = home.NotifyUnknown, "An effect may have happened"
-		notice.Text = fmt.Sprintf("The outcome of %s%s is unknown, and its budget stays reserved until the effect is settled: %s", e.Operation(), who, e.ID)
-	default:
-		notice.On, notice.Title = home.NotifyRefused, "An effect was refused"
-		notice.Text = fmt.Sprintf("%s%s was refused (%s): %s", e.Operation(), who, e.Refused.Reason, e.ID)
-	}
-	return notice, 0
+	return fmt.Sprintf(" to receiver %d", slices.Index(n.Config.Receivers, n.NotifyConfig)+1)
 }

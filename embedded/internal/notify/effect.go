@@ -1,0 +1,145 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	timeLayout = "2006-01-02 15:04 UTC"
+	// maxResourceChars limits a resource in a message, so that a summary can show several.
+	maxResourceChars = 200
+)
+
+// noticeForEvent returns the notice for an event. If it is too early to decide, it returns how long
+// to wait before trying again instead. If the effect no longer needs attention, it returns nil and
+// 0.
+func (n *subscriber) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
+	// The consumer may still deliver events that earlier settings selected.
+	if !slices.Contains(n.triggers, ev.Type) {
+		return nil, 0
+	}
+	if d, ok := ev.Data.(events.Paused); ok {
+		return n.noticeForPause(ev, d), 0
+	}
+	if d, ok := ev.Data.(events.Settled); ok && d.Outcome != events.OutcomeNoEffect {
+		return nil, 0
+	}
+	s := n.State()
+	e := s.Effect(ev.EffectID)
+	var notice *Notice
+	switch {
+	case ev.Type == events.TypeContradicted: // reported at once, even if it has been closed since
+		notice = &Notice{On: home.NotifyContradicted, Title: "An effect was contradicted",
+			Text: fmt.Sprintf("New evidence contradicts the record of %s in tenant %s. The alarm stays open until an operator corrects or acknowledges the effect: %s", ev.Operation, ev.Tenant, ev.EffectID)}
+	case s.Head().Time < ev.Time, e == nil && s.Unread() != nil: // The feed can be ahead of this node's state.
+		return nil, minBackoff
+	case e != nil:
+		notice = n.describeEffect(s, e, ev.Type)
+	}
+	if notice == nil {
+		return nil, 0
+	}
+	if notice.On == home.NotifyApproval || notice.On == home.NotifyUnknown {
+		since := ev.Time
+		if ev.Type == events.TypeApproved {
+			since = e.CreatedAt
+		}
+		if left := time.Duration(n.MinAge) - n.Now().Sub(since); left > 0 {
+			return nil, left
+		}
+	}
+	notice.EffectID, notice.Operation, notice.At, notice.Link = ev.EffectID, ev.Operation, ev.Time, n.Link("/effects/"+string(ev.EffectID))
+	if n.Details && e != nil {
+		n.addDetails(notice, e)
+	}
+	return notice, 0
+}
+
+// describeEffect returns the kind, title and text of the notice for an effect that has had an event
+// of the given type. It returns nil if the effect does not need this receiver's attention.
+func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, event events.Type) *Notice {
+	what := fmt.Sprintf("%s from %s", e.Operation(), e.Actor())
+	switch {
+	case (event == events.TypePrepared || event == events.TypeApproved) && e.State == wire.StatePrepared:
+		return n.describeWaiting(s, e, what)
+	case event == events.TypeUnknown && e.State == wire.StateUnknown:
+		return &Notice{On: home.NotifyUnknown, Title: "An effect may have happened",
+			Text: fmt.Sprintf("The outcome of %s is unknown, and its budget stays reserved until the effect is settled: %s", what, e.ID)}
+	}
+	var notice *Notice
+	if why := describeUnsent(e, event); why != "" && n.isEnabled(home.NotifyUnsent) && n.hasSigner(s, e) {
+		notice = &Notice{On: home.NotifyUnsent, Title: "An approved effect was not sent", Text: fmt.Sprintf("%s was approved, but %s: %s", what, why, e.ID)}
+	}
+	// A receiver of both kinds gets one message, of the kind that earlier versions sent.
+	if event == events.TypeRefused && e.State == wire.StateRefused && e.Refused.Reason != events.ReasonWithdrawn && n.isEnabled(home.NotifyRefused) {
+		notice = cmp.Or(notice, &Notice{Title: "An effect was refused", Text: fmt.Sprintf("%s was refused (%s): %s", what, e.Refused.Reason, e.ID)})
+		notice.On = home.NotifyRefused
+	}
+	return notice
+}
+
+func (n *subscriber) describeWaiting(s *aggregate.State, e *aggregate.Effect, what string) *Notice {
+	notice, needs := &Notice{On: home.NotifyApproval, Title: "An effect is awaiting approval"}, "needs approval"
+	if n.Groups != "" && !slices.ContainsFunc(s.AwaitedApprovers(e, n.Now()), n.hasMember) {
+		return nil
+	}
+	if p := s.View(e, n.Now()).Permit; p != nil && p.Approvals != nil && len(*p.Approvals) > 0 {
+		notice.Title, needs = "An effect is awaiting another approval", fmt.Sprintf("has %d of %d approvals, and needs the rest", len(*p.Approvals), p.Needed)
+	}
+	notice.Text = fmt.Sprintf("%s %s by %s: %s", what, needs, e.ExpiresAt().Time().Format(timeLayout), e.ID)
+	return notice
+}
+
+// describeUnsent explains why an approved effect has not been sent, if the given event is the cause.
+// It names only error codes, because a refusal's message can contain an amount or a resource.
+func describeUnsent(e *aggregate.Effect, event events.Type) string {
+	switch {
+	case e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval:
+	case event == events.TypeAdmissionRefused && e.State == wire.StatePermitted && e.NotAdmitted != nil:
+		return fmt.Sprintf("has not been sent (%s). The approval expires at %s, unless the cause is removed and the producer repeats its request before then",
+			e.NotAdmitted.Code, e.ExpiresAt().Time().Format(timeLayout))
+	case event == events.TypeRefused && e.State == wire.StateRefused:
+		return fmt.Sprintf("ended without being sent (%s)", e.Refused.Reason)
+	case event == events.TypeSettled && e.Settled != nil && e.Claim == nil:
+		return fmt.Sprintf("ended without being sent (%s)", e.Settled.Reason)
+	case event == events.TypeSettled && e.Settled != nil && e.Unknown == nil:
+		return fmt.Sprintf("the attempt to send it had no effect (%s)", e.Settled.Reason)
+	}
+	return ""
+}
+
+// hasMember reports whether u belongs to one of the receiver's groups. Groups of the same name in
+// different tenants are unrelated (invariant N7).
+func (n *subscriber) hasMember(u events.User) bool {
+	return slices.ContainsFunc(u.Groups, func(g string) bool { return slices.Contains(n.Groups.All(), string(u.Tenant)+"/"+g) })
+}
+
+// hasSigner reports whether a member of the receiver's groups has approved a permitted effect. It is
+// always true for a receiver without groups.
+func (n *subscriber) hasSigner(s *aggregate.State, e *aggregate.Effect) bool {
+	isMember := func(name events.Actor) bool {
+		u, _ := s.User(name)
+		return n.hasMember(u)
+	}
+	return n.Groups == "" || isMember(e.Permit.Authorization.Approver) || slices.ContainsFunc(e.Approvals, func(a aggregate.Approval) bool { return isMember(a.Approver) })
+}
+
+// addDetails adds the amount and the resource. The resource comes last and stays on one line, so
+// that it cannot pass for another part of the message.
+func (n *subscriber) addDetails(notice *Notice, e *aggregate.Effect) {
+	resource := []rune(e.Prepared.Binding.Resource)
+	if len(resource) > maxResourceChars {
+		resource = append(resource[:maxResourceChars], '…')
+	}
+	notice.Amount, notice.Resource = n.Units.FormatCost(e.Prepared.Binding.MaxCost), policy.Legible(string(resource))
+	notice.Text += "\nAmount: " + notice.Amount + "\nResource: " + notice.Resource
+}
