@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/ssotest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -157,6 +158,28 @@ func TestStandbyConsoleForwardsCommandsToLeader(t *testing.T) {
 
 	x.failOver(t, writer, standby) // the session remains valid after the failover
 	checkContains(t, operator.fetch("/act", revoke), "too_late")
+}
+
+// The first sign-in pins an account on every node, even if it happens on a standby.
+func TestAccountIsPinnedOnEveryNode(t *testing.T) {
+	t.Parallel()
+	_, writer, standby := startLeaderAndStandby(t, newService(t))
+	if _, _, err := writer.openHome().AddUser(home.NewUser{Principal: "ana", Role: events.RoleAuditor, Email: "ana@example.org"}); err != nil {
+		t.Fatal(err)
+	}
+	writer.reload()
+	p := ssotest.New(t)
+	signIn := func(r *fixture, subject string) string {
+		r.stop()
+		settings, _ := os.ReadFile(filepath.Join(r.dir, "effectd.yaml")) // a node that has joined may have none
+		r.writeFile("effectd.yaml", string(settings)+"\nconsole: {oidc: "+p.Settings("")+"}\n")
+		r.opts.Console = "127.0.0.1:0"
+		r.start()
+		p.Set(ssotest.As(subject, "ana@example.org"))
+		return newBrowser(r).fetch("/sign-in/oidc", nil)
+	}
+	checkContains(t, signIn(standby, "1"), "Signed in as <b>ana</b>", "standby: it serves reads")
+	checkContains(t, signIn(writer, "2"), "another account has signed in")
 }
 
 // If the console's address has changed, the node logs a warning at startup that lists the users

@@ -1,13 +1,17 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/porttest"
 )
 
 // The owner invites an approver, the approver registers a passkey, and the owner later removes the
@@ -35,6 +39,27 @@ func TestPasskeyInviteAndRemoval(t *testing.T) {
 	effectd(t, "user", "remove-passkey", "approver", "another", "--data", dir).want(t, 1).wantStderr(t, "0 passkeys")
 	effectd(t, "user", "remove-passkey", "approver", phone.ID[:8], "--data", dir).want(t, 0)
 	effectd(t, "user", "remove-passkey", "approver", "--data", dir).want(t, 0).wantStderr(t, "does not have any passkeys")
+	effectd(t, "verify", "--data", dir).want(t, 0)
+}
+
+// The owner adds a user for single sign-on, and can still sign in on the node's machine while the
+// provider is down.
+func TestRequiredSingleSignOnLeavesLocalLink(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	settings := fmt.Sprintf("console: {oidc: {issuer: 'http://127.0.0.1:%d', client_id: a, client_secret: b, required: true}}\n", porttest.Free(t))
+	if err := os.WriteFile(filepath.Join(dir, "effectd.yaml"), []byte(settings), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	serve(t, dir, "--console", "127.0.0.1:0")
+	effectd(t, "user", "add", "ana", "--role", "auditor", "--email", "Ana@example.org", "--data", dir).want(t, 0)
+	effectd(t, "user", "add", "twin", "--role", "auditor", "--email", "ana@example.org", "--data", dir).want(t, 1).wantStderr(t, "main/ana has the same address")
+	if r := effectd(t, "user", "list", "--data", dir).want(t, 0); !strings.Contains(r.out, "ana@example.org") || strings.Contains(r.out, "twin") {
+		t.Errorf("users = %s, want only Ana's address", r.out)
+	}
+	registerPasskeyOnPhone(t, strings.TrimSpace(effectd(t, "user", "invite", "ana", "--data", dir).want(t, 0).out))
+	at, _, _ := strings.Cut(effectd(t, "console", "--data", dir).want(t, 0).out, "/sign-in/")
+	effectd(t, "console", "--url", at, "--nkey", filepath.Join(dir, "keys", "operator.nk")).want(t, 1).wantStderr(t, "requires single sign-on")
 	effectd(t, "verify", "--data", dir).want(t, 0)
 }
 

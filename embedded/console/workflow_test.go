@@ -154,6 +154,11 @@ func TestPagesAreAccessible(t *testing.T) {
 	b.run(chromedp.Click("#do-settle summary"), chromedp.Click("input[value=failed]"), chromedp.SendKeys("[name=source]", "bank"), chromedp.SendKeys("[name=reference]", "7"))
 	b.click("#do-settle button")
 	check("the review of a settlement")
+	b.fixture, _ = newSSOFixture(t, "")
+	for _, path := range []string{"/sign-in/oidc/callback", "/sign-in/registered", b.invite("finn")} {
+		b.visit(path)
+		check(path + " with single sign-on")
+	}
 	if len(axe) == 0 {
 		t.Skip("needs axe-core in bin: .ci/run installs it")
 	}
