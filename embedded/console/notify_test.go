@@ -103,7 +103,7 @@ func TestGroupsAreNotifiedOfTheirApprovals(t *testing.T) {
 	})
 	x := w.pay("shop", "r", "1", "acme\nAmount: USD 1.00", 250_000)
 	got := m.await("finance", x, "needs approval")
-	if want := `account/acme\u{a}Amount: USD 1.00`; got.Amount != "USD 2,500.00" || got.Resource != want || !strings.HasSuffix(got.Text, "\nAmount: USD 2,500.00\nResource: "+want) {
+	if want := `account/acme%0AAmount: USD 1.00`; got.Amount != "USD 2,500.00" || got.Resource != want || !strings.HasSuffix(got.Text, "\nAmount: USD 2,500.00\nResource: "+want) {
 		t.Errorf("message = %+v, want USD 2,500.00 and %s", got, want)
 	}
 	m.await("legal", x, "needs approval")
@@ -136,11 +136,16 @@ func TestGroupsAreNotifiedOfTheirApprovals(t *testing.T) {
 	if _, err := w.clientAs("operator").Resume(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{Operation: "charge"}}); err != nil {
 		t.Fatal(err)
 	}
-	small := w.pay("shop", "r", "2", "bob", 6000)
+	w.openTask("small", 100)
+	small := w.pay("small", "r", "2", "bob", 6000)
 	for _, receiver := range []string{"all", "finance", "legal", "marketing"} {
 		m.await(receiver, small, "needs approval")
 	}
-	for receiver, want := range map[string]int{"all": 5, "finance": 5, "legal": 6, "marketing": 1, "other": 0} {
+	mark := w.newPasskeyApprover("mark")
+	mark.sign(mark.getSigningPage(small))
+	m.await("all", small, "has not been sent (budget_exceeded)")
+	m.await("marketing", small, "has not been sent (budget_exceeded)")
+	for receiver, want := range map[string]int{"all": 6, "finance": 5, "legal": 6, "marketing": 2, "other": 0} {
 		all := m.messages(receiver)
 		if text := fmt.Sprint(all); len(all) != want || receiver != "finance" && (strings.Contains(text, "acme") || strings.Contains(text, "USD")) {
 			t.Errorf("%s received %+v, want %d messages, with details only for finance", receiver, all, want)

@@ -22,7 +22,7 @@ import (
 var refreshPattern = regexp.MustCompile(`http-equiv="refresh" content="0; url=([^"]*)"`)
 
 // A session from single sign-on works only within an hour of the provider's last confirmation
-// (invariant C13).
+// (invariant C14).
 func TestSessionIsCheckedHourly(t *testing.T) {
 	t.Parallel()
 	w, p, ana := rehearsal.New(), ssotest.New(t), ssotest.As("1", "ana@example.org")

@@ -24,7 +24,7 @@ const (
 
 	attemptTTL = 10 * time.Minute // how long a person may take at the provider
 	// A session from single sign-on is suspended once the provider has not confirmed it for
-	// maxUnchecked (invariant C13). The check begins at the first navigation after recheckAfter, so
+	// maxUnchecked (invariant C14). The check begins at the first navigation after recheckAfter, so
 	// that a form which has just been opened can still be submitted.
 	recheckAfter = 30 * time.Minute
 	maxUnchecked = time.Hour

@@ -196,7 +196,7 @@ func TestSingleSignOnAcceptsOnlyProvenIdentities(t *testing.T) {
 }
 
 // With required single sign-on, a passkey still approves but no longer signs in. The session itself
-// does neither (invariant C13), and the provider is not needed to pay.
+// does neither (invariant C14), and the provider is not needed to pay.
 func TestRequiredSingleSignOn(t *testing.T) {
 	t.Parallel()
 	w, p := newSSOFixture(t, "")

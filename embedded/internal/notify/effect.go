@@ -33,6 +33,9 @@ func (n *subscriber) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	if d, ok := ev.Data.(events.Settled); ok && d.Outcome != events.OutcomeNoEffect {
 		return nil, 0
 	}
+	if d, ok := ev.Data.(events.Permitted); ok && d.Permit.Authorization.Kind != events.AuthorizationApproval {
+		return nil, 0
+	}
 	s := n.State()
 	e := s.Effect(ev.EffectID)
 	var notice *Notice
@@ -76,7 +79,7 @@ func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, eve
 			Text: fmt.Sprintf("The outcome of %s is unknown, and its budget stays reserved until the effect is settled: %s", what, e.ID)}
 	}
 	var notice *Notice
-	if why := describeUnsent(e, event); why != "" && n.isEnabled(home.NotifyUnsent) && n.hasSigner(s, e) {
+	if why := describeUnsent(s, e, event); why != "" && n.isEnabled(home.NotifyUnsent) && n.hasSigner(s, e) {
 		notice = &Notice{On: home.NotifyUnsent, Title: "An approved effect was not sent", Text: fmt.Sprintf("%s was approved, but %s: %s", what, why, e.ID)}
 	}
 	// A receiver of both kinds gets one message, of the kind that earlier versions sent.
@@ -101,9 +104,12 @@ func (n *subscriber) describeWaiting(s *aggregate.State, e *aggregate.Effect, wh
 
 // describeUnsent explains why an approved effect has not been sent, if the given event is the cause.
 // It names only error codes, because a refusal's message can contain an amount or a resource.
-func describeUnsent(e *aggregate.Effect, event events.Type) string {
+func describeUnsent(s *aggregate.State, e *aggregate.Effect, event events.Type) string {
 	switch {
 	case e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval:
+	case event == events.TypePermitted && e.State == wire.StateAdmitted && s.PauseOf(e) != nil:
+		return fmt.Sprintf("has not been sent (paused). The approval expires at %s, unless an operator resumes sending before then",
+			e.ExpiresAt().Time().Format(timeLayout))
 	case event == events.TypeAdmissionRefused && e.State == wire.StatePermitted && e.NotAdmitted != nil:
 		return fmt.Sprintf("has not been sent (%s). The approval expires at %s, unless the cause is removed and the producer repeats its request before then",
 			e.NotAdmitted.Code, e.ExpiresAt().Time().Format(timeLayout))

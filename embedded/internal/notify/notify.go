@@ -96,7 +96,7 @@ func (n *subscriber) triggerEvents() (all []events.Type) {
 		home.NotifyRefused:      {events.TypeRefused},
 		home.NotifyPause:        {events.TypePaused},
 		home.NotifyContradicted: {events.TypeContradicted},
-		home.NotifyUnsent:       {events.TypeAdmissionRefused, events.TypeRefused, events.TypeSettled},
+		home.NotifyUnsent:       {events.TypePermitted, events.TypeAdmissionRefused, events.TypeRefused, events.TypeSettled},
 	} {
 		if n.isEnabled(kind) {
 			all = append(all, types...)
@@ -154,6 +154,9 @@ func (n *subscriber) reportEffects(ctx context.Context) {
 	}
 	if len(subjects) == 0 {
 		return
+	}
+	if users := n.State().Users(); n.Groups != "" && len(users) > 0 && !slices.ContainsFunc(users, n.hasMember) {
+		n.Logger.Warn("a receiver of notifications gets nothing until a user belongs to one of its groups; check notify.groups in effectd.yaml", "groups", n.Groups)
 	}
 	defer func() { // the next leader posts the remaining notifications
 		n.to.resetFailures()
