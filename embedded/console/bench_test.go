@@ -93,7 +93,7 @@ func BenchmarkPages(b *testing.B) {
 		{"approvals", "operator", "/approvals"}, {"tasks", "operator", "/tasks"}, {"task", "operator", "/task?id=company"},
 		{"operations", "operator", "/operations"}, {"operation", "operator", "/operations/op00"}, {"pause", "operator", "/pause?scope=tenant:"},
 		{"approver", "approver", "/"}, {"inbox", "approver", "/approvals"}, {"sign", "approver", "/approvals/sign?" + batch.Encode()},
-		{"log", "auditor", "/log"}, {"policy", "auditor", "/policy"},
+		{"log", "auditor", "/log"}, {"policy", "auditor", "/policy"}, {"export", "auditor", "/effects.csv"},
 	} {
 		user := w.newSignedInBrowser(page.who)
 		b.Run(page.name, func(b *testing.B) {
