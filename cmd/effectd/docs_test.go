@@ -93,8 +93,10 @@ func TestArchitecturePageMatchesSourceTree(t *testing.T) {
 func TestCitedSpecSectionsExist(t *testing.T) {
 	t.Parallel()
 	sections := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^## ([0-9]+) `).FindAllStringSubmatch(readDocPage(t, "specification.md"), -1) {
-		sections[m[1]] = true
+	for _, part := range []string{"model", "processing", "rules", "storage", "interfaces"} {
+		for _, m := range regexp.MustCompile(`(?m)^## ([0-9]+) `).FindAllStringSubmatch(readDocPage(t, "specification/"+part+".md"), -1) {
+			sections[m[1]] = true
+		}
 	}
 	cited := 0
 	for path, text := range readGoFiles(t) {
