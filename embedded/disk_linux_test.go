@@ -102,9 +102,9 @@ func TestNodeRecoversFromFullDisk(t *testing.T) {
 			return err == nil && len(s.Troubles) > 0
 		})
 		if !kill {
+			// The node restarts its NATS server at some point after this, so a new connection could
+			// be refused. The producers keep their client, which reconnects.
 			freeSpace()
-			end()
-			end = l.attach(l.fixture, p) // producers retry requests that got no reply
 			awaitSends("again")
 		}
 		p.kill()

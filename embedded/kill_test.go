@@ -102,7 +102,9 @@ func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run str
 			case "":
 				if done = err == nil; done {
 					known.add(&e)
-				} // otherwise there was no reply, so retry the request
+				} else {
+					<-time.After(5 * time.Millisecond) // a disconnected client fails at once
+				}
 			case wire.LedgerUnavailable, wire.CommitUnknown, wire.WaitTimeout:
 			case wire.CapacityExhausted: // the disk was full a moment ago
 				<-time.After(50 * time.Millisecond)
