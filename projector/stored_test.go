@@ -94,7 +94,7 @@ func TestDivergenceIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if tables["effect"] != 1 || tables["task"] != 1 || uint64(tables["traces"]) != b.Seq()-wrong+1 ||
-		tables["spending by effect"] != 1 || len(tables) != 6 {
+		tables["spending by effect"] != 1 || len(tables) != 7 {
 		t.Errorf("rows that differ: %v", tables)
 	}
 	if err := a.Compare(t.Context(), w.forEachEntry, func(d RowDifference) { t.Errorf("%+v", d) }); err != nil {

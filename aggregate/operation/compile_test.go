@@ -172,7 +172,7 @@ func TestCompileErrors(t *testing.T) {
 		{"list for text", "description: Charge a card account.", "description: [a]", 3, "description", "must be a string, got a list"},
 		{"bad duration", "expires: 10m", "expires: 10 minutes", 12, "expires", "duration"},
 		{"number for duration", "expires: 10m", "expires: 600", 12, "expires", "duration"},
-		{"duration too long", "expires: 10m", "expires: 721h", 12, "expires", "720h"},
+		{"duration too long", "expires: 10m", "expires: 721h", 12, "expires", "30d"},
 		{"negative duration", "expires: 10m", "expires: -1m", 12, "expires", "must be"},
 		{"timeout too short", "timeout: 2s", "timeout: 1us", 13, "timeout", "must be"},
 		{"timeout too long", "timeout: 2s", "timeout: 11m", 13, "timeout", "must be"},
