@@ -54,6 +54,9 @@ func (cn consoleNode) Fresh(ctx context.Context) { _ = cn.node.queries.Fresh(ctx
 // Now implements [console.Node].
 func (cn consoleNode) Now() events.Instant { return cn.node.ledger.Instant() }
 
+// IsTrusted implements [console.Node].
+func (cn consoleNode) IsTrusted() bool { return cn.node.ledger.Distrusted() == "" }
+
 // Health implements [console.Node].
 func (cn consoleNode) Health(c aggregate.Caller) console.Health {
 	n, v := cn.node, cn.node.healthSnapshot()

@@ -35,6 +35,8 @@ type Node interface {
 	Fresh(ctx context.Context)
 	// Now returns the ledger time.
 	Now() events.Instant
+	// IsTrusted reports whether the node trusts the log.
+	IsTrusted() bool
 	// Health returns the problems that the user may see.
 	Health(aggregate.Caller) Health
 	// Await blocks until State includes entry seq. It returns an error if that can never happen.

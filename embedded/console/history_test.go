@@ -30,6 +30,7 @@ func (n fakeNode) State() *aggregate.State                 { return n.World.Stat
 func (n fakeNode) Fresh(context.Context)                   {}
 func (n fakeNode) Now() events.Instant                     { return n.At }
 func (n fakeNode) Ask(endpoint.Request) (any, *wire.Error) { return 1, nil }
+func (n fakeNode) IsTrusted() bool                         { return true }
 func (n fakeNode) Health(aggregate.Caller) Health          { return Health{} }
 func (n fakeNode) Read(_ context.Context, from uint64, _ int) ([]events.Stored, error) {
 	return n.Entries[min(int(from)-1, len(n.Entries)):], nil

@@ -54,9 +54,11 @@ func samePageURL(r *http.Request, query string) string {
 }
 
 // sanitizeLocalPath returns path if a browser would resolve it within the console, and "/"
-// otherwise.
+// otherwise. Browsers drop tabs and line breaks, and read a backslash as a slash. [http.Redirect] also
+// resolves ".." within a fragment.
 func sanitizeLocalPath(path string) string {
-	if _, err := url.Parse(path); err != nil || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.Contains(path, `\`) {
+	isUnsafe := func(r rune) bool { return r < ' ' || r == 0x7f || r == '\\' || r == '#' }
+	if _, err := url.Parse(path); err != nil || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.ContainsFunc(path, isUnsafe) {
 		return "/"
 	}
 	return path

@@ -57,7 +57,7 @@ func (c *Console) grantee(s *aggregate.State, g grant) (events.User, bool) {
 	case !known || u.PublicKey != g.Key || u.Expired(c.node.Now()):
 		return u, false
 	case g.isFromSSO():
-		return u, c.provider != nil && c.provider.Config().Issuer == g.Account.Issuer && s.PinnedAccount(u) == g.Account
+		return u, c.provider != nil && c.node.IsTrusted() && c.provider.Config().Issuer == g.Account.Issuer && s.PinnedAccount(u) == g.Account
 	case c.isSSORequired():
 		return u, g.IsLocal
 	}

@@ -196,6 +196,10 @@ func (c *Console) finishSSO(w http.ResponseWriter, r *http.Request) {
 
 // identify returns the user who has an identity's email address, and pins the account to that user.
 func (c *Console) identify(r *http.Request, id sso.Identity) (events.User, error) {
+	if !c.node.IsTrusted() {
+		return events.User{}, errors.New("the ledger is not trusted, so its list of users may be out of date; an operator can sign in " +
+			"with effectd console on the node's machine")
+	}
 	c.node.Fresh(r.Context())
 	user, known := c.node.State().UserWithEmail(id.Email)
 	if !known || user.Expired(c.node.Now()) {

@@ -176,7 +176,7 @@ func TestSingleSignOnAcceptsOnlyProvenIdentities(t *testing.T) {
 	checkResponse(t, "replayed response", status, http.StatusForbidden, text, "already been used")
 	status, text = b.get(b.visitProvider(p, ana, "") + "&iss=https://id.example.org")
 	checkResponse(t, "another provider's response", status, http.StatusForbidden, text, "another provider")
-	for _, next := range []string{"https://example.org/", "//example.org", `/\example.org`, "/\t/example.org", "/a/..//example.org", "javascript:1"} {
+	for _, next := range []string{"https://example.org/", "//example.org", `/\example.org`, "/\t/example.org", "/a/..//example.org", "/#/../\t/example.org", "javascript:1"} {
 		if b.get(b.visitProvider(p, ana, next)); b.location != "/" && b.location != "/example.org" {
 			t.Errorf("next=%q redirected to %q, want a page of the console", next, b.location)
 		}
@@ -193,6 +193,18 @@ func TestSingleSignOnAcceptsOnlyProvenIdentities(t *testing.T) {
 		status, text = b.get(b.visitProvider(p, as, ""))
 		checkResponse(t, what+" with trust_email", status, http.StatusForbidden, text)
 	}
+}
+
+// A log that was rolled back can contain a user who has been removed since.
+func TestUntrustedLedgerRefusesSingleSignOn(t *testing.T) {
+	t.Parallel()
+	w, p := newSSOFixture(t, "")
+	b := w.newSSOBrowser(p, ana)
+	b.wantUser("while the ledger is trusted", "ana")
+	w.node.Distrust("distrusted by the test")
+	b.wantUser("an earlier session", "")
+	status, text := b.get(b.visitProvider(p, ana, ""))
+	checkResponse(t, "a new sign-in", status, http.StatusForbidden, text, "not trusted")
 }
 
 // With required single sign-on, a passkey still approves but no longer signs in. The session itself
