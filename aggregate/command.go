@@ -225,6 +225,8 @@ type (
 		// Cost is the cost in the units that the operator states. Other units get their default.
 		Cost        events.Amounts
 		ProviderRef string
+		// UnchangedSince is the position at which the operator reviewed the effect, or zero.
+		UnchangedSince events.Position
 	}
 	// Acknowledge records that an operator accepts the risk of an unknown effect, or closes its
 	// alarms. An acknowledgement proves nothing about the outcome.

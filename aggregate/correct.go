@@ -19,6 +19,8 @@ type Correct struct {
 	ReleaseKey bool
 	Evidence   events.Evidence
 	Signed     *policy.Signed
+	// UnchangedSince is the position at which the operator reviewed the effect, or zero.
+	UnchangedSince events.Position
 }
 
 // A Correction is one correction of an effect's cost, with the time at which it was logged.
@@ -63,6 +65,9 @@ func (c Correct) decide(t *draft) *wire.Error {
 	if statement.Number != n+1 {
 		return wire.FieldError(wire.RevisionMismatch, "statement", fmt.Sprintf("the statement is for correction %d, but the effect's next "+
 			"correction is number %d; read the effect again, and sign a new statement if you still need the correction", statement.Number, n+1))
+	}
+	if refusal := e.CheckUnchanged(c.UnchangedSince); refusal != nil {
+		return refusal
 	}
 	if refusal := c.checkCost(e); refusal != nil {
 		return refusal

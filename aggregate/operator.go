@@ -27,6 +27,9 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if e.State == wire.StateSettled && !completable && e.isConsistentWith(result) {
 		return c.replyToRepeat(t, e, result)
 	}
+	if refusal := e.CheckUnchanged(c.UnchangedSince); refusal != nil {
+		return refusal
+	}
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
 	}
@@ -58,6 +61,16 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	t.d.Repeat = true
 	t.settleWithEvidence(e, c.Actor(), result, as)
 	return nil
+}
+
+// CheckUnchanged refuses an operator's decision if the effect has an event after the position at
+// which it was reviewed. Such an event can be a resubmission or new evidence, and a decision that
+// ignored it could release the business key of a payment that was made. A zero position passes.
+func (e *Effect) CheckUnchanged(since events.Position) *wire.Error {
+	if since.IsZero() || !since.Less(e.Position) {
+		return nil
+	}
+	return wire.StaleReview()
 }
 
 // checkValues checks the cost and the provider reference that the operator states.

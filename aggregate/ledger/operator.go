@@ -18,8 +18,9 @@ func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.Settl
 	if refusal != nil {
 		return nil, refusal
 	}
+	reviewed, _ := events.ParsePosition(r.UnchangedSince) // zero if it is absent
 	return e.doAndReply(ctx, c, aggregate.SettleByOperator{Caller: c, EffectID: r.EffectID, Outcome: r.Outcome, Evidence: evidence,
-		Cost: r.Cost, ProviderRef: r.ProviderRef, Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
+		Cost: r.Cost, ProviderRef: r.ProviderRef, UnchangedSince: reviewed, Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
 }
 
 // correct records an operator's correction of the cost of a settled effect.
@@ -28,8 +29,9 @@ func (e *Endpoints) correct(ctx context.Context, c aggregate.Caller, r wire.Corr
 	if refusal != nil {
 		return nil, refusal
 	}
+	reviewed, _ := events.ParsePosition(r.UnchangedSince) // zero if it is absent
 	return e.doAndReply(ctx, c, aggregate.Correct{Caller: c, EffectID: r.EffectID, Cost: r.Cost, ReleaseKey: r.ReleaseKey, Evidence: evidence,
-		Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
+		UnchangedSince: reviewed, Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
 }
 
 // optionalSignature returns the signed statement of a request, or nil if the request has none.

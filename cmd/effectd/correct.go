@@ -79,13 +79,8 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 	if err := e.confirm(c.Yes, func(p *page) { printCorrection(p, &s, &x, r.Evidence) }); err != nil {
 		return err
 	}
-	// The correction closes every open contradiction, so none may have arrived during the prompt.
-	current, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID})
-	if err != nil {
-		return err
-	}
-	if len(current.Contradicted) != len(x.Contradicted) || (current.Completion == nil) != (x.Completion == nil) {
-		return explainCorrection(wire.NewError(wire.RevisionMismatch, "nothing was signed, because new evidence arrived for the effect"))
+	if !c.Yes {
+		r.UnchangedSince = x.Position.String()
 	}
 	s.IssuedAt = events.InstantOf(e.now())
 	signed, err := who.Sign(s.Text())

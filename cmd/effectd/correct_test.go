@@ -62,7 +62,7 @@ func TestOtherReferenceIsAcknowledged(t *testing.T) {
 	b.do("acknowledge", paid, "--reason", "credit note 7").want(t, 0).wantStdout(t, "(closed)", "credit note 7")
 	b.do("list", "--contradicted").want(t, 0).wantStdout(t, "no effects")
 
-	// A correction is not signed if a contradiction arrives during the prompt.
+	// A correction is not recorded if a contradiction arrives during the prompt.
 	answer, answers := io.Pipe()
 	defer answers.Close()
 	prompt := invocation{}.startInBackground(t, answer, nopWriteCloser{io.Discard}, withEvidence("1", "correct", paid, "--cost", "usd_cents=10", "--data", b.dir)...)
@@ -71,7 +71,7 @@ func TestOtherReferenceIsAcknowledged(t *testing.T) {
 	if _, err := io.WriteString(answers, "yes\n"); err != nil {
 		t.Fatal(err)
 	}
-	cmdResult{code: prompt.wait(t), err: prompt.errs.String()}.want(t, 1).wantStderr(t, "new evidence arrived")
+	cmdResult{code: prompt.wait(t), err: prompt.errs.String()}.want(t, 1).wantStderr(t, "has changed since it was reviewed")
 	b.do("list", "--contradicted").want(t, 0).wantStdout(t, paid)
 	b.close(1)
 }

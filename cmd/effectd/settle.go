@@ -73,6 +73,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 	request := wire.SettleRequest{EffectID: id, Outcome: events.Outcome(c.Outcome), Evidence: evidence, Cost: cost, ProviderRef: c.ProviderRef}
 	// An operator who may settle but not observe can still send an unsigned settlement.
 	x, unseen := l.Get(e.ctx, wire.GetRequest{EffectID: id})
+	var wasReviewed bool
 	switch {
 	case c.Sign || words.ForecastSettlement(&x, request.Outcome, request.Cost).NeedsSignature:
 		if unseen != nil {
@@ -81,12 +82,19 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 		if err := c.sign(e, l, who, &x, &request); err != nil {
 			return err
 		}
+		wasReviewed = !c.Yes
 	case unseen == nil && !e.json:
 		e.notePage(func(p *page) { printSettlementForecast(p, &x, request.Outcome, request.Cost) })
 		if isOpen(&x) {
 			if err := (yesFlag{c.Yes}).ask(e, "Record this outcome?", func(*page) {}); err != nil {
 				return err
 			}
+			wasReviewed = yesFlag{c.Yes}.asks(e)
+		}
+	}
+	if wasReviewed {
+		if request.UnchangedSince, err = unchangedSince(e, l, &x); err != nil {
+			return err
 		}
 	}
 	x, err = l.Settle(e.ctx, request)
@@ -94,6 +102,20 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 		defer c.warnAboutDefaultCost(e, &x)
 	}
 	return e.showEffect(&x, markOutcomeUnknown(err), false)
+}
+
+// unchangedSince returns the position with which the ledger refuses a decision if x has changed during
+// the prompt. Before log format 4, the leader may not accept that member, so x is read again instead.
+func unchangedSince(e *env, l *client.Client, x *wire.Effect) (string, error) {
+	status, err := l.Status(e.ctx)
+	if err != nil || status.Format >= 4 {
+		return x.Position.String(), err
+	}
+	current, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID})
+	if err == nil && current.UpdatedAt != x.UpdatedAt {
+		return "", wire.StaleReview()
+	}
+	return "", err
 }
 
 // warnAboutDefaultCost warns if x is charged for a failure only because --cost was omitted.

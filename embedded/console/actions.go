@@ -113,8 +113,9 @@ type confirmActionPage struct {
 	Form        url.Values
 	Items       []*wire.Effect
 	Held        events.Amounts
-	Remaining   int // number of selected effects in excess of maxBulkEffects
-	Unsupported int // number of selected effects on which the action is not possible
+	Reviewed    events.Position // the end of the log before the effects were read
+	Remaining   int             // number of selected effects in excess of maxBulkEffects
+	Unsupported int             // number of selected effects on which the action is not possible
 }
 
 func (v *userRequest) newRoleError() *wire.Error {
@@ -139,7 +140,7 @@ func (v *userRequest) handleAction() {
 		v.applyAction(d, events.EffectID(ids[0]), form)
 		return
 	}
-	body := confirmActionPage{action: d, Form: form}
+	body := confirmActionPage{action: d, Form: form, Reviewed: v.state().Head().Last}
 	if refusal := v.loadSelection(&body); refusal != nil {
 		v.renderRefusal(refusal)
 		return
@@ -151,9 +152,18 @@ func (v *userRequest) handleAction() {
 	v.showPage("results", page{Title: d.Label, Here: "/effects", Body: newResultsPage(d.Label, d.Verb, v.applyBulkAction(d, body.Items, form))})
 }
 
+// perform sends an action's request. An acknowledgement closes every open contradiction, so it is
+// not sent if the page may have lacked one.
+func (v *userRequest) perform(d *action, id events.EffectID, form url.Values) (*wire.Effect, *wire.Error) {
+	if stale := v.checkUnchanged(id); stale != nil && d.Verb == wire.EffectAcknowledge && v.state().Effect(id).OpenContradictions() > 0 {
+		return nil, stale
+	}
+	return call[*wire.Effect](v, d.Verb, d.request(id, form))
+}
+
 // applyAction applies an action to one effect and redirects to the effect's page.
 func (v *userRequest) applyAction(d *action, id events.EffectID, form url.Values) {
-	x, refusal := call[*wire.Effect](v, d.Verb, d.request(id, form))
+	x, refusal := v.perform(d, id, form)
 	if refusal != nil {
 		v.returnToEffect(id, false, describeRefusal(v.units, refusal))
 		return
@@ -247,7 +257,7 @@ func (v *userRequest) applyBulkAction(d *action, items []*wire.Effect, form url.
 		}
 		all.Go(func() {
 			defer func() { <-sem }()
-			updated, refusal := call[*wire.Effect](v, d.Verb, d.request(x.EffectID, form))
+			updated, refusal := v.perform(d, x.EffectID, form)
 			if refusal != nil {
 				updated = x
 			}

@@ -233,6 +233,38 @@ func TestCorrectionIsReviewedAndSigned(t *testing.T) {
 	}
 }
 
+// A confirmation is refused if the effect has changed since its page was shown. Each of these
+// decisions would otherwise release the key of a paid invoice, or close an alarm that nobody has seen.
+func TestStaleReviewIsRefused(t *testing.T) {
+	t.Parallel()
+	const stale = "has changed since it was reviewed"
+	w := newPayoutFixture(t, nil)
+	o := w.newPasskeyApprover("operator")
+
+	declined := w.payOut("a", "1", http.StatusPaymentRequired)
+	page := o.review(declined, "correct", "cost.usd_cents", "0", "release_key", "1")
+	w.reportPaid(declined, "po_8", 4000)
+	w.assertText(o.confirm(declined, "correct", page), "", stale)
+
+	closing := parseHiddenFields(o.mustGetPage(pathOf(declined)), `action="/act"`)
+	closing.Set("do", "close")
+	closing.Set("reason", "refunded")
+	w.reportPaid(declined, "po_9", 4000)
+	w.assertText(o.submitForm("/act", closing), "", stale)
+	o.assertPage(pathOf(declined), "Open contradiction", "!Closed contradiction")
+
+	lost := w.payOut("b", "2", http.StatusBadGateway)
+	page = o.review(lost, "settle", "outcome", "no_effect")
+	if _, err := w.clientAs("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: lost.EffectID, Method: events.MethodResubmitSameKey}); err != nil {
+		t.Fatal(err)
+	}
+	w.assertText(o.confirm(lost, "settle", page), "", stale)
+
+	page = o.review(lost, "settle", "outcome", "no_effect")
+	w.assertText(o.confirm(lost, "settle", page), "", "The outcome is recorded")
+	w.assertText(o.confirm(lost, "settle", page), "", "already recorded")
+}
+
 // The review of a settlement shows the charge that the ledger then records, and asks for a
 // signature only if the ledger needs one.
 func TestSettlementIsReviewed(t *testing.T) {

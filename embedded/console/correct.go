@@ -19,7 +19,7 @@ func (v *userRequest) handleCorrect() {
 	switch {
 	case form.Has("sure"):
 		assertion := parseWebAuthn(v.r)
-		r.Statement, r.WebAuthn = form.Get("statement"), &assertion
+		r.Statement, r.WebAuthn, r.UnchangedSince = form.Get("statement"), &assertion, form.Get(reviewedField)
 		v.submitReviewed(x.EffectID, wire.EffectCorrect, r)
 	case !isCorrectable(x):
 		v.rejectForm(x.EffectID, "only a settled effect that has not been collected can be corrected")

@@ -30,7 +30,7 @@ type review struct {
 
 func (v *userRequest) newReview(x *wire.Effect, action string, forecast words.Forecast) review {
 	r := review{Effect: x, Action: "/effects/" + url.PathEscape(string(x.EffectID)) + "/" + action, Forecast: forecast,
-		Fields: listFields(v.r.PostForm), Evidence: parseEvidence(v.r.PostForm)}
+		Fields: append(listFields(v.r.PostForm), queryParam{reviewedField, x.Position.String()}), Evidence: parseEvidence(v.r.PostForm)}
 	label, before := "Reserved → charged", displayCost(x)
 	if x.State == wire.StateSettled {
 		label = "Charged"
@@ -41,10 +41,31 @@ func (v *userRequest) newReview(x *wire.Effect, action string, forecast words.Fo
 	return r
 }
 
+// reviewedField is the form field that has the log position at which the page showed its effects.
+const reviewedField = "reviewed"
+
+// checkUnchanged refuses a form if this node has a later event of the effect than the form's page had.
+func (v *userRequest) checkUnchanged(id events.EffectID) *wire.Error {
+	reviewed, _ := events.ParsePosition(v.r.PostForm.Get(reviewedField)) // forms before 0.4.0 have none
+	if e := v.state().Effect(id); e != nil && e.Tenant == v.who.Tenant {
+		return e.CheckUnchanged(reviewed)
+	}
+	return nil
+}
+
+// unchangedSince returns the position with which the ledger refuses a stale confirmation. Before log
+// format 4, the leader may not accept that member, so this node checks the position itself.
+func (v *userRequest) unchangedSince(x *wire.Effect) (string, *wire.Error) {
+	if v.state().Format() < 4 {
+		return "", v.checkUnchanged(x.EffectID)
+	}
+	return v.r.PostForm.Get(reviewedField), nil
+}
+
 // listFields returns the fields of a form that a confirmation posts again.
 func listFields(form url.Values) (all []queryParam) {
 	for _, name := range slices.Sorted(maps.Keys(form)) {
-		if name != "token" {
+		if name != "token" && name != reviewedField {
 			all = append(all, queryParam{name, form.Get(name)})
 		}
 	}

@@ -32,6 +32,11 @@ func (v *userRequest) handleSettle() {
 		if assertion := parseWebAuthn(v.r); assertion.Signature != "" {
 			r.Statement, r.WebAuthn = form.Get("statement"), &assertion
 		}
+		var stale *wire.Error
+		if r.UnchangedSince, stale = v.unchangedSince(x); stale != nil {
+			v.returnToEffect(x.EffectID, false, describeRefusal(v.units, stale))
+			return
+		}
 		v.submitReviewed(x.EffectID, wire.EffectSettle, r)
 	case !isSettleable(x):
 		v.rejectForm(x.EffectID, "the effect is not waiting for an outcome")

@@ -16,11 +16,13 @@ type CorrectRequest struct {
 	PublicKey  string     `json:"public_key,omitzero"`
 	// WebAuthn is a passkey signature, as an alternative to Signature and PublicKey.
 	WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
+	// UnchangedSince is as in [SettleRequest].
+	UnchangedSince string `json:"unchanged_since,omitzero"`
 }
 
 func (r *CorrectRequest) check() *Error {
 	return firstError(checkEvidenceDocument(r.Evidence), checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey),
-		CheckID("effect_id", r.EffectID), CheckAmounts("cost", r.Cost))
+		CheckID("effect_id", r.EffectID), CheckAmounts("cost", r.Cost), CheckPosition("unchanged_since", r.UnchangedSince))
 }
 
 // Correction describes one correction of an effect's cost.
@@ -32,4 +34,10 @@ type Correction struct {
 	By         events.Actor    `json:"by"`
 	Evidence   events.Evidence `json:"evidence"`
 	At         events.Instant  `json:"at"`
+}
+
+// StaleReview returns the refusal of an operator's decision about an effect that has changed since
+// the operator reviewed it.
+func StaleReview() *Error {
+	return NewError(RevisionMismatch, "nothing was recorded, because the effect has changed since it was reviewed; review it again")
 }

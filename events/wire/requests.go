@@ -185,6 +185,9 @@ type (
 		PublicKey   string         `json:"public_key,omitzero"`
 		// WebAuthn is a passkey signature, as an alternative to Signature and PublicKey.
 		WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
+		// UnchangedSince is the position of the reply that the operator reviewed. The request is
+		// refused if the effect has a later event.
+		UnchangedSince string `json:"unchanged_since,omitzero"`
 	}
 	// A RunRequest identifies a run. Outcome is used only by the run.finish verb.
 	RunRequest struct {

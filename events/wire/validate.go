@@ -220,7 +220,7 @@ func (r *ReconcileRequest) check() *Error {
 func (r *SettleRequest) check() *Error {
 	return firstError(checkEvidenceDocument(r.Evidence), checkSingleSignature(r.WebAuthn, r.Signature, r.PublicKey), CheckID("effect_id", r.EffectID),
 		CheckOneOf("outcome", r.Outcome, events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
-		CheckAmounts("cost", r.Cost), CheckOptionalID("provider_ref", r.ProviderRef))
+		CheckAmounts("cost", r.Cost), CheckOptionalID("provider_ref", r.ProviderRef), CheckPosition("unchanged_since", r.UnchangedSince))
 }
 
 func checkEvidenceDocument(document events.Raw) *Error {

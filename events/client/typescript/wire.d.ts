@@ -217,6 +217,7 @@ export interface CorrectRequest {
   signature?: string;
   public_key?: string;
   webauthn?: WebAuthn;
+  unchanged_since?: string;
 }
 
 export interface Correction {
@@ -998,6 +999,7 @@ export interface SettleRequest {
   signature?: string;
   public_key?: string;
   webauthn?: WebAuthn;
+  unchanged_since?: string;
 }
 
 export interface Spending {
