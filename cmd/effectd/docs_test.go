@@ -54,36 +54,28 @@ func TestProtocolPageListsAllErrorCodes(t *testing.T) {
 	}
 }
 
-// The architecture page lists every package, and refers only to files that exist.
+// Every path that the architecture page names exists, and every package has a doc comment, which
+// the page relies on instead of listing the packages.
 func TestArchitecturePageMatchesSourceTree(t *testing.T) {
 	t.Parallel()
-	page := readDocPage(t, "architecture.md")
-	for _, m := range citedFilePattern.FindAllStringSubmatch(page, -1) {
-		if _, err := os.Stat(filepath.Join("../..", m[1])); err != nil && strings.Contains(m[1], "/") && m[1] != "nats/" {
-			t.Error(err)
+	cited := citedFilePattern.FindAllStringSubmatch(readDocPage(t, "architecture.md"), -1)
+	if len(cited) == 0 {
+		t.Error("architecture.md names no paths, want some")
+	}
+	for _, m := range cited {
+		if strings.Contains(m[1], "/") && !exists(filepath.Join("../..", m[1])) {
+			t.Errorf("architecture.md names %s, want a path that exists", m[1])
 		}
 	}
-	_, list, _ := strings.Cut(page, "## Packages\n\n```\n")
-	list, _, _ = strings.Cut(list, "```")
-	rooms, top := map[string]bool{}, ""
-	for line := range strings.Lines(list) {
-		name, _, _ := strings.Cut(strings.TrimSpace(line), "/ ")
-		if strings.HasPrefix(line, " ") {
-			name = top + "/" + name
-		} else {
-			top = name
-		}
-		rooms[name] = true
+	docComment := regexp.MustCompile(`(?m)^//\s.*\npackage \w+$`)
+	isDocumented := map[string]bool{}
+	for path, text := range readGoFiles(t) {
+		dir := filepath.Dir(path)
+		isDocumented[dir] = isDocumented[dir] || docComment.MatchString(text)
 	}
-	for path := range readGoFiles(t) {
-		if dir := filepath.ToSlash(filepath.Dir(path)); !rooms[dir] {
-			t.Errorf("%s is not among the rooms", dir)
-			rooms[dir] = true
-		}
-	}
-	for room := range rooms {
-		if found, err := filepath.Glob(filepath.Join("../..", room, "*.go")); err != nil || len(found) == 0 {
-			t.Errorf("%s is no package", room)
+	for dir, ok := range isDocumented {
+		if !ok {
+			t.Errorf("package %s has no doc comment, want one that states its job", dir)
 		}
 	}
 }
