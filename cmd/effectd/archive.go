@@ -20,9 +20,9 @@ import (
 
 // archiveCmd groups the archive subcommands.
 type archiveCmd struct {
-	Enable archiveEnableCmd `cmd:"" help:"Migrate the log to a stream that supports archiving. All nodes must be stopped."`
+	Enable archiveEnableCmd `cmd:"" users:"owner" help:"Migrate the log to a stream that supports archiving. All nodes must be stopped."`
 	Run    archiveRunCmd    `cmd:"" help:"Move old entries from the stream to the archive now."`
-	Status archiveStatusCmd `cmd:"" help:"Show which entries are archived. If archiving has stopped, also show why."`
+	Status archiveStatusCmd `cmd:"" users:"operator, auditor; for a stopped node: owner" help:"Show which entries are archived. If archiving has stopped, also show why."`
 }
 
 // archiveEnableCmd migrates the log to a stream that supports archiving. All of the ledger's nodes

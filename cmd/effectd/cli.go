@@ -11,36 +11,38 @@ import (
 )
 
 // cli defines the command line. It has one field per command, in the order of the help output.
+// The tag `users` tells the command reference who may run a command, besides its role in
+// [roleByCommand].
 type cli struct {
 	JSON bool `name:"json" help:"Print JSON objects, one per line, instead of tables."`
 
-	Demo   demoCmd   `cmd:"" group:"start" help:"Run a short demo of effectd's guarantees against a local payment service."`
-	Wrap   wrapCmd   `cmd:"" group:"start" help:"Put effectd between an agent and its MCP servers, so that writes need approval."`
-	Unwrap unwrapCmd `cmd:"" group:"start" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
-	Init   initCmd   `cmd:"" group:"start" help:"Create a ledger in a data directory, or on an external NATS server."`
-	Serve  serveCmd  `cmd:"" group:"start" help:"Run a node for the ledger in a data directory."`
-	Stop   stopCmd   `cmd:"" group:"start" help:"Stop the node that wrap or a wrapped server has started in the background."`
-	Doctor doctorCmd `cmd:"" group:"start" help:"Check a data directory and its node, and suggest fixes."`
+	Demo   demoCmd   `cmd:"" group:"start" users:"anyone" help:"Run a short demo of effectd's guarantees against a local payment service."`
+	Wrap   wrapCmd   `cmd:"" group:"start" users:"owner" help:"Put effectd between an agent and its MCP servers, so that writes need approval."`
+	Unwrap unwrapCmd `cmd:"" group:"start" users:"owner" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
+	Init   initCmd   `cmd:"" group:"start" users:"owner" help:"Create a ledger in a data directory, or on an external NATS server."`
+	Serve  serveCmd  `cmd:"" group:"start" users:"owner" help:"Run a node for the ledger in a data directory."`
+	Stop   stopCmd   `cmd:"" group:"start" users:"owner" help:"Stop the node that wrap or a wrapped server has started in the background."`
+	Doctor doctorCmd `cmd:"" group:"start" users:"owner" help:"Check a data directory and its node, and suggest fixes."`
 
 	Submit   submitCmd   `cmd:"" group:"effects" help:"Request an effect: prepare it, admit it, and send it at most once."`
 	Prepare  prepareCmd  `cmd:"" group:"effects" help:"Prepare an effect without admitting or sending it."`
 	Admit    admitCmd    `cmd:"" group:"effects" help:"Admit a prepared effect, so that it is sent."`
 	Withdraw withdrawCmd `cmd:"" group:"effects" help:"Cancel one of your own effects before it is sent, or stop its step from being retried."`
-	Get      getCmd      `cmd:"" group:"effects" help:"Show one effect."`
-	List     listCmd     `cmd:"" group:"effects" help:"List effects, newest first."`
-	History  historyCmd  `cmd:"" group:"effects" help:"Show the timeline of an effect."`
-	Response responseCmd `cmd:"" group:"effects" help:"Show the service's response to an effect, if it was stored."`
-	Receipt  receiptCmd  `cmd:"" group:"effects" help:"Get proof that an effect was admitted. Anyone with the ledger's public key can verify it."`
+	Get      getCmd      `cmd:"" group:"effects" users:"reader" help:"Show one effect."`
+	List     listCmd     `cmd:"" group:"effects" users:"reader" help:"List effects, newest first."`
+	History  historyCmd  `cmd:"" group:"effects" users:"reader" help:"Show the timeline of an effect."`
+	Response responseCmd `cmd:"" group:"effects" users:"an operator who is a reader; with return_response, its producer" help:"Show the service's response to an effect, if it was stored."`
+	Receipt  receiptCmd  `cmd:"" group:"effects" users:"reader" help:"Get proof that an effect was admitted. Anyone with the ledger's public key can verify it."`
 	Run      runCmd      `cmd:"" group:"effects" help:"Show, cancel and finish runs."`
-	Denials  denialsCmd  `cmd:"" group:"effects" help:"List requests that were denied without being recorded in the log, newest first."`
+	Denials  denialsCmd  `cmd:"" group:"effects" users:"operator, auditor" help:"List requests that were denied without being recorded in the log, newest first."`
 	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Run a Model Context Protocol server that exposes a task's operations to an agent."`
 
-	Console     consoleCmd     `cmd:"" group:"people" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
+	Console     consoleCmd     `cmd:"" group:"people" users:"any user" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
 	Pending     pendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
 	Approve     approveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
 	Deny        denyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
 	Task        taskCmd        `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
-	Report      reportCmd      `cmd:"" group:"people" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
+	Report      reportCmd      `cmd:"" group:"people" users:"operator, auditor" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       pauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
 	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause."`
 	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent, or stop its step from being retried."`
@@ -54,28 +56,28 @@ type cli struct {
 	Policy    policyCmd    `cmd:"" group:"owner" help:"Show, check, test and apply the policy."`
 	User      userCmd      `cmd:"" group:"owner" help:"Manage users and their keys, passkeys and tokens."`
 	Payload   payloadCmd   `cmd:"" group:"owner" help:"Shred protected payloads."`
-	Chaos     chaosCmd     `cmd:"" group:"owner" help:"Test an operation by injecting faults at every stage of an effect, and produce a signed report."`
+	Chaos     chaosCmd     `cmd:"" group:"owner" users:"anyone" help:"Test an operation by injecting faults at every stage of an effect, and produce a signed report."`
 
 	Watch   watchCmd   `cmd:"" group:"log" help:"Print events as they are appended to the log."`
-	Verify  verifyCmd  `cmd:"" group:"log" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
-	Replay  replayCmd  `cmd:"" group:"log" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
-	Diff    diffCmd    `cmd:"" group:"log" help:"Show what changed between two points in the log."`
-	Export  exportCmd  `cmd:"" group:"log" help:"Export the log exactly as stored, or export one effect's events and proofs as a passport."`
+	Verify  verifyCmd  `cmd:"" group:"log" users:"for a stopped node: owner; for a file: anyone" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
+	Replay  replayCmd  `cmd:"" group:"log" users:"for a stopped node: owner" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
+	Diff    diffCmd    `cmd:"" group:"log" users:"for a stopped node: owner" help:"Show what changed between two points in the log."`
+	Export  exportCmd  `cmd:"" group:"log" users:"for a stopped node: owner; for a file: anyone" help:"Export the log exactly as stored, or export one effect's events and proofs as a passport."`
 	Witness witnessCmd `cmd:"" group:"log" help:"Track the log's signed heads to detect a fork or a rollback."`
 	Keys    keysCmd    `cmd:"" group:"log" help:"Show and rotate the ledger's own keys."`
 
-	Join       joinCmd       `cmd:"" group:"node" help:"Create a data directory for a new node, so that it can join a ledger on an external NATS server."`
-	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" help:"Print the configuration for an external NATS server."`
-	Move       moveCmd       `cmd:"" group:"node" help:"Move a ledger to another directory or machine, and disable the original directory."`
-	Recover    recoverCmd    `cmd:"" group:"node" help:"Restore a damaged store from a copy of the log, or a whole ledger from a backup. The node must be stopped."`
-	Rebuild    rebuildCmd    `cmd:"" group:"node" help:"Rebuild the projection from the log. The node must be stopped."`
+	Join       joinCmd       `cmd:"" group:"node" users:"owner" help:"Create a data directory for a new node, so that it can join a ledger on an external NATS server."`
+	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" users:"owner" help:"Print the configuration for an external NATS server."`
+	Move       moveCmd       `cmd:"" group:"node" users:"owner" help:"Move a ledger to another directory or machine, and disable the original directory."`
+	Recover    recoverCmd    `cmd:"" group:"node" users:"owner" help:"Restore a damaged store from a copy of the log, or a whole ledger from a backup. The node must be stopped."`
+	Rebuild    rebuildCmd    `cmd:"" group:"node" users:"owner" help:"Rebuild the projection from the log. The node must be stopped."`
 	Archive    archiveCmd    `cmd:"" group:"node" help:"Move old entries from the log's stream to compressed, signed segments."`
-	Monitoring monitoringCmd `cmd:"" group:"node" help:"Write Prometheus alert rules and a Grafana dashboard."`
-	Bench      benchCmd      `cmd:"" group:"node" help:"Measure effects per second on a temporary ledger."`
-	Schema     schemaCmd     `cmd:"" group:"node" help:"Print the JSON Schemas of events, requests and replies, or the OpenAPI or AsyncAPI document."`
-	Completion completionCmd `cmd:"" group:"node" help:"Print a completion script for bash, zsh or fish."`
-	Man        manCmd        `cmd:"" group:"node" help:"Print the manual page in man(7) format."`
-	Version    versionCmd    `cmd:"" group:"node" help:"Print the version and build information."`
+	Monitoring monitoringCmd `cmd:"" group:"node" users:"anyone" help:"Write Prometheus alert rules and a Grafana dashboard."`
+	Bench      benchCmd      `cmd:"" group:"node" users:"anyone" help:"Measure effects per second on a temporary ledger."`
+	Schema     schemaCmd     `cmd:"" group:"node" users:"anyone" help:"Print the JSON Schemas of events, requests and replies, or the OpenAPI or AsyncAPI document."`
+	Completion completionCmd `cmd:"" group:"node" users:"anyone" help:"Print a completion script for bash, zsh or fish."`
+	Man        manCmd        `cmd:"" group:"node" users:"anyone" help:"Print the manual page in man(7) format."`
+	Version    versionCmd    `cmd:"" group:"node" users:"anyone" help:"Print the version and build information."`
 
 	Complete completeCmd `cmd:"" hidden:""`
 }

@@ -4,55 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
-
-	"github.com/effectd/effectd/events/wire"
 )
-
-// The command table in the documentation matches the help output in both order and wording.
-func TestCommandTableMatchesHelpOutput(t *testing.T) {
-	t.Parallel()
-	parser, err := newParser(&cli{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var commands, rows []string
-	group := ""
-	for _, leaf := range parser.Model.Leaves(true) {
-		if title := leaf.ClosestGroup().Title; title != group {
-			group = title
-			commands = append(commands, "## "+strings.TrimSuffix(title, ":"))
-		}
-		commands = append(commands, "| `"+leaf.Path()+"` | "+strings.TrimSuffix(leaf.Help, "."))
-	}
-	for _, m := range commandRowPattern.FindAllStringSubmatch(readDocPage(t, "commands.md"), -1) {
-		rows = append(rows, m[1])
-	}
-	if diff := cmp.Diff(commands, rows); diff != "" {
-		t.Errorf("help and table (-help +table):\n%s", diff)
-	}
-}
-
-var commandRowPattern = regexp.MustCompile("(?m)^(## .*|\\| `[a-z -]+` \\| [^|]*[^| ])(?: \\| .*)?$")
-
-// The protocol page lists every error code with its status.
-func TestProtocolPageListsAllErrorCodes(t *testing.T) {
-	t.Parallel()
-	page := readDocPage(t, "protocol.md")
-	numbers := map[wire.Code]int{}
-	for _, m := range regexp.MustCompile("(?m)^\\| ((?:`[a-z_]+` ?)+) \\| ([0-9]+) \\|").FindAllStringSubmatch(page, -1) {
-		for code := range strings.FieldsSeq(m[1]) {
-			numbers[wire.Code(strings.Trim(code, "`"))], _ = strconv.Atoi(m[2])
-		}
-	}
-	if diff := cmp.Diff(wire.Codes(), numbers); diff != "" {
-		t.Errorf("codes (-code +page):\n%s", diff)
-	}
-}
 
 // Every path that the architecture page names exists, and every package has a doc comment, which
 // the page relies on instead of listing the packages.

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var update = flag.Bool("update", false, "rewrite the golden files")
+var update = flag.Bool("update", false, "rewrite the golden files and the generated tables of the manual")
 
 var (
 	goldenNow     = time.Date(2026, 3, 1, 12, 0, 10, 0, time.UTC)

@@ -2,11 +2,8 @@ package main
 
 import (
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/effectd/effectd/events"
 )
 
 // A command that is suggested in a hint inherits the current command's connection flags, but only
@@ -49,26 +46,5 @@ func TestHintsInheritConnectionFlags(t *testing.T) {
 	}
 	if got := (&env{command: chosen.Selected(), connectionFlags: inheritedFlags(chosen.Path)}).addInheritedFlags("effectd list"); got != "effectd list --data '/a b'" {
 		t.Error(got)
-	}
-}
-
-// The documentation and the code that generates hints agree about which commands require one
-// particular role.
-func TestCommandRolesMatchDocs(t *testing.T) {
-	t.Parallel()
-	rows := regexp.MustCompile("(?m)^\\| `([a-z -]+)` \\| [^|]* \\| ([^|;]*[^|; ])").FindAllStringSubmatch(readDocPage(t, "commands.md"), -1)
-	if len(rows) < 60 {
-		t.Fatalf("%d commands are on the page", len(rows))
-	}
-	for _, row := range rows {
-		role := events.Role(row[2])
-		switch role {
-		case events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor:
-		default:
-			role = ""
-		}
-		if roleByCommand[row[1]] != role {
-			t.Errorf("%s: the manual says %q, the hints %q", row[1], row[2], roleByCommand[row[1]])
-		}
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 // keysCmd groups the subcommands that manage the ledger's keys.
 type keysCmd struct {
-	Show   keysShowCmd   `cmd:"" default:"withargs" help:"Print the public keys of the ledger and its users."`
-	Rotate keysRotateCmd `cmd:"" help:"Replace one of the ledger's keys. Data that was signed or encrypted with the previous key remains valid."`
+	Show   keysShowCmd   `cmd:"" default:"withargs" users:"owner" help:"Print the public keys of the ledger and its users."`
+	Rotate keysRotateCmd `cmd:"" users:"owner" help:"Replace one of the ledger's keys. Data that was signed or encrypted with the previous key remains valid."`
 }
 
 // keysShowCmd prints public keys. It never prints a seed.

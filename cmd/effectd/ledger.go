@@ -17,10 +17,10 @@ import (
 
 // ledgerCmd groups the ledger administration subcommands.
 type ledgerCmd struct {
-	Status       ledgerStatusCmd       `cmd:"" help:"Show whether the ledger is trusted, whether it is sending effects, and how much storage it uses."`
-	Usage        ledgerUsageCmd        `cmd:"" help:"Show how much storage each user and operation uses, and when records can be garbage-collected."`
-	ConfirmPlace ledgerConfirmPlaceCmd `cmd:"" name:"confirm-place" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
-	ForgetMark   ledgerForgetMarkCmd   `cmd:"" name:"forget-mark" help:"Let a node start without a backup or archive that is permanently lost."`
+	Status       ledgerStatusCmd       `cmd:"" users:"any user" help:"Show whether the ledger is trusted, whether it is sending effects, and how much storage it uses."`
+	Usage        ledgerUsageCmd        `cmd:"" users:"operator, auditor" help:"Show how much storage each user and operation uses, and when records can be garbage-collected."`
+	ConfirmPlace ledgerConfirmPlaceCmd `cmd:"" name:"confirm-place" users:"owner" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
+	ForgetMark   ledgerForgetMarkCmd   `cmd:"" name:"forget-mark" users:"owner" help:"Let a node start without a backup or archive that is permanently lost."`
 	ConfirmClock ledgerConfirmClockCmd `cmd:"" name:"confirm-clock" help:"Accept the current system time after a clock jump, and resume writes."`
 	Upgrade      ledgerUpgradeCmd      `cmd:"" help:"Switch the log to the newest format. Upgrade every node to this version of effectd first."`
 }

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/effectd/effectd/events/tiertest"
@@ -34,27 +33,5 @@ func TestAlertRulesAreValidAndFireWhenExpected(t *testing.T) {
 		if out, err := command.CombinedOutput(); err != nil {
 			t.Errorf("promtool %v: %v\n%s", args, err, out)
 		}
-	}
-}
-
-// The monitoring page documents every alert that is defined, and no others.
-func TestMonitoringPageMatchesAlertRules(t *testing.T) {
-	t.Parallel()
-	rules, err := monitoringFiles.ReadFile("monitoring/alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	alerts := map[string]bool{}
-	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllSubmatch(rules, -1) {
-		alerts[string(m[1])] = true
-	}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(Effectd\\w+)` \\|").FindAllStringSubmatch(readDocPage(t, "monitoring.md"), -1) {
-		if !alerts[m[1]] {
-			t.Errorf("%s is no alert", m[1])
-		}
-		delete(alerts, m[1])
-	}
-	for name := range alerts {
-		t.Errorf("what to do at %s is not said", name)
 	}
 }

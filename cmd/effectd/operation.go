@@ -18,12 +18,12 @@ import (
 
 // operationCmd groups the subcommands that manage operations.
 type operationCmd struct {
-	List   operationListCmd   `cmd:"" help:"List the registered operations and their guarantees."`
-	Check  operationCheckCmd  `cmd:"" help:"Validate operation files, test their expressions and list their guarantees. Does not require a running node."`
-	Import operationImportCmd `cmd:"" help:"Generate operation files from an MCP server's tools or an OpenAPI document's endpoints. Does not require a running node."`
-	Render operationRenderCmd `cmd:"" help:"Print the request that an operation would send, with secrets masked."`
-	Probe  operationProbeCmd  `cmd:"" help:"Send requests to the service's sandbox to test the guarantees declared in an operation file."`
-	Retire operationRetireCmd `cmd:"" help:"Permanently retire a version of an operation. New effects are refused, and unsent effects are canceled."`
+	List   operationListCmd   `cmd:"" users:"any user" help:"List the registered operations and their guarantees."`
+	Check  operationCheckCmd  `cmd:"" users:"anyone who can read the file" help:"Validate operation files, test their expressions and list their guarantees. Does not require a running node."`
+	Import operationImportCmd `cmd:"" users:"anyone" help:"Generate operation files from an MCP server's tools or an OpenAPI document's endpoints. Does not require a running node."`
+	Render operationRenderCmd `cmd:"" users:"anyone who can read the file" help:"Print the request that an operation would send, with secrets masked."`
+	Probe  operationProbeCmd  `cmd:"" users:"anyone who can read the file and its secrets" help:"Send requests to the service's sandbox to test the guarantees declared in an operation file."`
+	Retire operationRetireCmd `cmd:"" users:"owner" help:"Permanently retire a version of an operation. New effects are refused, and unsent effects are canceled."`
 }
 
 // operationListCmd lists the registered operations.

@@ -24,10 +24,10 @@ import (
 // policyCmd groups the subcommands that manage the policy.
 type policyCmd struct {
 	Show  policyShowCmd  `cmd:"" help:"Show the active policy, as recorded in the log."`
-	Check policyCheckCmd `cmd:"" help:"Validate a policy file against the operations. Does not require a running node."`
-	Test  policyTestCmd  `cmd:"" help:"Evaluate a policy on example requests, and compare the results with the expected decisions."`
-	Apply policyApplyCmd `cmd:"" help:"Reload policy.cedar, operations, users and limits in the running node."`
-	Fetch policyFetchCmd `cmd:"" help:"Copy the users, policy and operations from the log to the local files."`
+	Check policyCheckCmd `cmd:"" users:"owner" help:"Validate a policy file against the operations. Does not require a running node."`
+	Test  policyTestCmd  `cmd:"" users:"owner" help:"Evaluate a policy on example requests, and compare the results with the expected decisions."`
+	Apply policyApplyCmd `cmd:"" users:"owner" help:"Reload policy.cedar, operations, users and limits in the running node."`
+	Fetch policyFetchCmd `cmd:"" users:"owner" help:"Copy the users, policy and operations from the log to the local files."`
 }
 
 // policyShowCmd shows the policy that is currently recorded in the log.

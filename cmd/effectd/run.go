@@ -13,7 +13,7 @@ import (
 
 // runCmd groups the subcommands that manage runs.
 type runCmd struct {
-	Get    runGetCmd    `cmd:"" help:"Show a run's outcome and the number of effects in each state."`
+	Get    runGetCmd    `cmd:"" users:"its producer, operator, auditor" help:"Show a run's outcome and the number of effects in each state."`
 	Cancel runCancelCmd `cmd:"" help:"Cancel a run. New effects are refused, and unsent effects are canceled."`
 	Finish runFinishCmd `cmd:"" help:"Record the final outcome of a run. The outcome cannot be changed later."`
 }

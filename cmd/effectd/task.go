@@ -18,11 +18,11 @@ import (
 
 // taskCmd groups the commands for tasks and their budgets.
 type taskCmd struct {
-	Open  taskOpenCmd  `cmd:"" help:"Open a task with budgets that its holders can spend."`
-	Amend taskAmendCmd `cmd:"" help:"Change the budgets, limits, holders or expiry of an open task."`
-	Get   taskGetCmd   `cmd:"" help:"Show a task, including how much of its budget is spent, held and free."`
-	Tree  taskTreeCmd  `cmd:"" help:"Show the task hierarchy, including how much of each budget is spent, held and free."`
-	Close taskCloseCmd `cmd:"" help:"Close a task and its subtasks, so that they cannot be used for any more effects."`
+	Open  taskOpenCmd  `cmd:"" users:"below a task that it holds: producer" help:"Open a task with budgets that its holders can spend."`
+	Amend taskAmendCmd `cmd:"" users:"for a child task that it opened: producer" help:"Change the budgets, limits, holders or expiry of an open task."`
+	Get   taskGetCmd   `cmd:"" users:"operator, auditor, its producers" help:"Show a task, including how much of its budget is spent, held and free."`
+	Tree  taskTreeCmd  `cmd:"" users:"operator, auditor, its producers" help:"Show the task hierarchy, including how much of each budget is spent, held and free."`
+	Close taskCloseCmd `cmd:"" users:"for its own child task: producer" help:"Close a task and its subtasks, so that they cannot be used for any more effects."`
 }
 
 // taskOpenCmd opens a task. Only operators can open root tasks, but producers can open child tasks

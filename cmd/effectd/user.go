@@ -17,14 +17,14 @@ import (
 
 // userCmd groups the subcommands that manage users.
 type userCmd struct {
-	Add           userAddCmd           `cmd:"" help:"Add a user and generate their key. A running node applies the change immediately."`
-	Rotate        userRotateCmd        `cmd:"" help:"Replace a user's key. The previous key is revoked immediately or after a grace period."`
-	Remove        userRemoveCmd        `cmd:"" help:"Remove a user and their key. A running node applies the change immediately."`
-	Invite        userInviteCmd        `cmd:"" help:"Create a single-use link that lets a user register a passkey. The link is valid for one hour."`
-	RemovePasskey userRemovePasskeyCmd `cmd:"" help:"Remove a passkey, for example after a phone is lost. Unsent effects approved with the passkey are canceled."`
-	Token         userTokenCmd         `cmd:"" help:"Create a bearer token for the HTTP API. The token is shown only once."`
-	RemoveToken   userRemoveTokenCmd   `cmd:"" help:"Revoke a bearer token. A running node applies the change immediately."`
-	List          userListCmd          `cmd:"" help:"List the users."`
+	Add           userAddCmd           `cmd:"" users:"owner" help:"Add a user and generate their key. A running node applies the change immediately."`
+	Rotate        userRotateCmd        `cmd:"" users:"owner" help:"Replace a user's key. The previous key is revoked immediately or after a grace period."`
+	Remove        userRemoveCmd        `cmd:"" users:"owner" help:"Remove a user and their key. A running node applies the change immediately."`
+	Invite        userInviteCmd        `cmd:"" users:"owner" help:"Create a single-use link that lets a user register a passkey. The link is valid for one hour."`
+	RemovePasskey userRemovePasskeyCmd `cmd:"" users:"owner" help:"Remove a passkey, for example after a phone is lost. Unsent effects approved with the passkey are canceled."`
+	Token         userTokenCmd         `cmd:"" users:"owner" help:"Create a bearer token for the HTTP API. The token is shown only once."`
+	RemoveToken   userRemoveTokenCmd   `cmd:"" users:"owner" help:"Revoke a bearer token. A running node applies the change immediately."`
+	List          userListCmd          `cmd:"" users:"owner" help:"List the users."`
 }
 
 // userAddCmd adds a user to the user list and generates their key.

@@ -8,9 +8,10 @@ import (
 
 // APIConfig configures the HTTP API.
 type APIConfig struct {
-	// URL is the API's public URL. It defaults to the node's listen address. If URL is set and the
-	// node does not have a certificate, effectd assumes that a proxy in front of the node
-	// terminates TLS.
+	// URL is the `https://` URL at which clients reach the HTTP API. Without `tls.cert`, it
+	// declares that a proxy terminates TLS. See docs/guides/http-api.md#serve-other-machines.
+	// Values: URL.
+	// Default: the node's listen address.
 	URL string `yaml:"url"`
 }
 

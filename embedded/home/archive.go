@@ -14,10 +14,13 @@ import (
 // ArchiveConfig configures the archive, which stores old entries that are moved out of the log's
 // stream.
 type ArchiveConfig struct {
-	// Dir is the directory or s3:// URL that stores the segments. Every node must be able to read
-	// it. If Dir is empty, archiving is disabled.
+	// Dir is where old entries are archived. Every node must be able to read it. For an existing
+	// ledger, also run `effectd archive enable`. See docs/operations/archiving.md.
+	// Values: directory or `s3://` URL.
 	Dir string `yaml:"dir"`
-	// Keep is how long entries stay in the log's stream before they are archived (default 30 days).
+	// Keep is how long entries stay in the stream.
+	// Values: duration or days, 0s to 100 years.
+	// Default: `30d`.
 	Keep Retention `yaml:"keep"`
 
 	withheld bool // see [Config.IsArchiveWithheld]

@@ -16,80 +16,109 @@ import (
 )
 
 // Config is the content of effectd.yaml. [Config.WithDefaults] replaces zero values with defaults.
+// The comments of its fields become the tables in docs/reference/configuration.md.
 type Config struct {
-	// Format is the file's format version (default 1). Unknown keys are ignored if the file
-	// declares a newer format than this version supports.
+	// Format is the version of the file format. In a file with a later format, effectd ignores the
+	// keys that it does not know.
 	Format int `yaml:"format"`
-	// Revision numbers the content of the configuration directory. A node that watches the directory
-	// applies its files only if Revision is higher than the last one that was applied.
+	// Revision numbers the configuration directory's content. With `serve --watch`, a node applies
+	// the files when the number is higher than the last one applied. See
+	// docs/operations/changing-policy.md#applying-files-by-revision.
+	// Values: integer, from 1.
 	Revision int64 `yaml:"revision"`
-	// Node is this node's name in the log (default: the host name).
+	// Node is the node's name in the log. effectd appends an ID to it.
+	// Values: 1 to 64 characters of `a-z 0-9 - _`.
+	// Default: the host name.
 	Node string `yaml:"node"`
+	// Place is a name for the directory's location, for containers whose machine ID or path
+	// changes. Give each ledger a unique name. See docs/operations/moving.md.
+	// Values: one line, up to 256 bytes.
+	// Default: the machine and path.
+	Place string `yaml:"place"`
+	// ShutdownBudget is how long a node that is shutting down waits for sends in progress.
+	// Values: duration, 1ms to 1h.
+	ShutdownBudget Duration `yaml:"shutdown_budget"`
+	// FailoverTimeout is how long the leader may be silent before a standby takes over. Other
+	// timeouts between nodes scale with it. Use the same value on every node.
+	// Values: duration, 2s to 1h.
+	FailoverTimeout Duration `yaml:"failover_timeout"`
+	// Replicas is the minimum number of log replicas on an external server. The embedded server
+	// keeps one.
+	// Values: integer, 1 to 5.
+	Replicas int `yaml:"replicas"`
 	// Limits are the ledger's resource limits. Like the policy, they take effect only after they
 	// have been loaded into the log.
 	Limits LimitsConfig `yaml:"limits"`
-	// PermitTTL is the maximum lifetime of a permit (default 300 s).
+	// PermitTTL is the maximum lifetime of a permit.
+	// Values: duration, 1s to 8760h.
 	PermitTTL Duration `yaml:"permit_ttl"`
-	// ShutdownBudget is how long in-flight sends may continue during shutdown (default 30 s).
-	ShutdownBudget Duration `yaml:"shutdown_budget"`
-	// ScrubEvery is the interval between background checks of the whole log (default 24 h).
-	ScrubEvery Duration `yaml:"scrub_every"`
-	// DiskReserve is the free disk space below which new effects are refused (default 256 MiB).
+	// DiskReserve is the free disk space below which new effects are refused.
+	// Values: size, at least 1 MiB.
 	DiskReserve Size `yaml:"disk_reserve"`
-	// SpoolBytes limits the size of results waiting to be written to the log (default 64 MiB).
+	// Compression is the compression of new, full blocks of the log. `s2` saves space, but slows
+	// down startup after a crash. See docs/performance.md#large-ledgers.
+	// Values: `none` or `s2`.
+	Compression string `yaml:"compression"`
+	// ScrubEvery is how often the whole log is reread and checked in the background.
+	// Values: duration, 1m to 8760h.
+	ScrubEvery Duration `yaml:"scrub_every"`
+	// SpoolBytes is the space for results that have not been written to the log yet.
+	// Values: size, at least 1 MiB.
 	SpoolBytes Size `yaml:"spool_bytes"`
-	// FeedBytes is the maximum size of the feed (default 1 GiB). When the feed is full, its oldest
-	// events are dropped.
+	// FeedBytes is the size of the feed. The oldest events are dropped.
+	// Values: size, at least 1 MiB.
 	FeedBytes Size `yaml:"feed_bytes"`
-	// FeedAge is how long the feed keeps an event (default: no age limit).
+	// FeedAge is how long the feed keeps an event.
+	// Values: duration, at least 1m.
+	// Default: unlimited.
 	FeedAge Duration `yaml:"feed_age"`
-	// DenialBytes is the maximum size of the denial stream (default 64 MiB). When the stream is
-	// full, its oldest messages are dropped.
+	// DenialBytes is the size of the denial stream. The oldest denials are dropped.
+	// Values: size, at least 1 MiB.
 	DenialBytes Size `yaml:"denial_bytes"`
-	// RequestBytes limits the size of queued requests (default 256 MiB).
+	// RequestBytes is the size of the request queue.
+	// Values: size, at least 1 MiB.
 	RequestBytes Size `yaml:"request_bytes"`
-	// PayloadBytes limits the total size of protected payloads (default 1 GiB).
+	// PayloadBytes is the space for protected payloads. When it is full, new protected effects are
+	// refused.
+	// Values: size, at least 1 MiB.
 	PayloadBytes Size `yaml:"payload_bytes"`
-	// PayloadKeep is how long a protected payload is kept after its effect ends (default 720 h).
+	// PayloadKeep is how long a protected payload is kept after its effect ends.
+	// Values: duration, at least 1ms.
 	PayloadKeep Duration `yaml:"payload_keep"`
-	// ResponseBytes limits the total size of stored responses (default 256 MiB).
+	// ResponseBytes is the space for kept responses.
+	// Values: size, at least 4 MiB.
 	ResponseBytes Size `yaml:"response_bytes"`
-	// ResponseKeep is how long a service's response is kept (default 168 h).
+	// ResponseKeep is how long a response is kept, unless its operation sets `response_keep`.
+	// Values: duration, at least 1s.
 	ResponseKeep Duration `yaml:"response_keep"`
-	// CheckpointEvents is the number of events after which a new head is signed (default 10,000).
+	// Backup is where the node maintains a backup of the log, protected payloads and queued
+	// requests. Put a directory on another disk, preferably on another machine. See
+	// docs/operations/backups.md.
+	// Values: directory or `s3://` URL.
+	Backup string `yaml:"backup"`
+	// BackupEvery is how often the backup is updated.
+	// Values: duration, 10ms to 24h.
+	BackupEvery Duration `yaml:"backup_every"`
+	// Archive configures the archive of old entries.
+	Archive ArchiveConfig `yaml:"archive"`
+	// CheckpointEvents is the number of new events after which the log's head is signed.
+	// Values: positive integer.
 	CheckpointEvents int64 `yaml:"checkpoint_events"`
-	// CheckpointEvery is the interval at which a new head is signed if the log has grown (default
-	// 10 s).
+	// CheckpointEvery is the time after which a head is signed, if there are new events.
+	// Values: duration, 10ms to 24h.
 	CheckpointEvery Duration `yaml:"checkpoint_every"`
-	// Place is an optional name for the data directory's location. If it is set, effectd compares
-	// this name, instead of the machine ID and path, to detect whether the directory has been
-	// moved.
-	Place string `yaml:"place"`
+	// TLS configures encryption for client connections.
+	TLS TLSConfig `yaml:"tls"`
 	// Console configures the web console.
 	Console ConsoleConfig `yaml:"console"`
-	// Units specifies how to display budget units. It is a pointer so that Config stays comparable.
-	Units *UnitsConfig `yaml:"units"`
+	// Units specifies how the console and reports display amounts, as in `units: {yen: {currency:
+	// JPY, exponent: 0}}`. `exponent` is the number of decimals in a stored amount, from 0 to 18.
+	// See docs/guides/console.md#amounts.
+	Units *UnitsConfig `yaml:"units"` // a pointer keeps Config comparable
 	// API configures the HTTP API.
 	API APIConfig `yaml:"api"`
 	// Notify configures notifications.
 	Notify NotifyConfig `yaml:"notify"`
-	// Compression selects the compression of new log blocks: none (default) or s2.
-	Compression string `yaml:"compression"`
-	// Replicas is the minimum number of log replicas on an external NATS server (default 3). The
-	// embedded server keeps one copy.
-	Replicas int `yaml:"replicas"`
-	// FailoverTimeout is how long the leader may be silent before a standby takes over (default 2
-	// s). The other inter-node timeouts scale with this value.
-	FailoverTimeout Duration `yaml:"failover_timeout"`
-	// Backup is the directory or s3:// URL in which the node keeps a copy of the log, protected
-	// payloads and queued requests (default: none). A directory should be on another machine's disk.
-	// BackupEvery is the interval between backup updates (default 1 min).
-	Backup      string   `yaml:"backup"`
-	BackupEvery Duration `yaml:"backup_every"`
-	// Archive configures the archive of old entries.
-	Archive ArchiveConfig `yaml:"archive"`
-	// TLS configures encryption for client connections.
-	TLS TLSConfig `yaml:"tls"`
 
 	limited  bool // whether the file sets at least one limit
 	sized    bool // whether the file sets the size or retention of an auxiliary stream
@@ -101,13 +130,33 @@ type Config struct {
 
 // LimitsConfig selects a limits profile and overrides its values (specification section 14).
 type LimitsConfig struct {
-	Profile              string `yaml:"profile"`
-	EffectRecords        int64  `yaml:"effect_records"`
-	LiveBytes            Size   `yaml:"live_bytes"`
-	RecordBytes          Size   `yaml:"record_bytes"`
-	LogBytes             Size   `yaml:"log_bytes"`
-	PreparedPerPrincipal int64  `yaml:"prepared_per_principal"`
-	RequestsInFlight     int64  `yaml:"requests_in_flight"`
+	// Profile selects the defaults of `effect_records` and `live_bytes`. The profile `service` is
+	// limited only by the log and the disk.
+	// Values: `local` or `service`.
+	// Default: `local`; `init` writes `service`.
+	Profile string `yaml:"profile"`
+	// EffectRecords is the number of retained effects.
+	// Values: integer, 1 to 100,000,000.
+	// Default: `10000` with `local`, otherwise unlimited.
+	EffectRecords int64 `yaml:"effect_records"`
+	// LiveBytes is the total size of the encoded records of retained effects.
+	// Values: size, 1 MiB to 1 TiB.
+	// Default: `64MiB` with `local`, otherwise unlimited.
+	LiveBytes Size `yaml:"live_bytes"`
+	// RecordBytes is the size of one record, including its envelope.
+	// Values: size, 4 KiB to 256 KiB.
+	RecordBytes Size `yaml:"record_bytes"`
+	// LogBytes is the size of the log's stream, which does not include archived entries.
+	// Values: size, at least 1 MiB.
+	// Default: `1GiB`; `init` writes half of the free disk space.
+	LogBytes Size `yaml:"log_bytes"`
+	// PreparedPerPrincipal is the number of waiting effects per principal.
+	// Values: integer, 1 to 100,000,000.
+	PreparedPerPrincipal int64 `yaml:"prepared_per_principal"`
+	// RequestsInFlight is the number of concurrent requests per principal. Requests for
+	// `effect.changes` have a separate quota of the same size.
+	// Values: integer, 1 to 1,048,576.
+	RequestsInFlight int64 `yaml:"requests_in_flight"`
 }
 
 const (

@@ -38,14 +38,25 @@ const (
 // NotifyConfig specifies which notifications are sent to one receiver. If the file has a list, it
 // describes the first receiver, and [NotifyConfig.Receivers] returns all of them.
 type NotifyConfig struct {
-	URL    string   `yaml:"url"`
-	Format string   `yaml:"format"`
-	On     Names    `yaml:"on"`
+	// URL is the webhook that receives notifications.
+	// Values: `http` or `https` URL.
+	URL string `yaml:"url"`
+	// Format is the message format.
+	// Values: `json`, `ntfy` or `slack`.
+	Format string `yaml:"format"`
+	// On lists the kinds of events to report. See docs/operations/notifications.md.
+	// Values: list of kinds.
+	// Default: all.
+	On Names `yaml:"on"`
+	// MinAge is how long an effect must have waited before it is reported.
+	// Values: duration, 1ms to 8760h.
+	// Default: no delay.
 	MinAge Duration `yaml:"min_age"`
-	// Groups limits the receiver to the approvals that concern these groups, each written as
-	// TENANT/GROUP.
+	// Groups limits the receiver to the approvals of these groups. See
+	// docs/operations/notifications.md#several-receivers.
+	// Values: list of `TENANT/GROUP`.
 	Groups Names `yaml:"groups"`
-	// Details adds an effect's amount and resource to its messages.
+	// Details adds an effect's amount and resource to the messages.
 	Details bool `yaml:"details"`
 
 	next *NotifyConfig // the rest of the list; a pointer keeps NotifyConfig comparable

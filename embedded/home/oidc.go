@@ -10,13 +10,20 @@ import (
 
 // OIDCConfig configures single sign-on for the console. The zero value disables it.
 type OIDCConfig struct {
-	Issuer   string `yaml:"issuer"`
+	// Issuer is the OpenID provider for single sign-on, exactly as it names itself. See
+	// docs/guides/single-sign-on.md.
+	// Values: `https` URL, or `http` on loopback.
+	Issuer string `yaml:"issuer"`
+	// ClientID is the client ID that the provider issued for the console.
 	ClientID string `yaml:"client_id"`
-	// ClientSecret is the name of a secret or, if no secret has that name, the value itself.
+	// ClientSecret is the name of a secret in the environment or in `secrets/`. If there is no such
+	// secret, the text itself is the client secret.
 	ClientSecret string `yaml:"client_secret"`
-	// Required disables every other way to sign in, except `effectd console` on the node's machine.
+	// Required turns off every other way to sign in, except `effectd console` on the node's
+	// machine. See docs/guides/single-sign-on.md#require-single-sign-on.
 	Required bool `yaml:"required"`
-	// TrustEmail accepts an email address that comes without the claim `email_verified`.
+	// TrustEmail accepts an email address that comes without the claim `email_verified`. See
+	// docs/guides/single-sign-on.md#who-is-accepted.
 	TrustEmail bool `yaml:"trust_email"`
 }
 

@@ -13,8 +13,10 @@ import (
 
 // ConsoleConfig configures the web console.
 type ConsoleConfig struct {
-	// URL is the console's public URL. It is used as the base URL for links and as the WebAuthn
-	// origin for passkeys. It defaults to the node's listen address.
+	// URL is the origin at which people open the console. Links start with it, and passkeys are
+	// bound to it. See docs/guides/console.md.
+	// Values: URL.
+	// Default: the node's listen address.
 	URL string `yaml:"url"`
 	// OIDC configures single sign-on.
 	OIDC OIDCConfig `yaml:"oidc"`

@@ -12,10 +12,16 @@ import (
 // TLSConfig specifies the PEM files to use for TLS. The paths are relative to the configuration
 // directory.
 type TLSConfig struct {
-	Cert string `yaml:"cert"` // the embedded server's certificate chain; if empty, TLS is off
-	Key  string `yaml:"key"`
-	// CA is the file of root certificates used to verify an external NATS server. If it is empty,
-	// the system roots are used.
+	// Cert is the certificate of the embedded server and the HTTP listeners, with its chain. It is
+	// reloaded on SIGHUP. Without it, TLS is off. See docs/operations/tls.md.
+	// Values: PEM file.
+	Cert string `yaml:"cert"`
+	// Key is the certificate's private key. Set both `cert` and `key`, or neither.
+	// Values: PEM file.
+	Key string `yaml:"key"`
+	// CA holds the CAs that the node trusts for an external NATS server. `--tls-ca` overrides it.
+	// Values: PEM file.
+	// Default: the system's CAs.
 	CA string `yaml:"ca"`
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var update = flag.Bool("update", false, "regenerate the declarations of the TypeScript client and the table of verbs")
+var update = flag.Bool("update", false, "regenerate the declarations of the TypeScript client")
 
 // The TypeScript client's declarations match the current wire types.
 func TestTypeScriptDeclarationsAreCurrent(t *testing.T) {

@@ -6,69 +6,195 @@ import "github.com/effectd/effectd/events"
 type Code string
 
 // These are the error codes that the ledger returns. Each has an HTTP-style status code, which
-// [Code.Status] returns.
+// [Code.Status] returns. Their comments become the tables in docs/reference/protocol.md.
 const (
-	InvalidRequest            Code = "invalid_request"
-	InvalidPayload            Code = "invalid_payload"
-	InputSchemaViolation      Code = "input_schema_violation"
-	PreconditionUnsupported   Code = "precondition_unsupported"
-	PreconditionRequired      Code = "precondition_required"
-	ApprovalInvalid           Code = "approval_invalid"
-	PolicyDenied              Code = "policy_denied"
-	EffectContextMismatch     Code = "effect_context_mismatch"
-	Forbidden                 Code = "forbidden"
-	SelfApproval              Code = "self_approval"
-	UnknownEffect             Code = "unknown_effect"
-	UnknownTask               Code = "unknown_task"
-	UnknownOperation          Code = "unknown_operation"
-	UnknownRun                Code = "unknown_run"
-	NoResponse                Code = "no_response"
-	BindingMismatch           Code = "binding_mismatch"
-	PermitRequired            Code = "permit_required"
-	TooLate                   Code = "too_late"
-	IllegalTransition         Code = "illegal_transition"
-	RunUnresolved             Code = "run_unresolved"
-	RunFinished               Code = "run_finished"
-	OutcomeMismatch           Code = "outcome_mismatch"
-	TaskExists                Code = "task_exists"
-	DuplicateEffect           Code = "duplicate_effect"
-	RevisionMismatch          Code = "revision_mismatch"
-	AttemptInProgress         Code = "attempt_in_progress"
-	Expired                   Code = "expired"
-	TaskClosed                Code = "task_closed"
-	Revoked                   Code = "revoked"
-	RunCancelled              Code = "run_cancelled"
-	OperationRetired          Code = "operation_retired"
-	IdempotencyWindowExpired  Code = "idempotency_window_expired"
-	RecordTooLarge            Code = "record_too_large"
-	BudgetExceeded            Code = "budget_exceeded"
-	ExposureExceeded          Code = "exposure_exceeded"
-	LimitExceeded             Code = "limit_exceeded"
-	CostUnbounded             Code = "cost_unbounded"
-	ConditionUnmet            Code = "condition_unmet"
+	// InvalidRequest means that a field is missing, malformed or unknown. The error names it.
+	// Next step: Correct the request.
+	InvalidRequest Code = "invalid_request"
+	// InvalidPayload means that the JSON is malformed or ambiguous (duplicate names, integers
+	// beyond 2^53−1, invalid text), or is too complex to validate. See docs/reference/limits.md.
+	// Next step: Correct the payload.
+	InvalidPayload Code = "invalid_payload"
+	// InputSchemaViolation means that the payload does not match the operation's schema.
+	// Next step: Correct the payload.
+	InputSchemaViolation Code = "input_schema_violation"
+	// PreconditionUnsupported means that the operation does not support preconditions.
+	// Next step: Submit without one.
+	PreconditionUnsupported Code = "precondition_unsupported"
+	// ApprovalInvalid means that the signature or its statement does not match the effect.
+	// Next step: Sign the statement from `permit.pending`.
+	ApprovalInvalid Code = "approval_invalid"
+	// PolicyDenied means that the owner's policy does not allow the request.
+	// Next step: Change the request or the policy.
+	PolicyDenied Code = "policy_denied"
+	// EffectContextMismatch means that the effect was prepared by another caller, with different
+	// context fields, or with a key instead of a token or the reverse.
+	// Next step: Admit with the fields that it was prepared with.
+	EffectContextMismatch Code = "effect_context_mismatch"
+	// Forbidden means that the user's role does not allow the request.
+	// Next step: Use another user.
+	Forbidden Code = "forbidden"
+	// SelfApproval means that users cannot approve their own effects.
+	// Next step: Have another approver decide.
+	SelfApproval Code = "self_approval"
+	// UnknownEffect means that the effect does not exist, or is not yours.
+	// Next step: Check the ID.
+	UnknownEffect Code = "unknown_effect"
+	// UnknownTask means that the task does not exist, or is not yours.
+	// Next step: Check the ID. Only its holders can use a task.
+	UnknownTask Code = "unknown_task"
+	// UnknownRun means that the run does not exist, or is not yours.
+	// Next step: Check the ID.
+	UnknownRun Code = "unknown_run"
+	// UnknownOperation means that the operation or version is not loaded.
+	// Next step: See `operation.list`.
+	UnknownOperation Code = "unknown_operation"
+	// NoResponse means that no response is kept for this effect.
+	// Next step: Check in docs/guides/responses.md which responses are kept.
+	NoResponse Code = "no_response"
+	// BindingMismatch means that the same run ID and causal ID were used for a different request,
+	// or the causal ID is the name of a retry.
+	// Next step: Inspect that effect. To repeat it, send the identical request.
+	BindingMismatch Code = "binding_mismatch"
+	// PermitRequired means that the effect is waiting for approval.
+	// Next step: Wait for an approver.
+	PermitRequired Code = "permit_required"
+	// TooLate means that the effect was already sent.
+	// Next step: Wait for its outcome.
+	TooLate Code = "too_late"
+	// IllegalTransition means that the effect's state does not allow this request.
+	// Next step: Check its state.
+	IllegalTransition Code = "illegal_transition"
+	// RunUnresolved means that an effect of the run is not settled.
+	// Next step: Settle it first.
+	RunUnresolved Code = "run_unresolved"
+	// OutcomeMismatch means that the log contradicts the outcome that was specified for the run.
+	// Next step: See `run.get`, and finish the run with a matching outcome.
+	OutcomeMismatch Code = "outcome_mismatch"
+	// RunFinished means that the run already has an outcome.
+	// Next step: See `run.get`. Use a new run for a new effect.
+	RunFinished Code = "run_finished"
+	// RevisionMismatch means that the task has been amended since the request's `revision`, or the
+	// effect has been corrected since the statement was signed, or has changed since the request's
+	// `unchanged_since`.
+	// Next step: Read the task or effect again, and decide whether to repeat the change.
+	RevisionMismatch Code = "revision_mismatch"
+	// DuplicateEffect means that another effect holds the same business key. The refused effect
+	// names it as `duplicate_of`, if the caller may see it. See docs/guides/unique.md.
+	// Next step: Inspect that effect. Do not submit the action under another step.
+	DuplicateEffect Code = "duplicate_effect"
+	// TaskExists means that another task has this ID. It may belong to a former user of the same
+	// name.
+	// Next step: Inspect that task. To repeat the request, send it unchanged.
+	TaskExists Code = "task_exists"
+	// AttemptInProgress means that a reconciliation attempt is already running.
+	// Next step: Wait for that attempt.
+	AttemptInProgress Code = "attempt_in_progress"
+	// Expired means that the binding, the permit or the task has expired.
+	// Next step: Follow the effect's advice.
+	Expired Code = "expired"
+	// TaskClosed means that the task has been closed.
+	// Next step: Follow the effect's advice. A new step needs an active task.
+	TaskClosed Code = "task_closed"
+	// RunCancelled means that the run has been canceled.
+	// Next step: Follow the effect's advice. A new step needs an active run.
+	RunCancelled Code = "run_cancelled"
+	// Revoked means that the permit has been revoked.
+	// Next step: Follow the effect's advice.
+	Revoked Code = "revoked"
+	// OperationRetired means that the operation has been retired.
+	// Next step: Follow the effect's advice. A new step needs an active operation.
+	OperationRetired Code = "operation_retired"
+	// IdempotencyWindowExpired means that the service may have forgotten the key.
+	// Next step: An operator must settle the effect.
+	IdempotencyWindowExpired Code = "idempotency_window_expired"
+	// RecordTooLarge means that the request, or the record that it would create, exceeds a size
+	// limit. The message states the limit.
+	// Next step: Send a smaller payload.
+	RecordTooLarge Code = "record_too_large"
+	// PreconditionRequired means that the operation requires a precondition: the target state that
+	// you observed.
+	// Next step: Read the target, and submit with a precondition.
+	PreconditionRequired Code = "precondition_required"
+	// BudgetExceeded means that the task or an ancestor has too little budget left.
+	// Next step: Wait, or raise the amount with `task.amend`. Then repeat the request.
+	BudgetExceeded Code = "budget_exceeded"
+	// ExposureExceeded means that the task or an ancestor holds too much for unsettled effects.
+	// Next step: Wait, or raise the amount with `task.amend`. Then repeat the request.
+	ExposureExceeded Code = "exposure_exceeded"
+	// LimitExceeded means that the effect would exceed a limit over time, which `limit` describes.
+	// See docs/guides/task-limits.md.
+	// Next step: Wait for `retry_after_ms`, or raise the limit. Then repeat the request.
+	LimitExceeded Code = "limit_exceeded"
+	// CostUnbounded means that the operation cannot compute the maximum cost of this payload.
+	// Next step: Correct the payload or the operation.
+	CostUnbounded Code = "cost_unbounded"
+	// ConditionUnmet means that one of the operation's conditions does not hold, or a referenced
+	// effect was contradicted or corrected. See docs/reference/operation-files.md#conditions.
+	// Next step: Correct the payload and use the same step. If the reply has an effect, follow its
+	// advice.
+	ConditionUnmet Code = "condition_unmet"
+	// ReconciliationUnsupported means that the operation does not declare this reconciliation
+	// method, or all attempts have been used.
+	// Next step: An operator must settle the effect.
 	ReconciliationUnsupported Code = "reconciliation_unsupported"
-	CapacityExhausted         Code = "capacity_exhausted"
-	QuotaExceeded             Code = "quota_exceeded"
-	Unsupported               Code = "unsupported"
-	CommitUnknown             Code = "commit_unknown"
-	LedgerUnavailable         Code = "ledger_unavailable"
-	LedgerUntrusted           Code = "ledger_untrusted"
-	Paused                    Code = "paused"
-	ClockUntrusted            Code = "clock_untrusted"
-	NotDispatching            Code = "not_dispatching"
-	WaitTimeout               Code = "wait_timeout"
+	// CapacityExhausted means that the disk, the log or the records are at their limit.
+	// Next step: Free some space. See docs/operations/troubleshooting.md#out-of-space.
+	CapacityExhausted Code = "capacity_exhausted"
+	// QuotaExceeded means that this user has too many open requests or effects.
+	// Next step: Wait for some to finish.
+	QuotaExceeded Code = "quota_exceeded"
+	// Unsupported means that this ledger does not support the request, or the operation lacks a
+	// required guarantee.
+	// Next step: See the message.
+	Unsupported Code = "unsupported"
+	// CommitUnknown means that the reply from the log or from the leader was lost.
+	// Next step: Repeat the same request.
+	CommitUnknown Code = "commit_unknown"
+	// LedgerUnavailable means that there is currently no leader, or the log is not accepting
+	// entries. Nothing was decided.
+	// Next step: Repeat the same request.
+	LedgerUnavailable Code = "ledger_unavailable"
+	// LedgerUntrusted means that the log is damaged, so nothing is written or sent.
+	// Next step: Recover the ledger. See docs/operations/recovery.md#the-ledger-is-not-trusted.
+	LedgerUntrusted Code = "ledger_untrusted"
+	// ClockUntrusted means that the ledger's clock has jumped.
+	// Next step: Correct or confirm the clock. See
+	// docs/operations/troubleshooting.md#the-clock-is-not-trusted.
+	ClockUntrusted Code = "clock_untrusted"
+	// NotDispatching means that the ledger is currently not sending effects.
+	// Next step: `ledger.status` gives the reason.
+	NotDispatching Code = "not_dispatching"
+	// Paused means that the request is blocked by a pause, and had no effect. See
+	// docs/guides/pausing.md.
+	// Next step: Repeat the same request after an operator has resumed.
+	Paused Code = "paused"
+	// WaitTimeout means that the wait timed out, but the effect is still in progress. Its state is
+	// in `effect`.
+	// Next step: Request it again.
+	WaitTimeout Code = "wait_timeout"
 )
 
 // These error codes are returned only by the HTTP API.
 const (
-	// Unauthenticated is returned for a missing or invalid token. The request had no effect.
+	// Unauthenticated means that the token is missing, unknown, revoked or expired; this request
+	// had no effect.
+	// Next step: Use a valid token.
 	Unauthenticated Code = "unauthenticated"
-	// TokenInvalidated is returned if the token expired or was revoked while a command was being
-	// processed. The command may still have taken effect.
+	// TokenInvalidated means that the token expired or was revoked during a command, which may have
+	// taken effect.
+	// Next step: Repeat the same request with a valid token.
 	TokenInvalidated Code = "token_invalidated"
-	UnknownVerb      Code = "unknown_verb"
+	// UnknownVerb means that the path is not `/v1/` followed by a verb.
+	// Next step: Correct the URL.
+	UnknownVerb Code = "unknown_verb"
+	// MethodNotAllowed means that the method is not POST.
+	// Next step: Use POST.
 	MethodNotAllowed Code = "method_not_allowed"
-	RequestTimeout   Code = "request_timeout"
+	// RequestTimeout means that the body did not arrive within 10 seconds; this request had no
+	// effect.
+	// Next step: Repeat the same request.
+	RequestTimeout Code = "request_timeout"
 )
 
 // statusByCode maps each error code to its HTTP-style status code.
