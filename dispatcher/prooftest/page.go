@@ -1,5 +1,5 @@
-// Package prooftest verifies the failure tables in docs/reference/adapters.md. Every row must have
-// a test, and the row must state the outcome that the test observes.
+// Package prooftest verifies the failure tables in docs/reference/adapters.md. Every event must
+// have a test, and its row must state the outcome that the test observes.
 package prooftest
 
 import (
@@ -23,9 +23,9 @@ const (
 // Unknown returns the text that a table row uses for an unknown outcome with the given reason.
 func Unknown(why events.Reason) string { return "unknown, " + string(why) }
 
-var tableRowPattern = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \| ([^|]+) \|$`)
+var tableRowPattern = regexp.MustCompile(`(?m)^\| ([^|]+) \| ([^|]+) \|$`)
 
-// Check runs one test for each row of an adapter's table. Tests are keyed by the row's first column
+// Check runs one test for each event in an adapter's table. Tests are keyed by the event's text
 // and return the outcome that they observed.
 func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) string) {
 	t.Helper()
@@ -44,15 +44,17 @@ func Check(t *testing.T, adapter string, tests map[string]func(t *testing.T) str
 	}
 	documented := map[string]string{}
 	for _, r := range rows[2:] { // skip the header and the separator
-		documented[r[1]] = strings.ReplaceAll(r[2], "`", "")
-		if tests[r[1]] == nil {
-			t.Errorf("no test covers the row: %s", r[1])
+		for event := range strings.SplitSeq(r[2], "; ") {
+			documented[event] = strings.ReplaceAll(r[1], "`", "")
+			if tests[event] == nil {
+				t.Errorf("no test covers the event: %s", event)
+			}
 		}
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			if documented[name] == "" {
-				t.Fatal("docs/reference/adapters.md has no row for this test")
+				t.Fatal("docs/reference/adapters.md has no event for this test")
 			}
 			if proven := test(t); proven != documented[name] {
 				t.Errorf("the documented outcome is %q, but the test observed %q", documented[name], proven)
