@@ -30,7 +30,7 @@ func (n *Node) newArchiver() *archiver {
 	d := n.dir
 	return &archiver{home: d.home, config: d.config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, segments: n.store.segments, projection: n.store.projection,
 		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.currentSigningKey, awaitFeedAndBackup: n.awaitFeedAndBackup, marks: n.marks,
-		redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
+		awaitPeerBackups: n.awaitPeerBackups, redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
 }
 
 // feedTimeout is how long the archiver waits for the feed to catch up before reporting that the

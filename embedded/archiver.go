@@ -59,6 +59,8 @@ type archiver struct {
 	// awaitFeedAndBackup blocks until the feed and the backup contain every entry up to the given
 	// head.
 	awaitFeedAndBackup func(context.Context, aggregate.Head) error
+	// awaitPeerBackups blocks until the backups of the other running nodes contain the given entry.
+	awaitPeerBackups func(ctx context.Context, seq uint64) error
 	// redispatch requeues all admitted effects. It is called after a purge, because the
 	// dispatcher's consumer may have missed some of the purged entries.
 	redispatch func()
@@ -444,7 +446,7 @@ func (a *archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Ar
 // log. It first advances the anchor and the projection past those entries, so that the node does
 // not need to read a segment at its next startup.
 func (a *archiver) purge(ctx context.Context, last uint64) error {
-	if err := a.marks.awaitPeerBackups(ctx, last); err != nil {
+	if err := a.awaitPeerBackups(ctx, last); err != nil {
 		return err
 	}
 	head := a.ledger.State().Head()

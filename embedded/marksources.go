@@ -374,3 +374,14 @@ func marksOfPeers(peers []marks.Peer) (all []marks.Mark, isTrusted bool) {
 	}
 	return all, isTrusted
 }
+
+// marksOfReports returns the marks in the health reports of other nodes.
+func marksOfReports(reports []nodeReport) (all []marks.Mark) {
+	for _, r := range reports {
+		for _, m := range r.Marks {
+			m.Node = r.Node
+			all = append(all, m)
+		}
+	}
+	return all
+}

@@ -160,15 +160,12 @@ func (n *Node) restart() {
 // peerBackupTimeout is how long a purge waits for the other nodes' backups before it reports them.
 const peerBackupTimeout = 10 * time.Second
 
-// awaitPeerBackups blocks until the backup of every running node contains the given entry.
-func (g *markGuard) awaitPeerBackups(ctx context.Context, seq uint64) error {
-	for began := time.Now(); g.peers != nil; {
-		peers, err := g.askOthers(ctx)
-		if err != nil {
-			return err
-		}
-		all, _ := marksOfPeers(peers)
-		for _, m := range all {
+// awaitPeerBackups blocks until the backup of every running node contains the given entry. It uses
+// the nodes' health reports, because [marks.Peers.Ask] leaves out a node that replies late.
+func (n *Node) awaitPeerBackups(ctx context.Context, seq uint64) error {
+	for began := time.Now(); n.peers != nil; {
+		var err error
+		for _, m := range marksOfReports(n.peers.refreshReports(ctx)) {
 			if m.Kind == marks.Backup && m.Seq < seq && !objectstore.IsURL(m.Location) {
 				err = fmt.Errorf("the entries have not been copied to %s yet", m)
 			}
@@ -176,7 +173,7 @@ func (g *markGuard) awaitPeerBackups(ctx context.Context, seq uint64) error {
 		if err == nil || time.Since(began) > peerBackupTimeout {
 			return err
 		}
-		if g.peers.Send(marks.BackUpNow); !wait.For(ctx, markPollInterval) {
+		if n.marks.peers.Send(marks.BackUpNow); !wait.For(ctx, markPollInterval) {
 			return ctx.Err()
 		}
 	}
@@ -190,11 +187,8 @@ func (n *Node) markStatuses(ctx context.Context, caller aggregate.Caller) (all [
 	if u, ok := state.User(caller.Actor()); !ok || u.Role != events.RoleOperator && u.Role != events.RoleAuditor {
 		return nil
 	}
-	peers := []marks.Peer{n.describeAsPeer()}
-	for _, r := range n.peerReports() {
-		peers = append(peers, marks.Peer{Node: r.Node, Marks: r.Marks})
-	}
-	found, _ := marksOfPeers(peers)
+	found, _ := marksOfPeers([]marks.Peer{n.describeAsPeer()})
+	found = append(found, marksOfReports(n.peerReports())...)
 	if end := n.marks.archived.Load(); end != nil {
 		found = append(found, *end)
 	}
