@@ -84,5 +84,7 @@ func (p Peers) Serve(self func() Peer, onSignal func(Signal)) (stop func(), err 
 	if err != nil {
 		return nil, fmt.Errorf("subscribe to requests for this node's anchor: %w", err)
 	}
-	return func() { _ = sub.Unsubscribe() }, nil
+	// A request that has already been routed here still needs its reply, or its sender waits for
+	// firstReplyTimeout. Drain fails only if the connection is closed.
+	return func() { _ = sub.Drain() }, nil
 }
