@@ -126,13 +126,15 @@ func (s *serverState) checkNoNodeRuns(ctx context.Context) error {
 		}
 		defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
 	}
-	select {
-	case msg := <-heard:
-		ledger, _, _ := strings.Cut(strings.TrimPrefix(msg.Subject, wire.NodePrefix), ".")
-		return fmt.Errorf("a node of ledger %s is running", ledger)
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(5 * healthInterval / 2):
+	for range 5 { // a stall of the machine silences its nodes too, and uses up only one of these waits
+		select {
+		case msg := <-heard:
+			ledger, _, _ := strings.Cut(strings.TrimPrefix(msg.Subject, wire.NodePrefix), ".")
+			return fmt.Errorf("a node of ledger %s is running", ledger)
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(healthInterval / 2):
+		}
 	}
 	if err := conn.Flush(); err != nil || conn.Stats().Reconnects != reconnects || len(heard) > 0 {
 		return errors.New("a running node cannot be ruled out")
