@@ -34,7 +34,7 @@ func TestArchiveInObjectsKeepsOlderGeneration(t *testing.T) {
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
 	a.archiveAll()
-	a.restart()
+	a.backUp()
 	olderBackup, olderSegments := backup.Objects(""), segments.Objects("")
 	for i := range 3 {
 		a.submit("lost", fmt.Sprint(i))

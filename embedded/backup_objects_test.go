@@ -100,6 +100,7 @@ func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 	before := readBackupLength(t, backup.URL)
 	a.restart()
 	a.sendCharges(1)
+	a.backUp()
 	a.stop()
 	if got := readBackupLength(t, backup.URL); got <= before+2 {
 		t.Errorf("the backup has %d entries after another effect, want more than %d", got, before+2)
@@ -134,6 +135,7 @@ func TestFailingObjectStoreCausesNoDistrust(t *testing.T) {
 	a.restart()
 	a.checkRepeats()
 	a.sendCharges(1)
+	a.backUp()
 	a.stop()
 	if got, want := readBackupLength(t, backup.URL), len(a.exportLog()); got != want {
 		t.Fatalf("the backup has %d entries, want %d", got, want)
@@ -166,9 +168,10 @@ func TestUnreachableObjectStoreDelaysTheStart(t *testing.T) {
 func TestSecondWriterToObjectsCausesDistrust(t *testing.T) {
 	t.Parallel()
 	a, backup, _ := startLedgerWithBuckets(t)
-	a.restart()
+	a.backUp()
 	name := slices.Min(slices.Collect(maps.Keys(backup.Objects("log/"))))
 	a.sendCharges(1)
+	a.backUp()
 	a.restart()
 	fields := strings.Split(name, "_")
 	fields[3], fields[5] = fmt.Sprint(time.Now().UnixNano()), strings.Repeat("0", 64)+".jsonl.zst" // its time and digest

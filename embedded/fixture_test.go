@@ -132,6 +132,12 @@ func (r *fixture) stop() {
 	r.node = nil
 }
 
+// backUp updates the node's backup. A stop does that too, but gives up after a few seconds.
+func (r *fixture) backUp() {
+	r.Helper()
+	must(r, r.node.BackUp(r.Context()))
+}
+
 func (r *fixture) restart() {
 	r.Helper()
 	r.stop()

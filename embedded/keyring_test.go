@@ -44,7 +44,8 @@ func refuseKeyringWrites(method, name string) s3test.Fault {
 // been written for the first time. It also returns the names of the objects in the order of writing.
 func startLedgerWithKeyring(t *testing.T) (r *fixture, bucket *s3test.Bucket, written []string) {
 	t.Helper()
-	r, bucket = newFixture(t, newService(t)), s3test.New(t)
+	bucket = s3test.New(t) // it must outlive the node
+	r = newFixture(t, newService(t))
 	r.writeFile("effectd.yaml", "backup: "+bucket.URL+"\nbackup_every: 24h\n")
 	r.opts.RootKeys = testRootKeys
 	var mu sync.Mutex

@@ -34,6 +34,7 @@ func newQueueRollback(t *testing.T) *queueRollback {
 	})
 	q.enqueue("producer", newQueuedChargeRequest("r", 0))
 	q.enqueueSecond()
+	q.backUp()
 	q.stop()
 	copyDir(t, q.openHome().NATSDir(), q.oldStore)
 	copyDir(t, q.backup, q.oldBackup)
@@ -68,6 +69,7 @@ func (q *queueRollback) denySecond() {
 	q.wantSecond(wire.UnknownTask, "")
 	q.awaitQueuedOutcome("r", "0")
 	q.openTask("later", 1000)
+	q.backUp()
 	q.stop()
 }
 
@@ -176,6 +178,7 @@ func TestRecoveryKeepsCurrentQueue(t *testing.T) {
 			q.start()
 			q.openTask("later", 1000)
 			eventually(t, "the feed has the last entry", func() bool { f := q.status().Feed; return f.Last > 0 && f.Behind == 0 })
+			q.backUp()
 			q.stop()
 			damage(q)
 			q.start()
