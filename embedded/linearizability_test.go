@@ -206,6 +206,15 @@ func TestClusterIsLinearizable(t *testing.T) {
 	serving := []string{"--nats", c.urls(0), "--nkey", c.keyFile}
 	nodes := []*process{r.serve(serving...)}
 	awaitLeader(t, c.connectJetStream(1).Conn(), r.openHome().LedgerID())
+	operator := dial(t, c.urls(2), r.dir, "operator")
+	eventually(t, "the operator's server routes requests to the node", func() bool { _, err := operator.Status(t.Context()); return err == nil })
+	// Open the tasks first. Beside a standby, a leader that has stalled replies with commit_unknown.
+	const tasks = 240
+	for i := range tasks {
+		open := newTaskOpenRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
+		open.Budgets["effects"] = budgetedEffects
+		mustOpenTask(t, operator, open)
+	}
 	second := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "second")}
 	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: second.dir, NATSURL: c.urls(1), NKeyFile: c.keyFile, Logger: newTestLogger()}); err != nil {
 		t.Fatal(err)
@@ -216,13 +225,6 @@ func TestClusterIsLinearizable(t *testing.T) {
 		t.Fatal("the joined node is not a standby")
 	}
 	js := c.connectJetStream(2)
-	operator := dial(t, c.urls(2), r.dir, "operator")
-	const tasks = 240
-	for i := range tasks {
-		open := newTaskOpenRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
-		open.Budgets["effects"] = budgetedEffects
-		mustOpenTask(t, operator, open)
-	}
 	h := &history{began: time.Now()}
 	var others []*client.Client // one per server, so that some stay connected during a fault
 	for i := range c.members {
