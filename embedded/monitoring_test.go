@@ -56,13 +56,7 @@ func TestHealthMatchesStatus(t *testing.T) {
 	if status, body := r.httpGet("/readyz"); status != http.StatusOK {
 		t.Fatalf("%d: %s", status, body)
 	}
-	pay := func(causal string) {
-		t.Helper()
-		if _, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 5), Wait: wire.WaitTerminal}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	pay("paid")
+	r.submit("r", "paid")
 	const settled = `effectd_settled_total{operation="charge",outcome="succeeded",reason="classified"}`
 	eventually(t, "the payment is counted", func() bool { return r.metric(settled) == "1" && r.metric("effectd_leader") == "1" })
 	if r.metric("effectd_admit_seconds_count") != "1" || r.metric("effectd_append_seconds_count") == "" {
@@ -70,7 +64,7 @@ func TestHealthMatchesStatus(t *testing.T) {
 	}
 	s.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
 	for _, causal := range []string{"a", "b", "c"} {
-		pay(causal)
+		r.submit("r", causal)
 	}
 	eventually(t, "status reports the failing operation", func() bool {
 		troubles := strings.Join(r.status().Troubles, "\n")
@@ -92,7 +86,7 @@ func TestHealthMatchesStatus(t *testing.T) {
 		t.Errorf("after a restart %s sends fail, and status reports %q, want %q", got, r.status().Troubles, before)
 	}
 	s.setHandler(nil)
-	pay("works")
+	r.submit("r", "works")
 	eventually(t, "it works again", func() bool {
 		return len(r.status().Troubles) == 0 && r.metric(`effectd_failing_sends{operation="charge"}`) == ""
 	})
@@ -160,7 +154,7 @@ func TestStreamLimitsAreReported(t *testing.T) {
 		return request
 	}
 	for n := range 14 {
-		if _, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: large(fmt.Sprint(n)), Wait: wire.WaitTerminal}); err != nil {
+		if _, err := r.trySubmit(large(fmt.Sprint(n)), wire.WaitTerminal); err != nil {
 			t.Fatal(err)
 		}
 	}

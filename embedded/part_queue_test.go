@@ -34,7 +34,7 @@ func TestQueuedRequestBecomesEffect(t *testing.T) {
 		t.Fatalf("status before processing = %+v", now)
 	}
 	s.spawn(t.Context(), q.run)
-	if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, func() bool { return q.status(t.Context()).Waiting == 0 }) {
+	if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, func() bool { now := q.status(t.Context()); return now.Serving && now.Waiting == 0 }) {
 		t.Fatal("the request was not processed")
 	}
 	if e := s.ledger.State().EffectCount(); e != 1 {
