@@ -35,9 +35,14 @@ type fakeLedger struct {
 	// delay, if set, is called once, after the next list of operations has been built but before
 	// that list is sent.
 	delay atomic.Pointer[func()]
+	// script, if set, replaces all of the replies.
+	script atomic.Pointer[endpoint.Serve]
 }
 
 func (l *fakeLedger) serve(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	if script := l.script.Load(); script != nil {
+		return (*script)(ctx, r)
+	}
 	switch r.Verb {
 	case wire.OperationList:
 		list := wire.List[wire.Operation]{Items: *l.operations.Load()}

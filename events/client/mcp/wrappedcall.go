@@ -86,16 +86,17 @@ func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *t
 		if !ok || !wasAdmitted(running.State) || running.HeldBy == wire.HeldByPause {
 			break
 		}
-		next, _ := s.exchange(ctx, func(ctx context.Context) (client.Result, error) {
+		next, waitErr := s.exchange(ctx, func(ctx context.Context) (client.Result, error) {
 			return s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
 		})
-		if snapshotOf(next) == nil {
+		if snapshotOf(next) != nil {
+			answer = next
+		} else if !errors.Is(waitErr, client.ErrNoAnswer) { // the ledger is absent, not just slow
 			break // report the last known state
 		}
-		answer = next
 	}
 	// The wait may have used up the call's time.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), AnswerWithin)
+	ctx, cancel := outlast(ctx, AnswerWithin)
 	defer cancel()
 	r := s.buildResult(ctx, a.Step, answer, err)
 	if x := snapshotOf(answer); r.EffectID != "" && r.toolResult == nil && describeFailure(x) != "" {
@@ -105,6 +106,13 @@ func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *t
 		r.Repeat = first.Repeat // a read of the step never reports a repeat
 	}
 	return r
+}
+
+// outlast returns a context that ends the given time after ctx does.
+func outlast(ctx context.Context, by time.Duration) (context.Context, context.CancelFunc) {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
+	return longer, func() { stop(); cancel() }
 }
 
 // exchange submits or reads a step, which is safe to repeat. If the ledger cannot be reached, it

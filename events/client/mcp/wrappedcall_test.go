@@ -5,13 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
 func TestExchangeRestartsTheNodeOnce(t *testing.T) {
@@ -32,6 +37,33 @@ func TestExchangeRestartsTheNodeOnce(t *testing.T) {
 		if !errors.Is(err, c.want) || sends != len(c.replies) || starts != sends-1 {
 			t.Errorf("%v: error = %v after %d sends and %d starts, want %v, and a start before the second send", c.replies, err, sends, starts, c.want)
 		}
+	}
+}
+
+// A wrapped read returns its result although single replies take longer than [AnswerWithin].
+func TestWrappedCallWaitsForSlowLedger(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	url := startNATS(t)
+	ledger, s := startFakeLedger(t, url), newTestServer(t, url)
+	s.versions[operationVersion{"look", 1}] = wire.Operation{Adapter: "mcp", ReadOnly: true, ReturnResponse: true}
+	var wasSlow atomic.Bool
+	ledger.script.Store(new(endpoint.Serve(func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		x := wire.Effect{EffectID: "E", Operation: "look", Version: 1, State: wire.StateDispatched}
+		if r.Verb == wire.EffectSubmit {
+			return x, nil
+		}
+		if !wasSlow.Swap(true) || r.Verb == wire.EffectResponse {
+			wait.For(ctx, AnswerWithin+time.Second)
+		}
+		if r.Verb == wire.EffectResponse {
+			return wire.Response{Body: `{"content":[{"type":"text","text":"seen"}]}`}, nil
+		}
+		x.State, x.Outcome = wire.StateSettled, events.OutcomeSucceeded
+		return x, nil
+	})))
+	if r := s.submitWrapped(t.Context(), "look", &toolArgs{Step: "a", Payload: events.Raw("{}")}); r.Response != "seen" {
+		t.Errorf("result = %s %s, want the tool's text", r.summary, r.responseNote)
 	}
 }
 
