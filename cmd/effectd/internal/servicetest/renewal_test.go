@@ -35,8 +35,9 @@ func formatRenewedToken(number int64) string {
 	return fmt.Sprintf("%s%012d", renewedTokenPrefix, number)
 }
 
-// renew replaces the token. It takes turns between the ways in which programs do that.
-func (a *tokenAgent) renew() {
+// renew replaces the token, and returns the new one's number. It takes turns between the ways in
+// which programs do that.
+func (a *tokenAgent) renew() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	number := a.newest.Add(1)
@@ -65,6 +66,7 @@ func (a *tokenAgent) renew() {
 	if err != nil {
 		a.t.Error(err)
 	}
+	return number
 }
 
 // Tokens are renewed while payments lose their responses. Every payment is sent once, and is
@@ -99,7 +101,7 @@ func TestRenewedTokenKeepsReconciliationWorking(t *testing.T) {
 		editContract(t, contract, "name: card-payment", "name: approved"))
 	t.Cleanup(func() { n.wantNotStored(renewedTokenPrefix) })
 	agent.dir = filepath.Join(n.dir, "secrets")
-	expire := func() { agent.renew(); oldest.Store(agent.newest.Load()) }
+	expire := func() { oldest.Store(agent.renew()) }
 
 	losesResponses.Store(true)
 	done := make(chan struct{})

@@ -2,6 +2,8 @@ package servicetest
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,7 +36,14 @@ func checkRestore(t *testing.T, store apiClient) {
 	withRootKey := func(key string) []string {
 		return append(slices.Clone(credentials), "EFFECTD_ROOT_KEY="+strings.Repeat(key, 32))
 	}
-	original.env = withRootKey("a")
+	// The store completes a write even if its client is killed, so the original reaches it through a
+	// proxy that does the same, and whose Close waits for such writes.
+	forward := newForwardingHandler(t, store.base, nil)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		forward.ServeHTTP(w, r.WithContext(t.Context()))
+	}))
+	t.Cleanup(proxy.Close)
+	original.env = append(withRootKey("a"), "AWS_ENDPOINT_URL="+proxy.URL)
 	writeFile(t, original.dir, "effectd.yaml", fmt.Sprintf("backup: %s\nbackup_every: 50ms\narchive: {dir: s3://private/archive}\n", backup))
 	original.mustRun("archive", "enable")
 	kill := original.serve()
@@ -47,6 +56,7 @@ func checkRestore(t *testing.T, store apiClient) {
 	paid := original.submitStep("paid", "card-payment", cardPayload, "--wait", "terminal").wantSummary("completed")
 	original.mustRun("archive", "run", "--keep", "0s") // waits for the backup
 	kill()
+	proxy.Close()
 	producerKey := must(os.ReadFile(filepath.Join(original.dir, "keys", "producer.nk")))(t)
 	check(t, os.RemoveAll(original.dir))
 	objects := listObjects(t, store, "")

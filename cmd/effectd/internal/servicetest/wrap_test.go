@@ -208,7 +208,10 @@ func TestWrapOfficialServers(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	if log := p.read(p.dir + "/node.log"); strings.Count(log, "effectd serves ledger") != 2 || strings.Contains(log, home.ErrLocked.Error()) {
+	// A node serves requests before it prints this line.
+	const ready = "effectd serves ledger"
+	eventually(t, "the node to print that it is ready", func() bool { return strings.Count(p.read(p.dir+"/node.log"), ready) >= 2 })
+	if log := p.read(p.dir + "/node.log"); strings.Count(log, ready) != 2 || strings.Contains(log, home.ErrLocked.Error()) {
 		t.Errorf("want one start by wrap and one by the entries, got:\n%s", log)
 	}
 	p.killNode()
