@@ -469,12 +469,15 @@ func TestCommandsReportTheBackupsMark(t *testing.T) {
 	t.Parallel()
 	dir, _ := newShopLedger(t)
 	backup, export := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "log.jsonl")
-	writeFileInDir(t, dir, "effectd.yaml", "backup: "+backup+"\n")
-	stopNode(t, serve(t, dir))
+	writeFileInDir(t, dir, "effectd.yaml", "backup: "+backup+"\nbackup_every: 50ms\n")
+	node := serve(t, dir)
+	eventually(t, "the node has used the backup", func() bool { return exists(filepath.Join(dir, "marks.json")) })
+	stopNode(t, node)
 	effectd(t, "export", "--data", dir, "--out", export).want(t, 0)
 	rollBack := snapshotDirs(t, []string{dir})[0]
-	node := serve(t, dir)
+	node = serve(t, dir)
 	submitPayment(t, dir, "lost")
+	awaitSettledInBackup(t, backup, 1)
 	stopNode(t, node)
 	rollBack()
 	for _, command := range []string{"verify", "doctor"} {

@@ -52,6 +52,15 @@ func startBackedUpLedger(t *testing.T, settings string) *backedUpLedger {
 	return l
 }
 
+// awaitSettledInBackup waits until a backup directory has the settlements of n effects. Stopping the
+// node does not ensure that, because it gives up its last update on a slow disk.
+func awaitSettledInBackup(t *testing.T, backup string, n int) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("the backup has %d settled effects", n), func() bool {
+		return strings.Count(readFile(t, filepath.Join(backup, "log.jsonl")), `"type":"settled"`) >= n
+	})
+}
+
 func readFilesBelow(t *testing.T, dirs ...string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
@@ -107,6 +116,7 @@ func TestRestoreFromBackupAlone(t *testing.T) {
 		effectd(t, "keys", "rotate", key, "--data", l.dir).want(t, 0)
 	}
 	later := submitHushed(t, l.dir, "later")
+	awaitSettledInBackup(t, l.backup, 3)
 	stopNode(t, l.node)
 	before := readFilesBelow(t, l.backup, l.archive)
 	for name, secret := range readFilesBelow(t, filepath.Join(l.dir, "keys")) {
