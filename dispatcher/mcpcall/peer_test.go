@@ -65,8 +65,11 @@ func TestRequestsOfHTTPServerAreAnswered(t *testing.T) {
 func TestHTTPCallIsCanceledAtDeadline(t *testing.T) {
 	canceled := make(chan struct{}, 100)
 	f, _ := serveTool(t, sdk.StreamableHTTPOptions{}, func(ctx context.Context, _ *sdk.ServerSession) error {
-		<-ctx.Done()
-		canceled <- struct{}{}
+		select {
+		case <-ctx.Done():
+			canceled <- struct{}{}
+		case <-t.Context().Done(): // the cancellation overtook this call
+		}
 		return nil
 	})
 	s := f.openSession()

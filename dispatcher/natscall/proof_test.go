@@ -5,7 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"net"
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/porttest"
 )
 
 // documentedOutcome returns the text that docs/reference/adapters.md uses for a result.
@@ -54,11 +55,10 @@ func addNotSentCases(rows map[string]func(*testing.T) string) {
 		stopped bool // the context is canceled before the call
 		want    string
 	}{
-		"connection refused": {want: "connect", change: func(_ *testing.T, _ *server.Server, _ *Call, o *Options) {
-			l, _ := net.Listen("tcp", "127.0.0.1:0")
-			_ = l.Close()
+		"connection refused": {want: "connect", change: func(t *testing.T, _ *server.Server, _ *Call, o *Options) {
+			url := fmt.Sprint("nats://127.0.0.1:", porttest.Free(t))
 			o.Connect = func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
-				return nats.Connect("nats://"+l.Addr().String(), opts...)
+				return nats.Connect(url, opts...)
 			}
 		}},
 		"the server does not know the key": {want: "connect", change: func(_ *testing.T, s *server.Server, _ *Call, o *Options) {
