@@ -145,20 +145,39 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	script := func(names ...string) string {
 		return "sh " + writeTempFile(t, "accounts.sh", x.runCommand(append([]string{"nats-config", "--nsc"}, names...)...).want(t, 0).out)
 	}
+	// push does what `nsc push` does, but waits for the server's reply rather than for one second.
+	push := func(account string) {
+		t.Helper()
+		sh("nsc validate --account " + account + "; nsc describe account --raw --name " + account + " > account.jwt")
+		nc, err := nats.Connect(x.url, nats.UserCredentials(filepath.Join(store, "sys.creds")), nats.Timeout(waitTimeout))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer nc.Close()
+		reply, err := nc.Request("$SYS.REQ.CLAIMS.UPDATE", []byte(strings.TrimSpace(readFile(t, filepath.Join(store, "account.jwt")))), waitTimeout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(reply.Data), "jwt updated") {
+			t.Fatalf("push %s: %s, want the account to be updated", account, reply.Data)
+		}
+	}
 	apply := func() {
 		t.Helper()
-		sh(script("--account", "PAY") + "; nsc push --account PAY; nsc push --account PAY_USERS")
+		sh(script("--account", "PAY"))
+		push("PAY")
+		push("PAY_USERS")
 	}
 	sh("nsc add operator --sys --generate-signing-key --name company; nsc edit operator --require-signing-keys; nsc edit account --name SYS --sk generate; " +
 		"nsc add account SHOP; nsc edit account --name SHOP --sk generate; nsc add user --account SHOP web; nsc generate creds --account SHOP --name web -o web.creds; " +
-		"nsc generate config --nats-resolver --config-file resolver.conf")
+		"nsc generate creds --account SYS --name sys -o sys.creds; nsc generate config --nats-resolver --config-file resolver.conf")
 	resolver, err := os.ReadFile(filepath.Join(store, "resolver.conf"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	x.server, x.url = startNATS(t, strings.Replace(string(resolver), "'./jwt'", fmt.Sprintf("%q", t.TempDir()), 1)+
 		fmt.Sprintf("\nmax_payload: 2MB\njetstream { store_dir: %q }\n", t.TempDir()))
-	sh("nsc edit operator --account-jwt-server-url " + x.url + "; nsc push --account SHOP")
+	push("SHOP")
 	if out, err := shell(script("--account", "SHOP")); err == nil || !strings.Contains(out, "does not belong to this ledger") {
 		t.Fatalf("the script used another account: %v\n%s", err, out)
 	}
