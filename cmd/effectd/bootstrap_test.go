@@ -27,6 +27,9 @@ func TestEnvironmentConfiguresOnlyServe(t *testing.T) {
 	node := pod.serve(t, dir)
 	invocation{env: map[string]string{"EFFECTD_NATS": "nats://127.0.0.1:1"}}.run(t, "ledger", "status", "--data", dir).want(t, 0).wantStdout(t, backup)
 	effectd(t, "init", "--data", dir).want(t, 0).wantStdout(t, "already exists")
+	node.signalAndWait(t, syscall.SIGTERM)
+	appendToFile(t, filepath.Join(dir, "effectd.yaml"), "\nbackup_every: 50ms\n")
+	node = pod.serve(t, dir)
 	eventually(t, "the node has used the backup", func() bool { return exists(filepath.Join(dir, "marks.json")) })
 	node.signalAndWait(t, syscall.SIGTERM)
 

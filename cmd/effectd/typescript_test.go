@@ -150,7 +150,7 @@ func TestTypeScriptClientPassesSharedCases(t *testing.T) {
 		t.Fatal(err)
 	}
 	runNodeJSTests(t, client, []string{"EFFECTD_TEST_NATS=" + srv.ClientURL(), "EFFECTD_TEST_CASES=" + cases, fmt.Sprint("EFFECTD_TEST_NOBODY=nats://127.0.0.1:", porttest.Free(t))},
-		"test/cases.test.js", "test/client.test.js", "test/request.test.js")
+		"test/cases.test.js", "test/client.test.js", "test/request.test.js", "test/result.test.js")
 }
 
 // shipContract defines an operation that is performed by an executor.
