@@ -249,7 +249,10 @@ func (e *Effect) totalSpent() events.Amounts {
 			total[u] += sign * amount
 		}
 	}
-	add(spentAmounts(e.Settled.Outcome, e.Settled.Cost), +1)
+	add(e.Settled.Cost, +1)
+	if e.Settled.Outcome != events.OutcomeNoEffect {
+		total[UnitEffects] = 1
+	}
 	for _, c := range e.Contradicted {
 		add(c.Cost, +1)
 	}

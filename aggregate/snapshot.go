@@ -198,7 +198,8 @@ func findRecord[T any](s *State, held *btree.Map[string, *T], kind Kind, id stri
 	if v, ok := held.Get(id); ok {
 		return v
 	}
-	return decodeRecord[T](s, s.readSnapshot(Key{kind, id}))
+	// Only the copy escapes, so callers can build the ID on the stack.
+	return decodeRecord[T](s, s.readSnapshot(Key{kind, strings.Clone(id)}))
 }
 
 func decodeRecord[T any](s *State, value []byte) *T {

@@ -195,13 +195,45 @@ func (s *State) Branch() *State {
 	s.branchMu.Lock()
 	defer s.branchMu.Unlock()
 	b := *s
-	b.tasks, b.effects, b.causal, b.runs = s.tasks.Copy(), s.effects.Copy(), s.causal.Copy(), s.runs.Copy()
-	b.due, b.horizons, b.auto, b.open, b.prepared = s.due.Copy(), s.horizons.Copy(), s.auto.Copy(), s.open.Copy(), s.prepared.Copy()
-	b.since, b.totals, b.tallies = s.since.Copy(), s.totals.Copy(), s.tallies.Copy()
-	b.backlog, b.keys, b.counters = s.backlog.Copy(), s.keys.Copy(), s.counters.Copy()
-	b.alarms, b.unapplied = s.alarms.Copy(), s.unapplied.Copy()
+	// Every entry takes three branches, so the copies share one allocation.
+	to := new(struct {
+		tasks                                    btree.Map[string, *Task]
+		effects                                  btree.Map[string, *Effect]
+		causal                                   btree.Map[string, *Causal]
+		runs                                     btree.Map[string, *Run]
+		due, horizons, auto, open, alarms, since btree.Map[string, events.EffectID]
+		prepared, backlog                        btree.Map[string, int64]
+		totals                                   btree.Map[string, *Total]
+		tallies                                  btree.Map[string, *Tally]
+		keys                                     btree.Map[string, *businessKey]
+		counters                                 btree.Map[string, *counter]
+		unapplied                                btree.Map[string, *Unapplied]
+	})
+	b.tasks = copyTree(&to.tasks, s.tasks)
+	b.effects = copyTree(&to.effects, s.effects)
+	b.causal = copyTree(&to.causal, s.causal)
+	b.runs = copyTree(&to.runs, s.runs)
+	b.due = copyTree(&to.due, s.due)
+	b.horizons = copyTree(&to.horizons, s.horizons)
+	b.auto = copyTree(&to.auto, s.auto)
+	b.open = copyTree(&to.open, s.open)
+	b.alarms = copyTree(&to.alarms, s.alarms)
+	b.since = copyTree(&to.since, s.since)
+	b.prepared = copyTree(&to.prepared, s.prepared)
+	b.backlog = copyTree(&to.backlog, s.backlog)
+	b.totals = copyTree(&to.totals, s.totals)
+	b.tallies = copyTree(&to.tallies, s.tallies)
+	b.keys = copyTree(&to.keys, s.keys)
+	b.counters = copyTree(&to.counters, s.counters)
+	b.unapplied = copyTree(&to.unapplied, s.unapplied)
 	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
 	return &b
+}
+
+// copyTree stores a copy-on-write copy of a tree in dst, and returns dst.
+func copyTree[V any](dst, tree *btree.Map[string, V]) *btree.Map[string, V] {
+	*dst = *tree.Copy()
+	return dst
 }
 
 // BranchTouched is like [State.Branch], but also transfers the set of changed records from s to the

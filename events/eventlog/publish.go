@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
@@ -151,18 +150,23 @@ const (
 	codeWrongSequenceConstant = 10164
 )
 
+// A publishAck is the server's reply to a published entry.
+type publishAck struct {
+	Stream    string `json:"stream"`
+	Seq       uint64 `json:"seq"`
+	Duplicate bool   `json:"duplicate,omitzero"`
+	Error     struct {
+		Code        int    `json:"err_code"`
+		Description string `json:"description"`
+	} `json:"error,omitzero"`
+}
+
+var ackCodec = events.NewCodec[publishAck]()
+
 // parseAck classifies the acknowledgement for an entry published at seq.
 func parseAck(body []byte, seq uint64) (publishResult, error) {
-	var ack struct {
-		Stream    string `json:"stream"`
-		Seq       uint64 `json:"seq"`
-		Duplicate bool   `json:"duplicate"`
-		Error     struct {
-			Code        int    `json:"err_code"`
-			Description string `json:"description"`
-		} `json:"error"`
-	}
-	if err := json.Unmarshal(body, &ack); err != nil {
+	var ack publishAck
+	if err := ackCodec.Read(body, &ack); err != nil {
 		return publishUnknown, errors.New("malformed acknowledgement")
 	}
 	if ack.Error.Code == 0 {

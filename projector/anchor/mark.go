@@ -1,6 +1,7 @@
 package anchor
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 
@@ -53,10 +54,7 @@ func (r slotRecord) encode() ([]byte, error) {
 	if len(text) > slotSize-checksumSize {
 		return nil, fmt.Errorf("the anchor record (%d bytes) is too large for a slot in the anchor file", len(text))
 	}
-	slot := make([]byte, slotSize)
-	for i := range slot {
-		slot[i] = ' '
-	}
+	slot := bytes.Repeat([]byte{' '}, slotSize)
 	copy(slot[checksumSize:], text)
 	sum := sha256.Sum256(slot[checksumSize:])
 	copy(slot, sum[:])

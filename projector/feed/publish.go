@@ -7,7 +7,6 @@ import (
 	"io"
 	"strconv"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -144,20 +143,25 @@ func (p *publisher) awaitAcks(ctx context.Context, last uint64) error {
 	return nil
 }
 
+// A publishAck is the server's reply to a published message.
+type publishAck struct {
+	Stream string `json:"stream"`
+	Seq    uint64 `json:"seq"`
+	Error  struct {
+		Code        int    `json:"err_code"`
+		Description string `json:"description"`
+	} `json:"error,omitzero"`
+}
+
+var ackCodec = events.NewCodec[publishAck]()
+
 // checkAck verifies that an acknowledgement is for a message in the given range.
 func checkAck(m *nats.Msg, first, last uint64) error {
 	if m.Header.Get("Status") == "503" {
 		return errResync // the stream is gone
 	}
-	var ack struct {
-		Stream string `json:"stream"`
-		Seq    uint64 `json:"seq"`
-		Error  struct {
-			Code        int    `json:"err_code"`
-			Description string `json:"description"`
-		} `json:"error"`
-	}
-	if err := json.Unmarshal(m.Data, &ack); err != nil {
+	var ack publishAck
+	if err := ackCodec.Read(m.Data, &ack); err != nil {
 		return errors.New("feed: malformed acknowledgement")
 	}
 	const wrongID, wrongSequence, wrongSequenceToo = 10070, 10071, 10164
