@@ -219,6 +219,12 @@ func TestDeadlineKillsProgramAndChildren(t *testing.T) {
 }
 
 func testDeadlineKillsProgramAndChildren(t *testing.T, do doFunc) {
+	// On a slow machine, a real deadline can pass before the program starts.
+	o := defaultOptions()
+	o.Deadline = time.Now().Add(200 * time.Millisecond)
+	if a := do(t.Context(), writeScript(t, "sleep 100"), o); a.Sent != NotSent {
+		assertAnswer(t, a, Lost, events.ReasonTimeout, "deadline")
+	}
 	for name, text := range map[string]string{
 		"waits":   `sleep 100 & echo $! >FILE; wait`,
 		"ignores": `trap '' TERM INT HUP; (trap '' TERM; sleep 100) & echo $! >FILE; while :; do wait; done`,
@@ -229,11 +235,7 @@ func testDeadlineKillsProgramAndChildren(t *testing.T, do doFunc) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "child")
 			program := writeScript(t, strings.ReplaceAll(text, "FILE", file+".new; mv "+file+".new "+file))
-			a := prooftest.Soon(func(within time.Duration) Answer {
-				o := defaultOptions()
-				o.Deadline = time.Now().Add(within)
-				return do(t.Context(), program, o)
-			}, func(Answer) bool { return fileExists(file) })
+			a := do(prooftest.ExpireWhen(t, func() bool { return fileExists(file) }), program, defaultOptions())
 			assertAnswer(t, a, Lost, events.ReasonTimeout, "deadline")
 			waitForProcessExit(t, file)
 		})

@@ -67,11 +67,9 @@ func testDocumentedOutcomes(t *testing.T, do doFunc) {
 		"it leaves processes behind":            runs("setsid sleep 100 &"),
 		"exit by a signal":                      runs("kill -TERM $$"),
 		"it does not exit by the deadline": func(t *testing.T) string {
-			return documentedOutcome(prooftest.Soon(func(within time.Duration) Answer {
-				o := defaultOptions()
-				o.Deadline = time.Now().Add(within)
-				return do(t.Context(), writeScript(t, "sleep 100"), o)
-			}, func(a Answer) bool { return a.Sent != NotSent }))
+			file := filepath.Join(t.TempDir(), "runs")
+			ctx := prooftest.ExpireWhen(t, func() bool { return fileExists(file) })
+			return documentedOutcome(do(ctx, writeScript(t, "touch "+file+"; sleep 100"), defaultOptions()))
 		},
 		"the node stops while it runs": func(t *testing.T) string {
 			file := filepath.Join(t.TempDir(), "runs")

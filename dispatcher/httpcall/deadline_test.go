@@ -7,6 +7,7 @@ import (
 	"log"
 	"net"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -95,7 +96,14 @@ func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 			}
 		}
 	})
-	got := prooftest.Soon(func(d time.Duration) Answer { return doCall(t, newPostCall(s.url()), optionsWithTimeout(d)) }, func(a Answer) bool { return a.Status != 0 })
+	// On a slow machine, a real deadline can pass before the request is sent.
+	if got := doCall(t, newPostCall(s.url()), optionsWithTimeout(200*time.Millisecond)); got.Sent != NotSent {
+		wantResult(t, got, Lost, "timeout")
+	}
+	var hasHeaders atomic.Bool
+	opts := defaultOptions()
+	opts.OnHeaders = func(int, map[string]string) { hasHeaders.Store(true) }
+	got := doWithContext(t, prooftest.ExpireWhen(t, hasHeaders.Load), newPostCall(s.url()), opts)
 	wantResult(t, got, Lost, "timeout")
 	if got.Status != 200 {
 		t.Fatalf("status is %d, want 200", got.Status)
@@ -105,8 +113,7 @@ func TestSlowBodyDoesNotExtendDeadline(t *testing.T) {
 // If the service never responds, the call times out and the result is Lost (invariant H4).
 func TestCallTimesOutIfServiceNeverResponds(t *testing.T) {
 	t.Parallel()
-	s := serve(t, (*fakeService).drainTCP)
-	wantResult(t, doUntilTimeout(t, newPostCall(s.url())), Lost, "timeout")
+	wantResult(t, doUntilTimeout(t, nil, (*fakeService).drainTCP), Lost, "timeout")
 }
 
 // If the service has not read the request by the deadline, the request is not delivered later,
@@ -115,22 +122,15 @@ func TestUnreadRequestIsDiscarded(t *testing.T) {
 	t.Parallel()
 	const size = 16 << 20
 	over := make(chan struct{})
-	read := make(chan int64, 16)
-	s := serve(t, func(_ *fakeService, c *net.TCPConn) {
+	read := make(chan int64, 1)
+	got := doUntilTimeout(t, make([]byte, size), func(_ *fakeService, c *net.TCPConn) {
 		<-over
 		n, err := io.Copy(io.Discard, c)
-		if n == 0 && err == nil {
-			// this connection is from an earlier attempt that timed out before sending anything
-			return
-		}
 		if err == nil {
 			n = size
 		}
 		read <- n
 	})
-	call := newPostCall(s.url())
-	call.Body = make([]byte, size)
-	got := doUntilTimeout(t, call)
 	close(over)
 	wantResult(t, got, Lost, "timeout")
 	if n := <-read; n >= size {

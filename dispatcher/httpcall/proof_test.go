@@ -36,7 +36,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 	}
 	late := func(handle func(*fakeService, *net.TCPConn)) func(*testing.T) string {
 		return func(t *testing.T) string {
-			return documentedOutcome(doUntilTimeout(t, newPostCall(serve(t, handle).url())))
+			return documentedOutcome(doUntilTimeout(t, nil, handle))
 		}
 	}
 	prooftest.Check(t, "http", map[string]func(*testing.T) string{

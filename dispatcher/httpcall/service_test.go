@@ -3,12 +3,14 @@ package httpcall
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -140,11 +142,23 @@ func optionsWithTimeout(d time.Duration) Options {
 	return Options{Now: time.Now, Deadline: time.Now().Add(d)}
 }
 
-// doUntilTimeout makes a call that is expected to time out after its request has been sent. If the
-// machine is so busy that the call times out before sending, it tries again with a longer timeout.
-func doUntilTimeout(t *testing.T, call Call) Answer {
+// doUntilTimeout makes a call to a service with the given handler. The call times out once the
+// first byte of the request has arrived, which the handler can still read.
+func doUntilTimeout(t *testing.T, body []byte, handle func(*fakeService, *net.TCPConn)) Answer {
 	t.Helper()
-	return prooftest.Soon(func(d time.Duration) Answer { return doCall(t, call, optionsWithTimeout(d)) }, func(a Answer) bool { return a.Sent != NotSent })
+	var arrived atomic.Bool
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
+		raw, _ := c.SyscallConn()
+		_ = raw.Read(func(fd uintptr) bool {
+			_, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK)
+			return !errors.Is(err, syscall.EAGAIN)
+		})
+		arrived.Store(true)
+		handle(s, c)
+	})
+	call := newPostCall(s.url())
+	call.Body = body
+	return doWithContext(t, prooftest.ExpireWhen(t, arrived.Load), call, defaultOptions())
 }
 
 func defaultOptions() Options { return optionsWithTimeout(time.Minute) }

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
+	"github.com/effectd/effectd/events"
 )
 
 // serveTool returns a fixture for an HTTP server of the official SDK that has a single tool.
@@ -63,29 +65,42 @@ func TestRequestsOfHTTPServerAreAnswered(t *testing.T) {
 
 // The tool is canceled at the deadline, and the outcome stays unknown (invariant P9).
 func TestHTTPCallIsCanceledAtDeadline(t *testing.T) {
-	canceled := make(chan struct{}, 100)
+	var started atomic.Bool
+	canceled := make(chan struct{})
 	f, _ := serveTool(t, sdk.StreamableHTTPOptions{}, func(ctx context.Context, _ *sdk.ServerSession) error {
+		started.Store(true)
 		select {
 		case <-ctx.Done():
-			canceled <- struct{}{}
-		case <-t.Context().Done(): // the cancellation overtook this call
+			close(canceled)
+		case <-t.Context().Done():
 		}
 		return nil
 	})
+	// Extend the timeout of the cancellation, which a slow machine could miss.
+	f.Now = func() time.Time { return time.Now().Add(time.Minute) }
 	s := f.openSession()
 	defer s.Close()
-	var wasCanceled bool
-	a := prooftest.Soon(func(within time.Duration) Answer {
-		a := s.Call(t.Context(), s.Tools[0], []byte(`{}`), time.Now().Add(within))
-		select { // on a slow machine, the deadline can pass before the tool starts
-		case <-canceled:
-			wasCanceled = true
-		case <-time.After(10 * within):
-		}
-		return a
-	}, func(Answer) bool { return wasCanceled })
-	if !wasCanceled || a.Sent != Lost {
-		t.Errorf("canceled = %t, answer = %+v; want a canceled tool and a lost answer", wasCanceled, a)
+	a := s.Call(prooftest.ExpireWhen(t, started.Load), s.Tools[0], []byte(`{}`), distantDeadline())
+	if a.Sent != Lost || a.Reason != events.ReasonTimeout {
+		t.Errorf("answer = %+v, want it lost by a timeout", a)
+	}
+	select {
+	case <-canceled:
+	case <-time.After(time.Minute):
+		t.Error("the tool was not canceled")
+	}
+}
+
+// A call to a program that never responds returns at its deadline. On a slow machine, the deadline
+// can pass before the call is sent.
+func TestCallToProgramEndsAtDeadline(t *testing.T) {
+	s := newFixture(t).openSession()
+	defer s.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer time.AfterFunc(time.Minute, cancel).Stop()
+	a := s.Call(ctx, Tool{Name: "hang"}, []byte(`{}`), time.Now().Add(100*time.Millisecond))
+	if a.Sent != NotSent && a.Reason != events.ReasonTimeout {
+		t.Errorf("answer = %+v, want it lost by a timeout", a)
 	}
 }
 

@@ -55,7 +55,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			f := newFixture(t)
 			f.server.Env = append(f.server.Env, "MCP_BROKEN=1")
 			if _, err := f.Open(t.Context(), f.server, distantDeadline()); err == nil || !strings.Contains(err.Error(), "initialize") {
-				t.Fatal(err)
+				t.Fatalf("Open = %v, want an error about initialize", err)
 			}
 			return f.stopAndCheckOutcome(newNotSentAnswer(""))
 		},
@@ -78,9 +78,8 @@ func TestDocumentedOutcomes(t *testing.T) {
 		"no response by the deadline": func(t *testing.T) string {
 			f := newFixture(t)
 			s := f.openSession()
-			a := prooftest.Soon(func(within time.Duration) Answer {
-				return s.Call(t.Context(), Tool{Name: "hang"}, []byte(`{}`), time.Now().Add(within))
-			}, func(a Answer) bool { return a.Sent != NotSent })
+			ctx := prooftest.ExpireWhen(t, func() bool { return f.countJournalLines("tools/call") > 0 })
+			a := s.Call(ctx, Tool{Name: "hang"}, []byte(`{}`), distantDeadline())
 			s.Close()
 			return f.stopAndCheckOutcome(a)
 		},

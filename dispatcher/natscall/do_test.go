@@ -155,7 +155,7 @@ func checkStreamAckIsIgnored(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	withoutExecutor := doUntilTimeout(t, newTestCall(), newUserOptions(s, "asker"), func(a Answer) bool { return strings.Contains(a.Detail, "ID: 1") })
+	withoutExecutor := requestUntilFirstReply(t, newUserOptions(s, "asker"))
 	wantResult(t, withoutExecutor, Lost, events.ReasonTimeout, "did not contain this effect's ID: 1")
 	requests := startExecutor(t, s, func(m *nats.Msg) {
 		// Delay the reply so that it arrives after the stream's ack.
@@ -171,16 +171,14 @@ func checkStreamAckIsIgnored(t *testing.T) string {
 func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	s := startServer(t)
 	requests := startExecutor(t, s, replyWith(successReply))
-	var d *stallingProxy
+	d := newStallingProxy(t, s.Addr().String())
 	o := newUserOptions(s, "asker")
 	o.Connect = func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
-		d = newStallingProxy(t, s.Addr().String())
 		return nats.Connect(d.url, append([]nats.Option{nats.UserInfo("asker", "p")}, opts...)...)
 	}
 	large := newTestCall()
 	large.Body = bytes.Repeat([]byte(" "), 64<<10)
-	wantResult(t, doUntilTimeout(t, large, o, wasSent), Lost, events.ReasonTimeout, "")
-	<-d.stalled
+	wantResult(t, Do(prooftest.ExpireWhen(t, d.stalled.Load), large, o), Lost, events.ReasonTimeout, "")
 	before := s.NumClients()
 	d.open()
 	<-d.done
@@ -193,17 +191,39 @@ func TestNoBytesArriveAfterDeadline(t *testing.T) {
 	wantRequests(t, requests, 1)
 }
 
-// doUntilTimeout repeats a call with increasing timeouts until the `reached` callback accepts the
-// result.
-func doUntilTimeout(t *testing.T, c Call, o Options, reached func(Answer) bool) Answer {
+// requestUntilFirstReply makes a call that times out once it has read a reply, unless that reply
+// ends the call.
+func requestUntilFirstReply(t *testing.T, o Options) Answer {
 	t.Helper()
-	return prooftest.Soon(func(within time.Duration) Answer {
-		o.Deadline = time.Now().Add(within)
-		return Do(t.Context(), c, o)
-	}, reached)
+	ctx, cancel := context.WithDeadline(t.Context(), o.Deadline)
+	defer cancel()
+	o.MaxBody = DefaultMaxBody
+	s, err := openSession(ctx, &socket{}, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.close()
+	ctx, cancel = context.WithDeadline(prooftest.ExpireWhen(t, func() bool {
+		n, _ := s.replies.Delivered()
+		return n > 0
+	}), o.Deadline)
+	defer cancel()
+	return s.request(ctx, newTestCall(), o)
 }
 
-func wasSent(a Answer) bool { return a.Sent != NotSent }
+// A call that gets no reply returns at its deadline. On a slow machine, the deadline can pass before
+// the request is published.
+func TestCallEndsAtDeadline(t *testing.T) {
+	s := startServer(t)
+	startExecutor(t, s, func(*nats.Msg) {})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer time.AfterFunc(testTimeout, cancel).Stop()
+	o := newUserOptions(s, "asker")
+	o.Deadline = time.Now().Add(200 * time.Millisecond)
+	if a := Do(ctx, newTestCall(), o); a.Sent != NotSent {
+		wantResult(t, a, Lost, events.ReasonTimeout, "")
+	}
+}
 
 // Reply headers are returned with lower-case names.
 func TestReplyHeaderNamesAreLowerCased(t *testing.T) {

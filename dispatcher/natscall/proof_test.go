@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -136,23 +135,22 @@ func addNotSentCases(rows map[string]func(*testing.T) string) {
 func addLostCases(rows map[string]func(*testing.T) string) {
 	for name, row := range map[string]struct {
 		serve  func(s *server.Server, m *nats.Msg, cancel context.CancelCauseFunc)
-		short  bool // the call is expected to time out
 		reason events.Reason
 		want   string
 	}{
 		"the connection closes after the publish": {reason: events.ReasonResponseLost, serve: func(s *server.Server, _ *nats.Msg, _ context.CancelCauseFunc) { go s.Shutdown() }},
-		"no reply by the deadline":                {short: true, reason: events.ReasonTimeout, serve: func(*server.Server, *nats.Msg, context.CancelCauseFunc) {}},
-		"the executor dies": {short: true, reason: events.ReasonTimeout, serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"no reply by the deadline":                {reason: events.ReasonTimeout, serve: func(*server.Server, *nats.Msg, context.CancelCauseFunc) {}},
+		"the executor dies": {reason: events.ReasonTimeout, serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Sub.Unsubscribe()
 		}},
 		"the node stops after the publish": {reason: events.ReasonShutdown, serve: func(_ *server.Server, _ *nats.Msg, cancel context.CancelCauseFunc) { cancel(errStop) }},
 		"the send is canceled after the publish for another reason": {reason: events.ReasonAdapterError, serve: func(_ *server.Server, _ *nats.Msg, cancel context.CancelCauseFunc) {
 			cancel(errors.New("something else"))
 		}},
-		"the reply is for another effect": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is for another effect": {reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`{"effect_id":"E2","status":200}`))
 		}},
-		"the reply is not JSON, or has no effect ID": {short: true, reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
+		"the reply is not JSON, or has no effect ID": {reason: events.ReasonTimeout, want: "did not contain this effect's ID: 1", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) {
 			_ = m.Respond([]byte(`done`))
 		}},
 		"the reply has no status": {reason: events.ReasonAdapterError, want: "does not include a status", serve: func(_ *server.Server, m *nats.Msg, _ context.CancelCauseFunc) { _ = m.Respond(m.Data) }},
@@ -166,21 +164,16 @@ func addLostCases(rows map[string]func(*testing.T) string) {
 		rows[name] = func(t *testing.T) string {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			defer cancel(nil)
-			var asked *atomic.Int64
-			ask := func(within time.Duration) Answer {
-				// Start a new server for each attempt, so that a late request from an earlier
-				// attempt is not counted.
-				s := startServer(t)
-				asked = startExecutor(t, s, func(m *nats.Msg) { row.serve(s, m, cancel) })
-				o := newUserOptions(s, "asker")
-				o.Deadline = time.Now().Add(within)
-				return Do(ctx, newTestCall(), o)
-			}
+			s := startServer(t)
+			asked := startExecutor(t, s, func(m *nats.Msg) { row.serve(s, m, cancel) })
 			var a Answer
-			if row.short {
-				a = prooftest.Soon(ask, func(a Answer) bool { return asked.Load() > 0 && strings.Contains(a.Detail, row.want) })
-			} else {
-				a = ask(testTimeout)
+			switch o := newUserOptions(s, "asker"); {
+			case row.reason != events.ReasonTimeout:
+				a = Do(ctx, newTestCall(), o)
+			case row.want != "":
+				a = requestUntilFirstReply(t, o)
+			default:
+				a = Do(prooftest.ExpireWhen(t, func() bool { return asked.Load() > 0 }), newTestCall(), o)
 			}
 			wantResult(t, a, Lost, row.reason, row.want)
 			wantRequests(t, asked, 1)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -12,7 +13,7 @@ import (
 // is still readable.
 type stallingProxy struct {
 	url     string
-	stalled chan struct{} // closed when the proxy stops reading
+	stalled atomic.Bool // set when the proxy stops reading
 	open    func()
 	done    chan struct{} // closed when the proxy has finished forwarding
 }
@@ -24,7 +25,7 @@ func newStallingProxy(t *testing.T, server string) *stallingProxy {
 		t.Fatal(err)
 	}
 	opened := make(chan struct{})
-	d := &stallingProxy{url: "nats://" + l.Addr().String(), stalled: make(chan struct{}), open: sync.OnceFunc(func() { close(opened) }), done: make(chan struct{})}
+	d := &stallingProxy{url: "nats://" + l.Addr().String(), open: sync.OnceFunc(func() { close(opened) }), done: make(chan struct{})}
 	go func() {
 		defer close(d.done)
 		d.serve(l, server, opened)
@@ -65,9 +66,15 @@ func (p *stallingProxy) serve(l net.Listener, server string, opened <-chan struc
 			break // the client has subscribed, and will publish its request next
 		}
 	}
-	close(p.stalled)
+	first := make([]byte, 1)
+	if _, err := client.Read(first); err != nil {
+		return
+	}
+	p.stalled.Store(true)
 	<-opened
-	forward(up, client)
+	if _, err := up.Write(first); err == nil {
+		forward(up, client)
+	}
 }
 
 func forward(to, from net.Conn) {
