@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { after, before, describe, test } from "node:test";
+import timers from "node:timers/promises";
 import { InvalidRequest, NoAnswer, open, Unreachable } from "@effectd/client";
 import { connect, headers, nkeys } from "@nats-io/transport-node";
 
@@ -31,6 +33,45 @@ function scripted(nats, answers) {
   return { asked, listen: () => nats.subscribe("effects.api.main.agent.effect.submit", { callback }) };
 }
 
+/**
+ * Replaces the clock and the timers until the test ends, so that a stalled machine cannot make a
+ * reply late. The clock starts at 0, and `advance` moves it to the next timer and fires that timer.
+ */
+function fakeClock(t) {
+  const pending = new Set();
+  const clearReal = clearTimeout;
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  t.mock.method(globalThis, "setTimeout", (fire, ms) => {
+    const timer = { at: now + Math.max(1, ms), fire };
+    pending.add(timer);
+    return timer;
+  });
+  t.mock.method(globalThis, "clearTimeout", (timer) => pending.delete(timer) || timer?.fire || clearReal(timer));
+  t.mock.method(timers, "setTimeout", (ms, _, { signal }) => {
+    const stop = new AbortController();
+    return new Promise((resolve) => {
+      setTimeout(resolve, ms);
+      if (signal.aborted) resolve();
+      else signal.addEventListener("abort", resolve, { signal: stop.signal });
+    }).finally(() => stop.abort());
+  });
+  syncBuiltinESMExports();
+  t.after(() => {
+    t.mock.restoreAll();
+    syncBuiltinESMExports();
+  });
+  return {
+    advance() {
+      const [next] = [...pending].sort((a, b) => a.at - b.at);
+      assert.ok(next, "the call has no result, and no timer is pending");
+      pending.delete(next);
+      now = next.at;
+      next.fire();
+    },
+  };
+}
+
 describe("every client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" }, () => {
   const list = url ? JSON.parse(readFileSync(file, "utf8")) : { cases: [] };
   let nats, client;
@@ -44,19 +85,28 @@ describe("every client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS
   });
 
   for (const c of list.cases) {
-    test(c.name, async (t) => {
-      const timeout = c.within_ms ?? 10_000;
-      try {
-        await run(c, timeout);
-      } catch (error) {
-        if (timeout > 1000) throw error;
-        t.diagnostic(error.message); // a stall of a quarter of the timeout delays the reply too much
-        await run(c, 3 * timeout);
-      }
-    });
+    test(c.name, (t) => run(c, c.within_ms ?? 10_000, fakeClock(t)));
   }
 
-  async function run(c, timeout) {
+  /** Returns the result of a call. The clock advances only while no message is on its way. */
+  async function finish(call, ledger, clock) {
+    let ended;
+    const end = (value) => (ended = { value });
+    call.then(end, end);
+    for (;;) {
+      const asked = ledger.asked.length;
+      // A request reaches the server and the ledger, and its reply reaches the server and the client.
+      for (const connection of [client.nats, nats, nats, client.nats]) {
+        await timers.setImmediate();
+        await connection.flush();
+      }
+      await timers.setImmediate();
+      if (ended) return ended.value;
+      if (ledger.asked.length === asked) clock.advance();
+    }
+  }
+
+  async function run(c, timeout, clock) {
     const ledger = scripted(nats, c.ledger);
     let subscription;
     const timer = c.nobody_for_ms ? setTimeout(() => (subscription = ledger.listen()), c.nobody_for_ms) : undefined;
@@ -64,9 +114,8 @@ describe("every client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS
     try {
       await nats.flush();
 
-      const began = performance.now();
-      const result = await client.do(ours(c.ask ?? list.ask), { timeout }).catch((error) => error);
-      assert.ok(performance.now() - began < timeout + 2000, "it comes back in time");
+      const result = await finish(client.do(ours(c.ask ?? list.ask), { timeout }), ledger, clock);
+      assert.ok(performance.now() <= timeout + 1, `the call took ${performance.now()} ms, want at most ${timeout}`);
 
       if (c.result.error) {
         assert.ok(result instanceof kinds[c.result.error], `want ${c.result.error}, not ${result.kind ?? result.stack}`);
