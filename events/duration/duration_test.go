@@ -1,6 +1,7 @@
 package duration
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -55,3 +56,33 @@ func TestMinutesWarning(t *testing.T) {
 		}
 	}
 }
+
+// An accepted duration survives formatting, and has the value of its terms with 24 hours in a day.
+func FuzzParse(f *testing.F) {
+	for _, text := range []string{"90s", "1.5h", "30d", "-1d12h", "+.5d1ns", "106751d", "106752d", "1w", "6 months", "1,5h"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		d, err := Parse(text)
+		if err != nil {
+			if _, err := time.ParseDuration(text); err == nil {
+				t.Fatalf("Parse refuses %q, which time.ParseDuration accepts", text)
+			}
+			return
+		}
+		for _, shown := range []string{Format(d), FormatWithoutDays(d)} {
+			if got, err := Parse(shown); got != d || err != nil {
+				t.Errorf("Parse(%q) = %v, %v; want %v", shown, got, err, d)
+			}
+		}
+		// Repeating each term of days 24 times as hours gives a text that the standard library reads.
+		inHours := daysPattern.ReplaceAllStringFunc(text, func(term string) string {
+			return strings.Repeat(strings.TrimSuffix(term, "d")+"h", 24)
+		})
+		if want, err := time.ParseDuration(inHours); d != want || err != nil {
+			t.Errorf("Parse(%q) = %v, want %v, %v", text, d, want, err)
+		}
+	})
+}
+
+var daysPattern = regexp.MustCompile(`[0-9.]+d`)
