@@ -33,7 +33,7 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	// This contract needs a later log format.
 	unread := rehearsal.Contract(strings.Replace(evidenceContract, "version: 2", "version: 9", 1))
 	if d := w.Do(aggregate.RegisterOperation{Contract: unread}); d.Refusal == nil || d.Refusal.Code != wire.Unsupported || !strings.Contains(d.Refusal.Message, "audit: unknown key") {
-		t.Errorf("%v", d.Refusal)
+		t.Errorf("refusal = %v, want unsupported because of the unknown key audit", d.Refusal)
 	}
 	open := w.Takeover().(aggregate.OpenLedger)
 	open.Upgrade = true
@@ -61,7 +61,7 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 		a.Entry(s)
 	}
 	if r := a.Report(); r.First != nil || r.Digest != w.State.Digest() {
-		t.Errorf("%+v", r.First)
+		t.Errorf("first finding = %+v, want none and the digest of the state", r.First)
 	}
 	back := aggregate.New()
 	w.State.EachRecord(func(k aggregate.Key, b []byte) {
@@ -107,18 +107,18 @@ func TestSuccessRequiresMandatoryEvidence(t *testing.T) {
 	report.Result.Evidence.Named = events.Raw(all)
 	mustSucceed(t, w.Do(report))
 	if e := w.State.Effect(good); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeSucceeded {
-		t.Errorf("%s", e.State)
+		t.Errorf("state = %s, want settled as succeeded", e.State)
 	}
 	bare := sent("2")
 	mustSucceed(t, w.Do(w.Report(bare, events.OutcomeSucceeded, nil)))
 	e := w.State.Effect(bare)
 	if e.State != wire.StateUnknown || e.Unknown.Reason != events.ReasonUnclassified || !strings.Contains(e.Unknown.Evidence.Detail, "without audit.receipt") {
-		t.Errorf("%s: %+v", e.State, e.Unknown)
+		t.Errorf("state = %s with %+v, want unknown because audit.receipt is missing", e.State, e.Unknown)
 	}
 	settle := w.Settle(rehearsal.Operator, bare, events.OutcomeSucceeded)
 	d := w.Do(settle)
 	if wantRefusal(t, d, wire.InvalidRequest); d.Refusal != nil && d.Refusal.Field != "evidence.audit.receipt" {
-		t.Errorf("%s", d.Refusal)
+		t.Errorf("refusal = %s, want the field evidence.audit.receipt", d.Refusal)
 	}
 	settle.Evidence.Named, settle.Signed = events.Raw(`{"audit":{"receipt":"r-2"},"cleanup":{"hold":true},"source":"the books"}`), nil
 	mustSucceed(t, w.Do(settle))
@@ -146,7 +146,7 @@ func TestSuccessRequiresMandatoryEvidence(t *testing.T) {
 func withoutEvidence(s events.Stored, text string) events.Stored {
 	s.Events = append([]events.Event(nil), s.Events...)
 	for i := range s.Events {
-		if d, ok := s.Events[i].Data.(events.Settled); ok {
+		if d, ok := s.Events[i].Data.(events.Settled); ok && len(d.Evidence.Named) > 0 {
 			d.Evidence.Named = events.Raw(strings.Replace(string(d.Evidence.Named), text, "", 1))
 			s.Events[i].Data = d
 		}

@@ -170,6 +170,13 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 		{"rule without retry", false, report(func(r *aggregate.Result) { r.Retry, r.Evidence.Rule = false, "" })},
 		{"retry claimed without a rule", false, report(func(r *aggregate.Result) { r.Evidence.Rule = "" })},
 		{"failed", false, report(func(r *aggregate.Result) { r.Outcome, r.Evidence.Rule = events.OutcomeFailed, "" })},
+		{"succeeded", false, func(w retryFixture) events.EffectID {
+			return w.mustDo(w.Report(w.submitAndClaim(), events.OutcomeSucceeded, nil))
+		}},
+		{"partial", false, func(w retryFixture) events.EffectID {
+			return w.mustDo(w.Report(w.submitAndClaim(), events.OutcomePartial, nil))
+		}},
+		{"in flight", false, retryFixture.submitAndClaim},
 		{"unknown", false, report(func(r *aggregate.Result) { r.Outcome, r.Reason = "", events.ReasonTimeout })},
 		{"withdrawn", false, func(w retryFixture) events.EffectID {
 			return w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: w.submit()})
@@ -209,10 +216,10 @@ func TestOutcomeDeterminesRetryability(t *testing.T) {
 			w := newRetryFixture(t)
 			id := c.end(w)
 			if got := w.view(id).Retryable; got != c.want {
-				t.Errorf("retryable is %v", got)
+				t.Errorf("retryable = %t, want %t", got, c.want)
 			}
 			if got := w.view(id).StepInDoubt; got != inDoubt[c.name] {
-				t.Errorf("step_in_doubt is %v", got)
+				t.Errorf("step_in_doubt = %t, want %t", got, inDoubt[c.name])
 			}
 			if !c.want {
 				w.wantRepeat(withRetry(submitCharge("pay")), id)
@@ -308,7 +315,7 @@ func TestContradictionEndsTheStep(t *testing.T) {
 		third := w.submit()
 		w.mustDo(w.Report(first, events.OutcomeSucceeded, nil))
 		if v := w.view(third); v.Outcome != events.OutcomeNoEffect || v.Reason != events.ReasonContradicted || v.Retryable || !v.StepInDoubt {
-			t.Errorf("%+v", v)
+			t.Errorf("third attempt = %+v, want no_effect because of the contradiction, in doubt and not retryable", v)
 		}
 		if w.Do(w.Claim(third)).Claimed {
 			t.Error("the attempt was claimed after the contradiction")

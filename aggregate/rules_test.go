@@ -15,7 +15,7 @@ import (
 func wantRefusal(t *testing.T, d aggregate.Decision, want wire.Code) {
 	t.Helper()
 	if d.Refusal == nil || d.Refusal.Code != want {
-		t.Errorf("%+v, want %s", d.Refusal, want)
+		t.Errorf("refusal = %+v, want %s", d.Refusal, want)
 	}
 }
 

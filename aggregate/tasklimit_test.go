@@ -216,7 +216,7 @@ func TestCalendarWindowEndsAtLocalBoundary(t *testing.T) {
 			d := s.submit(rehearsal.Producer, "z", "a", 100)
 			wantRefusal(t, d, wire.LimitExceeded)
 			if d.Refusal.RetryAfterMS != 1 || d.Refusal.Limit.ResetsAt != end {
-				t.Errorf("%+v, %+v", d.Refusal, d.Refusal.Limit.LimitUse)
+				t.Errorf("refusal = %+v with %+v, want a retry after 1 ms and a reset at %v", d.Refusal, d.Refusal.Limit.LimitUse, end)
 			}
 			mustSucceed(t, s.Do(s.Admit(rehearsal.Producer, d.EffectID)))
 		})
@@ -249,7 +249,7 @@ func TestSoftLimitRequiresApproval(t *testing.T) {
 	id := mustSucceed(t, s.submit(rehearsal.Producer, "t", "a", 100)).EffectID
 	wantState(id, wire.StatePrepared)
 	if p := s.State.Pending(rehearsal.Approver, s.State.Effect(id), s.At); !strings.Contains(p.Reason, "usd_cents=200/day of task t (150 already used)") {
-		t.Errorf("%+v", p)
+		t.Errorf("pending approval = %+v, want a reason with the limit and its usage", p)
 	}
 	lifting := func(limits ...events.TaskLimit) aggregate.Decision {
 		return s.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: s.Signed(rehearsal.Approver, id, "approve", func(text map[string]any) {
@@ -276,6 +276,28 @@ func TestSoftLimitRequiresApproval(t *testing.T) {
 	wantState(id, wire.StatePermitted)
 	if d := s.Do(s.Admit(rehearsal.Producer, id)); d.Refusal == nil || d.Refusal.Limit.TaskLimit != hard {
 		t.Errorf("an approval lifted a hard limit: %+v", d.Refusal)
+	}
+	later := events.TaskLimit{Unit: "usd_cents", Max: 100, Window: "1h", Over: events.OverApproval}
+	s.setLimits("t", soft, count, later)
+	if d := s.Do(s.Admit(rehearsal.Producer, id)); d.Refusal == nil || d.Refusal.Limit.TaskLimit != later {
+		t.Errorf("refusal = %+v, want one for the soft limit that was added after the approval", d.Refusal)
+	}
+}
+
+// An effect needs room in the budget of its task and of every ancestor, whichever of them is lowest.
+func TestEveryAncestorsBudgetApplies(t *testing.T) {
+	chain := []events.TaskID{"t", "a", "b", "c", "leaf"}
+	for _, lowest := range chain[1:] {
+		s := newTaskFixture(t)
+		for i, id := range chain[1:] {
+			budgets := events.Amounts{"usd_cents": 100, "effects": 10}
+			mustSucceed(t, s.Do(s.OpenTask(rehearsal.Producer, id, chain[i], budgets)))
+		}
+		mustSucceed(t, s.submit(rehearsal.Producer, lowest, "a", 60))
+		if d := s.submit(rehearsal.Producer, "leaf", "a", 41); d.Refusal == nil || d.Refusal.Code != wire.BudgetExceeded {
+			t.Errorf("with 40 left in task %s: refusal of 41 = %v, want budget_exceeded", lowest, d.Refusal)
+		}
+		mustSucceed(t, s.submit(rehearsal.Producer, "leaf", "a", 40))
 	}
 }
 

@@ -92,6 +92,8 @@ func TestAuditDetectsForgedRetries(t *testing.T) {
 	editSettled := func(l retryLog, id events.EffectID, change func(*events.Settled)) events.Position {
 		return editEvent(l.tamperedLog, id, func(_ *event, s *events.Settled) { change(s) })
 	}
+	// This forgery also breaks the link to the previous attempt, which has the same code.
+	causes := map[string]string{"two retries of one attempt": "has already been retried"}
 	for _, c := range []struct {
 		name  string
 		code  audit.Code
@@ -178,7 +180,11 @@ func TestAuditDetectsForgedRetries(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newRetryLog(t)
 			want := c.forge(l)
-			wantFinding(t, runAudit(l.rebuildHashChain()).First, c.code, want)
+			found := runAudit(l.rebuildHashChain()).First
+			wantFinding(t, found, c.code, want)
+			if !t.Failed() && !strings.Contains(found.Message, causes[c.name]) {
+				t.Errorf("finding = %q, want the cause %q", found.Message, causes[c.name])
+			}
 		})
 	}
 }

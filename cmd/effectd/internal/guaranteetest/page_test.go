@@ -1,4 +1,4 @@
-package main
+package guaranteetest
 
 import (
 	"cmp"
@@ -14,68 +14,108 @@ import (
 	"testing"
 )
 
+const (
+	root     = "../../../.."
+	pageFile = root + "/docs/concepts/guarantees.md"
+)
+
 var (
 	citedTestPattern = regexp.MustCompile("`([a-z0-9/]+)\\.(Test\\w+)`(?: \\((system|soak)\\))?")
 	citedFilePattern = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
 )
 
-// Every file and test cited in docs/concepts/guarantees.md exists, and each test is cited with its
-// correct tier. Each table row cites a test, and each guarantee cites a file.
-func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
-	t.Parallel()
-	page := readDocPage(t, "guarantees.md")
-	rows := 0
-	for line := range strings.Lines(page) {
+// A row is one row of a table on the page.
+type row struct {
+	section string
+	cells   []string // always three
+}
+
+func readRows(t *testing.T) (rows []row) {
+	t.Helper()
+	section := ""
+	for line := range strings.Lines(readFile(t, pageFile)) {
+		if heading, ok := strings.CutPrefix(line, "## "); ok {
+			section = strings.TrimSpace(heading)
+		}
 		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| ---") || strings.Contains(line, "| verified by |") {
 			continue
 		}
-		rows++
 		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
 		if len(cells) != 3 {
-			t.Errorf("%d cells: %s", len(cells), line)
-			continue
+			t.Fatalf("the row has %d cells, want 3: %s", len(cells), line)
 		}
-		if left := strings.Trim(citedTestPattern.ReplaceAllString(cells[2], ""), ", "); left != "" || cells[2] == "" {
-			t.Errorf("these are no tests: %s", cells[2])
+		rows = append(rows, row{section, cells})
+	}
+	return rows
+}
+
+// A citation is a test as the page names it.
+type citation struct{ dir, name, tier string }
+
+func citations(text string) (all []citation) {
+	for _, m := range citedTestPattern.FindAllStringSubmatch(text, -1) {
+		all = append(all, citation{m[1], m[2], cmp.Or(m[3], "default")})
+	}
+	return all
+}
+
+// Every file and test cited in docs/concepts/guarantees.md exists, and each test is cited with its
+// correct tier. Each table row cites a test, and each guarantee cites a file.
+func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
+	page, rows := readFile(t, pageFile), readRows(t)
+	if len(rows) < 30 {
+		t.Errorf("the page has %d rows, want at least 30", len(rows))
+	}
+	for _, r := range rows {
+		if left := strings.Trim(citedTestPattern.ReplaceAllString(r.cells[2], ""), ", "); left != "" || r.cells[2] == "" {
+			t.Errorf("the last cell is %q, want a list of tests", r.cells[2])
 		}
-	}
-	if rows < 30 {
-		t.Errorf("only %d rows", rows)
-	}
-	promises, _, found := strings.Cut(page, "\n## Failures known from other systems")
-	if !found {
-		t.Error("the page has no failures of other systems")
-	}
-	for line := range strings.Lines(promises) {
-		if citedTestPattern.MatchString(line) && strings.HasPrefix(line, "| ") && !citedFilePattern.MatchString(line) {
-			t.Errorf("no file keeps it: %s", line)
+		if r.section != "Failures known from other systems" && !citedFilePattern.MatchString(r.cells[1]) {
+			t.Errorf("the guarantee %q cites no file", r.cells[0])
 		}
 	}
 	for _, m := range citedFilePattern.FindAllStringSubmatch(page, -1) {
-		if _, err := os.Stat(filepath.Join("../..", m[1])); err != nil {
+		if _, err := os.Stat(filepath.Join(root, m[1])); err != nil {
 			t.Error(err)
 		}
 	}
 	packages := map[string]map[string]string{}
-	for _, m := range citedTestPattern.FindAllStringSubmatch(page, -1) {
-		dir, name, cited := m[1], m[2], cmp.Or(m[3], "default")
-		if packages[dir] == nil {
-			packages[dir] = parseTestTiers(t, filepath.Join("../..", dir))
+	for _, c := range citations(page) {
+		if packages[c.dir] == nil {
+			packages[c.dir] = parseTestTiers(t, filepath.Join(root, c.dir))
 		}
-		switch tier := packages[dir][name]; tier {
-		case cited:
+		switch tier := packages[c.dir][c.name]; tier {
+		case c.tier:
 		case "":
-			t.Errorf("%s has no %s", dir, name)
+			t.Errorf("%s has no %s", c.dir, c.name)
 		default:
-			t.Errorf("%s.%s is in the %s tier, but is cited for the %s tier", dir, name, tier, cited)
+			t.Errorf("%s.%s is in the %s tier, but is cited for the %s tier", c.dir, c.name, tier, c.tier)
 		}
 	}
 }
 
+func readFile(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// writeFile writes a file and returns its path.
+func writeFile(t *testing.T, dir, name, text string) string {
+	t.Helper()
+	file := filepath.Join(dir, name)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
 func TestTierDetection(t *testing.T) {
-	t.Parallel()
 	dir := t.TempDir()
-	writeFileInDir(t, dir, "a_test.go", `package a
+	writeFile(t, dir, "a_test.go", `package a
 func TestPlain(t *testing.T)   { /* tiertest.Soak(t) */ n := tiertest.Pick(1, 2, 3) }
 func TestSystem(t *testing.T)  { tiertest.System(t) }
 func TestSoak(t *testing.T)    { t.Parallel(); tiertest.Soak(t); tiertest.System(t) }

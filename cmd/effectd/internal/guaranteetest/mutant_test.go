@@ -1,0 +1,175 @@
+package guaranteetest
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// mutatedSections lists the sections of the page in which every guarantee needs a mutant.
+var mutatedSections = []string{"At-most-once sending", "Retries", "Duplicates", "Budgets and authority"}
+
+// A mutant is a change to the source that violates a guarantee. testdata/mutants.yaml describes the
+// fields.
+type mutant struct{ Guarantee, File, Old, New, Test string }
+
+func readMutants(t *testing.T) (all map[string]mutant) {
+	t.Helper()
+	decoder := yaml.NewDecoder(strings.NewReader(readFile(t, "testdata/mutants.yaml")))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(&all); err != nil {
+		t.Fatalf("testdata/mutants.yaml: %v", err)
+	}
+	return all
+}
+
+// apply returns the mutated text of the mutant's file.
+func (m mutant) apply(t *testing.T) string {
+	t.Helper()
+	source := readFile(t, filepath.Join(root, m.File))
+	if n := strings.Count(source, m.Old); n != 1 || m.Old == m.New {
+		t.Fatalf("%s contains %q %d times, want once and a different replacement; update testdata/mutants.yaml", m.File, m.Old, n)
+	}
+	return strings.Replace(source, m.Old, m.New, 1)
+}
+
+// citation returns the row of the mutant's guarantee, and the row's citation of the mutant's test.
+func (m mutant) citation(t *testing.T, rows []row) (row, citation) {
+	t.Helper()
+	matching := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !strings.HasPrefix(r.cells[0], m.Guarantee) })
+	if len(matching) != 1 {
+		t.Fatalf("%d rows of the page start with %q, want 1", len(matching), m.Guarantee)
+	}
+	cited := citations(matching[0].cells[2])
+	i := slices.IndexFunc(cited, func(c citation) bool { return c.dir+"."+c.name == m.Test })
+	if i < 0 {
+		t.Fatalf("the row %q does not cite %s", m.Guarantee, m.Test)
+	}
+	return matching[0], cited[i]
+}
+
+// Every mutant still applies and names a test that its guarantee cites, and every guarantee about
+// sending once, money and authority has a mutant.
+func TestMutantsMatchSourceAndPage(t *testing.T) {
+	rows, mutated := readRows(t), map[string]bool{}
+	for name, m := range readMutants(t) {
+		t.Run(name, func(t *testing.T) {
+			r, _ := m.citation(t, rows)
+			mutated[r.cells[0]] = true
+			m.apply(t)
+		})
+	}
+	for _, section := range mutatedSections {
+		if !slices.ContainsFunc(rows, func(r row) bool { return r.section == section }) {
+			t.Errorf("the page has no section %q", section)
+		}
+	}
+	for _, r := range rows {
+		if slices.Contains(mutatedSections, r.section) && !mutated[r.cells[0]] {
+			t.Errorf("testdata/mutants.yaml has no mutant for the guarantee %q", r.cells[0])
+		}
+	}
+}
+
+// Each mutant's test passes on the source as it is, and fails once the mutant is applied.
+func TestMutantsAreCaught(t *testing.T) {
+	tiertest.Soak(t)
+	rows, mutants, passed := readRows(t), readMutants(t), map[citation]bool{}
+	for _, name := range slices.Sorted(maps.Keys(mutants)) {
+		t.Run(name, func(t *testing.T) {
+			m := mutants[name]
+			_, test := m.citation(t, rows)
+			if !passed[test] {
+				if verdict, output := runTest(t, test, ""); verdict != "pass" {
+					t.Fatalf("without the mutant, the result of %s is %q, want \"pass\":\n%s", m.Test, verdict, output)
+				}
+				passed[test] = true
+			}
+			if verdict, output := runTest(t, test, m.writeOverlay(t)); verdict != "fail" {
+				t.Errorf("with the mutant, the result of %s is %q, want \"fail\":\n%s", m.Test, verdict, output)
+			}
+		})
+	}
+}
+
+// writeOverlay returns the path of a file for `go test -overlay` that applies the mutant.
+func (m mutant) writeOverlay(t *testing.T) string {
+	t.Helper()
+	original, err := filepath.Abs(filepath.Join(root, m.File))
+	if err != nil {
+		t.Fatal(err)
+	}
+	replace := map[string]string{original: writeFile(t, t.TempDir(), "mutant.go", m.apply(t))}
+	overlay, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return writeFile(t, t.TempDir(), "overlay.json", string(overlay))
+}
+
+// runTest runs one test in its own tier, with the overlay if there is one. The overlay is passed in
+// GOFLAGS, so that it also applies to the programs that the test builds.
+func runTest(t *testing.T, test citation, overlay string) (verdict, output string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-vet=off", "-count=1", "-failfast", "-tags="+test.tier,
+		"-run=^"+test.name+"$", "./"+test.dir)
+	cmd.Dir = root
+	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms", "EFFECTD_TEST_SEED=")
+	if overlay != "" {
+		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
+	}
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	events, err := cmd.Output()
+	verdict, output = parseVerdict(events, test.name)
+	return verdict, fmt.Sprint(output, &stderr, err)
+}
+
+// parseVerdict returns the result of a test from the output of `go test -json`: "pass", "fail",
+// "skip", "panic" or "not run". A timeout is a panic. Neither counts as a failure, because neither
+// shows that the test checks anything.
+func parseVerdict(events []byte, test string) (verdict, output string) {
+	verdict = "not run"
+	var text strings.Builder
+	for line := range bytes.Lines(events) {
+		var e struct{ Action, Test, Output string }
+		if json.Unmarshal(line, &e) != nil {
+			continue
+		}
+		text.WriteString(e.Output)
+		if strings.HasPrefix(e.Output, "panic: ") || strings.HasPrefix(e.Output, "fatal error: ") || strings.Contains(e.Output, "[rapid] panic") {
+			verdict = "panic"
+		}
+		if verdict != "panic" && e.Test == test && slices.Contains([]string{"pass", "fail", "skip"}, e.Action) {
+			verdict = e.Action
+		}
+	}
+	return verdict, text.String()
+}
+
+func TestOnlyAFailedCheckIsAFailure(t *testing.T) {
+	const failed = `{"Action":"fail","Test":"TestA"}` + "\n"
+	for events, want := range map[string]string{
+		failed:                             "fail",
+		`{"Action":"skip","Test":"TestA"}`: "skip",
+		`{"Action":"fail","Test":"TestB"}`: "not run",
+		`{"Action":"build-fail"}` + "\n" + `{"Action":"fail"}`:                                "not run",
+		`{"Action":"output","Test":"TestA","Output":"panic: test timed out"}` + "\n" + failed: "panic",
+		failed + `{"Action":"output","Output":"panic: runtime error"}`:                        "panic",
+	} {
+		if got, _ := parseVerdict([]byte(events), "TestA"); got != want {
+			t.Errorf("verdict for %s = %q, want %q", events, got, want)
+		}
+	}
+}

@@ -1,0 +1,528 @@
+# Each mutant is a small change to the source that violates a guarantee of
+# docs/concepts/guarantees.md. See "Mutants" in CONTRIBUTING.md.
+#
+#   guarantee  the first words of the guarantee's row
+#   file, old  the text to replace, which must occur exactly once in the file
+#   new        its replacement
+#   test       the test that must fail, which the row must cite
+
+# At-most-once sending
+
+claimed twice:
+  guarantee: An admitted effect is claimed once
+  file: aggregate/claim.go
+  old: "if e.State != wire.StateAdmitted {\n\t\tt.d.Repeat = true"
+  new: "if e.State.Terminal() {\n\t\tt.d.Repeat = true"
+  test: aggregate.TestEveryCommandInEveryState
+
+loser of the claim sends:
+  guarantee: An admitted effect is claimed once
+  file: dispatcher/dispatch.go
+  old: if !won.Claimed {
+  new: if !won.Claimed && !won.Repeat {
+  test: dispatcher.TestNoSendIfAnotherNodeWinsClaim
+
+claim of a crashed process counts as not sent:
+  guarantee: No effect reaches the service twice
+  file: aggregate/sweep.go
+  old: t.markLost(e)
+  new: 't.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: events.Evidence{Source: "ledger", At: t.in.At}}, settleOptions{})'
+  test: embedded.TestInvariantsHoldAtEveryCrashPoint
+
+lost request is resent:
+  guarantee: One send is one request on the wire
+  file: dispatcher/httpcall/do.go
+  old: answer, end := exchange(ctx, conn, request, opts)
+  new: |-
+    answer, end := exchange(ctx, conn, request, opts)
+    if answer.Sent == Lost {
+      if again, err := connect(ctx, request.origin, opts); err == nil {
+        context.AfterFunc(ctx, again.interrupt)
+        answer, _ = exchange(ctx, again, request, opts)
+      }
+    }
+  test: dispatcher/httpcall.TestCloseWithoutResponseIsNotRetried
+
+program starts after the deadline:
+  guarantee: One send is one request on the wire
+  file: dispatcher/execcall/do.go
+  old: if !opts.Now().Before(opts.Deadline) {
+  new: if false {
+  test: dispatcher/execcall.TestProgramIsNotStartedAfterDeadline
+
+create replaces a file:
+  guarantee: One send is one request on the wire
+  file: dispatcher/filewrite/do.go
+  old: t.parent.Link(t.temp, t.name)
+  new: t.parent.Rename(t.temp, t.name)
+  test: dispatcher/filewrite.TestOneConcurrentCreateSucceeds
+
+tool is called again after an error:
+  guarantee: An MCP tool is called at most once
+  file: dispatcher/mcpcall/session.go
+  old: 'return s.send(ctx, request{ID: s.link.lastID.Add(1), Method: "tools/call"'
+  new: |-
+    if a := s.send(ctx, request{ID: s.link.lastID.Add(1), Method: "tools/call", Params: params}, header, deadline); a.Reason != events.ReasonUnclassified {
+      return a
+    }
+    return s.send(ctx, request{ID: s.link.lastID.Add(1), Method: "tools/call"
+  test: dispatcher/mcpcall.TestDocumentedOutcomes
+
+pinned schema is ignored:
+  guarantee: An MCP tool is called at most once
+  file: dispatcher/mcp.go
+  old: sum != want.SchemaSHA256 {
+  new: sum == "" {
+  test: dispatcher.TestToolMustMatchItsPinnedSchema
+
+deadline is not checked after dialing:
+  guarantee: Nothing is sent after the claim's deadline
+  file: dispatcher/httpcall/connection.go
+  old: if !opts.Now().Before(opts.Deadline) {
+  new: if false {
+  test: dispatcher/httpcall.TestNothingIsSentIfDeadlinePassesAfterDial
+
+deadline starts after the claim:
+  guarantee: Nothing is sent after the claim's deadline
+  file: dispatcher/dispatch.go
+  old: d.send(ctx, e, ready, deadline)
+  new: d.send(ctx, e, ready, d.cfg.Now().Add(c.Timeout))
+  test: dispatcher.TestDeadlineStartsBeforeClaim
+
+copy of a node is not recognized:
+  guarantee: A copy of a data directory does not run concurrently
+  file: embedded/internal/leadership/probe.go
+  old: r.leader.Incarnation != self.Incarnation
+  new: r.leader.Incarnation == self.Incarnation
+  test: embedded/internal/leadership.TestStartingNodeFindsLeader
+
+retried claim is granted again:
+  guarantee: A claim that was abandoned
+  file: aggregate/ledger/peer/winners.go
+  old: _, known := w.known[nonce]; known
+  new: _, known := w.known[nonce]; known && false
+  test: embedded.TestRetriedClaimIsGrantedOnce
+
+ended incarnation claims:
+  guarantee: Once an incarnation of a node has ended
+  file: aggregate/claim.go
+  old: if t.s.hasIncarnationEnded(c.Dispatcher) {
+  new: if false {
+  test: aggregate.TestEveryCommandInEveryState
+
+collected request looks new:
+  guarantee: A repeated request refers to the same step
+  file: aggregate/prepare.go
+  old: 'case known == nil:'
+  new: 'case known == nil || known.Collected:'
+  test: aggregate.TestEveryCommandInEveryState
+
+unacknowledged claim is sent:
+  guarantee: Nothing is sent before the log has acknowledged the claim
+  file: dispatcher/dispatch.go
+  old: won, err := d.claim(ctx, e, nonce, ready)
+  new: |-
+    won, err := d.claim(ctx, e, nonce, ready)
+    if err != nil {
+      won.State, won.Claimed, err = d.ledger.State(), true, nil
+    }
+  test: dispatcher.TestLostAcknowledgmentSendsNothing
+
+closing connection is reused:
+  guarantee: A connection is reused only with
+  file: dispatcher/httpcall/do.go
+  old: end == connReusable
+  new: end != connBroken
+  test: dispatcher/httpcall.TestConnectionIsReusedOnlyWhenSafe
+
+former leader writes:
+  guarantee: A former leader never writes to the log
+  file: aggregate/ledger/writer.go
+  old: '!l.state.Load().Head().Succeeded(l.cfg.Writer)'
+  new: 'true'
+  test: embedded/internal/leadership.TestFormerLeaderDoesNotWrite
+
+# Durability and proven outcomes
+
+every lost send counts as a read:
+  guarantee: An effect whose response is lost is settled as
+  file: aggregate/claim.go
+  old: 'case e.State == wire.StateDispatched && t.s.isReadOnly(e):'
+  new: 'case e.State == wire.StateDispatched && (t.s.isReadOnly(e) || over):'
+  test: aggregate.TestEveryCommandInEveryState
+
+success needs no evidence:
+  guarantee: No success is recorded without the evidence
+  file: aggregate/demand.go
+  old: if lacks == "" {
+  new: if true {
+  test: aggregate.TestSuccessRequiresMandatoryEvidence
+
+second reference is no contradiction:
+  guarantee: Evidence that differs in outcome, reference or cost
+  file: aggregate/contradiction.go
+  old: (retried || !isLateAcceptance)
+  new: retried
+  test: aggregate.TestEvidenceThatDiffersIsAContradiction
+
+delayed correction is applied:
+  guarantee: A cost falls only through
+  file: aggregate/correct.go
+  old: statement.Number != n+1
+  new: statement.Number > n+1
+  test: aggregate.TestWrongCorrectionIsRefused
+
+cost is lowered without a signature:
+  guarantee: A cost falls only through
+  file: aggregate/operator.go
+  old: c.Cost[u] < e.Prepared.Binding.MaxCost[u] ||
+  new: ''
+  test: aggregate.TestOperatorStatesTheCost
+
+# Reconciliation
+
+operator settles its own effect:
+  guarantee: Logged attempts run one at a time
+  file: aggregate/reconcile.go
+  old: if e.isOwnedBy(user) {
+  new: if false {
+  test: aggregate.TestOperatorCannotActOnOwnEffect
+
+not found is proof while a program runs:
+  guarantee: '"Not found" is proof only if'
+  file: aggregate/reconcile.go
+  old: '&& !hasProgramExited(e)'
+  new: '&& false'
+  test: aggregate.TestNotFoundIsInconclusiveUntilProgramExits
+
+settling window ends during the query:
+  guarantee: '"Not found" is proof only if'
+  file: aggregate/reconcile.go
+  old: e.Running().StartedAt >= over
+  new: t.in.At >= over
+  test: aggregate.TestNotFoundIsJudgedAtTheStartOfTheQuery
+
+key is resent without a margin:
+  guarantee: An idempotency key is resent only
+  file: aggregate/resubmit.go
+  old: deadline.Add(resubmitMargin) >=
+  new: deadline >=
+  test: aggregate.TestResubmitRequiresKeyRetention
+
+replaced effect is resubmitted:
+  guarantee: A resubmission needs everything that a claim needs
+  file: aggregate/sendcheck.go
+  old: kind == byResubmission && s.isReplaced(e, at)
+  new: 'false'
+  test: aggregate.TestReplacedEffectIsNotResubmitted
+
+webhook proves any outcome:
+  guarantee: A webhook is evidence only with
+  file: aggregate/webhook.go
+  old: ' || !op.Contract.Webhook.Proves(c.Result.Outcome)'
+  new: ''
+  test: aggregate.TestWebhookWithUndeclaredOutcomeIsRejected
+
+no_effect is stated without a signature:
+  guarantee: An operator's statement that nothing happened
+  file: aggregate/operator.go
+  old: if c.Outcome == events.OutcomeNoEffect {
+  new: if false {
+  test: embedded.TestOperatorCanSettleUnknownEffect
+
+# Retries
+
+late result allows a retry after a resubmission:
+  guarantee: Only an attempt that provably did not happen
+  file: aggregate/retry.go
+  old: e.Settled.AttemptID == "" && e.wasResubmitted()
+  new: 'false'
+  test: aggregate.TestOutcomeDeterminesRetryability
+
+retry gets a new key:
+  guarantee: Every attempt sends the same request
+  file: aggregate/prepare.go
+  old: p.nextRetry(), p.Prepared.Binding.IdempotencyKey
+  new: p.nextRetry(), prepared.Binding.IdempotencyKey
+  test: aggregate.TestRetrySendsTheSameRequest
+
+one request retries twice:
+  guarantee: One request creates at most one attempt
+  file: aggregate/ledger/submit.go
+  old: cmd.Decided = true
+  new: cmd.Decided = false
+  test: aggregate/ledger.TestOneRequestCreatesOneAttempt
+
+repeated step is retried after a success:
+  guarantee: An agent that is killed after a payment
+  file: aggregate/retry.go
+  old: return e.isSettledAsRetryable()
+  new: return e.isSettledAsRetryable() || e.hasSucceeded()
+  test: aggregate.TestOutcomeDeterminesRetryability
+
+contradicted step is retried:
+  guarantee: If the outcome of any attempt is contradicted
+  file: aggregate/retry.go
+  old: '!s.isContradicted(p)'
+  new: '!s.isContradicted(p[len(p)-1:])'
+  test: aggregate.TestContradictionEndsTheStep
+
+revoked step is retried:
+  guarantee: A revoked step is not retried
+  file: aggregate/retry.go
+  old: e.StepEnded != nil ||
+  new: ''
+  test: aggregate.TestRevokingRetryableAttemptEndsTheStep
+
+older version avoids the business key:
+  guarantee: A revoked step is not retried
+  file: aggregate/unique.go
+  old: newest.Contract.Unique != nil {
+  new: newest.Contract.Unique != nil && own.Unique != nil {
+  test: aggregate.TestNewestKeyGovernsEveryVersion
+
+audit accepts two retries of one attempt:
+  guarantee: '`verify` finds an attempt'
+  file: aggregate/audit/retry.go
+  old: require(!previous.Retried,
+  new: require(true,
+  test: aggregate/audit.TestAuditDetectsForgedRetries
+
+hint suggests a new step:
+  guarantee: After an attempt ends in a retryable state
+  file: cmd/effectd/hints_effect.go
+  old: '"submit the same request with --retry " + step'
+  new: newStepHint
+  test: cmd/effectd.TestHintDependsOnAttemptOutcome
+
+# Duplicates
+
+naming one holder is enough:
+  guarantee: While an effect holds a business key
+  file: aggregate/unique.go
+  old: named < len(others)
+  new: named == 0
+  test: aggregate.TestDuplicateNeedsEveryHolderNamed
+
+key is not checked at admission:
+  guarantee: While an effect holds a business key
+  file: aggregate/admit.go
+  old: if t.s.isUnapprovedDuplicate(e, t.in.At) {
+  new: if false {
+  test: aggregate.TestBusinessKeyAllowsOnlyOneEffect
+
+failure with a cost releases the key:
+  guarantee: A key is released only as its contract declares
+  file: aggregate/businesskey.go
+  old: ' && !d.CostInvalid && isZeroCost(d.Cost)'
+  new: ''
+  test: aggregate.TestOutcomeDeterminesBusinessKeyRelease
+
+duplicate reveals the original to anyone:
+  guarantee: A key is computed only from exposed fields
+  file: aggregate/businesskey.go
+  old: 'case d.SameProducer && c.Actor() == e.Actor():'
+  new: 'case c.Actor() == e.Actor():'
+  test: aggregate.TestDuplicateRevealsOriginalOnlyToAuthorizedCallers
+
+audit accepts an unapproved duplicate:
+  guarantee: '`verify` finds a duplicate'
+  file: aggregate/audit/businesskey.go
+  old: ev.Type == events.TypeDispatched,
+  new: ev.Type != events.TypePermitted,
+  test: aggregate/audit.TestAuditDetectsUnauthorizedDuplicates
+
+# Budgets and authority
+
+ancestors' budgets are not checked:
+  guarantee: No task at any level reserves and spends more
+  file: aggregate/budget.go
+  old: if want > account.available() {
+  new: if i < 2 && want > account.available() {
+  test: aggregate.TestEveryAncestorsBudgetApplies
+
+limit ignores the new effect's cost:
+  guarantee: No admission exceeds a limit over time
+  file: aggregate/tasklimit.go
+  old: c.used(at)+want > l.Max
+  new: c.used(at) >= l.Max
+  test: aggregate.TestLimitsHoldUnderRandomCommands
+
+any approval lifts a limit:
+  guarantee: No admission exceeds a limit over time
+  file: aggregate/tasklimit.go
+  old: return e.liftedControls().HasLimit(x.TaskID, x.TaskLimit)
+  new: return x.IsSoft() && e.Permit.Authorization.Kind == events.AuthorizationApproval
+  test: aggregate.TestSoftLimitRequiresApproval
+
+report counts hidden effects:
+  guarantee: A report's totals match
+  file: projector/report.go
+  old: ' && rs.state.MaySee(rs.caller, rs.state.Effect(events.EffectID(id)))'
+  new: ''
+  test: projector.TestReportCountsOnlyVisibleEffects
+
+stale amendment is applied:
+  guarantee: An amendment never revives
+  file: aggregate/amendtask.go
+  old: r != 0 && r != task.Revision()
+  new: r > task.Revision()
+  test: aggregate.TestAmendBudget
+
+amendment revives an expired task:
+  guarantee: An amendment never revives
+  file: aggregate/amendtask.go
+  old: t.checkTaskOpen(chain, "task_id"); refusal != nil
+  new: t.checkTaskOpen(chain, "task_id"); refusal != nil && refusal.Code != wire.Expired
+  test: aggregate.TestAmendExpiry
+
+unknown effect releases its reservation:
+  guarantee: An unknown effect keeps its reservation
+  file: aggregate/evolve.go
+  old: s.addUnknown(e.Tenant, e.reservation(), +1)
+  new: s.addReserved(e.Tenant, e.reservation(), -1)
+  test: aggregate.TestRulesHoldUnderRandomCommands
+
+admitted twice:
+  guarantee: Of any number of concurrent admissions
+  file: aggregate/admit.go
+  old: 'case e.State == wire.StatePermitted:'
+  new: 'case e.State == wire.StatePermitted, e.State == wire.StateAdmitted:'
+  test: aggregate.TestEveryCommandInEveryState
+
+approval fits another binding:
+  guarantee: An approval is a signature over one exact effect
+  file: aggregate/policy/statement.go
+  old: "s.BindingDigest == want.BindingDigest)\n\td.checkField(\"operation\""
+  new: "true)\n\td.checkField(\"operation\""
+  test: aggregate/policy.TestForgedStatementFieldsAreRejected
+
+child task drops required guarantees:
+  guarantee: A task's required guarantees apply
+  file: aggregate/prepare.go
+  old: requiredGuarantees(r.Require, chain)
+  new: requiredGuarantees(r.Require, chain[:1])
+  test: aggregate.TestRequiredGuarantees
+
+users share the account of the streams:
+  guarantee: In operator mode
+  file: embedded/natsserver/accounts.go
+  old: 'member{account: users, name: string(u.Tenant)'
+  new: 'member{account: ledger, name: string(u.Tenant)'
+  test: embedded/natsserver.TestGeneratedConfigBehavesLikeEmbeddedServer
+
+new user inherits a name's tasks:
+  guarantee: A user who receives a former user's name
+  file: aggregate/identity.go
+  old: t.Holds(name) && s.isOwnerSince(name, granted)
+  new: t.Holds(name)
+  test: aggregate.TestReassignedNameInheritsNothing
+
+second account signs in:
+  guarantee: Single sign-on accepts only
+  file: aggregate/account.go
+  old: 'case pinned != events.Account{}:'
+  new: 'case false:'
+  test: aggregate.TestFirstAccountStaysPinned
+
+older revision is applied:
+  guarantee: An older revision of the configuration
+  file: aggregate/configrevision.go
+  old: revision <= s.head.ConfigRevision
+  new: revision == s.head.ConfigRevision
+  test: aggregate.TestLowerConfigRevisionCannotUndoHigher
+
+expired user's effect is sent:
+  guarantee: After a user expires
+  file: aggregate/sendcheck.go
+  old: user.Expired(at) || op == nil
+  new: op == nil
+  test: aggregate.TestUserExpiryStopsEffectsAndRequests
+
+subject is not sealed:
+  guarantee: The subject on whose behalf
+  file: aggregate/context.go
+  old: ' && same(ctx.Subject, c.Subject)'
+  new: ''
+  test: aggregate.TestSubjectIsVisibleToPolicyAndAudit
+
+payload refers to a hidden effect:
+  guarantee: A payload can refer to another effect
+  file: aggregate/reference.go
+  old: '!t.s.MaySee(c.Caller, named)'
+  new: named == nil
+  test: aggregate.TestPayloadCanReferOnlyToVisibleEffects
+
+effect is sent after its reference was revised:
+  guarantee: An effect meets its operation's conditions
+  file: aggregate/sendcheck.go
+  old: if s.reliesOnRevised(e) {
+  new: if false {
+  test: aggregate.TestRevisedReferenceStopsTheEffect
+
+claim skips the authorization:
+  guarantee: An effect is not sent if its authorization ends
+  file: aggregate/claim.go
+  old: t.s.endReason(e, t.in.At)
+  new: t.s.lapseReason(e, t.in.At)
+  test: aggregate.TestRemovingApproverRevokesApprovals
+
+claim ignores a pause:
+  guarantee: After a pause is acknowledged
+  file: aggregate/claim.go
+  old: pausedError(t.s.PauseOf(e))
+  new: pausedError(nil)
+  test: aggregate.TestPauseAndQuorumInvariantsHold
+
+resubmission ignores a pause:
+  guarantee: After a pause is acknowledged
+  file: aggregate/resubmit.go
+  old: pausedError(s.PauseOf(e))
+  new: pausedError(nil)
+  test: aggregate.TestPauseAndQuorumInvariantsHold
+
+automatic pause comes one send late:
+  guarantee: '`pause_after_unknown` pauses'
+  file: aggregate/autopause.go
+  old: count < threshold
+  new: count <= threshold
+  test: aggregate.TestConsecutiveUnknownsPauseOperation
+
+one approver counts twice:
+  guarantee: No effect is permitted, admitted or claimed with fewer
+  file: aggregate/quorum.go
+  old: if !b.hasSigned(u) {
+  new: if true {
+  test: aggregate.TestPauseAndQuorumInvariantsHold
+
+quorum is not rechecked:
+  guarantee: No effect is permitted, admitted or claimed with fewer
+  file: aggregate/sendcheck.go
+  old: s.lacksQuorum(e, u, at)
+  new: 'false'
+  test: aggregate.TestQuorumIsRecheckedAtAdmissionAndClaim
+
+# The HTTP API
+
+revoked token stays valid:
+  guarantee: A revoked token gets no further reply
+  file: aggregate/token.go
+  old: if !match(t) {
+  new: if true {
+  test: aggregate.TestTokenIsValidUntilRevokedOrExpired
+
+lost reply counts as unreachable:
+  guarantee: The Go client never resends an HTTP request
+  file: events/client/http.go
+  old: err != nil && !connected.Load()
+  new: err != nil
+  test: events/client.TestHTTPRequestIsSentOnlyOnce
+
+# Storage and clock
+
+restored ledger derives another key:
+  guarantee: A copy of a ledger writes and sends nothing
+  file: aggregate/idempotencykey.go
+  old: if s.Format() < 2 {
+  new: if true {
+  test: aggregate.TestIdempotencyKeyIsStableAcrossRestores
