@@ -12,7 +12,7 @@ import (
 // the page relies on instead of listing the packages.
 func TestArchitecturePageMatchesSourceTree(t *testing.T) {
 	t.Parallel()
-	cited := citedFilePattern.FindAllStringSubmatch(readDocPage(t, "architecture.md"), -1)
+	cited := regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`").FindAllStringSubmatch(readDocPage(t, "architecture.md"), -1)
 	if len(cited) == 0 {
 		t.Error("architecture.md names no paths, want some")
 	}

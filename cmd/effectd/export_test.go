@@ -192,7 +192,7 @@ func TestVerifyDetectsTamperedExport(t *testing.T) {
 	} {
 		r := runVerify(t, c.code, "--export", writeTempFile(t, "log", c.text))
 		if r.First == nil || c.at > 0 && r.First.Position.Seq != c.at || c.says != "" && r.First.Code != c.says {
-			t.Errorf("%s: %+v", what, r.First)
+			t.Errorf("%s: first finding = %+v, want one with entry %v and code %q where these are set", what, r.First, c.at, c.says)
 		}
 		if what == "entry replaced" && r.Entries != int64(n) {
 			t.Errorf("%s: the audit ended after %d of %d entries", what, r.Entries, n)
@@ -201,10 +201,10 @@ func TestVerifyDetectsTamperedExport(t *testing.T) {
 	part := writeTempFile(t, "part", strings.Join(l[2:], ""))
 	r := runVerify(t, 0, "--export", part)
 	if r.Begins != 3 || r.Digest != "" || r.Entries != int64(n-2) {
-		t.Errorf("%+v", r)
+		t.Errorf("report = %+v, want %d entries from entry 3 and no digest", r, n-2)
 	}
 	if out := effectd(t, "verify", "--export", part).want(t, 0).out; !strings.Contains(out, "nothing to check") || strings.Contains(out, "Every rule holds") {
-		t.Error(out)
+		t.Errorf("want verify to report that there is nothing to check:\n%s", out)
 	}
 	effectd(t, "verify", "--export", filepath.Join(t.TempDir(), "none")).want(t, 4).wantStderr(t, "no such file")
 }
@@ -289,8 +289,8 @@ func TestNATSBackupMatchesOriginalLog(t *testing.T) {
 	dir := newLedgerWithCharges(t, 2)
 	backup := createBackup(t, dir)
 	want := runVerify(t, 0, "--data", dir)
-	if got := runVerify(t, 0, "--backup", backup); got.Digest != want.Digest {
-		t.Errorf("%+v, want %+v", got, want)
+	if got := runVerify(t, 0, "--backup", backup); got.Digest != want.Digest || got.Events != want.Events || got.Events == 0 {
+		t.Errorf("report of the backup = %+v, want %+v with at least one event", got, want)
 	}
 	url, key := startExternalServer(t, dir, filepath.Join(t.TempDir(), "other"))
 	runNATSCLI(t, url, key, "backup", "restore", "stream", "--no-progress", backup)
@@ -308,7 +308,4 @@ func TestNATSBackupMatchesOriginalLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	runVerify(t, 4, "--backup", backup)
-	if bytes.Equal(text, nil) {
-		t.Error("nothing was backed up")
-	}
 }

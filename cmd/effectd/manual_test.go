@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,18 +21,29 @@ func TestManPageListsAllCommandsFlagsAndExitCodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// section returns the text between a heading and the next one.
+	section := func(heading string) string {
+		_, text, _ := strings.Cut(page, heading)
+		text, _, _ = strings.Cut(text, "\n.S")
+		return text
+	}
 	for _, command := range parser.Model.Leaves(true) {
-		if !strings.Contains(page, escapeRoff(command.Help)) {
-			t.Errorf("%s is missing", command.Path())
+		own := section(`.SS "` + escapeRoff(strings.TrimPrefix(command.Summary(), "effectd ")) + `"`)
+		if !strings.Contains(own, escapeRoff(command.Help)) {
+			t.Errorf("the page has no section for %s with its help text", command.Path())
 		}
 		for _, flag := range command.Flags {
-			if !strings.Contains(page, escapeRoff("--"+flag.Name)) {
-				t.Errorf("%s --%s is missing", command.Path(), flag.Name)
+			text, item := own, `.B "`+escapeRoff(flag.String())+"\"\n"+`\&`+escapeRoff(flag.Help)
+			if flag.Group != nil && flag.Group.Key == connectionGroup {
+				text, item = section(`.SH "COMMON FLAGS"`), `.B "`+escapeRoff(flag.String())+`"`
+			}
+			if !strings.Contains(text, item) {
+				t.Errorf("the page does not describe --%s for %s", flag.Name, command.Path())
 			}
 		}
 	}
 	for code, means := range exitDescriptions {
-		if !strings.Contains(page, escapeRoff(means)) {
+		if !strings.Contains(section(`.SH "EXIT STATUS"`), fmt.Sprintf(".B \"%d\"\n\\&%s", code, escapeRoff(means))) {
 			t.Errorf("exit code %d is missing, want %q", code, means)
 		}
 	}
