@@ -28,7 +28,7 @@ func TestAmendBudget(t *testing.T) {
 	mustSucceed(t, set(11_000, 2))
 	mustSucceed(t, s.Do(s.Admit(rehearsal.Producer, short.EffectID)))
 	if v := s.State.TaskView(s.State.Task("main", "t")); v.Revision != 3 || v.Budgets["wires"].Max != 20 {
-		t.Errorf("%+v", v)
+		t.Errorf("task = %+v, want revision 3 and a budget of 20 wires", v)
 	}
 }
 

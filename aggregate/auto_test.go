@@ -58,7 +58,7 @@ func TestAutoAttemptsBackOff(t *testing.T) {
 		attempts := w.State.Effect(id).Attempts
 		a := attempts[len(attempts)-1]
 		if a.AuthorizedBy != events.SystemActor || a.Method != events.MethodQuery {
-			t.Fatalf("%+v", a)
+			t.Fatalf("attempt = %+v, want a query that the ledger authorized", a)
 		}
 		from = a.StartedAt
 		mustSucceed(t, w.Do(w.End(id, events.OutcomeUnknown, false)))

@@ -229,7 +229,7 @@ func TestContradictionEndsUnclaimedDuplicates(t *testing.T) {
 	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
 	for _, id := range []events.EffectID{waiting, admitted} {
 		if v := w.view(id); v.Reason != events.ReasonDuplicate || v.Retryable {
-			t.Errorf("%+v", v)
+			t.Errorf("effect = %+v, want it ended as a duplicate and not retryable", v)
 		}
 	}
 }
@@ -250,7 +250,7 @@ func TestKeySurvivesCollectionAndEviction(t *testing.T) {
 	r.TaskID = "later"
 	second := w.mustDo(rehearsal.PrepareAs(rehearsal.Producer, r))
 	if d := w.pendingApproval(second).Duplicate; d == nil || d.EffectID != first || !d.Collected {
-		t.Fatalf("%+v", d)
+		t.Fatalf("duplicate = %+v, want the collected effect %s", d, first)
 	}
 	for k := range snapshot.all {
 		if k.Kind == aggregate.KindBusinessKey {

@@ -73,7 +73,7 @@ func TestNotFoundIsInconclusiveUntilProgramExits(t *testing.T) {
 			mustSucceed(t, w.Do(w.Claim(id)))
 			c.before(w, id)
 			if e := w.State.Effect(id); e.State != wire.StateUnknown {
-				t.Fatal(e.State)
+				t.Fatalf("state = %s, want unknown", e.State)
 			}
 			w.Tick(time.Hour)
 			mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery)))

@@ -58,7 +58,7 @@ func TestUserExpiryStopsEffectsAndRequests(t *testing.T) {
 		a.Entry(s)
 	}
 	if r := a.Report(); r.First != nil || r.Digest != w.State.Digest() {
-		t.Errorf("%+v", r.First)
+		t.Errorf("first finding = %+v, want none and the digest of the state", r.First)
 	}
 }
 

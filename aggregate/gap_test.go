@@ -68,14 +68,14 @@ func TestGapMakesOpenEffectsUnknown(t *testing.T) {
 		mustSucceed(t, w.Do(aggregate.SettleByOperator{Caller: rehearsal.Operator, EffectID: id, Outcome: events.OutcomeSucceeded}))
 	}
 	for _, fault := range w.State.Check() {
-		t.Error(fault)
+		t.Errorf("the state violates an invariant: %v", fault)
 	}
 	a := audit.New()
 	for _, s := range w.Entries {
 		a.Entry(s)
 	}
 	if r := a.Report(); r.First != nil || r.Digest != w.State.Digest() {
-		t.Errorf("%+v", r.First)
+		t.Errorf("first finding = %+v, want none and the digest of the state", r.First)
 	}
 }
 

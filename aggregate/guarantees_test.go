@@ -69,7 +69,7 @@ func TestRequiredGuarantees(t *testing.T) {
 		open := w.OpenTask(rehearsal.Operator, strictTask, "", events.Amounts{}, rehearsal.Producer)
 		open.Request.Require = wanted[strictTask]
 		if d := w.Do(open); d.Refusal != nil {
-			t.Fatal(d.Refusal)
+			t.Fatalf("opening the task was refused: %v", d.Refusal)
 		}
 		for range 40 + pick(80) {
 			switch pick(8) {
@@ -78,7 +78,7 @@ func TestRequiredGuarantees(t *testing.T) {
 				g := guaranteeSet{query: pick(3) > 0, key: pick(2) == 0, cost: pick(2) == 0}
 				g.absence = g.query && pick(2) == 0
 				if d := w.Do(g.newRegisterCommand(name)); d.Refusal != nil {
-					t.Fatal(d.Refusal)
+					t.Fatalf("registering the operation was refused: %v", d.Refusal)
 				}
 				contracts[events.OperationName(name)] = g
 			case 1:
@@ -141,7 +141,7 @@ func TestRequiredGuarantees(t *testing.T) {
 			a.Entry(s)
 		}
 		if r := a.Report(); r.First != nil {
-			t.Fatalf("%+v", r.First)
+			t.Fatalf("first finding = %+v, want none", r.First)
 		}
 	})
 	if admitted == 0 || withheld == 0 {

@@ -74,7 +74,7 @@ func TestReassignedNameInheritsNothing(t *testing.T) {
 				"closes a task": aggregate.CloseTask{Caller: rehearsal.Producer, TaskID: "mine"},
 			} {
 				if d := w.Do(cmd); refusalCode(d) != code[c.same] {
-					t.Errorf("%s: %v", what, d.Refusal)
+					t.Errorf("%s: refusal = %v, want the code %q", what, d.Refusal, code[c.same])
 				}
 			}
 			for _, x := range []struct {
@@ -86,7 +86,7 @@ func TestReassignedNameInheritsNothing(t *testing.T) {
 				{"ends a run", aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: events.RunExecutionFailed}},
 			} {
 				if d := w.Do(x.cmd); (d.Refusal == nil) != c.same {
-					t.Errorf("%s: %v", x.what, d.Refusal)
+					t.Errorf("%s: refusal = %v, want accepted = %t", x.what, d.Refusal, c.same)
 				}
 			}
 			if d := mustSucceed(t, w.Do(w.Claim(admitted))); d.Claimed != c.same {

@@ -142,7 +142,7 @@ func TestAtMostOneAttemptTakesEffect(t *testing.T) {
 		}
 		retries, resent = retries+seen.retries, resent+seen.resent
 		for _, fault := range w.State.Check() {
-			t.Fatal(fault)
+			t.Fatalf("the state violates an invariant: %v", fault)
 		}
 		checkAuditAndDigest(t, w.World)
 	})

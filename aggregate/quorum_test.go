@@ -105,7 +105,7 @@ func TestQuorumIsRecheckedAtAdmissionAndClaim(t *testing.T) {
 			change(w)
 			w.runAndExpect(wire.PolicyDenied, w.Admit(rehearsal.Producer, permitted))
 			if w.runAndExpect("", w.Claim(admitted)).Claimed || w.view(admitted).Reason != events.ReasonPolicyDenied {
-				t.Errorf("%+v", w.view(admitted))
+				t.Errorf("effect = %+v, want it unclaimed and ended as policy_denied", w.view(admitted))
 			}
 		})
 	}

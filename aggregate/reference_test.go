@@ -44,17 +44,17 @@ func TestPayloadCanReferOnlyToVisibleEffects(t *testing.T) {
 	id := mustSucceed(t, prepareRefund(rehearsal.Producer, "mine", string(charged))).EffectID
 	p := w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At)
 	if p == nil || len(p.References) != 1 || p.References[0].Field != "charge" || p.References[0].Operation != "charge" || p.References[0].Outcome != events.OutcomeSucceeded {
-		t.Errorf("%+v", p)
+		t.Errorf("pending approval = %+v, want one reference to the succeeded charge", p)
 	}
 	var refusal *wire.Error
 	if refusal = prepareRefund(rehearsal.Producer, "none", "01JZ8M6B7C8D9E0F1G2H3J4K5M").Refusal; refusal == nil || refusal.Field != "payload/charge" {
-		t.Errorf("%+v", refusal)
+		t.Errorf("refusal = %+v, want the field payload/charge", refusal)
 	}
 	a := audit.New()
 	for _, s := range w.Entries {
 		a.Entry(s)
 	}
 	if r := a.Report(); r.First != nil || r.Digest != w.State.Digest() {
-		t.Errorf("%+v", r.First)
+		t.Errorf("first finding = %+v, want none and the digest of the state", r.First)
 	}
 }

@@ -25,7 +25,7 @@ func TestSubjectIsVisibleToPolicyAndAudit(t *testing.T) {
 	wantRefusal(t, ask("bob", &bob), wire.PolicyDenied)
 	id := mustSucceed(t, ask("alice", &alice)).EffectID
 	if x := w.State.View(w.State.Effect(id), w.At); x.Subject != alice {
-		t.Errorf("%+v", x)
+		t.Errorf("effect = %+v, want the subject alice", x)
 	}
 	hold := rehearsal.Prepare(rehearsal.Producer, "charge", plainPayload, "run", "held")
 	hold.Request.Subject = &alice
@@ -38,6 +38,6 @@ func TestSubjectIsVisibleToPolicyAndAudit(t *testing.T) {
 		a.Entry(s)
 	}
 	if r := a.Report(); r.First != nil || r.Digest != w.State.Digest() {
-		t.Errorf("%+v", r.First)
+		t.Errorf("first finding = %+v, want none and the digest of the state", r.First)
 	}
 }

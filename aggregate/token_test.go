@@ -26,7 +26,7 @@ func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 		t.Helper()
 		d := w.Do(c)
 		if d.Refusal != nil {
-			t.Fatal(d.Refusal)
+			t.Fatalf("refusal = %v, want none", d.Refusal)
 		}
 		return d
 	}
@@ -100,7 +100,7 @@ func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 		a.Entry(e)
 	}
 	if f := a.Report().First; f != nil {
-		t.Errorf("%+v", *f)
+		t.Errorf("first finding = %+v, want none", *f)
 	}
 }
 

@@ -192,7 +192,7 @@ func TestSecretRotationUsesValueBoundToPermit(t *testing.T) {
 		t.Errorf("result %s", got.Evidence.Result)
 	}
 	if got := h.awaitSettled(lost); got.Reason != events.ReasonCredentialChanged {
-		t.Errorf("%+v", got)
+		t.Errorf("settlement = %+v, want the reason credential_changed", got)
 	}
 	h.wantTrace("me previous", "me current")
 }

@@ -113,7 +113,7 @@ func TestConcurrentEffectsStayWithinBudget(t *testing.T) {
 			case refusalCode(err) == wire.BudgetExceeded:
 				refused.Add(1)
 			default:
-				t.Error(err)
+				t.Errorf("unexpected error: %v", err)
 			}
 		})
 	}

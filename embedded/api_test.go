@@ -201,12 +201,12 @@ func TestStandbyServesHTTPAPI(t *testing.T) {
 	request := wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "one", 5), Wait: wire.WaitTerminal, TimeoutMS: time.Minute.Milliseconds()}
 	first, err := c.Submit(t.Context(), request)
 	if err != nil || standby.node.Writes() {
-		t.Fatal(err, standby.node.Ready())
+		t.Fatalf("error = %v, ready = %+v; want a node that is a standby", err, standby.node.Ready())
 	}
 	wantSettled(t, first, events.OutcomeSucceeded)
 	for body, want := range map[string]int{`{"a":1,"a":1}`: 400, "\xff": 400, "": 400, strings.Repeat(" ", wire.MaxHTTPBody+1): 413} {
 		if status, reply := post(t, standby.node.Ready().APIURL+"/v1/effect.submit", token, body); status != want {
-			t.Errorf("%.20q: %d %s", body, status, reply)
+			t.Errorf("request %.20q: status = %d (%s), want %d", body, status, reply, want)
 		}
 	}
 	_, err = client.Call[any, any](t.Context(), c, wire.LedgerUpgrade, wire.EmptyRequest{})
@@ -215,7 +215,7 @@ func TestStandbyServesHTTPAPI(t *testing.T) {
 
 	leader.stop()
 	if again, err := c.Submit(t.Context(), request); err != nil || !again.Repeat || again.EffectID != first.EffectID {
-		t.Error(err, formatEffect(again))
+		t.Errorf("Submit = %v, %s; want a repeat of the first effect", err, formatEffect(again))
 	}
 }
 
@@ -272,7 +272,7 @@ func TestHTTPRequestsFailWhenLeaderIsDisconnected(t *testing.T) {
 	url := standby.node.Ready().APIURL
 	c, err := client.Open(t.Context(), client.Config{APIURL: url, Token: token, TLS: trust})
 	if err != nil || !strings.HasPrefix(url, "https://") {
-		t.Fatal(url, err)
+		t.Fatalf("URL = %q, %v; want https", url, err)
 	}
 	defer c.Close()
 
@@ -291,7 +291,7 @@ func TestHTTPRequestsFailWhenLeaderIsDisconnected(t *testing.T) {
 	wantRefusal(t, receive(t, "the reply", submitted), wire.CommitUnknown)
 	request.Wait = wire.WaitNone
 	if e := retryAcrossFailover(t, func(ctx context.Context) (wire.Effect, error) { return c.Submit(ctx, request) }); !e.Repeat {
-		t.Error(formatEffect(e))
+		t.Errorf("effect = %s, want a repeat", formatEffect(e))
 	}
 	_, err = leader.newHTTPAPIClient(token).List(t.Context(), wire.ListRequest{})
 	wantRefusal(t, err, wire.LedgerUnavailable)

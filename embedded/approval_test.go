@@ -143,7 +143,7 @@ func TestApprovalAdmitsWaitingEffect(t *testing.T) {
 	}
 	p := r.awaitPending()
 	if p.Reason != "more than 10.00" || p.Budget["usd_cents"] != (wire.BudgetChange{Before: 99_995, After: 98_994}) {
-		t.Fatalf("%+v", p)
+		t.Fatalf("pending approval = %+v, want the policy's reason and the budget before and after", p)
 	}
 	_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "large", 1001), TimeoutMS: 1})
 	wantRefusal(t, err, wire.WaitTimeout)
@@ -151,13 +151,13 @@ func TestApprovalAdmitsWaitingEffect(t *testing.T) {
 	e, err := r.approve(p)
 	if err != nil || e.State != wire.StateAdmitted || e.Receipt == nil || e.Repeat || e.AdmitError != nil ||
 		e.Permit.State != wire.PermitConsumed || e.Permit.Approver != "main/approver" || e.Permit.Kind != events.AuthorizationApproval {
-		t.Fatal(err, formatEffect(e))
+		t.Fatalf("Approve = %v, %s; want the effect admitted with a consumed permit from main/approver", err, formatEffect(e))
 	}
 	repeats := 0
 	for _, w := range waiting {
 		got := receive(t, "a waiting submit", w)
 		if got.err != nil || got.EffectID != p.EffectID {
-			t.Fatal(got.err, formatEffect(got.Effect))
+			t.Fatalf("the waiting caller got %v, %s; want the approved effect", got.err, formatEffect(got.Effect))
 		}
 		wantSettled(t, got.Effect, events.OutcomeSucceeded)
 		if got.Repeat {
@@ -169,7 +169,7 @@ func TestApprovalAdmitsWaitingEffect(t *testing.T) {
 	}
 	again, err := r.approve(p) // simulate a double click
 	if err != nil || !again.Repeat || again.State != wire.StateSettled {
-		t.Fatal(err, formatEffect(again))
+		t.Fatalf("second Approve = %v, %s; want a repeat of the settled effect", err, formatEffect(again))
 	}
 	entries := readAll(t, r.attachLog())
 	for _, entry := range entries {

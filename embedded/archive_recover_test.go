@@ -51,7 +51,7 @@ func TestLogBehindArchiveIsDistrustedAndRecovered(t *testing.T) {
 		}
 		a.start()
 		if ready := a.node.Ready(); ready.Trusted || !strings.Contains(ready.Reason, "the archive in "+a.archive) {
-			t.Fatalf("%+v", ready)
+			t.Fatalf("ready = %+v, want an untrusted ledger because of the archive", ready)
 		}
 		a.stop()
 	}
@@ -65,7 +65,7 @@ func TestLogBehindArchiveIsDistrustedAndRecovered(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := a.tryArchive(); err == nil || a.node.Ready().Trusted {
-		t.Fatalf("%v, %+v", err, a.node.Ready())
+		t.Fatalf("archiving = %v, ready = %+v; want an error and an untrusted ledger", err, a.node.Ready())
 	}
 	a.stop()
 
@@ -73,12 +73,12 @@ func TestLogBehindArchiveIsDistrustedAndRecovered(t *testing.T) {
 	// accepts their loss.
 	o := embedded.RecoverOptions{Options: a.opts, From: "export", Entries: newEntryIterator(old)}
 	if _, err := embedded.Recover(t.Context(), o); !errors.Is(err, embedded.ErrIncomplete) {
-		t.Fatal(err)
+		t.Fatalf("Recover = %v, want ErrIncomplete", err)
 	}
 	o.AcceptLoss = true
 	r, err := embedded.Recover(t.Context(), o)
 	if m, _ := archive.Newest(a.archive); err != nil || r.LastGood.Seq != m.Last || !r.Unconfirmed {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("Recover = %+v, %v; want an unconfirmed ledger that ends where the archive does", r, err)
 	}
 }
 

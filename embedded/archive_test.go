@@ -84,7 +84,7 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 			a.sendCharges(1)
 			before := a.archiveStatus()
 			if _, err := a.tryArchive(); err == nil || !reached.Load() {
-				t.Fatalf("%s: %v", step, err)
+				t.Fatalf("%s: archiving = %v, want it interrupted at this step", step, err)
 			}
 			if after := a.archiveStatus(); step != "purged" && after.FirstSeq != before.FirstSeq {
 				t.Fatalf("%s: entries were removed: %+v", step, after)
@@ -127,7 +127,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 			}
 			reached := a.injectCrash(step)
 			if _, err := embedded.EnableArchive(t.Context(), a.opts); !errors.Is(err, errCrash) || !reached.Load() {
-				t.Fatalf("%s: %v", step, err)
+				t.Fatalf("%s: EnableArchive = %v, want it interrupted at this step", step, err)
 			}
 			a.opts.OnStep(nil)
 			if a.opts.NATSURL == "" { // both the old and the new store are complete
@@ -382,7 +382,7 @@ func TestUnrecordedPurgeIsDistrusted(t *testing.T) {
 	})
 	a.start()
 	if ready := a.node.Ready(); ready.Trusted || !strings.Contains(ready.Reason, "archived") {
-		t.Fatalf("%+v", ready)
+		t.Fatalf("ready = %+v, want an untrusted ledger because of entries that were not archived", ready)
 	}
 }
 

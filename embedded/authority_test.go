@@ -50,7 +50,7 @@ func TestLosingAuthorizationBeforeClaimPreventsSend(t *testing.T) {
 			receive(t, "the first send arrives", arrived)
 			second := r.submitNoWait("r", "second")
 			if second.State != wire.StateAdmitted {
-				t.Fatal(formatEffect(second))
+				t.Fatalf("second effect = %s, want admitted", formatEffect(second))
 			}
 			if err := c.end(r, second.EffectID); err != nil {
 				t.Fatal(err)
@@ -58,7 +58,7 @@ func TestLosingAuthorizationBeforeClaimPreventsSend(t *testing.T) {
 			ended := r.awaitOutcome(second.EffectID)
 			wantSettled(t, ended, events.OutcomeNoEffect)
 			if ended.Reason != c.reason {
-				t.Fatal(formatEffect(ended))
+				t.Fatalf("effect = %s, want the reason %s", formatEffect(ended), c.reason)
 			}
 			if name == "revoked" {
 				_, err := r.userClient("operator").Revoke(t.Context(), wire.EffectReasonRequest{EffectID: first.EffectID})
@@ -121,7 +121,7 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	for observed := false; !observed; n++ {
 		after, err := r.userClient("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID, DeadlineMS: 2000 << n})
 		if err != nil || after.State != wire.StateUnknown || len(after.Attempts) != n+1 || after.Attempts[n].Result != events.AttemptInconclusive {
-			t.Fatal(err, formatEffect(after))
+			t.Fatalf("got %v, %s; want an unknown effect with one more inconclusive attempt", err, formatEffect(after))
 		}
 		select {
 		case <-asked:
@@ -143,7 +143,7 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	var after wire.Effect
 	eventually(t, "the attempt has ended", func() bool { after = r.getEffect(e.EffectID); return after.Attempts[n].Result != "" })
 	if len(after.Attempts) != n+1 || after.Attempts[n].Result != events.AttemptInconclusive || after.State != wire.StateUnknown {
-		t.Fatal(formatEffect(after))
+		t.Fatalf("effect = %s, want unknown with one more inconclusive attempt", formatEffect(after))
 	}
 	// A graceful shutdown also ends the current reconciliation attempt.
 	o = r.newClient("operator")
@@ -151,7 +151,7 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	receive(t, "the service is queried", asked)
 	r.restart()
 	if after = r.getEffect(e.EffectID); len(after.Attempts) != n+2 || after.Attempts[n+1].Result != events.AttemptInconclusive {
-		t.Fatal(formatEffect(after))
+		t.Fatalf("effect = %s, want a second inconclusive attempt", formatEffect(after))
 	}
 	r.checkBudget(5, 0, 5)
 	s.checkSends(t, 1)

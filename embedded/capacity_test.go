@@ -27,7 +27,7 @@ func TestLowDiskSpaceRefusesOnlyNewEffects(t *testing.T) {
 	wantRefusal(t, err, wire.CapacityExhausted)
 	again, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "held", 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 	if err != nil || again.EffectID != held.EffectID {
-		t.Fatalf("%v %v", again, err)
+		t.Fatalf("repeated request = %+v, %v; want the held effect", again, err)
 	}
 	wantSettled(t, again, events.OutcomeSucceeded)
 }

@@ -58,7 +58,7 @@ func TestSuccessRequiresCleanup(t *testing.T) {
 	ask := wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "erase", Payload: events.Raw(`{"id":"a-1"}`), SealedContext: newSealedContext("r", "c")},
 		Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 	if _, err := r.userClient("producer").Submit(t.Context(), ask); refusalCode(err) != wire.PreconditionRequired {
-		t.Fatal(err)
+		t.Fatalf("Submit = %v, want precondition_required", err)
 	}
 	ask.Precondition = events.Raw(`{"etag":"v3"}`)
 	e, err := r.userClient("producer").Submit(t.Context(), ask)
@@ -67,7 +67,7 @@ func TestSuccessRequiresCleanup(t *testing.T) {
 	}
 	wantUnknown(t, e, events.ReasonUnclassified)
 	if !strings.Contains(e.Unknown.Evidence.Detail, "cleanup.hold does not evaluate to true") {
-		t.Error(formatEffect(e))
+		t.Errorf("effect = %s, want a detail about cleanup.hold", formatEffect(e))
 	}
 	if !regexp.MustCompile(`^"[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}"$`).MatchString(e.KeySent) {
 		t.Errorf("key %s", e.KeySent)
@@ -81,7 +81,7 @@ func TestSuccessRequiresCleanup(t *testing.T) {
 			t.Fatal(err)
 		}
 		if (e.State == wire.StateSettled) != (now == "released") {
-			t.Fatal(formatEffect(e))
+			t.Fatalf("effect = %s, want it settled only once the hold is released; the hold is %q", formatEffect(e), now)
 		}
 	}
 	wantSettled(t, e, events.OutcomeSucceeded)

@@ -137,7 +137,7 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 	r.start()
 	before := r.lastSeq()
 	if status := r.status(); !status.Trusted || status.ClockTrusted || status.Dispatching {
-		t.Fatalf("%+v", status)
+		t.Fatalf("status = %+v, want a trusted ledger with an untrusted clock that does not dispatch", status)
 	}
 	wantSettled(t, r.getEffect(e.EffectID), events.OutcomeSucceeded)
 	_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "later", 5)})
@@ -153,7 +153,7 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 		t.Fatal("a producer was allowed to confirm the clock")
 	}
 	if reply, err := confirm("operator"); err != nil || !reply.ClockTrusted {
-		t.Fatal(reply, err)
+		t.Fatalf("confirmation = %+v, %v; want a trusted clock", reply, err)
 	}
 	// Even a request that is sent right away is not processed until the node has taken over as the
 	// leader.

@@ -178,11 +178,11 @@ func TestClosingParentTaskClosesChildren(t *testing.T) {
 	wantRefusal(t, err, wire.UnknownTask)
 	for _, repeat := range []bool{false, true} {
 		if task, err := r.userClient("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop", Reason: "over"}); err != nil || task.Closed == nil || task.Repeat != repeat {
-			t.Fatal(task, err)
+			t.Fatalf("TaskClose = %+v, %v; want a closed task with repeat = %t", task, err, repeat)
 		}
 	}
 	if e := r.getEffect(held.EffectID); e.State != wire.StateRefused || e.Reason != events.ReasonTaskClosed {
-		t.Fatal(formatEffect(e))
+		t.Fatalf("held effect = %s, want it refused as task_closed", formatEffect(e))
 	}
 	_, err = r.submitTaskCharge("second", "part", "late", 5)
 	wantRefusal(t, err, wire.TaskClosed)
@@ -191,13 +191,13 @@ func TestClosingParentTaskClosesChildren(t *testing.T) {
 	wantUnknown(t, r.getEffect(lost.EffectID), events.ReasonResponseLost)
 	for _, id := range []events.TaskID{"shop", "part"} {
 		if b := r.getTask(id).Budgets["usd_cents"]; b.Reserved != 7 || b.Unknown != 7 {
-			t.Errorf("%s: %+v", id, b)
+			t.Errorf("%s: budget = %+v, want 7 reserved and unknown", id, b)
 		}
 	}
 	wantSettled(t, r.reconcile(lost.EffectID), events.OutcomeSucceeded)
 	for _, id := range []events.TaskID{"shop", "part"} {
 		if b := r.getTask(id).Budgets["usd_cents"]; b.Reserved != 0 || b.Spent != 7 {
-			t.Errorf("%s: %+v", id, b)
+			t.Errorf("%s: budget = %+v, want 7 spent and none reserved", id, b)
 		}
 	}
 	s.checkSends(t, 1)

@@ -64,7 +64,7 @@ func TestInvalidQueuedRequestDoesNotBlockQueue(t *testing.T) {
 		got = append(got, string(d.Code))
 		if d.V != 1 || d.Tenant != "main" || d.Principal != "producer" || d.Verb != wire.EffectSubmit || d.Message == "" || d.Time == 0 ||
 			d.RequestSeq != uint64(len(want)+1-i) {
-			t.Errorf("%+v", d)
+			t.Errorf("denial = %+v, want the producer's effect.submit number %d, with a message and a time", d, len(want)+1-i)
 		}
 		if text := string(events.CanonicalOf(d)); strings.Contains(text, secret) && d.Code != wire.InputSchemaViolation {
 			t.Errorf("the denial reveals a value: %s", text)

@@ -92,7 +92,7 @@ func TestNodeRecoversFromFullDisk(t *testing.T) {
 		awaitSends("at first")
 		operator := p.connectAsUser(t, l.fixture, "operator")
 		if s, err := operator.Status(t.Context()); err != nil || len(s.Troubles) > 0 {
-			t.Fatal(s.Troubles, err)
+			t.Fatalf("troubles = %v, %v; want none", s.Troubles, err)
 		}
 		freeSpace := fillDisk(t, disk)
 		eventually(t, "the node notices that its disk is full", func() bool {

@@ -101,7 +101,7 @@ func TestProgramChildrenAreKilled(t *testing.T) {
 	e := r.submitGrant("left", wire.WaitTerminal)
 	wantSettled(t, e, events.OutcomeSucceeded)
 	if c := e.Evidence.Cleanup; e.Means != events.MeansAccepted || c == nil || !c.Over || c.Killed != 1 {
-		t.Fatal(formatEffect(e))
+		t.Fatalf("effect = %s, want it accepted, with all processes ended and 1 killed", formatEffect(e))
 	}
 	pid, err := os.ReadFile(running)
 	if err != nil {
@@ -111,7 +111,7 @@ func TestProgramChildrenAreKilled(t *testing.T) {
 		t.Fatalf("the child process is still running: %s", stat)
 	}
 	if c := r.submitGrant("ok", wire.WaitTerminal).Evidence.Cleanup; c == nil || !c.Over || c.Killed != 0 {
-		t.Fatal(c)
+		t.Fatalf("cleanup = %+v, want all processes ended and none killed", c)
 	}
 	r.stop()
 	r.verify(r.readStoredLog())

@@ -177,7 +177,7 @@ func TestExecutorChecksAuthority(t *testing.T) {
 		return a
 	}
 	if a := wantAuthority(""); !a.Claim || !a.Task || !a.Run {
-		t.Fatalf("%+v", a)
+		t.Fatalf("authority = %+v, want a valid claim, task and run", a)
 	}
 	for name, change := range map[string]func(*wire.ExecRequest){
 		"another secret":    func(q *wire.ExecRequest) { q.Claim = strings.Repeat("0", len(q.Claim)) },
@@ -189,7 +189,7 @@ func TestExecutorChecksAuthority(t *testing.T) {
 		change(&other)
 		a, err := executor.Authority(t.Context(), other)
 		if wantRefusal(t, err, wire.UnknownEffect); a != (wire.Authority{}) {
-			t.Errorf("%s: %+v", name, a)
+			t.Errorf("%s: authority = %+v, want nothing revealed", name, a)
 		}
 	}
 	nothing := q
@@ -203,18 +203,18 @@ func TestExecutorChecksAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a := wantAuthority(events.ReasonRunCancelled); !a.Claim || !a.Task || a.Run {
-		t.Fatalf("%+v", a)
+		t.Fatalf("authority = %+v, want a valid claim and task, and an ended run", a)
 	}
 	if _, err := r.userClient("operator").TaskClose(t.Context(), wire.TaskCloseRequest{TaskID: "shop"}); err != nil {
 		t.Fatal(err)
 	}
 	if a := wantAuthority(events.ReasonTaskClosed); !a.Claim || a.Task || a.Run {
-		t.Fatalf("%+v", a)
+		t.Fatalf("authority = %+v, want a valid claim, and an ended task and run", a)
 	}
 	close(release)
 	wantSettled(t, r.awaitOutcome(q.EffectID), events.OutcomeSucceeded)
 	if a := wantAuthority(events.ReasonExpired); a.Claim {
-		t.Fatalf("%+v", a)
+		t.Fatalf("authority = %+v, want an ended claim", a)
 	}
 	stop()
 	for _, e := range readAll(t, r.attachLog()) {

@@ -201,7 +201,7 @@ func TestTwoWritersSendEachEffectOnce(t *testing.T) {
 			o, err := p.Do(t.Context(), producer.Actor(), aggregate.Admit{Caller: producer,
 				Request: wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")}})
 			if err != nil || o.Refusal != nil {
-				t.Error(err, o.Refusal)
+				t.Errorf("error = %v, refusal = %v; want neither", err, o.Refusal)
 			} else if e := o.State.Effect(held.EffectID); e.Admission == nil {
 				t.Error("the outcome's state predates the admission")
 			} else if !o.Repeat {
@@ -212,14 +212,14 @@ func TestTwoWritersSendEachEffectOnce(t *testing.T) {
 		group.Go(func() {
 			<-begin
 			if o, err := p.Do(t.Context(), producer.Actor(), other); err != nil || o.Refusal != nil {
-				t.Error(err, o.Refusal)
+				t.Errorf("different request: error = %v, refusal = %v; want neither", err, o.Refusal)
 			}
 		})
 		same := newPrepareCommand(t, producer, newChargeRequest("r", fmt.Sprint(i/2), 5), true)
 		group.Go(func() {
 			<-begin
 			if o, err := p.Do(t.Context(), producer.Actor(), same); err != nil || o.Refusal != nil {
-				t.Error(err, o.Refusal)
+				t.Errorf("same request: error = %v, refusal = %v; want neither", err, o.Refusal)
 			}
 		})
 	}
@@ -287,7 +287,7 @@ func TestOnlyOneConcurrentClaimSucceeds(t *testing.T) {
 					won.Add(1)
 				case c.Refusal != nil:
 					// A claim is always checked against the latest state before it is refused.
-					t.Error(c.Refusal)
+					t.Errorf("claim refused with %v, want a win or a repeat", c.Refusal)
 				default:
 					known.Add(1)
 				}
@@ -300,7 +300,7 @@ func TestOnlyOneConcurrentClaimSucceeds(t *testing.T) {
 	}
 	entries := readAll(t, x.attachLog(id))
 	if n := countEvents(entries, events.TypeDispatched, ""); n != 16 {
-		t.Fatal(n)
+		t.Fatalf("the log has %d claims, want 16", n)
 	}
 	foldAndCheck(t, entries)
 }

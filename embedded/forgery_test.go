@@ -87,7 +87,7 @@ func TestForgedApprovalsAreRefused(t *testing.T) {
 	seq := r.lastSeq()
 	for name, f := range forged {
 		if e, err := r.userClient("approver").Approve(t.Context(), f); refusalCode(err) != wire.ApprovalInvalid {
-			t.Errorf("%s: %v %s", name, err, formatEffect(e))
+			t.Errorf("%s: Approve = %v, %s; want approval_invalid", name, err, formatEffect(e))
 		}
 		if name == "the statement of a denial" || name == "the signature of the denial" {
 			continue
@@ -105,11 +105,11 @@ func TestForgedApprovalsAreRefused(t *testing.T) {
 		t.Error("a forgery is in the log")
 	}
 	if e, err := r.approve(p); err != nil || e.State != wire.StateAdmitted {
-		t.Fatal(err, formatEffect(e))
+		t.Fatalf("genuine approval = %v, %s; want the effect admitted", err, formatEffect(e))
 	}
 	wantSettled(t, r.awaitOutcome(id), events.OutcomeSucceeded)
 	if e := r.getEffect(decoy.EffectID); e.State != wire.StatePrepared {
-		t.Error(formatEffect(e))
+		t.Errorf("other effect = %s, want it still waiting", formatEffect(e))
 	}
 	r.checkPermits(id, 1)
 	s.checkSends(t, 1)
@@ -178,7 +178,7 @@ func TestLateApprovalReturnsOutcome(t *testing.T) {
 		}
 		p := r.getPendingApproval(e)
 		if err := c.end(p); err != nil {
-			t.Fatalf("%s: %v", c.name, err)
+			t.Fatalf("%s: ending the effect failed: %v", c.name, err)
 		}
 		r.checkRefusedEffectReplies(c.name, p, c.code, c.reason, c.permit)
 	}

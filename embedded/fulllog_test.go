@@ -87,7 +87,7 @@ func TestFullLogRefusesNewEffects(t *testing.T) {
 		}
 	}
 	if again := r.submit("r", "0"); !again.Repeat { // a repeated request does not use space
-		t.Fatal(formatEffect(again))
+		t.Fatalf("effect = %s, want a repeat", formatEffect(again))
 	}
 	// Raise the size limit of the log, as the owner would.
 	r.writeFile("effectd.yaml", "limits: {log_bytes: 8MiB}\ncompression: s2\n")

@@ -108,7 +108,7 @@ func TestSignedHeadsAreConsistent(t *testing.T) {
 		}
 	}
 	if err := v.CheckDocument(p.Signature, wire.InclusionDocument, p.Digest()); err != nil || p.Receipt == nil || *p.Receipt != *e.Receipt {
-		t.Errorf("%+v, %v", p.Receipt, err)
+		t.Errorf("receipt = %+v, %v; want the effect's receipt with a valid signature", p.Receipt, err)
 	}
 
 	for name, lose := range map[string]func(){
@@ -132,7 +132,7 @@ func TestSignedHeadsAreConsistent(t *testing.T) {
 	}
 	eventually(t, "the node signs heads", func() bool { return r.status().Heads.Signing })
 	if s := r.status(); s.Heads.Key != v.String() || s.Heads.Size < h.Size {
-		t.Errorf("%+v", s.Heads)
+		t.Errorf("heads = %+v, want the ledger's key and a size of at least %d", s.Heads, h.Size)
 	}
 
 	r.stop()
@@ -145,7 +145,7 @@ func TestSignedHeadsAreConsistent(t *testing.T) {
 	_, err = r.userClient("producer").Inclusion(t.Context(), wire.InclusionRequest{EffectID: e.EffectID, TimeoutMS: waitTimeout.Milliseconds()})
 	wantRefusal(t, err, wire.Unsupported)
 	if s, err := r.userClient("operator").Status(t.Context()); err != nil || s.Heads.Signing || !strings.Contains(s.Heads.Reason, key) || !s.Trusted {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("status = %+v, %v; want a trusted ledger that signs no heads and names the key file", s, err)
 	}
 }
 

@@ -115,7 +115,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 				}
 				_, err := now.client.Queue(now, newQueuedChargeRequest("run", n/2))
 				if kept = err == nil; !kept && !errors.Is(err, client.ErrUnreachable) {
-					t.Error(err)
+					t.Errorf("error = %v, want none or ErrUnreachable", err)
 					return
 				}
 			}
@@ -152,7 +152,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 	for n := range requests {
 		e, err := o.Get(t.Context(), wire.GetRequest{RunID: "run", CausalID: events.CausalID(fmt.Sprint(n))})
 		if err != nil || e.State != wire.StateSettled {
-			t.Fatalf("%d: %v %s", n, err, formatEffect(e))
+			t.Fatalf("request %d: got %v, %s; want a settled effect", n, err, formatEffect(e))
 		}
 		if e.Outcome == events.OutcomeSucceeded {
 			succeeded++

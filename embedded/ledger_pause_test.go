@@ -25,21 +25,21 @@ func TestPauseBlocksSendsOnBothNodes(t *testing.T) {
 	request := wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "shop"}, Reason: "outage"}
 	paused, err := writer.userClient("operator").Pause(t.Context(), request)
 	if err != nil || len(paused.Pauses) != 1 || paused.Repeat {
-		t.Fatal(paused, err)
+		t.Fatalf("pause = %+v, %v; want one new pause", paused, err)
 	}
 	close(unblock)
 	eventually(t, "the claimed sends have finished", func() bool { return writer.status().Effects[wire.StateDispatched] == 0 })
 	status := writer.status()
 	held := int(status.Effects[wire.StateAdmitted])
 	if held < backlog-2 || len(status.Pauses) != 1 || len(status.Troubles) > 0 {
-		t.Fatalf("%+v", status)
+		t.Fatalf("status = %+v with %d held effects, want one pause, no troubles and at least %d held", status, held, backlog-2)
 	}
 	writer.awaitHeldEffects(wire.HeldByPause, held)
 
 	result, err := writer.userClient("producer").Do(t.Context(), client.Request{Task: "shop", Run: "r", Step: "new", Operation: "charge",
 		Payload: map[string]any{"account": "a", "amount": 5}, Retry: true})
 	if refused, ok := result.(client.Refused); !ok || refused.Code != wire.Paused || !refused.Again || refused.Effect != nil {
-		t.Fatal(result, err)
+		t.Fatalf("result = %+v, %v; want a refusal as paused that may be repeated and has no effect", result, err)
 	}
 	writer.enqueue("producer", newQueuedChargeRequest("queued", 0))
 	x.promote(standby)

@@ -49,7 +49,7 @@ func TestLostResponseLeavesEffectUnknown(t *testing.T) {
 	settled := r.reconcile(e.EffectID)
 	wantSettled(t, settled, events.OutcomeSucceeded)
 	if len(settled.Attempts) != 1 || settled.Attempts[0].Result != events.AttemptConclusive || settled.Reason != events.ReasonReconciled {
-		t.Fatal(formatEffect(settled))
+		t.Fatalf("effect = %s, want it reconciled by one conclusive attempt", formatEffect(settled))
 	}
 	r.checkBudget(0, 5, 0)
 	s.checkSends(t, 1)

@@ -119,7 +119,7 @@ func TestPaymentsWaitForServiceToRecover(t *testing.T) {
 	eventually(t, "an effect reports why it waits", func() bool {
 		e, err := r.userClient("producer").Get(t.Context(), wire.GetRequest{RunID: "r", CausalID: "0"})
 		if err != nil || e.State != wire.StateAdmitted {
-			t.Fatal(err, formatEffect(e))
+			t.Fatalf("got %v, %s; want an admitted effect", err, formatEffect(e))
 		}
 		return e.HeldBy == wire.HeldByUnreachable && e.HeldDetail != ""
 	})
@@ -178,7 +178,7 @@ func TestPaymentsAreSentOnceDuringSecretRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e := r.submit("r", "late"); e.Reason != events.ReasonCredentialChanged || !e.Retryable {
-		t.Fatal(formatEffect(e))
+		t.Fatalf("effect = %s, want it retryable with the reason credential_changed", formatEffect(e))
 	}
 	wantSettled(t, r.submitWithRetryFlag("late"), events.OutcomeSucceeded)
 	s.checkSendCountForKey(t, late.IdempotencyKey, 1)

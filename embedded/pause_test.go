@@ -270,7 +270,7 @@ func TestProcessSuspendedPastClaimExpiryDoesNotSend(t *testing.T) {
 	after := awaitState(t, operator, e.EffectID, wire.StateSettled)
 	wantSettled(t, after, events.OutcomeNoEffect)
 	if !after.Late || after.Reason != events.ReasonNotSent {
-		t.Error(formatEffect(after))
+		t.Errorf("effect = %s, want a late result with the reason not_sent", formatEffect(after))
 	}
 	s.checkSends(t, 0)
 	foldAndCheck(t, readAll(t, log))

@@ -179,7 +179,7 @@ func TestDamagedPayloadIsNotSent(t *testing.T) {
 	e := admitted(len(damages))
 	wantSettled(t, e, events.OutcomeNoEffect)
 	if !strings.Contains(e.Evidence.Detail, "payload.xk is missing") {
-		t.Error(e.Evidence.Detail)
+		t.Errorf("detail = %q, want it to name the missing payload.xk", e.Evidence.Detail)
 	}
 	if err := os.Rename(key+".away", key); err != nil {
 		t.Fatal(err)
@@ -242,11 +242,11 @@ func TestShredDeletesPayloadButKeepsEffect(t *testing.T) {
 	wantSettled(t, e, events.OutcomeSucceeded)
 	for _, again := range []bool{false, true} {
 		if x, err := r.userClient("operator").Shred(t.Context(), shred); err != nil || x.Repeat != again {
-			t.Fatalf("%v: %s", err, formatEffect(x))
+			t.Fatalf("Shred = %v, %s; want repeat = %t", err, formatEffect(x), again)
 		}
 	}
 	if again, err := r.submitProtectedCharge("run", "1"); err != nil || !again.Repeat || again.EffectID != e.EffectID {
-		t.Fatalf("%v: %s", err, formatEffect(again))
+		t.Fatalf("after shredding: got %v, %s; want a repeat of the effect", err, formatEffect(again))
 	}
 	r.stop()
 	mustAudit(t, r.readStoredLog())

@@ -216,12 +216,12 @@ func TestRetriedClaimIsGrantedOnce(t *testing.T) {
 		group.Go(func() {
 			got, err := o.Do(t.Context(), events.SystemActor, c)
 			if err != nil || got.State.Effect(e.ID).Claim.NonceSHA256 != c.NonceSHA256 {
-				t.Error(err)
+				t.Errorf("error = %v, want a state with the caller's claim", err)
 			}
 			if got.Claimed {
 				won.Add(1)
 			} else if !got.Repeat {
-				t.Errorf("%+v", got.Decision)
+				t.Errorf("decision = %+v, want a claim or a repeat", got.Decision)
 			}
 		})
 	}

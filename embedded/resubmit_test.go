@@ -84,7 +84,7 @@ func TestRejectedResubmissionIsInconclusiveByDefault(t *testing.T) {
 		s.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })
 		after, err := r.resubmit(e.EffectID)
 		if err != nil || after.Outcome != outcome {
-			t.Fatal(err, formatEffect(after))
+			t.Fatalf("got %v, %s; want the outcome %s", err, formatEffect(after), outcome)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestUnsafeResubmitIsRefused(t *testing.T) {
 			wantRefusal(t, err, c.code)
 			s.checkSendCountForKey(t, e.IdempotencyKey, 1)
 			if after := r.getEffect(e.EffectID); len(after.Attempts) != 0 {
-				t.Fatal(formatEffect(after))
+				t.Fatalf("effect = %s, want no attempts", formatEffect(after))
 			}
 		})
 	}
@@ -150,7 +150,7 @@ func TestKillDuringResubmissionIsInconclusive(t *testing.T) {
 	var after wire.Effect
 	eventually(t, "the attempt has ended", func() bool { after = r.getEffect(e.EffectID); return after.Attempts[0].Result != "" })
 	if after.State != wire.StateUnknown || after.Attempts[0].Result != events.AttemptInconclusive {
-		t.Fatal(formatEffect(after))
+		t.Fatalf("effect = %s, want unknown with an inconclusive attempt", formatEffect(after))
 	}
 	s.checkSendCountForKey(t, e.IdempotencyKey, 2)
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)

@@ -50,24 +50,24 @@ func TestRetriesReuseFirstIdempotencyKey(t *testing.T) {
 	first := r.submit("r", "c")
 	wantSettled(t, first, events.OutcomeNoEffect)
 	if !first.Retryable || first.RetryAfterMS != 7000 {
-		t.Fatal(formatEffect(first))
+		t.Fatalf("first attempt = %s, want it retryable after 7000 ms", formatEffect(first))
 	}
 	if repeat := r.submit("r", "c"); repeat.EffectID != first.EffectID || !repeat.Repeat {
-		t.Fatal(formatEffect(repeat))
+		t.Fatalf("without the retry flag: effect = %s, want a repeat of the first attempt", formatEffect(repeat))
 	}
 	s.checkSendCountForKey(t, first.IdempotencyKey, 1)
 
 	if second := r.submitWithRetryFlag("c"); second.RetryNumber != 2 || second.CausalID != "c#2" || !second.Retryable {
-		t.Fatal(formatEffect(second))
+		t.Fatalf("second attempt = %s, want the retryable attempt c#2", formatEffect(second))
 	}
 	r.restart()
 	third := r.submitWithRetryFlag("c")
 	wantSettled(t, third, events.OutcomeSucceeded)
 	if repeat := r.submitWithRetryFlag("c"); third.RetryNumber != 3 || repeat.EffectID != third.EffectID || !repeat.Repeat {
-		t.Fatal(formatEffect(third), formatEffect(repeat))
+		t.Fatalf("got %s and then %s, want a third attempt and a repeat of it", formatEffect(third), formatEffect(repeat))
 	}
 	if e := r.getEffect(first.EffectID); e.Retryable || e.LatestAttempt != third.EffectID {
-		t.Fatal(formatEffect(e))
+		t.Fatalf("first attempt = %s, want it not retryable and linked to the third", formatEffect(e))
 	}
 	s.checkSendCountForKey(t, first.IdempotencyKey, 3)
 	r.checkBudget(0, 5, 0)

@@ -201,7 +201,7 @@ func TestKeyRotationSurvivesFailover(t *testing.T) {
 	is := func(when string) {
 		t.Helper()
 		if u := row(); u.PublicKey != r.User.PublicKey || u.ID != former {
-			t.Fatalf("%s: %+v", when, u)
+			t.Fatalf("%s: user = %+v, want the new key and the former identity", when, u)
 		}
 	}
 	is("the second has proposed it")
@@ -212,7 +212,7 @@ func TestKeyRotationSurvivesFailover(t *testing.T) {
 	// The server still accepts the previous key.
 	e, err := producer.Admit(t.Context(), wire.AdmitRequest{EffectID: held.EffectID, BindingDigest: held.BindingDigest, SealedContext: newSealedContext("r", "held")})
 	if err != nil || e.EffectID != held.EffectID {
-		t.Fatalf("%+v %v", e, err)
+		t.Fatalf("got %+v, %v; want the held effect", e, err)
 	}
 	first.addUser("late", events.RoleProducer)
 	if err := first.node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {

@@ -71,7 +71,7 @@ func TestConsumerWithRedeliveryLimitIsRejected(t *testing.T) {
 	limited.MaxDeliver = 5
 	// The node may have stopped before it created the consumer.
 	if err := js.DeleteConsumer(t.Context(), wire.LogStream, "dispatch"); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		t.Fatal(err)
+		t.Fatalf("delete the consumer: %v", err)
 	}
 	if _, err := js.CreateConsumer(t.Context(), wire.LogStream, limited); err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestConsumerWithRedeliveryLimitIsRejected(t *testing.T) {
 	t.Cleanup(r.stop)
 	eventually(t, "it is not trusted", func() bool { return !r.status().Trusted })
 	if status := r.status(); status.Dispatching || !strings.Contains(status.Reason, "could skip entries") {
-		t.Fatalf("%+v", status)
+		t.Fatalf("status = %+v, want no dispatching because the consumer could skip entries", status)
 	}
 	s.checkSends(t, 0)
 }
@@ -108,7 +108,7 @@ func TestSweepWithStaleSnapshotPreservesOutcome(t *testing.T) {
 	}
 	mustDo(t, rescuer, events.SystemActor, aggregate.Sweep{Limit: 10})
 	if e := rescuer.State().Effect(o.EffectID); e.State != wire.StateSettled || e.Settled.Outcome != events.OutcomeSucceeded {
-		t.Fatalf("%s %+v", e.State, e.Settled)
+		t.Fatalf("state = %s with %+v, want settled as succeeded", e.State, e.Settled)
 	}
 	entries := readAll(t, log)
 	if n := countEvents(entries, events.TypeUnknown, ""); n != 0 {
@@ -176,11 +176,11 @@ func TestReservationOutlivesTask(t *testing.T) {
 	// Submitting another request makes the ledger process the task's expiry.
 	r.submit("r", "another")
 	if b := r.getTask(task.TaskID).Budgets["usd_cents"]; b.Reserved != 5 || b.Unknown != 5 || b.Spent != 0 {
-		t.Fatalf("%+v", b)
+		t.Fatalf("budget = %+v, want 5 reserved and unknown, and none spent", b)
 	}
 	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
 	if b := r.getTask(task.TaskID).Budgets["usd_cents"]; b.Reserved != 0 || b.Spent != 5 {
-		t.Fatalf("%+v", b)
+		t.Fatalf("budget = %+v, want 5 spent and none reserved", b)
 	}
 	s.checkSends(t, sends+1)
 }

@@ -192,7 +192,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 		e, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id, Method: method})
 		h.recordReply(e, err)
 		if err != nil || e.Outcome != events.OutcomeSucceeded {
-			t.Errorf("%s: %v %s", method, err, formatEffect(e))
+			t.Errorf("%s: got %v, %s; want succeeded", method, err, formatEffect(e))
 		}
 	}
 	h.writeFile("secrets/HUSH_TOKEN", otherSecretToken+"\n")
@@ -228,7 +228,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 		bad.Payload = events.Raw(payload)
 		m, err := producer.Conn().Request(wire.APISubject("main", "producer", wire.EffectSubmit), encodeWithoutValidation(bad), waitTimeout)
 		if err != nil || m.Header.Get(wire.HeaderError) == "" {
-			t.Fatal(err, string(m.Data))
+			t.Fatalf("got %v, %s; want an error reply", err, string(m.Data))
 		}
 		h.recordReply(string(m.Data), nil)
 		if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeWithoutValidation(bad), waitTimeout); err != nil {
@@ -247,7 +247,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 	pending, err := approver.Pending(t.Context(), wire.PendingRequest{})
 	h.recordReply(pending, err)
 	if err != nil || len(pending.Pending) != 1 || string(pending.Pending[0].Exposed) != `{"to":"x"}` {
-		t.Errorf("%v: %+v", err, pending)
+		t.Errorf("got %v, %+v; want one pending effect that exposes only the field to", err, pending)
 	}
 	queued := h.newSubmitRequest("hush", "queued")
 	if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeWithoutValidation(queued), waitTimeout); err != nil {

@@ -73,7 +73,7 @@ func TestOperatorCanSettleUnknownEffect(t *testing.T) {
 				wantSettled(t, settled, outcome)
 				if settled.Reason != events.ReasonOperatorEstablished || settled.Repeat != repeat || settled.Evidence.Source != "operator" ||
 					settled.Evidence.Who != "main/operator" || string(settled.Evidence.Named) != string(operatorEvidence) {
-					t.Fatal(formatEffect(settled))
+					t.Fatalf("effect = %s, want it settled with the operator's evidence and repeat = %t", formatEffect(settled), repeat)
 				}
 			}
 			r.checkBudget(0, spent, 0)
@@ -118,7 +118,7 @@ func TestSettlementRequiresValidSignature(t *testing.T) {
 		"not canonical":    r.signAsUser("operator", " "+good.Statement),
 	} {
 		if _, err := r.settle(e.EffectID, no, signed); refusalCode(err) != wire.ApprovalInvalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: error = %v, want approval_invalid", name, err)
 		}
 	}
 	wantUnknown(t, r.getEffect(e.EffectID), events.ReasonResponseLost)

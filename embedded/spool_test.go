@@ -215,7 +215,7 @@ func TestSpooledResultIsReplayedAfterRestart(t *testing.T) {
 	b.start()
 	e := b.awaitTerminal(id)
 	if e.Settled.Outcome != events.OutcomeSucceeded || !e.Settled.AuditIncomplete {
-		t.Fatalf("%+v", e.Settled)
+		t.Fatalf("settlement = %+v, want succeeded and marked as audit_incomplete", e.Settled)
 	}
 	finish := aggregate.FinishRun{Caller: producer, RunID: "r", Outcome: events.RunSucceeded}
 	if o, err := b.Do(t.Context(), producer.Actor(), finish); err != nil || o.Refusal == nil || o.Refusal.Code != wire.OutcomeMismatch {
@@ -245,7 +245,7 @@ func TestResultIsRecordedOnce(t *testing.T) {
 	eventually(t, "the spool is empty", func() bool { return b.spool.Len() == 0 })
 	entries := readAll(t, b.log)
 	if n := countEvents(entries, events.TypeSettled, id); n != 1 || countEvents(entries, events.TypeContradicted, id) != 0 {
-		t.Fatal(n)
+		t.Fatalf("the log has %d settlements, want 1 and no contradiction", n)
 	}
 	s.checkSends(t, 1)
 	foldAndCheck(t, entries)
@@ -298,7 +298,7 @@ func TestResultIsSpooledWhileClockIsUntrusted(t *testing.T) {
 	eventually(t, "the result is spooled", func() bool { return b.spool.Len() == 1 })
 	b.ahead.Store(0)
 	if e := b.awaitTerminal(id); e.Settled.Outcome != events.OutcomeSucceeded || !e.Settled.AuditIncomplete {
-		t.Fatalf("%+v", e.Settled)
+		t.Fatalf("settlement = %+v, want succeeded and marked as audit_incomplete", e.Settled)
 	}
 	eventually(t, "the spool is empty", func() bool { return b.spool.Len() == 0 })
 	s.checkSends(t, 1)
@@ -381,7 +381,7 @@ func TestLogOutageDuringSend(t *testing.T) {
 	settled := r.awaitOutcome(e.EffectID)
 	wantSettled(t, settled, events.OutcomeSucceeded)
 	if !settled.AuditIncomplete || settled.Late {
-		t.Fatal(formatEffect(settled))
+		t.Fatalf("effect = %s, want it marked as audit_incomplete and not as late", formatEffect(settled))
 	}
 	eventually(t, "the spool is empty", func() bool { return r.countSpooledResults() == 0 })
 	r.checkBudget(0, 5, 0)

@@ -80,14 +80,14 @@ func TestDamagedLogMakesRunningNodeUntrusted(t *testing.T) {
 			})
 			status, err := r.userClient("operator").Status(t.Context())
 			if err != nil || status.Trusted || status.Reason == "" || status.Dispatching {
-				t.Fatalf("%+v %v", status, err)
+				t.Fatalf("status = %+v, %v; want an untrusted ledger with a reason that does not dispatch", status, err)
 			}
 			t.Log(status.Reason)
 			wantSettled(t, r.getEffect(before.EffectID), events.OutcomeSucceeded)
 			close(unblock)
 			eventually(t, "the result is spooled", func() bool { return r.countSpooledResults() == 1 })
 			if e := r.getEffect(held.EffectID); e.State != wire.StateDispatched {
-				t.Fatal(formatEffect(e))
+				t.Fatalf("held effect = %s, want dispatched", formatEffect(e))
 			}
 			r.stop()
 			r.start()
@@ -115,7 +115,7 @@ func TestRemovedDirectoryStopsWrites(t *testing.T) {
 			}
 			eventually(t, "the node notices", func() bool { return !r.status().Trusted })
 			if status := r.status(); !strings.Contains(status.Reason, name) || status.Dispatching {
-				t.Errorf("%+v", status)
+				t.Errorf("status = %+v, want no dispatching and a reason with %q", status, name)
 			}
 			_, err := r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", "c", 5)})
 			wantRefusal(t, err, wire.LedgerUntrusted)

@@ -103,13 +103,13 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	// This webhook is ignored because one with the final outcome has already arrived.
 	r.deliverWebhook(webhookSecret, "pending", key, 200, "ignored")
 	if e = r.getEffect(e.EffectID); e.Outcome != events.OutcomeFailed || e.Evidence.Source != "webhook" || len(e.Contradicted) > 0 {
-		t.Fatal(formatEffect(e))
+		t.Fatalf("effect = %s, want failed by the webhook and not contradicted", formatEffect(e))
 	}
 	r.checkBudget(0, 0, 0)
 	r.deliverWebhook(webhookSecret, "paid", key, 200, "recorded")
 	r.deliverWebhook(webhookSecret, "paid", key, 200, "ignored")
 	if e = r.getEffect(e.EffectID); e.Outcome != events.OutcomeFailed || len(e.Contradicted) != 1 {
-		t.Fatal(formatEffect(e))
+		t.Fatalf("effect = %s, want failed with one contradiction", formatEffect(e))
 	}
 	s.checkSends(t, 1)
 	r.stop()
@@ -157,7 +157,7 @@ func TestWebhookArrivesBeforeResponse(t *testing.T) {
 				// Shutdown waits for the response, which reports only that the job was accepted.
 				r.restart()
 				if e := r.getEffect(id); e.Outcome != events.OutcomeFailed || len(e.Contradicted) > 0 {
-					t.Fatal(formatEffect(e))
+					t.Fatalf("effect = %s, want failed and not contradicted", formatEffect(e))
 				}
 				return
 			}
@@ -170,7 +170,7 @@ func TestWebhookArrivesBeforeResponse(t *testing.T) {
 			r.deliverWebhook(webhookSecret, "paid", about, 200, "recorded")
 			r.deliverWebhook(webhookSecret, "pending", about, 200, "ignored")
 			if e := r.getEffect(id); e.Completion == nil || e.Completion.Evidence.Source != "webhook" || len(e.Contradicted) > 0 {
-				t.Fatal(formatEffect(e))
+				t.Fatalf("effect = %s, want it completed by the webhook and not contradicted", formatEffect(e))
 			}
 			r.stop()
 			checkProjection(t, r)

@@ -189,7 +189,7 @@ func TestFailedStoreIsReopened(t *testing.T) {
 			stop := startRun(p, w.log)
 			id := w.createSettledEffect()
 			if v, err := p.Await(context.Background(), newPreparedEffectView(id, len(w.entries)), isTerminalEffect); err != nil || v.State != wire.StateSettled {
-				t.Fatal(v, err)
+				t.Fatalf("Await = %+v, %v; want a settled effect", v, err)
 			}
 			full.Store(false)
 			for p.Fault() != nil {

@@ -26,15 +26,15 @@ func TestLookupByEachIdentifier(t *testing.T) {
 			"idempotency key": func() (events.EffectID, error) { return p.EffectOfIdempotencyKey(e.Prepared.Binding.IdempotencyKey) },
 		} {
 			if got, err := look(); got != id || err != nil {
-				t.Errorf("%s: %q, %v", what, got, err)
+				t.Errorf("lookup by %s = %q, %v; want %q", what, got, err, id)
 			}
 		}
 		if n, err := p.NameOf(id); n != name || err != nil {
-			t.Errorf("%+v, %v", n, err)
+			t.Errorf("NameOf = %+v, %v; want %+v", n, err, name)
 		}
 		at, err := p.Positions(id, events.Position{})
 		if err != nil || len(at) != events_ || at[0] != (events.Position{Seq: 4}) || at[len(at)-1] != p.State().Head().Last {
-			t.Errorf("%v, %v", at, err)
+			t.Errorf("positions = %v, %v; want %d from entry 4 to the end of the log", at, err, events_)
 		}
 	}
 	check(5)
@@ -43,10 +43,10 @@ func TestLookupByEachIdentifier(t *testing.T) {
 	mustApply(t, p, w.entries[len(w.entries)-1])
 	check(6)
 	if got, err := p.EffectOfIntent("none"); got != "" || err != nil {
-		t.Error(got, err)
+		t.Errorf("lookup of an unknown intent = %q, %v; want nothing", got, err)
 	}
 	if n, err := p.NameOf("none"); n != (Name{}) || err != nil {
-		t.Error(n, err)
+		t.Errorf("name of an unknown effect = %+v, %v; want nothing", n, err)
 	}
 }
 

@@ -421,7 +421,7 @@ func TestReportCountsOnlyVisibleEffects(t *testing.T) {
 		{auditor, `{"by":["day"],"cursor":"` + cursor + `"}`, wire.InvalidRequest},
 	} {
 		if got := mustRefuse(t, q, c.who, wire.LedgerReport, c.body); got.Code != c.want {
-			t.Errorf("%s, %s: %v", c.who.Actor(), c.body, got)
+			t.Errorf("%s, %s: refusal = %v, want %s", c.who.Actor(), c.body, got, c.want)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestAttemptUsesOriginalSecretDuringRotation(t *testing.T) {
 			return operation.Response{Status: 200, Body: []byte(`{"id":"very-secret"}`)}, nil
 		}
 		if v := b.runAttempt(t); v.Outcome != events.OutcomeSucceeded {
-			t.Errorf("%s: %s %+v", method, v.State, v.Attempts[0].Evidence)
+			t.Errorf("%s: state = %s with %+v, want succeeded", method, v.State, v.Attempts[0].Evidence)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func removeAnnFromFinance(d *tamperedLog, n int) {
 func TestAuditDetectsPauseAndQuorumViolations(t *testing.T) {
 	s := newControlsStory()
 	if r := runAudit(s.Entries); r.First != nil {
-		t.Fatal(*r.First)
+		t.Fatalf("first finding = %+v, want none", *r.First)
 	}
 	claimUnder := func(o events.OperationName, task events.TaskID, p events.Principal) func(*tamperedLog) events.Position {
 		return func(d *tamperedLog) events.Position {
@@ -154,7 +154,7 @@ func TestPassportChecksEveryApproval(t *testing.T) {
 		return audit.Passport(x.buildPassport(s.wired, false), x.key.Verifier).First
 	}
 	if f := check(s.Entries); f != nil {
-		t.Fatal(*f)
+		t.Fatalf("finding = %+v, want none", *f)
 	}
 	d := newTamperedLogFromStory(s)
 	at := forgeApproval(d)

@@ -57,7 +57,7 @@ func TestSignedHeadDetectsRecomputedChain(t *testing.T) {
 		log := d.rebuildHashChain()
 		f := runAuditWithHead(log, head).First
 		if f == nil || f.Code != audit.HeadMismatch || head.Position.Less(f.Position) {
-			t.Errorf("%s: %+v", name, f)
+			t.Errorf("%s: finding = %+v, want head_mismatch at or before the head", name, f)
 		}
 	}
 	s := newSampleLog()
@@ -66,7 +66,7 @@ func TestSignedHeadDetectsRecomputedChain(t *testing.T) {
 		f := runAuditWithHead(log, computeHead(s.Entries)).First
 		last := log[len(log)-1]
 		if want := (events.Position{Seq: last.Seq, Index: len(last.Events) - 1}); f == nil || f.Code != audit.HeadMismatch || f.Position != want {
-			t.Errorf("%s: %+v", name, f)
+			t.Errorf("%s: finding = %+v, want head_mismatch at %v", name, f, want)
 		}
 	}
 }

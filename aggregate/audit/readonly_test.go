@@ -66,7 +66,7 @@ func TestLostReadsSettleAsNoEffect(t *testing.T) {
 	l := newReadOnlyEffectsLog(t)
 	for id, reason := range map[events.EffectID]events.Reason{l.timedOut: events.ReasonTimeout, l.orphaned: events.ReasonDispatcherLost, l.unsent: events.ReasonUnsendable} {
 		if v := l.State.View(l.State.Effect(id), l.At); v.Outcome != events.OutcomeNoEffect || v.Reason != reason || v.Retryable || v.Contradicted != nil {
-			t.Errorf("%s: %+v", reason, v)
+			t.Errorf("%s: effect = %+v, want no_effect for that reason, neither retryable nor contradicted", reason, v)
 		}
 	}
 	if account := l.State.Task(rehearsal.Producer.Tenant, "t").Accounts[aggregate.UnitEffects]; account.Spent != 2 || account.Reserved != 1 {

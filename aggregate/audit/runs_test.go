@@ -45,12 +45,12 @@ func TestAuditDetectsContradictedRunOutcome(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			d := newTamperedLogFromStory(newFinishedRunLog(t, rehearsal.New(), c.effect, c.spooled, events.RunExecutionFailed))
 			if r := runAudit(d.rebuildHashChain()); r.First != nil {
-				t.Fatalf("%+v", r.First)
+				t.Fatalf("first finding = %+v, want none", r.First)
 			}
 			want := editEvent(d, "", func(_ *event, r *events.RunFinished) { r.Outcome = c.run })
 			wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.IllegalTransition, want)
 			if r := runAudit(newFinishedRunLog(t, rehearsal.NewInFormat1(), c.effect, c.spooled, c.run).Entries); r.First != nil {
-				t.Fatalf("%+v", r.First)
+				t.Fatalf("first finding in log format 1 = %+v, want none", r.First)
 			}
 		})
 	}

@@ -77,7 +77,7 @@ func TestAppendErrorsMapToErrorCodes(t *testing.T) {
 		release(appendErr)
 		w.awaitAppend(t)
 		if o := <-p.reply; o.Refusal == nil || o.Refusal.Code != code || w.State() != before {
-			t.Errorf("%v: %+v", appendErr, o.Refusal)
+			t.Errorf("append failed with %v: refusal = %+v, want %s and an unchanged state", appendErr, o.Refusal, code)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func TestNumbersWithAndWithoutFraction(t *testing.T) {
 		p, _ := ParsePayload(events.Raw(`{"amount":` + amount + `}`))
 		call, err := c.HTTPSend(Input{Payload: p})
 		if err != nil {
-			t.Fatal(amount, err)
+			t.Fatalf("amount %v: unexpected error: %v", amount, err)
 		}
 		if got := fmt.Sprintf("%s %s %s", call.URL, call.Header[0][1], call.Body); got != want {
 			t.Errorf("%s: got %s, want %s", amount, got, want)

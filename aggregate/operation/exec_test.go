@@ -44,7 +44,7 @@ func TestExecSuccessMeansAcceptedByDefault(t *testing.T) {
 		}
 		_, err = Propose("job.yaml", source)
 		if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "adapter.guarantees") {
-			t.Errorf("%q %q: %v", c.guarantees, c.means, err)
+			t.Errorf("guarantees %q, means %q: error = %v, want an error about adapter.guarantees: %t", c.guarantees, c.means, err, c.refused)
 		}
 	}
 }

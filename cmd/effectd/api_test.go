@@ -40,7 +40,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	remote := invocation{dir: t.TempDir(), env: map[string]string{"EFFECTD_URL": url, "EFFECTD_TOKEN": producer.Token}}
 	for path, want := range map[string]int{"/livez": 200, "/metrics": 404, "/": 404} {
 		if r, err := http.Get(url + path); err != nil || r.Body.Close() != nil || r.StatusCode != want {
-			t.Errorf("%s: %v, %v", path, r, err)
+			t.Errorf("GET %s = %v, %v; want status %d", path, r, err, want)
 		}
 	}
 
@@ -54,7 +54,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	submit := []string{"submit", "--json", "-t", "bills", "-o", "charge", "--run-id", "r", "--step", "s", "--wait", "terminal", `{"account":"ben","amount":1}`}
 	first := decodeJSON[wire.Effect](t, remote.run(t, submit...).want(t, 0))
 	if again := decodeJSON[wire.Effect](t, effectd(t, append(submit, "--data", dir)...).want(t, 0)); !again.Repeat || again.EffectID != first.EffectID {
-		t.Errorf("%+v", again)
+		t.Errorf("effect = %+v, want a repeat of %s", again, first.EffectID)
 	}
 	remote.run(t, "ledger", "usage").want(t, 1).wantStderr(t, "forbidden", "operator role", "EFFECTD_URL and EFFECTD_TOKEN environment variables", "--data DIR")
 	remote.run(t, "list", "--as", "operator").want(t, 2).wantStderr(t, "belongs to main/producer")
@@ -80,7 +80,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 	remote.run(t, "list").want(t, 4).wantStderr(t, "api_url")
 	secret := []byte(producer.Token[strings.LastIndexByte(producer.Token, '.'):])
 	if log := node.errs.String(); !strings.Contains(log, producer.ID) || strings.Contains(log, string(secret)) {
-		t.Error(log)
+		t.Errorf("want the token's ID and not its secret in the node's log:\n%s", log)
 	}
 	filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
 		if text, _ := os.ReadFile(path); bytes.Contains(text, secret) {

@@ -53,7 +53,7 @@ func TestAuditorWithoutLogAccessCannotSeePayloads(t *testing.T) {
 	} {
 		r := do(append(c.args, "--as", "blind")...)
 		if r.code != c.code || !strings.Contains(r.out+r.err, c.says) || strings.Contains(r.out+r.err, "needle") {
-			t.Errorf("%v: %d %s%s", c.args, r.code, r.out, r.err)
+			t.Errorf("%v: exit code %d, want %d with %q and without the payload:\n%s%s", c.args, r.code, c.code, c.says, r.out, r.err)
 		}
 	}
 	key := strings.TrimSpace(do("keys", "--ledger").want(t, 0).out)

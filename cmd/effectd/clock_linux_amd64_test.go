@@ -110,11 +110,11 @@ func TestNodeToleratesWallClockJumps(t *testing.T) {
 				t.Helper()
 				for range 2 { // the second request comes after the node has detected the jump
 					if r := decodeJSON[wire.ErrorReply](t, submit("later").want(t, int(exitUnreachable))); r.Error.Code != wire.ClockUntrusted {
-						t.Fatalf("%+v", r.Error)
+						t.Fatalf("error = %+v, want clock_untrusted", r.Error)
 					}
 				}
 				if s := decodeJSON[wire.Status](t, do("ledger", "status").want(t, int(exitUnreachable))); s.ClockTrusted || !s.Trusted {
-					t.Fatalf("%+v", s)
+					t.Fatalf("status = %+v, want a trusted ledger with an untrusted clock", s)
 				}
 			}
 			do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--expires", "72h").want(t, 0)
@@ -134,10 +134,10 @@ func TestNodeToleratesWallClockJumps(t *testing.T) {
 			distrusted()
 			set(0)
 			if e := get(sent.EffectID, "--wait", "terminal", "--timeout", "50s"); e.Outcome != events.OutcomeSucceeded {
-				t.Fatalf("%+v", e)
+				t.Fatalf("sent effect = %+v, want succeeded", e)
 			}
 			if e := get(held.EffectID); e.State != wire.StatePermitted {
-				t.Fatalf("%+v", e)
+				t.Fatalf("held effect = %+v, want permitted", e)
 			}
 
 			// The clock jumps again, and this time it does not jump back.
@@ -153,7 +153,7 @@ func TestNodeToleratesWallClockJumps(t *testing.T) {
 				want = wire.StateRefused
 			}
 			if e := get(held.EffectID); e.State != want {
-				t.Errorf("%+v", e)
+				t.Errorf("held effect = %+v, want %s", e, want)
 			}
 
 			// Restart the node with the correct clock, keeping the log that it wrote while the
@@ -167,14 +167,14 @@ func TestNodeToleratesWallClockJumps(t *testing.T) {
 				do("ledger", "confirm-clock").want(t, 0)
 			}
 			if e := get(held.EffectID); e.State != want {
-				t.Errorf("%+v", e)
+				t.Errorf("held effect = %+v, want %s", e, want)
 			}
 			submit("third").want(t, 0)
 			if all, again := service.Charges(); all != 4 || again != 0 {
 				t.Errorf("%d charges, %d sent more than once", all, again)
 			}
 			if r := effectd(t, "verify", "--data", dir).want(t, 0); !strings.Contains(r.out, "Every rule holds") {
-				t.Error(r.out)
+				t.Errorf("want verify to report that every rule holds:\n%s", r.out)
 			}
 		})
 	}

@@ -207,7 +207,7 @@ func TestContractsSurviveChaos(t *testing.T) {
 			signed := decodeJSON[chaos.Signed](t, effectd(t, args...).want(t, 0))
 			r, err := signed.Open()
 			if err != nil || !r.Passed() || r.NotReached > 0 || r.Struck < 30 {
-				t.Errorf("%v %s", err, signed.Report)
+				t.Errorf("error = %v, want a passing report in which at least 30 faults struck and all were reached:\n%s", err, signed.Report)
 			}
 			service.checkNoRepeatedRequests(t)
 		})

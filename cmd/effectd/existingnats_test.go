@@ -139,7 +139,7 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	sh := func(script string) {
 		t.Helper()
 		if out, err := shell(script); err != nil {
-			t.Fatalf("%v\n%s", err, out[max(0, len(out)-3000):])
+			t.Fatalf("the script failed: %v\n%s", err, out[max(0, len(out)-3000):])
 		}
 	}
 	script := func(names ...string) string {
@@ -352,7 +352,7 @@ func TestLedgerRunsWithAccountsMergedIntoExistingServer(t *testing.T) {
 	}
 	files, err := filepath.Glob(filepath.Join(serverDir, "*.ports"))
 	if err != nil || len(files) != 1 {
-		t.Fatal(files, err)
+		t.Fatalf("files = %v, %v; want one", files, err)
 	}
 	readJSON(t, files[0], &ports)
 	x.runCommand("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 0).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")

@@ -35,10 +35,10 @@ func TestCommandsAfterNodeIsKilled(t *testing.T) {
 	}
 	effectd(t, "list", "--data", dir).want(t, 4).wantStderr(t, "killed", "effectd serve")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "killed") {
-		t.Error(r.out)
+		t.Errorf("want doctor to report that the node was killed:\n%s", r.out)
 	}
 	if r := effectd(t, "user", "add", "later", "--role", "auditor", "--data", dir).want(t, 0); !strings.Contains(r.out, "when the node next starts") {
-		t.Error(r.out)
+		t.Errorf("want a note that the user is added when the node next starts:\n%s", r.out)
 	}
 	effectd(t, "verify", "--data", dir).want(t, 0)
 	serve(t, dir)

@@ -108,7 +108,7 @@ func TestFormat2BackupRestores(t *testing.T) {
 	serve(t, fresh)
 	do("get", "--run-id", "monday", "--causal-id", "paid").wantStdout(t, "succeeded")
 	if usage := decodeJSON[wire.UsageReply](t, do("ledger", "usage", "--json")); usage.Payloads.Count != 1 {
-		t.Errorf("%+v", usage.Payloads)
+		t.Errorf("payloads = %+v, want a count of 1", usage.Payloads)
 	}
 	do("verify")
 }

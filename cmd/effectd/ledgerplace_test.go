@@ -116,7 +116,7 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 
 	second := serve(t, copied)
 	if r := parseReadyLine(t, second); r.Trusted || !strings.Contains(r.Reason, "confirm-place") || !strings.Contains(r.Reason, dir) {
-		t.Fatalf("%+v", r)
+		t.Fatalf("ready line = %+v, want an untrusted ledger, confirm-place and the original's directory", r)
 	}
 	effectd(t, "submit", "--data", copied, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
 	effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).wantStdout(t, "main/producer", "usd_cents", "permit", "unknown")
@@ -141,7 +141,7 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 	runVerify(t, 0, "--data", copied)
 	second = serve(t, copied) // the confirmation survives a restart
 	if r := parseReadyLine(t, second); !r.Trusted {
-		t.Errorf("%+v", r)
+		t.Errorf("ready line = %+v, want a trusted ledger", r)
 	}
 	stopNode(t, second)
 }
@@ -155,7 +155,7 @@ func TestLocationChangeDetection(t *testing.T) {
 		t.Helper()
 		node := serve(t, dir)
 		if r := parseReadyLine(t, node); r.Trusted != want {
-			t.Errorf("%s: %+v", dir, r)
+			t.Errorf("%s: ready line = %+v, want trusted = %t", dir, r, want)
 		}
 		stopNode(t, node)
 	}
@@ -171,7 +171,7 @@ func TestLocationChangeDetection(t *testing.T) {
 	trusted(moved, false)
 	node := serve(t, moved)
 	if r := parseReadyLine(t, node); !strings.Contains(r.Reason, "place: NAME") {
-		t.Errorf("%+v", r)
+		t.Errorf("ready line = %+v, want a reason that suggests the place setting", r)
 	}
 	stopNode(t, node)
 	if err := os.Rename(moved, dir); err != nil {
@@ -185,7 +185,7 @@ func TestLocationChangeDetection(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("cp", "-a", backup, dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("copy the backup: %v\n%s", err, out)
 	}
 	trusted(dir, false)
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
@@ -235,7 +235,7 @@ func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	restoreLikeRsync(t, backup, dir)
 	node = serve(t, dir)
 	if r := parseReadyLine(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
-		t.Errorf("%+v", r)
+		t.Errorf("ready line = %+v, want an untrusted ledger and confirm-place", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
 	stopNode(t, node)
@@ -253,11 +253,11 @@ func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 	submitPayment(t, dir, "1")
 	stopNode(t, node)
 	if out, err := exec.Command("cp", "-a", copied+"/.", dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("copy the directory back: %v\n%s", err, out)
 	}
 	node = serve(t, dir)
 	if r := parseReadyLine(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
-		t.Errorf("%+v", r)
+		t.Errorf("ready line = %+v, want an untrusted ledger and confirm-place", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "The log has no record of effects after")
@@ -288,10 +288,10 @@ func TestMovedLedgerKeepsItsState(t *testing.T) {
 	}
 	node = serve(t, dir+"-new")
 	if r := parseReadyLine(t, node); !r.Trusted {
-		t.Fatalf("%+v", r)
+		t.Fatalf("ready line = %+v, want a trusted ledger", r)
 	}
 	if again := submitPayment(t, dir+"-new", "1"); !again.Repeat || again.EffectID != paid.EffectID {
-		t.Errorf("%+v", again)
+		t.Errorf("effect = %+v, want a repeat of %s", again, paid.EffectID)
 	}
 	effectd(t, "admit", "--data", dir+"-new", string(held.EffectID)).want(t, 0)
 	stopNode(t, node)
@@ -305,7 +305,7 @@ func TestMovedLedgerKeepsItsState(t *testing.T) {
 	arrived := copyDirWithCp(t, far)
 	node = serve(t, arrived)
 	if r := parseReadyLine(t, node); r.Trusted {
-		t.Fatalf("%+v", r)
+		t.Fatalf("ready line = %+v, want an untrusted ledger", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", arrived).want(t, 0)
 	if got := decodeJSON[wire.Effect](t, effectd(t, "get", "--json", "--data", arrived, string(held.EffectID)).want(t, 0)); got.State != wire.StatePermitted {
@@ -350,15 +350,15 @@ func TestExportRecoversFromTotalLoss(t *testing.T) {
 	effectd(t, "recover", "--data", fresh, "--export", export, "--accept-loss").want(t, 0).wantStdout(t, "confirm-place --data "+fresh+" --take-backup")
 	node = serve(t, fresh)
 	if r := parseReadyLine(t, node); r.Trusted {
-		t.Fatalf("%+v", r)
+		t.Fatalf("ready line = %+v, want an untrusted ledger", r)
 	}
 	effectd(t, "task", "open", "x", "--data", fresh).want(t, 4)
 	effectd(t, "ledger", "confirm-place", "--data", fresh).want(t, 0).wantStdout(t, "Check each service")
 	if again := submitPayment(t, fresh, "known"); !again.Repeat || again.EffectID != known.EffectID {
-		t.Errorf("%+v", again)
+		t.Errorf("effect = %+v, want a repeat of %s", again, known.EffectID)
 	}
 	if again := submitPayment(t, fresh, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey || again.EffectID == forgotten.EffectID {
-		t.Errorf("%+v", again)
+		t.Errorf("effect = %+v, want a new effect with the key %s", again, forgotten.IdempotencyKey)
 	}
 	wantAliceCharged(t, service, 2)
 	stopNode(t, node)
@@ -393,7 +393,7 @@ func TestAcceptLossOnExternalServer(t *testing.T) {
 	effectd(t, append([]string{"recover", "--data", dir, "--accept-loss"}, on...)...).want(t, 0).wantStdout(t, "confirm-place")
 	node = serve(t, dir, on...)
 	if r := parseReadyLine(t, node); r.Trusted || !strings.Contains(r.Reason, "confirm-place") {
-		t.Fatalf("%+v", r)
+		t.Fatalf("ready line = %+v, want an untrusted ledger and confirm-place", r)
 	}
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "Check each service")
 	if again := submitPayment(t, dir, "forgotten"); again.IdempotencyKey != forgotten.IdempotencyKey {
@@ -406,20 +406,20 @@ func TestAcceptLossOnExternalServer(t *testing.T) {
 	// The other node accepts the restored log, and becomes the leader when the first node stops.
 	standby = serve(t, other, on...)
 	if r := parseReadyLine(t, standby); r.Trusted {
-		t.Errorf("%+v", r)
+		t.Errorf("standby's ready line = %+v, want an untrusted ledger", r)
 	}
 	stopNode(t, standby)
 	effectd(t, append([]string{"recover", "--data", other, "--accept-loss"}, on...)...).want(t, 0)
 	standby = serve(t, other, on...)
 	if r := parseReadyLine(t, standby); !r.Trusted {
-		t.Fatalf("%+v", r)
+		t.Fatalf("standby's ready line = %+v, want a trusted ledger", r)
 	}
 	stopNode(t, node)
 	next := []string{"submit", "--json", "--nats", restored, "--nkey", filepath.Join(dir, "keys", "producer.nk"), "-t", "shop", "-o", "charge",
 		"--run-id", "r", "--causal-id", "next", "--wait", "admitted", "--timeout", "30s", `{"account":"alice","amount":1}`}
 	awaitLeader(t, "--nats", restored, "--nkey", filepath.Join(dir, "keys", "operator.nk"))
 	if e := decodeJSON[wire.Effect](t, effectd(t, next...).want(t, 0)); e.Receipt == nil {
-		t.Errorf("%+v", e)
+		t.Errorf("effect = %+v, want it admitted with a receipt", e)
 	}
 	stopNode(t, standby)
 }

@@ -26,12 +26,12 @@ func TestListFiltersAgreeOnNodeAndReplay(t *testing.T) {
 		for _, narrow := range [][]string{{"--run-id", "r1"}, {"--resource", "account/alice"}, {"--subject", "customer alice"}, {"--run-id", "r1", "--outcome", "succeeded", "--user", "producer"}} {
 			list := decodeJSON[wire.List[wire.Effect]](t, do(append(append([]string{"list", "--json"}, narrow...), more...)...).want(t, 0))
 			if len(list.Items) != 1 || list.Items[0].RunID != "r1" || list.Items[0].Subject != "customer alice" {
-				t.Errorf("%v: %+v", narrow, list.Items)
+				t.Errorf("list %v = %+v, want only the effect of run r1 for customer alice", narrow, list.Items)
 			}
 		}
 		for _, none := range [][]string{{"--outcome", "failed"}, {"--reason", "timeout"}, {"--user", "operator"}} {
 			if list := decodeJSON[wire.List[wire.Effect]](t, do(append(append([]string{"list", "--json"}, none...), more...)...).want(t, 0)); len(list.Items) != 0 {
-				t.Errorf("%v: %+v", none, list.Items)
+				t.Errorf("list %v = %+v, want no effects", none, list.Items)
 			}
 		}
 	}

@@ -189,7 +189,7 @@ func TestEffectCommandsAndExitCodes(t *testing.T) {
 		t.Errorf("the second page: %+v", rest.Items)
 	}
 	if all := do("list", "--json", "--limit", "1", "--all").want(t, 0); strings.Count(all.out, "\n") != 3 || !containsInOrder(all.out, string(lost.EffectID), string(first.EffectID)) {
-		t.Error(all.out)
+		t.Errorf("want 3 lines, with the lost effect before the first one:\n%s", all.out)
 	}
 
 	held := decodeJSON[wire.Effect](t, effectdWithStdin(t, `{"account":"carol","amount":1}`, "prepare", "--json", "-t", "shop", "-o", "charge", "--service", "till", "-", "--data", dir).want(t, 0))
@@ -201,13 +201,13 @@ func TestEffectCommandsAndExitCodes(t *testing.T) {
 	do("revoke", string(first.EffectID)).want(t, 1).wantStderr(t, "too_late")
 
 	if h := do("history", string(lost.EffectID)).want(t, 0); !containsInOrder(h.out, "prepared", "admitted", "dispatched", "unknown", "reconcile-started", "settled") {
-		t.Error(h.out)
+		t.Errorf("want the history from prepared through unknown to settled:\n%s", h.out)
 	}
 	if w := do("watch", "--from", "1", "--type", "settled", "--count", "2").want(t, 0); strings.Count(w.out, "\n") != 2 {
-		t.Error(w.out)
+		t.Errorf("want 2 settled events:\n%s", w.out)
 	}
 	if r := do("watch", "--from", "1", "--json", "--count", "1").want(t, 0); decodeJSON[wire.HistoryItem](t, r).Position != (events.Position{Seq: 1}) {
-		t.Error(r.out)
+		t.Errorf("want the first event of entry 1:\n%s", r.out)
 	}
 	do("task", "close", "shop").want(t, 0)
 	if r := decodeJSON[wire.ErrorReply](t, submit("4", `{"account":"alice","amount":1}`).want(t, 1)); r.Error.Code != wire.TaskClosed {

@@ -177,7 +177,7 @@ func TestRecover(t *testing.T) {
 			checkDamaged(t, dir, all, known)
 			r := decodeJSON[embedded.Recovered](t, effectd(t, append([]string{"recover", "--json", "--data", dir}, sources[c.from]...)...).want(t, 0))
 			if r.From != c.from || r.LastGood.Seq != last.Seq || (r.Damaged == "") != (name == "no store at all") || r.Damaged != "" && !exists(r.Damaged) {
-				t.Errorf("%+v", r)
+				t.Errorf("report = %+v, want a recovery from %q up to entry %d that keeps the damaged store, if any", r, c.from, last.Seq)
 			}
 			if gone := name == "no store at all"; gone != (len(r.Fresh) > 0) {
 				t.Errorf("recreated streams: %v", r.Fresh)
@@ -246,7 +246,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 
 	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeTempFile(t, "log", older)).want(t, 0))
 	if r.Own != 3 || r.LastGood.Seq != uint64(len(lines)) {
-		t.Errorf("%+v", r)
+		t.Errorf("report = %+v, want 3 own entries and a log up to entry %d", r, len(lines))
 	}
 	runVerify(t, 0, "--data", broken)
 
@@ -347,7 +347,7 @@ func TestRecoverRestoredStream(t *testing.T) {
 		node = serve(t, dir, on(restored)[2:]...)
 		again := decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "0", `{"account":"alice","amount":1}`).want(t, 0))
 		if !again.Repeat || again.EffectID != known.EffectID {
-			t.Errorf("%+v", again)
+			t.Errorf("effect = %+v, want a repeat of %s", again, known.EffectID)
 		}
 		submitCharges(t, dir, "later", 1)
 		effectd(t, "verify", "--data", dir).want(t, 0)

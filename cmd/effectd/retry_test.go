@@ -141,7 +141,7 @@ func TestResponseCommandShowsStoredResponse(t *testing.T) {
 		return !strings.Contains(r.out, string(wire.NoResponse))
 	})
 	if kept := decodeJSON[wire.Response](t, r.want(t, 0)); kept.Status != 400 || kept.Body != `{"request":1}` || kept.Truncated {
-		t.Errorf("%+v", kept)
+		t.Errorf("kept response = %+v, want the whole first response with status 400", kept)
 	}
 	do("response", "--run-id", "r", "--causal-id", "c").want(t, 0).wantStdout(t, "400", "application/json", "\n\n{\"request\":1}\n")
 	do("response", id, "--as", "producer").want(t, 1)

@@ -33,7 +33,7 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 		arguments := chargeToolArguments("pay-"+account, account, 500)
 		arguments["retry"] = i%2 == 0
 		if r := restarted.call(t, "charge", arguments); r.Outcome != events.OutcomeSucceeded || r.RetryNumber != 0 {
-			t.Errorf("%s: %+v", account, r)
+			t.Errorf("%s: result = %+v, want succeeded in the first attempt", account, r)
 		}
 		wantCharged(t, service, account, 1)
 	}

@@ -39,7 +39,7 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 	key := strings.TrimSpace(effectd(t, "keys", "--ledger", "--data", dir).want(t, 0).out)
 	keys := effectd(t, "keys", "--json", "--data", dir).want(t, 0)
 	if all := decodeJSON[publicKeys](t, keys); all.Ledger != key || len(all.Users) != 5 || strings.Contains(keys.out, "PRIVATE") || strings.Contains(keys.out, `"SU`) {
-		t.Error(keys.out)
+		t.Errorf("want the ledger's key, 5 users and no private key:\n%s", keys.out)
 	}
 	first := submitCharge(t, dir, "1")
 
@@ -50,7 +50,7 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 		return effectd(t, "verify", "--passport", name, "--key", key, "--data", filepath.Join(elsewhere, "none"))
 	}
 	if r := verify(file).want(t, 0); !strings.Contains(r.out, first+" was admitted") {
-		t.Error(r.out)
+		t.Errorf("want verify to report that the effect was admitted:\n%s", r.out)
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -62,7 +62,7 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 		t.Errorf("standard output differs from the file: %v", err)
 	}
 	if r := verify(passport).want(t, 0); !strings.Contains(r.out, "Effect "+first+": the ledger signed 5 events") {
-		t.Error(r.out)
+		t.Errorf("want verify to report 5 signed events:\n%s", r.out)
 	}
 	// adds a BOM and CRLF line endings, as a Windows editor would
 	asSaved := func(file string) string {
@@ -78,7 +78,7 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 	}
 	verify(asSaved(passport)).want(t, 0)
 	if again := effectd(t, "verify", "--export", passport, "--key", key).want(t, 0); again.out != verify(passport).out {
-		t.Error(again.out)
+		t.Errorf("want the same output with --export:\n%s", again.out)
 	}
 	effectd(t, "export", "--effect", first, "--tenant", "main", "--data", dir).want(t, 2)
 	forged := filepath.Join(elsewhere, "forged.json")
@@ -86,7 +86,7 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := verify(forged).want(t, 1); !strings.Contains(r.out, "First violation: digest_mismatch") {
-		t.Error(r.out)
+		t.Errorf("want the violation digest_mismatch:\n%s", r.out)
 	}
 	effectd(t, "verify", "--passport", file, "--data", elsewhere).want(t, 2).wantStderr(t, "--key")
 	// A file of unlimited length must be rejected.
@@ -128,7 +128,7 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 	effectd(t, "verify", "--data", dir).want(t, 0) // the ledger alone cannot detect the rollback
 	looks(1, "contradicted")
 	if r := effectd(t, "verify", "--data", dir, "--head", state).want(t, 1); !strings.Contains(r.out, "First violation: head_mismatch") {
-		t.Error(r.out)
+		t.Errorf("want the violation head_mismatch:\n%s", r.out)
 	}
 	for _, causal := range []string{"3", "4", "5"} { // grow the log beyond its previous length
 		effectd(t, "receipt", submitCharge(t, dir, causal), "--data", dir).want(t, 0)
@@ -138,6 +138,6 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 		t.Error("the contradicting head was not saved")
 	}
 	if r := effectd(t, "verify", "--data", dir, "--head", state).want(t, 1); !strings.Contains(r.out, "head_mismatch") {
-		t.Error(r.out)
+		t.Errorf("want the violation head_mismatch:\n%s", r.out)
 	}
 }

@@ -133,7 +133,7 @@ func TestErrorIdentifiesDamagedSegment(t *testing.T) {
 	// not match this log's `archived` event.
 	other := writeArchive(t, key, newTestLog("L", 6, 20), 2, 4, 6)
 	if _, err := NewSegments(other.Dir).Bodies(newest, 1, 1); !errors.Is(err, ErrAltered) {
-		t.Error(err)
+		t.Errorf("Bodies = %v, want ErrAltered", err)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestWitnessAcceptsOnlyConsistentSignedHeads(t *testing.T) {
 	}
 	first := NewWitness(k.Verifier).Check(newConsistencyReply(t, k, "abc", 0))
 	if first.Verdict != VerdictFirst || !first.MustStore || first.Next.Request().Size != 3 {
-		t.Fatalf("%+v", first)
+		t.Fatalf("result = %+v, want a first head of size 3 that must be stored", first)
 	}
 	rotated := newConsistencyReply(t, next, "abc", 3, succession)
 	for name, c := range map[string]struct {

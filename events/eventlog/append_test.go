@@ -250,7 +250,7 @@ func TestAckedEntriesSurviveServerKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	if kills != 4 {
-		t.Fatal(kills)
+		t.Fatalf("the server was killed %d times, want 4", kills)
 	}
 	wantEntries(t, mustReadAll(t, attachStream(t, srv.url)), list)
 	wantEntries(t, tailed, list)

@@ -79,11 +79,11 @@ func TestSignedHeadsExtendEarlierHeads(t *testing.T) {
 	}
 	s := signer(key)
 	if err := s.Sign(buildTree(t, log[:10]), noopSeenCallback); err != nil || s.Last().Position.Seq != 10 {
-		t.Fatalf("%+v, %v", s.Last(), err)
+		t.Fatalf("last head = %+v, %v; want entry 10", s.Last(), err)
 	}
 	first := s.Last()
 	if h, err := key.Verifier.Open(first.Note); err != nil || h != first.Head {
-		t.Errorf("%+v, %v", h, err)
+		t.Errorf("Open = %+v, %v; want the first head", h, err)
 	}
 	for name, s := range map[string]*heads.Signer{"the same": s, "a restarted": signer(key), "another key's": signer(newTestKey(t))} {
 		for what, log := range map[string]fakeLog{"another log": other, "another log of the size": other[:10]} {
@@ -100,7 +100,7 @@ func TestSignedHeadsExtendEarlierHeads(t *testing.T) {
 		t.Errorf("signed a head that is not in the anchor: %v", err)
 	}
 	if err := s.Sign(buildTree(t, log[:15]), noopSeenCallback); err != nil || s.Last().Size <= first.Size {
-		t.Errorf("%+v, %v", s.Last(), err)
+		t.Errorf("last head = %+v, %v; want one that is larger than the first", s.Last(), err)
 	}
 
 	elsewhere, err := heads.NewSigner(key, vfs.Default, t.TempDir())

@@ -118,7 +118,7 @@ func TestShredRemovesResponsesAndBlocksLateWrites(t *testing.T) {
 		}
 		b.storeResponse(e, false, "", "written late by another node")
 		if kept, found := b.readStoredResponse(e); found {
-			t.Errorf("%+v", kept)
+			t.Errorf("stored response = %+v, want none", kept)
 		}
 	}
 	for next := uint64(1); ; {
@@ -127,7 +127,7 @@ func TestShredRemovesResponsesAndBlocksLateWrites(t *testing.T) {
 			break
 		}
 		if err != nil || len(m.Data) > 0 {
-			t.Fatalf("%+v, %v", m, err)
+			t.Fatalf("message = %+v, %v; want an empty one", m, err)
 		}
 		next = m.Sequence + 1
 	}
@@ -267,7 +267,7 @@ func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 		report := b.Report(e.ID, events.OutcomeSucceeded, nil)
 		report.Result.Evidence.ResultSealed = ciphertext
 		if d := b.Do(report); d.Refusal != nil {
-			t.Fatal(d.Refusal)
+			t.Fatalf("the report was refused: %v", d.Refusal)
 		}
 	}
 	resultFor := func(c aggregate.Caller, e *aggregate.Effect) string {
@@ -285,13 +285,13 @@ func TestSealedResultOpensOnlyForItsEffect(t *testing.T) {
 		t.Errorf("the result was decrypted for another effect: %s", got)
 	}
 	if found, err := b.Shred(t.Context(), e, events.SystemActor, ""); !found || err != nil {
-		t.Fatal(found, err)
+		t.Fatalf("Shred = %t, %v; want true", found, err)
 	}
 	if got := resultFor(rehearsal.Producer, e); got != "" {
 		t.Errorf("the result was decrypted after the shred: %s", got)
 	}
 	if _, refusal := b.storePayload("one", "hush"); refusal != nil || !b.canOpen(e) {
-		t.Fatal(refusal)
+		t.Fatalf("refusal = %v, want a stored payload that can be opened", refusal)
 	}
 	if got := resultFor(rehearsal.Producer, e); got != "" {
 		t.Errorf("the result was decrypted after the same payload was stored again: %s", got)

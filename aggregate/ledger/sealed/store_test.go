@@ -195,7 +195,7 @@ func TestPayloadIsWrittenOnce(t *testing.T) {
 	}
 	again, refusal := b.storePayload("1", "hush")
 	if refusal != nil || !reflect.DeepEqual(again.Sealing, first.Sealing) {
-		t.Fatalf("%v: %+v, %+v", refusal, first.Sealing, again.Sealing)
+		t.Fatalf("refusal = %v, sealing = %+v; want none and the first sealing %+v", refusal, again.Sealing, first.Sealing)
 	}
 	if u := b.Usage(t.Context()); u.Count != 1 {
 		t.Errorf("%d payloads", u.Count)

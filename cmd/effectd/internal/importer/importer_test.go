@@ -93,7 +93,7 @@ func TestDocumentTextCannotChangeFileStructure(t *testing.T) {
 		}
 		call, err := compile(t, all[0]).HTTPSend(operation.Input{Payload: mustParsePayload(t, string(marshalJSON(object{"id": "7", s: "q", s + "2": "b"})))})
 		if want := "https://api.example/%24/7/%247?" + url.QueryEscape(s) + "=q"; err != nil || call.URL != want || string(call.Body) != string(events.CanonicalOf(object{s + "2": "b"})) {
-			t.Errorf("%q: %s %s, %v", s, call.URL, call.Body, err)
+			t.Errorf("%q: request = %s %s, %v; want the URL %s and the text unchanged in the body", s, call.URL, call.Body, err, want)
 		}
 	}
 }

@@ -128,7 +128,7 @@ func TestOfficialMCPServers(t *testing.T) {
 	// If the tool's schema has changed, the effect terminates before it is claimed.
 	changed := n.submit("create_directory", fmt.Sprintf(`{"path":"%s/dir"}`, files)).wantSummary("no_effect")
 	if status := n.run("ledger", "status"); changed.Reason != "unsendable" || !strings.Contains(status.stdout, "input schema of create_directory") {
-		t.Errorf("%s\n%s", changed.text, status.stdout)
+		t.Errorf("want an unsendable effect, and a status that names the changed schema:\n%s\n%s", changed.text, status.stdout)
 	}
 
 	// edit_file blocks when it reads from a FIFO, which lets the test kill the server in the middle
