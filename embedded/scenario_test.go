@@ -164,12 +164,12 @@ func TestReservationOutlivesTask(t *testing.T) {
 		request.TaskID = task.TaskID
 		e, err = r.userClient("producer").Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 		// the task expired before the effect was claimed
-		if err == nil && e.State != wire.StateUnknown {
+		if err == nil && e.Reason == events.ReasonExpired {
 			err = wire.NewError(wire.Expired, "")
 		}
 	}
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || e.State != wire.StateUnknown {
+		t.Fatalf("Submit = %v, %s; want an unknown effect", err, formatEffect(e))
 	}
 	sends, _ := s.sendStats()
 	eventually(t, "the task has expired", func() bool { return r.status().Time > task.ExpiresAt })

@@ -37,7 +37,14 @@ func TestOfficialMCPServerOverHTTP(t *testing.T) {
 		t.Errorf("the server recorded %q, want %q", got, want)
 	}
 	// On a slow machine, the timeout can pass before the call is sent.
-	eventually(t, "a call to time out", func() bool { return n.submit("hang", `{}`).summary() == "unknown" })
+	eventually(t, "a call to time out", func() bool {
+		e := n.submit("hang", `{}`)
+		if e.summary() == "no_effect" && (e.Reason == "not_sent" || e.Reason == "unsendable") {
+			return false
+		}
+		e.wantSummary("unknown")
+		return true
+	})
 	eventually(t, "the tool to be canceled", func() bool { return strings.HasSuffix(journal(), "hang canceled") })
 }
 
