@@ -23,7 +23,7 @@ var knownAnnotations = []struct {
 func (p *Policy) Misspellings() (faults Faults) {
 	for _, n := range p.policies {
 		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {
-			if meant := meantAnnotation(string(name), string(n.policy.Annotations()[name])); meant != "" && meant != string(name) {
+			if meant := closestAnnotation(string(name)); meant != "" && meant != string(name) {
 				faults.add(n.policy.Position().Line, "unknown annotation @%s has no effect; did you mean @%s?", name, meant)
 			}
 		}
@@ -37,31 +37,34 @@ var (
 	doubtfulNamePattern = regexp.MustCompile(`(?i)approv|quorum|sign(at|er|ed|off)|review|requir|need|eyes|group|reason|show|^(min|count)`)
 )
 
-// meantAnnotation returns the known annotation that the author clearly meant, or "" if there is none.
-func meantAnnotation(name, value string) string {
-	_, notNumber := strconv.Atoi(value)
-	switch closest := closestAnnotation(name); {
-	case closest != "":
-		return closest
-	case notNumber == nil && quorumNamePattern.MatchString(name):
-		return "approvals"
-	case events.ValidToken(value) && groupNamePattern.MatchString(name):
-		return "approvers"
-	}
-	return ""
-}
-
 // DoubtfulAnnotations returns a warning for each unknown annotation that is not a misspelling, but
-// whose name suggests that it controls something.
+// whose name suggests that it controls something. These are not faults, because released versions
+// accept them.
 func (p *Policy) DoubtfulAnnotations() (warnings Faults) {
 	for _, n := range p.policies {
 		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {
-			if meantAnnotation(string(name), string(n.policy.Annotations()[name])) == "" && doubtfulNamePattern.MatchString(string(name)) {
-				warnings.add(n.policy.Position().Line, "unknown annotation @%s has no effect; effectd reads only @approvals, @approvers, @reason, @shows and @id", name)
+			if hint := explainAnnotation(string(name), string(n.policy.Annotations()[name])); hint != "" {
+				warnings.add(n.policy.Position().Line, "unknown annotation @%s has no effect; %s", name, hint)
 			}
 		}
 	}
 	return warnings.sortByLine()
+}
+
+// explainAnnotation returns the hint for a doubtful annotation, or "" for any other.
+func explainAnnotation(name, value string) string {
+	_, notNumber := strconv.Atoi(value)
+	switch {
+	case closestAnnotation(name) != "":
+		return ""
+	case notNumber == nil && quorumNamePattern.MatchString(name):
+		return "to set the number of approvals, use @approvals"
+	case events.ValidToken(value) && groupNamePattern.MatchString(name):
+		return "to choose the group that approves, use @approvers"
+	case doubtfulNamePattern.MatchString(name):
+		return "effectd reads only @approvals, @approvers, @reason, @shows and @id"
+	}
+	return ""
 }
 
 // closestAnnotation returns the known annotation that name most resembles, or "" if none is close.

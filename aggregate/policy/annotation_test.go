@@ -9,7 +9,6 @@ func TestMisspelledAnnotationsAreReported(t *testing.T) {
 	for name, meant := range map[string]string{
 		"approval": "approvals", "Approvals": "approvals", "aprovals": "approvals", "approver": "approvers", "APPROVER": "approvers",
 		"raeson": "reason", "show": "shows", "ID": "id",
-		"required_approvals": "approvals", "minApprovers": "approvals", "quorum": "approvals", "signatures": "approvals",
 		"approvals": "", "approvers": "", "reason": "", "shows": "", "id": "", "doc": "", "approved_by": "", "owner": "", "x": "",
 	} {
 		p, err := Parse([]byte("@"+name+`("2") forbid (principal, action, resource);`), nil)
@@ -23,18 +22,21 @@ func TestMisspelledAnnotationsAreReported(t *testing.T) {
 	}
 }
 
-func TestUnknownAnnotationIsAnErrorAWarningOrAComment(t *testing.T) {
-	for annotation, want := range map[string][2]int{
-		`@approver_group("finance")`: {1, 0}, `@required_approvers("finance")`: {1, 0},
-		`@approved_by("finance")`: {0, 1}, `@approval_note("Ask Ann first")`: {0, 1}, `@four_eyes`: {0, 1},
-		`@doc("2 approvals")`: {0, 0}, `@owner("finance")`: {0, 0}, `@approvers("finance")`: {0, 0}, `@reason("x")`: {0, 0},
+// A released version accepts each of these annotations, so none of them is a fault.
+func TestUnknownAnnotationIsAWarningOrAComment(t *testing.T) {
+	for annotation, want := range map[string]string{
+		`@required_approvals("2")`: "use @approvals", `@minApprovers("2")`: "use @approvals", `@quorum("2")`: "use @approvals", `@signatures("2")`: "use @approvals",
+		`@approver_group("finance")`: "use @approvers", `@required_approvers("finance")`: "use @approvers",
+		`@approved_by("finance")`: "reads only", `@approval_note("Ask Ann first")`: "reads only", `@four_eyes`: "reads only",
+		`@doc("2 approvals")`: "", `@owner("finance")`: "", `@approvers("finance")`: "", `@reason("x")`: "",
 	} {
 		p, err := Parse([]byte(annotation+` forbid (principal, action, resource);`), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := [2]int{len(p.Misspellings()), len(p.DoubtfulAnnotations())}; got != want {
-			t.Errorf("%s: errors and warnings = %v, want %v", annotation, got, want)
+		faults, warnings := p.Misspellings(), p.DoubtfulAnnotations()
+		if len(faults) > 0 || (len(warnings) == 0) != (want == "") || !strings.Contains(warnings.Error(), want) {
+			t.Errorf("%s: faults = %v, warnings = %v; want no fault and the warning %q", annotation, faults, warnings, want)
 		}
 	}
 }

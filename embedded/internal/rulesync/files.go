@@ -166,13 +166,12 @@ func (s *Syncer) checkAnnotations(text []byte, file source) error {
 		return err
 	}
 	faults := p.Misspellings()
-	if len(faults) == 0 {
-		return nil
-	}
-	if file.isChanged() {
+	if len(faults) > 0 && file.isChanged() {
 		return faults.In(file.file)
 	}
-	s.cfg.Logger.Warn("possible mistake in the policy", "warning", faults.In(file.file).Error())
+	if faults = append(faults, p.DoubtfulAnnotations()...); len(faults) > 0 {
+		s.cfg.Logger.Warn("possible mistake in the policy", "warning", faults.In(file.file).Error())
+	}
 	return nil
 }
 
