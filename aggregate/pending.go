@@ -15,12 +15,8 @@ import (
 // statements that the approver signs to approve or deny the effect. Pending returns nil unless the
 // effect is waiting for approval and the caller is eligible to approve it.
 func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
-	approver, known := s.User(c.Actor())
-	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.isOwnedBy(approver) || s.endReason(e, at) != "" {
-		return nil
-	}
-	votes := s.ballot(e, at)
-	if !votes.isEligible(approver) {
+	approver, votes, isEligible := s.ballotFor(c, e, at)
+	if !isEligible {
 		return nil
 	}
 	producer, _ := s.User(e.Actor())
@@ -39,6 +35,23 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	reasons := slices.DeleteFunc([]string{describeDuplicate(p), formatExceededLimits(p), describeEarlierCalls(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
 	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
 	return p
+}
+
+// ballotFor returns the ballot of e if e is waiting for approval and the caller may approve it.
+func (s *State) ballotFor(c Caller, e *Effect, at events.Instant) (approver events.User, votes ballot, isEligible bool) {
+	approver, known := s.User(c.Actor())
+	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.isOwnedBy(approver) || s.endReason(e, at) != "" {
+		return approver, votes, false
+	}
+	votes = s.ballot(e, at)
+	return approver, votes, votes.isEligible(approver)
+}
+
+// CanSign reports whether [State.Pending] would return a view that the caller has not signed. It is
+// much cheaper than building that view.
+func (s *State) CanSign(c Caller, e *Effect, at events.Instant) bool {
+	approver, votes, isEligible := s.ballotFor(c, e, at)
+	return isEligible && !votes.isWaitingForOthers(approver)
 }
 
 func exposedFields(seen policy.Context) events.Raw {

@@ -73,6 +73,11 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	return v
 }
 
+// HasLapsed reports whether the view of e shows it as refused before a sweep has recorded that.
+func (s *State) HasLapsed(e *Effect, at events.Instant) bool {
+	return e.isBeforeAdmission() && s.lapseReason(e, at) != ""
+}
+
 // markRefusedIfLapsed updates v to show the effect as refused if it has expired or otherwise lost
 // its authorization. This makes the refusal visible before the next sweep records it.
 func (s *State) markRefusedIfLapsed(e *Effect, v *wire.Effect, at events.Instant) {

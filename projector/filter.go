@@ -115,9 +115,14 @@ func (f *filter) matches(e *wire.Effect) bool {
 		(f.task == "" || e.TaskID == f.task || f.subtree.contains(e.TaskID)) && e.CreatedAt >= f.since && (f.until == 0 || e.CreatedAt < f.until)
 }
 
+// excludesRecord reports whether e cannot match. It is much cheaper than building the view of e.
+func (f *filter) excludesRecord(e *aggregate.Effect) bool {
+	// A view has the state of its record, unless it is shown as refused because it has lapsed.
+	return f.operation != "" && e.Operation() != f.operation || f.state != "" && f.state != wire.StateRefused && e.State != f.state
+}
+
 // digest returns a hash of the filter and the caller. A cursor consists of this digest followed by
 // the page's last effect ID, so a cursor is valid only for the query that produced it.
-
 func (f *filter) digest() []byte {
 	times := binary.BigEndian.AppendUint64(nil, uint64(f.since))
 	times = binary.BigEndian.AppendUint64(times, uint64(f.until))

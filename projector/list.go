@@ -50,6 +50,9 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 		at := q.projection.now(s)
 		f.subtree.load(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) {
+			if f.excludesRecord(e) {
+				return nil, 0
+			}
 			v := s.View(e, at)
 			if !f.matches(v) || !f.unindexed.Matches(v) || !f.search.Matches(v) || !s.MaySee(c, e) {
 				return nil, 0

@@ -129,7 +129,7 @@ func (x *survey) add(id events.EffectID, summary []byte) (err error) {
 			return err
 		}
 		v.EffectID = id
-	} else if e := x.state.Effect(id); e != nil {
+	} else if e := x.state.Effect(id); e != nil && !f.excludesRecord(e) {
 		v = x.state.View(e, x.now)
 	}
 	if v == nil || !f.selects(v) {

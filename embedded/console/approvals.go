@@ -81,16 +81,20 @@ func (p *page) IsApprover() bool { return p.isApprover() }
 // other users, it returns the ones that they are allowed to see.
 func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 	s, now := v.state(), v.now()
+	// Only the effects on the page get their views. The others need just the fields to sort and sum.
 	var all []*approval
+	add := func(e *aggregate.Effect) {
+		all = append(all, &approval{Effect: &wire.Effect{EffectID: e.ID, Principal: e.Principal, MaxCost: e.Prepared.Binding.MaxCost, ExpiresAt: e.ExpiresAt()}})
+	}
 	if v.isApprover() {
 		s.Longest(wire.StatePrepared, func(e *aggregate.Effect, _ events.Instant) bool {
-			if pending := s.Pending(v.caller(), e, now); pending != nil && !pending.Signed {
-				all = append(all, &approval{Effect: s.View(e, now), Pending: pending})
+			if s.CanSign(v.caller(), e, now) {
+				add(e)
 			}
 			return true
 		})
 	} else {
-		v.forEachOpenEffect(wire.StatePrepared, func(x *wire.Effect) { all = append(all, &approval{Effect: x}) })
+		v.forEachOpenRecord(s, now, wire.StatePrepared, add)
 	}
 	o := parseOrder(q, ageColumn(false), v.amountColumn(), requesterColumn,
 		effectColumn("expiry", "Expiry", false, func(x *wire.Effect) (string, int64) { return "", int64(x.ExpiresAt) }))
@@ -106,6 +110,12 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 		b.Before = 0
 	}
 	b.Items, b.Sort = all[b.Before:min(b.Count, b.Before+limit)], o.links(v.r.URL)
+	for _, a := range b.Items {
+		e := s.Effect(a.EffectID)
+		if a.Effect = s.View(e, now); v.isApprover() {
+			a.Pending = s.Pending(v.caller(), e, now)
+		}
+	}
 	if b.Start = buildURL("/approvals", "sort", q.Get("sort")); b.Last() < b.Count {
 		b.Next = buildURL("/approvals", "sort", q.Get("sort"), "cursor", o.rank(all[b.Last()-1].Effect))
 	}

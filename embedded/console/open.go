@@ -6,6 +6,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
 )
 
 // forEachOpenEffect calls f for each effect in the given non-terminal state that the user is
@@ -13,13 +14,19 @@ import (
 // kept in memory, so totals computed from them are complete (invariant C10).
 func (v *userRequest) forEachOpenEffect(in wire.State, f func(*wire.Effect)) {
 	s, now := v.state(), v.now()
+	v.forEachOpenRecord(s, now, in, func(e *aggregate.Effect) { f(s.View(e, now)) })
+}
+
+// forEachOpenRecord is like [userRequest.forEachOpenEffect], but does not build the effects' views,
+// which evaluate the policy.
+func (v *userRequest) forEachOpenRecord(s *aggregate.State, now events.Instant, in wire.State, f func(*aggregate.Effect)) {
+	var observable map[events.OperationName]bool
 	s.Longest(in, func(e *aggregate.Effect, _ events.Instant) bool {
-		if v.canSee(e) {
-			// Check the state again, because the view reports a different state if the effect has
-			// expired.
-			if x := s.View(e, now); x.State == in {
-				f(x)
-			}
+		if observable == nil {
+			observable = projector.ObservableOperations(s, v.user)
+		}
+		if e.Tenant == v.who.Tenant && (observable[e.Operation()] || v.canSee(e)) && !s.HasLapsed(e, now) {
+			f(e)
 		}
 		return true
 	})

@@ -31,6 +31,8 @@ type operationRow struct {
 	Unknown int
 	Pauses  []wire.Pause // the pauses that apply to the operation
 	Total   int64        // total number of effects; 0 if the user cannot read ledger usage
+
+	unknownIDs []events.EffectID
 }
 
 // Guarantees returns the sorted names of the contract's guarantees.
@@ -119,9 +121,9 @@ func (v *userRequest) operationRows() []*operationRow {
 			row.Failing = &f
 		}
 	}
-	v.forEachOpenEffect(wire.StateUnknown, func(x *wire.Effect) {
-		if row := byName[x.Operation]; row != nil {
-			row.Unknown++
+	v.forEachOpenRecord(s, v.now(), wire.StateUnknown, func(e *aggregate.Effect) {
+		if row := byName[e.Operation()]; row != nil {
+			row.Unknown, row.unknownIDs = row.Unknown+1, append(row.unknownIDs, e.ID)
 		}
 	})
 	s.EachTotal(func(t *aggregate.Total) bool {
@@ -166,7 +168,7 @@ func (v *userRequest) tallyRecentOutcomes(rows []*operationRow) *wire.Error {
 		return nil
 	}
 	for _, row := range rows {
-		recent, refusal := v.recentSends(row.Name)
+		recent, refusal := v.recentSends(row)
 		if refusal != nil {
 			return refusal
 		}
@@ -184,25 +186,27 @@ func hasSendEnded(x *wire.Effect) bool {
 }
 
 // recentSends returns the latest effects of an operation whose send has ended, for one row of the
-// list. Like [userRequest.recentEffects], it returns none if the user may not list effects.
-func (v *userRequest) recentSends(name events.OperationName) (all []*wire.Effect, _ *wire.Error) {
+// list. An unknown effect has only its ID and state. Like [userRequest.recentEffects], it returns none
+// if the user may not list effects.
+func (v *userRequest) recentSends(row *operationRow) ([]*wire.Effect, *wire.Error) {
 	if !v.canUseVerb(wire.EffectList) {
 		return nil, nil
 	}
 	isStopped := func(x *wire.Effect) bool { return !hasSendEnded(x) }
-	for _, state := range []wire.State{wire.StateUnknown, wire.StateSettled} {
-		r := wire.ListRequest{Operation: name, State: string(state)}
-		found, refusal := v.latestEffects(r, recentEffectsPerListRow)
-		if len(found) == recentEffectsPerListRow && slices.ContainsFunc(found, isStopped) {
-			found, refusal = v.latestEffects(r, recentEffectsPerDetailPage)
-		}
-		if refusal != nil {
-			return nil, refusal
-		}
-		all = append(all, slices.DeleteFunc(found, isStopped)...)
+	r := wire.ListRequest{Operation: row.Name, State: string(wire.StateSettled)}
+	all, refusal := v.latestEffects(r, recentEffectsPerListRow)
+	if len(all) == recentEffectsPerListRow && slices.ContainsFunc(all, isStopped) {
+		all, refusal = v.latestEffects(r, recentEffectsPerDetailPage)
 	}
-	slices.SortFunc(all, func(a, b *wire.Effect) int { return cmp.Compare(b.EffectID, a.EffectID) })
-	// An effect that was settled between the two reads is in both lists.
+	if refusal != nil {
+		return nil, refusal
+	}
+	all = slices.DeleteFunc(all, isStopped)
+	for _, id := range row.unknownIDs {
+		all = append(all, &wire.Effect{EffectID: id, State: wire.StateUnknown})
+	}
+	slices.SortStableFunc(all, func(a, b *wire.Effect) int { return cmp.Compare(b.EffectID, a.EffectID) })
+	// An effect that was settled after the row was read is in both lists.
 	all = slices.CompactFunc(all, func(a, b *wire.Effect) bool { return a.EffectID == b.EffectID })
 	return all[:min(len(all), recentEffectsPerListRow)], nil
 }
