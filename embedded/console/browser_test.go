@@ -31,13 +31,12 @@ func openChromium(w *fixture, more ...chromedp.ExecAllocatorOption) *window {
 	if err != nil {
 		w.Skip("needs chromium: .ci/run installs it")
 	}
-	ctx, cancel := context.WithTimeout(w.Context(), 2*waitTimeout)
-	w.Cleanup(cancel)
-	options := append(more, chromedp.ExecPath(program), chromedp.Headless, chromedp.DisableGPU, chromedp.NoFirstRun, chromedp.UserDataDir(w.TempDir()))
+	options := append(more, chromedp.ExecPath(program), chromedp.Headless, chromedp.DisableGPU, chromedp.NoFirstRun, chromedp.UserDataDir(w.TempDir()),
+		chromedp.WSURLReadTimeout(waitTimeout))
 	for _, feature := range []string{"background-networking", "component-update", "sync"} {
 		options = append(options, chromedp.Flag("disable-"+feature, true))
 	}
-	ctx, cancel = chromedp.NewExecAllocator(ctx, options...)
+	ctx, cancel := chromedp.NewExecAllocator(w.Context(), options...)
 	w.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	w.Cleanup(cancel)
@@ -50,14 +49,23 @@ func openChromium(w *fixture, more ...chromedp.ExecAllocatorOption) *window {
 	return &window{w, ctx}
 }
 
+// step returns the context for one action. The timeout applies to each action rather than to the
+// window, so that a long test does not fail on a slow machine.
+func (w *window) step() context.Context {
+	ctx, cancel := context.WithTimeout(w.ctx, waitTimeout)
+	w.Cleanup(cancel)
+	return ctx
+}
+
 // run runs actions in order.
 func (w *window) run(actions ...chromedp.Action[chromedp.Void]) {
 	w.Helper()
 	for _, a := range actions {
-		err := chromedp.Do(w.ctx, a)
+		step := w.step()
+		err := chromedp.Do(step, a)
 		// Retry if the DOM was just replaced.
 		for err != nil && strings.Contains(err.Error(), "Could not find node") {
-			err = chromedp.Do(w.ctx, a)
+			err = chromedp.Do(step, a)
 		}
 		if err == nil {
 			continue
@@ -73,7 +81,7 @@ func (w *window) run(actions ...chromedp.Action[chromedp.Void]) {
 // runWithResult runs an action and returns its result.
 func runWithResult[T any](b *window, a chromedp.Action[T]) T {
 	b.Helper()
-	v, err := chromedp.Run(b.ctx, a)
+	v, err := chromedp.Run(b.step(), a)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -91,7 +99,7 @@ func (w *window) waitForText(text string) string {
 	w.Helper()
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		// The evaluation fails while the browser is navigating.
-		seen, err := chromedp.Run(w.ctx, chromedp.Evaluate[string](visibleTextJS))
+		seen, err := chromedp.Run(w.step(), chromedp.Evaluate[string](visibleTextJS))
 		if err == nil && seen != "" && strings.Contains(seen, text) {
 			return seen
 		}

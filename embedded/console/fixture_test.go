@@ -252,7 +252,9 @@ func (f *fixture) newSigner(who string) func(string) (policy.Signed, error) {
 // transport returns an HTTP transport that resolves the console's name and trusts its certificate.
 func (f *fixture) transport() http.RoundTripper {
 	if f.dialAddr == nil {
-		return http.DefaultTransport
+		// Any parallel test can close the idle connections of the default transport, which fails a
+		// request whose response has no body. A restart would also leave dead connections in a pool.
+		return &http.Transport{DisableKeepAlives: true}
 	}
 	return &http.Transport{DisableKeepAlives: true, TLSClientConfig: f.trust, DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, f.dialAddr())

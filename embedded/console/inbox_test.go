@@ -270,7 +270,7 @@ func TestApproveFromNotificationInBrowser(t *testing.T) {
 		select {
 		case link = <-links:
 		case <-time.After(3 * time.Second):
-		case <-b.ctx.Done():
+		case <-b.step().Done():
 			t.Fatal("no notification")
 		}
 	}

@@ -56,7 +56,6 @@ func (f *fixture) restart(settings string) {
 	if err := f.node.Stop(f.Context()); err != nil {
 		f.Fatal(err)
 	}
-	http.DefaultClient.CloseIdleConnections()
 	f.writeFile("effectd.yaml", "node: node-1\n"+settings)
 	node, err := embedded.Start(f.Context(), f.options)
 	if err != nil {
