@@ -89,13 +89,29 @@ func (u Units) ParseWithUnit(text string) (events.Unit, int64, error) {
 	return unit, n, nil
 }
 
-// UnitOf returns the unit that is displayed in a currency. It fails unless there is exactly one.
-// Declared units take precedence over the unit that [Units.Currency] would infer.
+// Including returns u together with the inferred currencies of the units that are in use.
+func (u Units) Including(used ...events.Unit) Units {
+	all := Units{}
+	maps.Copy(all, u)
+	for _, unit := range used {
+		if c, isMoney := u.Currency(unit); isMoney {
+			all[unit] = c
+		}
+	}
+	return all
+}
+
+// InferredUnit returns the name from which [Units.Currency] would infer a currency.
+func InferredUnit(code string) events.Unit { return events.Unit(strings.ToLower(code) + "_cents") }
+
+// UnitOf returns the unit that is displayed in a currency. It fails unless there is exactly one. A
+// declared unit hides the inferred one, so a caller must first add the units that are in use with
+// [Units.Including].
 func (u Units) UnitOf(code string) (events.Unit, error) {
 	found := slices.DeleteFunc(slices.Sorted(maps.Keys(u)), func(unit events.Unit) bool { return u[unit].Code != code })
 	switch len(found) {
 	case 0:
-		unit := events.Unit(strings.ToLower(code) + "_cents")
+		unit := InferredUnit(code)
 		if c, isMoney := u.Currency(unit); isMoney && c.Code == code {
 			return unit, nil
 		}

@@ -26,11 +26,12 @@ func TestMoneyIsReadAndShownInItsCurrency(t *testing.T) {
 	}
 	b.do("task", "amend", "shop", "--limit", "USD=5/1m", "--remove-limit", "USD/36h/resource").want(t, 0).wantStderr(t, "1m is read as 1 minute", "USD 1,000.00 → none")
 	for flags, want := range map[string]string{
-		"-b usd_cents=1 -b usd_cents=2": "more than once", "-b USD=1,usd_cents=1": "more than once", "-b USD=1,50": "not a valid amount",
+		"-b USD=1,50":       "not a valid amount",
 		"-b usd_cents=1.50": "USD=1.50 or usd_cents=150", "-b JPY=1": "no unit", "--limit USD=5/1M": "30d", "--expires 1y": "365d",
 	} {
 		b.do(append([]string{"task", "open", "other"}, strings.Fields(flags)...)...).want(t, 2).wantStderr(t, want)
 	}
+	b.do("task", "open", "twice", "-b", "USD=1", "-b", "usd_cents=2", "--json").want(t, 0).wantStdout(t, `"max":2,`).wantStderr(t, "USD 0.02 replaces USD 1.00")
 }
 
 // A declared exponent differs from the one that the unit's name suggests, so a command must ask.
@@ -49,6 +50,39 @@ func TestDeclaredCurrencyIsUsedWithAndWithoutANode(t *testing.T) {
 	node.interrupt()
 	node.wait(t)
 	effectd(t, "task", "get", "t", "--as-of", "0s", "--data", dir).want(t, 0).wantStdout(t, "EUR 1.5000")
+}
+
+// A limit in the wrong one of two units would let every payment through.
+func TestSharedCurrencyDoesNotSelectAUnit(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	setUpChargeService(t, dir)
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string {
+		return text + "\nunits: {usd_micros: {currency: USD, exponent: 6}, euros: {currency: EUR, exponent: 0}}\n"
+	})
+	serve(t, dir)
+	for _, command := range []string{"task open t -b USD=1", "task open t --limit USD=50/day", "list --min-cost USD=1"} {
+		effectd(t, append(strings.Fields(command), "--data", dir)...).want(t, 2).wantStderr(t, "both usd_cents and usd_micros")
+	}
+	effectd(t, "task", "open", "t", "-b", "EUR=7", "--json", "--data", dir).want(t, 0).wantStdout(t, `"euros":{`)
+}
+
+func TestDoctorWarnsIfNobodyMayCorrect(t *testing.T) {
+	t.Parallel()
+	const warning = "none may correct a cost"
+	dir := newLedgerDir(t)
+	setUpChargeService(t, dir)
+	for policy, want := range map[string]bool{
+		`permit (principal in Role::"operator", action in [Action::"observe", Action::"settle"], resource);`: true,
+		`permit (principal in Role::"operator", action in [Action::"settle", Action::"correct"], resource);`: false,
+		`permit (principal, action, resource); forbid (principal, action == Action::"correct", resource);`:   false,
+		`permit (principal, action, resource);`: false,
+	} {
+		editFile(t, filepath.Join(dir, "policy.cedar"), func(string) string { return policy })
+		if out := effectd(t, "doctor", "--data", dir).out; strings.Contains(out, warning) != want {
+			t.Errorf("%s\ndoctor prints:\n%s\nwant the warning: %t", policy, out, want)
+		}
+	}
 }
 
 func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {

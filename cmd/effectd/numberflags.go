@@ -77,8 +77,9 @@ func (f amountsFlag) resolve(e *env, name string) (all events.Amounts, _ error) 
 			return nil, clierr.Usage("--"+name+": "+sanitize(err.Error()), "for example, --"+name+" USD=200.00 or --"+name+" usd_cents=20000")
 		}
 		if earlier, isRepeated := all[unit]; isRepeated && earlier != n {
-			return nil, clierr.Usage(fmt.Sprintf("--%s: the unit %s is given more than once, as %d and as %d", name, sanitize(string(unit)), earlier, n),
-				"keep only one of them; the amounts are not added up")
+			// A released script may set a default that its caller overrides.
+			e.note("warning: --%s: the unit %s is given more than once; %s replaces %s, and is not added to it",
+				name, sanitize(string(unit)), sanitize(e.units().Format(unit, n)), sanitize(e.units().Format(unit, earlier)))
 		}
 		if all == nil {
 			all = events.Amounts{}
@@ -96,7 +97,7 @@ func (e *env) unitsToRead(text string) (words.Units, error) {
 	if !isInCurrency(text) {
 		return nil, nil
 	}
-	return e.loadUnits()
+	return e.loadUnitsInUse()
 }
 
 var restOfNumberPattern = regexp.MustCompile(`^[0-9][0-9.]*($|/| per | in any )`)

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 )
@@ -35,8 +38,32 @@ type yesFlag struct {
 	Yes bool `short:"y" help:"Do not ask for confirmation on a terminal."`
 }
 
-// asks reports whether the command asks for confirmation. Scripts are never asked.
-func (f yesFlag) asks(e *env) bool { return !f.Yes && !e.json && isTerminal(e.in) }
+// asks reports whether the command asks for confirmation. It does so only if a person can see and
+// answer the question, because a script that was started on a terminal would otherwise hang.
+func (f yesFlag) asks(e *env) bool {
+	return !f.Yes && !e.json && isTerminal(e.in) && !isBackgroundJob(e.in) && (isTerminal(e.err) || !isFile(e.err))
+}
+
+// isBackgroundJob reports whether another process group controls the terminal, so that a read from it
+// would stop this process.
+func isBackgroundJob(terminal io.Reader) bool {
+	f, ok := terminal.(*os.File)
+	if !ok {
+		return false
+	}
+	group, err := unix.IoctlGetInt(int(f.Fd()), unix.TIOCGPGRP)
+	return err == nil && group != unix.Getpgrp()
+}
+
+// isFile reports whether w is a regular file or a device, rather than a pipe or a socket.
+func isFile(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) == 0
+}
 
 // ask shows the consequences of a command and asks whether to go on, if [yesFlag.asks] is true.
 func (f yesFlag) ask(e *env, question string, show func(*page)) error {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -64,6 +65,9 @@ func (c *taskAmendCmd) Run(e *env) error {
 			}
 			r.Limits = &limits
 		}
+		if isShortened(&before, &r) {
+			e.warnAboutMinutes("expires", c.Expires)
+		}
 		if err := c.confirmChanges(e, &before, &r); err != nil {
 			return err
 		}
@@ -76,22 +80,29 @@ func (c *taskAmendCmd) Run(e *env) error {
 	})
 }
 
-// confirmChanges shows how the amendment changes the task's amounts and holders, and asks on a
+// confirmChanges shows how the amendment changes the task's terms, and asks on a
 // terminal. The request names the task's revision, so the ledger refuses it if the old values change.
 func (c *taskAmendCmd) confirmChanges(e *env, t *wire.Task, r *wire.TaskAmendRequest) error {
 	if e.json {
 		return nil
 	}
 	p := e.newPage(e.err)
-	if printAmendment(p, t, r); len(p.rows) == 0 {
+	if printAmendment(p, t, r, e.now()); len(p.rows) == 0 {
 		return nil
 	}
 	p.flush()
 	return c.ask(e, "Amend the task?", func(*page) {})
 }
 
-// printAmendment shows each amount that changes as old → new, and the holders that are removed.
-func printAmendment(p *page, t *wire.Task, r *wire.TaskAmendRequest) {
+// isShortened reports whether an amendment makes the task expire earlier.
+func isShortened(t *wire.Task, r *wire.TaskAmendRequest) bool {
+	at, err := events.ParseTime(r.ExpiresAt)
+	return err == nil && at < t.ExpiresAt
+}
+
+// printAmendment shows each amount that changes as old → new, the holders that are removed, and an
+// earlier expiry.
+func printAmendment(p *page, t *wire.Task, r *wire.TaskAmendRequest, now time.Time) {
 	change := func(name string, unit events.Unit, before int64, existed bool, after int64) {
 		if units := p.unitsFor(unit); !existed {
 			p.field(name, "none → "+units.Format(unit, after))
@@ -132,6 +143,10 @@ func printAmendment(p *page, t *wire.Task, r *wire.TaskAmendRequest) {
 		if len(r.Holders) > 0 && !slices.Contains(r.Holders, h) {
 			p.field("removes", "the holder "+string(h)+", and cancels their unsent effects in this task")
 		}
+	}
+	if isShortened(t, r) {
+		at, _ := events.ParseTime(r.ExpiresAt) // isShortened has parsed it
+		p.field("expires", formatTime(t.ExpiresAt, now)+" → "+formatTime(at, now)+"; an expired task cannot be extended")
 	}
 }
 

@@ -26,18 +26,46 @@ func (e *env) loadUnits() (words.Units, error) {
 	return e.declared()
 }
 
+// loadUnitsInUse is like [env.loadUnits], but adds the operations' units whose currency is inferred,
+// because a currency's code must not select one of two units.
+func (e *env) loadUnitsInUse() (words.Units, error) {
+	units, err := e.loadUnits()
+	if err != nil || len(units) == 0 {
+		return units, err
+	}
+	var used []events.Unit
+	if e.askLedger(func(ctx context.Context, l *client.Client) error {
+		list, err := l.Operations(ctx)
+		for _, o := range list.Items {
+			used = append(used, o.Units...)
+		}
+		return err
+	}) != nil { // any unit may be in use
+		for _, c := range units {
+			used = append(used, words.InferredUnit(c.Code))
+		}
+	}
+	return units.Including(used...), nil
+}
+
+// askLedger runs a lookup on the command's connection, or on a new one. It does nothing for a command
+// without connection flags.
+func (e *env) askLedger(ask func(context.Context, *client.Client) error) error {
+	switch {
+	case e.ledger != nil:
+		return ask(e.ctx, e.ledger)
+	case e.target != nil:
+		return e.target.call(e, cmp.Or(roleByCommand[e.command.Path()], events.RoleOperator), ask)
+	}
+	return nil
+}
+
 func (e *env) fetchUnits() (units words.Units, err error) {
-	ask := func(ctx context.Context, l *client.Client) error {
+	err = e.askLedger(func(ctx context.Context, l *client.Client) error {
 		status, err := l.Status(ctx)
 		units = words.NewUnits(status.Units)
 		return err
-	}
-	switch {
-	case e.ledger != nil:
-		err = ask(e.ctx, e.ledger)
-	case e.target != nil:
-		err = e.target.call(e, cmp.Or(roleByCommand[e.command.Path()], events.RoleOperator), ask)
-	}
+	})
 	if e.target == nil || !errors.Is(err, connect.ErrNotRunning) {
 		return units, err
 	}

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -75,6 +77,7 @@ func TestTerminalShowsConsequencesAndAsks(t *testing.T) {
 	for command, want := range map[string][]string{
 		"task close shop":               {"1 unsent effect for USD 50.00", "1 effect for USD 50.00, which may have happened"},
 		"task amend shop -b USD=100000": {"USD 1,000.00 → USD 100,000.00 (100 times as much)"},
+		"task amend shop --expires 6m":  {"6m is read as 6 minutes", " → ", "cannot be extended"},
 		"user remove ann":               {"approval of 1 pending effect for USD 50.00", "too few approvers remain for 1 pending effect"},
 		"user remove producer":          {"1 unsent effect for USD 50.00 that the user requested"},
 		"run cancel r":                  {"1 unsent effect for USD 50.00"},
@@ -90,6 +93,13 @@ func TestTerminalShowsConsequencesAndAsks(t *testing.T) {
 	}
 	b.do("user", "remove", "ann").want(t, 0).wantStderr(t, "too few approvers remain")
 	typed("", "task amend shop -b USD=2000 --yes").want(t, 0).wantStdout(t, "USD 1,000.00 → USD 2,000.00")
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	// Nobody would see the question, so the command does not read the answer.
+	noColor.runOnTerminalWithStderr(t, 200, "n\n", log, "task", "amend", "shop", "-b", "USD=3000", "--data", b.dir).want(t, 0)
 	typed("y\n", "task close shop").want(t, 0)
 	if x := b.get(pending); x.Reason != events.ReasonTaskClosed {
 		t.Errorf("the pending effect is %s (%s), want it refused because its task is closed", x.State, x.Reason)
@@ -112,6 +122,13 @@ func TestTerminalShowsConsequencesAndAsks(t *testing.T) {
 // runOnTerminal runs a command on a pseudo-terminal with the given width, after typing the input. The
 // result has all output in `out`.
 func (i invocation) runOnTerminal(t *testing.T, columns uint16, input string, args ...string) cmdResult {
+	t.Helper()
+	return i.runOnTerminalWithStderr(t, columns, input, nil, args...)
+}
+
+// runOnTerminalWithStderr is like [invocation.runOnTerminal], but redirects standard error unless
+// stderr is nil.
+func (i invocation) runOnTerminalWithStderr(t *testing.T, columns uint16, input string, stderr *os.File, args ...string) cmdResult {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -141,7 +158,7 @@ func (i invocation) runOnTerminal(t *testing.T, columns uint16, input string, ar
 	code := make(chan int, 1)
 	go func() {
 		defer end.Close()
-		code <- i.execute(ctx, end, end, end, args)
+		code <- i.execute(ctx, end, end, cmp.Or(stderr, end), args)
 	}()
 	out, _ := io.ReadAll(terminal) // the read fails once the command closes its end of the terminal
 	return cmdResult{code: <-code, out: string(out)}

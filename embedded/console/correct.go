@@ -33,7 +33,7 @@ func (v *userRequest) reviewCorrection(x *wire.Effect, r wire.CorrectRequest) re
 	p.Statement = policy.Correction{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest,
 		Cost: r.Cost, EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey,
 		Operator: v.caller().Actor(), IssuedAt: v.node.Now(), Nonce: newNonce()}.Text()
-	p.Command = "effectd correct " + string(x.EffectID) + formatCostFlags(v.units, r.Cost)
+	p.Command = "effectd correct " + string(x.EffectID) + v.formatCostFlags(r.Cost)
 	if r.ReleaseKey {
 		p.Command += " --release-key"
 	}

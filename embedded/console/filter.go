@@ -41,11 +41,13 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 	}
 	r.ApprovedBy = events.Principal(strings.TrimPrefix(get("approved_by"), string(v.who.Tenant)+"/"))
 	if text := get("min_cost"); text != "" {
-		// The amount can name its unit, as on the command line.
-		unit, n, err := v.units.ParseWithUnit(text)
-		if chosen := events.Unit(get("min_unit")); err != nil && chosen != "" {
-			unit = chosen
-			n, err = v.units.Parse(unit, text)
+		unit := events.Unit(get("min_unit"))
+		n, err := v.units.Parse(unit, text)
+		// The amount can name another unit, as on the command line.
+		if unit == "" || err != nil {
+			if named, amount, notNamed := v.units.Including(v.unitsOfOperations()...).ParseWithUnit(text); notNamed == nil || unit == "" {
+				unit, n, err = named, amount, notNamed
+			}
 		}
 		if err != nil {
 			return r, wire.FieldError(wire.InvalidRequest, "Cost at least", err.Error())

@@ -113,7 +113,8 @@ func parseEvidence(form url.Values) events.Raw {
 }
 
 // formatCostFlags returns the command-line flags that state a cost.
-func formatCostFlags(units words.Units, cost events.Amounts) (flags string) {
+func (v *userRequest) formatCostFlags(cost events.Amounts) (flags string) {
+	units := v.units.Including(v.unitsOfOperations()...)
 	for _, u := range slices.Sorted(maps.Keys(cost)) {
 		// A currency's code can name the unit only if no other unit has that currency.
 		c, _ := units.Currency(u)

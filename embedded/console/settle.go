@@ -94,7 +94,7 @@ func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) set
 		s.Cost = &r.Cost
 	}
 	p.Statement = s.Text()
-	p.Command = "effectd settle " + string(x.EffectID) + " --outcome " + string(r.Outcome) + formatCostFlags(v.units, r.Cost)
+	p.Command = "effectd settle " + string(x.EffectID) + " --outcome " + string(r.Outcome) + v.formatCostFlags(r.Cost)
 	if r.ProviderRef != "" {
 		p.Command += " --provider-ref …"
 	}

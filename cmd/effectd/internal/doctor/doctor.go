@@ -73,7 +73,7 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all = slices.Concat(all, doc.checkUserKeys(h, cfg), doc.checkPlaceSetting(h, cfg))
 	all = append(all, checkTLS(h, cfg.TLS, doc.Now())...)
 	contracts, found := doc.checkOperations(ctx, h)
-	all = slices.Concat(all, found, doc.checkBusinessKeys(ctx, h, contracts), doc.checkPolicyFile(h), doc.newApproverCheck(h).checkKeys(h, contracts))
+	all = slices.Concat(all, found, doc.checkBusinessKeys(ctx, h, contracts), doc.checkPolicyFile(h, contracts), doc.newApproverCheck(h).checkKeys(h, contracts))
 	all = append(all, checkAuditors(h, contracts)...)
 	all = append(all, doc.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)

@@ -272,7 +272,7 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 // checkPolicyFile checks that the policy file can be parsed. A reference to an unknown operation is
 // not an error, because the operation may still be registered even though its file has been
 // deleted.
-func (doc *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
+func (doc *Doctor) checkPolicyFile(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
 		return []Diagnosis{newFaultDiagnosis("policy", err.Error(), "fix or restore the file; without a policy, nothing is allowed")}
@@ -285,7 +285,31 @@ func (doc *Doctor) checkPolicyFile(h *home.Home) []Diagnosis {
 	for _, w := range datadir.AnnotationWarnings(h, h.PolicyFile(), p, doc.Now()) {
 		found = append(found, newWarningDiagnosis("policy", w, ""))
 	}
+	// The default policies of released versions predate the action. A policy that names it has decided.
+	users, _ := h.Users() // checkUsers reports an error
+	if !strings.Contains(string(text), `"`+policy.ActionCorrect+`"`) && isPossible(p, policy.ActionSettle, users, contracts) && !isPossible(p, policy.ActionCorrect, users, contracts) {
+		found = append(found, newWarningDiagnosis("policy", "operators may settle effects, but none may correct a cost, for example after a payment was returned",
+			`add Action::"correct" next to Action::"settle" in `+h.PolicyFile()+", then run effectd policy apply"))
+	}
 	return found
+}
+
+// isPossible reports whether the policy might let any operator perform the action on an effect of any
+// of the operations.
+func isPossible(p *policy.Policy, action string, users []events.User, contracts []*operation.Contract) bool {
+	for _, c := range contracts {
+		costs := events.Amounts{}
+		for _, unit := range c.Units {
+			costs[unit] = 0
+		}
+		for _, u := range users {
+			if u.Role == events.RoleOperator && p.Possible(policy.Request{Action: action, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role,
+				Operation: c.Name, Context: policy.Context{Version: c.Version, MaxCost: costs}}) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkSecrets checks the secrets and keys that the contracts need.
