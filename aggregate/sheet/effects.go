@@ -81,8 +81,9 @@ type effectRow struct {
 	cells       string // the cells that precede the amounts, already encoded as CSV
 	lastCells   string // the cells that follow them
 	spent, held events.Amounts
-	units       []events.Unit // the units that the effect uses, sorted
-	money       []events.Unit // those of them that have a currency
+	requested   events.Amounts // the maximum cost
+	units       []events.Unit  // the units that the effect uses, sorted
+	money       []events.Unit  // those of them that have a currency
 }
 
 var effectColumns = []string{"created_at", "effect_id", "state", "outcome", "completion", "reason", "operation", "resource",
@@ -96,7 +97,7 @@ func (e Effects) newRow(x *wire.Effect) effectRow {
 	if x.Completion != nil {
 		completion = *x.Completion
 	}
-	row := effectRow{spent: words.Charged(x)}
+	row := effectRow{spent: words.Charged(x), requested: x.MaxCost}
 	reason := x.Reason
 	if x.Unknown != nil {
 		reason = x.Unknown.Reason
@@ -193,7 +194,7 @@ func (e Effects) newHeader(l layout) *csvWriter {
 		if i > 0 {
 			suffix = "_" + strconv.Itoa(i+1)
 		}
-		f.addUnquoted("currency"+suffix, "amount_spent"+suffix, "amount_held"+suffix)
+		f.addUnquoted("currency"+suffix, "amount_spent"+suffix, "amount_held"+suffix, "amount_requested"+suffix)
 	}
 	f.endRow()
 	return f
@@ -208,10 +209,10 @@ func (e Effects) addRow(f *csvWriter, l layout, row effectRow) {
 	for _, u := range row.money {
 		c, _ := e.Units.Currency(u)
 		f.addText(c.Code)
-		f.addUnquoted(e.Units.Decimal(u, row.spent[u]), e.Units.Decimal(u, row.held[u]))
+		f.addUnquoted(e.Units.Decimal(u, row.spent[u]), e.Units.Decimal(u, row.held[u]), e.Units.Decimal(u, row.requested[u]))
 	}
 	for range l.currencyGroups() - len(row.money) {
-		f.addUnquoted("", "", "")
+		f.addUnquoted("", "", "", "")
 	}
 	f.endRow()
 }

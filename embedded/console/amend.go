@@ -59,6 +59,8 @@ func (v *userRequest) handleAmend() {
 		return
 	}
 	body := amendPage{Task: t, Budgets: sortedBudgets(t), Form: newAmendForm(t, v.units)}
+	// Money comes first, so that it is the default unit of a new limit.
+	slices.SortStableFunc(body.Budgets, func(a, b budget) int { return v.unitRank(a.Unit) - v.unitRank(b.Unit) })
 	status := http.StatusOK
 	switch {
 	case v.r.Method != http.MethodPost:
@@ -188,8 +190,12 @@ func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.Ta
 		if err != nil {
 			return r, wire.NewError(wire.InvalidRequest, err.Error())
 		}
-		limits = append(limits, events.TaskLimit{Unit: u, Max: amount("new.max", "New limit", u), Window: window,
-			Per: events.LimitScope(form.Get("new.per")), Over: events.LimitOver(form.Get("new.over"))})
+		added := events.TaskLimit{Unit: u, Max: amount("new.max", "New limit", u), Window: window,
+			Per: events.LimitScope(form.Get("new.per")), Over: events.LimitOver(form.Get("new.over"))}
+		if slices.ContainsFunc(limits, added.SameCounter) {
+			return r, wire.NewError(wire.InvalidRequest, "the task already has such a limit in "+inputUnit(units, u)+" "+words.LimitWindow(added)+"; change its amount instead")
+		}
+		limits = append(limits, added)
 	}
 	if !slices.Equal(limits, limitsOf(t)) {
 		r.Limits = &limits

@@ -23,6 +23,8 @@ func (v *userRequest) handleCorrect() {
 		v.submitReviewed(x.EffectID, wire.EffectCorrect, r)
 	case !isCorrectable(x):
 		v.rejectForm(x.EffectID, "only a settled effect that has not been collected can be corrected")
+	case len(r.Cost) == 0 && len(costUnits(x)) > 0:
+		v.rejectForm(x.EffectID, "enter the new cost")
 	default:
 		v.showPage("correct", page{Title: "Correct the cost", Here: "/effects", Body: v.reviewCorrection(x, r)})
 	}

@@ -27,6 +27,8 @@ type effectsPage struct {
 	Task       events.TaskID        // the task whose name is the search text, if any
 	Operation  events.OperationName // the operation whose name is the search text, if any
 	Refusal    *wire.Error
+	Warnings   []string // how a doubtful value of the filter was read
+	Causes     []string // the likely reasons for an empty list
 
 	Items []*wire.Effect
 	// Count is the number of matches on all pages. If it is not known, IsCounted is false, and the
@@ -88,7 +90,10 @@ func (v *userRequest) serveEffectList() {
 	}
 	if body.Refusal == nil {
 		body.Zone, _ = parseZone(q) // parseFilter has checked it
-		body.Refusal = v.loadEffectPage(&body, q)
+		body.Refusal, body.Warnings = v.loadEffectPage(&body, q), warnAboutMinutes(q)
+	}
+	if body.Refusal == nil && len(body.Items) == 0 {
+		body.Causes = v.explainEmptyList(body.Filter)
 	}
 	if t := v.state().Task(v.who.Tenant, events.TaskID(body.Filter.Search)); t != nil && v.canSeeTask(t) && v.canUseVerb(wire.TaskGet) {
 		body.Task = t.ID

@@ -136,6 +136,19 @@ func TestEffectPageBeginsWithSummary(t *testing.T) {
 	b.assertPage("/effects?search=shop", `There is a task with this name`)
 }
 
+func TestEmptyListNamesItsCause(t *testing.T) {
+	t.Parallel()
+	w, _ := newSpendingFixture(t)
+	b := w.newSignedInBrowser("auditor")
+	for query, want := range map[string]string{
+		"approved_by=nobody": "no user “nobody”", "principal=nobody": "no user “nobody”", "task=nope": "no task “nope”", "resource=account": "only a whole resource",
+		"since=2027-01-01": "in the future", "since=2026-01-05&until=2026-01-05": "period is empty", "state=refused&outcome=failed": "exclude each other",
+		"since=6m": "6m is read as 6 minutes",
+	} {
+		b.assertPage("/effects?"+query, want)
+	}
+}
+
 func TestInvalidFilterIsExplained(t *testing.T) {
 	t.Parallel()
 	w, _ := newSpendingFixture(t)

@@ -36,7 +36,7 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 	}{{"since", &r.Since}, {"until", &r.Until}} {
 		var err error
 		if *end.text, err = absoluteTime(get(end.name), v.now(), zone); err != nil {
-			return r, wire.FieldError(wire.InvalidRequest, end.name, err.Error())
+			return r, wire.FieldError(wire.InvalidRequest, filterLabels[end.name], err.Error())
 		}
 	}
 	r.ApprovedBy = events.Principal(strings.TrimPrefix(get("approved_by"), string(v.who.Tenant)+"/"))
@@ -54,8 +54,52 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 		}
 		r.MinCost = &events.Amounts{unit: n}
 	}
-	_, refusal = wire.Decode[wire.ListRequest](events.CanonicalOf(r))
+	if _, refusal = wire.Decode[wire.ListRequest](events.CanonicalOf(r)); refusal != nil && filterLabels[refusal.Field] != "" {
+		refusal = wire.FieldError(refusal.Code, filterLabels[refusal.Field], refusal.Message)
+	}
 	return r, refusal
+}
+
+// filterLabels maps the members of a list request to the labels of the form's text fields.
+var filterLabels = map[string]string{"since": "Requested since", "until": "Requested before", "approved_by": "Approved by", "principal": "Requested by",
+	"subject": "On behalf of", "task_id": "Task", "run_id": "Run", "token_id": "Token ID"}
+
+// warnAboutMinutes tells how a bound such as 6m was read, because its author may have meant months.
+func warnAboutMinutes(q url.Values) (warnings []string) {
+	for _, name := range []string{"since", "until"} {
+		if warning := duration.MinutesWarning(strings.TrimSpace(q.Get(name))); warning != "" {
+			warnings = append(warnings, filterLabels[name]+": "+warning)
+		}
+	}
+	return warnings
+}
+
+// explainEmptyList names the filters that probably caused an empty list.
+func (v *userRequest) explainEmptyList(r wire.ListRequest) (causes []string) {
+	since, _ := events.ParseTime(r.Since) // zero if the request has no such bound
+	until, _ := events.ParseTime(r.Until)
+	switch {
+	case until != 0 && until <= since:
+		causes = append(causes, "The period is empty, because it does not include the time in “Requested before”. For one whole day, enter the next day there.")
+	case since > v.now():
+		causes = append(causes, "The period begins in the future.")
+	}
+	if t := v.state().Task(v.who.Tenant, r.TaskID); r.TaskID != "" && v.canUseVerb(wire.TaskGet) && (t == nil || !v.canSeeTask(t)) {
+		causes = append(causes, "There is no task “"+string(r.TaskID)+"” that you may see.")
+	}
+	for _, name := range []events.Principal{r.Principal, r.ApprovedBy} {
+		// A producer cannot list the users.
+		if _, isKnown := v.state().User(events.ActorOf(v.who.Tenant, name)); name != "" && !isKnown && v.user.Role != events.RoleProducer {
+			causes = append(causes, "There is no user “"+string(name)+"”.")
+		}
+	}
+	if r.Outcome != "" && r.State != "" && r.State != string(wire.StateSettled) {
+		causes = append(causes, "Only a settled effect has an outcome, so the state and the outcome exclude each other.")
+	}
+	if len(causes) == 0 && r.Resource != "" {
+		causes = append(causes, "“Exact resource” matches only a whole resource. To match a part of one, use the search field.")
+	}
+	return causes
 }
 
 // parseZone returns the time zone that the "timezone" parameter names. The default is UTC.

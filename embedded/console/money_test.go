@@ -42,6 +42,7 @@ func TestAmendmentOfAmountsIsReviewed(t *testing.T) {
 	} {
 		w.assertText(b.submitForm("/task/amend", b.amendForm("shop", fields...)), `id="review"`, "%s", want)
 	}
+	w.assertText(b.submitForm("/task/amend", b.amendForm("shop", "new.max", "9", "new.unit", "usd_cents", "new.window", "day")), "", "already has such a limit in USD per day")
 	review := func() url.Values {
 		return parseHiddenFields(b.submitForm("/task/amend", b.amendForm("shop", "budget.usd_cents", "12000")), `action="/task/amend"`)
 	}

@@ -20,6 +20,7 @@ import (
 // A message is a notification in the JSON format.
 type message struct {
 	On       string          `json:"on"`
+	Title    string          `json:"title"`
 	Text     string          `json:"text"`
 	Link     string          `json:"link"`
 	Amount   string          `json:"amount"`
@@ -63,7 +64,7 @@ func (m *mailroom) await(receiver string, x wire.Effect, text string) message {
 	m.t.Helper()
 	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		for _, got := range m.messages(receiver) {
-			if got.EffectID == x.EffectID && strings.Contains(got.Text, text) {
+			if got.EffectID == x.EffectID && strings.Contains(got.Title+"\n"+got.Text, text) {
 				return got
 			}
 		}
@@ -151,4 +152,36 @@ func TestGroupsAreNotifiedOfTheirApprovals(t *testing.T) {
 			t.Errorf("%s received %+v, want %d messages, with details only for finance", receiver, all, want)
 		}
 	}
+
+	// A group gets no message about an unknown outcome, but learns that its payment was not made.
+	lost, operator := w.pay("shop", "r", "3", "carla", 6000), w.newPasskeyApprover("operator")
+	w.service.LoseNext()
+	mark.sign(mark.getSigningPage(lost))
+	w.awaitTerminal(lost)
+	operator.confirm(lost, "settle", operator.review(lost, "settle", "outcome", "no_effect"))
+	m.await("marketing", lost, "it had no effect")
+}
+
+// A group's last message about a payment stays true when a signature is lost or the payment ends.
+func TestGroupIsNotifiedOfPartlyApprovedEffect(t *testing.T) {
+	t.Parallel()
+	m := newMailroom(t)
+	w := newFixture(t, withTwoGroups, func(w *fixture) {
+		w.config += "notify: [{url: '" + m.URL + "/legal', groups: [main/legal]}, {url: '" + m.URL + "/finance', groups: [main/finance]}]\n"
+	})
+	x := w.pay("shop", "r", "1", "acme", 250_000)
+	m.await("finance", x, "needs approval")
+	for i, name := range []string{"lea", "fay"} {
+		a := w.newPasskeyApprover(name)
+		a.sign(a.getSigningPage(x))
+		m.await("finance", x, fmt.Sprintf("has %d of 3 approvals", i+1))
+	}
+	w.reloadAfter(w.openHome().RemoveUser("main", "fay"))
+	if got := m.await("finance", x, "lost an approval"); !strings.Contains(got.Text, "has 1 of 3 approvals") {
+		t.Errorf("message = %q, want it to count 1 of 3 approvals", got.Text)
+	}
+	if _, err := w.producer.Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: x.EffectID}); err != nil {
+		t.Fatal(err)
+	}
+	m.await("legal", x, "before it had all of its approvals")
 }

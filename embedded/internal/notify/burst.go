@@ -125,7 +125,7 @@ func (o *outbox) flush(ctx context.Context) error {
 			}
 		}
 		if b.waiting = nil; len(notices) > 0 {
-			errs = append(errs, ackOrRedeliver(o.post(ctx, o.summarize(notices)), covered...))
+			errs = append(errs, ackOrRedeliver(o.post(ctx, summarize(notices, o.link)), covered...))
 		}
 	}
 	return errors.Join(errs...)
@@ -159,13 +159,19 @@ func ackOrRedeliver(result error, all ...pendingDelivery) error {
 }
 
 // summarize combines several notices of the same kind into one.
-func (o *outbox) summarize(notices []*Notice) *Notice {
-	if len(notices) == 1 {
-		return notices[0]
+func summarize(combined []*Notice, link func(path string) string) *Notice {
+	if len(combined) == 1 {
+		return combined[0]
 	}
-	s := &Notice{On: notices[0].On, At: notices[0].At, Count: len(notices)}
+	var notices []*Notice
+	for _, n := range combined {
+		if notices = append(notices, n.parts...); n.parts == nil {
+			notices = append(notices, n)
+		}
+	}
+	s := &Notice{On: notices[0].On, At: notices[0].At, Count: len(notices), parts: notices}
 	if s.On == home.NotifyPause {
-		s.Title, s.Link = fmt.Sprintf("Sending was paused %d more times", s.Count), o.link("/")
+		s.Title, s.Link = fmt.Sprintf("Sending was paused %d more times", s.Count), link("/")
 		for _, n := range notices {
 			s.Text = strings.TrimPrefix(s.Text+"\n"+n.Text, "\n")
 		}
@@ -194,7 +200,7 @@ func (o *outbox) summarize(notices []*Notice) *Notice {
 	case home.NotifyContradicted:
 		what, path = "were contradicted", "/"
 	}
-	s.Title, s.Link = fmt.Sprintf("%d more effects %s", s.Count, what), o.link(path)
+	s.Title, s.Link = fmt.Sprintf("%d more effects %s", s.Count, what), link(path)
 	s.Text = s.Title + ": " + strings.Join(parts, ", ") + "."
 	for i, n := range notices {
 		if n.Amount == "" {

@@ -36,6 +36,9 @@ func (n *subscriber) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	if d, ok := ev.Data.(events.Permitted); ok && d.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return nil, 0
 	}
+	if ev.Type == events.TypeAccessChanged || ev.Type == events.TypePasskeysChanged {
+		return n.noticeForLostApprovals(ev)
+	}
 	s := n.State()
 	e := s.Effect(ev.EffectID)
 	var notice *Notice
@@ -67,6 +70,35 @@ func (n *subscriber) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	return notice, 0
 }
 
+// noticeForLostApprovals is like [subscriber.noticeForEvent] for a change of users or keys. It reports
+// the waiting effects with a signature that no longer counts, since their last message counted it.
+func (n *subscriber) noticeForLostApprovals(ev *events.Event) (*Notice, time.Duration) {
+	s, now := n.State(), n.Now()
+	if s.Head().Time < ev.Time {
+		return nil, minBackoff
+	}
+	var all []*Notice
+	s.Longest(wire.StatePrepared, func(e *aggregate.Effect, _ events.Instant) bool {
+		if len(e.Approvals) == 0 || now.Sub(e.CreatedAt) < time.Duration(n.MinAge) {
+			return true
+		}
+		if x := s.View(e, now); x.State == wire.StatePrepared && len(x.ApprovedBy()) < len(e.Approvals) {
+			if notice := n.describeEffect(s, e, events.TypeApproved); notice != nil {
+				notice.Title = "An effect has lost an approval"
+				notice.EffectID, notice.Operation, notice.At, notice.Link = e.ID, e.Operation(), ev.Time, n.Link("/effects/"+string(e.ID))
+				if all = append(all, notice); n.Details {
+					n.addDetails(notice, e)
+				}
+			}
+		}
+		return true
+	})
+	if len(all) == 0 {
+		return nil, 0
+	}
+	return summarize(all, n.Link), 0
+}
+
 // describeEffect returns the kind, title and text of the notice for an effect that has had an event
 // of the given type. It returns nil if the effect does not need this receiver's attention.
 func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, event events.Type) *Notice {
@@ -81,6 +113,10 @@ func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, eve
 	var notice *Notice
 	if why := describeUnsent(s, e, event); why != "" && n.isEnabled(home.NotifyUnsent) && n.hasSigner(s, e) {
 		notice = &Notice{On: home.NotifyUnsent, Title: "An approved effect was not sent", Text: fmt.Sprintf("%s was approved, but %s: %s", what, why, e.ID)}
+	}
+	if n.Groups != "" && event == events.TypeRefused && e.State == wire.StateRefused && e.Permit == nil && n.isEnabled(home.NotifyUnsent) && n.hasSigner(s, e) {
+		notice = &Notice{On: home.NotifyUnsent, Title: "A partly approved effect was not sent",
+			Text: fmt.Sprintf("%s ended without being sent (%s), before it had all of its approvals: %s", what, e.Refused.Reason, e.ID)}
 	}
 	// A receiver of both kinds gets one message, of the kind that earlier versions sent.
 	if event == events.TypeRefused && e.State == wire.StateRefused && e.Refused.Reason != events.ReasonWithdrawn && n.isEnabled(home.NotifyRefused) {
@@ -119,6 +155,8 @@ func describeUnsent(s *aggregate.State, e *aggregate.Effect, event events.Type) 
 		return fmt.Sprintf("ended without being sent (%s)", e.Settled.Reason)
 	case event == events.TypeSettled && e.Settled != nil && e.Unknown == nil:
 		return fmt.Sprintf("the attempt to send it had no effect (%s)", e.Settled.Reason)
+	case event == events.TypeSettled && e.Settled != nil:
+		return "its outcome was unknown, and evidence has now shown that it had no effect"
 	}
 	return ""
 }
@@ -129,14 +167,14 @@ func (n *subscriber) hasMember(u events.User) bool {
 	return slices.ContainsFunc(u.Groups, func(g string) bool { return slices.Contains(n.Groups.All(), string(u.Tenant)+"/"+g) })
 }
 
-// hasSigner reports whether a member of the receiver's groups has approved a permitted effect. It is
+// hasSigner reports whether a member of the receiver's groups has approved an effect. It is
 // always true for a receiver without groups.
 func (n *subscriber) hasSigner(s *aggregate.State, e *aggregate.Effect) bool {
 	isMember := func(name events.Actor) bool {
 		u, _ := s.User(name)
 		return n.hasMember(u)
 	}
-	return n.Groups == "" || isMember(e.Permit.Authorization.Approver) || slices.ContainsFunc(e.Approvals, func(a aggregate.Approval) bool { return isMember(a.Approver) })
+	return n.Groups == "" || e.Permit != nil && isMember(e.Permit.Authorization.Approver) || slices.ContainsFunc(e.Approvals, func(a aggregate.Approval) bool { return isMember(a.Approver) })
 }
 
 // addDetails adds the amount and the resource. The resource comes last and stays on one line, so

@@ -22,6 +22,8 @@ type Notice struct {
 	Count     int                  `json:"count,omitzero"`    // number of effects in a summary
 	EffectIDs []events.EffectID    `json:"effect_ids,omitempty"`
 	At        events.Instant       `json:"at"`
+
+	parts []*Notice // the notices that a summary combines
 }
 
 // maxTextBytes limits the size of a notice's text, because ntfy turns a message of more than 4,096

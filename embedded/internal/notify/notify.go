@@ -103,7 +103,7 @@ func (n *subscriber) triggerEvents() (all []events.Type) {
 		}
 	}
 	if n.Groups != "" && n.isEnabled(home.NotifyApproval) {
-		all = append(all, events.TypeApproved)
+		all = append(all, events.TypeApproved, events.TypeAccessChanged, events.TypePasskeysChanged)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
