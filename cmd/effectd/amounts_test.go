@@ -18,7 +18,7 @@ func TestMoneyIsReadAndShownInItsCurrency(t *testing.T) {
 			t.Errorf("%s shows cents, want only dollars:\n%s", view, r.out)
 		}
 	}
-	b.do("task", "amend", "shop", "-b", "USD=10").want(t, 1).wantStderr(t, "must be at least USD 50.00")
+	b.do("task", "amend", "shop", "-b", "USD=10").want(t, 1).wantStderr(t, "must be at least USD 50.00", "is the new total")
 	b.do("task", "amend", "shop", "-b", "USD 100,000.00", "--limit", "USD 1,000.00 in any 1.5d for each resource,effects=9/day").want(t, 0).
 		wantStderr(t, "USD 1,000.00 → USD 100,000.00 (100 times as much)", "none → USD 1,000.00").wantStdout(t, "USD 1,000.00 in any 36h for each resource")
 	if got := decodeJSON[wire.Task](t, b.do("task", "get", "shop", "--json")); got.Budgets["usd_cents"].Max != 10_000_000 || len(got.Limits) != 2 || got.Limits[0].Max != 100_000 {
@@ -85,6 +85,19 @@ func TestDoctorWarnsIfNobodyMayCorrect(t *testing.T) {
 	}
 }
 
+func TestDoctorWarnsAboutUnknownGroupAndSecret(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	effectd(t, "user", "add", "ann", "--role", "approver", "--group", "finance", "--data", dir).want(t, 0)
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string {
+		return text + "\nnotify: {url: 'http://127.0.0.1:1', groups: [main/finance, main/finanace]}\n" +
+			"console: {oidc: {issuer: 'http://127.0.0.1:1', client_id: a, client_secret: NO_SUCH_SECRET}}\n"
+	})
+	if r := effectd(t, "doctor", "--data", dir).wantStdout(t, "group main/finanace", "looks like the name of a secret"); strings.Contains(r.out, "group main/finance") {
+		t.Errorf("doctor prints:\n%s\nwant no warning about main/finance", r.out)
+	}
+}
+
 func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, "", producersMayAsk)
@@ -101,7 +114,7 @@ func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {
 			}
 		}
 	}
-	b.do("list", "--csv").want(t, 0).wantStdout(t, "approvers,evidence_reference,currency,amount_spent,amount_held\r\n", `"approver",,"USD",50.00,0.00`, `"po_1279","USD",0.50,0.00`)
+	b.do("list", "--csv").want(t, 0).wantStdout(t, "approvers,evidence_reference,currency,amount_spent,amount_held,amount_requested\r\n", `"approver",,"USD",50.00,0.00,50.00`, `"po_1279","USD",0.50,0.00,50.00`)
 	zone, err := parseZone("Pacific/Kiritimati")
 	if err != nil {
 		t.Fatal(err)
@@ -109,6 +122,21 @@ func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {
 	day := b.get(approved).Receipt.CommittedAt.Time().In(zone).Format("2006-01-02")
 	b.do("report", "--by", "day", "--since", day, "--timezone", zone.String()).want(t, 0).wantStdout(t, day)
 	b.do("report", "--timezone", "Berlin").want(t, 2).wantStderr(t, "Europe/Berlin")
+}
+
+// A report counts a payment when it is admitted, so an export that starts after the request lacks it,
+// like one that has been collected.
+func TestExportNamesSpendingThatItLacks(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", producersMayAsk)
+	b.do("task", "amend", "shop", "--approve-above", "USD=1/day").want(t, 0)
+	id := b.ask("a", "a")
+	b.do("approve", id, "--yes").want(t, 0)
+	b.do("get", id, "--wait", "terminal", "--timeout", "1m").want(t, 0)
+	b.do("list", "--csv", "--since", b.get(id).Receipt.CommittedAt.String()).want(t, 0).wantStderr(t, "this file lacks USD 50.00")
+	if r := b.do("list", "--csv").want(t, 0); r.err != "" {
+		t.Errorf("a complete export has the note %q, want none", r.err)
+	}
 }
 
 func TestEmptyListNamesItsCause(t *testing.T) {
@@ -120,11 +148,13 @@ func TestEmptyListNamesItsCause(t *testing.T) {
 		"--task shop": "add --subtasks", "--task shpo": "no task shpo", "--operation pya": "the operations are: pay", "-o json": "--json",
 		"--user nobody": "no user nobody", "--approved-by producer": "has the role producer", "--min-cost usd=1": "unit usd",
 		"--resource invoice": "--search", "--run-id nope": "--run-id nope", "--since 1h --until 2h": "time range is empty",
+		"--since 2099-01-01T08:00 --timezone Europe/Berlin": "in the future",
 		"--as-of 0s -o pya": "no operation pya", "--state settled --state refused": "--state is given more than once",
 	} {
 		b.do(strings.Fields("list "+flags)...).want(t, 0).wantStdout(t, "no effects").wantStderr(t, want)
 	}
 	b.do("list", "--task", "shop", "--subtasks").want(t, 0).wantStdout(t, "invoice/a")
+	b.do("list", "--state", "succeeded").want(t, 2).wantStderr(t, "use --outcome")
 	b.do("reconcile", "--all", "-o", "pya").want(t, 0).wantStderr(t, "no operation pya")
 	if r := b.do("list", "--state", "refused", "-o", "pay", "--task", "part").want(t, 0); r.err != "" {
 		t.Errorf("a list with valid filters has the note %q, want none", r.err)
@@ -137,11 +167,11 @@ func TestApproverIsWarnedBeforeSigning(t *testing.T) {
 	b.do("task", "amend", "shop", "--approve-above", "USD=1/day").want(t, 0)
 	id := b.ask("a", "\u0430\u0441me")
 	refuse := func() cmdResult { return effectdWithStdin(t, "no\n", "approve", id, "--data", b.dir).want(t, 1) }
-	if r := refuse().wantStderr(t, "unless it is sent within 5 m", "Cyrillic"); strings.Contains(r.err, "would not send") {
+	if r := refuse().wantStderr(t, "unless it is sent within 5 m", "Cyrillic", "amount 5000 (USD 50.00)"); strings.Contains(r.err, "would not send") {
 		t.Errorf("an effect that can be sent has a warning, want none:\n%s", r.err)
 	}
 	b.do("task", "amend", "shop", "-b", "USD=10").want(t, 0)
-	refuse().wantStderr(t, "would not send", "has USD 10.00 left and the effect may cost USD 50.00", "expires 5 m after")
+	refuse().wantStderr(t, "would not send the effect: task shop", "has USD 10.00 left and the effect may cost USD 50.00", "expires 5 m after")
 	b.do("pause", "--reason", "audit").want(t, 0)
 	b.do("pending").want(t, 0).wantStdout(t, "USD 50.00", "would not send", "audit", "unless the pause is lifted")
 	b.do("approve", id, "--yes", "--json").wantStderr(t, "would not send", "audit")

@@ -189,7 +189,7 @@ func (o *approvalOffer) sharesKey(other approvalOffer) bool {
 // printStatement shows one statement together with the ledger's details of the effect.
 func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
-	p.field("request", display.Fields(x.Exposed))
+	p.field("request", display.AnnotatedFields(x.Exposed, p.costFields(x)))
 	p.field("business key", x.BusinessKey)
 	p.field("requested by", string(x.Principal))
 	p.field("on behalf of", x.Subject)
@@ -233,7 +233,11 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 		return nil
 	}
 	if b := x.BlockedBy; b != nil {
-		text := "an approval now would not send the effect: " + p.restate(b.Message)
+		cause := p.restate(b.Message)
+		if unit, rest, _ := strings.Cut(cause, ": "); cause != b.Message && pendingCost(x)[events.Unit(unit)] > 0 {
+			cause = rest // the amounts name their currency
+		}
+		text := "an approval now would not send the effect: " + cause
 		expires := ". It expires " + formatPermitTime(x) + " after the last approval, unless "
 		switch b.Code {
 		case wire.DuplicateEffect: // it is refused at once
@@ -244,7 +248,7 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 		}
 		warnings = append(warnings, text)
 	}
-	for _, word := range words.Lookalikes(strings.Join([]string{display.Request(x), x.BusinessKey, display.Fields(x.Preview)}, " ")) {
+	for _, word := range words.Lookalikes(strings.Join([]string{display.Request(x, nil), x.BusinessKey, display.Fields(x.Preview)}, " ")) {
 		if word += ", so it can be mistaken for another name"; !slices.Contains(warnings, word) {
 			warnings = append(warnings, word)
 		}

@@ -248,7 +248,11 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 		if x.Operation != "" {
 			operation = string(x.Operation) + " v" + strconv.FormatInt(x.Version, 10)
 		}
-		cells := []string{string(x.EffectID), describeState(x), operation, x.Resource, string(x.TaskID), p.amounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
+		state := describeState(x)
+		if x.State == wire.StateSettled && x.Reason == events.ReasonExpired {
+			state += ", expired"
+		}
+		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), p.amounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
 		p.row(cells[:len(columns)]...)
 	}
 }

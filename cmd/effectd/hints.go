@@ -115,6 +115,8 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 		next = remote
 	case refusal.Code == wire.BudgetExceeded && strings.Contains(refusal.Message, "its parent's"):
 		next = "lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N"
+	case refusal.Code == wire.BudgetExceeded && n["COMMAND"] == "task amend":
+		next = "--budget is the new total, which includes the amounts that are already spent and reserved"
 	case refusal.Code == wire.BudgetExceeded:
 		n.set("TASK", parseOverBudgetTaskID(refusal.Message))
 	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":

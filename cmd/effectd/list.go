@@ -65,10 +65,12 @@ func (c *listCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var unknown []wire.Effect
 		contradicted := false
+		gap := c.newExportGap(ctx, l, r)
 		isEmpty, err := c.print(e, func(cursor string) (listedPage, error) {
 			r.Cursor = cursor
 			list, err := l.List(ctx, r)
 			for _, x := range list.Items {
+				gap.subtract(&x)
 				contradicted = contradicted || x.ContradictionsOpen > 0
 				if x.State == wire.StateUnknown && x.Acknowledged == nil && !c.CSV {
 					unknown = append(unknown, x)
@@ -83,6 +85,7 @@ func (c *listCmd) Run(e *env) error {
 			e.explainEmptyList(r, c.tenant(), c.lookUpFacts(ctx, l, r))
 		}
 		e.noteOmittedSubtasks(l, r)
+		gap.note(e)
 		if len(unknown) > 0 {
 			e.printUnknownListingHint(unknown...)
 		}

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // singleLineJSON holds the options for encoding JSON deterministically on a single line, which
@@ -91,7 +93,9 @@ type page struct {
 	rows     [][]string
 	addFlags func(string) string // optional; see [env.addInheritedFlags]
 	units    func() words.Units  // optional; see [env.units]
-	hasColor bool
+	// operations is optional. It returns the registered operations, or nil if they cannot be listed.
+	operations func() []wire.Operation
+	hasColor   bool
 }
 
 func newPage(w io.Writer) *page { return &page{out: w, width: terminalWidth(w)} }
@@ -100,6 +104,7 @@ func newPage(w io.Writer) *page { return &page{out: w, width: terminalWidth(w)} 
 func (e *env) newPage(w io.Writer) *page {
 	p := newPage(w)
 	p.addFlags, p.units, p.hasColor = e.addInheritedFlags, e.units, e.hasColor(w)
+	p.operations = sync.OnceValue(e.lookUpOperations)
 	return p
 }
 

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -51,7 +54,7 @@ func printPending(p *page, items []wire.Pending, now time.Time) {
 	p.row("EFFECT", "WHAT", "COST", "PREVIEW", "WHY", "BUDGET", "LEFT")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), truncate(display.Request(x)), p.cost(pendingCost(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(p.restate(pendingReason(x))), p.describeBudget(x.Budget),
+		p.row(string(x.EffectID), truncate(display.Request(x, p.costFields(x))), p.cost(pendingCost(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(p.restate(pendingReason(x))), p.describeBudget(x.Budget),
 			formatDuration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 	for i := range items {
@@ -73,6 +76,30 @@ func pendingCost(x *wire.Pending) events.Amounts {
 		}
 	}
 	return cost
+}
+
+// costFields returns the amounts of money that x's exposed fields stand for. A field qualifies only if
+// the operation uses it, unmodified, as the cost in exactly one currency.
+func (p *page) costFields(x *wire.Pending) map[string]string {
+	var values map[string]jsontext.Value
+	if p.operations == nil || json.Unmarshal(x.Exposed, &values) != nil {
+		return nil
+	}
+	found, isAmbiguous := map[string]string{}, map[string]bool{}
+	for unit, n := range pendingCost(x) {
+		if _, isMoney := p.unitsFor(unit).Currency(unit); !isMoney {
+			continue
+		}
+		// x does not name its version, so the field must also equal the cost.
+		for _, o := range p.operations() {
+			if name, isField := strings.CutPrefix(o.Cost[unit], "payload."); o.Name == x.Operation && isField && string(values[name]) == formatNumber(n) {
+				amount := p.figure(unit, n)
+				isAmbiguous[name], found[name] = isAmbiguous[name] || found[name] != "" && found[name] != amount, amount
+			}
+		}
+	}
+	maps.DeleteFunc(found, func(name, _ string) bool { return isAmbiguous[name] })
+	return found
 }
 
 // describeReference returns a one-line summary of r, which is an effect that another effect refers

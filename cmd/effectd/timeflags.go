@@ -54,10 +54,15 @@ func parseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 }
 
 // parsePastTime is like [parseTime] for the bound of a period in the past. A date means the start of
-// that day in the zone.
+// that day in the zone. A time without an offset is accepted only if the zone is not UTC, the default.
 func parsePastTime(flag, text string, now time.Time, zone *time.Location) (string, error) {
 	if at, err := timezone.ParseTime(text, zone); err == nil && datePattern.MatchString(text) {
 		return at.String(), nil
+	}
+	for _, layout := range []string{"2006-01-02T15:04", "2006-01-02T15:04:05"} {
+		if at, err := time.ParseInLocation(layout, toRFC3339(text), zone); err == nil && zone != time.UTC {
+			text = at.Format(time.RFC3339)
+		}
 	}
 	return parseTime(flag, text, now, -1)
 }

@@ -34,18 +34,25 @@ func (e *env) loadUnitsInUse() (words.Units, error) {
 		return units, err
 	}
 	var used []events.Unit
-	if e.askLedger(func(ctx context.Context, l *client.Client) error {
-		list, err := l.Operations(ctx)
-		for _, o := range list.Items {
-			used = append(used, o.Units...)
-		}
-		return err
-	}) != nil { // any unit may be in use
+	registered := e.lookUpOperations()
+	for _, o := range registered {
+		used = append(used, o.Units...)
+	}
+	if registered == nil { // any unit may be in use
 		for _, c := range units {
 			used = append(used, words.InferredUnit(c.Code))
 		}
 	}
 	return units.Including(used...), nil
+}
+
+// lookUpOperations returns the registered operations, or nil if they cannot be listed.
+func (e *env) lookUpOperations() (all []wire.Operation) {
+	_ = e.askLedger(func(ctx context.Context, l *client.Client) error {
+		all = listOperations(ctx, l)
+		return nil
+	})
+	return all
 }
 
 // askLedger runs a lookup on the command's connection, or on a new one. It does nothing for a command

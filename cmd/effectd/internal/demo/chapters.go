@@ -233,7 +233,7 @@ func (s *demoState) approve(x *wire.Effect) (events.Digest, error) {
 		return "", errors.New("the effect is not waiting for approval")
 	}
 	offered := &list.Pending[0]
-	s.printf("     the approver sees: %s", policy.Legible(display.Request(offered)+" ("+offered.Reason+")"))
+	s.printf("     the approver sees: %s", policy.Legible(display.Request(offered, nil)+" ("+offered.Reason+")"))
 	statement, err := policy.ParseStatement(offered.Statement)
 	if err != nil {
 		return "", err

@@ -88,10 +88,10 @@ func Finding(f *audit.Finding) string {
 }
 
 // Request returns a one-line summary of an effect for an approver, such as "charge account/alice:
-// amount 1500".
-func Request(x *wire.Pending) string {
+// amount 1500". `notes` is passed to [AnnotatedFields].
+func Request(x *wire.Pending, notes map[string]string) string {
 	text := string(x.Operation) + " " + x.Resource
-	if fields := Fields(x.Exposed); fields != "" {
+	if fields := AnnotatedFields(x.Exposed, notes); fields != "" {
 		text += ": " + fields
 	}
 	if x.Subject != "" {
@@ -101,14 +101,21 @@ func Request(x *wire.Pending) string {
 }
 
 // Fields formats a JSON object's fields, sorted by name. Values are printed as JSON.
-func Fields(object events.Raw) string {
+func Fields(object events.Raw) string { return AnnotatedFields(object, nil) }
+
+// AnnotatedFields is like [Fields], but adds a note to the named fields, as in "amount 1500 (USD 15.00)".
+func AnnotatedFields(object events.Raw, notes map[string]string) string {
 	var members map[string]jsontext.Value
 	if json.Unmarshal(bytes.TrimSpace(object), &members) != nil {
 		return string(object)
 	}
 	parts := make([]string, 0, len(members))
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		parts = append(parts, name+" "+string(members[name]))
+		text := name + " " + string(members[name])
+		if note := notes[name]; note != "" {
+			text += " (" + note + ")"
+		}
+		parts = append(parts, text)
 	}
 	return strings.Join(parts, ", ")
 }

@@ -70,7 +70,7 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 		return slices.Concat(append(all, d, doc.checkStore(h)), doc.checkJoinedNode(ctx, h, cfg), doc.checkServers(ctx, h))
 	}
 	all = append(all, d, checkKeys(h), checkUsers(h), doc.checkStore(h), checkDisk(h, cfg))
-	all = slices.Concat(all, doc.checkUserKeys(h, cfg), doc.checkPlaceSetting(h, cfg))
+	all = slices.Concat(all, doc.checkUserKeys(h, cfg), doc.checkPlaceSetting(h, cfg), checkReceivers(h, cfg))
 	all = append(all, checkTLS(h, cfg.TLS, doc.Now())...)
 	contracts, found := doc.checkOperations(ctx, h)
 	all = slices.Concat(all, found, doc.checkBusinessKeys(ctx, h, contracts), doc.checkPolicyFile(h, contracts), doc.newApproverCheck(h).checkKeys(h, contracts))

@@ -269,6 +269,22 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 	return found
 }
 
+// checkReceivers warns about each group of a notification receiver that has no member.
+func checkReceivers(h *home.Home, cfg home.Config) (found []Diagnosis) {
+	users, err := h.Users()
+	for _, r := range cfg.Notify.Receivers() {
+		for _, name := range r.Groups.All() {
+			tenant, group, _ := strings.Cut(name, "/")
+			isMember := func(u events.User) bool { return string(u.Tenant) == tenant && slices.Contains(u.Groups, group) }
+			if err == nil && !slices.ContainsFunc(users, isMember) { // checkUsers reports an error
+				found = append(found, newWarningDiagnosis("notify", "no user belongs to the group "+name+", so nothing is notified for it",
+					"correct notify.groups in "+h.ConfigFile()+"; to see the groups, run effectd user list"))
+			}
+		}
+	}
+	return found
+}
+
 // checkPolicyFile checks that the policy file can be parsed. A reference to an unknown operation is
 // not an error, because the operation may still be registered even though its file has been
 // deleted.
