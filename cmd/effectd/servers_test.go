@@ -41,7 +41,7 @@ func startRunbookCluster(t *testing.T, settings string) *runbookCluster {
 		blocks: parseShellBlocks(strings.ReplaceAll(readDocPage(t, "runbook.md"), "4222", port))}
 	c.data = filepath.Join(c.dir, "effectd-data")
 	c.runBlock("openssl ")
-	c.runBlock("effectd init ")
+	c.runBlock("effectd nats-config > ")
 	editFile(t, filepath.Join(c.data, "effectd.yaml"), func(text string) string {
 		return text + longFailoverTimeoutConfig + strings.ReplaceAll(settings, "DIR", c.dir)
 	})
