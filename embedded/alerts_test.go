@@ -242,6 +242,13 @@ func TestNoLeaderAlert(t *testing.T) {
 	x, writer, standby := startLeaderAndStandbyWithTimeout(t, newService(t), 0)
 	writer.stop()
 	standby.stop()
+	for _, key := range []string{"keys/payload.xk", "keys/heads.key"} { // a node without them has a warning
+		text, err := os.ReadFile(filepath.Join(writer.dir, key))
+		if err != nil {
+			t.Fatal(err)
+		}
+		standby.writeFile(key, string(text))
+	}
 	leader := writer.serve("--nats", x.server.ClientURL(), "--nkey", x.keyFile, "--console", "127.0.0.1:0")
 	awaitLeader(t, x.connect().Conn(), writer.openHome().LedgerID())
 	standby.opts.Console = "127.0.0.1:0"
