@@ -73,6 +73,8 @@ func (f *filter) spans(before events.EffectID) []span {
 		// they can no longer be admitted.
 		return []span{f.span(statePrefix(tenant, wire.StateRefused), before), f.span(statePrefix(tenant, wire.StatePrepared), before),
 			f.span(statePrefix(tenant, wire.StatePermitted), before)}
+	case f.state == wire.StateSettled && f.operation == "" && f.unindexed != (wire.EffectFilter{}):
+		// Most effects are settled, and the summaries in the creation index save a lookup for each.
 	case f.state != "" && (f.state != wire.StateSettled || f.operation == ""): // most effects are settled
 		return []span{f.span(statePrefix(tenant, f.state), before)}
 	case f.operation != "":

@@ -120,7 +120,8 @@ func (d *summaryDecoder) decodeItems(b []byte) error {
 		b = rest
 	}
 	if x.State == wire.StateSettled {
-		x.Cost, x.Charged = cost, cost
+		// Without an advice, CurrentCost would take x for the reply of an older node, and copy the cost.
+		x.Cost, x.Charged, x.Advice = cost, cost, wire.AdviceWait
 	} else {
 		x.MaxCost = cost
 	}
