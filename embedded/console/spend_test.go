@@ -39,6 +39,7 @@ type simulatedNode struct {
 
 func (n *simulatedNode) State() *aggregate.State { return n.world.State }
 func (n *simulatedNode) Fresh(context.Context)   {}
+func (n *simulatedNode) IsTrusted() bool         { return true }
 func (n *simulatedNode) Now() events.Instant     { return n.world.At }
 
 func (n *simulatedNode) Health(aggregate.Caller) console.Health {
