@@ -156,3 +156,20 @@ payload: protected`, "")
 	}
 	b.close(0)
 }
+
+// A settlement is not recorded if evidence arrives while the operator reads its statement.
+func TestSettlePromptRefusesStaleReview(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	lost := b.pay("s", "a", 500)
+	answer, answers := io.Pipe()
+	defer answers.Close()
+	prompt := invocation{}.startInBackground(t, answer, nopWriteCloser{io.Discard}, withEvidence("1", "settle", lost, "--outcome", "no_effect", "--data", b.dir)...)
+	eventually(t, "the command prompts", func() bool { return strings.Contains(prompt.errs.String(), "Sign this?") })
+	b.notify(lost, "paid", "ch_1", "recorded")
+	if _, err := io.WriteString(answers, "yes\n"); err != nil {
+		t.Fatal(err)
+	}
+	cmdResult{code: prompt.wait(t), err: prompt.errs.String()}.want(t, 1).wantStderr(t, "has changed since it was reviewed")
+	b.wantSpent(5000)
+}
