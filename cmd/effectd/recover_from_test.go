@@ -121,7 +121,7 @@ func TestRestoreFromBackupAlone(t *testing.T) {
 	before := readFilesBelow(t, l.backup, l.archive)
 	for name, secret := range readFilesBelow(t, filepath.Join(l.dir, "keys")) {
 		for file, text := range before {
-			if strings.HasPrefix(secret, "S") && strings.Contains(text, secret[:50]) {
+			if filepath.Ext(name) != ".json" && strings.Contains(text, strings.TrimSpace(secret)) {
 				t.Errorf("%s contains %s, want no readable key in the backup", file, name)
 			}
 		}
