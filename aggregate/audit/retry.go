@@ -83,7 +83,7 @@ func (a *Audit) checkRetry(e *effectRecord) {
 	}
 	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry's link to the previous attempt is incorrect, "+
 		"or the step has too many attempts")
-	require(e.actor() == previous.actor() && e.Owner == previous.Owner && e.Prepared.Context.RunID == before.Context.RunID &&
+	require(e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous) && e.Prepared.Context.RunID == before.Context.RunID &&
 		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the retry has the wrong producer, run or "+
 		"causal ID for its step")
 	require(b.OperationDigest == before.Binding.OperationDigest && b.PayloadSHA256 == before.Binding.PayloadSHA256 &&

@@ -1,6 +1,7 @@
 package audit_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,9 +30,9 @@ adapter: {kind: http, method: POST, url: "http://127.0.0.1:9/refunds", body: ref
 outcomes: [{when: response.status == 201, outcome: succeeded}]
 `
 
-func newRetryLog(t *testing.T) retryLog {
-	w := rehearsal.New()
-	must := func(c aggregate.Command) events.EffectID {
+// mustDoIn returns a function that runs a command in w, and fails the test if it is refused.
+func mustDoIn(t *testing.T, w *rehearsal.World) func(aggregate.Command) events.EffectID {
+	return func(c aggregate.Command) events.EffectID {
 		t.Helper()
 		d := w.Do(c)
 		if d.Refusal != nil {
@@ -39,6 +40,11 @@ func newRetryLog(t *testing.T) retryLog {
 		}
 		return d.EffectID
 	}
+}
+
+func newRetryLog(t *testing.T) retryLog {
+	w := rehearsal.New()
+	must := mustDoIn(t, w)
 	must(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
 	must(aggregate.RegisterOperation{Contract: rehearsal.Contract(refundContract)})
 	must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
@@ -186,6 +192,25 @@ func TestAuditDetectsForgedRetries(t *testing.T) {
 				t.Errorf("finding = %q, want the cause %q", found.Message, causes[c.name])
 			}
 		})
+	}
+}
+
+// A producer who is removed and added again with the same key is the same user, and may retry.
+func TestRetryByReinstatedProducerVerifies(t *testing.T) {
+	w := rehearsal.New()
+	must := mustDoIn(t, w)
+	must(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
+	submit := rehearsal.Submit(rehearsal.Producer, "charge", chargePayload, "run", "pay")
+	submit.Retry = true
+	first := must(w.RateLimited(must(w.Claim(must(submit)))))
+	isProducer := func(u events.User) bool { return events.ActorOf(u.Tenant, u.Principal) == rehearsal.Producer.Actor() }
+	must(aggregate.ChangeAccess{Users: slices.DeleteFunc(rehearsal.Users(), isProducer)})
+	must(aggregate.ChangeAccess{Users: rehearsal.Users()})
+	if must(submit) == first {
+		t.Fatal("the request was a repeat, want a second attempt")
+	}
+	if f := runAudit(w.Entries).First; f != nil {
+		t.Errorf("finding %+v, want none in a log that the ledger wrote", *f)
 	}
 }
 
