@@ -71,6 +71,8 @@ func TestLiveBytesStayWithinLimit(t *testing.T) {
 				checkWithinLimit(t, w.State, max(limits.LiveBytes, before))
 			}
 		}
+		// Remove the task's limits, so that only the ledger's size stops the filling.
+		w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &[]events.TaskLimit{}}))
 		most := max(limits.LiveBytes, w.State.Held())
 		fillLedger(t, w.World)
 		settleAll(t, w.World)
