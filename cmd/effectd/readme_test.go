@@ -318,7 +318,7 @@ func TestReadmeBeginsWithCommandsThatCIRuns(t *testing.T) {
 	}
 	ci := strings.Split(readFile(t, "../../.ci/run"), "\n")
 	for _, command := range got {
-		if !slices.Contains(ci, command) {
+		if !slices.Contains(ci, command) && !slices.Contains(ci, command+" || step_failed") {
 			t.Errorf(".ci/run does not run %q", command)
 		}
 	}
