@@ -31,7 +31,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # A name for this directory's location. Set it in containers, where the machine ID and the path can
 # change. If the location changes, the node writes nothing until you confirm the new location.
 # place:                           # default: the machine ID and the path
-# Ledger limits (recorded in the log when a node becomes the leader).
+# Ledger limits, which are recorded in the log.
 # limits:
 #   profile: local                 # or service, which is limited only by log size and disk space
 #   effect_records: 10000          # number of retained effects

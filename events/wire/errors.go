@@ -59,8 +59,8 @@ const (
 	// PermitRequired means that the effect is waiting for approval.
 	// Next step: Wait for an approver.
 	PermitRequired Code = "permit_required"
-	// TooLate means that the effect was already sent.
-	// Next step: Wait for its outcome.
+	// TooLate means that the effect has been claimed for sending, or has ended.
+	// Next step: Follow the effect's advice.
 	TooLate Code = "too_late"
 	// IllegalTransition means that the effect's state does not allow this request.
 	// Next step: Check its state.
@@ -136,7 +136,8 @@ const (
 	ConditionUnmet Code = "condition_unmet"
 	// ReconciliationUnsupported means that the operation does not declare this reconciliation
 	// method, or all attempts have been used.
-	// Next step: An operator must settle the effect.
+	// Next step: Use the operation's other method, if it has one and attempts remain. Otherwise, an
+	// operator must settle the effect.
 	ReconciliationUnsupported Code = "reconciliation_unsupported"
 	// CapacityExhausted means that the disk, the log or the records are at their limit.
 	// Next step: Free some space. See docs/operations/troubleshooting.md#out-of-space.
@@ -144,8 +145,8 @@ const (
 	// QuotaExceeded means that this user has too many open requests or effects.
 	// Next step: Wait for some to finish.
 	QuotaExceeded Code = "quota_exceeded"
-	// Unsupported means that this ledger does not support the request, or the operation lacks a
-	// required guarantee.
+	// Unsupported means that this ledger does not support the request, or that the operation lacks
+	// a required guarantee or is blocked because history is missing.
 	// Next step: See the message.
 	Unsupported Code = "unsupported"
 	// CommitUnknown means that the reply from the log or from the leader was lost.
@@ -155,8 +156,9 @@ const (
 	// entries. Nothing was decided.
 	// Next step: Repeat the same request.
 	LedgerUnavailable Code = "ledger_unavailable"
-	// LedgerUntrusted means that the log is damaged, so nothing is written or sent.
-	// Next step: Recover the ledger. See docs/operations/recovery.md#the-ledger-is-not-trusted.
+	// LedgerUntrusted means that nothing is written or sent, because the log is damaged, a required
+	// mark cannot be read, or the data directory is an unconfirmed copy.
+	// Next step: Run `effectd doctor` for the cause. See docs/operations/recovery.md.
 	LedgerUntrusted Code = "ledger_untrusted"
 	// ClockUntrusted means that the ledger's clock has jumped.
 	// Next step: Correct or confirm the clock. See

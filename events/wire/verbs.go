@@ -117,7 +117,7 @@ var verbTable = []VerbSpec{
 	define[TaskListRequest, List[Task]](TaskList, "task.list", byProducer|byOperator|byAuditor,
 		"List tasks, sorted by ID."),
 	define[EffectReasonRequest, Effect](PayloadShred, "effect", byOperator,
-		"Erase the protected payload of a finished effect by overwriting it."),
+		"Erase an effect's kept responses and, if the effect is finished, its protected payload."),
 	define[InclusionRequest, Inclusion](ProofInclusion, "proof.inclusion", byProducer|byApprover|byOperator|byAuditor,
 		"Prove that the events of an effect are in the log."),
 	define[ConsistencyRequest, Consistency](ProofConsistency, "proof.consistency", byOperator|byAuditor,

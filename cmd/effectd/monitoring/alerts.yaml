@@ -10,8 +10,9 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "The node {{ $labels.instance }} is not responding."
-      # The log differs from what the node has seen; nothing is written or sent.
-      # Action: Recover the log. See docs/operations/recovery.md#the-ledger-is-not-trusted.
+      # The log is damaged, a required mark cannot be read, or the data directory is an unconfirmed copy. Nothing is
+      # written or sent.
+      # Action: Run `effectd doctor` for the cause. See docs/operations/recovery.md.
       - alert: EffectdNotTrusted
         expr: effectd_trusted == 0
         labels: {severity: page}
