@@ -132,8 +132,8 @@ func newResultsPage(label string, verb wire.Verb, results []actionResult) result
 }
 
 // sendWaitTimeout is how long the console waits for the outcomes of approved effects before it
-// responds to the approver.
-const sendWaitTimeout = 3 * time.Second
+// responds to the approver. Tests raise it.
+var sendWaitTimeout = 3 * time.Second
 
 // awaitSends waits up to sendWaitTimeout for the admitted effects in results to reach an outcome,
 // and then updates their results.

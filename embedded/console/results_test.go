@@ -2,11 +2,15 @@ package console
 
 import (
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
+
+// The result of an approval must not depend on the speed of the machine.
+func init() { sendWaitTimeout = time.Minute }
 
 // If later evidence contradicts an effect's outcome, the console shows the full amount that was
 // charged to the task, and no page presents the original outcome as proven.
