@@ -31,7 +31,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(newID())}
 	n.monitor = monitor.New(n.healthSnapshot)
-	n.ledger = leadership.NewAuthority(now, newDecisionObserver(d.opts, n.monitor))
+	n.ledger = leadership.NewAuthority(d.opts.clock, newDecisionObserver(d.opts, n.monitor))
 	if err := n.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (n *Node) timers() leadership.Timers {
 
 func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
 	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store, &n.monitor.Appends}, Projection: n.store.projection,
-		Writer: ledger.Config{Read: now, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
+		Writer: ledger.Config{Read: n.dir.opts.clock, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
 		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending,
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
 		FlushRequests: n.connections.replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}

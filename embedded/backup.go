@@ -51,6 +51,8 @@ type backup struct {
 	guard    *markGuard      // compares the log with its marks
 	due      <-chan struct{} // signaled when another node waits for the backup
 
+	finalTimeout time.Duration // limits the last update before a shutdown
+
 	writing  sync.Mutex // guards the fields below, except for failure
 	scrubbed time.Time  // when the file stamps were last reset, to force a full check
 
@@ -91,7 +93,7 @@ func (b *backup) run(ctx context.Context) {
 	for b.awaitNextWrite(ctx) {
 		write(ctx)
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.finalTimeout)
 	defer cancel()
 	write(last)
 }

@@ -51,6 +51,7 @@ func startLedgerWithBuckets(t *testing.T) (a *archivingFixture, backup, segments
 func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
+	a.opts.SetFinalBackupTimeout(waitTimeout)
 	for _, step := range []string{"stored", "published", "recorded"} {
 		reached := a.injectCrash(step)
 		a.restart()

@@ -5,28 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shortRetentionEdits returns search-and-replace pairs that edit the contract so that the service
-// retains idempotency keys for only one second, and so that sends use the given timeout.
-func shortRetentionEdits(timeout time.Duration) []string {
-	return []string{"retention: 24h", "retention: 1s", "timeout: 60s", "timeout: " + timeout.String()}
-}
+// shortRetentionEdit makes the service retain idempotency keys for only one second.
+var shortRetentionEdit = []string{"retention: 24h", "retention: 1s"}
 
-// openShortLivedTask opens a task that expires soon.
-func (r *fixture) openShortLivedTask(id events.TaskID, lifetime time.Duration) (expires time.Time) {
+// shortTaskLifetime outlasts every claim, so all effects of a task are collected together.
+const shortTaskLifetime = time.Hour
+
+// openShortLivedTask opens a task that expires after shortTaskLifetime.
+func (r *fixture) openShortLivedTask(id events.TaskID) {
 	r.Helper()
-	expires = time.Now().Add(lifetime).UTC().Truncate(time.Second)
 	request := newTaskOpenRequest(id, 1_000_000)
-	request.ExpiresAt = expires.Format(time.RFC3339)
-	if _, err := r.userClient("operator").TaskOpen(r.Context(), request); err != nil {
-		r.Fatal(err)
-	}
-	return expires
+	request.ExpiresAt, request.ExpiresInMS = "", shortTaskLifetime.Milliseconds()
+	mustOpenTask(r, r.userClient("operator"), request)
 }
 
 func newTaskChargeRequest(task events.TaskID, run, causal string) wire.SubmitRequest {
@@ -52,45 +47,29 @@ func (r *fixture) awaitRecordCount(to int64) (s wire.Status) {
 func TestFullLedgerCollectsRecords(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	retryIfSlow(t, 3*time.Second, func(within time.Duration) bool { return testAutomaticCollection(t, within) })
-}
-
-// testAutomaticCollection runs the garbage collection scenario once, and reports whether the
-// machine was too slow for it. The timing is chosen so that every claim expires before the task
-// does, which lets all of the task's effects be collected together.
-func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
-	r := newFixture(t, s, shortRetentionEdits(within)...)
+	r := newFixture(t, s, shortRetentionEdit...)
 	r.writeFile("effectd.yaml", "limits: {effect_records: 8}\n")
+	skip := r.opts.UseSkippingClock()
 	r.start()
 	r.openTask("shop", 1_000_000)
 	kept := r.submit("kept", "1") // this effect belongs to a task that stays open
-	expires := r.openShortLivedTask("brief", 2*within+aggregate.Grace+time.Second)
+	r.openShortLivedTask("brief")
 	p := r.userClient("producer")
 	var done []wire.Effect
 	for i := range 7 {
 		e, err := p.Submit(t.Context(), newTaskChargeRequest("brief", "brief", fmt.Sprint(i)))
-		if refusalCode(err) == wire.Expired || err == nil && e.Outcome != events.OutcomeSucceeded {
-			return true
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
+		wantSettled(t, e, events.OutcomeSucceeded)
 		done = append(done, e)
-	}
-	if time.Now().Add(within + aggregate.Grace).After(expires) {
-		return true // a claim outlives the task, so the effects would not be collected together
 	}
 	full := r.status()
 	_, err := p.Submit(t.Context(), newTaskChargeRequest("shop", "more", "1"))
-	still := r.status().Usage.EffectRecords
-	if !time.Now().Before(expires) || kept.Outcome != events.OutcomeSucceeded {
-		return true
-	}
 	wantRefusal(t, err, wire.CapacityExhausted)
-	if still != 8 {
+	if r.status().Usage.EffectRecords != 8 {
 		t.Fatal("collected before its horizon")
 	}
+	skip(shortTaskLifetime)
 	left := r.awaitRecordCount(1)
 	if left.Usage.LiveBytes >= full.Usage.LiveBytes/4 {
 		t.Errorf("%d live bytes of %d are left", left.Usage.LiveBytes, full.Usage.LiveBytes)
@@ -99,9 +78,7 @@ func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if more.Outcome != events.OutcomeSucceeded {
-		return true
-	}
+	wantSettled(t, more, events.OutcomeSucceeded)
 	checks := func() {
 		t.Helper()
 		p := r.userClient("producer")
@@ -139,5 +116,4 @@ func testAutomaticCollection(t *testing.T, within time.Duration) (slow bool) {
 	s.checkSends(t, 9)
 	r.stop()
 	checkProjection(t, r)
-	return false
 }

@@ -73,7 +73,8 @@ func TestWatchAppliesOnlyHigherRevisions(t *testing.T) {
 	mount.update(leader.filesOfRevision(5, "// five\n"))
 	standby.opts.Config, standby.opts.Watch = mount.dir, true
 	standby.restart()
-	eventually(t, "revision 5 is applied", func() bool { return leader.status().PolicyRevision == 2 })
+	// A revision is recorded after its policy. Until then, an edit would still be applied.
+	eventually(t, "revision 5 is recorded", func() bool { return foldAndCheck(t, readAll(t, leader.attachLog())).Head().ConfigRevision == 5 })
 
 	mount.update(leader.filesOfRevision(5, "// edited\n"))
 	standby.awaitConfigProblem("revision has not been raised")
@@ -91,10 +92,11 @@ func TestWatchAppliesOnlyHigherRevisions(t *testing.T) {
 	files["retired.yaml"] = "retired: [{operation: charge, version: 1}]\n"
 	mount.update(files)
 	standby.awaitConfigProblem("")
-	list, err := leader.userClient("operator").Operations(t.Context())
-	if got := leader.status().PolicyRevision; err != nil || got != 3 || !list.Items[0].Retired {
-		t.Errorf("policy revision = %d, operations = %+v, %v; want 3 and a retired version", got, list.Items, err)
-	}
+	eventually(t, "the policy has revision 3 and the version is retired", func() bool {
+		list, err := leader.userClient("operator").Operations(t.Context())
+		must(t, err)
+		return leader.status().PolicyRevision == 3 && list.Items[0].Retired
+	})
 }
 
 // Without a revision, a joined node cannot tell whether its policy is newer, so it reports the file.

@@ -2,6 +2,7 @@ package embedded_test
 
 import (
 	"bytes"
+	"fmt"
 	"html"
 	"io"
 	"log/slog"
@@ -22,6 +23,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/ssotest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -187,13 +189,14 @@ func TestAccountIsPinnedOnEveryNode(t *testing.T) {
 func TestConsoleAddressChangeWarnsAboutPasskeys(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, newService(t))
-	r.opts.Console = "127.0.0.1:0"
+	r.opts.Console = fmt.Sprint("127.0.0.1:", porttest.Free(t))
 	r.start()
 	who, secret := newBrowser(r), r.invite(r, "approver")
 	made, key := rehearsal.NewDevice("phone", who.at).Register(secret)
 	checkContains(t, who.fetch("/invitations/"+secret, withAssertion(url.Values{"public_key": {key}}, &made)), "Nothing awaits your approval")
 	var logged bytes.Buffer
 	r.stop()
+	r.opts.Console = "127.0.0.1:0" // never the first port, which stays reserved
 	r.opts.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r.start()
 	moved := r.node.Ready().ConsoleURL

@@ -5,10 +5,15 @@ import (
 	"errors"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/dispatcher"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -108,28 +113,31 @@ func TestExecutorReplyDeterminesOutcome(t *testing.T) {
 // If an executor does not reply by its deadline, the effect is unknown.
 func TestExecutorTimeoutIsUnknown(t *testing.T) {
 	t.Parallel()
-	retryIfSlow(t, time.Second, func(within time.Duration) bool {
-		r := newExecutorFixture(t, "timeout: 60s", "timeout: "+within.String())
-		asked, release := make(chan struct{}, 4), make(chan struct{})
-		stop := r.startExecutor(r.userClient("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {
-			asked <- struct{}{}
-			<-ctx.Done() // the deadline passes without a reply
-			<-release
-			return wire.ExecReply{}
-		})
-		late := r.submitShipment("late")
-		close(release)
-		stop()
-		// The deadline may have passed before the request arrived.
-		if isUnsentOrAbandoned(late) || len(asked) == 0 {
-			return true
-		}
-		wantUnknown(t, late, events.ReasonTimeout)
-		if n := len(asked); n != 1 {
-			t.Fatalf("got %d requests, want 1", n)
-		}
-		return false
+	r := newExecutorFixture(t)
+	asked, release := make(chan time.Time, 4), make(chan struct{})
+	var node atomic.Pointer[embedded.Node]
+	adapter := dispatcher.NATS{Now: time.Now, Connect: func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
+		return node.Load().ConnectAsDispatcher(ctx, opts...)
+	}}
+	r.opts.Adapters = map[string]dispatcher.Adapter{"nats": expiringAdapter{adapter, t, func() bool { return len(asked) > 0 }}}
+	r.restart()
+	node.Store(r.node)
+	stop := r.startExecutor(r.userClient("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {
+		deadline, _ := ctx.Deadline()
+		asked <- deadline
+		<-release
+		return wire.ExecReply{}
 	})
+	late := r.submitShipment("late")
+	close(release)
+	stop()
+	wantUnknown(t, late, events.ReasonTimeout)
+	if n := len(asked); n != 1 {
+		t.Fatalf("got %d requests, want 1", n)
+	}
+	if deadline := <-asked; deadline.IsZero() || time.Until(deadline) > time.Minute {
+		t.Errorf("the executor's deadline is %s, want one within the contract's timeout of a minute", deadline)
+	}
 }
 
 // Execute returns an error when its connection is permanently closed.

@@ -1,11 +1,15 @@
 package embedded_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/dispatcher"
+	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -149,8 +153,27 @@ func wantRefusal(t testing.TB, err error, code wire.Code) {
 	}
 }
 
-// isUnsentOrAbandoned reports whether e timed out before it could be sent, or lost its dispatcher
-// before its result was recorded. Either can happen when the test runs on a slow machine.
-func isUnsentOrAbandoned(e wire.Effect) bool {
-	return e.Outcome == events.OutcomeNoEffect && e.Reason == events.ReasonNotSent || e.Unknown != nil && e.Unknown.Reason == events.ReasonDispatcherLost
+// An expiringAdapter makes a send time out as soon as `reached` returns true, so that the result
+// does not depend on the speed of the machine. The contract's timeout must be a minute.
+type expiringAdapter struct {
+	dispatcher.Adapter
+	t       *testing.T
+	reached func() bool
+}
+
+func (a expiringAdapter) Render(send dispatcher.Send) (dispatcher.Shot, error) {
+	shot, err := a.Adapter.Render(send)
+	return expiringShot{shot, a}, err
+}
+
+type expiringShot struct {
+	dispatcher.Shot
+	adapter expiringAdapter
+}
+
+func (s expiringShot) Fire(_ context.Context, deadline time.Time) aggregate.Result {
+	if left := time.Until(deadline); left > time.Minute {
+		s.adapter.t.Errorf("the send's deadline is in %s, want at most the contract's timeout of a minute", left)
+	}
+	return s.Shot.Fire(prooftest.ExpireWhen(s.adapter.t, s.adapter.reached), deadline)
 }

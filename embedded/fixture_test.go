@@ -208,19 +208,6 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// retryIfSlow runs a time-sensitive scenario, and reruns it with a longer timeout whenever the
-// scenario reports that the machine was too slow to produce a valid result. The scenario must
-// recreate all of its state on each run.
-func retryIfSlow(t *testing.T, within time.Duration, scenario func(within time.Duration) (slow bool)) {
-	t.Helper()
-	for ; scenario(within); within *= 3 {
-		if within > waitTimeout {
-			t.Fatalf("the machine was too slow even for %s", within)
-		}
-		t.Logf("the machine was too slow for %s", within)
-	}
-}
-
 // receive waits for a value from a channel.
 func receive[T any](t testing.TB, what string, from <-chan T) T {
 	t.Helper()

@@ -185,7 +185,8 @@ func (n *Node) startFollowers(ctx context.Context) {
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.config; c.Backup != "" {
-		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow}
+		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow,
+			finalTimeout: n.dir.opts.finalBackupTimeout}
 		n.backup.objects = n.newObjectBackup(n.backup)
 		n.backup.markWritten()
 		_ = os.Remove(needsBackupFile(n.dir.home)) // it causes no warning while there is a backup

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/natsconn"
@@ -70,6 +71,9 @@ type Options struct {
 	Traces trace.TracerProvider
 
 	step stepHook
+	// Tests replace the ledger's clock and the timeout of the last backup before a shutdown.
+	clock              func() ledger.Reading
+	finalBackupTimeout time.Duration
 	// These fields are set when [Bootstrap] restores a ledger. With keepsConfig, nothing is written to
 	// the configuration directory.
 	isUnattended, keepsConfig bool
@@ -88,6 +92,10 @@ func (o Options) withDefaults() Options {
 	o.NKeyFile = cmp.Or(o.NKeyFile, o.NATS.Creds)
 	o.Listen = cmp.Or(o.Listen, "127.0.0.1:4222")
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.finalBackupTimeout = cmp.Or(o.finalBackupTimeout, finalWriteTimeout)
+	if o.clock == nil {
+		o.clock = now
+	}
 	if o.Progress == nil {
 		o.Progress = func(string, uint64, uint64) {}
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -116,50 +117,38 @@ func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 // A conclusive "not found" response proves no_effect only after the settling window has passed.
 func TestNotFoundSettlesAfterWindow(t *testing.T) {
 	t.Parallel()
-	retryIfSlow(t, 2*time.Second, func(window time.Duration) bool {
-		s := newService(t)
-		s.setHandler(func(w http.ResponseWriter, r *http.Request) {
-			s.mu.Lock()
-			delete(s.requests, r.Header.Get("Idempotency-Key"))
-			s.mu.Unlock()
-			dropConnection(w, r)
-		})
-		r := startFixture(t, s, "reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n  settling_window: "+window.String()+"\n")
-		e := r.submit("r", "c")
-		deadline := e.Unknown.Since.Add(window)
-		before := r.reconcile(e.EffectID)
-		if before.UpdatedAt >= deadline {
-			return true
-		}
-		wantUnknown(t, before, events.ReasonResponseLost)
-		eventually(t, "the window has passed", func() bool { return r.status().Time > deadline })
-		wantSettled(t, r.reconcile(e.EffectID), events.OutcomeNoEffect)
-		r.checkBudget(0, 0, 0)
-		return false
+	s := newService(t)
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
+		s.mu.Lock()
+		delete(s.requests, r.Header.Get("Idempotency-Key"))
+		s.mu.Unlock()
+		dropConnection(w, r)
 	})
+	r := newFixture(t, s, "reconcile:\n", conclusiveNotFoundEdit+"  settling_window: 1h\n")
+	skip := r.opts.UseSkippingClock()
+	r.start()
+	r.openTask("shop", 1000)
+	e := r.submit("r", "c")
+	skip(50 * time.Minute)
+	wantUnknown(t, r.reconcile(e.EffectID), events.ReasonResponseLost)
+	skip(10*time.Minute + time.Second)
+	wantSettled(t, r.reconcile(e.EffectID), events.OutcomeNoEffect)
+	r.checkBudget(0, 0, 0)
 }
 
 // The effect becomes unknown if the service does not respond, or if its response does not match any
 // of the contract's outcome rules.
 func TestInconclusiveResponseLeavesEffectUnknown(t *testing.T) {
 	t.Parallel()
-	never := make(chan struct{})
-	t.Cleanup(func() { close(never) })
 	say := func(status int, body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(status)
 			_, _ = io.WriteString(w, body)
 		}
 	}
-	silent := func(_ http.ResponseWriter, r *http.Request) {
-		select {
-		case <-never:
-		case <-r.Context().Done():
-		}
-	}
 	for name, c := range map[string]struct {
 		answer http.HandlerFunc
-		reason events.Reason
+		reason events.Reason // with a timeout, the response stalls after `answer` returns
 	}{
 		"server error":      {say(500, "sorry"), events.ReasonUnclassified},
 		"gateway timeout":   {say(504, "upstream timed out"), events.ReasonUnclassified},
@@ -169,13 +158,12 @@ func TestInconclusiveResponseLeavesEffectUnknown(t *testing.T) {
 		"no JSON":           {say(201, "<html>done</html>"), events.ReasonUnclassified},
 		"unexpected JSON":   {say(201, `{"id":{"deep":1}}`), events.ReasonUnclassified},
 		"duplicate names":   {say(201, `{"id":"a","id":"b","amount":5}`), events.ReasonUnclassified},
-		"silence":           {silent, events.ReasonTimeout},
-		"half a body": {func(w http.ResponseWriter, r *http.Request) {
+		"silence":           {func(http.ResponseWriter, *http.Request) {}, events.ReasonTimeout},
+		"half a body": {func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", "1000")
 			w.WriteHeader(201)
 			_, _ = io.WriteString(w, `{"id":`)
 			w.(http.Flusher).Flush()
-			silent(w, r)
 		}, events.ReasonTimeout},
 		"a body that ends early": {func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Length", "1000")
@@ -196,28 +184,28 @@ func TestInconclusiveResponseLeavesEffectUnknown(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			within := waitTimeout
-			if c.reason == events.ReasonTimeout {
-				// The timeout must also cover claiming the effect and writing the anchor.
-				within = 2 * time.Second
-			}
-			retryIfSlow(t, within, func(within time.Duration) bool {
-				s := newService(t)
-				s.setHandler(c.answer)
-				r := startFixture(t, s, "timeout: 60s", "timeout: "+within.String())
-				e := r.submit("r", "c")
-				if c.reason == events.ReasonTimeout && isUnsentOrAbandoned(e) {
-					return true
+			s := newService(t)
+			r := newFixture(t, s)
+			var isSilent atomic.Bool
+			s.setHandler(func(w http.ResponseWriter, r *http.Request) {
+				if c.answer(w, r); c.reason == events.ReasonTimeout {
+					isSilent.Store(true)
+					<-r.Context().Done()
 				}
-				if e.State != wire.StateUnknown || c.reason != "" && e.Unknown.Reason != c.reason {
-					t.Fatalf("want unknown(%s): %s", c.reason, formatEffect(e))
-				}
-				r.checkBudget(5, 0, 5)
-				s.checkSends(t, 1)
-				wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
-				s.checkSends(t, 1)
-				return false
 			})
+			if c.reason == events.ReasonTimeout {
+				r.opts.Adapters = map[string]dispatcher.Adapter{"http": expiringAdapter{dispatcher.NewHTTP(time.Now), t, isSilent.Load}}
+			}
+			r.start()
+			r.openTask("shop", 1000)
+			e := r.submit("r", "c")
+			if e.State != wire.StateUnknown || c.reason != "" && e.Unknown.Reason != c.reason {
+				t.Fatalf("want unknown(%s): %s", c.reason, formatEffect(e))
+			}
+			r.checkBudget(5, 0, 5)
+			s.checkSends(t, 1)
+			wantSettled(t, r.reconcile(e.EffectID), events.OutcomeSucceeded)
+			s.checkSends(t, 1)
 		})
 	}
 }

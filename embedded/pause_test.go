@@ -283,14 +283,8 @@ func TestProcessSuspendedPastClaimExpiryDoesNotSend(t *testing.T) {
 func TestSuspendedProcessReportsLateResult(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	retryIfSlow(t, 2*time.Second, func(within time.Duration) bool { return runSuspendAfterResponseScenario(t, within) })
-}
-
-// runSuspendAfterResponseScenario runs the scenario in which a process is suspended after a
-// successful send. It returns true if the send timed out before the process could be suspended.
-func runSuspendAfterResponseScenario(t *testing.T, within time.Duration) (slow bool) {
 	s := newService(t)
-	r := startFixture(t, s, "timeout: 60s", "timeout: "+within.String(), "reconcile:\n", conclusiveNotFoundEdit)
+	r := startFixture(t, s, "reconcile:\n", conclusiveNotFoundEdit)
 	r.stop()
 	x := r.switchToExternalServer()
 	r.opts.FailoverTimeout = 0
@@ -300,21 +294,11 @@ func runSuspendAfterResponseScenario(t *testing.T, within time.Duration) (slow b
 	producer, operator := dial(t, x.server.ClientURL(), r.dir, "producer"), dial(t, x.server.ClientURL(), r.dir, "operator")
 	e := retryAcrossFailover(t, newSubmitCall(producer, "c"))
 	log := x.attachLog(r.openHome().LedgerID())
-	late := false
-	eventually(t, "its result is reported", func() bool {
-		select {
-		case <-proxy.reached:
-			return true
-		default:
-			late = countEvents(readAll(t, log), events.TypeUnknown, e.EffectID) > 0
-			return late
-		}
-	})
-	if n, _ := s.sendStats(); late || n == 0 {
-		return true
-	}
+	receive(t, "its result is reported", proxy.reached)
 	p.signal(t, syscall.SIGSTOP)
+	skip := r.opts.UseSkippingClock()
 	x.join(r)
+	skip(time.Minute + aggregate.Grace) // the claim expires
 	wantUnknown(t, awaitState(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)
 	s.hideCharges()
 	wantUnknown(t, reconcileUntilReply(t, operator, e.EffectID, nil), events.ReasonDispatcherLost)
@@ -337,5 +321,4 @@ func runSuspendAfterResponseScenario(t *testing.T, within time.Duration) (slow b
 	}
 	s.checkSends(t, 1)
 	foldAndCheck(t, readAll(t, log))
-	return false
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -45,6 +47,7 @@ type testDeployment struct {
 	refused    map[wire.Code]int
 	slowest    time.Duration
 	outages    [][2]time.Time // periods in which the log was unavailable
+	stalls     [][2]time.Time // periods in which the machine or its disk stalled
 	downtimes  []downtime
 }
 
@@ -216,6 +219,7 @@ func TestRollingRestarts(t *testing.T) {
 	producer, operator := dial(t, f.urls(2), f.rigs[0].dir, "producer"), dial(t, f.urls(2), f.rigs[0].dir, "operator")
 	mustOpenTask(t, operator, newTaskOpenRequest("shop", 10_000_000))
 	settled := len(f.readEntries())
+	f.watchForStalls()
 	pause, frozen := time.Second, 6*time.Second
 	if *rollingDuration > 0 {
 		pause, frozen = 8*time.Second, 20*time.Second
@@ -306,9 +310,12 @@ func (f *testDeployment) interruptNode(i int, do func()) {
 }
 
 // wasInterrupted reports whether the node that claimed e was killed or frozen while it held the
-// claim. That is the only valid reason for an effect to be unknown in this test, because the
-// service always responds, and results wait in the spool while the log is unavailable.
+// claim, or the whole machine stalled. Nothing else can make an effect unknown in this test, because
+// the service always responds, and results wait in the spool while the log is unavailable.
 func (f *testDeployment) wasInterrupted(e *aggregate.Effect) bool {
+	if f.wasClaimedBeforeStall(e) {
+		return true
+	}
 	return e.Claim != nil && slices.ContainsFunc(f.downtimes, func(d downtime) bool {
 		at := e.Claim.At.Time()
 		return e.Claim.Dispatcher.Node == d.node && at.After(d.from.Add(-sendTimeout)) && at.Before(d.to.Add(time.Second))
@@ -369,7 +376,7 @@ func (f *testDeployment) checkResults(s *fakePaymentService, settled, asked int)
 			}
 		case e.Settled != nil && e.Settled.Outcome == events.OutcomeSucceeded && n == 0:
 			f.Errorf("effect %s succeeded, but the service never received it", id)
-		case e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded && (n > 0 || !f.wasClaimedDuringOutage(e)):
+		case e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded && (n > 0 || !f.wasClaimedDuringOutage(e) && !f.wasClaimedBeforeStall(e)):
 			f.Errorf("effect %s, sent %d times: %s, %+v, claimed %+v", id, n, e.State, e.Settled, e.Claim)
 		}
 	}
@@ -380,7 +387,8 @@ func (f *testDeployment) checkResults(s *fakePaymentService, settled, asked int)
 	if len(f.accepted) != asked {
 		f.Errorf("%d of %d are accepted", len(f.accepted), asked)
 	}
-	if missed := slices.DeleteFunc(f.unanswered, f.mayHaveBeenLost); len(missed) > 0 {
+	isExcused := func(asked time.Time) bool { return f.mayHaveBeenLost(asked) || f.stalledWithin(asked, maxReplyTime) }
+	if missed := slices.DeleteFunc(f.unanswered, isExcused); len(missed) > 0 {
 		f.Errorf("%d requests had no reply within %s: %.2000v", len(missed), maxReplyTime, missed)
 	}
 }
@@ -410,4 +418,41 @@ func (f *testDeployment) wasClaimedDuringOutage(e *aggregate.Effect) bool {
 		}
 	}
 	return false
+}
+
+// watchForStalls records the periods in which this process could not run or sync a file for more
+// than a second. All nodes and servers share the machine, so no deadline can be met during a stall.
+func (f *testDeployment) watchForStalls() {
+	f.Helper()
+	file, err := os.Create(filepath.Join(f.TempDir(), "probe"))
+	must(f, err)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		defer file.Close()
+		for began := time.Now(); wait.For(f.Context(), 100*time.Millisecond); began = time.Now() {
+			_, err := file.WriteString(".")
+			if err = errors.Join(err, file.Sync()); err != nil {
+				f.Error(err)
+				return
+			}
+			if took := time.Since(began); took > time.Second {
+				f.mu.Lock()
+				f.stalls = append(f.stalls, [2]time.Time{began, began.Add(took)})
+				f.mu.Unlock()
+				f.logStep("the machine has stalled for %s", took)
+			}
+		}
+	})
+	f.Cleanup(watcher.Wait)
+}
+
+// stalledWithin reports whether the machine stalled in the period of length d after `from`.
+func (f *testDeployment) stalledWithin(from time.Time, d time.Duration) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.ContainsFunc(f.stalls, func(s [2]time.Time) bool { return s[1].After(from) && s[0].Before(from.Add(d)) })
+}
+
+func (f *testDeployment) wasClaimedBeforeStall(e *aggregate.Effect) bool {
+	return e.Claim != nil && f.stalledWithin(e.Claim.At.Time(), sendTimeout)
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
@@ -71,22 +70,17 @@ func TestWebhookAfterShreddingIsAppliedOrReported(t *testing.T) {
 func TestWebhookForCollectedEffectIsReported(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	retryIfSlow(t, 2*time.Second, func(within time.Duration) (slow bool) {
-		r := newWebhookFixture(t, newService(t), "key", shortRetentionEdits(within)...)
-		r.writeFile("effectd.yaml", "limits: {effect_records: 1}\n")
-		r.start()
-		r.openShortLivedTask("brief", within+time.Second)
-		e, err := r.userClient("producer").Submit(t.Context(), newTaskChargeRequest("brief", "run", "1"))
-		if refusalCode(err) == wire.Expired || err == nil && e.Outcome != events.OutcomeSucceeded {
-			return true
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.awaitRecordCount(0)
-		r.checkWarnedOnce("canceled", e)
-		r.stop()
-		checkProjection(t, r)
-		return false
-	})
+	r := newWebhookFixture(t, newService(t), "key", shortRetentionEdit...)
+	r.writeFile("effectd.yaml", "limits: {effect_records: 1}\n")
+	skip := r.opts.UseSkippingClock()
+	r.start()
+	r.openShortLivedTask("brief")
+	e, err := r.userClient("producer").Submit(t.Context(), newTaskChargeRequest("brief", "run", "1"))
+	must(t, err)
+	wantSettled(t, e, events.OutcomeSucceeded)
+	skip(shortTaskLifetime)
+	r.awaitRecordCount(0)
+	r.checkWarnedOnce("canceled", e)
+	r.stop()
+	checkProjection(t, r)
 }
