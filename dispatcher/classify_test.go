@@ -7,10 +7,12 @@ import (
 	"compress/zlib"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -113,7 +115,8 @@ func TestDamagedResponseNeverChangesTheOutcome(t *testing.T) {
 				size, fails = int(math.Pow(float64(tiertest.Pick(64<<10, 64<<10, size)), random.Float64())), random.IntN(4) > 0
 			}
 			body, want := shape.build(size, fails), map[bool]events.Outcome{true: events.OutcomeFailed, false: events.OutcomeSucceeded}[fails]
-			for name, frame := range framings {
+			for _, name := range slices.Sorted(maps.Keys(framings)) { // in the same order for each seed
+				frame := framings[name]
 				const head = "HTTP/1.1 200 OK\r\nConnection: close\r\n"
 				check := func(damage string, wire []byte, mayBeUnknown bool) {
 					if got := send(wire); got != want && (got != events.OutcomeUnknown || !mayBeUnknown) {

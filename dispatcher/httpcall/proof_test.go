@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
+	"github.com/effectd/effectd/events/porttest"
 )
 
 // documentedOutcome returns the text that docs/reference/adapters.md uses for a result.
@@ -48,12 +49,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			return documentedOutcome(doCall(t, newPostCall("http://nowhere..invalid/"), defaultOptions()))
 		},
 		"connection refused": func(t *testing.T) string {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			l.Close()
-			return documentedOutcome(doCall(t, newPostCall("http://"+l.Addr().String()), defaultOptions()))
+			return documentedOutcome(doCall(t, newPostCall(fmt.Sprint("http://127.0.0.1:", porttest.Free(t))), defaultOptions()))
 		},
 		"no connection by the deadline": func(t *testing.T) string {
 			return documentedOutcome(doCall(t, newPostCall("http://"+listenWithFullAcceptQueue(t)+"/"), optionsWithTimeout(50*time.Millisecond)))

@@ -1,6 +1,7 @@
 package httpcall
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -9,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/effectd/effectd/events/porttest"
 )
 
 // The server receives exactly the expected bytes and nothing else (invariants H1 and H6).
@@ -92,12 +95,7 @@ func TestProxyEnvironmentIsIgnored(t *testing.T) {
 
 // If the connection is refused, the result is [NotSent] (invariant H3).
 func TestRefusedConnectionIsNotSent(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener.Close()
-	got := doCall(t, newPostCall("http://"+listener.Addr().String()), defaultOptions())
+	got := doCall(t, newPostCall(fmt.Sprint("http://127.0.0.1:", porttest.Free(t))), defaultOptions())
 	wantResult(t, got, NotSent, "not_sent")
 	if !strings.Contains(got.Detail, "refused") {
 		t.Fatal(got.Detail)

@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -10,12 +11,13 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 const testToken = "effectd.main.producer.SECRET"
 
-func openMockAPI(t *testing.T, cfg Config, h http.HandlerFunc) (*Client, *httptest.Server) {
+func openMockAPI(t *testing.T, cfg Config, h http.HandlerFunc) *Client {
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
 	cfg.APIURL = server.URL
@@ -24,7 +26,7 @@ func openMockAPI(t *testing.T, cfg Config, h http.HandlerFunc) (*Client, *httpte
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return c, server
+	return c
 }
 
 func respondJSON(status int, body string) http.HandlerFunc {
@@ -62,7 +64,7 @@ func TestHTTPRequestIsSentOnlyOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var requests atomic.Int64
-			l, _ := openMockAPI(t, Config{Token: testToken}, func(w http.ResponseWriter, r *http.Request) {
+			l := openMockAPI(t, Config{Token: testToken}, func(w http.ResponseWriter, r *http.Request) {
 				io.Copy(io.Discard, r.Body)
 				if requests.Add(1) == 1 {
 					respondJSON(200, "{}")(w, r)
@@ -83,8 +85,11 @@ func TestHTTPRequestIsSentOnlyOnce(t *testing.T) {
 // If the client cannot connect, it returns ErrUnreachable rather than ErrNoAnswer, because the
 // request cannot have been processed.
 func TestHTTPConnectFailureReturnsErrUnreachable(t *testing.T) {
-	l, server := openMockAPI(t, Config{Token: testToken}, nil)
-	server.Close()
+	l, err := Open(t.Context(), Config{Token: testToken, APIURL: fmt.Sprint("http://127.0.0.1:", porttest.Free(t))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
 	if _, err := l.Status(t.Context()); !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoAnswer) {
 		t.Error(err)
 	}
@@ -101,7 +106,7 @@ func TestHTTPConnectFailureReturnsErrUnreachable(t *testing.T) {
 func TestHTTPTokenRevokedDuringDo(t *testing.T) {
 	for _, first := range []http.HandlerFunc{writeRawAndClose(""), respondJSON(401, `{"error":{"code":"token_invalidated","message":"m"}}`)} {
 		var requests atomic.Int64
-		l, _ := openMockAPI(t, Config{Token: testToken}, func(w http.ResponseWriter, r *http.Request) {
+		l := openMockAPI(t, Config{Token: testToken}, func(w http.ResponseWriter, r *http.Request) {
 			if requests.Add(1) == 1 {
 				first(w, r)
 				return
@@ -123,7 +128,7 @@ func TestHTTPTokenRevokedDuringDo(t *testing.T) {
 func TestHTTPTokenFileIsReread(t *testing.T) {
 	file, sent := filepath.Join(t.TempDir(), "token"), make(chan string, 1)
 	os.WriteFile(file, []byte(testToken+"\r\n"), 0o600)
-	l, _ := openMockAPI(t, Config{TokenFile: file}, func(w http.ResponseWriter, r *http.Request) {
+	l := openMockAPI(t, Config{TokenFile: file}, func(w http.ResponseWriter, r *http.Request) {
 		sent <- r.Header.Get("Authorization")
 		respondJSON(200, "{}")(w, r)
 	})
@@ -142,7 +147,7 @@ func TestHTTPRequestFollowsCurrentAPIURL(t *testing.T) {
 	moved := httptest.NewServer(respondJSON(http.StatusOK, `{"task_id":"moved"}`))
 	defer moved.Close()
 	var stopped error
-	c, _ := openMockAPI(t, Config{Token: testToken, CurrentAPIURL: func() (string, error) { return moved.URL, stopped }}, func(http.ResponseWriter, *http.Request) {
+	c := openMockAPI(t, Config{Token: testToken, CurrentAPIURL: func() (string, error) { return moved.URL, stopped }}, func(http.ResponseWriter, *http.Request) {
 		t.Error("a request went to the old address")
 	})
 	if task, err := c.TaskGet(t.Context(), wire.TaskGetRequest{TaskID: "moved"}); err != nil || task.TaskID != "moved" {

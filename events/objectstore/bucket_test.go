@@ -115,12 +115,21 @@ func TestWebIdentityIsExchangedAndRenewed(t *testing.T) {
 	}
 }
 
+// timeoutTransport reports a timeout instead of the response to each write of the object "silent".
+type timeoutTransport struct{ http.RoundTripper }
+
+func (tt timeoutTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := tt.RoundTripper.RoundTrip(r)
+	if err != nil || r.Method != http.MethodPut || !strings.HasSuffix(r.URL.Path, "/silent") {
+		return response, err
+	}
+	response.Body.Close()
+	return nil, os.ErrDeadlineExceeded
+}
+
 func TestWritesAreReadBack(t *testing.T) {
-	transport := client.Transport.(*http.Transport)
-	defer func(old http.RoundTripper) { client.Transport = old }(transport)
-	impatient := transport.Clone()
-	impatient.ResponseHeaderTimeout = 2 * time.Second
-	client.Transport = impatient
+	defer func(old http.RoundTripper) { client.Transport = old }(client.Transport)
+	client.Transport = timeoutTransport{client.Transport}
 
 	var mu sync.Mutex
 	stored := map[string]string{}
@@ -142,8 +151,6 @@ func TestWritesAreReadBack(t *testing.T) {
 			http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
 		case name == "conflict", name == "overtaken":
 			w.WriteHeader(http.StatusPreconditionFailed)
-		case name == "silent":
-			<-r.Context().Done()
 		}
 	})
 	for name, succeeds := range map[string]bool{"new": true, "conflict": true, "overtaken": false} {

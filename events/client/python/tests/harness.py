@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -167,7 +168,7 @@ class Node:
     """A running node with the task "payables". Its charges need approval from 10,000 cents."""
 
     def __init__(self, binary, data, bank_url):
-        self.binary, self.data, self.url = binary, data, "http://127.0.0.1:0"
+        self.binary, self.data = binary, data
         self.cli("init")
         (data / "operations" / "charge.yaml").write_text(OPERATION.replace("BANK", bank_url))
         with (data / "policy.cedar").open("a") as policy:
@@ -175,6 +176,11 @@ class Node:
         self.token = self.cli("user", "token", "producer")
 
     def __enter__(self):
+        # A bound socket that never listens keeps other processes off the port during a restart.
+        self.reserved = socket.socket()
+        self.reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.reserved.bind(("127.0.0.1", 0))
+        self.url = f"http://127.0.0.1:{self.reserved.getsockname()[1]}"
         self.start()
         try:
             self.cli("task", "open", "payables", "-b", "usd_cents=99999", "--holder=main/producer")
@@ -185,9 +191,10 @@ class Node:
 
     def __exit__(self, *_):
         self.kill()
+        self.reserved.close()
 
     def start(self):
-        """Start the node, at its previous address if it has one."""
+        """Start the node, always at the same address."""
         flags = ["--listen=127.0.0.1:0", "--console=off", "--api", self.url.removeprefix("http://")]
         command = [self.binary, "serve", "--data", self.data, "--json", *flags]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE)
