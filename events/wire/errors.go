@@ -145,8 +145,8 @@ const (
 	// QuotaExceeded means that this user has too many open requests or effects.
 	// Next step: Wait for some to finish.
 	QuotaExceeded Code = "quota_exceeded"
-	// Unsupported means that this ledger does not support the request, or that the operation lacks
-	// a required guarantee or is blocked because history is missing.
+	// Unsupported means that this ledger does not support the request, or the operation lacks a
+	// required guarantee or is blocked because history is missing.
 	// Next step: See the message.
 	Unsupported Code = "unsupported"
 	// CommitUnknown means that the reply from the log or from the leader was lost.
