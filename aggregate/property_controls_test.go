@@ -135,7 +135,8 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			c.checkNotPaused(t, ev)
 		}
 	case events.Unknown:
-		if c.sending[ev.EffectID] && d.Reason != events.ReasonHistoryMissing && c.prepared[ev.EffectID].Binding.OperationVersion == 9 {
+		counts := ev.Operation == "charge" && c.prepared[ev.EffectID].Binding.OperationVersion == 9
+		if counts && c.sending[ev.EffectID] && d.Reason != events.ReasonHistoryMissing {
 			c.unknowns[ev.Tenant]++
 		}
 		delete(c.sending, ev.EffectID)

@@ -38,6 +38,12 @@ type trackedBill struct {
 	resubmitted bool
 	sent        bool
 	unapplied   bool // some evidence could not be applied
+	raised      bool // a correction has charged for the effect
+}
+
+// normalized undoes the variations of a name that the random walks produce.
+func normalized(name string) string {
+	return strings.ToLower(strings.TrimSpace(strings.ReplaceAll(name, "ａ", "a")))
 }
 
 func newKeyChecker(seen map[string]int) *keyChecker {
@@ -84,8 +90,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		if err := json.Unmarshal(d.Payload, &payload); err != nil || k.blocked && k.kind(d.Binding.OperationVersion) != billHasNoKey {
 			t.Fatalf("%s is prepared; missing history: %v; payload: %v", ev.EffectID, k.blocked, err)
 		}
-		account := strings.ToLower(strings.TrimSpace(strings.ReplaceAll(payload.Account, "ａ", "a")))
-		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", account), version: d.Binding.OperationVersion, preparedAt: k.clock}
+		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", normalized(payload.Account)), version: d.Binding.OperationVersion, preparedAt: k.clock}
 		if k.kind(d.Binding.OperationVersion) == billHasNoKey {
 			k.bills[ev.EffectID].business = ""
 		}
@@ -127,13 +132,15 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	case events.ReconcileStarted:
 		b.resubmitted = b.resubmitted || d.Method == events.MethodResubmitSameKey
 	case events.Completed:
-		b.pending = false
+		if b.pending = false; b.raised && d.Outcome == events.OutcomeNoEffect {
+			b.possible, b.disputedAt = true, k.clock
+		}
 		b.recordOutcome(k, ev.Time, d.Outcome, d.ZeroCost)
 	case events.Contradicted:
 		b.possible, b.disputedAt, b.succeeded = true, k.clock, b.succeeded || d.Outcome == events.OutcomeSucceeded
 		b.recordOutcome(k, ev.Time, "", false)
 	case events.Corrected:
-		if d.ReleaseKey {
+		if b.raised = b.raised || len(d.Charged) > 0; d.ReleaseKey {
 			k.seen["released by an operator"]++
 			b.possible = false
 		} else if !b.possible && d.Cost["usd_cents"] > 0 {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -226,7 +225,7 @@ func (o *limitOracle) taskAncestry(e *oracleEffect) (ids []events.TaskID) {
 func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect, oracleCost) bool) (sum int64) {
 	for _, other := range o.effects {
 		if !slices.Contains(o.taskAncestry(other), id) ||
-			l.Per == events.PerResource && !strings.EqualFold(other.prepared.Binding.Resource, e.prepared.Binding.Resource) ||
+			l.Per == events.PerResource && normalized(other.prepared.Binding.Resource) != normalized(e.prepared.Binding.Resource) ||
 			l.Per == events.PerPrincipal && other.prepared.Context.Principal != e.prepared.Context.Principal {
 			continue
 		}

@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -26,6 +27,8 @@ type sendChecker struct {
 	possible map[stepIdentity]map[events.EffectID]bool
 	// `known` is the set of effects that appear in the current log.
 	known map[events.EffectID]bool
+	// `allowed` lists the operations that an operator has allowed since the last restore.
+	allowed []events.OperationName
 
 	// the number of claimed retries, and of claimed steps that had been lost in a restore
 	retries, resent int
@@ -56,6 +59,8 @@ func (s *sendChecker) checkEntries(t *rapid.T, entries []events.Stored) {
 				if d.Outcome == events.OutcomeNoEffect {
 					delete(s.possible[s.identifyStep(ev.EffectID)], ev.EffectID)
 				}
+			case events.LedgerRecovered:
+				s.allowed = append(s.allowed, d.Confirmed.Allowed...)
 			case events.Contradicted:
 				s.markPossiblyExecuted(ev.EffectID)
 			default:
@@ -74,7 +79,7 @@ func (s *sendChecker) markPossiblyExecuted(id events.EffectID) {
 
 // checkClaim checks that no other attempt of the step may have taken effect. The only exception is
 // a step that was lost completely in a restore, because the service deduplicates that step by its
-// idempotency key.
+// idempotency key, or else an operator has accepted the risk.
 func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.identifyStep(id)] {
@@ -86,7 +91,7 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 		if s.known[first] {
 			t.Fatalf("%s is claimed although attempt %s of its step may have happened", id, other)
 		}
-		if b.IdempotencyKey != lost.IdempotencyKey || b.Operation != "charge" {
+		if b.IdempotencyKey != lost.IdempotencyKey || b.Operation != "charge" && !slices.Contains(s.allowed, b.Operation) {
 			t.Fatalf("%s is claimed, and the service cannot recognize it as the lost attempt %s", id, other)
 		}
 		s.resent++
@@ -104,6 +109,7 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 // forgetLostEffects forgets the effects that are no longer in the log.
 func (s *sendChecker) forgetLostEffects(log []events.Stored) {
 	clear(s.known)
+	s.allowed = nil
 	for _, entry := range log {
 		for _, ev := range entry.Events {
 			s.known[ev.EffectID] = true
