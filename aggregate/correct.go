@@ -66,7 +66,7 @@ func (c Correct) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.RevisionMismatch, "statement", fmt.Sprintf("the statement is for correction %d, but the effect's next "+
 			"correction is number %d; read the effect again, and sign a new statement if you still need the correction", statement.Number, n+1))
 	}
-	if refusal := e.CheckUnchanged(c.UnchangedSince); refusal != nil {
+	if refusal := t.s.CheckUnchanged(e.ID, c.UnchangedSince); refusal != nil {
 		return refusal
 	}
 	if refusal := c.checkCost(e); refusal != nil {

@@ -27,11 +27,15 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if e.State == wire.StateSettled && !completable && e.isConsistentWith(result) {
 		return c.replyToRepeat(t, e, result)
 	}
-	if refusal := e.CheckUnchanged(c.UnchangedSince); refusal != nil {
+	if refusal := t.s.CheckUnchanged(e.ID, c.UnchangedSince); refusal != nil {
 		return refusal
 	}
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
+	}
+	if a := e.Running(); a != nil && a.Method == events.MethodResubmitSameKey && c.Outcome != events.OutcomeSucceeded {
+		return wire.NewError(wire.AttemptInProgress, "a resubmission is on its way to the service, and may still perform the action; "+
+			"wait until it has ended, and then check the service's records again")
 	}
 	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
 	if refusal != nil {
@@ -65,12 +69,19 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 
 // CheckUnchanged refuses an operator's decision if the effect has an event after the position at
 // which it was reviewed. Such an event can be a resubmission or new evidence, and a decision that
-// ignored it could release the business key of a payment that was made. A zero position passes.
-func (e *Effect) CheckUnchanged(since events.Position) *wire.Error {
-	if since.IsZero() || !since.Less(e.Position) {
-		return nil
+// ignored it could release the business key of a payment that was made. A position beyond the end of
+// the log is refused too, because the review may be of history that was lost. A zero position passes.
+func (s *State) CheckUnchanged(id events.EffectID, since events.Position) *wire.Error {
+	var last events.Position
+	if e := s.Effect(id); e != nil {
+		last = e.Position
+	} else if u, ok := s.unapplied.Get(string(id)); ok {
+		last = u.Raised
 	}
-	return wire.StaleReview()
+	if !since.IsZero() && (since.Less(last) || s.head.Last.Less(since)) {
+		return wire.StaleReview()
+	}
+	return nil
 }
 
 // checkValues checks the cost and the provider reference that the operator states.

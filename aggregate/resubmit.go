@@ -27,6 +27,9 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 	case events.ReasonDuplicate:
 		return wire.FieldError(wire.DuplicateEffect, "method", "another effect with the same business key may have happened, or "+
 			"has been approved in place of this one"+instead)
+	case events.ReasonHistoryMissing:
+		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the effect is older than a gap in the ledger's history, in "+
+			"which another effect may have replaced it"+instead)
 	default:
 		refusal := RefusalError(reason)
 		return wire.FieldError(refusal.Code, "method", refusal.Message+instead)

@@ -48,6 +48,10 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 	if s.isForbidden(authorized, at) || s.isApprovalRevoked(authorized, at) {
 		return events.ReasonPolicyDenied
 	}
+	// The missing history may have settled the effect, and then performed its action under a new step.
+	if kind == byResubmission && s.precedesGap(e) {
+		return events.ReasonHistoryMissing
+	}
 	// A contradiction ends an unclaimed attempt at once, but cannot end one that is already unknown.
 	if kind == byResubmission && e.Prepared.Binding.Retry != nil && s.isContradicted(s.step(e.causalRecord())) {
 		return events.ReasonContradicted

@@ -95,6 +95,46 @@ func TestContradictedStepIsNotResubmitted(t *testing.T) {
 	w.wantResubmission(second, wire.Revoked)
 }
 
+// In the lost history, the effect was settled as not having happened, and paid under a new step.
+func TestEffectBeforeGapIsNotResubmitted(t *testing.T) {
+	w := newBillFixture(t)
+	id := w.lose(w.mustDo(w.newBillCommand(rehearsal.Producer, billHoldsKeyForever, 5)))
+	w.wantResubmission(id, "")
+	backup := len(w.Entries)
+	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+	w.submitAndClaim(billHoldsKeyForever)
+	w.Restore(backup)
+	w.wantResubmission(id, wire.ReconciliationUnsupported)
+	w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: []events.OperationName{"bill"}}})
+	w.wantResubmission(id, wire.ReconciliationUnsupported)
+	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodQuery))
+}
+
+// The service's records say nothing about a request that is still on its way.
+func TestOnlySuccessIsSettledDuringResubmission(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.lose(w.submit())
+	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+	for _, outcome := range []events.Outcome{events.OutcomeNoEffect, events.OutcomeFailed, events.OutcomePartial} {
+		wantRefusal(t, w.Do(w.Settle(rehearsal.Operator, id, outcome)), wire.AttemptInProgress)
+	}
+	w.mustDo(w.End(id, events.OutcomeUnknown, false))
+	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+}
+
+func TestReviewOfLostHistoryIsStale(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.lose(w.submit())
+	backup := len(w.Entries)
+	for range 5 {
+		w.Restart()
+	}
+	settle := w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)
+	settle.UnchangedSince = w.view(id).Position
+	w.Restore(backup)
+	wantRefusal(t, w.Do(settle), wire.RevisionMismatch)
+}
+
 func TestNewestKeyGovernsEveryVersion(t *testing.T) {
 	w := newBillFixture(t)
 	bill := func() aggregate.Prepare { return w.newBillCommand(rehearsal.Producer, billHasNoKey, 5) }

@@ -17,7 +17,8 @@ type Unapplied struct {
 	RunID     events.RunID         `json:"run_id"`
 	CausalID  events.CausalID      `json:"causal_id"`
 	wire.Unapplied
-	Open bool `json:"open,omitzero"` // no operator has acknowledged the warning yet
+	Open   bool            `json:"open,omitzero"` // no operator has acknowledged the warning yet
+	Raised events.Position `json:"raised"`        // position of the latest evidence
 	// Seen contains the fingerprints of the most recent evidence.
 	Seen []events.Digest `json:"seen"`
 }
@@ -95,6 +96,7 @@ func (s *State) foldUnapplied(ev *events.Event, pos events.Position) {
 		next.Unapplied = wire.Unapplied{Cause: d.Cause, Since: ev.Time}
 	}
 	if next.Open = raises; raises {
+		next.Raised = pos
 		next.Seen = append(slices.Clip(next.Seen[max(0, len(next.Seen)+1-maxSeenFingerprints):]), d.Fingerprint)
 	}
 	if c := s.Causal(ev.Tenant, ev.RunID, ev.CausalID); raises && c != nil && c.ReleasedKey != "" {

@@ -74,6 +74,19 @@ func TestAuditDetectsForcedResubmission(t *testing.T) {
 			p.do(p.Approve(rehearsal.Approver, p.do(rehearsal.Prepare(rehearsal.Producer, "payout", `{"amount":100,"invoice":"a"}`, "run", "again"))))
 			return p.forceResubmission(id)
 		}},
+		{"history is missing", audit.RetryUnfounded, "older than a gap", func(p *payouts) (*tamperedLog, events.Position) {
+			id := lose(p)
+			p.Restore(len(p.Entries))
+			return p.forceResubmission(id)
+		}},
+		{"an operator ignores it", audit.OutcomeUnfounded, "on its way", func(p *payouts) (*tamperedLog, events.Position) {
+			id := lose(p)
+			p.do(p.Start(rehearsal.Operator, id, events.MethodQuery))
+			p.do(p.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+			d := p.tamper()
+			editEvent(d, id, func(_ *event, s *events.ReconcileStarted) { s.Method = events.MethodResubmitSameKey })
+			return d, position(findEvent[events.Settled](d, id, 0))
+		}},
 		{"its key is outdated", audit.DuplicateBusinessKey, "newest version", func(p *payouts) (*tamperedLog, events.Position) {
 			id := lose(p)
 			p.register(2, "unique: {key: 'invoice/${payload.invoice}'}\n")

@@ -104,6 +104,8 @@ type effectRecord struct {
 	Refused events.Reason `json:"refused,omitzero"`
 	// Resubmitted is the start of the latest resubmission that may have reached the service, or zero.
 	Resubmitted events.Instant `json:"resubmitted,omitzero"`
+	// Overtaken is set if the effect was settled while a resubmission was on its way.
+	Overtaken bool `json:"overtaken,omitzero"`
 	// method and start of the latest reconciliation attempt
 	Method  events.Method  `json:"method,omitzero"`
 	Started events.Instant `json:"started,omitzero"`

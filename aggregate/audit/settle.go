@@ -22,6 +22,8 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 		a.checkEndReason(ev, e, d.Reason)
 	case d.Reason == events.ReasonOperatorEstablished:
 		a.checkOperatorSettlement(ev, e, d)
+		a.check(ruleTransitions, a.head.Format < 4 || !e.Overtaken || d.Outcome == events.OutcomeSucceeded, OutcomeUnfounded,
+			"an operator settled the effect without success while a resubmission was on its way")
 	}
 	a.checkSettlementReason(e, d)
 	a.checkSettlementEvidence(e, d)
@@ -247,6 +249,8 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.checkResubmittedKey(e)
 	a.check(ruleTransitions, a.head.Format < 4 || !a.isStepContradicted(e), RetryUnfounded, "the effect was resubmitted after new evidence "+
 		"had contradicted an earlier attempt of its step")
+	a.check(ruleTransitions, a.head.Format < 4 || e.Gaps == a.head.Gaps, RetryUnfounded, "the effect was resubmitted, although it is "+
+		"older than a gap in the ledger's history")
 	a.checkQuorums(e, e.Permit)
 	a.check(ruleAuthority, a.authorizationEndReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")
 	_, tasks := a.books.taskWithAncestors(e.Tenant, e.Prepared.Binding.TaskID)
@@ -268,7 +272,7 @@ func (a *Audit) checkAttemptEnded(e *effectRecord, d events.ReconcileEnded) {
 		"that is not running")
 	e.Running, e.Conclusive = "", ""
 	if e.Method == events.MethodResubmitSameKey && !d.Unanswered {
-		e.Resubmitted = e.Started
+		e.Resubmitted, e.Overtaken = e.Started, d.Result == events.AttemptSuperseded
 	}
 	if d.Result == events.AttemptConclusive {
 		e.Conclusive, e.Concluded = d.AttemptID, matchedRule{}

@@ -63,6 +63,15 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	return f
 }
 
+// InFormat adjusts the forecast of a settlement to the ledger's log format. Before format 4, the
+// result of a job returns nothing that was charged for it.
+func (f Forecast) InFormat(format int) Forecast {
+	if format < 4 && !IsFree(f.Before) {
+		f.After = f.Before
+	}
+	return f
+}
+
 // ForecastCorrection returns the forecast for correcting the cost of a settled effect.
 func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Forecast {
 	f := Forecast{Before: Charged(x), After: Charged(x), NeedsSignature: true}

@@ -152,11 +152,13 @@ func (v *userRequest) handleAction() {
 	v.showPage("results", page{Title: d.Label, Here: "/effects", Body: newResultsPage(d.Label, d.Verb, v.applyBulkAction(d, body.Items, form))})
 }
 
-// perform sends an action's request. An acknowledgement closes every open contradiction, so it is
-// not sent if the page may have lacked one.
+// perform sends an action's request. An acknowledgement closes every open contradiction and warning,
+// so it is not sent if the page may have lacked one.
 func (v *userRequest) perform(d *action, id events.EffectID, form url.Values) (*wire.Effect, *wire.Error) {
-	if stale := v.checkUnchanged(id); stale != nil && d.Verb == wire.EffectAcknowledge && v.state().Effect(id).OpenContradictions() > 0 {
-		return nil, stale
+	if stale := v.checkUnchanged(id); stale != nil && d.Verb == wire.EffectAcknowledge {
+		if x, refusal := v.getEffect(id); refusal == nil && (x.ContradictionsOpen > 0 || x.Unapplied != nil) {
+			return nil, stale
+		}
 	}
 	return call[*wire.Effect](v, d.Verb, d.request(id, form))
 }

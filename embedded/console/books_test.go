@@ -254,11 +254,13 @@ func TestStaleReviewIsRefused(t *testing.T) {
 	o.assertPage(pathOf(declined), "Open contradiction", "!Closed contradiction")
 
 	lost := w.payOut("b", "2", http.StatusBadGateway)
-	page = o.review(lost, "settle", "outcome", "no_effect")
+	opened := parseHiddenFields(o.mustGetPage(pathOf(lost)), `action="`+pathOf(lost)+`/settle"`).Get("reviewed")
+	page = o.review(lost, "settle", "outcome", "no_effect", "reviewed", opened)
 	if _, err := w.clientAs("operator").Reconcile(t.Context(), wire.ReconcileRequest{EffectID: lost.EffectID, Method: events.MethodResubmitSameKey}); err != nil {
 		t.Fatal(err)
 	}
 	w.assertText(o.confirm(lost, "settle", page), "", stale)
+	w.assertText(o.review(lost, "settle", "outcome", "no_effect", "reviewed", opened), "", stale)
 
 	page = o.review(lost, "settle", "outcome", "no_effect")
 	w.assertText(o.confirm(lost, "settle", page), "", "The outcome is recorded")

@@ -29,8 +29,10 @@ type review struct {
 }
 
 func (v *userRequest) newReview(x *wire.Effect, action string, forecast words.Forecast) review {
+	// The operator decided from the effect's page, so the confirmation keeps that page's position.
+	reviewed := cmp.Or(v.r.PostForm.Get(reviewedField), x.Position.String())
 	r := review{Effect: x, Action: "/effects/" + url.PathEscape(string(x.EffectID)) + "/" + action, Forecast: forecast,
-		Fields: append(listFields(v.r.PostForm), queryParam{reviewedField, x.Position.String()}), Evidence: parseEvidence(v.r.PostForm)}
+		Fields: append(listFields(v.r.PostForm), queryParam{reviewedField, reviewed}), Evidence: parseEvidence(v.r.PostForm)}
 	label, before := "Reserved → charged", displayCost(x)
 	if x.State == wire.StateSettled {
 		label = "Charged"
@@ -45,12 +47,10 @@ func (v *userRequest) newReview(x *wire.Effect, action string, forecast words.Fo
 const reviewedField = "reviewed"
 
 // checkUnchanged refuses a form if this node has a later event of the effect than the form's page had.
+// The user must be allowed to see the effect.
 func (v *userRequest) checkUnchanged(id events.EffectID) *wire.Error {
 	reviewed, _ := events.ParsePosition(v.r.PostForm.Get(reviewedField)) // forms before 0.4.0 have none
-	if e := v.state().Effect(id); e != nil && e.Tenant == v.who.Tenant {
-		return e.CheckUnchanged(reviewed)
-	}
-	return nil
+	return v.state().CheckUnchanged(id, reviewed)
 }
 
 // unchangedSince returns the position with which the ledger refuses a stale confirmation. Before log
@@ -137,6 +137,11 @@ func (v *userRequest) loadReviewedEffect(verb wire.Verb) (*wire.Effect, events.A
 	x, refusal := v.getEffect(events.EffectID(v.r.PathValue("id")))
 	if refusal != nil {
 		v.renderRefusal(refusal)
+		return nil, nil
+	}
+	// The ledger checks a confirmation itself, because it may be a repeat.
+	if stale := v.checkUnchanged(x.EffectID); stale != nil && !v.r.PostForm.Has("sure") {
+		v.returnToEffect(x.EffectID, false, describeRefusal(v.units, stale))
 		return nil, nil
 	}
 	cost, err := parseReviewForm(x, v.r.PostForm, v.units)

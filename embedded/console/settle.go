@@ -84,7 +84,7 @@ func (p settlePage) ChargesFullFailure() bool {
 }
 
 func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) settlePage {
-	p := settlePage{review: v.newReview(x, "settle", words.ForecastSettlement(x, r.Outcome, r.Cost)), Request: r}
+	p := settlePage{review: v.newReview(x, "settle", words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(v.state().Format())), Request: r}
 	if !p.Forecast.NeedsSignature {
 		return p
 	}

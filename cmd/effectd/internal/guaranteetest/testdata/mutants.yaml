@@ -216,6 +216,20 @@ replaced effect is resubmitted:
   new: 'false'
   test: aggregate.TestReplacedEffectIsNotResubmitted
 
+resubmitted after a gap:
+  guarantee: A resubmission needs everything that a claim needs
+  file: aggregate/sendcheck.go
+  old: kind == byResubmission && s.precedesGap(e)
+  new: 'false'
+  test: aggregate.TestEffectBeforeGapIsNotResubmitted
+
+settled during a resubmission:
+  guarantee: An operator cannot record that an effect failed or did not happen
+  file: aggregate/operator.go
+  old: c.Outcome != events.OutcomeSucceeded
+  new: c.Outcome == events.OutcomeUnknown
+  test: aggregate.TestOnlySuccessIsSettledDuringResubmission
+
 webhook proves any outcome:
   guarantee: A webhook is evidence only with
   file: aggregate/webhook.go
