@@ -50,6 +50,7 @@ func TestRestoreLargeLedger(t *testing.T) {
 		effects = 500
 	}
 	l := startBackedUpLedger(t, "limits: {profile: service}\n"+longFailoverTimeoutConfig)
+	effectd(t, "task", "amend", "shop", "-b", fmt.Sprint("effects=", effects), "--data", l.dir).want(t, 0)
 	producer := filepath.Join(t.TempDir(), "producer.nk")
 	if err := os.Rename(filepath.Join(l.dir, "keys", "producer.nk"), producer); err != nil {
 		t.Fatal(err)
