@@ -100,7 +100,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 // fetchOffer fetches the pending effect and the statement that the approver must sign. It returns a
 // nil offer if the same decision has already been recorded.
 func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*approvalOffer, error) {
-	id, err := ref.resolveID(e.ctx, l)
+	id, err := ref.resolveLatest(e.ctx, l)
 	if err != nil {
 		return nil, err
 	}

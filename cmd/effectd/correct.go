@@ -57,7 +57,11 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		return clierr.Hint(wire.NewError(wire.Unsupported, "corrections require log format 4"), "once every node is running this "+
 			"version, run effectd ledger upgrade")
 	}
-	x, err := l.Get(e.ctx, c.buildGetRequest())
+	id, err := c.resolveLatest(e.ctx, l)
+	if err != nil {
+		return err
+	}
+	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
 		return err
 	}

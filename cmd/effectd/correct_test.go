@@ -170,6 +170,17 @@ func TestSettlePromptRefusesStaleReview(t *testing.T) {
 	if _, err := io.WriteString(answers, "yes\n"); err != nil {
 		t.Fatal(err)
 	}
-	cmdResult{code: prompt.wait(t), err: prompt.errs.String()}.want(t, 1).wantStderr(t, "has changed since it was reviewed")
+	cmdResult{code: prompt.wait(t), err: prompt.errs.String()}.want(t, 1).wantStderr(t, "has changed since it was reviewed", "effectd history "+lost)
 	b.wantSpent(5000)
+}
+
+func TestStepNameSelectsLatestAttemptForChanges(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	b.pay("s", "a", 429)
+	latest := b.pay("s", "a", 500, "--retry")
+	step := []string{"--run-id", "r", "--step", "s", "--yes"}
+	b.do(append(withEvidence("1", "settle", "--outcome", "succeeded"), step...)...).want(t, 0).wantStdout(t, latest)
+	b.do(append(withEvidence("2", "correct", "--cost", "usd_cents=3000"), step...)...).want(t, 0).wantStdout(t, latest)
+	b.wantSpent(3000)
 }

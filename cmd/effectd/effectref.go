@@ -42,6 +42,19 @@ func (ref *effectRef) resolveID(ctx context.Context, l *client.Client) (events.E
 	return x.EffectID, err
 }
 
+// resolveLatest is like [effectRef.resolveID] for a command that changes the effect. The name of a
+// step then selects its latest attempt, because the earlier ones have ended without effect.
+func (ref *effectRef) resolveLatest(ctx context.Context, l *client.Client) (events.EffectID, error) {
+	if ref.Effect != "" {
+		return ref.resolveID(ctx, l)
+	}
+	x, err := l.Get(ctx, ref.buildGetRequest())
+	if x.RetryNumber == 0 && x.LatestAttempt != "" {
+		return x.LatestAttempt, err
+	}
+	return x.EffectID, err
+}
+
 // idempotencyKeyPrefix is the prefix of every idempotency key.
 const idempotencyKeyPrefix = "ek_"
 

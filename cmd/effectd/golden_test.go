@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/demo"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -137,7 +138,8 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 		"statement": func(p *page) { printStatement(p, newGoldenStatement(), newGoldenPendingApproval(), goldenNow) },
 		"settlement": func(p *page) {
 			printSettlement(p, &policy.Settlement{V: 1, LedgerID: "01JNB8", EffectID: "01JNB8QZ2M6T7W6Q3Z5X9K4C1D", BindingDigest: "ab12", Outcome: events.OutcomeNoEffect,
-				EvidenceSHA256: "cd34", Operator: "main/operator", IssuedAt: goldenInstant(0)}, newUnknownGoldenEffect(), events.Raw(`{"reference":"2026-03/17","source":"the bank's statement","who":"`+"\u202e"+`Anna"}`))
+				EvidenceSHA256: "cd34", Operator: "main/operator", IssuedAt: goldenInstant(0)}, newUnknownGoldenEffect(), events.Raw(`{"reference":"2026-03/17","source":"the bank's statement","who":"`+"\u202e"+`Anna"}`),
+				words.ForecastSettlement(newUnknownGoldenEffect(), events.OutcomeNoEffect, nil))
 		},
 		"history":    func(p *page) { printTimeline(p, newGoldenTimeline()) },
 		"task":       func(p *page) { printTask(p, task, goldenNow) },

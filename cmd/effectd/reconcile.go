@@ -46,7 +46,7 @@ func (c *reconcileCmd) Run(e *env) error {
 		if c.All {
 			return c.reconcileAll(ctx, e, l)
 		}
-		id, err := c.resolveID(ctx, l)
+		id, err := c.resolveLatest(ctx, l)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ type revokeCmd struct {
 // Run implements the command.
 func (c *revokeCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.resolveID(ctx, l)
+		id, err := c.resolveLatest(ctx, l)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 
@@ -48,7 +49,13 @@ func (c *settleCmd) Validate() error {
 
 // Run implements the command.
 func (c *settleCmd) Run(e *env) error {
-	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.settle(e, who, l) })
+	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error {
+		err := c.settle(e, who, l)
+		if refusal := (*wire.Error)(nil); errors.As(err, &refusal) && refusal.Code == wire.RevisionMismatch {
+			return clierr.Hint(err, "before you decide again, see what has changed: effectd history EFFECT")
+		}
+		return err
+	})
 }
 
 // settle sends the settlement request to the ledger. The operator must sign a settlement that
@@ -66,7 +73,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 	if err != nil {
 		return err
 	}
-	id, err := c.resolveID(e.ctx, l)
+	id, err := c.resolveLatest(e.ctx, l)
 	if err != nil {
 		return err
 	}
@@ -74,8 +81,8 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 	// An operator who may settle but not observe can still send an unsigned settlement.
 	x, unseen := l.Get(e.ctx, wire.GetRequest{EffectID: id})
 	var wasReviewed bool
-	switch {
-	case c.Sign || words.ForecastSettlement(&x, request.Outcome, request.Cost).NeedsSignature:
+	switch f := words.ForecastSettlement(&x, request.Outcome, request.Cost); {
+	case c.Sign || f.NeedsSignature:
 		if unseen != nil {
 			return unseen
 		}
@@ -84,7 +91,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 		}
 		wasReviewed = !c.Yes
 	case unseen == nil && !e.json:
-		e.notePage(func(p *page) { printSettlementForecast(p, &x, request.Outcome, request.Cost) })
+		e.notePage(func(p *page) { printSettlementForecast(p, &x, request.Outcome, request.Cost, f) })
 		if isOpen(&x) {
 			if err := (yesFlag{c.Yes}).ask(e, "Record this outcome?", func(*page) {}); err != nil {
 				return err
@@ -164,7 +171,8 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire
 	if len(r.Cost) > 0 {
 		s.Cost = &r.Cost
 	}
-	if err := e.confirm(c.Yes, func(p *page) { printSettlement(p, &s, x, r.Evidence) }); err != nil {
+	f := words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(status.Format)
+	if err := e.confirm(c.Yes, func(p *page) { printSettlement(p, &s, x, r.Evidence, f) }); err != nil {
 		return err
 	}
 	signed, err := who.Sign(s.Text())
@@ -177,11 +185,11 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire
 
 // printSettlement prints the statement to sign, the settlement's impact on the budget, and every
 // field of the evidence.
-func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence events.Raw) {
+func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence events.Raw, f words.Forecast) {
 	did := map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed", events.OutcomePartial: "partially succeeded",
 		events.OutcomeNoEffect: "had no effect"}
 	p.field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
-	printSettlementForecast(p, x, s.Outcome, *cmp.Or(s.Cost, new(events.Amounts)))
+	printSettlementForecast(p, x, s.Outcome, *cmp.Or(s.Cost, new(events.Amounts)), f)
 	p.field("reference", s.ProviderRef)
 	p.field("evidence", display.Fields(evidence))
 	p.field("effect", string(s.EffectID))
@@ -193,8 +201,7 @@ func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence eve
 // printSettlementForecast prints what a settlement charges, and what happens to the business key.
 // It prints nothing unless x is unknown or an unfinished job, because any other effect already has
 // its final outcome.
-func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, stated events.Amounts) {
-	f := words.ForecastSettlement(x, outcome, stated)
+func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, stated events.Amounts, f words.Forecast) {
 	switch {
 	case x.Means == events.MeansAccepted && x.Completion == nil:
 		p.field("charges", p.cost(f.After)+" in total, instead of "+p.cost(f.Before)+" for the accepted job")
