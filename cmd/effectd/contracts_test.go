@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -265,9 +266,10 @@ func (s *idempotentService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// executeOnce executes a request unless its idempotency key has already been seen.
+// executeOnce executes a request unless its idempotency key has already been seen. A request
+// without a key, such as a DELETE, is always new.
 func (s *idempotentService) executeOnce(r *http.Request, body []byte) (int, map[string]any) {
-	key := r.Header.Get("Idempotency-Key")
+	key := cmp.Or(r.Header.Get("Idempotency-Key"), fmt.Sprint("none-", len(s.responses)))
 	if known, ok := s.responses[key]; ok {
 		s.repeats++
 		if !bytes.Equal(known.request, body) {
