@@ -92,7 +92,7 @@ func lookupUser(h *home.Home, tenant events.Tenant, name events.Principal) (even
 type userRemovePasskeyCmd struct {
 	dataDirFlag
 	Name   string `arg:"" help:"Name of the user."`
-	ID     string `arg:"" optional:"" help:"Passkey ID, or a unique prefix of it. Omit it to list the user's passkeys."`
+	ID     string `arg:"" optional:"" help:"Passkey ID, or a unique prefix of it. Put -- before an ID that begins with a hyphen. Omit the ID to list the user's passkeys."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
 	yesFlag
 }
@@ -156,5 +156,8 @@ func listPasskeys(e *env, who events.Actor, has []events.Passkey) error {
 			p.row(k.ID, formatTime(k.AddedAt, e.now()), k.Origin, cmp.Or(k.InvitedBy, "-"))
 		}
 	})
+	if slices.ContainsFunc(has, func(k events.Passkey) bool { return strings.HasPrefix(k.ID, "-") }) {
+		e.note("an ID that begins with a hyphen looks like a flag; to remove that passkey, end the command with: -- ID")
+	}
 	return nil
 }

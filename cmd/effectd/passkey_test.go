@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
@@ -61,6 +62,18 @@ func TestRequiredSingleSignOnLeavesLocalLink(t *testing.T) {
 	at, _, _ := strings.Cut(effectd(t, "console", "--data", dir).want(t, 0).out, "/sign-in/")
 	effectd(t, "console", "--url", at, "--nkey", filepath.Join(dir, "keys", "operator.nk")).want(t, 1).wantStderr(t, "requires single sign-on")
 	effectd(t, "verify", "--data", dir).want(t, 0)
+}
+
+// One passkey ID in 64 begins with a hyphen.
+func TestPasskeyIDWithHyphenCanBeGiven(t *testing.T) {
+	t.Parallel()
+	var out, errs strings.Builder
+	e := &env{process: testProcess{}, out: &out, err: &errs, now: time.Now}
+	if err := listPasskeys(e, "main/ann", []events.Passkey{{ID: "-AbC"}}); err != nil {
+		t.Fatal(err)
+	}
+	cmdResult{err: errs.String()}.wantStderr(t, "-- ID")
+	effectd(t, "user", "remove-passkey", "approver", "--data", newLedgerDir(t), "--", "-AbC").want(t, 4).wantStderr(t, "effectd serve")
 }
 
 // registerPasskeyOnPhone opens an invitation and registers a passkey, as a browser does.
