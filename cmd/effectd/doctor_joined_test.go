@@ -19,6 +19,7 @@ func TestDoctorExplainsWhyJoinedNodeIsNotReady(t *testing.T) {
 	serve(t, dir, on...)
 	second := filepath.Join(t.TempDir(), "second")
 	effectd(t, append([]string{"join", "--data", second}, on...)...).want(t, 0)
+	appendToFile(t, filepath.Join(second, "effectd.yaml"), longFailoverTimeoutConfig)
 	doctor := func(code int, words ...string) {
 		t.Helper()
 		effectd(t, "doctor", "--data", second).want(t, code).wantStdout(t, words...)
@@ -35,7 +36,7 @@ func TestDoctorExplainsWhyJoinedNodeIsNotReady(t *testing.T) {
 	doctor(0, "the signing key is present", "ready, running on "+url)
 	stopNode(t, node)
 
-	writeFileInDir(t, second, "effectd.yaml", "replicas: 1\ndisk_reserve: 1000TiB\n")
+	writeFileInDir(t, second, "effectd.yaml", singleReplicaConfig+"disk_reserve: 1000TiB\n")
 	serve(t, second, on...)
 	doctor(1, "and disk_reserve is")
 }

@@ -19,21 +19,18 @@ func TestExpiredUserIsRejected(t *testing.T) {
 	node := serve(t, dir)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "--role", "auditor", "--expires", "yesterday", "guest").want(t, 2).wantStderr(t, "--expires")
-	do("user", "add", "--role", "auditor", "--expires", "4s", "guest").want(t, 0)
-	before, err := client.Dial(parseReadyLine(t, node).NATSURL, filepath.Join(dir, "keys", "guest.nk"), "main", "guest")
-	if err != nil {
+	const lifetime = 4 * time.Second
+	began := time.Now()
+	do("user", "add", "--role", "auditor", "--expires", lifetime.String(), "guest").want(t, 0)
+	switch before, err := client.Dial(parseReadyLine(t, node).NATSURL, filepath.Join(dir, "keys", "guest.nk"), "main", "guest"); {
+	case err == nil:
+		defer before.Close()
+		ended := before.Conn().StatusChanged(nats.RECONNECTING, nats.CLOSED)
+		eventually(t, "the existing connection is closed", func() bool { return len(ended) > 0 || !before.Conn().IsConnected() })
+	case time.Since(began) < lifetime: // on a stalled machine, the user may have expired already
 		t.Fatal(err)
 	}
-	defer before.Close()
-	ended := before.Conn().StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	do("user", "list").want(t, 0).wantStdout(t, "EXPIRES")
 	eventually(t, "the user is refused", func() bool { return do("list", "--as", "guest").code != 0 })
-	if before.Conn().IsConnected() {
-		select {
-		case <-ended:
-		case <-time.After(waitTimeout):
-			t.Error("the existing connection stayed open")
-		}
-	}
 	stopNode(t, node)
 }

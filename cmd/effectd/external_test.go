@@ -38,14 +38,16 @@ func requireNATSServer(t *testing.T) string {
 	return file
 }
 
+// longAuthTimeoutConfig raises a server's authentication timeout, because a client can take longer
+// than the default of two seconds on a busy machine.
+const longAuthTimeoutConfig = "\nauthorization { timeout: 60 }\n"
+
 // startNATS starts a standalone NATS server with the given configuration, which normally comes from
 // `effectd nats-config`. It returns the running process and the server's URL.
 func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "effectd.conf")
-	// Raise the authentication timeout, because a client can take longer than the default of two
-	// seconds on a busy machine.
-	config += "\nauthorization { timeout: 60 }\n"
+	config += longAuthTimeoutConfig
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ func startEchoLedger(t *testing.T) (dir, backup string, node *backgroundCmd) {
 	contract := strings.ReplaceAll(echoContract, "URL", service.URL)
 	writeFileInDir(t, dir, "operations/echo.yaml", strings.Replace(contract, "NAME", "echo", 1))
 	writeFileInDir(t, dir, "operations/sealed.yaml", strings.Replace(contract, "NAME", "sealed", 1)+"payload: protected\n")
-	writeFileInDir(t, dir, "effectd.yaml", "backup: "+backup+"\n")
+	writeFileInDir(t, dir, "effectd.yaml", "backup: "+backup+"\nbackup_every: 250ms\n")
 	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
 		return text + `permit (principal in Role::"producer", action == Action::"preview", resource);`
 	})
@@ -108,6 +108,7 @@ func TestAcceptedInputCanBeVerified(t *testing.T) {
 	export := filepath.Join(t.TempDir(), "log.jsonl.zst")
 	do("export", "--out", export).want(t, 0)
 	do("verify", "--head", "latest").want(t, 0)
+	awaitSettledInBackup(t, backup, len(effects)+1)
 	stopNode(t, node)
 	do("verify", "--export", export).want(t, 0)
 	do("verify", "--export", filepath.Join(backup, "log.jsonl")).want(t, 0)

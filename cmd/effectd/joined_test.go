@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -153,7 +153,7 @@ func wantStreamSizes(t *testing.T, url, ledgerKey string, want map[string]int64)
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	js, err := natsconn.JetStream(nc, "")
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

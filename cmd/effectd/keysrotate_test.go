@@ -161,7 +161,7 @@ func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	loads := func(config string) {
 		t.Helper()
 		file := slices.IndexFunc(server.cmd.Args, func(arg string) bool { return strings.HasSuffix(arg, ".conf") })
-		if err := errors.Join(os.WriteFile(server.cmd.Args[file], []byte(config), 0o600), syscall.Kill(server.cmd.Process.Pid, syscall.SIGHUP)); err != nil {
+		if err := errors.Join(os.WriteFile(server.cmd.Args[file], []byte(config+longAuthTimeoutConfig), 0o600), syscall.Kill(server.cmd.Process.Pid, syscall.SIGHUP)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -382,6 +382,7 @@ func TestAcceptLossOnExternalServer(t *testing.T) {
 	former := verifyReceipt(t, dir, forgotten.EffectID)
 	other := filepath.Join(t.TempDir(), "other")
 	effectd(t, "join", "--data", other, "--nats", url, "--nkey", own).want(t, 0)
+	appendToFile(t, filepath.Join(other, "effectd.yaml"), longFailoverTimeoutConfig)
 	standby := serve(t, other, "--nats", url, "--nkey", own)
 	stopNode(t, standby)
 	stopNode(t, node)

@@ -88,6 +88,8 @@ type toolResult struct {
 	mcp.Result
 	text    string
 	isError bool
+	// wasResent means that an earlier call got no reply, and may have created the effect.
+	wasResent bool
 }
 
 // tryCall calls a tool. It returns an error only for a protocol failure.
@@ -109,15 +111,32 @@ func (a *testAgent) tryCall(ctx context.Context, tool string, arguments any) (to
 	return out, err
 }
 
+// unansweredText is part of the result of a call that ended before the ledger replied.
+const unansweredText = "did not reply in time"
+
+// callUntilAnswered is like [testAgent.tryCall]. If the disk is too slow for the ledger to reply
+// within the call's few seconds, it repeats the call, as the result tells an agent to.
+func (a *testAgent) callUntilAnswered(t *testing.T, tool string, arguments any) (out toolResult, err error) {
+	t.Helper()
+	calls := 0
+	eventually(t, "the ledger replies to "+tool, func() bool {
+		calls++
+		out, err = a.tryCall(t.Context(), tool, arguments)
+		return !strings.Contains(out.text, unansweredText)
+	})
+	out.wasResent = calls > 1
+	return out, err
+}
+
 // call calls a tool and waits for the final result. A tool returns after a few seconds even if its
 // effect is still in flight. In that case, the result tells the agent to poll `effect_status`, and
 // call does so. It never retries a call that has failed.
 func (a *testAgent) call(t *testing.T, tool string, arguments any) toolResult {
 	t.Helper()
-	out, err := a.tryCall(t.Context(), tool, arguments)
-	for repeat := out.Repeat; err == nil && out.Code == "" && (out.State == wire.StateAdmitted || out.State == wire.StateDispatched); {
-		out, err = a.tryCall(t.Context(), "effect_status", map[string]any{"effect_id": out.EffectID})
-		out.Repeat = repeat
+	out, err := a.callUntilAnswered(t, tool, arguments)
+	for first := out; err == nil && out.Code == "" && (out.State == wire.StateAdmitted || out.State == wire.StateDispatched); {
+		out, err = a.callUntilAnswered(t, "effect_status", map[string]any{"effect_id": out.EffectID})
+		out.Repeat, out.wasResent = first.Repeat, first.wasResent
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -191,7 +210,7 @@ func TestAgentReceivesEveryKindOfToolResult(t *testing.T) {
 
 	first := a.pay(t, "pay-anna", "anna", 300)
 	t.Run("settled", func(t *testing.T) {
-		if first.isError || first.State != wire.StateSettled || first.Outcome != events.OutcomeSucceeded || first.Repeat || first.Step != "pay-anna" || first.Reference == "" || first.Cost["usd_cents"] != 300 {
+		if first.isError || first.State != wire.StateSettled || first.Outcome != events.OutcomeSucceeded || first.Repeat && !first.wasResent || first.Step != "pay-anna" || first.Reference == "" || first.Cost["usd_cents"] != 300 {
 			t.Errorf("%+v", first)
 		}
 		first.wantText(t, "succeeded", first.Reference, "usd_cents 300", "Remaining budget: usd_cents 1700")
@@ -303,7 +322,7 @@ func TestAgentReceivesEveryKindOfToolResult(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer auditor.Close()
-		js, err := jetstream.New(auditor.Conn())
+		js, err := jetstream.New(auditor.Conn(), jetstream.WithDefaultTimeout(waitTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -369,17 +388,23 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 	service.HoldNext()
 	params := &sdk.CallToolParams{Name: "charge", Arguments: chargeToolArguments("slow", "anna", 100)}
 	params.SetProgressToken("p")
-	began := time.Now()
-	r, err := a.CallTool(t.Context(), params) // returns although the service never responds
-	if err != nil || r.IsError {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	// A stalled machine can make the call miss this deadline, so the elapsed time is checked only
-	// in the soak tier.
-	if took := time.Since(began); tiertest.Pick(false, false, true) && took > mcp.AnswerWithin {
-		t.Errorf("the call returned after %s", took)
-	}
-	if text := r.Content[0].(*sdk.TextContent).Text; !strings.Contains(text, "being sent") || !strings.Contains(text, "effect_status") {
+	var text string
+	// On a slow disk, a call can end before the effect is recorded.
+	eventually(t, "the ledger replies", func() bool {
+		began := time.Now()
+		r, err := a.CallTool(t.Context(), params) // returns although the service never responds
+		if err != nil || r.IsError {
+			t.Fatalf("%+v, %v", r, err)
+		}
+		// A stalled machine can make the call miss this deadline, so the elapsed time is checked
+		// only in the soak tier.
+		if took := time.Since(began); tiertest.Pick(false, false, true) && took > mcp.AnswerWithin {
+			t.Errorf("the call returned after %s", took)
+		}
+		text = r.Content[0].(*sdk.TextContent).Text
+		return !strings.Contains(text, unansweredText)
+	})
+	if !strings.Contains(text, "being sent") || !strings.Contains(text, "effect_status") {
 		t.Error(text)
 	}
 	eventually(t, "progress is reported", func() bool { return len(a.progress) > 0 })

@@ -129,7 +129,7 @@ func (a *testAgent) callWrapped(t *testing.T, tool, arguments string) wrappedRes
 			t.Fatal(err)
 		}
 		// On a stalled machine, the result may only say to call again.
-		if e := out.effect; e.State != wire.StateAdmitted && e.State != wire.StateDispatched && !strings.Contains(out.text, "did not reply in time") {
+		if e := out.effect; e.State != wire.StateAdmitted && e.State != wire.StateDispatched && !strings.Contains(out.text, unansweredText) {
 			return out
 		}
 	}

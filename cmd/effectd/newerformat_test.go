@@ -29,11 +29,11 @@ func appendNewerEntry(t *testing.T, dir string) (seq uint64) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	js, err := jetstream.New(conn)
+	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
-	log, err := eventlog.Attach(t.Context(), js, eventlog.Config{})
+	log, err := eventlog.Attach(t.Context(), js, eventlog.Config{AckWait: waitTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}

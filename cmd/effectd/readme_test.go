@@ -127,6 +127,7 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		}
 		b.text = strings.ReplaceAll(b.text, defaultAPIURL, node.APIURL)
 	}
+	lengthenFailoverTimeout(t, dir, b.text)
 	source, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -182,6 +183,24 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		t.Fatalf("exit code %s, want %s: %v\n%s\n%s", got, want, err, b.text, out)
 	}
 	return nil
+}
+
+var dataFlagPattern = regexp.MustCompile(`--data (\S+)`)
+
+// lengthenFailoverTimeout changes the settings of the node that a command starts on an external
+// server, if it has any yet. With the default timeout, a stall of a few seconds fails a request.
+func lengthenFailoverTimeout(t *testing.T, dir, command string) {
+	t.Helper()
+	if !strings.Contains(command, "effectd serve ") || !strings.Contains(command, " --nats ") {
+		return
+	}
+	data := defaultDataDir
+	if m := dataFlagPattern.FindStringSubmatch(command); m != nil {
+		data = m[1]
+	}
+	if file := filepath.Join(dir, data, "effectd.yaml"); exists(file) && !strings.Contains(readFile(t, file), longFailoverTimeoutConfig) {
+		appendToFile(t, file, "\n"+longFailoverTimeoutConfig)
+	}
 }
 
 // awaitFeed waits until the feed has caught up with the log. This is necessary because the test

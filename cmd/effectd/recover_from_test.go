@@ -49,7 +49,16 @@ func startBackedUpLedger(t *testing.T, settings string) *backedUpLedger {
 	l.node = withRootKey(testRootKey).serve(t, l.dir)
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000000", "--holder", "main/producer", "--data", l.dir).want(t, 0)
 	eventually(t, "the backup has a keyring", func() bool { return exists(filepath.Join(l.backup, "keyring.json")) })
+	awaitTextInFile(t, filepath.Join(l.backup, "log.jsonl"), `"type":"task-opened"`)
 	return l
+}
+
+func awaitTextInFile(t *testing.T, file, want string) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("%s contains %q", file, want), func() bool {
+		text, _ := os.ReadFile(file) // it may not exist yet
+		return strings.Contains(string(text), want)
+	})
 }
 
 // awaitSettledInBackup waits until a backup directory has the settlements of n effects. Stopping the
@@ -57,7 +66,8 @@ func startBackedUpLedger(t *testing.T, settings string) *backedUpLedger {
 func awaitSettledInBackup(t *testing.T, backup string, n int) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("the backup has %d settled effects", n), func() bool {
-		return strings.Count(readFile(t, filepath.Join(backup, "log.jsonl")), `"type":"settled"`) >= n
+		text, _ := os.ReadFile(filepath.Join(backup, "log.jsonl")) // it may not exist yet
+		return strings.Count(string(text), `"type":"settled"`) >= n
 	})
 }
 
@@ -223,6 +233,8 @@ func TestKeyringIsNeverReplacedOrBypassed(t *testing.T) {
 	}
 	effectd(t, "keys", "rotate", "payloads", "--data", l.dir).want(t, 1).wantStderr(t, "keeps using the previous key")
 	hushed := submitHushed(t, l.dir, "hushed")
+	awaitSettledInBackup(t, l.backup, 1)
+	awaitTextInFile(t, filepath.Join(l.backup, "payloads.jsonl"), "\n")
 	stopNode(t, node)
 	if !bytes.Equal(read("keyring.json"), before) || bytes.Contains(read("log.jsonl"), []byte("key-changed")) {
 		t.Fatal("the keyring was replaced or a new key was recorded, want neither with a wrong root key")
@@ -334,6 +346,7 @@ func TestRestoreFromReleasedVersions(t *testing.T) {
 			}
 			do("recover", "--from", backup, "--accept-loss").want(t, 0)
 			do("ledger", "confirm-place", "--take-backup").want(t, 0)
+			appendToFile(t, filepath.Join(fresh, "effectd.yaml"), "\nbackup_every: 50ms\n")
 			node := serve(t, fresh)
 			do(append([]string{"submit", "-t", "office", "--run-id", "monday"}, request...)...).want(t, 0).wantStdout(t, "succeeded", "repeat")
 			if usage := decodeJSON[wire.UsageReply](t, do("ledger", "usage", "--json").want(t, 0)); usage.Payloads.Count != 1 {
@@ -342,12 +355,11 @@ func TestRestoreFromReleasedVersions(t *testing.T) {
 			if exists(filepath.Join(dir, "archive")) {
 				do("archive", "run", "--keep", "0s").want(t, 0)
 			}
+			// The confirmation shows that the restored ledger has taken the backup over.
+			awaitTextInFile(t, filepath.Join(backup, "log.jsonl"), `"confirmed":`)
 			stopNode(t, node)
 			do("verify").want(t, 0)
 			effectd(t, "verify", "--from", backup).want(t, 0)
-			if !strings.Contains(readFile(t, filepath.Join(backup, "log.jsonl")), `"confirmed":`) {
-				t.Error("the backup lacks the confirmation, want the restored ledger to have taken it over")
-			}
 		})
 	}
 }

@@ -30,12 +30,12 @@ func startMirror(t *testing.T, dir string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nc, err := nats.Connect(url, login)
+	nc, err := nats.Connect(url, login, nats.Timeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}

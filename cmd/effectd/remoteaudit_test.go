@@ -112,7 +112,7 @@ func TestAuditorDetectsForgedLogRead(t *testing.T) {
 		body, _ := json.Marshal(wire.LogPage{Items: all[min(int(r.From-1), len(all)):min(int(r.From), len(all))]})
 		m.Respond(body)
 	})
-	if err != nil || conn.Flush() != nil {
+	if err != nil || conn.FlushTimeout(waitTimeout) != nil {
 		t.Fatalf("subscribing: %v", err)
 	}
 	var honest, altered, rechained []events.Raw

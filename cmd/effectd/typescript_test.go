@@ -258,8 +258,13 @@ func TestTypeScriptClientReconnectsAfterKeyRotation(t *testing.T) {
 	_, _ = io.WriteString(in, "60000\n")
 	says("unknown_effect")
 	effectd(t, "user", "remove", "producer", "--data", dir).want(t, 0)
-	_, _ = io.WriteString(in, "5000\n")
-	says("no longer accepts the key of main/producer")
+	eventually(t, "the client reports the rejected key", func() bool {
+		_, _ = io.WriteString(in, "500\n")
+		if !lines.Scan() {
+			t.Fatalf("the client exited, want it to report the rejected key\n%s", &errs)
+		}
+		return strings.Contains(lines.Text(), "no longer accepts the key of main/producer")
+	})
 }
 
 // Each payment is sent at most once, even if the client retries it while the node is killed and

@@ -27,7 +27,7 @@ func follow(ctx context.Context, next uint64) error {
 	if err != nil {
 		return err
 	}
-	nc, err := nats.Connect(os.Getenv("NATS_URL"), key, nats.CustomInboxPrefix("_INBOX.main.auditor"))
+	nc, err := nats.Connect(os.Getenv("NATS_URL"), key, nats.CustomInboxPrefix("_INBOX.main.auditor"), nats.Timeout(time.Minute))
 	if err != nil {
 		return err
 	}

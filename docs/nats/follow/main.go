@@ -43,7 +43,7 @@ var state = struct {
 func main() {
 	key, err := nats.NkeyOptionFromSeed("effectd-data/keys/producer.nk")
 	check(err)
-	nc, err := nats.Connect(os.Getenv("NATS_URL"), key, nats.CustomInboxPrefix("_INBOX.main.producer"))
+	nc, err := nats.Connect(os.Getenv("NATS_URL"), key, nats.CustomInboxPrefix("_INBOX.main.producer"), nats.Timeout(time.Minute))
 	check(err)
 	if stored, err := os.ReadFile("state.json"); !errors.Is(err, fs.ErrNotExist) {
 		check(errors.Join(err, json.Unmarshal(stored, &state)))
