@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"cmp"
-	"cmp"
 	"fmt"
 	"io"
 	"net/http"
