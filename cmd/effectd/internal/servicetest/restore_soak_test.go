@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -144,6 +145,9 @@ func TestRestoreOfLargeLedgerFromMinIO(t *testing.T) {
 	l.kill()
 	check(t, os.RemoveAll(l.dir))
 
+	// The peak memory of a child process is at least its parent's, so reset that.
+	debug.FreeOSMemory()
+	check(t, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0))
 	n := l.newEmptyNode()
 	for _, command := range [][]string{
 		{"recover", "--from", backupURL, "--accept-loss"},
