@@ -99,7 +99,7 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 	}
 	now := testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: s.statedCost(r)}
 	if s.Format() >= 4 {
-		all = append(all, s.earlierTestimony(e, r).valueDifferences(now, e.followsClaim())...)
+		all = append(all, s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())...)
 	}
 	for _, c := range e.Contradicted {
 		switch {
@@ -108,12 +108,12 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 			return nil
 		case len(c.Differs) == 0:
 			if c.Evidence.Source == SourceWebhook && r.Evidence.Source == SourceWebhook &&
-				(s.Format() < 4 || len(namedTestimony(c, e).valueDifferences(now, e.followsClaim())) == 0) {
+				(s.Format() < 4 || len(namedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0) {
 				return nil
 			}
 		case c.ProviderRef == "" && c.Evidence.Source != sourceOperator && e.isDeniedBy(r):
 			// The earlier contradiction may have been about another request. This one names the payment.
-		case len(testimony{c.Outcome, c.Means == events.MeansAccepted, c.ProviderRef, c.StatedCost, e.Prepared.Binding.MaxCost}.valueDifferences(now, e.followsClaim())) == 0:
+		case len(testimony{c.Outcome, c.Means == events.MeansAccepted, c.ProviderRef, c.StatedCost, e.Prepared.Binding.MaxCost}.valueDifferences(now, e.hasEarlierRequest())) == 0:
 			return nil
 		}
 	}
@@ -161,10 +161,11 @@ func (e *Effect) isDeniedBy(r Result) bool {
 		e.finalOutcome() == events.OutcomeSucceeded && !isZeroCost(e.currentCost())
 }
 
-// followsClaim reports whether an earlier attempt of e's step was claimed.
-func (e *Effect) followsClaim() bool {
+// hasEarlierRequest reports whether e's step may have sent more than one request, because an earlier
+// attempt was claimed or e was resubmitted.
+func (e *Effect) hasEarlierRequest() bool {
 	r := e.Prepared.Binding.Retry
-	return r != nil && r.FirstClaimAt != 0
+	return r != nil && r.FirstClaimAt != 0 || e.wasResubmitted()
 }
 
 // recordContradiction compares new evidence with the evidence for a settled effect, and records it
@@ -249,16 +250,23 @@ func (e *Effect) hasOtherSuccess() bool {
 // hasUnfinishedJob reports whether a job may still be running. The job can be the effect's own, or
 // one that is known only from a contradiction.
 func (e *Effect) hasUnfinishedJob() bool {
-	for i, job := range e.Contradicted {
-		isFinished := slices.Equal(job.Differs, []events.Difference{events.DiffersInCost}) // it is the effect's own job
-		for j, c := range e.Contradicted {
-			isFinished = isFinished || c.Means != events.MeansAccepted && (j > i || c.ProviderRef != "" && c.ProviderRef == job.ProviderRef)
-		}
-		if job.Means == events.MeansAccepted && !isFinished {
-			return true
+	reports := func(accepted bool, reference string) bool {
+		return reference != "" && slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
+			return c.ProviderRef == reference && (c.Means == events.MeansAccepted) == accepted
+		})
+	}
+	var running []string // the jobs that have no result under their own reference
+	for _, c := range e.Contradicted {
+		isAccepted, isOwnJob := c.Means == events.MeansAccepted, slices.Equal(c.Differs, []events.Difference{events.DiffersInCost})
+		switch {
+		case reports(!isAccepted, c.ProviderRef):
+		case !isAccepted: // a result under another reference finishes only one job
+			running = running[min(1, len(running)):]
+		case !isOwnJob && !slices.Contains(running, c.ProviderRef):
+			running = append(running, c.ProviderRef)
 		}
 	}
-	return e.Accepted()
+	return len(running) > 0 || e.Accepted()
 }
 
 // OpenContradictions returns the number of the effect's contradictions that no operator has closed.

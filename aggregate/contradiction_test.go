@@ -308,6 +308,41 @@ func TestCorrectionMovesTheKey(t *testing.T) {
 	}
 }
 
+func TestKeyIsHeldUntilEveryJobHasAResult(t *testing.T) {
+	w := newBillFixture(t)
+	id := w.submitAndClaim(billHoldsKeyForever)
+	w.report(id, events.OutcomeNoEffect, "", -1)
+	for _, job := range []string{"job_1", "job_2"} {
+		accepted := w.Report(id, events.OutcomeSucceeded, nil)
+		accepted.Result.Means, accepted.Result.ProviderRef = events.MeansAccepted, job
+		w.mustDo(accepted)
+	}
+	for _, result := range []string{"job_2", "the_charge_of_job_1"} {
+		wantRefusal(t, w.Do(w.Correct(rehearsal.Operator, id, usdCents(0), true)), wire.IllegalTransition)
+		w.report(id, events.OutcomeFailed, result, 0)
+	}
+	w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(0), true))
+}
+
+// The resubmission was declined, but the first request started a job.
+func TestJobOfFirstRequestContradictsDeclinedResubmission(t *testing.T) {
+	w := retryFixture{rehearsal.New(), t}
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  key: request.json.key
+  rules: [{when: request.json.pending, outcome: succeeded, means: accepted}]
+`)})
+	id := w.lose(w.submit())
+	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+	declined := w.End(id, events.OutcomeFailed, false)
+	declined.Result.ProviderRef, declined.Result.Cost = "declined", usdCents(0)
+	w.mustDo(declined)
+	w.mustDo(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansAccepted, ProviderRef: "job_1"}})
+	w.wantAdvice(id, wire.AdviceAskOperator)
+	checkAuditAndDigest(t, w.World)
+}
+
 func TestChargingForNoEffectEndsTheStep(t *testing.T) {
 	w := newRetryFixture(t)
 	first, second := w.addRateLimitedAttempt(), w.submit()

@@ -164,9 +164,10 @@ const Never events.Instant = math.MaxInt64
 // effects for the operation, because the service could execute a request twice.
 //
 // If the service does not guarantee deduplication, Recognized returns the start of the gap. It does
-// the same if the operation uses business keys, because the keys that were acquired during the gap
-// are lost. There is no cutoff, and the result is [Never], for a ledger without a gap and for an
-// operation that the owner has allowed. From log format 4, a read-only version has none either.
+// the same if the operation uses business keys or relies on earlier effects, because the keys and
+// contradictions of the gap are lost. There is no cutoff, and the result is [Never], for a ledger
+// without a gap and for an operation that the owner has allowed. From log format 4, a read-only
+// version has none either.
 func (s *State) Recognized(c *operation.Contract) events.Instant {
 	return s.deduplicatedUntil(s.head.Gap, c, Never)
 }
@@ -192,7 +193,8 @@ func (s *State) deduplicatedUntil(g *Gap, c *operation.Contract, requested event
 	until := Never
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
-		if i := c.Idempotency; s.keyContract(c).Unique == nil && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
+		usesLostRecords := s.keyContract(c).Unique != nil || c.ReliesOnReferences()
+		if i := c.Idempotency; !usesLostRecords && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
 			// Allow for the duration of a send and for clock skew.
 			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0))
 		}

@@ -33,9 +33,9 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
 	}
-	if a := e.Running(); a != nil && a.Method == events.MethodResubmitSameKey && c.Outcome != events.OutcomeSucceeded {
-		return wire.NewError(wire.AttemptInProgress, "a resubmission is on its way to the service, and may still perform the action; "+
-			"wait until it has ended, and then check the service's records again")
+	if a := t.s.resubmissionUnderway(e, t.in.At); a != nil && c.Outcome != events.OutcomeSucceeded {
+		return wire.NewError(wire.AttemptInProgress, "a resubmission may be on its way to the service until "+a.Deadline.String()+
+			", and can still perform the action; check the service's records again once it has ended")
 	}
 	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
 	if refusal != nil {
@@ -165,11 +165,20 @@ func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect,
 		}
 		return nil
 	}
-	_, err := policy.VerifySettlement(*c.Signed, t.signingKeys(user, *c.Signed), policy.Settlement{V: events.Format, LedgerID: t.s.head.LedgerID,
+	statement, err := policy.VerifySettlement(*c.Signed, t.signingKeys(user, *c.Signed), policy.Settlement{V: events.Format, LedgerID: t.s.head.LedgerID,
 		EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Outcome: c.Outcome, EvidenceSHA256: evidence,
 		Operator: c.Actor(), IssuedAt: t.in.At, Cost: &c.Cost, ProviderRef: c.ProviderRef})
 	if err != nil {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
+	}
+	return t.s.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)
+}
+
+// checkReviewedAfterGap refuses a reviewed statement that is older than the latest restore. Its
+// position refers to the lost history, so it cannot be compared with the positions of this log.
+func (s *State) checkReviewedAfterGap(reviewed events.Position, issued events.Instant) *wire.Error {
+	if !reviewed.IsZero() && s.head.Gap != nil && issued < s.head.Gap.Since {
+		return wire.StaleReview()
 	}
 	return nil
 }

@@ -217,6 +217,10 @@ func (s *State) sendCutoffTime(e *Effect) (over events.Instant, known bool) {
 		}
 		over = max(over, ended)
 	}
+	// The missing history may contain a resubmission, for as long as the service retains the key.
+	if op := s.contract(&e.Prepared.Binding); s.precedesGap(e) && op != nil && op.Contract.Supports()["resubmit_same_key"] {
+		over = max(over, e.Claim.IdempotencyUntil)
+	}
 	return over, true
 }
 

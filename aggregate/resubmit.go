@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -59,6 +61,19 @@ func checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instan
 		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation's secrets have changed since the effect was sent")
 	case deadline.Add(resubmitMargin) >= e.Claim.IdempotencyUntil:
 		return wire.FieldError(wire.IdempotencyWindowExpired, "method", "the idempotency key may have expired at the service")
+	}
+	return nil
+}
+
+// resubmissionUnderway returns a resubmission of the unknown effect e whose request may still be
+// open, or nil. The ledger can interrupt an attempt, but cannot recall its request.
+func (s *State) resubmissionUnderway(e *Effect, at events.Instant) *Attempt {
+	for i, a := range slices.Backward(e.Attempts) {
+		isInterrupted := a.Evidence != nil && a.Evidence.Source == "ledger"
+		if e.State == wire.StateUnknown && a.Method == events.MethodResubmitSameKey &&
+			(a.Result == "" || isInterrupted && at < a.Deadline && !s.hasIncarnationEnded(a.Dispatcher)) {
+			return &e.Attempts[i]
+		}
 	}
 	return nil
 }

@@ -122,6 +122,48 @@ func TestOnlySuccessIsSettledDuringResubmission(t *testing.T) {
 	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
 }
 
+func TestInterruptedResubmissionIsAwaited(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.lose(w.submit())
+	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+	w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
+	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
+	if w.State.Effect(id).Running() != nil {
+		t.Fatal("the attempt is running, want it to be interrupted")
+	}
+	wantRefusal(t, w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)), wire.AttemptInProgress)
+	w.Tick(aggregate.DefaultAttemptDeadline)
+	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+}
+
+// The lost history may have resubmitted the effect just before the query.
+func TestNotFoundAfterGapWaitsForKeyToExpire(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.lose(w.submit())
+	w.Restore(len(w.Entries))
+	for wait, want := range []wire.State{wire.StateUnknown, wire.StateSettled} {
+		w.Tick(time.Hour + time.Duration(wait)*24*time.Hour)
+		w.mustDo(w.Start(rehearsal.Operator, id, events.MethodQuery))
+		w.mustDo(w.End(id, events.OutcomeUnknown, true))
+		if got := w.State.Effect(id).State; got != want {
+			t.Fatalf("after %d days, the effect is %s, want %s", wait, got, want)
+		}
+	}
+}
+
+// The lost history may have contradicted the payment that a refund relies on.
+func TestConditionsBlockOperationAfterGap(t *testing.T) {
+	w := newRetryFixture(t)
+	withoutKey := strings.Replace(rehearsal.Refund().Text, `unique: {key: "${payload.charge}"}`, "", 1)
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(withoutKey)})
+	w.mustDo(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	paid := w.mustDo(w.Report(w.mustDo(w.Claim(w.submit())), events.OutcomeSucceeded, nil))
+	w.Restore(len(w.Entries))
+	wantRefusal(t, w.Do(rehearsal.SubmitRefund(paid, 1, "first")), wire.Unsupported)
+	w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: []events.OperationName{"refund"}}})
+	w.mustDo(rehearsal.SubmitRefund(paid, 1, "first"))
+}
+
 func TestReviewOfLostHistoryIsStale(t *testing.T) {
 	w := newRetryFixture(t)
 	id := w.lose(w.submit())
@@ -132,7 +174,10 @@ func TestReviewOfLostHistoryIsStale(t *testing.T) {
 	settle := w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)
 	settle.UnchangedSince = w.view(id).Position
 	w.Restore(backup)
-	wantRefusal(t, w.Do(settle), wire.RevisionMismatch)
+	for range 10 { // the log grows past the reviewed position
+		wantRefusal(t, w.Do(settle), wire.RevisionMismatch)
+		w.Restart()
+	}
 }
 
 func TestNewestKeyGovernsEveryVersion(t *testing.T) {

@@ -50,7 +50,7 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 // started, before a retry or a resubmission. Such a result must not complete e's job, because a
 // failure would release the business key while that job is still running.
 func (s *State) concernsOtherJob(e *Effect, r Result) bool {
-	return s.Format() >= 4 && (e.followsClaim() || e.wasResubmitted()) && r.ProviderRef != "" && e.ProviderRef() != "" && r.ProviderRef != e.ProviderRef()
+	return s.Format() >= 4 && e.hasEarlierRequest() && r.ProviderRef != "" && e.ProviderRef() != "" && r.ProviderRef != e.ProviderRef()
 }
 
 // MayHaveBeenSent reports whether the effect has been claimed for sending, or might have been

@@ -76,14 +76,14 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	// A job's acceptance can arrive after its result, with its own reference and an estimated cost.
 	isLateAcceptance := accepted && was.Means != events.MeansAccepted && was.Outcome != events.OutcomeNoEffect
 	isReordered := isLateAcceptance && (d.Evidence.Source == aggregate.SourceWebhook || was.Evidence.Source == aggregate.SourceWebhook)
-	isRetry := e.Prepared.Binding.Retry != nil && e.Prepared.Binding.Retry.FirstClaimAt != 0
+	wasSentAgain := e.Prepared.Binding.Retry != nil && e.Prepared.Binding.Retry.FirstClaimAt != 0 || e.Resubmitted != 0
 	var want []events.Difference
 	// Evidence that denies a success which a contradiction proved may differ from that contradiction.
 	isReversal := d.Outcome != events.OutcomeSucceeded && slices.Contains(e.ProvenRefs, d.ProviderRef) && slices.Contains(d.Differs, events.DiffersInOutcome)
 	if d.Outcome != outcome && !isReordered || isReversal {
 		want = append(want, events.DiffersInOutcome)
 	}
-	if ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (isRetry || !isLateAcceptance) {
+	if ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (wasSentAgain || !isLateAcceptance) {
 		want = append(want, events.DiffersInProviderRef)
 	}
 	// An amount that the earlier event does not record as stated may have been stated in an older

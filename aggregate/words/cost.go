@@ -32,6 +32,8 @@ type Forecast struct {
 	// has no key.
 	Key            string
 	NeedsSignature bool
+	// Caution names a later request that the operator's evidence must cover, or is empty.
+	Caution string
 }
 
 const keyReleased = "is released, unless another effect also holds it"
@@ -40,6 +42,12 @@ const keyReleased = "is released, unless another effect also holds it"
 // job. `stated` is the cost that the operator states, if any.
 func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Amounts) Forecast {
 	f := Forecast{Before: Charged(x), After: events.Amounts{}, NeedsSignature: outcome == events.OutcomeNoEffect}
+	for _, a := range x.Attempts {
+		if a.Method == events.MethodResubmitSameKey && !a.Unanswered && outcome != events.OutcomeSucceeded {
+			f.Caution = "the effect was resubmitted with the deadline " + a.Deadline.Time().UTC().Format("2006-01-02 15:04:05 UTC") +
+				", so earlier evidence does not prove this outcome"
+		}
+	}
 	for u, n := range stated {
 		f.NeedsSignature = f.NeedsSignature || n < max(x.MaxCost[u], f.Before[u])
 	}

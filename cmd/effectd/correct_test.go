@@ -174,13 +174,15 @@ func TestSettlePromptRefusesStaleReview(t *testing.T) {
 	b.wantSpent(5000)
 }
 
-func TestStepNameSelectsLatestAttemptForChanges(t *testing.T) {
+func TestNameOfRetriedStepIsNotGuessed(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, "", "")
-	b.pay("s", "a", 429)
+	first := b.pay("s", "a", 429)
 	latest := b.pay("s", "a", 500, "--retry")
-	step := []string{"--run-id", "r", "--step", "s", "--yes"}
-	b.do(append(withEvidence("1", "settle", "--outcome", "succeeded"), step...)...).want(t, 0).wantStdout(t, latest)
-	b.do(append(withEvidence("2", "correct", "--cost", "usd_cents=3000"), step...)...).want(t, 0).wantStdout(t, latest)
-	b.wantSpent(3000)
+	for _, command := range [][]string{withEvidence("1", "settle", "--outcome", "succeeded"), withEvidence("2", "correct", "--cost", "usd_cents=3000"),
+		{"acknowledge", "--reason", "seen"}} {
+		b.do(append(command, "--run-id", "r", "--step", "s")...).want(t, 2).wantStderr(t, first, latest)
+	}
+	b.wantSpent(0)
+	b.do("revoke", "--run-id", "r", "--step", "s", "--reason", "stop").want(t, int(exitUnknown)).wantStderr(t, "too_late", latest)
 }

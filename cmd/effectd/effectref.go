@@ -42,17 +42,35 @@ func (ref *effectRef) resolveID(ctx context.Context, l *client.Client) (events.E
 	return x.EffectID, err
 }
 
-// resolveLatest is like [effectRef.resolveID] for a command that changes the effect. The name of a
-// step then selects its latest attempt, because the earlier ones have ended without effect.
-func (ref *effectRef) resolveLatest(ctx context.Context, l *client.Client) (events.EffectID, error) {
+// resolveAttempts returns the ID of the named effect, and the ID of the attempt that is current. They
+// differ only for the name of a step that has been retried.
+func (ref *effectRef) resolveAttempts(ctx context.Context, l *client.Client) (named, latest events.EffectID, err error) {
 	if ref.Effect != "" {
-		return ref.resolveID(ctx, l)
+		named, err = ref.resolveID(ctx, l)
+		return named, named, err
 	}
 	x, err := l.Get(ctx, ref.buildGetRequest())
 	if x.RetryNumber == 0 && x.LatestAttempt != "" {
-		return x.LatestAttempt, err
+		return x.EffectID, x.LatestAttempt, err
 	}
-	return x.EffectID, err
+	return x.EffectID, x.EffectID, err
+}
+
+// resolveLatest is for a command that decides how a step goes on, which concerns its latest attempt.
+func (ref *effectRef) resolveLatest(ctx context.Context, l *client.Client) (events.EffectID, error) {
+	_, latest, err := ref.resolveAttempts(ctx, l)
+	return latest, err
+}
+
+// resolveOnly is for a command that records evidence, which can concern any attempt. It refuses the
+// name of a step that has several.
+func (ref *effectRef) resolveOnly(ctx context.Context, l *client.Client) (events.EffectID, error) {
+	first, latest, err := ref.resolveAttempts(ctx, l)
+	if err == nil && first != latest {
+		return "", clierr.Usage("the step has been retried, so its name does not identify one effect",
+			"pass an effect ID instead; the first attempt is "+string(first)+", and the latest is "+string(latest))
+	}
+	return first, err
 }
 
 // idempotencyKeyPrefix is the prefix of every idempotency key.

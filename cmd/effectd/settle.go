@@ -73,7 +73,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 	if err != nil {
 		return err
 	}
-	id, err := c.resolveLatest(e.ctx, l)
+	id, err := c.resolveOnly(e.ctx, l)
 	if err != nil {
 		return err
 	}
@@ -218,6 +218,7 @@ func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, st
 	if outcome == events.OutcomeFailed && len(stated) == 0 && !words.IsFree(f.After) {
 		p.field("WARNING", "the failure is charged in full; if it cost nothing, pass --cost UNIT=0, and if nothing happened at all, use --outcome no_effect")
 	}
+	p.field("WARNING", f.Caution)
 	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)
 }

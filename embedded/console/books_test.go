@@ -263,6 +263,7 @@ func TestStaleReviewIsRefused(t *testing.T) {
 	w.assertText(o.review(lost, "settle", "outcome", "no_effect", "reviewed", opened), "", stale)
 
 	page = o.review(lost, "settle", "outcome", "no_effect")
+	w.assertText(page, "", "the effect was resubmitted")
 	w.assertText(o.confirm(lost, "settle", page), "", "The outcome is recorded")
 	w.assertText(o.confirm(lost, "settle", page), "", "already recorded")
 }

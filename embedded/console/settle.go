@@ -42,6 +42,8 @@ func (v *userRequest) handleSettle() {
 		v.rejectForm(x.EffectID, "the effect is not waiting for an outcome")
 	case !slices.Contains(outcomes, r.Outcome):
 		v.rejectForm(x.EffectID, "choose an outcome")
+	case (cost != nil || r.ProviderRef != "") && v.state().Format() < 4:
+		v.rejectForm(x.EffectID, "a cost or a reference requires log format 4; leave them empty, or ask the owner to run effectd ledger upgrade")
 	case r.Outcome == events.OutcomeNoEffect && !words.IsFree(cost):
 		v.rejectForm(x.EffectID, "leave the cost empty if nothing happened")
 	default:
@@ -80,7 +82,8 @@ func (v *userRequest) handleNoEffect() {
 // ChargesFullFailure reports whether the effect is recorded as not having succeeded, at a cost that
 // the operator has not stated.
 func (p settlePage) ChargesFullFailure() bool {
-	return p.Request.Outcome != events.OutcomeSucceeded && p.Request.Cost == nil && !words.IsFree(p.Forecast.After)
+	isFailure := p.Request.Outcome == events.OutcomeFailed || p.Request.Outcome == events.OutcomePartial
+	return isFailure && p.Request.Cost == nil && !words.IsFree(p.Forecast.After)
 }
 
 func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) settlePage {

@@ -88,6 +88,23 @@ func TestOperatorWorkflowInBrowser(t *testing.T) {
 	b.waitForText("The service's reference is")
 }
 
+// A live update does not make a decision look current if its form was opened before the update.
+func TestOpenFormStaysStaleAfterLiveUpdate(t *testing.T) {
+	tiertest.System(t)
+	w := newPayoutFixture(t, nil)
+	lost := w.payOut("a", "1", http.StatusBadGateway)
+	b := openChromium(w.fixture)
+	b.signIn("operator")
+	b.visit(pathOf(lost))
+	b.run(chromedp.Click("#do-settle summary"), chromedp.Click("input[value=no_effect]"), chromedp.SendKeys("[name=source]", "bank"), chromedp.SendKeys("[name=reference]", "7"))
+	if _, err := w.clientAs("operator").Acknowledge(t.Context(), wire.EffectReasonRequest{EffectID: lost.EffectID, Reason: "seen elsewhere"}); err != nil {
+		t.Fatal(err)
+	}
+	b.waitForText("seen elsewhere")
+	b.click("#do-settle button")
+	b.waitForText("has changed since it was reviewed")
+}
+
 // Every page fits on a phone screen without horizontal scrolling, and passes the axe accessibility
 // checks.
 func TestPagesAreAccessible(t *testing.T) {

@@ -52,7 +52,8 @@ async function refresh() {
   }
 }
 
-const typed = "input:not([type=hidden]), select, textarea", kept = ".copy button";
+// An open form keeps the log position that its user saw, so that the node can refuse a stale decision.
+const typed = "input:not([type=hidden]), select, textarea, details[open] input[name=reviewed]", kept = ".copy button";
 
 function show(page) {
   const notice = document.querySelector(".notice"); // the fetched page has no notice, so copy it to keep the merge from reusing its element
