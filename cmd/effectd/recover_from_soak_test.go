@@ -83,7 +83,7 @@ func TestRestoreLargeLedger(t *testing.T) {
 		restore := []string{"recover", "--data", c.data, "--from", l.backup, "--accept-loss", "--nats", c.url}
 		owner.run(t, restore...).wantStderr(t, "effectd nats-config")
 		for _, b := range c.blocks {
-			if _, configure, found := strings.Cut(b.text, "for n in 1 2 3; do"); found && strings.HasPrefix(b.text, "effectd init ") {
+			if _, configure, found := strings.Cut(b.text, "for n in 1 2 3; do"); found && strings.HasPrefix(b.text, "effectd nats-config > ") {
 				docShellBlock{text: "for n in 1 2 3; do" + configure}.run(t, c.dir)
 			}
 		}
