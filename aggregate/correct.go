@@ -73,6 +73,9 @@ func (c Correct) decide(t *draft) *wire.Error {
 	if refusal := c.checkCost(e); refusal != nil {
 		return refusal
 	}
+	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.ReleaseKey {
+		return refusal
+	}
 	d := events.Corrected{Number: n + 1, Cost: statement.Cost, ReleaseKey: c.ReleaseKey, Evidence: evidence,
 		Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey, WebAuthn: signed.WebAuthn}
 	d.Charged, d.Released = costChange(e.totalSpent(), c.Cost)

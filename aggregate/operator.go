@@ -33,9 +33,8 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
 	}
-	if a := t.s.resubmissionUnderway(e, t.in.At); a != nil && c.Outcome != events.OutcomeSucceeded {
-		return wire.NewError(wire.AttemptInProgress, "a resubmission may be on its way to the service until "+a.Deadline.String()+
-			", and can still perform the action; check the service's records again once it has ended")
+	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.Outcome != events.OutcomeSucceeded {
+		return refusal
 	}
 	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
 	if refusal != nil {

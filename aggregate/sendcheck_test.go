@@ -122,6 +122,18 @@ func TestOnlySuccessIsSettledDuringResubmission(t *testing.T) {
 	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
 }
 
+func TestKeyIsNotReleasedDuringResubmission(t *testing.T) {
+	w := newBillFixture(t)
+	id := w.lose(w.mustDo(w.newBillCommand(rehearsal.Producer, billHoldsKeyForever, 5)))
+	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeSucceeded))
+	nothing := usdCents(0)
+	wantRefusal(t, w.Do(w.Correct(rehearsal.Operator, id, nothing, true)), wire.AttemptInProgress)
+	w.mustDo(w.Correct(rehearsal.Operator, id, nothing, false))
+	w.Tick(aggregate.DefaultAttemptDeadline)
+	w.mustDo(w.Correct(rehearsal.Operator, id, nothing, true))
+}
+
 func TestInterruptedResubmissionIsAwaited(t *testing.T) {
 	w := newRetryFixture(t)
 	id := w.lose(w.submit())

@@ -230,6 +230,13 @@ settled during a resubmission:
   new: c.Outcome == events.OutcomeUnknown
   test: aggregate.TestOnlySuccessIsSettledDuringResubmission
 
+key released during a resubmission:
+  guarantee: An operator cannot record that an effect failed or did not happen
+  file: aggregate/correct.go
+  old: refusal != nil && c.ReleaseKey
+  new: refusal != nil && false
+  test: aggregate.TestKeyIsNotReleasedDuringResubmission
+
 webhook proves any outcome:
   guarantee: A webhook is evidence only with
   file: aggregate/webhook.go
