@@ -46,7 +46,8 @@ func (s *step) differs() bool {
 	}
 	// Evidence is never compared with a correction, because it may be a redelivery. A difference that
 	// consists of the corrections alone is therefore the operators' own.
-	return !s.isTolerated && s.booked()-s.corrected != s.taken() && (s.booked() < s.taken() || s.booked() > s.taken() && !s.isDefaulted)
+	agrees := func(booked int64) bool { return booked == s.taken() || booked > s.taken() && s.isDefaulted }
+	return !s.isTolerated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected)
 }
 
 // checkCollection checks that the books do not become final while a job may still fail (invariant
