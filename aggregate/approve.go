@@ -84,7 +84,7 @@ func (t *draft) buildApprovalPermit(e *Effect, c Approve, statement policy.State
 	permit := t.buildPermit(e, t.s.taskWithAncestors(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
 		V: events.Format, Kind: events.AuthorizationApproval, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
 		CedarRequest: request.JSON(), Determining: decision.Determining, Decision: "allow", Errors: t.s.policyErrors(e),
-		Approver: c.Actor(), StatementSHA256: statement.SHA256(), Lifts: statement.Lifts,
+		Approver: c.Actor(), StatementSHA256: statement.SHA256(), Lifts: statement.Lifts.OrZero().OrNil(),
 	})
 	permit.Statement, permit.Signature, permit.PublicKey = c.Signed.Statement, c.Signed.Signature, c.Signed.PublicKey
 	permit.WebAuthn, permit.Batch = c.Signed.WebAuthn, c.Signed.Batch

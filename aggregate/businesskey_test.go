@@ -167,6 +167,17 @@ func TestBusinessKeyIsAcquiredAtAdmission(t *testing.T) {
 	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
 }
 
+// The JSON library omits an empty `lifts`, so a permit with one would have two digests.
+func TestPermitOmitsEmptyLifts(t *testing.T) {
+	w := newBillFixture(t)
+	id := w.mustDo(w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 101))
+	signed := w.Signed(rehearsal.Approver, id, "approve", func(s map[string]any) { s["lifts"] = map[string]any{} })
+	w.mustDo(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed})
+	if lifts := w.State.Effect(id).Permit.Authorization.Lifts; lifts != nil {
+		t.Errorf("the permit lifts %+v, want no such member", lifts)
+	}
+}
+
 func TestDuplicateApprovalIdentifiesOriginal(t *testing.T) {
 	w := newBillFixture(t)
 	early := w.mustDo(w.newBillCommand(rehearsal.Other, billRequiresDuplicateApproval, 101))

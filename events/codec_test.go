@@ -254,6 +254,9 @@ func fillWithRandomValue(t *rapid.T, v reflect.Value) {
 		if rapid.Bool().Draw(t, "present") {
 			v.Set(reflect.New(v.Type().Elem()))
 			fillWithRandomValue(t, v.Elem())
+			if l, ok := v.Interface().(*Lifts); ok && l.IsZero() { // see TestEncoderKeepsEmptyLifts
+				v.SetZero()
+			}
 		}
 	case reflect.Slice:
 		if rapid.Bool().Draw(t, "nil") {

@@ -107,7 +107,7 @@ func newOmitPredicate(t reflect.Type, options string) (absent func(unsafe.Pointe
 	case options == "":
 		return nil, true
 	case options == "omitzero":
-		// the IsZero methods of our types return true only for the zero value
+		// Unlike the library, this keeps a pointer to empty [Lifts], which a stored log can contain.
 		return newZeroPredicate(t), true
 	case options == "omitempty" && kind == reflect.Slice:
 		return func(p unsafe.Pointer) bool { return (*sliceHeader)(p).len == 0 }, t != rawType

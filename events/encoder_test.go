@@ -3,6 +3,7 @@ package events
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/go-json-experiment/json"
@@ -76,6 +77,14 @@ func TestEncoderAgreesWithLibrary(t *testing.T) {
 			t.Fatalf("as a value:\n got %s\nwant %s", got, want)
 		}
 	})
+}
+
+// Version 0.3.0 copied an empty `lifts` from a statement to its permit, whose digest must not change.
+// The JSON library omits the member.
+func TestEncoderKeepsEmptyLifts(t *testing.T) {
+	if got := string(CanonicalOf(&Authorization{Lifts: &Lifts{}})); !strings.Contains(got, `"lifts":{}`) {
+		t.Errorf("got %s, want an empty lifts member", got)
+	}
 }
 
 func TestEncoderHandlesAllFieldKinds(t *testing.T) {

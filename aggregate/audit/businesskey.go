@@ -282,7 +282,7 @@ func (a *Audit) checkPermitOverrides(p *events.Permit) {
 		signed, _ = policy.ParseStatement(p.Statement)
 	}
 	if p.Authorization.Lifts != nil || signed.Lifts != nil {
-		a.check(ruleDigests, p.Authorization.Kind == events.AuthorizationApproval && reflect.DeepEqual(p.Authorization.Lifts, signed.Lifts),
+		a.check(ruleDigests, p.Authorization.Kind == events.AuthorizationApproval && reflect.DeepEqual(p.Authorization.Lifts.OrZero(), signed.Lifts.OrZero()),
 			SignatureInvalid, "the permit and the approver's signed statement override different limits or duplicate checks")
 	}
 }
