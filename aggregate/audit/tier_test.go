@@ -1,5 +1,12 @@
 package audit_test
 
-import "github.com/effectd/effectd/events/tiertest"
+import (
+	"runtime/debug"
 
-func init() { tiertest.Rapid(tiertest.Pick(12, 50, 500)) }
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func init() {
+	tiertest.Rapid(tiertest.Pick(12, 50, 500))
+	debug.SetGCPercent(600) // the random walks allocate much and keep little
+}

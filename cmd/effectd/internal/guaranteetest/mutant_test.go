@@ -125,7 +125,8 @@ func runTest(t *testing.T, test citation, overlay string) (verdict, output strin
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-vet=off", "-count=1", "-failfast", "-tags="+test.tier,
 		"-run=^"+test.name+"$", "./"+test.dir)
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms", "EFFECTD_TEST_SEED=")
+	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms", "EFFECTD_TEST_SEED=",
+		"GOGC=400") // most of the time goes to the compiler, which is faster with more memory
 	if overlay != "" {
 		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
 	}
