@@ -51,9 +51,13 @@ func (a *Audit) Save() ([]byte, error) {
 	for k, t := range a.books {
 		s.Tasks[string(k.tenant)+"\x00"+string(k.id)] = t
 	}
-	text, err := json.Marshal(s)
+	text, err := json.Marshal(s, exactPermits)
 	return text, errors.Join(err, a.Unread())
 }
+
+// exactPermits saves permits as they are in the log. The library would omit an empty `lifts`, which
+// is part of the permit's digest.
+var exactPermits = json.WithMarshalers(json.MarshalFunc(func(p *events.Permit) ([]byte, error) { return events.CanonicalOf(p), nil }))
 
 // Resume restores an audit that was serialized by [Audit.Save]. The `state` argument must be the
 // ledger's state as of the last entry that the saved audit checked. The caller must pass that entry

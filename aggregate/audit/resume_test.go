@@ -145,3 +145,33 @@ func TestNewAuditDetectsDifferentLog(t *testing.T) {
 		}
 	}
 }
+
+// Version 0.3.0 copied an empty `lifts` from a statement to its permit. The member is part of the
+// permit's digest, so a saved audit must keep it.
+func TestResumedAuditKeepsEmptyLifts(t *testing.T) {
+	w := rehearsal.New()
+	w.Batch(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}, aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	id := w.Do(rehearsal.Prepare(rehearsal.Producer, "bill", `{"account":"a","amount":101}`, "run", "step")).EffectID
+	signed := w.Signed(rehearsal.Approver, id, "approve", func(s map[string]any) { s["lifts"] = map[string]any{} })
+	w.Do(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id, Signed: signed})
+	cut := len(w.Entries)
+	w.Do(w.Admit(rehearsal.Producer, id))
+
+	l := newTamperedLogFromStory(&sampleLog{World: w})
+	var sums [2]events.Digest
+	editEvent(l, id, func(_ *event, d *events.Permitted) {
+		d.Permit.Authorization.Lifts = &events.Lifts{}
+		sums = [2]events.Digest{events.DigestOf(&d.Permit), events.DigestOf(&d.Permit.Authorization)}
+	})
+	editEvent(l, id, func(ev *event, d *events.Admitted) {
+		d.Intent.PermitSHA256, d.Intent.AuthorizationSHA256 = sums[0], sums[1]
+		ev.IntentSHA256 = events.DigestOf(&d.Intent)
+	})
+	log := l.rebuildHashChain()
+	if f := runAudit(log).First; f != nil {
+		t.Fatalf("the full audit rejects a valid log: %+v", *f)
+	}
+	if f := saveAndResume(t, log[:cut], log[cut-1:]).First; f != nil {
+		t.Errorf("the resumed audit rejects a valid log: %+v", *f)
+	}
+}
