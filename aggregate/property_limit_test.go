@@ -221,8 +221,8 @@ func (o *limitOracle) taskAncestry(e *oracleEffect) (ids []events.TaskID) {
 }
 
 // usage sums the usage of the effects that share a limit counter with e. It adds the maximum cost
-// of each unsettled effect, and each settled cost for which the `counts` callback returns true.
-func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect, oracleCost) bool) (sum int64) {
+// of each unsettled effect, and the settled costs of each effect for which `counts` returns true.
+func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, counts func(*oracleEffect) bool) (sum int64) {
 	for _, other := range o.effects {
 		if !slices.Contains(o.taskAncestry(other), id) ||
 			l.Per == events.PerResource && normalized(other.prepared.Binding.Resource) != normalized(e.prepared.Binding.Resource) ||
@@ -234,7 +234,7 @@ func (o *limitOracle) usage(id events.TaskID, l oracleLimit, e *oracleEffect, co
 		}
 		counted := int64(0) // a release returns no more than the effect has added
 		for _, cost := range other.costs {
-			if cost.event > l.since && counts(other, cost) {
+			if cost.event > l.since && counts(other) {
 				counted = max(0, counted+cost.amounts[l.Unit])
 			}
 		}
@@ -254,6 +254,14 @@ func (t *oracleTask) inWindow(l oracleLimit, earlier, now events.Instant, bucket
 	return earlier.Time().In(t.zone).Format(layout) == now.Time().In(t.zone).Format(layout)
 }
 
+// isInEarlierZone reports whether an effect was first counted in a calendar window of an earlier time
+// zone. Its later costs belong to that window too.
+func (t *oracleTask) isInEarlierZone(l oracleLimit, e *oracleEffect) bool {
+	return l.Window.IsCalendar() && slices.ContainsFunc(e.costs, func(c oracleCost) bool {
+		return l.since < c.event && c.event < t.zoneSince && c.amounts[l.Unit] > 0
+	})
+}
+
 func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error {
 	for _, id := range o.taskAncestry(e) {
 		task := o.tasks[id]
@@ -261,10 +269,8 @@ func (o *limitOracle) checkAdmission(e *oracleEffect, now events.Instant) error 
 			if e.maxCost(l.Unit) == 0 || e.isLimitLifted(id, l) {
 				continue
 			}
-			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
-				// A cost belongs to a calendar window in the time zone that applied when the cost
-				// was counted, so skip calendar costs from before the last time zone change.
-				return task.inWindow(l, other.admitted, now, 0) && (cost.event > task.zoneSince || !l.Window.IsCalendar())
+			used := o.usage(id, l, e, func(other *oracleEffect) bool {
+				return task.inWindow(l, other.admitted, now, 0) && !task.isInEarlierZone(l, other)
 			})
 			if used > l.Max {
 				return fmt.Errorf("task %s has used %d of the limit %s", id, used, l.TaskLimit)
@@ -283,8 +289,8 @@ func (o *limitOracle) checkRefusal(e *oracleEffect, now events.Instant) error {
 	for _, id := range o.taskAncestry(e) {
 		task := o.tasks[id]
 		for _, l := range task.limits {
-			used := o.usage(id, l, e, func(other *oracleEffect, cost oracleCost) bool {
-				return task.inWindow(l, other.admitted, now, 1) || cost.event < task.zoneSince && l.Window.IsCalendar()
+			used := o.usage(id, l, e, func(other *oracleEffect) bool {
+				return task.inWindow(l, other.admitted, now, 1) || task.isInEarlierZone(l, other)
 			})
 			if want := e.maxCost(l.Unit); want > 0 && !e.isLimitLifted(id, l) && used+want > l.Max {
 				return nil
