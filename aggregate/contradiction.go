@@ -49,6 +49,9 @@ func (s *State) earlierTestimony(e *Effect, r Result) testimony {
 			was.stated[u] = d.Cost[u]
 		}
 	}
+	if r.isFinal() && e.hasCorroboratedJob() && !e.hasEarlierRequest() {
+		was.providerRef = d.ProviderRef // the result of the only job may have its own reference
+	}
 	c := e.Completion
 	if c == nil {
 		return was
@@ -208,23 +211,6 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 	}
 }
 
-// corroborate records the first provider reference for an effect that was settled without one, so
-// that evidence of a second charge can be told from a redelivery.
-func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
-	if t.s.Format() < 4 || r.ProviderRef == "" || e.ProviderRef() != "" || !e.isConsistentWith(r) || !r.isFinal() && e.Settled.Means != events.MeansAccepted {
-		return
-	}
-	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
-	t.emitEffectEvent(e, actor, events.Corroborated{Evidence: r.Evidence, ProviderRef: r.ProviderRef})
-}
-
-func (e *Effect) corroboratedRef() string {
-	if e.Corroborated == nil {
-		return ""
-	}
-	return e.Corroborated.ProviderRef
-}
-
 // isDisputed reports whether the effect's action may have happened in spite of its outcome. Closing
 // an alarm does not end the dispute.
 func (e *Effect) isDisputed() bool {
@@ -248,8 +234,9 @@ func (e *Effect) hasOtherSuccess() bool {
 }
 
 // hasUnfinishedJob reports whether a job may still be running. The job can be the effect's own, or
-// one that is known only from a contradiction.
+// one that is known only from a contradiction or a corroboration.
 func (e *Effect) hasUnfinishedJob() bool {
+	isAwaited := e.hasCorroboratedJob()
 	reports := func(accepted bool, reference string) bool {
 		return reference != "" && slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
 			return c.ProviderRef == reference && (c.Means == events.MeansAccepted) == accepted
@@ -259,6 +246,8 @@ func (e *Effect) hasUnfinishedJob() bool {
 	for _, c := range e.Contradicted {
 		isAccepted, isOwnJob := c.Means == events.MeansAccepted, slices.Equal(c.Differs, []events.Difference{events.DiffersInCost})
 		switch {
+		case isAwaited && !isAccepted && c.Evidence.Source == SourceWebhook && !slices.Contains(c.Differs, events.DiffersInProviderRef):
+			isAwaited = false
 		case reports(!isAccepted, c.ProviderRef):
 		case !isAccepted: // a result under another reference finishes only one job
 			running = running[min(1, len(running)):]
@@ -266,7 +255,7 @@ func (e *Effect) hasUnfinishedJob() bool {
 			running = append(running, c.ProviderRef)
 		}
 	}
-	return len(running) > 0 || e.Accepted()
+	return len(running) > 0 || isAwaited || e.Accepted()
 }
 
 // OpenContradictions returns the number of the effect's contradictions that no operator has closed.

@@ -100,9 +100,12 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 	case c.ReleaseKey && !isZeroCost(total):
 		return wire.FieldError(wire.InvalidRequest, "release_key", "the business key can be released only at a cost of zero in every "+
 			"unit, because the action could otherwise be paid for twice")
-	case c.ReleaseKey && e.hasUnfinishedJob():
+	case c.ReleaseKey && e.Accepted():
 		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has not finished, so the "+
 			"action can still happen; reconcile or settle the job first")
+	case c.ReleaseKey && e.hasUnfinishedJob():
+		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has no recorded result, so "+
+			"the action can still happen; correct the cost without releasing the key, or wait for the service's webhook")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -229,6 +230,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.release(e.Tenant, e.TaskID(), d.Released)
 		s.noteRevision()
 	case events.Corroborated:
+		d.ProviderRef = cmp.Or(d.ProviderRef, e.corroboratedRef())
 		e.Corroborated = &d
 	case events.StepEnded:
 		e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: ev.Time}

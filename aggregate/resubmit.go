@@ -66,14 +66,13 @@ func checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instan
 }
 
 // checkNoResubmissionUnderway refuses an operator's statement that nothing was paid while the request
-// of a resubmission may still be open, unless the service has stated the outcome. The ledger or a
-// settlement can end an attempt, but cannot recall its request.
+// of a resubmission may still be open. The ledger or a settlement can end an attempt, but cannot
+// recall its request.
 func (s *State) checkNoResubmissionUnderway(e *Effect, at events.Instant) *wire.Error {
-	if e.Settled != nil && e.Settled.Evidence.Source != sourceOperator {
-		return nil
-	}
 	for _, a := range slices.Backward(e.Attempts) {
-		isCutShort := a.Result == events.AttemptSuperseded || a.Evidence != nil && a.Evidence.Source == "ledger"
+		// The state of log format 1 does not say who ended an inconclusive attempt.
+		isCutShort := a.Result == events.AttemptSuperseded ||
+			a.Result == events.AttemptInconclusive && (a.Evidence == nil || a.Evidence.Source == "ledger")
 		if a.Method == events.MethodResubmitSameKey && (a.Result == "" || isCutShort && at < a.Deadline && !s.hasIncarnationEnded(a.Dispatcher)) {
 			return wire.NewError(wire.AttemptInProgress, "a resubmission may be on its way to the service until "+a.Deadline.String()+
 				", and can still perform the action; check the service's records again once it has ended")

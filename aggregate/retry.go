@@ -114,7 +114,11 @@ func (s *State) canHaveNextAttempt(p step, e *Effect, at events.Instant) bool {
 // a later attempt. A step's attempts are all on the same side of the gap, because an attempt that
 // precedes the gap is never retried.
 func (s *State) precedesGap(e *Effect) bool {
-	return s.head.Gap != nil && e.PreparedIn.Less(s.head.Gap.Position)
+	began := e.PreparedIn
+	if began.IsZero() && e.Claim != nil { // before log format 3; an effect is never claimed across a gap
+		began = e.Claim.Position
+	}
+	return s.head.Gap != nil && began.Less(s.head.Gap.Position)
 }
 
 // isContradicted reports whether later evidence disputes any attempt of step p.

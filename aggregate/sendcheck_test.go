@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -122,30 +123,59 @@ func TestOnlySuccessIsSettledDuringResubmission(t *testing.T) {
 	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
 }
 
+// A settlement ends the attempt, but cannot recall its request. That holds for an operator's
+// settlement, and for each late result of the original send.
 func TestKeyIsNotReleasedDuringResubmission(t *testing.T) {
-	w := newBillFixture(t)
-	id := w.lose(w.mustDo(w.newBillCommand(rehearsal.Producer, billHoldsKeyForever, 5)))
-	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
-	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeSucceeded))
-	nothing := usdCents(0)
-	wantRefusal(t, w.Do(w.Correct(rehearsal.Operator, id, nothing, true)), wire.AttemptInProgress)
-	w.mustDo(w.Correct(rehearsal.Operator, id, nothing, false))
-	w.Tick(aggregate.DefaultAttemptDeadline)
-	w.mustDo(w.Correct(rehearsal.Operator, id, nothing, true))
+	for _, late := range []events.Outcome{"", events.OutcomeNoEffect, events.OutcomeFailed, events.OutcomeSucceeded} {
+		t.Run("late="+string(late), func(t *testing.T) {
+			w := newBillFixture(t)
+			id := w.submitAndClaim(billHoldsKeyForever)
+			w.Tick(5 * time.Minute)
+			w.mustDo(aggregate.Sweep{Limit: 10})
+			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+			if late == "" {
+				w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeSucceeded))
+			} else {
+				w.mustDo(w.Report(id, late, nil))
+			}
+			nothing := usdCents(0)
+			wantRefusal(t, w.Do(w.Correct(rehearsal.Operator, id, nothing, true)), wire.AttemptInProgress)
+			w.mustDo(w.Correct(rehearsal.Operator, id, nothing, false))
+			w.Tick(aggregate.DefaultAttemptDeadline)
+			w.mustDo(w.Correct(rehearsal.Operator, id, nothing, true))
+		})
+	}
 }
 
 func TestInterruptedResubmissionIsAwaited(t *testing.T) {
-	w := newRetryFixture(t)
-	id := w.lose(w.submit())
-	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
-	w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
-	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
-	if w.State.Effect(id).Running() != nil {
-		t.Fatal("the attempt is running, want it to be interrupted")
+	for format := 1; format <= events.NewestLogFormat; format++ {
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			w := retryFixture{rehearsal.NewInFormat(format), t}
+			id := w.lose(w.mustDo(submitCharge("step")))
+			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+			w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
+			w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
+			if w.State.Effect(id).Running() != nil {
+				t.Fatal("the attempt is running, want it to be interrupted")
+			}
+			wantRefusal(t, w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)), wire.AttemptInProgress)
+			w.Tick(aggregate.DefaultAttemptDeadline)
+			w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+		})
 	}
-	wantRefusal(t, w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)), wire.AttemptInProgress)
-	w.Tick(aggregate.DefaultAttemptDeadline)
-	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+}
+
+func TestGapRestrictsOnlyOlderEffects(t *testing.T) {
+	for format := 2; format <= events.NewestLogFormat; format++ {
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			w := retryFixture{rehearsal.NewInFormat(format), t}
+			older := w.lose(w.mustDo(submitCharge("older")))
+			w.Restore(len(w.Entries))
+			w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: []events.OperationName{"charge"}}})
+			w.wantResubmission(older, wire.ReconciliationUnsupported)
+			w.wantResubmission(w.lose(w.mustDo(submitCharge("newer"))), "")
+		})
+	}
 }
 
 // The lost history may have resubmitted the effect just before the query.

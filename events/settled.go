@@ -21,9 +21,11 @@ type Corrected struct {
 }
 
 // Corroborated records evidence that agrees with a settled effect and is the first to state a
-// provider reference. Later evidence is compared with that reference.
+// provider reference. Later evidence is compared with that reference. After an operator's
+// settlement, the event also records a job's acceptance, and then that job's result.
 type Corroborated struct {
 	Evidence    Evidence `json:"evidence"`
+	Means       Means    `json:"means,omitzero"`
 	ProviderRef string   `json:"provider_ref"`
 }
 

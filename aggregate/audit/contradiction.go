@@ -73,17 +73,19 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	if c := e.Completed; c != nil && !accepted {
 		outcome, ref, stated = c.Outcome, cmp.Or(c.ProviderRef, ref), c.StatedCost
 	}
+	if !accepted && e.AwaitsJob && !e.wasSentAgain() {
+		ref = was.ProviderRef // the result of the only job may have its own reference
+	}
 	// A job's acceptance can arrive after its result, with its own reference and an estimated cost.
 	isLateAcceptance := accepted && was.Means != events.MeansAccepted && was.Outcome != events.OutcomeNoEffect
 	isReordered := isLateAcceptance && (d.Evidence.Source == aggregate.SourceWebhook || was.Evidence.Source == aggregate.SourceWebhook)
-	wasSentAgain := e.Prepared.Binding.Retry != nil && e.Prepared.Binding.Retry.FirstClaimAt != 0 || e.Resubmitted != 0
 	var want []events.Difference
 	// Evidence that denies a success which a contradiction proved may differ from that contradiction.
 	isReversal := d.Outcome != events.OutcomeSucceeded && slices.Contains(e.ProvenRefs, d.ProviderRef) && slices.Contains(d.Differs, events.DiffersInOutcome)
 	if d.Outcome != outcome && !isReordered || isReversal {
 		want = append(want, events.DiffersInOutcome)
 	}
-	if ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (wasSentAgain || !isLateAcceptance) {
+	if ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (e.wasSentAgain() || !isLateAcceptance) {
 		want = append(want, events.DiffersInProviderRef)
 	}
 	// An amount that the earlier event does not record as stated may have been stated in an older
@@ -104,6 +106,11 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 		fmt.Sprintf("the contradiction lists the differences %v, but its evidence differs from the earlier evidence in %v", d.Differs, want))
 }
 
+// wasSentAgain reports whether the effect's step may have sent more than one request.
+func (e *effectRecord) wasSentAgain() bool {
+	return e.Prepared.Binding.Retry != nil && e.Prepared.Binding.Retry.FirstClaimAt != 0 || e.Resubmitted != 0
+}
+
 // provenCost returns what the settlement charged in a unit, together with the completion unless only
 // the acceptance is wanted.
 func (e *effectRecord) provenCost(u events.Unit, acceptance bool) int64 {
@@ -113,7 +120,8 @@ func (e *effectRecord) provenCost(u events.Unit, acceptance bool) int64 {
 	return e.Settled.Cost[u] + e.Completed.Cost[u]
 }
 
-// checkCorroborated checks that agreeing evidence gives the effect its first provider reference.
+// checkCorroborated checks that agreeing evidence gives the effect its first provider reference, or
+// is the acceptance or the result of a job that followed an operator's settlement.
 func (a *Audit) checkCorroborated(e *effectRecord, d events.Corroborated) {
 	if e.Settled == nil {
 		return // already reported as an illegal transition
@@ -122,14 +130,16 @@ func (a *Audit) checkCorroborated(e *effectRecord, d events.Corroborated) {
 	if c := e.Completed; c != nil {
 		known, final = cmp.Or(known, c.ProviderRef), c.Outcome
 	}
-	a.check(ruleTransitions, known == "" && d.ProviderRef != "", IllegalTransition, "the evidence has no provider reference, or the "+
-		"effect already has one")
-	if rule, _, named := a.checkVerdict(e, verdict{evidence: &d.Evidence, providerRef: &d.ProviderRef}); named {
+	isAcceptance := d.Means == events.MeansAccepted
+	opensJob, endsJob := isAcceptance && e.Settled.Evidence.Source == sourceOperator, e.AwaitsJob && !isAcceptance
+	a.check(ruleTransitions, known == "" && d.ProviderRef != "" || opensJob && !e.AwaitsJob || endsJob, IllegalTransition, "the evidence has no provider "+
+		"reference, or the effect already has one")
+	if rule, _, named := a.checkVerdict(e, verdict{evidence: &d.Evidence, means: &d.Means, providerRef: &d.ProviderRef}); named {
 		agrees := rule.Outcome == final
 		if rule.Means == events.MeansAccepted {
-			agrees = e.Settled.Means == events.MeansAccepted
+			agrees = e.Settled.Means == events.MeansAccepted || opensJob && final != events.OutcomeNoEffect
 		}
 		a.check(ruleContracts, agrees, OutcomeUnfounded, "the evidence is recorded as a corroboration, but its rule gives another outcome")
 	}
-	e.Corroborated = d.ProviderRef
+	e.Corroborated, e.AwaitsJob = cmp.Or(d.ProviderRef, e.Corroborated), opensJob
 }

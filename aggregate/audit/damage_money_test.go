@@ -296,7 +296,7 @@ func TestAuditDetectsDroppedEvidence(t *testing.T) {
 			return p.force(system, p.send(p.submit("a"), 201, paidBody), events.Corroborated{ProviderRef: "po_2", Evidence: events.Evidence{Source: "query"}})
 		}},
 		{"a contradiction as a corroboration", audit.OutcomeUnfounded, "another outcome", func(p *payouts) (*tamperedLog, events.Position) {
-			return p.force(system, p.send(p.submit("a"), 400, ""), events.Corroborated{ProviderRef: "po_1", Evidence: events.Evidence{Source: "webhook",
+			return p.force(system, p.send(p.submit("a"), 400, ""), events.Corroborated{Means: events.MeansCompleted, ProviderRef: "po_1", Evidence: events.Evidence{Source: "webhook",
 				Rule: "webhook.rules[0]", Named: events.Raw(`{"cost":{"usd_cents":100},"provider_ref":"po_1"}`)}})
 		}},
 		{"nothing to acknowledge", audit.IllegalTransition, "acknowledged", func(p *payouts) (*tamperedLog, events.Position) {

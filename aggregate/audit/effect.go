@@ -74,6 +74,8 @@ type effectRecord struct {
 	Acked bool `json:"acked,omitzero"`
 	// Corroborated is the provider reference from a corroborated event.
 	Corroborated string `json:"corroborated,omitzero"`
+	// AwaitsJob is true if that event is a job's acceptance after an operator's settlement.
+	AwaitsJob bool `json:"awaits_job,omitzero"`
 	// ProvenRefs are the provider references of the contradictions that proved a success.
 	ProvenRefs []string `json:"proven_refs,omitempty"`
 	// Alarm is true while the effect has an open contradiction.

@@ -58,6 +58,9 @@ func (u Units) Event(ev *events.Event) string {
 	case events.Contradicted:
 		return joinNonEmpty(string(d.Outcome), "differs in "+describeDifferences(d), describeReference(d.ProviderRef), u.describeAmounts("charged", d.Cost))
 	case events.Corroborated:
+		if d.Means == events.MeansAccepted {
+			return joinNonEmpty("by "+d.Evidence.Source, "as an accepted job", describeReference(d.ProviderRef))
+		}
 		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef))
 	case events.Corrected:
 		return u.describeCorrection(ev.Actor, d)

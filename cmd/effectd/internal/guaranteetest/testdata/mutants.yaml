@@ -237,6 +237,13 @@ key released during a resubmission:
   new: refusal != nil && false
   test: aggregate.TestKeyIsNotReleasedDuringResubmission
 
+key released while a job is running:
+  guarantee: A business key cannot be released while an accepted job has no result
+  file: aggregate/contradiction.go
+  old: len(running) > 0 || isAwaited
+  new: len(running) > 0
+  test: aggregate/audit.TestJobAfterOperatorsSettlementKeepsTheKey
+
 webhook proves any outcome:
   guarantee: A webhook is evidence only with
   file: aggregate/webhook.go
