@@ -138,6 +138,51 @@ func TestRestoreWithArchive(t *testing.T) {
 	a.readWholeLog()
 }
 
+// A restore brings back the entries of a lost archive. Giving up the archive must not lose them
+// again: they leave the stream only if their segments can be written again (invariant M11).
+func TestRestoredEntriesOutliveLostArchive(t *testing.T) {
+	for _, c := range []struct {
+		name                 string
+		inObjects, isKeyLost bool
+	}{{name: "directory"}, {name: "objects", inObjects: true}, {name: "signing key lost", isKeyLost: true}} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			var a *archivingFixture
+			loseArchive := func() { must(t, errors.Join(os.RemoveAll(a.archive), os.Mkdir(a.archive, 0o700))) }
+			if c.inObjects {
+				ledger, _, segments := startLedgerWithBuckets(t)
+				a, loseArchive = ledger, segments.Clear
+			} else {
+				a = startArchivingLedger(t, "")
+			}
+			for range 2 {
+				a.sendCharges(1)
+				a.archiveAll()
+			}
+			a.stop()
+			entries := a.exportLog()
+			loseArchive()
+			a.remove("nats")
+			_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: newEntryIterator(entries)})
+			must(t, err)
+			if c.isKeyLost {
+				_, err = a.openHome().RotateHeads()
+				must(t, err)
+			}
+			_, err = embedded.ForgetMark(a.dir, "archive")
+			must(t, err)
+			a.start()
+			a.sendCharges(1)
+			if !c.isKeyLost {
+				a.archiveAll()
+			} else if _, err := a.tryArchive(); err == nil || !strings.Contains(err.Error(), archive.ErrNotReproducible.Error()) {
+				t.Errorf("archive run = %v, want %v", err, archive.ErrNotReproducible)
+			}
+			a.readWholeLog()
+		})
+	}
+}
+
 // With an external NATS server, a node whose anchor is older than the archive cannot confirm that a
 // copy of the log is complete. That node can adopt the log only after another node with an
 // up-to-date anchor has recovered it (invariant M12).

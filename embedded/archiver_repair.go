@@ -49,14 +49,74 @@ func adviseIfLost(err error) error {
 	return err
 }
 
-// verifyBeforePurge verifies the recorded segments whose entries are still in the stream, except
-// for those that an operator has given up.
+// verifyBeforePurge verifies the recorded segments whose entries are still in the stream. If an
+// operator has given up the archive, it first writes the lost ones again. It fails if it cannot,
+// because a purge would then make readable entries unreadable (invariant M11).
 func (a *archiver) verifyBeforePurge(ctx context.Context, newest events.Archived, first uint64) error {
 	err := a.verifyOrRewriteSegments(ctx, newest, first)
 	if forgotten := a.marks.archiveForgotten.Load(); errors.Is(err, os.ErrNotExist) && forgotten >= first {
-		err = a.verifyOrRewriteSegments(ctx, newest, forgotten+1)
+		if first, err = a.reproduceSegments(ctx, newest, first); err != nil {
+			return err
+		}
+		err = a.verifyOrRewriteSegments(ctx, newest, first)
 	}
 	return adviseIfLost(err)
+}
+
+// reproduceSegments writes the lost segments whose entries are all in the stream, which begins at
+// entry `first`. It returns the first entry after any segment that has been purged in part.
+func (a *archiver) reproduceSegments(ctx context.Context, newest events.Archived, first uint64) (uint64, error) {
+	// An `archived` event follows its segment, so the stream has the event of the previous segment.
+	var previous events.Archived
+	for seq := first; previous.Last < newest.Last; {
+		bodies, err := a.log.Bodies(ctx, seq)
+		if err != nil {
+			return 0, err
+		}
+		for _, body := range bodies {
+			segment, found := eventlog.ArchivedIn(body)
+			if !found {
+				continue
+			}
+			if segment.First < first {
+				first = max(first, segment.Last+1)
+			} else if err := a.reproduceIfLost(ctx, previous, segment); err != nil {
+				return 0, fmt.Errorf("write the lost segment of entries %d to %d again: %w", segment.First, segment.Last, err)
+			}
+			previous = segment
+		}
+		seq += uint64(len(bodies))
+	}
+	return first, nil
+}
+
+// reproduceIfLost writes a segment and its manifest from the stream if the manifest is missing.
+func (a *archiver) reproduceIfLost(ctx context.Context, previous, segment events.Archived) error {
+	err := archive.Walk(a.config.Dir, segment, segment.Last, func(*archive.Manifest) error { return nil })
+	if !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	key, successors, err := a.signer(ctx)
+	if err != nil {
+		return err
+	}
+	w, err := archive.NewSegment(a.config.Dir, a.home.LedgerID(), previous)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	w.SetGeneration(a.ledger.State().Head().Generation())
+	if err := a.fillSegment(ctx, w, segment.Last, func([]byte) bool { return true }); err != nil {
+		return err
+	}
+	err = w.Reproduce(ctx, segment, append(a.home.FormerHeadKeys(), key), successors)
+	if errors.Is(err, archive.ErrNotReproducible) {
+		return fmt.Errorf("%w; restore the files from a copy of the archive, or make a node that has their signing key the leader", err)
+	}
+	if err == nil {
+		a.logger.Warn("rewrote a lost archive segment using the entries in the log stream", "first", segment.First, "last", segment.Last)
+	}
+	return err
 }
 
 // rebuildManifests reports whether it has rebuilt any manifest. The caller reports those that are

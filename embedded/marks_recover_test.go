@@ -299,6 +299,7 @@ func TestArchivingResumesAfterRecovery(t *testing.T) {
 	if s, err := a.tryArchive(); err != nil || s.FirstSeq != s.Archived+1 {
 		t.Errorf("archive run = %+v, %v, want the stream to be purged", s, err)
 	}
+	a.readWholeLog()
 }
 
 // A node without the signing key does not believe a manifest that it cannot verify.

@@ -227,7 +227,13 @@ func (w *simWorld) readLog(n *deployedNode) []events.Stored {
 	log, release, err := embedded.OpenLog(w.Context(), n.opts)
 	must(w, err)
 	defer release()
-	return readAll(w, log)
+	last, err := log.Last(w.Context())
+	must(w, err)
+	entries, err := readLogPrefix(w.Context(), log, last)
+	if err != nil {
+		w.failf("%s cannot read the log: %v", n.data.name, err)
+	}
+	return entries
 }
 
 func hasRequest(log []events.Stored, request string) bool {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/objectstore"
 )
@@ -38,6 +39,38 @@ func RebuildManifests(dir string, newest events.Archived, key *checkpoint.Key, s
 		ref, last = trustedManifestRef{m.PreviousFirst, m.PreviousSHA256}, m.First-1
 	}
 	return rebuilt, nil
+}
+
+// ErrNotReproducible indicates that a lost manifest cannot be written again with the digest that
+// the log records, usually because the key that signed it is not available.
+var ErrNotReproducible = errors.New("the manifest cannot be reproduced")
+
+// Reproduce stores a lost segment and its manifest again, after the caller has added the segment's
+// entries. It tries each key with each prefix of the successors. If none results in the recorded
+// digest, it stores nothing and returns [ErrNotReproducible].
+func (w *SegmentWriter) Reproduce(ctx context.Context, recorded events.Archived, keys []*checkpoint.Key, successors []string) error {
+	if err := w.flushFrame(); err != nil {
+		return err
+	}
+	for _, key := range keys {
+		for n := range len(successors) + 1 {
+			m, err := w.signManifest(key, successors[:n])
+			if err != nil {
+				return err
+			}
+			if m.sha256 != recorded.ManifestSHA256 {
+				continue
+			}
+			if err := w.Store(ctx); err != nil {
+				return err
+			}
+			if err := createManifest(w.dir, m); err != nil || w.bucket != nil {
+				return err
+			}
+			return atomicfile.Sync(w.dir)
+		}
+	}
+	return ErrNotReproducible
 }
 
 func createManifest(dir string, m *Manifest) error {

@@ -198,22 +198,30 @@ func (w *SegmentWriter) Store(ctx context.Context) error {
 // Publish signs and writes the manifest of a segment that has been stored, and then reads the
 // manifest back to verify it. It returns an error if another writer has already published a segment
 // that starts at the same entry (invariant S1).
-func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (_ *Manifest, err error) {
+func (w *SegmentWriter) Publish(key *checkpoint.Key, successors []string) (*Manifest, error) {
+	m, err := w.signManifest(key, successors)
+	if err != nil {
+		return nil, err
+	}
+	if w.bucket != nil {
+		err = w.publishObject(m)
+	} else {
+		err = createManifestFile(w.dir, m)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return readManifestWithDigest(w.dir, m.First, m.sha256)
+}
+
+func (w *SegmentWriter) signManifest(key *checkpoint.Key, successors []string) (_ *Manifest, err error) {
 	m := w.manifest
 	m.Successors = successors
 	if m.Signature, err = key.SignDocument(manifestKind, events.DigestOf(&m)); err != nil {
 		return nil, err
 	}
 	m.sha256 = events.DigestBytes(m.encode())
-	if w.bucket != nil {
-		err = w.publishObject(&m)
-	} else {
-		err = createManifestFile(w.dir, &m)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return readManifestWithDigest(w.dir, m.First, m.sha256)
+	return &m, nil
 }
 
 // publishObject writes a manifest, and lists its generation before and after that to find a second
