@@ -35,7 +35,8 @@ func TestChartPods(t *testing.T) {
 type chartLedger struct {
 	*helmRelease
 	source      *testNode // never served
-	service     *relay
+	cards       *cardService
+	service     *relay // in front of cards
 	contract    string
 	backup      string
 	environment map[string]string
@@ -43,7 +44,8 @@ type chartLedger struct {
 
 func newChartLedger(t *testing.T, image containerImage, store apiClient) *chartLedger {
 	release := &helmRelease{kubelet: &kubelet{t: t, image: image, secrets: map[string]map[string]string{}}}
-	l := &chartLedger{helmRelease: release, source: newNode(t, nil), service: newRelay(t, &cardService{}, nil)}
+	l := &chartLedger{helmRelease: release, source: newNode(t, nil), cards: &cardService{}}
+	l.service = newRelay(t, l.cards, nil)
 	l.contract = editContract(t, readBundledContract(t, "card-payment"), cardServiceURL, l.service.url) + "\npayload: protected\n"
 	l.backup = "s3://private/" + t.Name()
 	l.reachable = []string{strings.TrimPrefix(store.base, "http://"), strings.TrimPrefix(l.service.url, "http://")}
@@ -215,7 +217,31 @@ func checkChartWithEmbeddedServer(t *testing.T, l *chartLedger) {
 // A paymentLoad pays new steps until it is stopped.
 type paymentLoad struct {
 	succeeded, unknown atomic.Int64
+	charges            sync.Map // the service's charge ID for each effect that succeeded
 	stop               func()
+}
+
+func (load *paymentLoad) recordSuccess(s client.Settled) {
+	load.charges.Store(s.EffectID, s.ProviderRef)
+	load.succeeded.Add(1)
+}
+
+// checkCharges fails the test unless the service made a separate charge for each payment that
+// succeeded. The totals alone could hide a false success behind an unknown payment.
+func (load *paymentLoad) checkCharges(t *testing.T, service *cardService) {
+	t.Helper()
+	service.mu.Lock()
+	defer service.mu.Unlock()
+	unmatched := map[any]bool{}
+	for _, c := range service.charges {
+		unmatched[c.ID] = true
+	}
+	for effect, id := range load.charges.Range {
+		if !unmatched[id] {
+			t.Errorf("effect %s succeeded with charge %q, want a charge that the service made for it alone", effect, id)
+		}
+		delete(unmatched, id)
+	}
 }
 
 // startLoad fails the test if a payment is refused, or is proven not to have happened.
@@ -228,7 +254,7 @@ func (l *chartLedger) startLoad(c *client.Client) *paymentLoad {
 			for ctx.Err() == nil {
 				result, err := payStep(c, "card-payment", l.source.nextStepName(), 1)
 				if settled, ok := result.(client.Settled); ok && settled.Outcome == events.OutcomeSucceeded {
-					load.succeeded.Add(1)
+					load.recordSuccess(settled)
 				} else if _, ok := result.(client.Unknown); ok {
 					load.unknown.Add(1)
 				} else {
@@ -309,9 +335,11 @@ func checkChartWithNATSCluster(t *testing.T, l *chartLedger) {
 
 	isLargePaymentDenied := func() bool {
 		result, err := payStep(producer, "card-payment", l.source.nextStepName(), 5000)
-		if _, isPaid := result.(client.Settled); isPaid {
-			load.succeeded.Add(1)
+		if settled, ok := result.(client.Settled); ok && settled.Outcome == events.OutcomeSucceeded {
+			load.recordSuccess(settled)
 			return false
+		} else if ok && settled.Outcome == events.OutcomeNoEffect && settled.Reason == events.ReasonPolicyDenied {
+			return false // the policy changed between the admission and the claim, so nothing was sent
 		}
 		check(t, err)
 		if refusal, ok := result.(client.Refused); !ok || refusal.Code != wire.PolicyDenied {
@@ -373,6 +401,7 @@ func checkChartWithNATSCluster(t *testing.T, l *chartLedger) {
 	l.mustPay(producer, "added", "added")
 	load.awaitProgress(t, "the new operation")
 	load.stop()
+	load.checkCharges(t, l.cards)
 	writes, _ := l.service.counts()
 	if least := load.succeeded.Load() + 2; int64(writes) < least || int64(writes) > least+load.unknown.Load() {
 		t.Errorf("the service received %d requests, want %d and at most %d unknown ones", writes, least, load.unknown.Load())
