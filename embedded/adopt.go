@@ -62,7 +62,8 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, incompleteError{f.anchorErr}
 	}
 	if o.Entries = f.extendSourceWithArchive(o.Entries); o.Entries != nil {
-		last, err := f.checkCopy(ctx, o)
+		var last uint64
+		last, err = f.checkCopy(ctx, o)
 		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && hasAnchoredEntry(ctx, js, n, anchored) {
 			return r, ErrAlreadyRestored
 		}
@@ -75,11 +76,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		if err != nil {
 			return r, fmt.Errorf("recover from %s: %w", f.from, err)
 		}
-		defer func() {
-			if err != nil {
-				err = fmt.Errorf("%w: %w", ErrPartlyRestored, err)
-			}
-		}()
+		defer func() { err = markPartlyRestored(err) }()
 	}
 	replicas := n.connections.replicas(n.dir.config)
 	if f.log, err = eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: replicas}, n.dir.config)); err != nil {
@@ -206,7 +203,9 @@ func markRefilled(r *marks.Restore) { r.Refilled = true }
 func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream, isLive bool) error {
 	last, err := rec.log.Last(ctx)
 	for err == nil && rec.last < last {
-		err = rec.checkNextBatch(ctx)
+		if err = rec.checkNextBatch(ctx); err != nil {
+			return fmt.Errorf("check entry %d of %d on the server: %w", rec.last+1, last, err)
+		}
 		rec.node.dir.opts.Progress("recover", rec.last, last)
 	}
 	last, sha := rec.last, rec.sha256

@@ -1,6 +1,8 @@
 package embedded_test
 
 import (
+	"context"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -114,5 +116,35 @@ func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 		if _, err := embedded.Adopt(t.Context(), away.opts); (err == nil) != c.good {
 			t.Errorf("%d of %d entries: %v", len(c.entries), len(all), err)
 		}
+	}
+}
+
+// A restore that is interrupted after the upload has changed the server. Its error must report
+// that, and a second attempt must finish the restore.
+func TestRestoreInterruptedAfterUploadResumes(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	r := startFixture(t, s)
+	r.submit("run", "1")
+	r.stop()
+	entries := r.readStoredLog()
+	x := newExternalServer(t, r.openHome(), t.TempDir())
+	r.writeFile("effectd.yaml", "replicas: 1\n")
+	r.opts.NATSURL, r.opts.NKeyFile = x.server.ClientURL(), x.keyFile
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	o := embedded.RecoverOptions{Options: r.opts, From: "export", Entries: newEntryIterator(entries)}
+	o.Progress = func(string, uint64, uint64) { cancel() } // first called by the check after the upload
+	if _, err := embedded.Recover(ctx, o); !errors.Is(err, embedded.ErrPartlyRestored) || !errors.Is(err, context.Canceled) {
+		t.Fatalf("error = %v, want ErrPartlyRestored and context.Canceled", err)
+	}
+	o.Options = r.opts
+	if _, err := embedded.Recover(t.Context(), o); err != nil {
+		t.Fatalf("resume: %v", err)
+	}
+	got := readAll(t, x.attachLog(r.openHome().LedgerID()))
+	if len(got) != len(entries)+1 || got[len(entries)-1].SHA256 != entries[len(entries)-1].SHA256 {
+		t.Errorf("the server has %d entries, want the copy's %d and the recovery", len(got), len(entries))
 	}
 }

@@ -72,11 +72,7 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil && !errors.Is(err, eventlog.ErrUntrusted) && !errors.Is(err, ErrPartlyRestored) {
-			err = fmt.Errorf("%w: %w", ErrPartlyRestored, err)
-		}
-	}()
+	defer func() { err = markPartlyRestored(err) }()
 	stored, err := log.Last(ctx)
 	if err != nil {
 		return err
@@ -105,6 +101,15 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 		}
 		return nil
 	})
+}
+
+// markPartlyRestored wraps an error that interrupted a restore in [ErrPartlyRestored]. It does not
+// wrap a refusal of the log, which another attempt would only repeat.
+func markPartlyRestored(err error) error {
+	if err == nil || errors.Is(err, eventlog.ErrUntrusted) || errors.Is(err, ErrPartlyRestored) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
 }
 
 func newStreamExistsError(cause error) error {
