@@ -40,6 +40,14 @@ func payMany(t *testing.T, url, key string, count int) {
 	}
 }
 
+// runWithoutDeadline runs a command whose duration depends on the size of the ledger and the speed
+// of the machine. The -timeout flag of go test still detects a hang.
+func (i invocation) runWithoutDeadline(t *testing.T, args ...string) cmdResult {
+	var out, errs syncBuffer
+	code := i.execute(t.Context(), strings.NewReader(i.stdin), &out, &errs, args)
+	return cmdResult{code, out.String(), errs.String()}
+}
+
 // A machine with a large archived ledger is deleted, and is restored from its backup and the root
 // key, to the embedded server and to a new cluster. With -short, the ledger is small.
 func TestRestoreLargeLedger(t *testing.T) {
@@ -56,7 +64,7 @@ func TestRestoreLargeLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	payMany(t, parseReadyLine(t, l.node).NATSURL, producer, effects)
-	effectd(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
+	invocation{}.runWithoutDeadline(t, "archive", "run", "--keep", "0s", "--data", l.dir).want(t, 0)
 	stopNode(t, l.node)
 	if err := os.RemoveAll(l.dir); err != nil {
 		t.Fatal(err)
@@ -65,7 +73,7 @@ func TestRestoreLargeLedger(t *testing.T) {
 	resume := func(t *testing.T, dir string, flags ...string) {
 		supplyChargeSecret(t, dir)
 		node := owner.serve(t, dir, flags...)
-		effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
+		invocation{}.runWithoutDeadline(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
 		payMany(t, parseReadyLine(t, node).NATSURL, producer, effects)
 		if all, again := l.service.Charges(); all != effects || again != 0 {
 			t.Errorf("%d charges and %d repeated sends, want %d and 0", all, again, effects)
@@ -73,7 +81,7 @@ func TestRestoreLargeLedger(t *testing.T) {
 	}
 	t.Run("embedded", func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "new")
-		owner.run(t, "recover", "--data", dir, "--from", l.backup, "--accept-loss").want(t, 0)
+		owner.runWithoutDeadline(t, "recover", "--data", dir, "--from", l.backup, "--accept-loss").want(t, 0)
 		resume(t, dir)
 	})
 	t.Run("cluster", func(t *testing.T) {
@@ -81,7 +89,7 @@ func TestRestoreLargeLedger(t *testing.T) {
 		c := &runbookCluster{T: t, dir: t.TempDir(), url: "nats://127.0.0.1:" + port, blocks: parseShellBlocks(strings.ReplaceAll(readDocPage(t, "runbook.md"), "4222", port))}
 		c.data = filepath.Join(c.dir, "effectd-data")
 		restore := []string{"recover", "--data", c.data, "--from", l.backup, "--accept-loss", "--nats", c.url}
-		owner.run(t, restore...).wantStderr(t, "effectd nats-config")
+		owner.runWithoutDeadline(t, restore...).wantStderr(t, "effectd nats-config")
 		for _, b := range c.blocks {
 			if _, configure, found := strings.Cut(b.text, "for n in 1 2 3; do"); found && strings.HasPrefix(b.text, "effectd nats-config > ") {
 				docShellBlock{text: "for n in 1 2 3; do" + configure}.run(t, c.dir)
@@ -90,7 +98,12 @@ func TestRestoreLargeLedger(t *testing.T) {
 		for i := range c.servers {
 			c.startServer(i)
 		}
-		eventually(t, "the cluster has formed, and the log is restored", func() bool { return owner.run(t, restore...).code == 0 })
+		// Without a source, recover changes nothing, and its hint shows that JetStream has replied.
+		eventually(t, "the cluster has formed", func() bool {
+			r := c.runCommand(append([]string{"recover"}, c.flags()...)...)
+			return strings.Contains(r.err, "pass --accept-loss")
+		})
+		owner.runWithoutDeadline(t, restore...).want(t, 0)
 		resume(t, c.data, c.flags()...)
 	})
 }
