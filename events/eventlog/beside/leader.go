@@ -22,10 +22,18 @@ type Request struct {
 
 // AtLeader reads a message from the stream leader, or returns [jetstream.ErrMsgNotFound]. A direct
 // get cannot prove that a message is missing, because a lagging replica or mirror may serve it.
+//
+// If ctx has no deadline, the default timeout of js applies, because a stream that has no leader
+// never replies.
 func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Request) (*jetstream.RawStreamMsg, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
+	}
+	if _, hasDeadline := ctx.Deadline(); !hasDeadline {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, js.Options().DefaultTimeout)
+		defer cancel()
 	}
 	reply, err := js.Conn().RequestWithContext(ctx, APIPrefix(js.Options())+"STREAM.MSG.GET."+stream, body)
 	if err != nil {
