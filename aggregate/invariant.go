@@ -15,7 +15,7 @@ import (
 // discrepancy. It also verifies that no record of a business key has been lost (invariant A11).
 //
 // Spent amounts are checked only if no effect has been collected, because the costs of collected
-// effects are not available.
+// effects are not available. An account whose excess has saturated stays exhausted, and is exempt.
 func (s *State) Check() []error {
 	var errs []error
 	want := map[string]map[events.Unit]Account{}
@@ -39,7 +39,8 @@ func (s *State) Check() []error {
 	s.EachTask(func(t *Task) bool {
 		for u, got := range t.Accounts {
 			expected := want[taskKey(t.Tenant, t.ID)][u]
-			if got.Reserved != expected.Reserved || got.Unknown != expected.Unknown || !collected && got.Spent != expected.Spent {
+			isSpentKnown := !collected && got.Excess < events.MaxAmount
+			if got.Reserved != expected.Reserved || got.Unknown != expected.Unknown || isSpentKnown && got.Spent != expected.Spent {
 				errs = append(errs, fmt.Errorf("task %s, unit %s: the account is %+v, but the task's effects add up to %+v", t.ID, u, got, expected))
 			}
 			if got.Reserved < 0 || got.Unknown < 0 || got.Unknown > got.Reserved {
