@@ -109,8 +109,9 @@ func (e *Effect) failedWithoutCost() bool {
 }
 
 // isUnprovenAfterResubmission reports whether a late result of the original send settled e as
-// no_effect after e had been resubmitted. That result proves nothing about the resubmission.
+// no_effect, or as failed at no cost, after e had been resubmitted. That result proves nothing about
+// the resubmission.
 func (e *Effect) isUnprovenAfterResubmission() bool {
 	d := e.Settled
-	return d != nil && d.Outcome == events.OutcomeNoEffect && d.Late && d.AttemptID == "" && e.wasResubmitted()
+	return d != nil && d.Late && d.AttemptID == "" && e.wasResubmitted() && isHarmless(d)
 }

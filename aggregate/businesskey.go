@@ -124,6 +124,14 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 	case events.Contradicted:
 		if d.PutsInDoubt() || e.isDisputed() && !old.isDisputed() {
 			s.reacquireKey(e, ev.Time, pos)
+		} else if old.awaitsJob() != e.awaitsJob() {
+			s.updateHolder(e, ev.Time, events.Position{})
+		}
+	case events.Corroborated:
+		if e.awaitsJob() && old.releasesKey() {
+			s.reacquireKey(e, ev.Time, pos)
+		} else if old.awaitsJob() != e.awaitsJob() {
+			s.updateHolder(e, ev.Time, events.Position{})
 		}
 	case events.EvidenceUnapplied:
 		if old.releasesKey() {
@@ -248,7 +256,11 @@ func (e *Effect) releasesKey() bool {
 	case e.Completion != nil:
 		return e.Completion.Outcome == events.OutcomeNoEffect || e.Completion.ZeroCost
 	}
-	d := e.Settled
+	return isHarmless(e.Settled)
+}
+
+// isHarmless reports whether a settlement states that the action had no effect or failed at no cost.
+func isHarmless(d *events.Settled) bool {
 	return d.Outcome == events.OutcomeNoEffect || d.Outcome == events.OutcomeFailed && !d.CostInvalid && isZeroCost(d.Cost)
 }
 
@@ -256,7 +268,7 @@ func (e *Effect) releasesKey() bool {
 // or contradicting evidence.
 func (e *Effect) hasSucceeded() bool {
 	switch {
-	case e.Settled == nil || e.Accepted():
+	case e.Settled == nil || e.Accepted() || e.awaitsJob():
 		return false
 	case slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return c.Outcome == events.OutcomeSucceeded }):
 		return true

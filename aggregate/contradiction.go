@@ -236,17 +236,17 @@ func (e *Effect) hasOtherSuccess() bool {
 // hasUnfinishedJob reports whether a job may still be running. The job can be the effect's own, or
 // one that is known only from a contradiction or a corroboration.
 func (e *Effect) hasUnfinishedJob() bool {
-	isAwaited := e.hasCorroboratedJob()
 	reports := func(accepted bool, reference string) bool {
 		return reference != "" && slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
 			return c.ProviderRef == reference && (c.Means == events.MeansAccepted) == accepted
 		})
 	}
+	isAwaited := e.hasCorroboratedJob()
 	var running []string // the jobs that have no result under their own reference
 	for _, c := range e.Contradicted {
 		isAccepted, isOwnJob := c.Means == events.MeansAccepted, slices.Equal(c.Differs, []events.Difference{events.DiffersInCost})
 		switch {
-		case isAwaited && !isAccepted && c.Evidence.Source == SourceWebhook && !slices.Contains(c.Differs, events.DiffersInProviderRef):
+		case isAwaited && e.endsCorroboratedJob(c):
 			isAwaited = false
 		case reports(!isAccepted, c.ProviderRef):
 		case !isAccepted: // a result under another reference finishes only one job

@@ -187,6 +187,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the business key belongs to another effect again, because new "+
 			"evidence contradicted that effect's recorded outcome")
 	}
+	hasJobChanged := e.HoldsForJob != e.awaitsJob()
+	e.HoldsForJob = e.awaitsJob()
 	switch d := ev.Data.(type) {
 	case events.Admitted, events.Unknown, events.Settled, events.Completed:
 		e.KeyReleased = a.releasesKey(e)
@@ -196,6 +198,14 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		if d.PutsInDoubt() || isNewDoubt {
 			e.KeyReleased = false
 			a.updateBusinessKeyHold(e, true)
+		} else if hasJobChanged {
+			a.updateBusinessKeyHold(e, false)
+		}
+	case events.Corroborated:
+		if hasJobChanged {
+			retakes := e.KeyReleased
+			e.KeyReleased = false
+			a.updateBusinessKeyHold(e, retakes)
 		}
 	case events.EvidenceUnapplied:
 		if e.KeyReleased {
@@ -215,7 +225,7 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 // failed at no cost.
 func (a *Audit) releasesKey(e *effectRecord) bool {
 	// The response to the original send proves nothing about a resubmission.
-	if e.InDoubt || a.head.Format >= 4 && e.isResubmissionInDoubt() {
+	if e.InDoubt || a.head.Format >= 4 && e.isSettledLateAfterResubmission() {
 		return false
 	}
 	outcome, free := e.finalOutcome()
@@ -247,7 +257,7 @@ func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 		h.Contradicted = a.at
 	}
 	outcome, _ := e.finalOutcome()
-	if within := a.businessKeySpec(e).Within; within > 0 && outcome != events.OutcomeUnknown && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
+	if within := a.businessKeySpec(e).Within; within > 0 && outcome != events.OutcomeUnknown && !e.HoldsForJob && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
 		h.Until = a.now.Add(within)
 	}
 	if k.Holds[e.ID] = h; e.KeyReleased {

@@ -33,6 +33,9 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	if d.Outcome == events.OutcomeSucceeded && d.ProviderRef != "" {
 		e.ProvenRefs = append(e.ProvenRefs, d.ProviderRef)
 	}
+	if a.head.Format >= 4 && d.Means != events.MeansAccepted && d.Evidence.Source == aggregate.SourceWebhook && !slices.Contains(d.Differs, events.DiffersInProviderRef) {
+		e.ResultRefs = append(e.ResultRefs, d.ProviderRef)
+	}
 	e.OtherSuccess = e.OtherSuccess || d.Outcome == events.OutcomeSucceeded && slices.Contains(d.Differs, events.DiffersInProviderRef)
 	if e.Alarm = true; d.PutsInDoubt() {
 		a.putStepInDoubt(e)
@@ -73,7 +76,7 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	if c := e.Completed; c != nil && !accepted {
 		outcome, ref, stated = c.Outcome, cmp.Or(c.ProviderRef, ref), c.StatedCost
 	}
-	if !accepted && e.AwaitsJob && !e.wasSentAgain() {
+	if !accepted && e.HasLateJob && !e.wasSentAgain() {
 		ref = was.ProviderRef // the result of the only job may have its own reference
 	}
 	// A job's acceptance can arrive after its result, with its own reference and an estimated cost.
@@ -131,8 +134,9 @@ func (a *Audit) checkCorroborated(e *effectRecord, d events.Corroborated) {
 		known, final = cmp.Or(known, c.ProviderRef), c.Outcome
 	}
 	isAcceptance := d.Means == events.MeansAccepted
-	opensJob, endsJob := isAcceptance && e.Settled.Evidence.Source == sourceOperator, e.AwaitsJob && !isAcceptance
-	a.check(ruleTransitions, known == "" && d.ProviderRef != "" || opensJob && !e.AwaitsJob || endsJob, IllegalTransition, "the evidence has no provider "+
+	byOperator := e.Settled.Evidence.Source == sourceOperator
+	opensJob, endsJob := isAcceptance && byOperator, !isAcceptance && byOperator && (e.HasLateJob || d.Evidence.Source == aggregate.SourceWebhook)
+	a.check(ruleTransitions, known == "" && d.ProviderRef != "" || opensJob && !e.HasLateJob || endsJob, IllegalTransition, "the evidence has no provider "+
 		"reference, or the effect already has one")
 	if rule, _, named := a.checkVerdict(e, verdict{evidence: &d.Evidence, means: &d.Means, providerRef: &d.ProviderRef}); named {
 		agrees := rule.Outcome == final
@@ -141,5 +145,12 @@ func (a *Audit) checkCorroborated(e *effectRecord, d events.Corroborated) {
 		}
 		a.check(ruleContracts, agrees, OutcomeUnfounded, "the evidence is recorded as a corroboration, but its rule gives another outcome")
 	}
-	e.Corroborated, e.AwaitsJob = cmp.Or(d.ProviderRef, e.Corroborated), opensJob
+	e.Corroborated, e.HasLateJob = cmp.Or(d.ProviderRef, e.Corroborated), opensJob
+}
+
+// awaitsJob reports whether a job that was accepted after an operator's settlement has no result.
+func (e *effectRecord) awaitsJob() bool {
+	return e.HasLateJob && !slices.ContainsFunc(e.ResultRefs, func(ref string) bool {
+		return !e.wasSentAgain() || ref == "" || e.Corroborated == "" || ref == e.Corroborated
+	})
 }

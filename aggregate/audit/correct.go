@@ -26,7 +26,7 @@ func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corre
 	total := overlay(e.Charged, d.Cost)
 	if d.ReleaseKey {
 		a.check(ruleUnique, isFree(total), DuplicateBusinessKey, "the correction releases the business key, but the effect still has a cost")
-		a.check(ruleUnique, !e.isAccepted(), DuplicateBusinessKey, "the correction releases the business key of a job that has not finished")
+		a.check(ruleUnique, !e.isAccepted() && !e.awaitsJob(), DuplicateBusinessKey, "the correction releases the business key of a job that has not finished")
 	}
 	a.changeCost(e, d.Charged, d.Released, excess(total, e.Charged), excess(e.Charged, total))
 	e.CorrectedCost = overlay(e.CorrectedCost, d.Cost)

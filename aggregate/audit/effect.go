@@ -74,8 +74,13 @@ type effectRecord struct {
 	Acked bool `json:"acked,omitzero"`
 	// Corroborated is the provider reference from a corroborated event.
 	Corroborated string `json:"corroborated,omitzero"`
-	// AwaitsJob is true if that event is a job's acceptance after an operator's settlement.
-	AwaitsJob bool `json:"awaits_job,omitzero"`
+	// HasLateJob is true if that event is a job's acceptance after an operator's settlement.
+	HasLateJob bool `json:"has_late_job,omitzero"`
+	// ResultRefs are the provider references, which may be empty, of the contradictions that can be the
+	// result of such a job.
+	ResultRefs []string `json:"result_refs,omitempty"`
+	// HoldsForJob is true while the effect holds its business key because such a job has no result.
+	HoldsForJob bool `json:"holds_for_job,omitzero"`
 	// ProvenRefs are the provider references of the contradictions that proved a success.
 	ProvenRefs []string `json:"proven_refs,omitempty"`
 	// Alarm is true while the effect has an open contradiction.

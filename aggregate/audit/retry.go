@@ -38,11 +38,11 @@ func (e *effectRecord) isRetryable() bool {
 	return d.Retry
 }
 
-// isResubmissionInDoubt reports whether the effect was resubmitted, and then settled as `no_effect`
-// by the late response to its original send.
-func (e *effectRecord) isResubmissionInDoubt() bool {
+// isSettledLateAfterResubmission reports whether the effect was resubmitted, and then settled with a
+// final outcome by the late response to its original send.
+func (e *effectRecord) isSettledLateAfterResubmission() bool {
 	d := e.Settled
-	return d != nil && d.Outcome == events.OutcomeNoEffect && d.Late && d.AttemptID == "" && e.Resubmitted != 0
+	return d != nil && d.Means != events.MeansAccepted && d.Late && d.AttemptID == "" && e.Resubmitted != 0
 }
 
 // isStepContradicted reports whether any attempt of the effect's step was contradicted.
