@@ -42,9 +42,9 @@ func checkWithinLimit(t rapid.TB, s *aggregate.State, limit int64) {
 }
 
 // TestLiveBytesStayWithinLimit runs random commands with large evidence and checks that the live
-// state stays within its size limit. The only exceptions are contradictions and late spooled
-// results, because they must never be dropped. The test also checks that every admitted effect can
-// still be settled (specification sections 5, 14).
+// state stays within its size limit. The only exception is evidence that follows a settlement,
+// because it must never be dropped. The test also checks that every admitted effect can still be
+// settled (specification sections 5, 14).
 func TestLiveBytesStayWithinLimit(t *testing.T) {
 	full := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -66,7 +66,9 @@ func TestLiveBytesStayWithinLimit(t *testing.T) {
 			if d.Refusal != nil && d.Refusal.Code == wire.CapacityExhausted {
 				full++
 			}
-			unforeseen := func(ev events.Event) bool { return ev.Type == events.TypeContradicted || ev.Type == events.TypeSpooled }
+			unforeseen := func(ev events.Event) bool {
+				return ev.Type == events.TypeContradicted || ev.Type == events.TypeCorroborated || ev.Type == events.TypeSpooled
+			}
 			if !slices.ContainsFunc(d.Events, unforeseen) {
 				checkWithinLimit(t, w.State, max(limits.LiveBytes, before))
 			}
