@@ -39,6 +39,8 @@ type trackedBill struct {
 	sent        bool
 	unapplied   bool // some evidence could not be applied
 	raised      bool // a correction has charged for the effect
+	manual      bool // an operator settled the effect
+	reported    bool // a webhook has contradicted the settlement with a final outcome
 }
 
 // normalized undoes the variations of a name that the random walks produce.
@@ -126,9 +128,19 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		if d.Reason == events.ReasonDuplicate {
 			k.seen["ended by a contradiction"]++
 		}
-		b.pending = d.Means == events.MeansAccepted
+		b.pending, b.manual = d.Means == events.MeansAccepted, d.Evidence.Source == "operator"
 		b.recordOutcome(k, ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
-		b.possible = b.possible || d.Late && b.resubmitted && d.Outcome == events.OutcomeNoEffect
+		b.possible = b.possible || d.Late && b.resubmitted
+	case events.Corroborated:
+		if b.manual && !b.reported && d.Means == events.MeansAccepted {
+			if !b.possible {
+				b.disputedAt = k.clock
+			}
+			b.pending, b.possible, b.until = true, true, 0
+		} else if b.manual && b.pending {
+			b.pending = false
+			b.recordOutcome(k, ev.Time, "", false)
+		}
 	case events.ReconcileStarted:
 		b.resubmitted = b.resubmitted || d.Method == events.MethodResubmitSameKey
 	case events.Completed:
@@ -137,6 +149,9 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		}
 		b.recordOutcome(k, ev.Time, d.Outcome, d.ZeroCost)
 	case events.Contradicted:
+		if b.manual && d.Evidence.Source == aggregate.SourceWebhook && d.Means != events.MeansAccepted {
+			b.pending, b.reported = false, true
+		}
 		b.possible, b.disputedAt, b.succeeded = true, k.clock, b.succeeded || d.Outcome == events.OutcomeSucceeded
 		b.recordOutcome(k, ev.Time, "", false)
 	case events.Corrected:
