@@ -91,7 +91,8 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 		if s.known[first] {
 			t.Fatalf("%s is claimed although attempt %s of its step may have happened", id, other)
 		}
-		if b.IdempotencyKey != lost.IdempotencyKey || b.Operation != "charge" && !slices.Contains(s.allowed, b.Operation) {
+		reliesOnService := b.Operation == "charge" || b.Operation == "bill" && b.BusinessKey == ""
+		if b.IdempotencyKey != lost.IdempotencyKey || !reliesOnService && !slices.Contains(s.allowed, b.Operation) {
 			t.Fatalf("%s is claimed, and the service cannot recognize it as the lost attempt %s", id, other)
 		}
 		s.resent++
