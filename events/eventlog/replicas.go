@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 )
 
 const (
@@ -19,6 +21,9 @@ const (
 	maxPlacementTries = 20
 	// replicaBatchSize is the maximum number of messages to fetch from a replica at a time.
 	replicaBatchSize = 32
+	// A follower is reported as catching up only if it is behind at each of these looks.
+	followerLooks    = 10
+	followerInterval = 25 * time.Millisecond
 )
 
 // A Replica is the result of checking one server's replica of the log.
@@ -63,7 +68,7 @@ func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, 
 	if isPurgeable(info.Config) {
 		first = max(info.State.FirstSeq, 1)
 	}
-	err = s.visitReplicas(ctx, currentServers(info), first, func(server string, consumer jetstream.Consumer) bool {
+	err = s.visitReplicas(ctx, awaitFollowers(ctx, info, s.fetchInfo), first, func(server string, consumer jetstream.Consumer) bool {
 		r := &all[slices.IndexFunc(all, func(r Replica) bool { return r.Server == server })]
 		var failed error
 		if c.Contents || consumer.CachedInfo().NumPending < info.State.LastSeq-first+1 {
@@ -93,6 +98,28 @@ func currentServers(info *jetstream.StreamInfo) []string {
 	for _, peer := range info.Cluster.Replicas {
 		if peer.Current && !peer.Offline {
 			servers = append(servers, peer.Name)
+		}
+	}
+	return servers
+}
+
+// awaitFollowers is like [currentServers], but adds the followers that catch up shortly afterwards.
+// NATS reports a follower as behind while even one append is on its way, which is normal under load.
+func awaitFollowers(ctx context.Context, info *jetstream.StreamInfo, fetch func(context.Context) (*jetstream.StreamInfo, error)) []string {
+	servers := currentServers(info)
+	isAwaited := func(p *jetstream.PeerInfo) bool { return !p.Offline && !slices.Contains(servers, p.Name) }
+	for range followerLooks {
+		if !slices.ContainsFunc(info.Cluster.Replicas, isAwaited) || !wait.For(ctx, followerInterval) {
+			break
+		}
+		now, err := fetch(ctx)
+		if err != nil {
+			break
+		}
+		for _, name := range currentServers(now) {
+			if slices.ContainsFunc(info.Cluster.Replicas, func(p *jetstream.PeerInfo) bool { return p.Name == name && isAwaited(p) }) {
+				servers = append(servers, name)
+			}
 		}
 	}
 	return servers
