@@ -35,7 +35,6 @@ func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, tot
 		return fmt.Errorf("catch up: %w", err)
 	}
 	p.catchingUp.Store(true)
-	defer p.evictReplayed()
 	defer p.drainBacklog()
 	defer p.catchingUp.Store(false)
 	ctx, cancel := context.WithCancel(ctx)
@@ -57,17 +56,6 @@ func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, tot
 		}
 	}
 	return ctx.Err()
-}
-
-// evictReplayed drops the finished records of the last windows of a long catch-up. They would
-// otherwise stay in memory until the state had grown enough for the next eviction.
-func (p *Projection) evictReplayed() {
-	p.applying.Lock()
-	defer p.applying.Unlock()
-	if v := p.latest.Load(); v != nil && p.base.Evicted() {
-		p.base.Evict(v, 0)
-		p.state.Store(p.base.Branch())
-	}
 }
 
 // readResult is the result of one read of the log.
