@@ -243,12 +243,12 @@ func (e *Effect) hasUnfinishedJob() bool {
 	}
 	isAwaited := e.hasCorroboratedJob()
 	var running []string // the jobs that have no result under their own reference
-	for _, c := range e.Contradicted {
+	for i, c := range e.Contradicted {
 		isAccepted, isOwnJob := c.Means == events.MeansAccepted, slices.Equal(c.Differs, []events.Difference{events.DiffersInCost})
 		switch {
 		case isAwaited && e.endsCorroboratedJob(c):
 			isAwaited = false
-		case reports(!isAccepted, c.ProviderRef):
+		case i < e.JobsEnded.Contradictions, reports(!isAccepted, c.ProviderRef):
 		case !isAccepted: // a result under another reference finishes only one job
 			running = running[min(1, len(running)):]
 		case !isOwnJob && !slices.Contains(running, c.ProviderRef):

@@ -105,7 +105,7 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 			"action can still happen; reconcile or settle the job first")
 	case c.ReleaseKey && e.hasUnfinishedJob():
 		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has no recorded result, so "+
-			"the action can still happen; correct the cost without releasing the key, which stays held unless the service reports the result")
+			"the action can still happen; once the job has finished, settle the effect again with evidence of that")
 	}
 	return nil
 }

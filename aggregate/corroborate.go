@@ -13,7 +13,8 @@ func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
 	if t.s.Format() < 4 || !e.isConsistentWith(r) {
 		return
 	}
-	isFirstAfterOperator := e.Settled.Evidence.Source == sourceOperator && e.Corroborated == nil
+	isFirstAfterOperator := e.Settled.Evidence.Source == sourceOperator &&
+		(e.Corroborated == nil || e.Corroborated.Evidence.Source == sourceOperator && e.Corroborated.ProviderRef == "")
 	var isNews bool
 	switch {
 	case e.hasCorroboratedJob():
@@ -28,6 +29,27 @@ func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
 		r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
 		t.emitEffectEvent(e, actor, events.Corroborated{Evidence: r.Evidence, Means: r.Means, ProviderRef: r.ProviderRef})
 	}
+}
+
+// A jobsEnded is an operator's latest statement that the jobs which were reported after an effect's
+// settlement have finished. Such a job cannot be queried, and its result may never be delivered.
+type jobsEnded struct {
+	Contradictions int           `json:"contradictions,omitzero"` // how many the effect had then
+	Evidence       events.Digest `json:"evidence"`
+}
+
+// endReportedJobs records that statement, unless the evidence is already recorded as a corroboration.
+func (t *draft) endReportedJobs(e *Effect, actor events.Actor, evidence events.Evidence) {
+	if t.d.Repeat = false; e.JobsEnded.Evidence != evidence.SHA256 {
+		t.emitEffectEvent(e, actor, events.Corroborated{Evidence: evidence})
+	}
+}
+
+// wasSettledWith reports whether an operator has already settled e or its jobs with a document. A
+// delayed repeat of that request says nothing about a job that was reported since.
+func (e *Effect) wasSettledWith(document events.Digest) bool {
+	return e.Settled.Evidence.SHA256 == document || e.Completion != nil && e.Completion.Evidence.SHA256 == document ||
+		e.JobsEnded.Evidence == document || slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return c.Evidence.SHA256 == document })
 }
 
 func (e *Effect) corroboratedRef() string {

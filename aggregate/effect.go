@@ -40,6 +40,7 @@ type Effect struct {
 	ContradictionsClosed int                  `json:"contradictions_closed,omitzero"` // the first ones in Contradicted
 	Corrections          []Correction         `json:"corrections,omitempty"`
 	Corroborated         *events.Corroborated `json:"corroborated,omitzero"`
+	JobsEnded            jobsEnded            `json:"jobs_ended,omitzero"`
 	Counted              []countedCost        `json:"counted,omitempty"`
 	KeyState             keyState             `json:"key_state,omitzero"`
 	StepEnded            *wire.StepEnded      `json:"step_ended,omitzero"`

@@ -231,7 +231,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.noteRevision()
 	case events.Corroborated:
 		d.ProviderRef = cmp.Or(d.ProviderRef, e.corroboratedRef())
-		e.Corroborated = &d
+		if e.Corroborated = &d; d.Evidence.Source == sourceOperator {
+			e.JobsEnded = jobsEnded{len(e.Contradicted), d.Evidence.SHA256}
+		}
 	case events.StepEnded:
 		e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: ev.Time}
 	case events.Retained:

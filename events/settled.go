@@ -22,7 +22,8 @@ type Corrected struct {
 
 // Corroborated records evidence that agrees with a settled effect and is the first to state a
 // provider reference. Later evidence is compared with that reference. After an operator's
-// settlement, the event also records a job's acceptance, and then that job's result.
+// settlement, the event also records a job's acceptance, and then that job's result. With an
+// operator's evidence, it states that every job reported since the settlement has finished.
 type Corroborated struct {
 	Evidence    Evidence `json:"evidence"`
 	Means       Means    `json:"means,omitzero"`

@@ -76,8 +76,10 @@ type effectRecord struct {
 	Corroborated string `json:"corroborated,omitzero"`
 	// HasLateJob is true if that event is a job's acceptance after an operator's settlement.
 	HasLateJob bool `json:"has_late_job,omitzero"`
+	// ReportedJob is true if a contradiction has reported an accepted job.
+	ReportedJob bool `json:"reported_job,omitzero"`
 	// ResultRefs are the provider references, which may be empty, of the contradictions that can be the
-	// result of such a job.
+	// result of the late job.
 	ResultRefs []string `json:"result_refs,omitempty"`
 	// HoldsForJob is true while the effect holds its business key because such a job has no result.
 	HoldsForJob bool `json:"holds_for_job,omitzero"`
@@ -261,7 +263,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkContradicted(ev, e, d)
 		a.markRevised(e)
 	case events.Corroborated:
-		a.checkCorroborated(e, d)
+		a.checkCorroborated(ev, e, d)
 	case events.Corrected:
 		a.checkCorrected(ev, e, d)
 		a.markRevised(e)

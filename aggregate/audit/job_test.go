@@ -117,6 +117,50 @@ func TestRunningJobHoldsAFreedKey(t *testing.T) {
 	}
 }
 
+// The result of a job that was reported after the settlement may never arrive, so an operator can
+// state it. A delayed repeat of the first settlement does not.
+func TestOperatorEndsReportedJob(t *testing.T) {
+	outcomes := []events.Outcome{events.OutcomeSucceeded, events.OutcomePartial, events.OutcomeFailed, events.OutcomeNoEffect}
+	for _, first := range outcomes {
+		for _, result := range outcomes {
+			t.Run(fmt.Sprint(first, "/", result), func(t *testing.T) {
+				p := newPayoutsWithJobs(t, uniqueInvoice)
+				id := p.send(p.submit("a"), 0, "")
+				settlement := p.Settle(rehearsal.Operator, id, first)
+				p.do(settlement)
+				p.webhook(id, jobBody("queued", "job_1"))
+				p.Do(settlement)
+				if d := p.Do(p.signedCorrection(id, 1, cents(0), true)); d.Refusal == nil || !strings.Contains(d.Refusal.Error(), "settle the effect again") {
+					t.Fatalf("releasing the key of a running job is refused with %v, want the remedy", d.Refusal)
+				}
+
+				ending := p.SettleCiting(rehearsal.Operator, id, result, nil, "the job's page")
+				p.do(ending)
+				if d := p.Do(ending); !d.Repeat || len(d.Events) > 0 {
+					t.Errorf("the same request gives %d events and the refusal %v, want a repeat", len(d.Events), d.Refusal)
+				}
+				p.wantKeyHeld(true)
+				p.Do(p.delivery(id, jobBody("queued", "job_1")))
+				p.correct(id, 1, cents(0), true)
+				p.wantKeyHeld(false)
+			})
+		}
+	}
+}
+
+func TestOperatorCannotEndJobThatWasNeverReported(t *testing.T) {
+	p, operator := newPayoutsWithJobs(t, uniqueInvoice), rehearsal.Operator
+	id := p.send(p.submit("a"), 0, "")
+	p.do(p.Settle(operator, id, events.OutcomeSucceeded))
+	if d := p.Do(p.SettleCiting(operator, id, events.OutcomeSucceeded, nil, "the job's page")); len(d.Events) > 0 {
+		t.Fatalf("the settlement is recorded as %s, want no event", d.Events[0].Type)
+	}
+	log, _ := p.force(operator.Actor(), id, events.Corroborated{Evidence: p.State.Effect(id).Settled.Evidence, ProviderRef: "job_1"})
+	if f := runAudit(log.rebuildHashChain()).First; f == nil || !strings.Contains(f.Message, "no job was reported") {
+		t.Errorf("finding %+v, want the event to be rejected", f)
+	}
+}
+
 func TestResultEndsOnlyItsOwnJob(t *testing.T) {
 	p, operator := newPayoutsWithJobs(t, uniqueInvoice), rehearsal.Operator
 	id := p.send(p.submit("a"), 0, "")

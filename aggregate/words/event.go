@@ -61,6 +61,9 @@ func (u Units) Event(ev *events.Event) string {
 		if d.Means == events.MeansAccepted {
 			return joinNonEmpty("by "+d.Evidence.Source, "as an accepted job", describeReference(d.ProviderRef))
 		}
+		if d.Evidence.Source == "operator" {
+			return joinNonEmpty("by "+string(ev.Actor), "the job has finished", describeReference(d.ProviderRef))
+		}
 		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef))
 	case events.Corrected:
 		return u.describeCorrection(ev.Actor, d)

@@ -1,7 +1,9 @@
 package worldsim
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
@@ -49,12 +51,14 @@ func (w *world) settleTruthfully(e *effect) {
 
 func (w *world) settle(e *effect, r wire.SettleRequest) {
 	p, s := w.operator(), e.step
+	e.settlements++
+	evidence := events.Raw(fmt.Sprintf(`{"reference":"list %d","source":"the dashboard"}`, e.settlements))
 	statement := policy.Settlement{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: w.view(e).BindingDigest,
-		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(dashboard), Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}
+		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(evidence), Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}
 	if r.Cost != nil {
 		statement.Cost = &r.Cost
 	}
-	r.EffectID, r.Evidence, r.Statement, r.PublicKey = e.id, dashboard, statement.Text(), p.key.public
+	r.EffectID, r.Evidence, r.Statement, r.PublicKey = e.id, evidence, statement.Text(), p.key.public
 	r.Signature = p.sign(r.Statement)
 	w.tell("%s settles %v as %s at %v, reference %q", p.name, e, r.Outcome, r.Cost, r.ProviderRef)
 	if !w.succeeds(p, wire.EffectSettle, r) {
@@ -89,24 +93,31 @@ func (w *world) needsCorrection(e *effect) bool {
 func (w *world) correctByHand() {
 	if w.strikes(humanError) {
 		if e := pickRecent(w, w.effects, w.isIn(wire.StateSettled)); e != nil {
-			w.correct(e, pick(w, 0, 0, e.step.invoice.amount/10, e.step.invoice.amount), w.chance(0.3))
+			_ = w.correct(e, pick(w, 0, 0, e.step.invoice.amount/10, e.step.invoice.amount), w.chance(0.3))
 		}
 	} else if e := pickRecent(w, w.effects, w.needsCorrection); e != nil && !e.step.hasPendingCharge() {
 		w.correctTruthfully(e)
 	}
 }
 
-func (w *world) correctTruthfully(e *effect) { w.correct(e, e.taken(), e.taken() == 0) }
+// correctTruthfully books what was taken. If a job without a result keeps the key from being
+// released, the operator does as the refusal says, and settles the effect again.
+func (w *world) correctTruthfully(e *effect) {
+	if refusal := w.correct(e, e.taken(), e.taken() == 0); refusal != nil && strings.Contains(refusal.Error(), "settle the effect again") {
+		w.settleTruthfully(e)
+		_ = w.correct(e, e.taken(), e.taken() == 0) // a refusal leaves the books wrong, which X4 reports
+	}
+}
 
-func (w *world) correct(e *effect, cost int64, releaseKey bool) {
+func (w *world) correct(e *effect, cost int64, releaseKey bool) *wire.Error {
 	p, v := w.operator(), w.view(e)
 	r := wire.CorrectRequest{EffectID: e.id, Cost: events.Amounts{cents: cost}, ReleaseKey: releaseKey, Evidence: dashboard, PublicKey: p.key.public}
 	r.Statement = policy.Correction{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: v.BindingDigest, Cost: r.Cost,
 		EvidenceSHA256: events.DigestBytes(dashboard), Number: len(v.Corrections) + 1, ReleaseKey: releaseKey, Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}.Text()
 	r.Signature = p.sign(r.Statement)
 	w.tell("%s corrects %v to %d, releasing the key: %v", p.name, e, cost, releaseKey)
-	if !w.succeeds(p, wire.EffectCorrect, r) {
-		return
+	if _, refusal := w.request(p, wire.EffectCorrect, r); refusal != nil {
+		return refusal
 	}
 	w.countIf(releaseKey && v.BusinessKey != "", keyReleased)
 	e.noteStated(cost, releaseKey || cost == 0 && e.outcome == events.OutcomeFailed)
@@ -119,6 +130,7 @@ func (w *world) correct(e *effect, cost int64, releaseKey bool) {
 			}
 		})
 	}
+	return nil
 }
 
 func (s *step) noteReview() { s.isReviewed, s.isTolerated = true, s.booked() != s.taken() }

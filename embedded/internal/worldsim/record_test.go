@@ -75,8 +75,9 @@ type effect struct {
 	wasSent    bool
 	receipt    *events.Receipt
 
-	admitted int // the moment of the admission
-	terms    terms
+	settlements int // how many an operator has requested
+	admitted    int // the moment of the admission
+	terms       terms
 
 	isUnfinishedJob bool
 	isRevised       bool // contradicted or corrected
