@@ -38,8 +38,8 @@ const Resident = 4096
 // then on, the state reads those records from the snapshot, so eviction never changes the result of
 // a read. The snapshot must belong to the same log as the state.
 //
-// Evict does nothing until the state has grown by more than `limit` records since the last
-// eviction.
+// Unless `limit` is zero, Evict does nothing until the state has grown by more than that many
+// records since the last eviction.
 func (s *State) Evict(to Snapshot, limit int) {
 	seq, sha256 := to.At()
 	switch {
@@ -53,7 +53,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 		}
 		s.snapshot = to
 	}
-	if s.countResidentRecords()-s.floor <= limit {
+	if limit > 0 && s.countResidentRecords()-s.floor <= limit {
 		return
 	}
 	// The snapshot may still contain effects that were collected after it was taken, so hide them

@@ -177,6 +177,35 @@ func TestUnreachableViewsAreReleased(t *testing.T) {
 
 var _ aggregate.Snapshot = (*view)(nil)
 
+// A node that has replayed a long log keeps none of its finished effects in memory once they are
+// stored, even if too few were added since the last eviction to cause another.
+func TestCatchUpLeavesNoFinishedEffectsInMemory(t *testing.T) {
+	w := newSimulatedLedger(t)
+	first := w.createSettledEffect()
+	p := openEvictingProjection(t, vfs.NewMem())
+	defer mustClose(t, p)
+	storeAll := func() {
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mustApply(t, p, w.entries...)
+	storeAll()
+	applied := len(w.entries)
+	last := w.createSettledEffect()
+	mustApply(t, p, w.entries[applied:]...)
+	storeAll()
+	if s := p.State(); s.InMemory(first) || !s.InMemory(last) {
+		t.Fatal("want only the first effect to be evicted before the catch-up ends")
+	}
+	if err := p.CatchUp(t.Context(), w.log, nil); err != nil {
+		t.Fatal(err)
+	}
+	if s := p.State(); s.InMemory(last) || p.stored.InMemory(last) || s.Digest() != w.state.Digest() {
+		t.Error("want the last effect to be evicted, and the state to be unchanged")
+	}
+}
+
 // forcePublishView publishes a view of the store, regardless of how much has been stored since the
 // last view.
 func (p *Projection) forcePublishView(db *pebble.DB) error {

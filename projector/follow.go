@@ -35,6 +35,7 @@ func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, tot
 		return fmt.Errorf("catch up: %w", err)
 	}
 	p.catchingUp.Store(true)
+	defer p.evictReplayed()
 	defer p.drainBacklog()
 	defer p.catchingUp.Store(false)
 	ctx, cancel := context.WithCancel(ctx)
@@ -56,6 +57,21 @@ func (p *Projection) CatchUp(ctx context.Context, l log, progress func(done, tot
 		}
 	}
 	return ctx.Err()
+}
+
+// evictReplayed drops the finished records of the last windows of a long catch-up. They would
+// otherwise stay in memory until the state had grown enough for the next eviction. The stored state
+// shares those records, so it is replaced too.
+func (p *Projection) evictReplayed() {
+	p.storing.Lock()
+	defer p.storing.Unlock()
+	p.applying.Lock()
+	defer p.applying.Unlock()
+	if v := p.latest.Load(); v != nil && p.base.Evicted() && p.stored.Seq() == p.base.Seq() {
+		p.base.Evict(v, 0)
+		p.stored = p.base.Branch()
+		p.state.Store(p.stored)
+	}
 }
 
 // readResult is the result of one read of the log.

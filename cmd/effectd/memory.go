@@ -9,7 +9,8 @@ import (
 )
 
 // The heap may grow to five times its live size between garbage collections, subject to a soft
-// memory limit. The limit is at least memoryFloor, and grows with the live heap.
+// memory limit. The limit is at least memoryFloor, and grows with the live heap. The floor leaves
+// room within 256 MiB for the program's own pages, about 60 MiB, and for overshoot.
 const (
 	gcPercent       = 400
 	runtimeOverhead = 20 << 20 // allowance for stacks and the runtime's own data
@@ -17,7 +18,7 @@ const (
 
 var memoryFloor atomic.Int64
 
-func init() { memoryFloor.Store(196 << 20) }
+func init() { memoryFloor.Store(188 << 20) }
 
 // raiseMemoryLimitForReplay raises the memory limit for commands that read the entire log, to
 // reduce garbage collection overhead.
