@@ -10,9 +10,12 @@ import (
 // A standing contains the facts about an attempt that determine the advice for its step.
 type standing struct {
 	Ending
-	reason    events.Reason // why the attempt ended, or why it cannot be retried
-	inDoubt   bool
-	free      bool // nothing is charged
+	reason  events.Reason // why the attempt ended, or why it cannot be retried
+	inDoubt bool
+	free    bool // nothing is charged
+	// unproven is set if the effect has a late job without a result, or keeps its business key in
+	// spite of its outcome.
+	unproven  bool
 	retryable bool
 	collected bool
 	// correctable is set if the producer may request a corrected call of an unknown effect.
@@ -25,7 +28,8 @@ func (st *standing) advice() wire.Advice {
 	switch {
 	case st.correctable && !st.inDoubt:
 		return wire.AdviceCheckFirst
-	case st.State == wire.StateUnknown, st.inDoubt, outcome == events.OutcomePartial, outcome == events.OutcomeFailed && !st.free:
+	case st.State == wire.StateUnknown, st.inDoubt, outcome == events.OutcomePartial, outcome == events.OutcomeFailed && !st.free,
+		st.unproven && outcome != events.OutcomeSucceeded:
 		return wire.AdviceAskOperator
 	case st.Accepted:
 		return wire.AdviceAccepted
@@ -53,6 +57,7 @@ func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing
 		st.reason = e.Refused.Reason
 	case e.Settled != nil:
 		st.reason, st.free = e.Settled.Reason, e.failedWithoutCost()
+		st.Accepted, st.unproven = st.Accepted || e.hasLateJob(), e.hasLateJob() || e.KeyState == keyKept
 	case e.isBeforeAdmission():
 		if st.reason = s.lapseReason(e, at); st.reason != "" {
 			st.State = wire.StateRefused

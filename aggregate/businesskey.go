@@ -122,15 +122,15 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 	case events.Admitted, events.Completed:
 		s.updateHolder(e, ev.Time, events.Position{})
 	case events.Contradicted:
-		if d.PutsInDoubt() || e.isDisputed() && !old.isDisputed() {
+		if d.PutsInDoubt() || e.isDisputed() && !old.isDisputed() || d.Outcome == events.OutcomeSucceeded && old.releasesKey() {
 			s.reacquireKey(e, ev.Time, pos)
-		} else if old.awaitsJob() != e.awaitsJob() {
+		} else if old.hasLateJob() != e.hasLateJob() {
 			s.updateHolder(e, ev.Time, events.Position{})
 		}
 	case events.Corroborated:
 		if e.awaitsJob() && old.releasesKey() {
 			s.reacquireKey(e, ev.Time, pos)
-		} else if old.awaitsJob() != e.awaitsJob() {
+		} else if old.hasLateJob() != e.hasLateJob() {
 			s.updateHolder(e, ev.Time, events.Position{})
 		}
 	case events.EvidenceUnapplied:
@@ -143,6 +143,8 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 			s.updateHolder(e, ev.Time, events.Position{})
 		} else if old.releasesKey() && !isZeroCost(d.Cost) {
 			s.reacquireKey(e, ev.Time, pos)
+		} else if d.JobFinished {
+			s.updateHolder(e, ev.Time, events.Position{})
 		}
 	default: // other events do not affect the key
 	}
@@ -268,7 +270,7 @@ func isHarmless(d *events.Settled) bool {
 // or contradicting evidence.
 func (e *Effect) hasSucceeded() bool {
 	switch {
-	case e.Settled == nil || e.Accepted() || e.awaitsJob():
+	case e.Settled == nil || e.Accepted() || e.hasLateJob():
 		return false
 	case slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return c.Outcome == events.OutcomeSucceeded }):
 		return true

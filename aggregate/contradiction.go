@@ -233,31 +233,6 @@ func (e *Effect) hasOtherSuccess() bool {
 	})
 }
 
-// hasUnfinishedJob reports whether a job may still be running. The job can be the effect's own, or
-// one that is known only from a contradiction or a corroboration.
-func (e *Effect) hasUnfinishedJob() bool {
-	reports := func(accepted bool, reference string) bool {
-		return reference != "" && slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool {
-			return c.ProviderRef == reference && (c.Means == events.MeansAccepted) == accepted
-		})
-	}
-	isAwaited := e.hasCorroboratedJob()
-	var running []string // the jobs that have no result under their own reference
-	for i, c := range e.Contradicted {
-		isAccepted, isOwnJob := c.Means == events.MeansAccepted, slices.Equal(c.Differs, []events.Difference{events.DiffersInCost})
-		switch {
-		case isAwaited && e.endsCorroboratedJob(c):
-			isAwaited = false
-		case i < e.JobsEnded.Contradictions, reports(!isAccepted, c.ProviderRef):
-		case !isAccepted: // a result under another reference finishes only one job
-			running = running[min(1, len(running)):]
-		case !isOwnJob && !slices.Contains(running, c.ProviderRef):
-			running = append(running, c.ProviderRef)
-		}
-	}
-	return len(running) > 0 || isAwaited || e.Accepted()
-}
-
 // OpenContradictions returns the number of the effect's contradictions that no operator has closed.
 func (e *Effect) OpenContradictions() int {
 	if e == nil {

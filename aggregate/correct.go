@@ -18,8 +18,10 @@ type Correct struct {
 	EffectID   events.EffectID
 	Cost       events.Amounts // the new total in the units that it lists
 	ReleaseKey bool
-	Evidence   events.Evidence
-	Signed     *policy.Signed
+	// JobFinished states that every job that was reported after the settlement has finished.
+	JobFinished bool
+	Evidence    events.Evidence
+	Signed      *policy.Signed
 	// UnchangedSince is the position at which the operator reviewed the effect, or zero.
 	UnchangedSince events.Position
 }
@@ -55,7 +57,7 @@ func (c Correct) decide(t *draft) *wire.Error {
 	signed := c.Signed.By(t.signingKeys(user, *c.Signed))
 	statement, err := policy.VerifyCorrection(signed, t.signingKeys(user, signed), policy.Correction{V: events.Format, LedgerID: t.s.head.LedgerID,
 		EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Cost: c.Cost, EvidenceSHA256: evidence.SHA256, ReleaseKey: c.ReleaseKey,
-		Operator: c.Actor(), IssuedAt: t.in.At})
+		JobFinished: c.JobFinished, Operator: c.Actor(), IssuedAt: t.in.At})
 	if err != nil {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
@@ -76,7 +78,7 @@ func (c Correct) decide(t *draft) *wire.Error {
 	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.ReleaseKey {
 		return refusal
 	}
-	d := events.Corrected{Number: n + 1, Cost: statement.Cost, ReleaseKey: c.ReleaseKey, Evidence: evidence,
+	d := events.Corrected{Number: n + 1, Cost: statement.Cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence,
 		Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey, WebAuthn: signed.WebAuthn}
 	d.Charged, d.Released = costChange(e.totalSpent(), c.Cost)
 	if e = t.emitEffectEvent(e, c.Actor(), d); e.isDisputed() {
@@ -103,9 +105,12 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 	case c.ReleaseKey && e.Accepted():
 		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has not finished, so the "+
 			"action can still happen; reconcile or settle the job first")
-	case c.ReleaseKey && e.hasUnfinishedJob():
-		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has no recorded result, so "+
-			"the action can still happen; once the job has finished, settle the effect again with evidence of that")
+	case c.ReleaseKey && e.hasLateJob() && !c.JobFinished:
+		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has no recorded result, so the "+
+			"action can still happen; wait for the result, or check that the job has finished and state that with effectd correct --job-finished")
+	case c.JobFinished && !e.hasLateJob():
+		return wire.FieldError(wire.IllegalTransition, "job_finished", "no job that was reported after the settlement lacks a result; "+
+			"review the effect, and omit this statement")
 	}
 	return nil
 }
@@ -121,7 +126,8 @@ func (e *Effect) isCorrectedIn(u events.Unit) bool {
 // correctionViews returns the API representation of the effect's corrections.
 func (e *Effect) correctionViews() (all []wire.Correction) {
 	for _, c := range e.Corrections {
-		all = append(all, wire.Correction{Number: c.Number, Cost: c.Cost, ReleaseKey: c.ReleaseKey, By: c.Evidence.Who, Evidence: c.Evidence, At: c.At})
+		all = append(all, wire.Correction{Number: c.Number, Cost: c.Cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished,
+			By: c.Evidence.Who, Evidence: c.Evidence, At: c.At})
 	}
 	return all
 }

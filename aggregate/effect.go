@@ -40,7 +40,8 @@ type Effect struct {
 	ContradictionsClosed int                  `json:"contradictions_closed,omitzero"` // the first ones in Contradicted
 	Corrections          []Correction         `json:"corrections,omitempty"`
 	Corroborated         *events.Corroborated `json:"corroborated,omitzero"`
-	JobsEnded            jobsEnded            `json:"jobs_ended,omitzero"`
+	RunningJobs          []string             `json:"running_jobs,omitempty"`     // the references of the late jobs that contradictions reported
+	LateJobFinished      bool                 `json:"late_job_finished,omitzero"` // a correction ended the job in Corroborated
 	Counted              []countedCost        `json:"counted,omitempty"`
 	KeyState             keyState             `json:"key_state,omitzero"`
 	StepEnded            *wire.StepEnded      `json:"step_ended,omitzero"`

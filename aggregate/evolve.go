@@ -229,11 +229,12 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.spend(e.Tenant, e.TaskID(), d.Charged, d.Charged)
 		s.release(e.Tenant, e.TaskID(), d.Released)
 		s.noteRevision()
+		if d.JobFinished {
+			e.finishLateJobs()
+		}
 	case events.Corroborated:
 		d.ProviderRef = cmp.Or(d.ProviderRef, e.corroboratedRef())
-		if e.Corroborated = &d; d.Evidence.Source == sourceOperator {
-			e.JobsEnded = jobsEnded{len(e.Contradicted), d.Evidence.SHA256}
-		}
+		e.Corroborated = &d
 	case events.StepEnded:
 		e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: ev.Time}
 	case events.Retained:
@@ -242,6 +243,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.HasUnapplied = true
 	case events.Contradicted:
 		e.Contradicted = append(slices.Clone(e.Contradicted), d)
+		e.trackJobs(old, d)
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
 		s.noteRevision()
 	case events.AdmissionRefused:

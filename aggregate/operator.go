@@ -23,21 +23,14 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if refusal := c.checkValues(t, e); refusal != nil {
 		return refusal
 	}
-	completable, document := t.s.isCompletable(e), events.DigestBytes(c.Evidence.Named)
-	endsJobs := !e.Accepted() && e.hasUnfinishedJob() && !e.wasSettledWith(document)
-	if t.d.Repeat = e.JobsEnded.Evidence == document && len(t.s.differences(e, result)) == 0; t.d.Repeat {
-		return nil
-	}
-	if e.State == wire.StateSettled && !completable && !endsJobs && e.isConsistentWith(result) {
+	completable := t.s.isCompletable(e)
+	if e.State == wire.StateSettled && !completable && e.isConsistentWith(result) {
 		return c.replyToRepeat(t, e, result)
 	}
 	if refusal := t.s.CheckUnchanged(e.ID, c.UnchangedSince); refusal != nil {
 		return refusal
 	}
-	if e.State != wire.StateUnknown && !completable && !endsJobs && e.Completion == nil {
-		if e.hasUnfinishedJob() && !e.Accepted() {
-			return wire.FieldError(wire.IllegalTransition, "evidence", "the effect was already settled with this evidence; the result of its job needs new evidence")
-		}
+	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
 	}
 	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.Outcome != events.OutcomeSucceeded {
@@ -70,9 +63,6 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	// The command is a repeat if it resubmits known evidence against an existing completion.
 	t.d.Repeat = true
 	t.settleWithEvidence(e, c.Actor(), result, as)
-	if endsJobs {
-		t.endReportedJobs(t.s.Effect(e.ID), c.Actor(), evidence)
-	}
 	return nil
 }
 

@@ -34,6 +34,7 @@ type trackedBill struct {
 	until       events.Instant // the end of the `within` period; zero if that period has not begun
 	disputedAt  int            // event number of the latest contradiction
 	pending     bool           // the effect is an accepted job that has not completed
+	running     bool           // a contradiction has reported a job, which has no result
 	succeeded   bool
 	resubmitted bool
 	sent        bool
@@ -152,9 +153,16 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		if b.manual && d.Evidence.Source == aggregate.SourceWebhook && d.Means != events.MeansAccepted {
 			b.pending, b.reported = false, true
 		}
+		if d.Evidence.Source != "operator" {
+			b.running = d.Means == events.MeansAccepted
+		}
 		b.possible, b.disputedAt, b.succeeded = true, k.clock, b.succeeded || d.Outcome == events.OutcomeSucceeded
 		b.recordOutcome(k, ev.Time, "", false)
 	case events.Corrected:
+		if d.JobFinished {
+			b.running, b.pending = false, b.pending && !b.manual
+			b.recordOutcome(k, ev.Time, "", false)
+		}
 		if b.raised = b.raised || len(d.Charged) > 0; d.ReleaseKey {
 			k.seen["released by an operator"]++
 			b.possible = false
@@ -198,7 +206,7 @@ func (b *trackedBill) recordOutcome(k *keyChecker, at events.Instant, o events.O
 		return
 	}
 	if b.succeeded = b.succeeded || o == events.OutcomeSucceeded; b.succeeded {
-		if b.until = 0; k.kind(b.version) < billHoldsKeyForever {
+		if b.until = 0; k.kind(b.version) < billHoldsKeyForever && !b.running {
 			b.until = at.Add(rehearsal.BillWithin)
 		}
 	}

@@ -140,7 +140,7 @@ var sampleDataAfterFormat1 = []Data{
 	TaskAmended{Revision: 2, Budgets: Amounts{"usd_cents": 90_000}, Exposure: Amounts{"usd_cents": 5000}, Holders: []Actor{"main/producer"},
 		ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"), Limits: &sampleLimits, Zone: sampleZone},
 	Corrected{Number: 1, Cost: Amounts{"usd_cents": 0, "fees": 30}, Charged: Amounts{"fees": 30}, Released: Amounts{"usd_cents": 1999}, ReleaseKey: true,
-		Evidence: sampleEvidence, Statement: `{"number":1,"v":1}`, Signature: sampleSignature, PublicKey: sampleUserKey, WebAuthn: sampleWebAuthn},
+		JobFinished: true, Evidence: sampleEvidence, Statement: `{"number":1,"v":1}`, Signature: sampleSignature, PublicKey: sampleUserKey, WebAuthn: sampleWebAuthn},
 	Corroborated{Evidence: sampleEvidence, Means: MeansCompleted, ProviderRef: "po_88123"},
 	EvidenceUnapplied{Cause: UnappliedCollected, Fingerprint: DigestBytes([]byte("webhook"))},
 	Retained{Until: mustParseInstant("2026-04-13T09:26:53Z")},

@@ -8,10 +8,12 @@ package events
 type Corrected struct {
 	Charged Amounts `json:"charged,omitempty"` // amount by which the cost rises
 	// Cost is the effect's new total cost in the units that it lists.
-	Cost      Amounts  `json:"cost"`
-	Evidence  Evidence `json:"evidence"`
-	Number    int      `json:"number"` // an effect's first correction has number 1
-	PublicKey string   `json:"public_key"`
+	Cost     Amounts  `json:"cost"`
+	Evidence Evidence `json:"evidence"`
+	// JobFinished is set if every job that was reported after the settlement has finished.
+	JobFinished bool   `json:"job_finished,omitzero"`
+	Number      int    `json:"number"` // an effect's first correction has number 1
+	PublicKey   string `json:"public_key"`
 	// ReleaseKey is set if the effect no longer holds its business key.
 	ReleaseKey bool      `json:"release_key,omitzero"`
 	Released   Amounts   `json:"released,omitempty"` // amount by which the cost falls
@@ -22,8 +24,7 @@ type Corrected struct {
 
 // Corroborated records evidence that agrees with a settled effect and is the first to state a
 // provider reference. Later evidence is compared with that reference. After an operator's
-// settlement, the event also records a job's acceptance, and then that job's result. With an
-// operator's evidence, it states that every job reported since the settlement has finished.
+// settlement, the event also records a job's acceptance, and then that job's result.
 type Corroborated struct {
 	Evidence    Evidence `json:"evidence"`
 	Means       Means    `json:"means,omitzero"`

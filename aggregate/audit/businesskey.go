@@ -187,15 +187,15 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the business key belongs to another effect again, because new "+
 			"evidence contradicted that effect's recorded outcome")
 	}
-	hasJobChanged := e.HoldsForJob != e.awaitsJob()
-	e.HoldsForJob = e.awaitsJob()
+	hasJobChanged := e.HoldsForJob != e.hasRunningJob()
+	e.HoldsForJob = e.hasRunningJob()
 	switch d := ev.Data.(type) {
 	case events.Admitted, events.Unknown, events.Settled, events.Completed:
 		e.KeyReleased = a.releasesKey(e)
 		a.updateBusinessKeyHold(e, false)
 	case events.Contradicted:
 		e.LateSuccess = e.LateSuccess || d.Outcome == events.OutcomeSucceeded
-		if d.PutsInDoubt() || isNewDoubt {
+		if d.PutsInDoubt() || isNewDoubt || d.Outcome == events.OutcomeSucceeded && e.KeyReleased {
 			e.KeyReleased = false
 			a.updateBusinessKeyHold(e, true)
 		} else if hasJobChanged {
@@ -216,6 +216,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		if retakes := e.KeyReleased && !isFree(d.Cost); retakes || d.ReleaseKey {
 			e.KeyReleased = !retakes
 			a.updateBusinessKeyHold(e, retakes)
+		} else if hasJobChanged {
+			a.updateBusinessKeyHold(e, false)
 		}
 	default: // other events do not affect the key
 	}

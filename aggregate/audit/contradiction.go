@@ -33,10 +33,7 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	if d.Outcome == events.OutcomeSucceeded && d.ProviderRef != "" {
 		e.ProvenRefs = append(e.ProvenRefs, d.ProviderRef)
 	}
-	if a.head.Format >= 4 && d.Means != events.MeansAccepted && d.Evidence.Source == aggregate.SourceWebhook && !slices.Contains(d.Differs, events.DiffersInProviderRef) {
-		e.ResultRefs = append(e.ResultRefs, d.ProviderRef)
-	}
-	e.ReportedJob = e.ReportedJob || d.Means == events.MeansAccepted
+	e.noteJob(d)
 	e.OtherSuccess = e.OtherSuccess || d.Outcome == events.OutcomeSucceeded && slices.Contains(d.Differs, events.DiffersInProviderRef)
 	if e.Alarm = true; d.PutsInDoubt() {
 		a.putStepInDoubt(e)
@@ -125,9 +122,8 @@ func (e *effectRecord) provenCost(u events.Unit, acceptance bool) int64 {
 }
 
 // checkCorroborated checks that agreeing evidence gives the effect its first provider reference, or
-// is the acceptance or the result of a job that followed an operator's settlement. An operator's
-// evidence can only end a job.
-func (a *Audit) checkCorroborated(ev *events.Event, e *effectRecord, d events.Corroborated) {
+// is the acceptance or the result of a job that followed an operator's settlement.
+func (a *Audit) checkCorroborated(e *effectRecord, d events.Corroborated) {
 	if e.Settled == nil {
 		return // already reported as an illegal transition
 	}
@@ -138,11 +134,6 @@ func (a *Audit) checkCorroborated(ev *events.Event, e *effectRecord, d events.Co
 	isAcceptance := d.Means == events.MeansAccepted
 	byOperator := e.Settled.Evidence.Source == sourceOperator
 	opensJob, endsJob := isAcceptance && byOperator, !isAcceptance && byOperator && (e.HasLateJob || d.Evidence.Source == aggregate.SourceWebhook)
-	if d.Evidence.Source == sourceOperator {
-		a.checkOperator(ev, e, policy.ActionSettle)
-		endsJob = !isAcceptance && (e.HasLateJob || e.ReportedJob)
-		a.check(ruleTransitions, endsJob, IllegalTransition, "an operator states that a job has finished, but no job was reported")
-	}
 	a.check(ruleTransitions, known == "" && d.ProviderRef != "" || opensJob && !e.HasLateJob || endsJob, IllegalTransition, "the evidence has no provider "+
 		"reference, or the effect already has one")
 	if rule, _, named := a.checkVerdict(e, verdict{evidence: &d.Evidence, means: &d.Means, providerRef: &d.ProviderRef}); named {
@@ -153,11 +144,4 @@ func (a *Audit) checkCorroborated(ev *events.Event, e *effectRecord, d events.Co
 		a.check(ruleContracts, agrees, OutcomeUnfounded, "the evidence is recorded as a corroboration, but its rule gives another outcome")
 	}
 	e.Corroborated, e.HasLateJob = cmp.Or(d.ProviderRef, e.Corroborated), opensJob
-}
-
-// awaitsJob reports whether a job that was accepted after an operator's settlement has no result.
-func (e *effectRecord) awaitsJob() bool {
-	return e.HasLateJob && !slices.ContainsFunc(e.ResultRefs, func(ref string) bool {
-		return !e.wasSentAgain() || ref == "" || e.Corroborated == "" || ref == e.Corroborated
-	})
 }

@@ -24,9 +24,13 @@ func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corre
 	a.check(ruleBudget, valid, CostMismatch, "the corrected cost has an invalid amount, or a unit that the effect does not use")
 	a.check(ruleBudget, isFree(d.Cost) || e.Claim != nil || e.Lost, CostMismatch, "the correction charges an effect that was never sent")
 	total := overlay(e.Charged, d.Cost)
+	if d.JobFinished {
+		a.check(ruleTransitions, e.hasRunningJob(), IllegalTransition, "the correction states that a job has finished, but no job was waiting for a result")
+		e.RunningJobs, e.LateJobFinished = nil, e.HasLateJob
+	}
 	if d.ReleaseKey {
 		a.check(ruleUnique, isFree(total), DuplicateBusinessKey, "the correction releases the business key, but the effect still has a cost")
-		a.check(ruleUnique, !e.isAccepted() && !e.awaitsJob(), DuplicateBusinessKey, "the correction releases the business key of a job that has not finished")
+		a.check(ruleUnique, !e.isAccepted() && !e.hasRunningJob(), DuplicateBusinessKey, "the correction releases the business key of a job that has not finished")
 	}
 	a.changeCost(e, d.Charged, d.Released, excess(total, e.Charged), excess(e.Charged, total))
 	e.CorrectedCost = overlay(e.CorrectedCost, d.Cost)
@@ -44,7 +48,7 @@ func (a *Audit) checkCorrectionStatement(ev *events.Event, e *effectRecord, d ev
 	a.checkCitedReference(&d.Evidence)
 	_, err := policy.VerifyCorrection(extractCorrection(d), keys, policy.Correction{V: events.Format, LedgerID: a.head.Ledger, EffectID: e.ID,
 		BindingDigest: e.Prepared.BindingDigest, Cost: d.Cost, EvidenceSHA256: d.Evidence.SHA256, Number: e.Corrections, ReleaseKey: d.ReleaseKey,
-		Operator: ev.Actor, IssuedAt: a.now})
+		JobFinished: d.JobFinished, Operator: ev.Actor, IssuedAt: a.now})
 	a.check(r, err == nil, SignatureInvalid, "the statement is not signed by the operator, or does not match this correction")
 }
 

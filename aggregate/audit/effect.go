@@ -76,12 +76,17 @@ type effectRecord struct {
 	Corroborated string `json:"corroborated,omitzero"`
 	// HasLateJob is true if that event is a job's acceptance after an operator's settlement.
 	HasLateJob bool `json:"has_late_job,omitzero"`
-	// ReportedJob is true if a contradiction has reported an accepted job.
-	ReportedJob bool `json:"reported_job,omitzero"`
 	// ResultRefs are the provider references, which may be empty, of the contradictions that can be the
-	// result of the late job.
+	// result of such a job.
 	ResultRefs []string `json:"result_refs,omitempty"`
-	// HoldsForJob is true while the effect holds its business key because such a job has no result.
+	// LateJobFinished is true if a correction has stated that this job has finished.
+	LateJobFinished bool `json:"late_job_finished,omitzero"`
+	// RunningJobs has the references of the jobs that contradictions have reported, and that have no result.
+	RunningJobs []string `json:"running_jobs,omitempty"`
+	// AcceptedRefs and FinalRefs are the references in the service's contradictions.
+	AcceptedRefs []string `json:"accepted_refs,omitempty"`
+	FinalRefs    []string `json:"final_refs,omitempty"`
+	// HoldsForJob is true while the effect holds its business key because one of these jobs has no result.
 	HoldsForJob bool `json:"holds_for_job,omitzero"`
 	// ProvenRefs are the provider references of the contradictions that proved a success.
 	ProvenRefs []string `json:"proven_refs,omitempty"`
@@ -263,7 +268,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkContradicted(ev, e, d)
 		a.markRevised(e)
 	case events.Corroborated:
-		a.checkCorroborated(ev, e, d)
+		a.checkCorroborated(e, d)
 	case events.Corrected:
 		a.checkCorrected(ev, e, d)
 		a.markRevised(e)

@@ -73,11 +73,16 @@ func jobBody(state, id string) string {
 	return fmt.Sprintf(`{"state":%q,"id":%q,"amount":100,"error":"declined"}`, state, id)
 }
 
+// isKeyFree tries to pay invoice "a" again, and reports whether that payment is admitted.
+func (p *payouts) isKeyFree() bool {
+	d := p.Do(rehearsal.Submit(rehearsal.Producer, "payout", `{"amount":100,"invoice":"a"}`, "run", events.CausalID(fmt.Sprint("again-", len(p.Entries)))))
+	return p.State.Effect(d.EffectID).Admission != nil
+}
+
 // wantKeyHeld tries to pay invoice "a" again, and then audits the log.
 func (p *payouts) wantKeyHeld(want bool) {
 	p.t.Helper()
-	d := p.Do(rehearsal.Submit(rehearsal.Producer, "payout", `{"amount":100,"invoice":"a"}`, "run", events.CausalID(fmt.Sprint("again-", len(p.Entries)))))
-	if isHeld := p.State.Effect(d.EffectID).Admission == nil; isHeld != want {
+	if isHeld := !p.isKeyFree(); isHeld != want {
 		p.t.Fatalf("a second payment is refused: %v, want %v", isHeld, want)
 	}
 	if f := runAudit(p.Entries).First; f != nil {
@@ -87,10 +92,9 @@ func (p *payouts) wantKeyHeld(want bool) {
 
 // However the key became free, it is held again while a job can still pay.
 func TestRunningJobHoldsAFreedKey(t *testing.T) {
-	const unique = "unique: {key: '${payload.invoice}', within: 5m}\n"
 	operator := rehearsal.Operator
 	t.Run("failed at no cost", func(t *testing.T) {
-		p := newPayoutsWithJobs(t, unique)
+		p := newPayoutsWithJobs(t, uniqueForMinutes)
 		id := p.send(p.submit("a"), 0, "")
 		p.do(p.SettleAt(operator, id, events.OutcomeFailed, cents(0)))
 		p.webhook(id, jobBody("queued", "job_1"))
@@ -99,7 +103,7 @@ func TestRunningJobHoldsAFreedKey(t *testing.T) {
 	for _, result := range []string{"paid", "failed"} {
 		for _, isReleased := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/released=%v", result, isReleased), func(t *testing.T) {
-				p := newPayoutsWithJobs(t, unique)
+				p := newPayoutsWithJobs(t, uniqueForMinutes)
 				id := p.send(p.submit("a"), 0, "")
 				p.do(p.Settle(operator, id, events.OutcomeSucceeded))
 				if isReleased {
@@ -114,50 +118,6 @@ func TestRunningJobHoldsAFreedKey(t *testing.T) {
 				p.wantKeyHeld(false)
 			})
 		}
-	}
-}
-
-// The result of a job that was reported after the settlement may never arrive, so an operator can
-// state it. A delayed repeat of the first settlement does not.
-func TestOperatorEndsReportedJob(t *testing.T) {
-	outcomes := []events.Outcome{events.OutcomeSucceeded, events.OutcomePartial, events.OutcomeFailed, events.OutcomeNoEffect}
-	for _, first := range outcomes {
-		for _, result := range outcomes {
-			t.Run(fmt.Sprint(first, "/", result), func(t *testing.T) {
-				p := newPayoutsWithJobs(t, uniqueInvoice)
-				id := p.send(p.submit("a"), 0, "")
-				settlement := p.Settle(rehearsal.Operator, id, first)
-				p.do(settlement)
-				p.webhook(id, jobBody("queued", "job_1"))
-				p.Do(settlement)
-				if d := p.Do(p.signedCorrection(id, 1, cents(0), true)); d.Refusal == nil || !strings.Contains(d.Refusal.Error(), "settle the effect again") {
-					t.Fatalf("releasing the key of a running job is refused with %v, want the remedy", d.Refusal)
-				}
-
-				ending := p.SettleCiting(rehearsal.Operator, id, result, nil, "the job's page")
-				p.do(ending)
-				if d := p.Do(ending); !d.Repeat || len(d.Events) > 0 {
-					t.Errorf("the same request gives %d events and the refusal %v, want a repeat", len(d.Events), d.Refusal)
-				}
-				p.wantKeyHeld(true)
-				p.Do(p.delivery(id, jobBody("queued", "job_1")))
-				p.correct(id, 1, cents(0), true)
-				p.wantKeyHeld(false)
-			})
-		}
-	}
-}
-
-func TestOperatorCannotEndJobThatWasNeverReported(t *testing.T) {
-	p, operator := newPayoutsWithJobs(t, uniqueInvoice), rehearsal.Operator
-	id := p.send(p.submit("a"), 0, "")
-	p.do(p.Settle(operator, id, events.OutcomeSucceeded))
-	if d := p.Do(p.SettleCiting(operator, id, events.OutcomeSucceeded, nil, "the job's page")); len(d.Events) > 0 {
-		t.Fatalf("the settlement is recorded as %s, want no event", d.Events[0].Type)
-	}
-	log, _ := p.force(operator.Actor(), id, events.Corroborated{Evidence: p.State.Effect(id).Settled.Evidence, ProviderRef: "job_1"})
-	if f := runAudit(log.rebuildHashChain()).First; f == nil || !strings.Contains(f.Message, "no job was reported") {
-		t.Errorf("finding %+v, want the event to be rejected", f)
 	}
 }
 

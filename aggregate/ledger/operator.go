@@ -31,7 +31,7 @@ func (e *Endpoints) correct(ctx context.Context, c aggregate.Caller, r wire.Corr
 	}
 	reviewed, _ := events.ParsePosition(r.UnchangedSince) // zero if it is absent
 	return e.doAndReply(ctx, c, aggregate.Correct{Caller: c, EffectID: r.EffectID, Cost: r.Cost, ReleaseKey: r.ReleaseKey, Evidence: evidence,
-		UnchangedSince: reviewed, Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
+		JobFinished: r.JobFinished, UnchangedSince: reviewed, Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
 }
 
 // optionalSignature returns the signed statement of a request, or nil if the request has none.

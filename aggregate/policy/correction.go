@@ -13,11 +13,12 @@ type Correction struct {
 	// EvidenceSHA256 is the digest of the evidence document, which contains the reference.
 	EvidenceSHA256 events.Digest `json:"evidence_sha256"`
 	// Number is 1 for an effect's first correction, so that a delayed repeat cannot undo a later one.
-	Number     int            `json:"number"`
-	ReleaseKey bool           `json:"release_key"`
-	Operator   events.Actor   `json:"operator"`
-	IssuedAt   events.Instant `json:"issued_at"`
-	Nonce      string         `json:"nonce,omitzero"` // see [Statement.Nonce]
+	Number      int            `json:"number"`
+	ReleaseKey  bool           `json:"release_key"`
+	JobFinished bool           `json:"job_finished,omitzero"`
+	Operator    events.Actor   `json:"operator"`
+	IssuedAt    events.Instant `json:"issued_at"`
+	Nonce       string         `json:"nonce,omitzero"` // see [Statement.Nonce]
 }
 
 // Text returns the canonical text to sign. [ParseCorrection] is its inverse.
@@ -49,6 +50,7 @@ func (c Correction) Check(want Correction) error {
 	d.checkField("evidence_sha256", c.EvidenceSHA256 == want.EvidenceSHA256)
 	d.checkField("number", want.Number == 0 || c.Number == want.Number)
 	d.checkField("release_key", c.ReleaseKey == want.ReleaseKey)
+	d.checkField("job_finished", c.JobFinished == want.JobFinished)
 	d.checkField("operator", c.Operator == want.Operator)
 	d.checkField("issued_at", isValidIssueTime(c.IssuedAt, want.IssuedAt))
 	return d.err()

@@ -81,11 +81,8 @@ func (w *Walker) Billing() aggregate.Command {
 	case 9:
 		return w.Report(w.pickEffect(wire.StateSettled), w.pickOutcome(), nil)
 	case 10:
-		id := w.pickEffect(wire.StateSettled)
-		if e := w.State.Effect(id); e.Accepted() {
+		if id := w.pickEffect(wire.StateSettled); w.State.Effect(id).Accepted() {
 			return w.Settle(Operator, id, w.pickOutcome())
-		} else if e != nil && (e.Corroborated != nil || len(e.Contradicted) > 0) {
-			return w.SettleCiting(Operator, id, w.pickOutcome(), nil, fmt.Sprint("ticket ", w.Pick(3)))
 		}
 		return w.Retrying()
 	}

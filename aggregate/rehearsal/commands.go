@@ -179,13 +179,8 @@ func (w *World) Settle(c aggregate.Caller, id events.EffectID, o events.Outcome)
 
 // SettleAt is like [World.Settle], and also states a cost unless it is nil.
 func (w *World) SettleAt(c aggregate.Caller, id events.EffectID, o events.Outcome, cost events.Amounts) aggregate.SettleByOperator {
-	return w.SettleCiting(c, id, o, cost, "ticket 7")
-}
-
-// SettleCiting is like [World.SettleAt], with the given reference in the evidence.
-func (w *World) SettleCiting(c aggregate.Caller, id events.EffectID, o events.Outcome, cost events.Amounts, reference string) aggregate.SettleByOperator {
-	document := events.CanonicalOf(map[string]any{"who": c.Actor(), "source": "the service's books", "reference": reference})
-	cmd := aggregate.SettleByOperator{Caller: c, EffectID: id, Outcome: o, Cost: cost, Evidence: events.Evidence{Named: document, Reference: reference}}
+	document := events.CanonicalOf(map[string]any{"who": c.Actor(), "source": "the service's books", "reference": "ticket 7"})
+	cmd := aggregate.SettleByOperator{Caller: c, EffectID: id, Outcome: o, Cost: cost, Evidence: events.Evidence{Named: document, Reference: "ticket 7"}}
 	text := map[string]any{"v": 1, "ledger_id": LedgerID, "effect_id": id, "outcome": o,
 		"evidence_sha256": events.DigestBytes(document), "operator": c.Actor(), "issued_at": w.At}
 	if e := w.State.Effect(id); e != nil {

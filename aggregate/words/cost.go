@@ -88,7 +88,7 @@ func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Fo
 	case x.BusinessKey == "":
 	case releaseKey && !IsFree(f.After):
 		f.Key = "cannot be released, because the cost is not zero"
-	case releaseKey && x.Means == events.MeansAccepted && x.Completion == nil:
+	case releaseKey && (x.Means == events.MeansAccepted && x.Completion == nil || x.LateJob):
 		f.Key = "cannot be released, because the job has not completed"
 	case releaseKey:
 		f.Key = keyReleased

@@ -61,9 +61,6 @@ func (u Units) Event(ev *events.Event) string {
 		if d.Means == events.MeansAccepted {
 			return joinNonEmpty("by "+d.Evidence.Source, "as an accepted job", describeReference(d.ProviderRef))
 		}
-		if d.Evidence.Source == "operator" {
-			return joinNonEmpty("by "+string(ev.Actor), "the job has finished", describeReference(d.ProviderRef))
-		}
 		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef))
 	case events.Corrected:
 		return u.describeCorrection(ev.Actor, d)
@@ -139,12 +136,15 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 }
 
 func (u Units) describeCorrection(by events.Actor, d events.Corrected) string {
-	key := ""
+	var job, key string
+	if d.JobFinished {
+		job = "job finished"
+	}
 	if d.ReleaseKey {
 		key = "business key released"
 	}
 	return joinNonEmpty("number "+strconv.Itoa(d.Number)+" by "+string(by)+u.describeCost(d.Cost), u.describeAmounts("charged", d.Charged),
-		u.describeAmounts("released", d.Released), key) + describeDocument(&d.Evidence)
+		u.describeAmounts("released", d.Released), job, key) + describeDocument(&d.Evidence)
 }
 
 func describeToken(a events.Auth) string {

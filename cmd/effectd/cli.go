@@ -47,7 +47,7 @@ type cli struct {
 	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause."`
 	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent, or stop its step from being retried."`
 	Reconcile   reconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
-	Settle      settleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect, with evidence."`
+	Settle      settleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect or of a job, with evidence."`
 	Correct     correctCmd     `cmd:"" group:"people" help:"Correct the cost of a settled effect with your signature. Its outcome does not change."`
 	Acknowledge acknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect, or close the alarms of a settled one. Its outcome does not change."`
 	Ledger      ledgerCmd      `cmd:"" group:"people" help:"Inspect and maintain the ledger."`

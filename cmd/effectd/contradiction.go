@@ -24,10 +24,16 @@ func printLaterEvidence(p *page, x *wire.Effect, now time.Time) {
 	}
 	for _, c := range x.Corrections {
 		text := "cost " + p.cost(c.Cost)
+		if c.JobFinished {
+			text += ", job finished"
+		}
 		if c.ReleaseKey {
 			text += ", business key released"
 		}
 		p.field("correction "+strconv.Itoa(c.Number), text+"; "+describeEvidence(&c.Evidence)+", "+formatTime(c.At, now))
+	}
+	if x.LateJob {
+		p.field("job", "reported after the settlement, and has no result yet")
 	}
 	if u := x.Unapplied; u != nil {
 		why := map[events.UnappliedCause]string{events.UnappliedCollected: "the effect had been collected", events.UnappliedShredded: "the payload had been shredded"}

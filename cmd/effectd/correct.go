@@ -23,17 +23,18 @@ import (
 type correctCmd struct {
 	target
 	effectRef
-	Cost       amountsFlag `sep:"none" placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost. Money can be written in its currency, as in USD=12.50."`
-	ReleaseKey bool        `help:"Release the effect's business key, so that the action can be requested again. Requires a cost of zero."`
-	Source     string      `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
-	Reference  string      `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
-	Who        string      `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
-	Yes        bool        `short:"y" help:"Sign without prompting for confirmation."`
+	Cost        amountsFlag `sep:"none" placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost. Money can be written in its currency, as in USD=12.50."`
+	ReleaseKey  bool        `help:"Release the effect's business key, so that the action can be requested again. Requires a cost of zero."`
+	JobFinished bool        `help:"State that a job that the service reported after the settlement has finished. Use this only if its result does not arrive, and you have checked the service's records."`
+	Source      string      `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
+	Reference   string      `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
+	Who         string      `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
+	Yes         bool        `short:"y" help:"Sign without prompting for confirmation."`
 }
 
 // Validate checks that there is something to correct. It is called by the kong parser.
 func (c *correctCmd) Validate() error {
-	if len(c.Cost) == 0 && !c.ReleaseKey {
+	if len(c.Cost) == 0 && !c.ReleaseKey && !c.JobFinished {
 		return clierr.Usage("specify the effect's new total cost with --cost UNIT=N", "")
 	}
 	return c.effectRef.Validate()
@@ -66,9 +67,9 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		return err
 	}
 	operator := events.ActorOf(who.Tenant, who.Principal)
-	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey,
+	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished,
 		Evidence: events.CanonicalOf(newEvidenceDocument(cmp.Or(c.Who, string(operator)), c.Source, c.Reference))}
-	if len(r.Cost) == 0 { // --release-key alone confirms the current cost
+	if len(r.Cost) == 0 { // the other flags alone confirm the current cost
 		r.Cost = events.Amounts{}
 		for unit := range x.MaxCost {
 			r.Cost[unit] = x.CurrentCost()[unit]
@@ -79,7 +80,7 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		return e.showEffect(&x, err, false)
 	}
 	s := policy.Correction{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Cost: r.Cost,
-		EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey, Operator: operator}
+		EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey, JobFinished: r.JobFinished, Operator: operator}
 	if err := e.confirm(c.Yes, func(p *page) { printCorrection(p, &s, &x, r.Evidence) }); err != nil {
 		return err
 	}
@@ -111,12 +112,14 @@ func checkCorrection(x *wire.Effect, r *wire.CorrectRequest) (repeat bool, err e
 		return false, wire.NewError(wire.IllegalTransition, "the effect is "+string(x.State)+", and only a settled effect can be corrected")
 	}
 	i := slices.IndexFunc(x.Corrections, func(c wire.Correction) bool {
-		return maps.Equal(c.Cost, r.Cost) && c.ReleaseKey == r.ReleaseKey && c.Evidence.SHA256 == events.DigestBytes(r.Evidence)
+		return maps.Equal(c.Cost, r.Cost) && c.ReleaseKey == r.ReleaseKey && c.JobFinished == r.JobFinished &&
+			c.Evidence.SHA256 == events.DigestBytes(r.Evidence)
 	})
 	if i < 0 {
 		return false, nil
 	}
-	if f := words.ForecastCorrection(x, r.Cost, r.ReleaseKey); isSameCost(f.Before, f.After) && x.ContradictionsOpen == 0 && i == len(x.Corrections)-1 {
+	if f := words.ForecastCorrection(x, r.Cost, r.ReleaseKey); isSameCost(f.Before, f.After) && x.ContradictionsOpen == 0 &&
+		!(x.LateJob && (r.ReleaseKey || r.JobFinished)) && i == len(x.Corrections)-1 {
 		return true, nil
 	}
 	return false, clierr.Hint(wire.NewError(wire.RevisionMismatch, fmt.Sprintf("this is already recorded as correction %d, and the effect has changed since", i+1)),
@@ -153,7 +156,9 @@ func explainCorrection(err error) error {
 
 // printCorrection prints the statement to sign, and what it changes.
 func printCorrection(p *page, s *policy.Correction, x *wire.Effect, evidence events.Raw) {
-	f := words.ForecastCorrection(x, s.Cost, s.ReleaseKey)
+	after := *x
+	after.LateJob = x.LateJob && !s.JobFinished
+	f := words.ForecastCorrection(&after, s.Cost, s.ReleaseKey)
 	p.field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
 	p.field("state", describeState(x))
 	p.field("old cost", p.cost(f.Before))
@@ -162,6 +167,9 @@ func printCorrection(p *page, s *policy.Correction, x *wire.Effect, evidence eve
 		if s.Cost[u] != f.Before[u] {
 			p.field("change", p.unitsFor(u).FormatChange(u, f.Before[u], s.Cost[u]))
 		}
+	}
+	if s.JobFinished {
+		p.field("job", "has finished, and can no longer perform the action")
 	}
 	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)

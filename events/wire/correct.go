@@ -9,11 +9,13 @@ type CorrectRequest struct {
 	// Cost is the effect's new total cost in the units that it lists.
 	Cost events.Amounts `json:"cost"`
 	// ReleaseKey releases the effect's business key. It needs a cost of zero in every unit.
-	ReleaseKey bool       `json:"release_key,omitzero"`
-	Evidence   events.Raw `json:"evidence"`
-	Statement  string     `json:"statement,omitzero"`
-	Signature  string     `json:"signature,omitzero"`
-	PublicKey  string     `json:"public_key,omitzero"`
+	ReleaseKey bool `json:"release_key,omitzero"`
+	// JobFinished states that every job that was reported after the settlement has finished.
+	JobFinished bool       `json:"job_finished,omitzero"`
+	Evidence    events.Raw `json:"evidence"`
+	Statement   string     `json:"statement,omitzero"`
+	Signature   string     `json:"signature,omitzero"`
+	PublicKey   string     `json:"public_key,omitzero"`
 	// WebAuthn is a passkey signature, as an alternative to Signature and PublicKey.
 	WebAuthn *events.WebAuthn `json:"webauthn,omitzero"`
 	// UnchangedSince is as in [SettleRequest].
@@ -29,11 +31,12 @@ func (r *CorrectRequest) check() *Error {
 type Correction struct {
 	Number int `json:"number"`
 	// Cost is the effect's new total cost in the units that the correction listed.
-	Cost       events.Amounts  `json:"cost"`
-	ReleaseKey bool            `json:"release_key,omitzero"`
-	By         events.Actor    `json:"by"`
-	Evidence   events.Evidence `json:"evidence"`
-	At         events.Instant  `json:"at"`
+	Cost        events.Amounts  `json:"cost"`
+	ReleaseKey  bool            `json:"release_key,omitzero"`
+	JobFinished bool            `json:"job_finished,omitzero"`
+	By          events.Actor    `json:"by"`
+	Evidence    events.Evidence `json:"evidence"`
+	At          events.Instant  `json:"at"`
 }
 
 // StaleReview returns the refusal of an operator's decision about an effect that has changed since

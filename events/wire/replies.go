@@ -136,6 +136,8 @@ type Effect struct {
 	// last ones in Contradicted.
 	ContradictionsOpen int          `json:"contradictions_open,omitzero"`
 	Corrections        []Correction `json:"corrections,omitempty"`
+	// LateJob is set while a job that was reported after the settlement has no result.
+	LateJob bool `json:"late_job,omitzero"`
 	// Unapplied is set while there is an open warning about evidence that could not be applied.
 	Unapplied        *Unapplied      `json:"unapplied,omitzero"`
 	AdmitError       *AdmitError     `json:"admit_error,omitzero"`

@@ -1,9 +1,7 @@
 package worldsim
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
@@ -51,14 +49,12 @@ func (w *world) settleTruthfully(e *effect) {
 
 func (w *world) settle(e *effect, r wire.SettleRequest) {
 	p, s := w.operator(), e.step
-	e.settlements++
-	evidence := events.Raw(fmt.Sprintf(`{"reference":"list %d","source":"the dashboard"}`, e.settlements))
 	statement := policy.Settlement{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: w.view(e).BindingDigest,
-		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(evidence), Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}
+		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(dashboard), Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}
 	if r.Cost != nil {
 		statement.Cost = &r.Cost
 	}
-	r.EffectID, r.Evidence, r.Statement, r.PublicKey = e.id, evidence, statement.Text(), p.key.public
+	r.EffectID, r.Evidence, r.Statement, r.PublicKey = e.id, dashboard, statement.Text(), p.key.public
 	r.Signature = p.sign(r.Statement)
 	w.tell("%s settles %v as %s at %v, reference %q", p.name, e, r.Outcome, r.Cost, r.ProviderRef)
 	if !w.succeeds(p, wire.EffectSettle, r) {
@@ -93,31 +89,26 @@ func (w *world) needsCorrection(e *effect) bool {
 func (w *world) correctByHand() {
 	if w.strikes(humanError) {
 		if e := pickRecent(w, w.effects, w.isIn(wire.StateSettled)); e != nil {
-			_ = w.correct(e, pick(w, 0, 0, e.step.invoice.amount/10, e.step.invoice.amount), w.chance(0.3))
+			w.correct(e, pick(w, 0, 0, e.step.invoice.amount/10, e.step.invoice.amount), w.chance(0.3))
 		}
 	} else if e := pickRecent(w, w.effects, w.needsCorrection); e != nil && !e.step.hasPendingCharge() {
 		w.correctTruthfully(e)
 	}
 }
 
-// correctTruthfully books what was taken. If a job without a result keeps the key from being
-// released, the operator does as the refusal says, and settles the effect again.
-func (w *world) correctTruthfully(e *effect) {
-	if refusal := w.correct(e, e.taken(), e.taken() == 0); refusal != nil && strings.Contains(refusal.Error(), "settle the effect again") {
-		w.settleTruthfully(e)
-		_ = w.correct(e, e.taken(), e.taken() == 0) // a refusal leaves the books wrong, which X4 reports
-	}
-}
+func (w *world) correctTruthfully(e *effect) { w.correct(e, e.taken(), e.taken() == 0) }
 
-func (w *world) correct(e *effect, cost int64, releaseKey bool) *wire.Error {
+func (w *world) correct(e *effect, cost int64, releaseKey bool) {
 	p, v := w.operator(), w.view(e)
 	r := wire.CorrectRequest{EffectID: e.id, Cost: events.Amounts{cents: cost}, ReleaseKey: releaseKey, Evidence: dashboard, PublicKey: p.key.public}
+	r.JobFinished = v.LateJob && !e.step.hasPendingCharge()
 	r.Statement = policy.Correction{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: v.BindingDigest, Cost: r.Cost,
-		EvidenceSHA256: events.DigestBytes(dashboard), Number: len(v.Corrections) + 1, ReleaseKey: releaseKey, Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}.Text()
+		EvidenceSHA256: events.DigestBytes(dashboard), Number: len(v.Corrections) + 1, ReleaseKey: releaseKey, JobFinished: r.JobFinished,
+		Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}.Text()
 	r.Signature = p.sign(r.Statement)
 	w.tell("%s corrects %v to %d, releasing the key: %v", p.name, e, cost, releaseKey)
-	if _, refusal := w.request(p, wire.EffectCorrect, r); refusal != nil {
-		return refusal
+	if !w.succeeds(p, wire.EffectCorrect, r) {
+		return
 	}
 	w.countIf(releaseKey && v.BusinessKey != "", keyReleased)
 	e.noteStated(cost, releaseKey || cost == 0 && e.outcome == events.OutcomeFailed)
@@ -130,7 +121,6 @@ func (w *world) correct(e *effect, cost int64, releaseKey bool) *wire.Error {
 			}
 		})
 	}
-	return nil
 }
 
 func (s *step) noteReview() { s.isReviewed, s.isTolerated = true, s.booked() != s.taken() }

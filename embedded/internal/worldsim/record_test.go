@@ -75,9 +75,8 @@ type effect struct {
 	wasSent    bool
 	receipt    *events.Receipt
 
-	settlements int // how many an operator has requested
-	admitted    int // the moment of the admission
-	terms       terms
+	admitted int // the moment of the admission
+	terms    terms
 
 	isUnfinishedJob bool
 	isRevised       bool // contradicted or corrected

@@ -212,6 +212,7 @@ export interface CorrectRequest {
   effect_id: string;
   cost: Amounts;
   release_key?: boolean;
+  job_finished?: boolean;
   evidence: unknown;
   statement?: string;
   signature?: string;
@@ -224,6 +225,7 @@ export interface Correction {
   number: number;
   cost: Amounts;
   release_key?: boolean;
+  job_finished?: boolean;
   by: string;
   evidence: Evidence;
   at: string;
@@ -294,6 +296,7 @@ export interface Decided {
   contradicted?: Contradicted[];
   contradictions_open?: number;
   corrections?: Correction[];
+  late_job?: boolean;
   unapplied?: Unapplied;
   admit_error?: AdmitError;
   created_at?: string;
@@ -418,6 +421,7 @@ export interface Effect {
   contradicted?: Contradicted[];
   contradictions_open?: number;
   corrections?: Correction[];
+  late_job?: boolean;
   unapplied?: Unapplied;
   admit_error?: AdmitError;
   created_at?: string;

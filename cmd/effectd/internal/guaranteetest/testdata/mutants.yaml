@@ -239,9 +239,9 @@ key released during a resubmission:
 
 key released while a job is running:
   guarantee: A business key cannot be released while an accepted job has no result
-  file: aggregate/contradiction.go
-  old: len(running) > 0 || isAwaited
-  new: len(running) > 0
+  file: aggregate/latejob.go
+  old: len(e.RunningJobs) > 0 || e.awaitsJob()
+  new: len(e.RunningJobs) > 0
   test: aggregate/audit.TestJobAfterOperatorsSettlementKeepsTheKey
 
 webhook proves any outcome:
