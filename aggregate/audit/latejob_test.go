@@ -111,7 +111,7 @@ func TestFailureWithoutReferenceEndsNoJobAfterResubmission(t *testing.T) {
 		id := p.sendUnknown(true)
 		p.do(p.Settle(rehearsal.Operator, id, outcome))
 		p.webhook(id, jobBody("queued", "job_1"))
-		p.do(p.report(id, 402, ""))
+		p.do(p.report(id, 402, jobBody("", "")))
 		if d := p.Do(p.Correct(rehearsal.Operator, id, cents(0), true)); d.Refusal == nil {
 			t.Errorf("settled as %s: the key is released while the job runs, want a refusal", outcome)
 		}
