@@ -128,7 +128,8 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 			s.updateHolder(e, ev.Time, events.Position{})
 		}
 	case events.Corroborated:
-		if e.awaitsJob() && old.releasesKey() {
+		isPaidAfterAll := e.LateJobFinished && d.Means != events.MeansAccepted && e.Settled.Outcome == events.OutcomeSucceeded
+		if (e.awaitsJob() || isPaidAfterAll) && old.releasesKey() {
 			s.reacquireKey(e, ev.Time, pos)
 		} else if old.hasLateJob() != e.hasLateJob() {
 			s.updateHolder(e, ev.Time, events.Position{})

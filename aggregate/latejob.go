@@ -47,7 +47,8 @@ func (e *Effect) trackJobs(old *Effect, c events.Contradicted) {
 	i := slices.Index(old.RunningJobs, c.ProviderRef)
 	switch {
 	case c.Means == events.MeansAccepted:
-		if isOwnJob := slices.Equal(c.Differs, []events.Difference{events.DiffersInCost}); i < 0 && !isOwnJob && !wasReported(false) {
+		hasResult := wasReported(false) || c.ProviderRef != "" && c.ProviderRef == old.corroboratedRef() && !old.hasCorroboratedJob()
+		if isOwnJob := slices.Equal(c.Differs, []events.Difference{events.DiffersInCost}); i < 0 && !isOwnJob && !hasResult {
 			e.RunningJobs = append(slices.Clone(old.RunningJobs), c.ProviderRef)
 		}
 		return

@@ -36,6 +36,9 @@ type trackedBill struct {
 	pending     bool           // the effect is an accepted job that has not completed
 	running     bool           // a contradiction has reported a job, which has no result
 	succeeded   bool
+	outcome     events.Outcome // of the settlement
+	job         bool           // the latest corroboration is the acceptance of a job
+	finished    bool           // an operator has stated that this job has finished
 	resubmitted bool
 	sent        bool
 	unapplied   bool // some evidence could not be applied
@@ -129,10 +132,14 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		if d.Reason == events.ReasonDuplicate {
 			k.seen["ended by a contradiction"]++
 		}
-		b.pending, b.manual = d.Means == events.MeansAccepted, d.Evidence.Source == "operator"
+		b.outcome, b.pending, b.manual = d.Outcome, d.Means == events.MeansAccepted, d.Evidence.Source == "operator"
 		b.recordOutcome(k, ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
 		b.possible = b.possible || d.Late && b.resubmitted
 	case events.Corroborated:
+		if b.job = d.Means == events.MeansAccepted; !b.job && b.finished && b.outcome == events.OutcomeSucceeded && !b.possible {
+			b.possible, b.disputedAt = true, k.clock
+			b.recordOutcome(k, ev.Time, "", false)
+		}
 		if b.manual && !b.reported && d.Means == events.MeansAccepted {
 			if !b.possible {
 				b.disputedAt = k.clock
@@ -160,7 +167,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		b.recordOutcome(k, ev.Time, "", false)
 	case events.Corrected:
 		if d.JobFinished {
-			b.running, b.pending = false, b.pending && !b.manual
+			b.running, b.pending, b.finished = false, b.pending && !b.manual, b.manual && b.job
 			b.recordOutcome(k, ev.Time, "", false)
 		}
 		if b.raised = b.raised || len(d.Charged) > 0; d.ReleaseKey {

@@ -13,9 +13,9 @@ import (
 
 // Format versions of the key space and row encoding. A store with a different version is rebuilt.
 const (
-	storeFormatVersion = "11"
+	storeFormatVersion = "12"
 	// for a [Scratch] store, which contains only records and their indexes
-	scratchFormatVersion = "7"
+	scratchFormatVersion = "8"
 )
 
 // Table prefixes for rows other than state records.

@@ -202,7 +202,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 			a.updateBusinessKeyHold(e, false)
 		}
 	case events.Corroborated:
-		if hasJobChanged {
+		isPaidAfterAll := e.LateJobFinished && d.Means != events.MeansAccepted && e.Settled.Outcome == events.OutcomeSucceeded
+		if hasJobChanged || isPaidAfterAll && e.KeyReleased {
 			retakes := e.KeyReleased
 			e.KeyReleased = false
 			a.updateBusinessKeyHold(e, retakes)

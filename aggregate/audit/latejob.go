@@ -30,7 +30,8 @@ func (e *effectRecord) noteJob(d events.Contradicted) {
 	}
 	if d.Means == events.MeansAccepted {
 		isOwnJob := len(d.Differs) == 1 && d.Differs[0] == events.DiffersInCost
-		if !isOwnJob && !isIn(e.FinalRefs...) && !slices.Contains(e.RunningJobs, ref) {
+		hasResult := isIn(e.FinalRefs...) || isIn(e.Corroborated) && !e.HasLateJob
+		if !isOwnJob && !hasResult && !slices.Contains(e.RunningJobs, ref) {
 			e.RunningJobs = append(e.RunningJobs, ref)
 		}
 		e.AcceptedRefs = append(e.AcceptedRefs, ref)

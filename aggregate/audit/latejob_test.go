@@ -119,6 +119,30 @@ func TestFailureWithoutReferenceEndsNoJobAfterResubmission(t *testing.T) {
 	}
 }
 
+func TestResultOfFinishedJobRetakesReleasedKey(t *testing.T) {
+	for result, isHeld := range map[string]bool{"paid": true, "failed": true, "queued": false} {
+		t.Run(result, func(t *testing.T) {
+			p := newPayoutsWithJobs(t, uniqueInvoice)
+			id := p.sendUnknown(false)
+			p.do(p.Settle(rehearsal.Operator, id, events.OutcomeSucceeded))
+			p.webhook(id, jobBody("queued", "job_1"))
+			p.do(p.FinishJob(rehearsal.Operator, id, cents(0), true))
+			p.webhook(id, jobBody(result, "job_1"))
+			p.wantKeyHeld(isHeld)
+		})
+	}
+}
+
+func TestAcceptanceAfterCorroboratedResultStartsNoJob(t *testing.T) {
+	p := newPayoutsWithJobs(t, uniqueInvoice)
+	id := p.sendUnknown(false)
+	p.do(p.SettleAt(rehearsal.Operator, id, events.OutcomeFailed, cents(0)))
+	p.webhook(id, jobBody("failed", "job_1"))
+	p.do(p.report(id, 202, jobBody("", "job_1")))
+	p.correct(id, 1, cents(0), true)
+	p.wantKeyHeld(false)
+}
+
 func TestResultFromLogFormat3EndsLateJob(t *testing.T) {
 	p := &payouts{World: rehearsal.NewInFormat(3), t: t, contract: newPayoutsWithJobs(t, uniqueInvoice).contract}
 	p.do(aggregate.RegisterOperation{Contract: p.contract})

@@ -80,7 +80,7 @@ type effect struct {
 
 	isUnfinishedJob bool
 	isRevised       bool // contradicted or corrected
-	isKeyReleased   bool // by a correction, and not contradicted since
+	isKeyReleased   bool // by a correction, with no new evidence since
 	isProvenUnsent  bool // the ledger itself has concluded that the attempt had no effect
 	predatesUpgrade bool // admitted in the former log format
 
@@ -189,6 +189,8 @@ func (w *world) observe(ev *events.Event) {
 		e.isKeyReleased, e.isRevised = d.ReleaseKey, true
 	case events.Contradicted:
 		e.isKeyReleased, e.isRevised = false, true
+	case events.Corroborated:
+		e.isKeyReleased = false
 	case events.Completed:
 		e.outcome, e.isUnfinishedJob = d.Outcome, false
 	}
