@@ -61,12 +61,15 @@ func TestLiveBytesStayWithinLimit(t *testing.T) {
 				x.Result = withMaxEvidence(x.Result)
 				c = x
 			}
-			before := w.State.Held()
+			before, earlier := w.State.Held(), w.State.Branch()
 			d := w.Do(c)
 			if d.Refusal != nil && d.Refusal.Code == wire.CapacityExhausted {
 				full++
 			}
 			unforeseen := func(ev events.Event) bool {
+				if ev.Type == events.TypeCompleted { // space for a job's result is reserved only during an attempt
+					return earlier.Effect(ev.EffectID).Running() == nil
+				}
 				return ev.Type == events.TypeContradicted || ev.Type == events.TypeCorroborated || ev.Type == events.TypeSpooled
 			}
 			if !slices.ContainsFunc(d.Events, unforeseen) {
