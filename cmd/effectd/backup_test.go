@@ -54,7 +54,14 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		}
 	}
 	node.signalAndWait(t, syscall.SIGKILL)
-	effectd(t, "verify", "--export", filepath.Join(kept, "log.jsonl")).want(t, 0)
+	// The kill may have interrupted an append, which must not prevent the recovery. In a copy of the
+	// file, the same ending means that the copy is incomplete.
+	whole := readFile(t, filepath.Join(kept, "log.jsonl"))
+	whole = whole[:strings.LastIndex(whole, "\n")+1]
+	effectd(t, "verify", "--export", writeTempFile(t, "log.jsonl", whole)).want(t, 0)
+	torn := whole + whole[:100]
+	writeFileInDir(t, kept, "log.jsonl", torn)
+	effectd(t, "recover", "--data", dir, "--export", writeTempFile(t, "log.jsonl", torn), "--accept-loss").want(t, 4).wantStderr(t, "the last line is truncated")
 
 	lost := dir
 	dir = filepath.Join(t.TempDir(), "data")

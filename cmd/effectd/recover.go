@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -131,8 +133,18 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 		exportDir = filepath.Dir(c.Export)
 	}
 	return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
-		return copied.EachAgain(ctx, 1, func(done, total uint64) { bars.updateBar("recover", done, total) }, use)
+		err := copied.EachAgain(ctx, 1, func(done, total uint64) { bars.updateBar("recover", done, total) }, use)
+		if archive.IsTorn(err) && isBackupLog(c.Export) {
+			return nil // the node was killed while it appended this line, which is not part of the backup
+		}
+		return err
 	}})
+}
+
+// isBackupLog reports whether a path names the log in the directory of a continuous backup.
+func isBackupLog(path string) bool {
+	_, err := os.Stat(filepath.Join(filepath.Dir(path), "requests.jsonl"))
+	return err == nil && filepath.Base(path) == "log.jsonl"
 }
 
 // openSource opens the source to recover from. It returns the source's log entries and a string

@@ -82,8 +82,16 @@ func openFile(name string) (*Reader, error) {
 // wrapReadError converts a read error into an [eventlog.Distrust], so that the error is not
 // mistaken for the end of the log.
 func (r *Reader) wrapReadError(err error) error {
-	return &eventlog.Distrust{Seq: r.nextSeq(), Reason: "cannot be read: " + err.Error()}
+	return &eventlog.Distrust{Seq: r.nextSeq(), Reason: unreadablePrefix + err.Error()}
 }
+
+// IsTorn reports whether a [Reader] failed because the last line of its file is incomplete.
+func IsTorn(err error) bool {
+	var distrust *eventlog.Distrust
+	return errors.As(err, &distrust) && distrust.Reason == unreadablePrefix+errTornLine.Error()
+}
+
+const unreadablePrefix = "cannot be read: "
 
 // nextSeq returns the best estimate of the next entry's sequence number.
 func (r *Reader) nextSeq() uint64 {
