@@ -143,6 +143,28 @@ func TestAcceptanceAfterCorroboratedResultStartsNoJob(t *testing.T) {
 	p.wantKeyHeld(false)
 }
 
+func TestAuditRejectsCorrectionThatMisstatesLateJob(t *testing.T) {
+	for want, isReported := range map[string]bool{"has not finished": true, "no job was waiting": false} {
+		t.Run(want, func(t *testing.T) {
+			p, operator := newPayoutsWithJobs(t, uniqueInvoice), rehearsal.Operator
+			id := p.sendUnknown(false)
+			p.do(p.Settle(operator, id, events.OutcomeNoEffect))
+			forge := p.FinishJob
+			if isReported {
+				p.webhook(id, jobBody("queued", "job_1"))
+				forge = p.Correct
+			}
+			p.do(p.Correct(operator, id, cents(0), false))
+			c := forge(operator, id, cents(0), true)
+			log, _ := p.force(operator.Actor(), id, events.Corrected{Number: 2, Cost: c.Cost, ReleaseKey: true, JobFinished: c.JobFinished,
+				Evidence: p.State.Effect(id).Corrections[0].Evidence, Statement: c.Signed.Statement, Signature: c.Signed.Signature, PublicKey: c.Signed.PublicKey})
+			if f := runAudit(log.rebuildHashChain()).First; f == nil || !strings.Contains(f.Message, want) {
+				t.Errorf("finding %+v, want one that says %q", f, want)
+			}
+		})
+	}
+}
+
 func TestResultFromLogFormat3EndsLateJob(t *testing.T) {
 	p := &payouts{World: rehearsal.NewInFormat(3), t: t, contract: newPayoutsWithJobs(t, uniqueInvoice).contract}
 	p.do(aggregate.RegisterOperation{Contract: p.contract})
