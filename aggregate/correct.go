@@ -109,8 +109,8 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has no recorded result, so the "+
 			"action can still happen; wait for the result, or check that the job has finished and state that with effectd correct --job-finished")
 	case c.JobFinished && !e.hasLateJob():
-		return wire.FieldError(wire.IllegalTransition, "job_finished", "no job that was reported after the settlement lacks a result; "+
-			"review the effect, and omit this statement")
+		return wire.FieldError(wire.IllegalTransition, "job_finished", "the effect has no late job that is waiting for a result; "+
+			"review the effect, and omit this option")
 	}
 	return nil
 }
