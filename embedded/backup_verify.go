@@ -83,7 +83,17 @@ func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKe
 		return "absent", nil
 	case err != nil:
 		return "", err
-	case root.Current == "":
+	}
+	copies, err := store.KeyringCopies(ctx)
+	if err != nil {
+		return "", err
+	}
+	for location, stored := range copies {
+		if err := keyring.Check(stored); err != nil {
+			return "", fmt.Errorf("%w; delete the copy %s", err, location)
+		}
+	}
+	if root.Current == "" {
 		return "encrypted", keyring.Check(text)
 	}
 	ring, _, err := keyring.Open(text, root.Current, root.Previous)
@@ -95,6 +105,7 @@ func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKe
 	case ring.LedgerID != head.LedgerID:
 		return "", fmt.Errorf("it belongs to ledger %s, but the log belongs to ledger %s", ring.LedgerID, head.LedgerID)
 	}
+	ring.AddCopies(copies, root.Current, root.Previous)
 	const remedy = "copy keys/payload.xk to the node that writes this backup, and start that node with the root key"
 	for _, c := range end.Head().Keys {
 		if c.Key == events.KeyOfPayloads && !ring.Has(c.PublicKey) {

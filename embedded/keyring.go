@@ -149,10 +149,7 @@ func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 		}
 	}
 	if changed && mayWrite {
-		if text, err = ring.Seal(root.Current); err == nil {
-			err = store.WriteKeyring(ctx, text)
-		}
-		if err != nil {
+		if err := writeKeyring(ctx, store, ring, root); err != nil {
 			return err
 		}
 	}
@@ -160,6 +157,19 @@ func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 		k.useNewKeys()
 	}
 	return nil
+}
+
+func writeKeyring(ctx context.Context, store backupstore.Store, ring *keyring.Keyring, root home.RootKeys) error {
+	copies, err := store.KeyringCopies(ctx)
+	if err != nil {
+		return err
+	}
+	merged := ring.AddCopies(copies, root.Current, root.Previous)
+	text, err := ring.Seal(root.Current)
+	if err != nil {
+		return err
+	}
+	return store.WriteKeyring(ctx, text, merged)
 }
 
 // addSettings puts effectd.yaml into the keyring, and reports whether that changed the keyring. It

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -77,8 +78,8 @@ func (r *fixture) hasLoggedKey(public string) bool {
 func TestNewKeysAreStoredBeforeTheyAreUsed(t *testing.T) {
 	t.Parallel()
 	r, bucket, written := startLedgerWithKeyring(t)
-	if written[0] != "keyring.json" {
-		t.Errorf("objects were written in the order %v, want the keyring first", written)
+	if !strings.HasPrefix(written[0], "keyrings/") || written[1] != "keyring.json" {
+		t.Errorf("objects were written in the order %v, want the keyring's copy and the keyring first", written)
 	}
 	r.stop() // a second update of the backup may be due, which would store the new keys
 	h := r.openHome()
@@ -116,6 +117,46 @@ func TestNewKeysAreStoredBeforeTheyAreUsed(t *testing.T) {
 		eventually(t, "the log has the new "+string(c.Key)+" key", func() bool { return r.hasLoggedKey(c.PublicKey) })
 		if i > 0 && !readKeyring(t, bucket).Has(c.PublicKey) {
 			t.Errorf("the keyring lacks the new %s key", c.Key)
+		}
+	}
+}
+
+// A write that has timed out can replace keyring.json after the node's last update.
+func TestLateWriteOfKeyringLosesNoKey(t *testing.T) {
+	t.Parallel()
+	r, bucket, _ := startLedgerWithKeyring(t)
+	r.stop()
+	early := bucket.Objects("keyring")
+	change, err := r.openHome().RotatePayloads()
+	must(t, err)
+	r.start()
+	eventually(t, "the log has the new key", func() bool { return r.hasLoggedKey(change.PublicKey) })
+	must(t, r.node.BackUp(t.Context()))
+	r.stop()
+	copies := bucket.Objects("keyrings/")
+	if len(copies) != 1 {
+		t.Errorf("the keyring has %d copies, want only the newest", len(copies))
+	}
+	for name, body := range early {
+		bucket.Set(name, body)
+	}
+
+	end := foldAndCheck(t, r.readStoredLog())
+	if report, err := embedded.CheckBackup(t.Context(), bucket.URL, testRootKeys, end); err != nil || report.Keyring != "verified" {
+		t.Errorf("check of the backup = %+v, %v, want a verified keyring", report, err)
+	}
+	restored := &fixture{TB: t, dir: filepath.Join(t.TempDir(), "data")}
+	_, err = embedded.Restore(t.Context(), embedded.Options{Data: restored.dir, RootKeys: testRootKeys, Logger: newTestLogger()}, bucket.URL)
+	must(t, err)
+	want, err := r.openHome().PayloadKey()
+	must(t, err)
+	if got, err := restored.openHome().PayloadKey(); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the restore has %d bytes of payload keys (%v), want the original's %d", len(got), err, len(want))
+	}
+	for name := range copies {
+		bucket.Set(name, []byte("{}"))
+		if _, err := embedded.CheckBackup(t.Context(), bucket.URL, testRootKeys, end); err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("check of a damaged copy = %v, want an error that names it", err)
 		}
 	}
 }

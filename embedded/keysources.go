@@ -84,6 +84,14 @@ func (s keySources) find(ctx context.Context, use func(*keyring.Keyring) bool) (
 		if open(s.backup, sealed, err) {
 			return true, nil
 		}
+		if err == nil {
+			copies, _ := store.KeyringCopies(ctx) // the node tries again
+			for location, sealed := range copies {
+				if open(location, sealed, nil) {
+					return true, nil
+				}
+			}
+		}
 	}
 	return false, errors.Join(errs...)
 }

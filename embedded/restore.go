@@ -186,6 +186,11 @@ func readKeyring(ctx context.Context, opts Options, store backupstore.Store, loc
 	case err != nil:
 		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; if you have a copy of the ledger's keys, put it in %s and unset the root key", location, err, keys)
 	}
+	copies, err := store.KeyringCopies(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read the keyring in %s: %w", location, err)
+	}
+	ring.AddCopies(copies, opts.RootKeys.Current, opts.RootKeys.Previous)
 	return ring, nil
 }
 

@@ -143,7 +143,11 @@ func (d directory) Keyring(context.Context) ([]byte, error) {
 	return keyring, unreachable(err)
 }
 
-func (d directory) WriteKeyring(_ context.Context, keyring []byte) error {
+func (directory) KeyringCopies(context.Context) (map[string][]byte, error) {
+	return map[string][]byte{}, nil
+}
+
+func (d directory) WriteKeyring(_ context.Context, keyring []byte, _ []string) error {
 	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w in %s: the directory does not exist", ErrAbsent, d)
 	}

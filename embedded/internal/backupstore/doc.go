@@ -6,7 +6,7 @@
 //	            payloads/GENERATION/FIRST-LAST_DIGEST.jsonl
 //	            requests/GENERATION/REVISION_DIGEST.jsonl
 //	            index/GENERATION/REVISION_DIGEST.jsonl
-//	            keyring.json
+//	            keyring.json, keyrings/DIGEST.json
 //
 // The objects have the following invariants:
 //
@@ -24,4 +24,6 @@
 //	    in an entry that its own log does not have.
 //	B7  The index names only entries and payload objects that have been written. An object leaves
 //	    the index before it is deleted. A restore does not depend on the index.
+//	B8  Only keyring.json is ever replaced, and a write that has timed out can still replace it with
+//	    an older one. Each keyring is therefore first written as a copy, under a name of its own.
 package backupstore

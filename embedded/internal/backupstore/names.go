@@ -96,3 +96,5 @@ func splitCovered(all []logObject) (needed, covered []logObject) {
 func messageSuffix(body []byte) string { return "_" + string(events.DigestBytes(body)) + ".jsonl" }
 
 var messageNamePattern = regexp.MustCompile(`^(payloads/\d+/\d+-|(requests|index)/\d+/)\d+_[0-9a-f]{64}\.jsonl$`)
+
+var keyringCopyPattern = regexp.MustCompile(`^keyrings/[0-9a-f]{64}\.json$`)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
 	"slices"
 	"strings"
 
@@ -264,6 +265,31 @@ func (s objects) Keyring(ctx context.Context) ([]byte, error) {
 	return keyring, unreachable(err)
 }
 
-func (s objects) WriteKeyring(ctx context.Context, keyring []byte) error {
-	return unreachable(s.bucket.Put(ctx, keyringName, keyring))
+func (s objects) KeyringCopies(ctx context.Context) (_ map[string][]byte, err error) {
+	for range maxRelistings {
+		var listed []objectstore.Object
+		listed, err = s.bucket.List(ctx, keyringCopyPrefix, "", 0)
+		copies := map[string][]byte{}
+		for _, o := range listed {
+			if err == nil && keyringCopyPattern.MatchString(o.Name) {
+				copies[s.bucket.URL(o.Name)], err = s.bucket.Get(ctx, o.Name)
+			}
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			return copies, unreachable(err)
+		}
+	}
+	return nil, unreachable(err)
+}
+
+func (s objects) WriteKeyring(ctx context.Context, keyring []byte, replaced []string) error {
+	if err := s.bucket.Put(ctx, keyringCopyPrefix+string(events.DigestBytes(keyring))+".json", keyring); err != nil {
+		return unreachable(err)
+	}
+	// The copies are deleted first, so that they do not pile up while keyring.json cannot be written.
+	var errs []error
+	for _, location := range replaced {
+		errs = append(errs, s.bucket.Delete(ctx, keyringCopyPrefix+path.Base(location)))
+	}
+	return unreachable(errors.Join(append(errs, s.bucket.Put(ctx, keyringName, keyring))...))
 }

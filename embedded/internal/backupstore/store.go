@@ -43,8 +43,12 @@ type Store interface {
 	CheckComplete(ctx context.Context) error
 	// Keyring returns the encrypted keyring.
 	Keyring(ctx context.Context) ([]byte, error)
-	// WriteKeyring replaces the encrypted keyring atomically and durably.
-	WriteKeyring(ctx context.Context, keyring []byte) error
+	// KeyringCopies returns the copies of the keyring by their locations. They may have keys that the
+	// keyring lacks (invariant B8). A directory has none.
+	KeyringCopies(ctx context.Context) (map[string][]byte, error)
+	// WriteKeyring replaces the encrypted keyring atomically and durably. It deletes the given copies,
+	// whose keys the new keyring must contain.
+	WriteKeyring(ctx context.Context, keyring []byte, replaced []string) error
 }
 
 // An End describes the last entry in a backup, or in one of its objects.
@@ -59,7 +63,10 @@ type End struct {
 	Written time.Time
 }
 
-const keyringName = "keyring.json"
+const (
+	keyringName       = "keyring.json"
+	keyringCopyPrefix = "keyrings/"
+)
 
 // Open returns the store at a directory or an s3:// URL. It does not access the store.
 func Open(location string) (Store, error) {

@@ -18,6 +18,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/go-json-experiment/json"
@@ -86,6 +87,18 @@ func (k *Keyring) Add(other *Keyring) (added bool) {
 		}
 	}
 	return added
+}
+
+// AddCopies adds the keys of the stored keyrings that belong to the same ledger, and returns their
+// names. It skips those that [Open] refuses.
+func (k *Keyring) AddCopies(copies map[string][]byte, rootKey, previous string) (merged []string) {
+	for _, name := range slices.Sorted(maps.Keys(copies)) {
+		if other, _, err := Open(copies[name], rootKey, previous); err == nil && other.LedgerID == k.LedgerID {
+			k.Add(other)
+			merged = append(merged, name)
+		}
+	}
+	return merged
 }
 
 // NewestFirst returns the keys of one kind. The first is the current key, which is the most

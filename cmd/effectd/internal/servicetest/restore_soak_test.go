@@ -262,7 +262,7 @@ func TestDrillBesideOriginalInObjectStorage(t *testing.T) {
 			l.mustRun("verify", "--from", backupURL)
 			l.wantSends(l.paid)
 			for _, path := range listObjects(t, l.store, "") {
-				if !regexp.MustCompile(`/ready$|keyring.json|/0/|\d_0_|\.g0\.`).MatchString(path) {
+				if !regexp.MustCompile(`/ready$|keyring|/0/|\d_0_|\.g0\.`).MatchString(path) {
 					t.Errorf("%s exists, want only the original's generation", path)
 				}
 			}
