@@ -40,6 +40,10 @@ func (c Prepare) decide(t *draft) *wire.Error {
 		if t.d.Seal = c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation); t.d.Seal {
 			return nil
 		}
+		if c.Sealing.lacksKey(t.s.head.Keys) {
+			return wire.FieldError(wire.Unsupported, "causal_id", "this step already has an effect, but the node cannot tell whether this "+
+				"request repeats it, because keys/payload.xk lacks one of the ledger's keys; look up the step's outcome, and do not use a new step")
+		}
 		return wire.FieldError(wire.BindingMismatch, "causal_id", "this combination of \"run_id\" and \"causal_id\" has "+
 			"already been used by a different request")
 	}

@@ -422,6 +422,23 @@ func TestRetryReusesProtectedPayload(t *testing.T) {
 	}
 }
 
+// A node that was restored with outdated keys must not claim that a repeat is another request.
+func TestRepeatIsNoMismatchWhilePayloadKeyIsMissing(t *testing.T) {
+	w := newRetryFixture(t)
+	text := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: 4\npayload: protected", 1)
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+	w.mustDo(aggregate.ChangeKey{KeyChanged: events.KeyChanged{Key: events.KeyOfPayloads, PublicKey: "new", Former: "old"}})
+	sealedWith := func(digested string, keys ...string) aggregate.Prepare {
+		c, digest := submitCharge("pay"), events.DigestBytes([]byte(digested))
+		c.Sealing = aggregate.Sealing{PayloadSHA256: digest, RequestSHA256: c.Request.DigestWith(digest), Keys: keys, Stored: true}
+		return c
+	}
+	w.mustDo(sealedWith("the payload", "new", "old"))
+	wantRefusal(t, w.Do(sealedWith("the payload under the old key", "old")), wire.Unsupported)
+	wantRefusal(t, w.Do(sealedWith("the payload under the new key", "new")), wire.Unsupported)
+	wantRefusal(t, w.Do(sealedWith("another payload", "new", "old")), wire.BindingMismatch)
+}
+
 func TestRetryNeedsFormat3(t *testing.T) {
 	w := retryFixture{rehearsal.NewInFormat(2), t}
 	for _, c := range []aggregate.Command{withRetry(submitCharge("pay")), aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()}} {

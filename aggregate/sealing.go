@@ -23,8 +23,19 @@ type Sealing struct {
 	Former []events.Digest
 	// FormerPayloads contains PayloadSHA256 as computed with each previous key.
 	FormerPayloads []events.Digest
+	// Keys lists the public keys with which the digests were computed.
+	Keys []string
 	// true once the sealed payload is durably stored under [wire.PayloadSubject]
 	Stored bool
+}
+
+// lacksKey reports whether the digests were computed without one of the payload keys that the log
+// mentions. They then cannot show that a request differs from an earlier one.
+func (s Sealing) lacksKey(logged []events.KeyChanged) bool {
+	lacks := func(key string) bool { return key != "" && !slices.Contains(s.Keys, key) }
+	return len(s.Keys) > 0 && slices.ContainsFunc(logged, func(c events.KeyChanged) bool {
+		return c.Key == events.KeyOfPayloads && (lacks(c.PublicKey) || lacks(c.Former))
+	})
 }
 
 // payloadFields returns a prepared event with only its payload fields set. A plain payload is

@@ -118,7 +118,9 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 	if next.PayloadSHA256 == "" {
 		next.PayloadSHA256 = at.key.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)
 		next.RequestSHA256 = r.DigestWith(next.PayloadSHA256)
+		next.Keys = []string{at.key.public}
 		for k := at.key.former; k != nil; k = k.former {
+			next.Keys = append(next.Keys, k.public)
 			digest := k.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)
 			next.Former, next.FormerPayloads = append(next.Former, r.DigestWith(digest)), append(next.FormerPayloads, digest)
 		}
