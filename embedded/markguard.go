@@ -327,9 +327,31 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
 			found, g.dir.opts.anchorDir(g.dir.home), g.recoverAnchorCommand(&c)), nil, nil
 	case found != nil:
-		return found, nil, nil
+		return cmp.Or(g.distrustOfProjection(ctx, &c), found), nil, nil
 	}
 	return nil, g.waitReason(&c), nil
+}
+
+// distrustOfProjection returns the distrust that the projection causes as the only conflicting mark,
+// or nil. Its owner may delete it, so the conflict is recorded only if the projection has a claim
+// that the anchor does not cover: the anchor may have been rolled back together with the log.
+func (g *markGuard) distrustOfProjection(ctx context.Context, c *comparison) error {
+	state := g.store.projection.State().Reading()
+	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log, Known: state.Head()}, projectionMark(state.Head()))
+	if err != nil || len(r.Conflicts) == 0 {
+		return nil
+	}
+	anchored, mayHaveSent := g.store.anchorMark().Seq, false
+	state.EachEffect(func(e *aggregate.Effect) bool {
+		mayHaveSent = e.Claim != nil && e.Claim.Position.Seq > anchored
+		return !mayHaveSent
+	})
+	if c.Conflicts = r.Conflicts; mayHaveSent || state.Unread() != nil {
+		g.mu.Lock()
+		g.recordConflicts(ctx, c.Conflicts)
+		g.mu.Unlock()
+	}
+	return g.distrustOf(ctx, c)
 }
 
 // adviseIfStreamIsMissing adds the command that restores from the backup to the distrust of a log

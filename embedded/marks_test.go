@@ -195,6 +195,27 @@ func TestRolledBackStreamStopsEveryNode(t *testing.T) {
 	o.repeatRequests()
 }
 
+// If the anchor and the backup are rolled back with the stream, only the projection knows of a send.
+func TestProjectionWithLostSendStopsEveryNode(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true, hasAnchorDisk: true})
+	current, stale := o.nodes[0], o.nodes[1]
+	o.rollBackStream()
+	for _, d := range []*disk{current.anchor, current.backup} {
+		d.restore(o, d.snapshots[0], false)
+	}
+	o.start(stale)
+	o.wantDistrust(current, "the projection", "effectd recover")
+	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
+	o.stopAll()
+	must(t, os.RemoveAll(current.openHome().ProjectionDir()))
+	reason := o.wantDistrust(current, "the projection", "effectd recover")
+	o.stopAll()
+	o.protectEverything()
+	o.follow(current, reason)
+	o.repair(true)
+}
+
 // A restored log is complete only after every node has compared it with its anchor.
 func TestRestoreWaitsForEveryNode(t *testing.T) {
 	tiertest.System(t)

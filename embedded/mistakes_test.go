@@ -260,6 +260,7 @@ func (o *simOperator) repair(isHarmful bool) {
 		if o.server != nil && len(o.nodes) < 3 && o.chance(3) {
 			if err := o.join(); err != nil {
 				o.note("join is refused", err)
+				o.awaitConflict(err)
 			} else {
 				o.note("join")
 			}
@@ -312,6 +313,7 @@ func (o *simOperator) bootstrapEmptyNode() {
 	}
 	if err := bootstrapOnce(o.Context(), opts, true); err != nil {
 		o.note("bootstrap is refused", err)
+		o.awaitConflict(err)
 		return
 	}
 	o.note("bootstrap")
@@ -319,6 +321,14 @@ func (o *simOperator) bootstrapEmptyNode() {
 		o.failf("--bootstrap=create has created ledger %s, want the old ledger or none", id)
 	} else if !hasEvidence { // The new ledger is discarded, and may have claimed an empty mount point.
 		must(o, os.Remove(filepath.Join(n.backup.dir, ".ledger-"+string(id))))
+	}
+}
+
+// awaitConflict waits until the running nodes have heard of a conflict that a new node has found. Its
+// evidence can be the backup of a lost node, which no running node reads.
+func (o *simOperator) awaitConflict(refusal error) {
+	if strings.Contains(refusal.Error(), "run effectd recover with --nats on an existing one") {
+		eventually(o, "the conflict stops every node", func() bool { return o.trustedNode() == nil })
 	}
 }
 

@@ -66,11 +66,11 @@ func (m Memory) Save(dir string) error {
 }
 
 // Dispute returns the list with the given marks added as disputed, and reports whether any of them
-// is new. A projection is left out, because it proves no send and its owner may delete it.
+// is new.
 func Dispute(list []Mark, all []Conflict, node string) (_ []Mark, changed bool) {
 	for _, c := range all {
 		m := c.Mark
-		if m.Kind == Projection || slices.ContainsFunc(list, func(o Mark) bool { return o.Kind == m.Kind && o.SHA256 == m.SHA256 && o.Time >= m.Time }) {
+		if slices.ContainsFunc(list, func(o Mark) bool { return o.Kind == m.Kind && o.SHA256 == m.SHA256 && o.Time >= m.Time }) {
 			continue
 		}
 		if m.Disputed = true; m.Node == "" {
