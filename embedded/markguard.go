@@ -327,31 +327,45 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
 			found, g.dir.opts.anchorDir(g.dir.home), g.recoverAnchorCommand(&c)), nil, nil
 	case found != nil:
-		return cmp.Or(g.distrustOfProjection(ctx, &c), found), nil, nil
+		return g.distrustOfProjection(ctx, &c, found), nil, nil
 	}
 	return nil, g.waitReason(&c), nil
 }
 
 // distrustOfProjection returns the distrust that the projection causes as the only conflicting mark,
-// or nil. Its owner may delete it, so the conflict is recorded only if the projection has a claim
-// that the anchor does not cover: the anchor may have been rolled back together with the log.
-func (g *markGuard) distrustOfProjection(ctx context.Context, c *comparison) error {
-	state := g.store.projection.State().Reading()
+// and otherwise the one that was found. The projection may be deleted, so its conflict is recorded only
+// if a send may be lost. The anchor normally shows that, but may have been lost or rolled back too.
+func (g *markGuard) distrustOfProjection(ctx context.Context, c *comparison, found error) error {
+	state := g.store.projection.State()
 	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log, Known: state.Head()}, projectionMark(state.Head()))
 	if err != nil || len(r.Conflicts) == 0 {
-		return nil
+		return found
 	}
-	anchored, mayHaveSent := g.store.anchorMark().Seq, false
-	state.EachEffect(func(e *aggregate.Effect) bool {
-		mayHaveSent = e.Claim != nil && e.Claim.Position.Seq > anchored
-		return !mayHaveSent
-	})
-	if c.Conflicts = r.Conflicts; mayHaveSent || state.Unread() != nil {
+	if c.Conflicts = r.Conflicts; !hasEveryClaim(ctx, g.store.log, state.Reading()) {
 		g.mu.Lock()
 		g.recordConflicts(ctx, c.Conflicts)
 		g.mu.Unlock()
 	}
 	return g.distrustOf(ctx, c)
+}
+
+// hasEveryClaim reports whether a log is known to contain the newest claim of a state, and therefore
+// all of them.
+func hasEveryClaim(ctx context.Context, log logReader, state *aggregate.State) bool {
+	var newest *aggregate.Effect
+	state.EachEffect(func(e *aggregate.Effect) bool {
+		if e.Claim != nil && (newest == nil || newest.Claim.Position.Less(e.Claim.Position)) {
+			newest = e
+		}
+		return true
+	})
+	if err := state.Unread(); err != nil || newest == nil {
+		return err == nil
+	}
+	s, err := eventlog.Seen(ctx, log, newest.Claim.Position.Seq)
+	return err == nil && slices.ContainsFunc(s.Events, func(ev events.Event) bool {
+		return ev.Type == events.TypeDispatched && ev.EffectID == newest.ID && ev.Time == newest.Claim.At
+	})
 }
 
 // adviseIfStreamIsMissing adds the command that restores from the backup to the distrust of a log

@@ -216,6 +216,42 @@ func TestProjectionWithLostSendStopsEveryNode(t *testing.T) {
 	o.repair(true)
 }
 
+// The anchor that a node borrows in place of a lost one says nothing about the node's own sends.
+func TestBorrowedAnchorDoesNotHideLostSend(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true})
+	current, stale := o.nodes[0], o.nodes[1]
+	o.rollBackStream()
+	current.backup.restore(o, current.backup.snapshots[0], false)
+	must(t, os.RemoveAll(filepath.Join(current.dir, "anchor")))
+	o.start(stale)
+	for range 4 {
+		o.sendNew()
+	}
+	o.wantDistrust(current, "the projection", "effectd recover")
+	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
+}
+
+// A projection that has lost only decisions may be deleted.
+func TestProjectionWithoutLostSendMayBeDeleted(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true, hasAnchorDisk: true})
+	o.work()
+	n := o.nodes[0]
+	o.start(n)
+	n.openTask("lost", 1)
+	o.stopAll()
+	o.whileServerIsDown(func() {
+		for _, d := range []*disk{o.stream, n.anchor, n.backup} {
+			d.restore(o, d.snapshots[1], false)
+		}
+	})
+	o.wantDistrust(n, "the projection", "effectd recover")
+	o.stopAll()
+	must(t, os.RemoveAll(n.openHome().ProjectionDir()))
+	o.work()
+}
+
 // A restored log is complete only after every node has compared it with its anchor.
 func TestRestoreWaitsForEveryNode(t *testing.T) {
 	tiertest.System(t)
