@@ -99,7 +99,7 @@ func (f *keyFollower) report(useHeadKey, usePayloadKey func()) {
 	var files, effects []string
 	isBlocked := false
 	if lacksPayloadKey {
-		files, effects, isBlocked = append(files, h.PayloadKeyFile()), append(effects, "handle protected payloads and kept responses"), needsPayloadKey(f.state())
+		files, effects, isBlocked = append(files, h.PayloadKeyFile()), append(effects, "handle all protected payloads and kept responses"), needsPayloadKey(f.state())
 	}
 	if lacksHeadKey {
 		files, effects = append(files, h.HeadKeyFile()), append(effects, "sign heads")

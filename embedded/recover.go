@@ -79,7 +79,10 @@ type Recovered struct {
 // [Adopt].
 func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.AcceptLoss {
-		if err := restoreHome(ctx, o); err != nil {
+		if err = restoreHome(ctx, o); err == nil {
+			err = checkPayloadKey(ctx, o)
+		}
+		if err != nil {
 			return r, fmt.Errorf("recover: %w", err)
 		}
 	}

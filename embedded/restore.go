@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -192,6 +193,32 @@ func readKeyring(ctx context.Context, opts Options, store backupstore.Store, loc
 	}
 	ring.AddCopies(copies, opts.RootKeys.Current, opts.RootKeys.Previous)
 	return ring, nil
+}
+
+// checkPayloadKey refuses a payload key that decrypts none of the payloads in the ledger's backup. A
+// ledger that was restored with it would take every repeated request for a different one. Files that
+// cannot be read are left to the later steps.
+func checkPayloadKey(ctx context.Context, o RecoverOptions) error {
+	h, err := home.Open(o.Data, o.Config)
+	if err != nil || o.Beside == "" {
+		return err
+	}
+	key, keyErr := loadPayloadKey(h)
+	store, storeErr := backupstore.Open(o.Beside)
+	if end, _ := readBackupMark(ctx, o.Beside, h.LedgerID()); end.Seq > 0 && keyErr == nil && storeErr == nil {
+		hasPayloads := false
+		err := store.Payloads(ctx, func(m archive.Message) error {
+			if hasPayloads = true; key.CanOpen(m.Data) {
+				return io.EOF
+			}
+			return nil
+		})
+		if err == nil && hasPayloads {
+			return fmt.Errorf("%s decrypts none of the payloads in %s; replace it with the ledger's current file, or, if that is "+
+				"lost, move it away to continue without the protected payloads", h.PayloadKeyFile(), o.Beside)
+		}
+	}
+	return nil
 }
 
 // loggedRules collects the newest rules in a log.

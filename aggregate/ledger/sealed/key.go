@@ -119,6 +119,12 @@ func (k *Key) open(sealed []byte) (events.Raw, error) {
 	return nil, nkeys.ErrCouldNotDecrypt
 }
 
+// CanOpen reports whether the current key or a previous key decrypts a stored payload.
+func (k *Key) CanOpen(sealed []byte) bool {
+	_, err := k.open(sealed)
+	return err == nil
+}
+
 // hasPublicKey reports whether the given public key belongs to the current key or a previous key.
 func (k *Key) hasPublicKey(public string) bool {
 	for ; k != nil; k = k.former {
