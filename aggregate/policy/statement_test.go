@@ -268,6 +268,17 @@ func FuzzParseStatement(f *testing.F) {
 	})
 }
 
+// A signature covers one text, so no other text may be read as the same correction (invariant P5).
+func FuzzParseCorrection(f *testing.F) {
+	f.Add(Correction{V: 1, Cost: events.Amounts{"usd_cents": 5}, Number: 1, JobFinished: true, IssuedAt: issuedAt, Nonce: "n"}.Text())
+	f.Add(strings.Replace(Correction{V: 1}.Text(), `"ledger_id"`, `"job_finished":false,"ledger_id"`, 1))
+	f.Fuzz(func(t *testing.T, text string) {
+		if c, err := ParseCorrection(text); err == nil && c.Text() != text {
+			t.Errorf("%q is parsed as %q", text, c.Text())
+		}
+	})
+}
+
 func BenchmarkVerify(b *testing.B) {
 	_, public := testKey(b, 'a')
 	s := signWithTestKey(b, 'a', expectedStatement().Text())

@@ -39,3 +39,22 @@ func FuzzParseAmount(f *testing.F) {
 		}
 	})
 }
+
+// An accepted window is one that the log can store, and reading it again does not change it.
+func FuzzParseWindow(f *testing.F) {
+	for _, text := range []string{"month", "1s", "1.5d", "90d", "91d", "1h30m", "1.0005s", "-1h", "1w"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		w, err := words.ParseWindow(text)
+		if err != nil {
+			return
+		}
+		if _, rolls := w.Rolling(); !rolls && !w.IsCalendar() {
+			t.Errorf("ParseWindow(%q) = %q, which is not a window", text, w)
+		}
+		if again, err := words.ParseWindow(string(w)); again != w || err != nil {
+			t.Errorf("ParseWindow(%q) = %q, %v; want it unchanged", w, again, err)
+		}
+	})
+}

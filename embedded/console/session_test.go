@@ -77,3 +77,19 @@ func TestUserCannotUseUpSessions(t *testing.T) {
 		t.Errorf("%d sessions, want the auditor's and the operator's newest %d", len(s.open), maxSessionsPerUser)
 	}
 }
+
+// Whatever the file contains, a user can sign in, and that session survives a restart.
+func FuzzSessionFile(f *testing.F) {
+	f.Add(`[{"id":"` + strings.Repeat("0a", 32) + `","browser":"b","token":"t","until":"2100-01-01T00:00:00Z","checked":"2026-01-01T00:00:00+23:00"},null]`)
+	file := filepath.Join(f.TempDir(), "sessions.json")
+	f.Fuzz(func(t *testing.T, text string) {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		start := func() *sessionStore { return newSessionStore(time.Now, file, slog.New(slog.DiscardHandler)) }
+		secret, _ := start().startSession(operatorGrant, "")
+		if x := start().lookup(sessionIDOf(secret)); x == nil || x.grant != operatorGrant {
+			t.Errorf("session after a restart = %+v, want the operator's", x)
+		}
+	})
+}

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/nats-io/nkeys"
 )
 
 // A stored keyring opens as it was sealed or not at all, and damage is found without the root key
@@ -34,6 +37,20 @@ func FuzzOpen(f *testing.F) {
 		got, _, err := Open(changed, "root", "")
 		if err == nil && !isOriginal(got) || errors.Is(err, ErrWrongKey) || (Check(changed) == nil) != (err == nil) {
 			t.Errorf("Open(%q) = %+v, %v and Check = %v; want the original keyring, or damage found by both", changed, got, err, Check(changed))
+		}
+	})
+}
+
+// A payload key file is refused, or none of its keys is dropped when it is written again.
+func FuzzPayloadKeys(f *testing.F) {
+	pair, _ := nkeys.CreateCurveKeysWithRand(strings.NewReader(strings.Repeat("k", 32)))
+	seed, _ := pair.Seed()
+	f.Add(string(seed) + "\r\n\n " + string(seed))
+	f.Add(string(seed[:len(seed)-1]))
+	f.Fuzz(func(t *testing.T, text string) {
+		keys, err := ParsePayloadKeys([]byte(text))
+		if got := strings.Fields(string(FormatPayloadKeys(keys))); err == nil && !slices.Equal(got, strings.Fields(text)) {
+			t.Errorf("the keys of %q are %q", text, got)
 		}
 	})
 }

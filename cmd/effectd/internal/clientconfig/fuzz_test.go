@@ -1,7 +1,10 @@
 package clientconfig
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -28,6 +31,27 @@ func FuzzWrapAndUnwrap(f *testing.F) {
 			restored, edits := wrapped.Entries[i].MergeInto(e.Text())
 			if got := wrapped.Replace(map[*Entry]string{wrapped.Entries[i]: restored}); string(got) != text || len(edits.Merged)+len(edits.Unmerged) > 0 {
 				t.Errorf("unwrapped file = %q with the edits %+v, want %q without edits", got, edits, text)
+			}
+		}
+	})
+}
+
+// A value that is written in quotes is read back exactly, or the file is refused.
+func FuzzEnvFile(f *testing.F) {
+	for _, value := range []string{"", " a b ", "a#b", "a #b", `a\nb`, "é=$X", "`a`"} {
+		f.Add(value)
+	}
+	path := filepath.Join(f.TempDir(), ".env")
+	f.Fuzz(func(t *testing.T, value string) {
+		for _, quote := range []string{`"`, `'`} {
+			if strings.ContainsAny(value, quote+"\n") {
+				continue
+			}
+			if err := os.WriteFile(path, []byte("export NAME = "+quote+value+quote+" # note\r\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if env, err := readEnvFile(path); err == nil && (len(env) != 1 || env["NAME"] != value) {
+				t.Errorf("%s%s%[1]s is read as %[3]q", quote, value, env)
 			}
 		}
 	})
