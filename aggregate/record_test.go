@@ -188,6 +188,27 @@ func TestCollectWaitsForKeyRetention(t *testing.T) {
 	}
 }
 
+// A collected effect has no claim any more, but may have been the last one that was sent.
+func TestLastClaimIsUnknownAfterCollection(t *testing.T) {
+	w := rehearsal.New()
+	first, second := mustSucceed(t, w.Do(submitCharge("1"))).EffectID, mustSucceed(t, w.Do(submitCharge("2"))).EffectID
+	if last, isKnown := w.State.LastClaimed(); last != nil || !isKnown {
+		t.Errorf("LastClaimed before any claim = %v, %t; want nil, true", last, isKnown)
+	}
+	for _, id := range []events.EffectID{second, first} {
+		mustSucceed(t, w.Do(w.Claim(id)))
+		mustSucceed(t, w.Do(w.Report(id, events.OutcomeSucceeded, nil)))
+	}
+	if last, isKnown := w.State.LastClaimed(); last == nil || last.ID != first || !isKnown {
+		t.Errorf("LastClaimed = %v, %t; want %s, true", last, isKnown, first)
+	}
+	w.Tick(1000 * 24 * time.Hour)
+	mustSucceed(t, w.Do(aggregate.Collect{Limit: 10}))
+	if _, isKnown := w.State.LastClaimed(); isKnown {
+		t.Error("the last claim is known although its effect has been collected")
+	}
+}
+
 // When a policy change invalidates more effects than one sweep can handle, each sweep resumes where
 // the previous one stopped, until all of those effects have been ended.
 func TestRecheckResumesAcrossSweeps(t *testing.T) {

@@ -378,6 +378,23 @@ func (s *State) CausalOf(id events.EffectID) *Causal {
 	return nil
 }
 
+// LastClaimed returns the effect that was claimed last, or nil if there is none. That is not known
+// once an effect has been collected, or if a record cannot be read. It scans all effects.
+func (s *State) LastClaimed() (last *Effect, isKnown bool) {
+	for _, c := range scanMergedRecords(s, s.causal, KindCausal, "") {
+		if c.Collected {
+			return nil, false
+		}
+	}
+	s.EachEffect(func(e *Effect) bool {
+		if e.Claim != nil && (last == nil || last.Claim.Position.Less(e.Claim.Position)) {
+			last = e
+		}
+		return true
+	})
+	return last, s.Unread() == nil
+}
+
 // Follows returns an error unless the entry directly follows the last entry that the state has
 // applied.
 func Follows(s *State, e *events.Stored) error {

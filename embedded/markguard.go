@@ -33,6 +33,9 @@ type markGuard struct {
 	archive  *archiveMarkReader
 
 	withheldBackup ownershipCheck
+	// isProjectionSuspect is set if the node has started without trusting the log. Its projection may
+	// then be from another history.
+	isProjectionSuspect bool
 
 	compareNow chan struct{}
 	backUpNow  chan struct{}
@@ -76,6 +79,8 @@ type comparison struct {
 	restore        *marks.Restore
 	hasTrustedPeer bool
 	isPartial      bool // the feed or the signed heads did not reply
+	// lostDecisions is the conflict of a projection whose sends are all in the log. It is not recorded.
+	lostDecisions []marks.Conflict
 }
 
 // markTimeout limits how long a comparison waits for the feed and the signed heads.
@@ -114,6 +119,11 @@ func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison,
 	}
 	if c.Result, err = marks.Compare(ctx, history, all...); err != nil {
 		return c, err
+	}
+	if g.isProjectionSuspect && len(c.Conflicts) == 0 {
+		if err := g.compareProjection(ctx, &c); err != nil {
+			return c, err
+		}
 	}
 	g.recordConflicts(ctx, c.Conflicts)
 	for _, kind := range []marks.Kind{marks.Backup, marks.Archive} {
@@ -307,6 +317,7 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return g.adviseIfStreamIsMissing(ctx, found), nil, nil
 	}
 	began := time.Now()
+	g.isProjectionSuspect = found != nil
 	c, err := g.compare(ctx, true)
 	g.dir.opts.Logger.Debug("compared the log with its marks", "took", time.Since(began))
 	if c.isPartial {
@@ -326,46 +337,12 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 	case g.store.anchor == nil && found != nil:
 		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
 			found, g.dir.opts.anchorDir(g.dir.home), g.recoverAnchorCommand(&c)), nil, nil
+	case len(c.lostDecisions) > 0:
+		return g.distrustOfLostDecisions(ctx, &c), nil, nil
 	case found != nil:
-		return g.distrustOfProjection(ctx, &c, found), nil, nil
+		return found, nil, nil
 	}
 	return nil, g.waitReason(&c), nil
-}
-
-// distrustOfProjection returns the distrust that the projection causes as the only conflicting mark,
-// and otherwise the one that was found. The projection may be deleted, so its conflict is recorded only
-// if a send may be lost. The anchor normally shows that, but may have been lost or rolled back too.
-func (g *markGuard) distrustOfProjection(ctx context.Context, c *comparison, found error) error {
-	state := g.store.projection.State()
-	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log, Known: state.Head()}, projectionMark(state.Head()))
-	if err != nil || len(r.Conflicts) == 0 {
-		return found
-	}
-	if c.Conflicts = r.Conflicts; !hasEveryClaim(ctx, g.store.log, state.Reading()) {
-		g.mu.Lock()
-		g.recordConflicts(ctx, c.Conflicts)
-		g.mu.Unlock()
-	}
-	return g.distrustOf(ctx, c)
-}
-
-// hasEveryClaim reports whether a log is known to contain the newest claim of a state, and therefore
-// all of them.
-func hasEveryClaim(ctx context.Context, log logReader, state *aggregate.State) bool {
-	var newest *aggregate.Effect
-	state.EachEffect(func(e *aggregate.Effect) bool {
-		if e.Claim != nil && (newest == nil || newest.Claim.Position.Less(e.Claim.Position)) {
-			newest = e
-		}
-		return true
-	})
-	if err := state.Unread(); err != nil || newest == nil {
-		return err == nil
-	}
-	s, err := eventlog.Seen(ctx, log, newest.Claim.Position.Seq)
-	return err == nil && slices.ContainsFunc(s.Events, func(ev events.Event) bool {
-		return ev.Type == events.TypeDispatched && ev.EffectID == newest.ID && ev.Time == newest.Claim.At
-	})
 }
 
 // adviseIfStreamIsMissing adds the command that restores from the backup to the distrust of a log

@@ -232,6 +232,19 @@ func TestBorrowedAnchorDoesNotHideLostSend(t *testing.T) {
 	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
 }
 
+// A node that cannot start without its anchor still knows of its sends.
+func TestMissingAnchorDoesNotHideLostSend(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true, hasAnchorDisk: true})
+	current, stale := o.nodes[0], o.nodes[1]
+	o.rollBackStream()
+	current.backup.restore(o, current.backup.snapshots[0], false)
+	o.unmount(current.anchor)
+	o.start(stale)
+	o.wantDistrust(current, "the projection", "effectd recover")
+	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
+}
+
 // A projection that has lost only decisions may be deleted.
 func TestProjectionWithoutLostSendMayBeDeleted(t *testing.T) {
 	tiertest.System(t)
@@ -246,7 +259,7 @@ func TestProjectionWithoutLostSendMayBeDeleted(t *testing.T) {
 			d.restore(o, d.snapshots[1], false)
 		}
 	})
-	o.wantDistrust(n, "the projection", "effectd recover")
+	o.wantDistrust(n, "the projection", "no send is missing", "effectd recover")
 	o.stopAll()
 	must(t, os.RemoveAll(n.openHome().ProjectionDir()))
 	o.work()
