@@ -153,6 +153,14 @@ func TestLateWriteOfKeyringLosesNoKey(t *testing.T) {
 	if got, err := restored.openHome().PayloadKey(); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the restore has %d bytes of payload keys (%v), want the original's %d", len(got), err, len(want))
 	}
+	for _, text := range [][]byte{[]byte("{}"), nil} {
+		bucket.Set("keyring.json", text)
+		_, err = embedded.Restore(t.Context(), embedded.Options{Data: t.TempDir(), RootKeys: testRootKeys, Logger: newTestLogger()}, bucket.URL)
+		if err == nil || !strings.Contains(err.Error(), "the newest object in keyrings/") {
+			t.Errorf("restore with the keyring %q = %v, want an error that names its copies", text, err)
+		}
+	}
+	bucket.Set("keyring.json", early["keyring.json"])
 	for name := range copies {
 		bucket.Set(name, []byte("{}"))
 		if _, err := embedded.CheckBackup(t.Context(), bucket.URL, testRootKeys, end); err == nil || !strings.Contains(err.Error(), name) {

@@ -79,10 +79,12 @@ type Recovered struct {
 // [Adopt].
 func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.AcceptLoss {
-		if err = restoreHome(ctx, o); err == nil {
-			err = checkPayloadKey(ctx, o)
+		if err := restoreHome(ctx, o); err != nil {
+			return r, fmt.Errorf("recover: %w", err)
 		}
-		if err != nil {
+	}
+	if h, err := home.Open(o.Data, o.Config); err == nil && o.Beside != "" {
+		if err := checkPayloadKey(ctx, h, o.Options, o.Beside); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
 		}
 	}

@@ -174,6 +174,9 @@ func readKeyring(ctx context.Context, opts Options, store backupstore.Store, loc
 	case len(supplied) > 0 && (absent || opts.RootKeys.Current == ""):
 		return nil, nil
 	case absent:
+		if remedy := describeKeyringCopies(ctx, store); remedy != "" {
+			return nil, fmt.Errorf("the keyring in %s is missing%s", location, remedy)
+		}
 		return nil, fmt.Errorf("the backup in %s has no keyring, which is written only if EFFECTD_ROOT_KEY is set; copy the ledger's keys to %s", location, keys)
 	case err != nil:
 		return nil, fmt.Errorf("read the keyring in %s: %w", location, err)
@@ -185,7 +188,8 @@ func readKeyring(ctx context.Context, opts Options, store backupstore.Store, loc
 	case errors.Is(err, keyring.ErrWrongKey):
 		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; check %s", location, err, opts.RootKeys.Source())
 	case err != nil:
-		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w; if you have a copy of the ledger's keys, put it in %s and unset the root key", location, err, keys)
+		return nil, fmt.Errorf("cannot decrypt the keyring in %s: %w%s; if you have a copy of the ledger's keys, put it in %s and unset the root key",
+			location, err, describeKeyringCopies(ctx, store), keys)
 	}
 	copies, err := store.KeyringCopies(ctx)
 	if err != nil {
@@ -195,17 +199,13 @@ func readKeyring(ctx context.Context, opts Options, store backupstore.Store, loc
 	return ring, nil
 }
 
-// checkPayloadKey refuses a payload key that decrypts none of the payloads in the ledger's backup. A
-// ledger that was restored with it would take every repeated request for a different one. Files that
-// cannot be read are left to the later steps.
-func checkPayloadKey(ctx context.Context, o RecoverOptions) error {
-	h, err := home.Open(o.Data, o.Config)
-	if err != nil || o.Beside == "" {
-		return err
-	}
+// checkPayloadKey refuses a payload key that decrypts none of the payloads in the ledger's backup,
+// unless the keyring shows that it is the ledger's. A ledger that was restored with a foreign key would
+// take every repeated request for a different one. Files that cannot be read are left to later steps.
+func checkPayloadKey(ctx context.Context, h *home.Home, opts Options, location string) error {
 	key, keyErr := loadPayloadKey(h)
-	store, storeErr := backupstore.Open(o.Beside)
-	if end, _ := readBackupMark(ctx, o.Beside, h.LedgerID()); end.Seq > 0 && keyErr == nil && storeErr == nil {
+	store, storeErr := backupstore.Open(location)
+	if end, _ := readBackupMark(ctx, location, h.LedgerID()); end.Seq > 0 && keyErr == nil && storeErr == nil {
 		hasPayloads := false
 		err := store.Payloads(ctx, func(m archive.Message) error {
 			if hasPayloads = true; key.CanOpen(m.Data) {
@@ -213,12 +213,25 @@ func checkPayloadKey(ctx context.Context, o RecoverOptions) error {
 			}
 			return nil
 		})
-		if err == nil && hasPayloads {
+		if err != nil || !hasPayloads {
+			return nil //nolint:nilerr // io.EOF means that the key fits
+		}
+		sources := keySources{opts: opts, ledger: h.LedgerID(), backup: location}
+		if isOwn, _ := sources.find(ctx, func(ring *keyring.Keyring) bool { return ring.Has(key.Public()) }); !isOwn {
 			return fmt.Errorf("%s decrypts none of the payloads in %s; replace it with the ledger's current file, or, if that is "+
-				"lost, move it away to continue without the protected payloads", h.PayloadKeyFile(), o.Beside)
+				"lost, move it away; protected payloads are then unavailable until you run recover with the key", h.PayloadKeyFile(), location)
 		}
 	}
 	return nil
+}
+
+// describeKeyringCopies returns the remedy for an unusable keyring if the backup has copies, or "".
+func describeKeyringCopies(ctx context.Context, store backupstore.Store) string {
+	copies, _ := store.KeyringCopies(ctx)
+	if len(copies) == 0 {
+		return ""
+	}
+	return "; replace keyring.json with the newest object in keyrings/"
 }
 
 // loggedRules collects the newest rules in a log.

@@ -400,6 +400,27 @@ func TestRestoreRefusesForeignPayloadKey(t *testing.T) {
 	}
 }
 
+// An outdated key may decrypt nothing in the backup, but the node fetches its successor.
+func TestRecoveryAcceptsOutdatedPayloadKeyInKeyring(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	l, root := startBackedUpLedger(t, ""), withRootKey(testRootKey)
+	submit := []string{"submit", "--data", l.dir, "-t", "shop", "-o", "hush", "--run-id", "r", "--causal-id", "note", `{"name":"a","text":"b"}`}
+	outdated, foreign := readFile(t, filepath.Join(l.dir, "keys", "payload.xk")), readFile(t, filepath.Join(newLedgerDir(t), "keys", "payload.xk"))
+	effectd(t, "keys", "rotate", "payloads", "--data", l.dir).want(t, 0)
+	effectd(t, submit...).want(t, 0)
+	awaitSettledInBackup(t, l.backup, 1)
+	awaitTextInFile(t, filepath.Join(l.backup, "payloads.jsonl"), "\n")
+	stopNode(t, l.node)
+	restore := []string{"recover", "--data", l.dir, "--export", l.backup}
+	writeFileInDir(t, l.dir, "keys/payload.xk", foreign)
+	root.run(t, restore...).want(t, 1).wantStderr(t, "payload.xk decrypts none of the payloads")
+	writeFileInDir(t, l.dir, "keys/payload.xk", outdated)
+	root.run(t, restore...).want(t, 0)
+	root.serve(t, l.dir)
+	effectd(t, submit...).want(t, 0).wantStdout(t, "succeeded", "repeat")
+}
+
 // A backup without a keyring, as earlier versions wrote it, restores with the keys alone.
 func TestRestoreWithSuppliedKeys(t *testing.T) {
 	t.Parallel()

@@ -229,7 +229,7 @@ func (s *Store) decrypt(ctx context.Context, at *streamAndKey, e *aggregate.Effe
 		return unsealedPayload{}, err
 	}
 	if err != nil {
-		return unsealedPayload{}, errors.New("the protected payload cannot be decrypted, because it has been altered")
+		return unsealedPayload{}, errors.New("the protected payload cannot be decrypted; keys/payload.xk lacks its key, or the payload was altered")
 	}
 	c := &e.Prepared.Context
 	for key != nil && key.digest(aggregate.Caller{Tenant: e.Tenant}, c.RunID, e.FirstCausalID(), raw) != e.Prepared.Binding.PayloadSHA256 {
