@@ -110,7 +110,7 @@ func TestLedgerIsServedWithoutRequestQueue(t *testing.T) {
 	if out, code := r.runEffectd("submit", "--data", r.dir, "--queue", "--task", "shop", "--operation", "charge", `{}`); code != 4 || !strings.Contains(out, "effectd doctor") {
 		t.Errorf("exit code %d\n%s", code, out)
 	}
-	if out, _ := r.runEffectd("doctor", "--data", r.dir); !strings.Contains(out, "is missing; either it was deleted, or the ledger was created by an older version") {
+	if out, _ := r.runEffectd("doctor", "--data", r.dir); !strings.Contains(out, "is missing; it was deleted or not restored, or the ledger was created by an older version") {
 		t.Error(out)
 	}
 	if out, code := r.runEffectd("denials", "--data", r.dir); code != 1 || !strings.Contains(out, "unsupported") {

@@ -110,7 +110,9 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	}
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
 	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Logger: log, Progress: bars.updateBar}
-	opts.RootKeys, _ = home.ReadRootKeys(e.getenv) // optional: they only vouch for an outdated payload key
+	if opts.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
+		return r, err
+	}
 	if c.NATS != "" && !c.hasRecoverySource() && c.AcceptLoss {
 		return embedded.AdoptWithLoss(e.ctx, opts)
 	}

@@ -32,8 +32,8 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	stream, err := js.Stream(ctx, want.Name)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("the stream %s is missing; either it was deleted, or the ledger was created by an older version "+
-			"of effectd that did not use it. The stream is not recreated automatically", want.Name)
+		return nil, fmt.Errorf("the stream %s is missing; it was deleted or not restored, or the ledger was created by an older version "+
+			"of effectd that did not use it. Only effectd recover recreates it, and for payloads that needs keys/payload.xk", want.Name)
 	case err != nil:
 		return nil, fmt.Errorf("the stream %s %w: %w", want.Name, ErrAway, err)
 	}
