@@ -33,9 +33,9 @@ type markGuard struct {
 	archive  *archiveMarkReader
 
 	withheldBackup ownershipCheck
-	// isProjectionSuspect is set if the node has started without trusting the log. Its projection may
-	// then be from another history.
-	isProjectionSuspect bool
+	// unchecked lists the marks that the node has started with, until they have been compared. They
+	// matter only if the anchor has been lost or rolled back.
+	unchecked []marks.Mark
 
 	compareNow chan struct{}
 	backUpNow  chan struct{}
@@ -120,8 +120,8 @@ func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison,
 	if c.Result, err = marks.Compare(ctx, history, all...); err != nil {
 		return c, err
 	}
-	if g.isProjectionSuspect && len(c.Conflicts) == 0 {
-		if err := g.compareProjection(ctx, &c); err != nil {
+	if len(c.Conflicts) == 0 {
+		if err := g.compareUnchecked(ctx, history, &c); err != nil {
 			return c, err
 		}
 	}
@@ -317,7 +317,9 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return g.adviseIfStreamIsMissing(ctx, found), nil, nil
 	}
 	began := time.Now()
-	g.isProjectionSuspect = found != nil
+	if g.unchecked = []marks.Mark{g.dir.readDirectoryMark()}; found != nil {
+		g.unchecked = append(g.unchecked, projectionMark(g.store.projection.State().Head()))
+	}
 	c, err := g.compare(ctx, true)
 	g.dir.opts.Logger.Debug("compared the log with its marks", "took", time.Since(began))
 	if c.isPartial {
@@ -334,11 +336,12 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return fmt.Errorf("%w; %s", found, g.adviseRecovery(ctx, c.Conflicts, c.backup)), nil, nil
 	case len(c.Conflicts) > 0:
 		return g.distrustOf(ctx, &c), nil, nil
+	case len(c.lostDecisions) > 0:
+		c.Conflicts = c.lostDecisions
+		return g.distrustOf(ctx, &c), nil, nil
 	case g.store.anchor == nil && found != nil:
 		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
 			found, g.dir.opts.anchorDir(g.dir.home), g.recoverAnchorCommand(&c)), nil, nil
-	case len(c.lostDecisions) > 0:
-		return g.distrustOfLostDecisions(ctx, &c), nil, nil
 	case found != nil:
 		return found, nil, nil
 	}

@@ -245,7 +245,30 @@ func TestMissingAnchorDoesNotHideLostSend(t *testing.T) {
 	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
 }
 
-// A projection that has lost only decisions may be deleted.
+// After a crash the projection is outdated, so only the data directory's own mark knows of a send.
+func TestOutdatedProjectionDoesNotHideLostSend(t *testing.T) {
+	tiertest.System(t)
+	for _, hasAnchorDisk := range []bool{false, true} {
+		t.Run(fmt.Sprint("anchor disk ", hasAnchorDisk), func(t *testing.T) {
+			o := newRollbackWorld(t, simLayout{isExternal: true, hasAnchorDisk: hasAnchorDisk})
+			current, stale := o.nodes[0], o.nodes[1]
+			o.rollBackStream()
+			current.backup.restore(o, current.backup.snapshots[0], false)
+			must(t, errors.Join(os.RemoveAll(current.openHome().ProjectionDir()), os.RemoveAll(filepath.Join(current.dir, "anchor"))))
+			if hasAnchorDisk {
+				o.unmount(current.anchor)
+			}
+			o.start(stale)
+			for range 4 {
+				o.sendNew()
+			}
+			o.wantDistrust(current, "the data directory", "effectd recover")
+			eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
+		})
+	}
+}
+
+// A projection that has lost only decisions may be deleted, unless another mark is ahead too.
 func TestProjectionWithoutLostSendMayBeDeleted(t *testing.T) {
 	tiertest.System(t)
 	o := newRollbackWorld(t, simLayout{isExternal: true, hasAnchorDisk: true})
@@ -259,7 +282,8 @@ func TestProjectionWithoutLostSendMayBeDeleted(t *testing.T) {
 			d.restore(o, d.snapshots[1], false)
 		}
 	})
-	o.wantDistrust(n, "the projection", "no send is missing", "effectd recover")
+	must(t, n.openHome().Reach(1))
+	o.wantDistrust(n, "the projection", "effectd recover")
 	o.stopAll()
 	must(t, os.RemoveAll(n.openHome().ProjectionDir()))
 	o.work()

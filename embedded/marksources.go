@@ -39,6 +39,17 @@ func projectionMark(head aggregate.Head) marks.Mark {
 	return marks.Mark{Kind: marks.Projection, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}
 }
 
+// readDirectoryMark returns how far the data directory has seen the log on an external server. That
+// outlives a lost anchor, and is newer than the projection after a crash. For an embedded server, see
+// [dataDirectory.detectRollback].
+func (d *dataDirectory) readDirectoryMark() marks.Mark {
+	var e home.ReachedEntry
+	if d.opts.NATSURL != "" {
+		e = d.home.ReachedEntry()
+	}
+	return marks.Mark{Kind: marks.Directory, Seq: e.Seq, SHA256: e.SHA256, Time: e.Time}
+}
+
 // readFormerMarks returns the anchor and the backup that the directory used before its settings
 // changed, as far as they can still be read. Pointing a node elsewhere must not hide a rollback.
 func (d *dataDirectory) readFormerMarks(ctx context.Context, memory marks.Memory) (all []marks.Mark) {

@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
@@ -11,20 +10,15 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// compareProjection adds the projection to a comparison. The projection may be deleted, so it causes
-// a lasting conflict only if a send may be lost. The anchor normally shows that, but may have been
-// lost or rolled back too.
-func (g *markGuard) compareProjection(ctx context.Context, c *comparison) error {
-	state := g.store.projection.State()
-	head := state.Head()
-	if head.LedgerID != g.dir.home.LedgerID() {
-		return nil
-	}
-	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log, Known: head}, projectionMark(head))
-	if err != nil || len(r.Conflicts) == 0 {
+// compareUnchecked adds the marks that stand in for the anchor to a comparison. The projection may be
+// deleted, so by itself it causes a lasting conflict only if it may have a send that the log lacks.
+func (g *markGuard) compareUnchecked(ctx context.Context, history marks.Stream, c *comparison) error {
+	r, err := marks.Compare(ctx, history, g.unchecked...)
+	if err != nil {
 		return err
 	}
-	if hasEveryClaim(ctx, g.store.log, state.Reading()) {
+	g.unchecked = nil
+	if len(r.Conflicts) == 1 && r.Conflicts[0].Kind == marks.Projection && hasEveryClaim(ctx, g.store.log, g.store.projection.State().Reading()) {
 		c.lostDecisions = r.Conflicts
 	} else {
 		c.Conflicts = r.Conflicts
@@ -43,15 +37,4 @@ func hasEveryClaim(ctx context.Context, log logReader, state *aggregate.State) b
 	return err == nil && slices.ContainsFunc(s.Events, func(ev events.Event) bool {
 		return ev.Type == events.TypeDispatched && ev.EffectID == newest.ID && ev.Time == newest.Claim.At
 	})
-}
-
-// distrustOfLostDecisions returns the distrust of a log that lacks some of the projection's entries,
-// but none of its sends. An embedded store would need a confirmation even without the projection.
-func (g *markGuard) distrustOfLostDecisions(ctx context.Context, c *comparison) error {
-	advice := g.adviseRecovery(ctx, c.lostDecisions, c.backup)
-	if g.peers != nil {
-		advice = fmt.Sprintf("no send is missing, so you may give up the latest decisions by stopping this node and deleting %s; to keep them, %s",
-			g.dir.home.ProjectionDir(), advice)
-	}
-	return fmt.Errorf("%w; %s", newConflictError("log", c.lostDecisions), advice)
 }

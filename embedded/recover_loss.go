@@ -103,8 +103,9 @@ func (n *offlineNode) finishRecovery(ctx context.Context, m anchor.Mark) error {
 
 // resetAnchor points the anchor at the new store, and recreates the anchor if it was lost.
 func (n *offlineNode) resetAnchor(ctx context.Context, m anchor.Mark) error {
+	reached := home.ReachedEntry{LedgerID: m.LedgerID, Seq: m.Seq, SHA256: m.SHA256, Time: m.Time}
 	if n.anchor != nil {
-		return errors.Join(n.anchor.Replace(ctx, m), n.dir.home.Reach(m.Seq))
+		return errors.Join(n.anchor.Replace(ctx, m), n.dir.home.ReachEntry(reached))
 	}
 	dir := n.dir.opts.anchorDir(n.dir.home)
 	// The existing anchor is unreadable. Its directory may be a mount point that holds other files.
@@ -117,5 +118,5 @@ func (n *offlineNode) resetAnchor(ctx context.Context, m anchor.Mark) error {
 	if err := anchor.Create(vfs.Default, dir, m); err != nil {
 		return err
 	}
-	return errors.Join(n.dir.home.Anchored(n.dir.config), n.dir.home.Reach(m.Seq))
+	return errors.Join(n.dir.home.Anchored(n.dir.config), n.dir.home.ReachEntry(reached))
 }

@@ -75,6 +75,9 @@ func (rec *recovery) readOwnMarks(ctx context.Context) error {
 	}
 	rec.memory = memory
 	rec.marks = append(d.readFormerMarks(ctx, memory), rec.anchor, projectionMark(head), d.readOwnBackup(ctx), rec.readArchiveMark(head))
+	if m := d.readDirectoryMark(); m.SHA256 != rec.anchor.SHA256 {
+		rec.marks = append(rec.marks, m)
+	}
 	rec.addDisputed(memory.Disputed)
 	return nil
 }
@@ -171,7 +174,7 @@ func (rec *recovery) contribute(r *marks.Restore) {
 	r.Reached = max(r.Reached, head.Archived.Last)
 	r.Gap = r.Gap || rec.historyMissing || rec.isAnchorRolledBack
 	for _, m := range rec.compared.Contained {
-		if m.Kind != marks.Projection {
+		if m.Kind != marks.Projection && m.Kind != marks.Directory {
 			r.Reached = max(r.Reached, m.Seq)
 		}
 		isOwn := m.Node == "" && (m.Kind == marks.Anchor || m.Kind == marks.Backup && !objectstore.IsURL(m.Location))

@@ -49,7 +49,7 @@ type store struct {
 	// isAnchorMissing is set if the anchor did not exist at the start, as when a disk is not mounted.
 	isAnchorMissing bool
 	// reached is the highest sequence number that has been saved in the data directory with
-	// [home.Home.Reach]. Only anchorLastEntry uses this field.
+	// [home.Home.ReachEntry]. Only anchorLastEntry uses this field.
 	reached uint64
 }
 
@@ -318,7 +318,8 @@ func (s *store) anchorLastEntry(ctx context.Context) {
 	// the anchor.
 	if err := s.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
 		s.logger.Error("cannot write the anchor; no effects will be claimed until the anchor is writable again", "error", err)
-	} else if s.reached != head.Seq && s.home.Reach(head.Seq) == nil {
+	} else if s.reached != head.Seq &&
+		s.home.ReachEntry(home.ReachedEntry{LedgerID: head.LedgerID, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}) == nil {
 		// Update `reached` only after a successful write, so that the next call retries a failed
 		// one.
 		s.reached = head.Seq

@@ -2,14 +2,19 @@ package home
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
 )
 
-// highWaterPrefix is the file name prefix of the empty marker file that records the log's
+// highWaterPrefix is the file name prefix of the marker file that records the log's
 // high-water mark. The sequence number is part of the name, so copying an older backup over the
 // directory does not overwrite the marker.
 const highWaterPrefix = "reached-"
@@ -25,20 +30,53 @@ func (h *Home) Reached() (last uint64, err error) {
 	return last, err
 }
 
-// Reach records seq as the log's high-water mark. The anchor must already have advanced to at least
-// that entry.
-func (h *Home) Reach(seq uint64) error {
+// A ReachedEntry identifies the entry at the high-water mark.
+type ReachedEntry struct {
+	LedgerID events.LedgerID `json:"ledger_id"`
+	Seq      uint64          `json:"seq"`
+	SHA256   events.Digest   `json:"sha256"`
+	Time     events.Instant  `json:"time"`
+}
+
+// ReachedEntry returns the newest entry that a marker file identifies. It is zero if there is none,
+// as in a directory of an earlier release.
+func (h *Home) ReachedEntry() (newest ReachedEntry) {
+	names, _ := h.markerFiles()
+	for _, name := range names {
+		var e ReachedEntry
+		if text, err := os.ReadFile(filepath.Join(h.dir, name)); err == nil && json.Unmarshal(text, &e) == nil &&
+			e.LedgerID == h.LedgerID() && e.Time >= newest.Time {
+			newest = e
+		}
+	}
+	return newest
+}
+
+// Reach is like [Home.ReachEntry] for an entry of which only the position is known.
+func (h *Home) Reach(seq uint64) error { return h.ReachEntry(ReachedEntry{Seq: seq}) }
+
+// ReachEntry records an entry as the log's high-water mark. The anchor must already have advanced to
+// at least that entry.
+func (h *Home) ReachEntry(e ReachedEntry) error {
 	names, err := h.markerFiles()
 	if err != nil {
 		return err
 	}
-	now := filepath.Join(h.dir, highWaterPrefix+strconv.FormatUint(seq, 10))
-	if len(names) == 0 {
-		return os.WriteFile(now, nil, fileMode)
+	now := filepath.Join(h.dir, highWaterPrefix+strconv.FormatUint(e.Seq, 10))
+	file := now
+	if len(names) > 0 {
+		file = filepath.Join(h.dir, names[0])
 	}
-	err = os.Rename(filepath.Join(h.dir, names[0]), now)
-	for _, name := range names[1:] {
-		if old := filepath.Join(h.dir, name); old != now {
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, fileMode)
+	if err != nil {
+		return err
+	}
+	// One write of a fixed size, so that a crash leaves the old entry or the new one. A full disk may
+	// refuse it, and the name must advance even then.
+	_, _ = fmt.Fprintf(f, "%-255s\n", events.CanonicalOf(e))
+	err = errors.Join(f.Close(), os.Rename(file, now))
+	for _, name := range names {
+		if old := filepath.Join(h.dir, name); old != now && old != file {
 			err = errors.Join(err, os.Remove(old))
 		}
 	}

@@ -18,6 +18,7 @@ const (
 	Feed       Kind = "feed"
 	Heads      Kind = "heads"
 	Projection Kind = "projection"
+	Directory  Kind = "data directory" // the file reached-N
 )
 
 // A Mark records that the log once contained an entry.
