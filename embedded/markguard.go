@@ -282,7 +282,11 @@ func (g *markGuard) distrustOf(ctx context.Context, c *comparison) error {
 	if len(c.Conflicts) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w; %s", newConflictError("log", c.Conflicts), g.adviseRecovery(ctx, c.Conflicts, c.backup))
+	advice := g.adviseRecovery(ctx, c.Conflicts, c.backup)
+	if g.store.anchor == nil && g.store.isAnchorMissing {
+		advice = fmt.Sprintf("the anchor is missing too, so if its disk is not mounted, first mount it at %s; %s", g.dir.opts.anchorDir(g.dir.home), advice)
+	}
+	return fmt.Errorf("%w; %s", newConflictError("log", c.Conflicts), advice)
 }
 
 func (g *markGuard) adviseRecovery(ctx context.Context, conflicts []marks.Conflict, backup marks.Mark) string {

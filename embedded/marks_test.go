@@ -241,7 +241,7 @@ func TestMissingAnchorDoesNotHideLostSend(t *testing.T) {
 	current.backup.restore(o, current.backup.snapshots[0], false)
 	o.unmount(current.anchor)
 	o.start(stale)
-	o.wantDistrust(current, "the projection", "effectd recover")
+	o.wantDistrust(current, "the projection", "mount it at "+current.anchor.dir, "effectd recover")
 	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
 }
 
@@ -256,14 +256,17 @@ func TestOutdatedProjectionDoesNotHideLostSend(t *testing.T) {
 			current.backup.restore(o, current.backup.snapshots[0], false)
 			must(t, errors.Join(os.RemoveAll(current.openHome().ProjectionDir()), os.RemoveAll(filepath.Join(current.dir, "anchor"))))
 			if hasAnchorDisk {
-				o.unmount(current.anchor)
+				must(t, os.Remove(filepath.Join(current.anchor.dir, "anchor")))
 			}
 			o.start(stale)
 			for range 4 {
 				o.sendNew()
 			}
-			o.wantDistrust(current, "the data directory", "effectd recover")
+			reason := o.wantDistrust(current, "the data directory", "effectd recover")
 			eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
+			o.protectEverything()
+			o.followOnce(current, reason)
+			o.repair(true)
 		})
 	}
 }
