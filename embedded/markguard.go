@@ -290,7 +290,7 @@ func (g *markGuard) distrustOf(ctx context.Context, c *comparison) error {
 }
 
 func (g *markGuard) adviseRecovery(ctx context.Context, conflicts []marks.Conflict, backup marks.Mark) string {
-	own := []marks.Mark{g.store.anchorMark(), projectionMark(g.store.projection.State().Head())}
+	own := []marks.Mark{g.store.anchorMark(), projectionMark(g.store.projection.State().Head()), g.dir.readDirectoryMark()}
 	if g.store.log == nil {
 		return g.dir.adviseRecovery(ctx, nil, conflicts, backup, own...)
 	}
