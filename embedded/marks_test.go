@@ -204,6 +204,7 @@ func TestProjectionWithLostSendStopsEveryNode(t *testing.T) {
 	for _, d := range []*disk{current.anchor, current.backup} {
 		d.restore(o, d.snapshots[0], false)
 	}
+	must(t, current.openHome().Reach(1))
 	o.start(stale)
 	o.wantDistrust(current, "the projection", "effectd recover")
 	eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
@@ -261,6 +262,9 @@ func TestOutdatedProjectionDoesNotHideLostSend(t *testing.T) {
 			o.start(stale)
 			for range 4 {
 				o.sendNew()
+			}
+			if _, err := embedded.Adopt(t.Context(), current.opts); err == nil || !strings.Contains(err.Error(), "the data directory") {
+				t.Errorf("replacing the anchor = %v, want a refusal that names the data directory", err)
 			}
 			reason := o.wantDistrust(current, "the data directory", "effectd recover")
 			eventually(t, "the stale leader stops", func() bool { return !stale.node.Ready().Trusted })
