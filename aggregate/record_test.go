@@ -188,7 +188,7 @@ func TestCollectWaitsForKeyRetention(t *testing.T) {
 	}
 }
 
-// A collected effect has no claim any more, but may have been the last one that was sent.
+// Collection deletes an effect's claim, so the state can no longer tell which claim was the last.
 func TestLastClaimIsUnknownAfterCollection(t *testing.T) {
 	w := rehearsal.New()
 	first, second := mustSucceed(t, w.Do(submitCharge("1"))).EffectID, mustSucceed(t, w.Do(submitCharge("2"))).EffectID

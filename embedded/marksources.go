@@ -39,9 +39,9 @@ func projectionMark(head aggregate.Head) marks.Mark {
 	return marks.Mark{Kind: marks.Projection, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}
 }
 
-// readDirectoryMark returns how far the data directory has seen the log on an external server. That
-// outlives a lost anchor, and is newer than the projection after a crash. For an embedded server, see
-// [dataDirectory.detectRollback].
+// readDirectoryMark returns the entry in the file reached-N. The file survives the loss of the anchor,
+// and is newer than the projection after a crash. The mark is empty for an embedded server, where
+// [dataDirectory.detectRollback] checks the file.
 func (d *dataDirectory) readDirectoryMark() marks.Mark {
 	var e home.ReachedEntry
 	if d.opts.NATSURL != "" {

@@ -10,8 +10,9 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// compareUnchecked adds the marks that stand in for the anchor to a comparison. The projection may be
-// deleted, so by itself it causes a lasting conflict only if it may have a send that the log lacks.
+// compareUnchecked compares the log with the marks in g.unchecked, and adds their conflicts to c. If
+// only the projection conflicts and the log has all of its claims, the conflict is not recorded, so
+// deleting the projection resolves it.
 func (g *markGuard) compareUnchecked(ctx context.Context, history marks.Stream, c *comparison) error {
 	r, err := marks.Compare(ctx, history, g.unchecked...)
 	if err != nil {
