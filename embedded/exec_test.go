@@ -12,16 +12,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// grantProgram is a script whose behavior depends on its input.
+// grantProgram is a script whose behavior depends on its input. It writes PIDs with a shell builtin,
+// because a separate command could still be running when the leftover processes are counted.
 const grantProgram = `#!/bin/sh
 case "$(cat)" in
 *ok*) echo "{\"id\": \"g-$EFFECTD_EFFECT_ID\"}" ;;
 *denied*) echo "not allowed" >&2; exit 3 ;;
 *odd*) exit 9 ;;
-*left*) setsid sh -c 'echo $$ >PIDFILE.new; mv PIDFILE.new PIDFILE; exec sleep 100' & while [ ! -e PIDFILE ]; do sleep 0.01; done; echo '{"id": "g"}' ;;
+*left*) setsid sh -c 'echo $$ >PIDFILE; exec sleep 100' & while [ ! -s PIDFILE ]; do sleep 0.01; done; echo '{"id": "g"}' ;;
 *killed*) kill -9 $$ ;;
-*stays*) setsid sh -c 'echo $$ >PIDFILE.new; mv PIDFILE.new PIDFILE; exec sleep 100' & exec sleep 100 ;;
-*long*) echo $$ >PIDFILE.new; mv PIDFILE.new PIDFILE; exec sleep 100 ;;
+*stays*) setsid sh -c 'echo $$ >PIDFILE; exec sleep 100' & exec sleep 100 ;;
+*long*) echo $$ >PIDFILE; exec sleep 100 ;;
 esac
 `
 
