@@ -390,7 +390,7 @@ func TestSupervisorKillsProgramWhenParentDies(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "child")
 	node := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	node.Env = append(os.Environ(), variable+"="+file)
+	node.Env = append(os.Environ(), variable+"="+file, "TMPDIR="+t.TempDir()) // it cannot clean up after itself
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}
