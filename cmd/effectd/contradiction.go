@@ -63,6 +63,9 @@ func (e *env) printAlarmHints(x *wire.Effect) {
 	case x.Unapplied != nil:
 		e.note("  → the recorded outcome may be wrong; an operator can check the service's records, and then clear the warning: "+
 			"effectd acknowledge %s --reason TEXT", id)
+	case x.LateJob:
+		e.note("  → the job can still perform the action; if its result does not arrive, an operator can check that it has finished, "+
+			"and record that: effectd correct %s --job-finished --source TEXT --reference TEXT", id)
 	}
 }
 

@@ -118,8 +118,10 @@ func checkCorrection(x *wire.Effect, r *wire.CorrectRequest) (repeat bool, err e
 	if i < 0 {
 		return false, nil
 	}
+	// Later evidence can take a released key back, and closing its alarm does not release the key.
+	mayHoldKey := r.ReleaseKey && x.UpdatedAt != x.Corrections[i].At
 	if f := words.ForecastCorrection(x, r.Cost, r.ReleaseKey); isSameCost(f.Before, f.After) && x.ContradictionsOpen == 0 &&
-		!(x.LateJob && (r.ReleaseKey || r.JobFinished)) && i == len(x.Corrections)-1 {
+		!mayHoldKey && !(x.LateJob && r.JobFinished) && i == len(x.Corrections)-1 {
 		return true, nil
 	}
 	return false, clierr.Hint(wire.NewError(wire.RevisionMismatch, fmt.Sprintf("this is already recorded as correction %d, and the effect has changed since", i+1)),

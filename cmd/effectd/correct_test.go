@@ -76,6 +76,46 @@ func TestOtherReferenceIsAcknowledged(t *testing.T) {
 	b.close(1)
 }
 
+// A release that later evidence has undone is not reported as a repeat, even after the alarm is closed.
+func TestOldReleaseOfRetakenKeyIsRefused(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, `    - {when: request.json.type == "matched" && payload.memo == request.json.id, outcome: succeeded}
+payload: protected
+`+uniqueInvoice, "")
+	id := b.pay("first", "a", 500)
+	b.do(withEvidence("1", "settle", id, "--outcome", "failed")...).want(t, 0)
+	release := func(reference string) cmdResult {
+		return b.do(withEvidence(reference, "correct", id, "--cost", "usd_cents=0", "--release-key")...)
+	}
+	release("2").want(t, 0)
+	release("2").want(t, 0).wantStdout(t, "repeat")
+	b.do("payload", "shred", id).want(t, 0)
+	b.notify(id, "matched", "memo", "recorded")
+	b.do("acknowledge", id, "--reason", "not on the statement").want(t, 0)
+	b.do(payArgs("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect")
+
+	release("2").want(t, 1).wantStderr(t, "revision_mismatch", "correction 1", "new --reference")
+	release("3").want(t, 0)
+	b.pay("third", "a", 201)
+	b.close(1)
+}
+
+// The command that get suggests for a late job ends the job.
+func TestHintFinishesLateJob(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, `    - {when: request.json.type == "queued", outcome: succeeded, means: accepted, provider_ref: request.json.id}`, "")
+	id := b.pay("s", "a", 500)
+	b.do(withEvidence("1", "settle", id, "--outcome", "succeeded")...).want(t, 0)
+	b.notify(id, "queued", "job_1", "recorded")
+	b.do("get", id).want(t, 0).wantStderr(t, "effectd correct "+id+" --job-finished --source TEXT --reference TEXT")
+	b.do(withEvidence("2", "correct", id, "--job-finished")...).want(t, 0)
+	if r := b.do("get", id).want(t, 0); b.get(id).LateJob || strings.Contains(r.err, "--job-finished") {
+		t.Errorf("the job is still reported as running, want it finished:\n%s%s", r.out, r.err)
+	}
+	b.wantSpent(5000)
+	b.close(0)
+}
+
 type nopWriteCloser struct{ io.Writer }
 
 func (nopWriteCloser) Close() error { return nil }
