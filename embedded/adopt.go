@@ -19,7 +19,7 @@ import (
 // necessary because a restored log has a new store fingerprint.
 //
 // The log must contain an unchanged copy of every entry that a mark or the node's projection
-// records. If it does not, Adopt fails without changing anything.
+// records. If it does not, Adopt fails with [ErrConflictRecorded], and leaves the log as it is.
 //
 // Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
 // were not restored, and the last one records the recovery. No node writes before then.
@@ -42,7 +42,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	f, anchored, err := n.newRecovery(ctx, o.From, o.AcceptLoss)
+	f, _, err := n.newRecovery(ctx, o.From, o.AcceptLoss)
 	if err != nil {
 		return r, err
 	}
@@ -57,6 +57,11 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
+	defer func() {
+		if err != nil && !errors.Is(err, ErrPartlyRestored) {
+			err = f.recordServerConflicts(ctx, js, err)
+		}
+	}()
 	// A running leader has the whole log, so this node's lost anchor could not prove anything more.
 	if f.anchorErr != nil && !o.AcceptLoss && !isLive {
 		return r, incompleteError{f.anchorErr}
@@ -64,8 +69,10 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.Entries = f.extendSourceWithArchive(o.Entries); o.Entries != nil {
 		var last uint64
 		last, err = f.checkCopy(ctx, o)
-		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && hasAnchoredEntry(ctx, js, n, anchored) {
-			return r, ErrAlreadyRestored
+		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && f.anchor.Seq > 0 {
+			if conflicts, ok := f.compareServerLog(ctx, js); ok && len(conflicts) == 0 {
+				return r, ErrAlreadyRestored
+			}
 		}
 		if err == nil && isLive {
 			return r, ErrLeaderRunning

@@ -63,7 +63,9 @@ func (d *dataDirectory) adviseRecovery(ctx context.Context, log eventlog.Log, co
 	if isShared {
 		stop = "stop every node"
 	}
-	if reached == 0 && isShared {
+	// Without its anchor, a node cannot prove that any copy is complete.
+	isAnchorLost := slices.Contains(others, marks.Mark{Kind: marks.Anchor})
+	if reached == 0 && isShared && !isAnchorLost {
 		return stop + ", and run: " + d.recoverCommand()
 	}
 	// An external stream that has diverged cannot be completed from a copy.
@@ -75,7 +77,7 @@ func (d *dataDirectory) adviseRecovery(ctx context.Context, log eventlog.Log, co
 	if objectstore.IsURL(backup.Location) {
 		flags[1] = backup.Location
 	}
-	if differs || slices.ContainsFunc(others, isMissing) {
+	if differs || isAnchorLost || slices.ContainsFunc(others, isMissing) {
 		flags = append(flags, "--accept-loss")
 	}
 	return stop + ", and restore the log from the backup by running: " + d.recoverCommand(flags...)

@@ -33,9 +33,7 @@ type markGuard struct {
 	archive  *archiveMarkReader
 
 	withheldBackup ownershipCheck
-	// unchecked lists the marks that the node has started with, until they have been compared. They
-	// matter only if the anchor has been lost or rolled back.
-	unchecked []marks.Mark
+	unanchored     atomic.Pointer[[]marks.Mark] // see [markGuard.unanchoredMarks]
 
 	compareNow chan struct{}
 	backUpNow  chan struct{}
@@ -121,7 +119,7 @@ func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison,
 		return c, err
 	}
 	if len(c.Conflicts) == 0 {
-		if err := g.compareUnchecked(ctx, history, &c); err != nil {
+		if err := g.compareUnanchored(ctx, history, &c); err != nil {
 			return c, err
 		}
 	}
@@ -284,7 +282,7 @@ func (g *markGuard) distrustOf(ctx context.Context, c *comparison) error {
 	}
 	advice := g.adviseRecovery(ctx, c.Conflicts, c.backup)
 	if g.store.anchor == nil && g.store.isAnchorMissing {
-		advice = fmt.Sprintf("the anchor is missing too, so if its disk is not mounted, first mount it at %s; %s", g.dir.opts.anchorDir(g.dir.home), advice)
+		advice = fmt.Sprintf("the anchor is missing too, so if its disk is not mounted, mount it at %s and see ledger status; if it is lost, %s", g.dir.opts.anchorDir(g.dir.home), advice)
 	}
 	return fmt.Errorf("%w; %s", newConflictError("log", c.Conflicts), advice)
 }
@@ -314,16 +312,13 @@ func (g *markGuard) waitReason(c *comparison) error {
 // is the distrust that opening the store has caused, if any. The result `distrust` replaces it, and
 // `wait` is a reason not to write that can pass by itself.
 func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wait, fatal error) {
-	if errors.Is(found, events.ErrNewer) {
+	if g.noteStartMarks(); errors.Is(found, events.ErrNewer) {
 		return found, nil, nil
 	}
 	if g.store.log == nil {
 		return g.adviseIfStreamIsMissing(ctx, found), nil, nil
 	}
 	began := time.Now()
-	if g.unchecked = []marks.Mark{g.dir.readDirectoryMark()}; found != nil {
-		g.unchecked = append(g.unchecked, projectionMark(g.store.projection.State().Head()))
-	}
 	c, err := g.compare(ctx, true)
 	g.dir.opts.Logger.Debug("compared the log with its marks", "took", time.Since(began))
 	if c.isPartial {

@@ -40,14 +40,10 @@ func projectionMark(head aggregate.Head) marks.Mark {
 }
 
 // readDirectoryMark returns the entry in the file reached-N. The file survives the loss of the anchor,
-// and is newer than the projection after a crash. The mark is empty for an embedded server, where
-// [dataDirectory.detectRollback] checks the file.
+// and is newer than the projection after a crash.
 func (d *dataDirectory) readDirectoryMark() marks.Mark {
-	var e home.ReachedEntry
-	if d.opts.NATSURL != "" {
-		e = d.home.ReachedEntry()
-	}
-	return marks.Mark{Kind: marks.Directory, Seq: e.Seq, SHA256: e.SHA256, Time: e.Time}
+	e := d.home.ReachedEntry()
+	return marks.Mark{Kind: marks.Directory, Seq: e.Seq, SHA256: cmp.Or(e.SHA256, marks.AnyEntry), Time: e.Time}
 }
 
 // readFormerMarks returns the anchor and the backup that the directory used before its settings

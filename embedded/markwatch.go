@@ -43,7 +43,7 @@ func (n *Node) serveMarks(ctx context.Context) error {
 }
 
 func (n *Node) describeAsPeer() marks.Peer {
-	return marks.Peer{Node: n.self.Node, Trusted: n.ledger.Distrusted() == "", Marks: n.marks.knownOwnMarks()}
+	return marks.Peer{Node: n.self.Node, Trusted: n.ledger.Distrusted() == "", Marks: append(n.marks.knownOwnMarks(), n.marks.unanchoredMarks()...)}
 }
 
 // knownOwnMarks returns the node's anchor and backup without reading them.
@@ -187,7 +187,7 @@ func (n *Node) markStatuses(ctx context.Context, caller aggregate.Caller) (all [
 	if u, ok := state.User(caller.Actor()); !ok || u.Role != events.RoleOperator && u.Role != events.RoleAuditor {
 		return nil
 	}
-	found, _ := marksOfPeers([]marks.Peer{n.describeAsPeer()})
+	found, _ := marksOfPeers([]marks.Peer{{Node: n.self.Node, Marks: n.marks.knownOwnMarks()}})
 	found = append(found, marksOfReports(n.peerReports())...)
 	if end := n.marks.archived.Load(); end != nil {
 		found = append(found, *end)

@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/projector/anchor"
 )
 
 // ErrPartlyRestored is returned when [Recover] fails after it has begun writing to an external
@@ -23,15 +23,48 @@ var ErrPartlyRestored = errors.New("the restore to the NATS server is incomplete
 var ErrAlreadyRestored = errors.New("recover: the NATS server already has this ledger's log, and that log is newer than the " +
 	"copy being restored")
 
-// hasAnchoredEntry reports whether the log on the server contains the entry that the anchor
-// records.
-func hasAnchoredEntry(ctx context.Context, js jetstream.JetStream, n *offlineNode, anchored anchor.Mark) bool {
-	log, err := eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: n.dir.home.LedgerID()}, n.dir.config))
-	if err != nil || anchored.Seq == 0 {
-		return false
+// ErrConflictRecorded is added to the error of a recovery that has found the log on an external server
+// to conflict with a mark. No node writes to that log until a recovery succeeds.
+var ErrConflictRecorded = errors.New("the conflict has been recorded on the NATS server")
+
+// conflictRecordedError adds [ErrConflictRecorded] to an error's chain without changing its text.
+type conflictRecordedError struct{ error }
+
+func (e conflictRecordedError) Unwrap() []error { return []error{e.error, ErrConflictRecorded} }
+
+// compareServerLog compares the marks with the log that is on the server. The result `ok` is false if
+// the server has no readable log of this ledger.
+func (rec *recovery) compareServerLog(ctx context.Context, js jetstream.JetStream) (conflicts []marks.Conflict, ok bool) {
+	d := rec.node.dir
+	log, err := eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: d.home.LedgerID()}, d.config))
+	if err != nil {
+		return nil, false
 	}
-	entries, err := log.Read(ctx, anchored.Seq, 1)
-	return err == nil && len(entries) > 0 && entries[0].SHA256 == anchored.SHA256
+	last, err := log.Last(ctx)
+	if err != nil || last == 0 {
+		return nil, false
+	}
+	if end, err := eventlog.Seen(ctx, log, last); err != nil || end.LedgerID != d.home.LedgerID() {
+		return nil, false
+	}
+	r, err := marks.Compare(ctx, marks.Stream{Log: log}, rec.marks...)
+	return r.Conflicts, err == nil
+}
+
+// recordServerConflicts follows a recovery that has failed. If the log on the server conflicts with a
+// mark, it stops every node, as the start of this node would. It returns the error to report.
+func (rec *recovery) recordServerConflicts(ctx context.Context, js jetstream.JetStream, failure error) error {
+	conflicts, _ := rec.compareServerLog(ctx, js)
+	if len(conflicts) == 0 {
+		return failure
+	}
+	conn := rec.node.connections.ledger
+	err := publishConflicts(ctx, js, marks.Peers{Conn: conn, Ledger: rec.node.dir.home.LedgerID()}, conflicts, rec.node.dir.Name())
+	if err != nil {
+		return fmt.Errorf("%w; the log has gone backwards and the other nodes could not be told, so stop them now: %w", failure, err)
+	}
+	_ = conn.Flush() // a lost signal only delays the nodes
+	return conflictRecordedError{failure}
 }
 
 // ErrIncomplete is returned when a copy of the log is missing entries that the ledger has seen, or

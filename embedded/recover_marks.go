@@ -178,7 +178,7 @@ func (rec *recovery) contribute(r *marks.Restore) {
 			r.Reached = max(r.Reached, m.Seq)
 		}
 		isOwn := m.Node == "" && (m.Kind == marks.Anchor || m.Kind == marks.Backup && !objectstore.IsURL(m.Location))
-		r.Gap = r.Gap || isOwn && m.Seq > r.Anchors[name]
+		r.Gap = r.Gap || isOwn && m.Seq > r.Anchors[name] || m.Node == "" && m.Kind == marks.Directory && m.Seq > rec.anchor.Seq
 	}
 }
 

@@ -65,25 +65,29 @@ func (c *recoverCmd) Run(e *env) error {
 // options that are relevant to that error.
 func (c *recoverCmd) nextStep(err error) string {
 	const page = `see "The ledger is not trusted" in docs/operations/recovery.md`
+	unchanged := "nothing was changed; "
+	if errors.Is(err, embedded.ErrConflictRecorded) {
+		unchanged = "nothing was changed in the log, but it has gone backwards, so every node stops writing to it; "
+	}
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):
 		return "fix the cause, then run the same command again to resume"
 	case errors.Is(err, embedded.ErrAlreadyRestored):
-		return "nothing was changed; start the node by running effectd serve with the same --nats and --nkey flags"
+		return unchanged + "start the node by running effectd serve with the same --nats and --nkey flags"
 	case errors.Is(err, embedded.ErrLeaderRunning):
-		return "nothing was changed; stop every node, and any client that subscribes to effects.node.>, and run this command again; if only this node's anchor is lost, leave " +
+		return unchanged + "stop every node, and any client that subscribes to effects.node.>, and run this command again; if only this node's anchor is lost, leave " +
 			"the others running, and run it without --accept-loss and without a source"
 	case errors.Is(err, embedded.ErrReplicas):
 		return "nothing was changed on the server; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
 	case errors.Is(err, embedded.ErrOutdatedAnchor):
-		return "nothing was changed; recover the most recent leader first, and then run recover here without --export, --backup " +
+		return unchanged + "recover the most recent leader first, and then run recover here without --export, --backup " +
 			"or --mirror. If no node has a newer anchor, pass --accept-loss; " + page
 	case errors.Is(err, embedded.ErrIncomplete):
-		return "nothing was changed; if you do not have a newer copy of the log, pass --accept-loss to recover from this copy; " + page
+		return unchanged + "if you do not have a newer copy of the log, pass --accept-loss to recover from this copy; " + page
 	case c.NATS != "" && !c.hasRecoverySource() && errors.Is(err, eventlog.ErrUntrusted):
-		return "nothing was changed; to restore a copy of the log to this server, add --export, --backup or --mirror; " + page
+		return unchanged + "to restore a copy of the log to this server, add --export, --backup or --mirror; " + page
 	}
-	return "nothing was changed; " + page
+	return unchanged + page
 }
 
 func (c *recoverCmd) hasRecoverySource() bool {

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,9 +24,7 @@ const highWaterPrefix = "reached-"
 func (h *Home) Reached() (last uint64, err error) {
 	names, err := h.markerFiles()
 	for _, name := range names {
-		if seq, err := strconv.ParseUint(strings.TrimPrefix(name, highWaterPrefix), 10, 64); err == nil {
-			last = max(last, seq)
-		}
+		last = max(last, markerSeq(name))
 	}
 	return last, err
 }
@@ -38,18 +37,31 @@ type ReachedEntry struct {
 	Time     events.Instant  `json:"time"`
 }
 
-// ReachedEntry returns the newest entry that a marker file identifies. It is zero if there is none,
-// as in a directory of an earlier release.
+// ReachedEntry returns the newest entry that a marker file records, or zero if there is none. Only
+// Seq is set if no file identifies its entry, as in a directory of an earlier release.
 func (h *Home) ReachedEntry() (newest ReachedEntry) {
 	names, _ := h.markerFiles()
 	for _, name := range names {
 		var e ReachedEntry
-		if text, err := os.ReadFile(filepath.Join(h.dir, name)); err == nil && json.Unmarshal(text, &e) == nil &&
-			e.LedgerID == h.LedgerID() && e.Time >= newest.Time {
+		if text, err := os.ReadFile(filepath.Join(h.dir, name)); err != nil || json.Unmarshal(text, &e) != nil || e.LedgerID == "" {
+			e = ReachedEntry{Seq: markerSeq(name)}
+		} else if e.LedgerID != h.LedgerID() {
+			continue
+		}
+		if cmp.Or(cmp.Compare(e.Time, newest.Time), cmp.Compare(e.Seq, newest.Seq)) > 0 {
 			newest = e
 		}
 	}
 	return newest
+}
+
+// markerSeq returns the sequence number in the name of a marker file, or 0 if there is none.
+func markerSeq(name string) uint64 {
+	seq, err := strconv.ParseUint(strings.TrimPrefix(name, highWaterPrefix), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return seq
 }
 
 // Reach is like [Home.ReachEntry] for an entry of which only the position is known.

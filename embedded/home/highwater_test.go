@@ -35,7 +35,7 @@ func TestMarkerIdentifiesNewestEntry(t *testing.T) {
 			t.Errorf("entry beside the marker %q = %+v, want %+v", text, got, newer)
 		}
 	}
-	if err := h.Reach(3); err != nil || h.ReachedEntry() != (ReachedEntry{}) {
-		t.Errorf("entry after lowering the mark = %+v, %v; want none", h.ReachedEntry(), err)
+	if err := h.Reach(3); err != nil || h.ReachedEntry() != (ReachedEntry{Seq: 3}) {
+		t.Errorf("entry after lowering the mark = %+v, %v; want only position 3", h.ReachedEntry(), err)
 	}
 }

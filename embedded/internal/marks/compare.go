@@ -34,6 +34,9 @@ type Mark struct {
 	Disputed bool `json:"disputed,omitzero"`
 }
 
+// AnyEntry is the digest of a mark that records only a position.
+const AnyEntry = events.ZeroDigest
+
 // String returns the mark's name, for use in a sentence.
 func (m Mark) String() string {
 	name := "the " + string(m.Kind)
@@ -103,6 +106,8 @@ func Compare(ctx context.Context, log History, all ...Mark) (r Result, err error
 			}
 			if sha == "" {
 				last = end
+			} else if m.SHA256 == AnyEntry {
+				sha = AnyEntry
 			}
 		}
 		if sha == m.SHA256 && !m.Disputed {

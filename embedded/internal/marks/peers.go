@@ -18,7 +18,8 @@ import (
 type Peer struct {
 	Node    string `json:"node"`
 	Trusted bool   `json:"trusted,omitzero"`
-	// Marks contains the node's anchor and, if it has one, its backup, even while that is empty.
+	// Marks contains the node's anchor and, if it has one, its backup, even while that is empty. It
+	// also contains the node's other marks while they may be ahead of the anchor.
 	Marks []Mark `json:"marks,omitempty"`
 }
 
