@@ -19,7 +19,7 @@ import (
 // necessary because a restored log has a new store fingerprint.
 //
 // The log must contain an unchanged copy of every entry that a mark or the node's projection
-// records. If it does not, Adopt fails with [ErrConflictRecorded], and leaves the log as it is.
+// records. If it does not, Adopt fails without changing the log. See also [ErrConflictRecorded].
 //
 // Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
 // were not restored, and the last one records the recovery. No node writes before then.
@@ -70,7 +70,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		var last uint64
 		last, err = f.checkCopy(ctx, o)
 		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && f.anchor.Seq > 0 {
-			if conflicts, ok := f.compareServerLog(ctx, js); ok && len(conflicts) == 0 {
+			if conflicts, store := f.compareServerLog(ctx, js); store != "" && len(conflicts) == 0 {
 				return r, ErrAlreadyRestored
 			}
 		}

@@ -99,7 +99,8 @@ func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
 	entries := a.readWholeLog()
 	a.sendCharges(1) // this effect is missing from the copy of the log
 	a.stop()
-	if err := errors.Join(os.RemoveAll(a.openHome().NATSDir()), os.RemoveAll(a.openHome().ProjectionDir()), os.RemoveAll(anchor), os.Rename(snapshot, anchor)); err != nil {
+	if err := errors.Join(os.RemoveAll(a.openHome().NATSDir()), os.RemoveAll(a.openHome().ProjectionDir()), os.RemoveAll(anchor), os.Rename(snapshot, anchor),
+		a.openHome().Reach(1)); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.opts, From: "export", Entries: newEntryIterator(entries)}); err != nil || !r.Unconfirmed {

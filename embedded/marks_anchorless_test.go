@@ -73,6 +73,40 @@ func TestRefusedRecoveryLeavesHealthyLedgerAlone(t *testing.T) {
 	o.work()
 }
 
+// The entries that a recovery has written to another store, as a drill does, do not stop the ledger.
+func TestRefusedRecoveryFromOtherStoreLeavesLedgerAlone(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true})
+	n, strayed := o.nodes[0], o.nodes[1]
+	useOriginalStore := o.takeSnapshot(o.stream)
+	o.whileServerIsDown(func() { o.stream.lose(t) })
+	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: strayed.opts, From: "export", AcceptLoss: true, Entries: exportEntries(o.copyOfBackup(n))})
+	must(t, err)
+	useOriginalStore()
+	if _, err := embedded.Adopt(t.Context(), strayed.opts); !errors.Is(err, embedded.ErrIncomplete) || errors.Is(err, embedded.ErrConflictRecorded) {
+		t.Errorf("recover = %v, want only %v", err, embedded.ErrIncomplete)
+	}
+	o.sendOn(n, false)
+}
+
+// A restore that waits for other nodes may be abandoned, so it keeps the evidence in reached-N.
+func TestUnfinishedRestoreKeepsDirectoryMark(t *testing.T) {
+	tiertest.System(t)
+	o := newRollbackWorld(t, simLayout{isExternal: true, hasAnchorDisk: true})
+	n := o.nodes[0]
+	whole := o.copyOfBackup(n)
+	o.rollBackAnchor(n)
+	old := o.copyOfBackup(n)
+	o.whileServerIsDown(func() { o.stream.lose(t) })
+	if r, err := o.recoverFrom(n, whole); err != nil || r.Awaits == "" {
+		t.Fatalf("recover from the whole log = %+v, %v, want it to wait for the other node", r, err)
+	}
+	o.whileServerIsDown(func() { o.stream.lose(t) })
+	if _, err := o.recoverFrom(n, old); !errors.Is(err, embedded.ErrIncomplete) {
+		t.Errorf("recover from an old copy = %v, want %v", err, embedded.ErrIncomplete)
+	}
+}
+
 // The empty reached-N of an earlier release shows by its name that the stream has gone backwards.
 func TestEmptyMarkerRevealsRollback(t *testing.T) {
 	tiertest.System(t)

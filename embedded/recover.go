@@ -139,7 +139,7 @@ func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss b
 		n.dir.onRelease(func(context.Context) error { return n.anchor.Close() })
 	}
 	if err == nil {
-		f.anchor = anchorMark(mark)
+		f.anchor, f.ownStore = anchorMark(mark), mark.Fingerprint
 	} else if f.anchorErr = err; !acceptLoss && n.dir.opts.NATSURL == "" || from == migrationSource {
 		return nil, mark, incompleteError{err}
 	}

@@ -25,37 +25,39 @@ var ErrAlreadyRestored = errors.New("recover: the NATS server already has this l
 
 // ErrConflictRecorded is added to the error of a recovery that has found the log on an external server
 // to conflict with a mark. No node writes to that log until a recovery succeeds.
-var ErrConflictRecorded = errors.New("the conflict has been recorded on the NATS server")
+var ErrConflictRecorded = errors.New("the log on the NATS server has gone backwards, so every node stops writing to it")
 
-// conflictRecordedError adds [ErrConflictRecorded] to an error's chain without changing its text.
-type conflictRecordedError struct{ error }
-
-func (e conflictRecordedError) Unwrap() []error { return []error{e.error, ErrConflictRecorded} }
-
-// compareServerLog compares the marks with the log that is on the server. The result `ok` is false if
-// the server has no readable log of this ledger.
-func (rec *recovery) compareServerLog(ctx context.Context, js jetstream.JetStream) (conflicts []marks.Conflict, ok bool) {
+// compareServerLog compares the marks with the log that is on the server, and returns the fingerprint
+// of its store. That is empty if the server has no readable log of this ledger.
+func (rec *recovery) compareServerLog(ctx context.Context, js jetstream.JetStream) (conflicts []marks.Conflict, store events.Digest) {
 	d := rec.node.dir
 	log, err := eventlog.Attach(ctx, js, withArchive(eventlog.Config{LedgerID: d.home.LedgerID()}, d.config))
 	if err != nil {
-		return nil, false
+		return nil, ""
 	}
-	last, err := log.Last(ctx)
-	if err != nil || last == 0 {
-		return nil, false
+	status, err := log.Status(ctx)
+	if err != nil || status.LastSeq == 0 {
+		return nil, ""
 	}
-	if end, err := eventlog.Seen(ctx, log, last); err != nil || end.LedgerID != d.home.LedgerID() {
-		return nil, false
+	if end, err := eventlog.Seen(ctx, log, status.LastSeq); err != nil || end.LedgerID != d.home.LedgerID() {
+		return nil, ""
 	}
 	r, err := marks.Compare(ctx, marks.Stream{Log: log}, rec.marks...)
-	return r.Conflicts, err == nil
+	if err != nil {
+		return nil, ""
+	}
+	return r.Conflicts, status.Fingerprint(d.home.LedgerID())
 }
 
 // recordServerConflicts follows a recovery that has failed. If the log on the server conflicts with a
 // mark, it stops every node, as the start of this node would. It returns the error to report.
 func (rec *recovery) recordServerConflicts(ctx context.Context, js jetstream.JetStream, failure error) error {
-	conflicts, _ := rec.compareServerLog(ctx, js)
-	if len(conflicts) == 0 {
+	conflicts, store := rec.compareServerLog(ctx, js)
+	// A drill, or a directory that was recovered to the wrong server, has continued in another store.
+	// Its entries there do not show that this one has lost any.
+	hasLeft := rec.ownStore != "" && rec.ownStore != store &&
+		(rec.anchor.Seq == 0 || slices.ContainsFunc(conflicts, func(c marks.Conflict) bool { return c.Mark == rec.anchor }))
+	if len(conflicts) == 0 || hasLeft {
 		return failure
 	}
 	conn := rec.node.connections.ledger
@@ -64,7 +66,7 @@ func (rec *recovery) recordServerConflicts(ctx context.Context, js jetstream.Jet
 		return fmt.Errorf("%w; the log has gone backwards and the other nodes could not be told, so stop them now: %w", failure, err)
 	}
 	_ = conn.Flush() // a lost signal only delays the nodes
-	return conflictRecordedError{failure}
+	return fmt.Errorf("%w; %w", failure, ErrConflictRecorded)
 }
 
 // ErrIncomplete is returned when a copy of the log is missing entries that the ledger has seen, or

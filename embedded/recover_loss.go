@@ -104,6 +104,9 @@ func (n *offlineNode) finishRecovery(ctx context.Context, m anchor.Mark) error {
 // resetAnchor points the anchor at the new store, and recreates the anchor if it was lost.
 func (n *offlineNode) resetAnchor(ctx context.Context, m anchor.Mark) error {
 	reached := home.ReachedEntry{LedgerID: m.LedgerID, Seq: m.Seq, SHA256: m.SHA256, Time: m.Time}
+	if n.anchor != nil && n.anchor.Load().SHA256 == m.SHA256 { // reached-N may be ahead, and is still evidence
+		return n.anchor.Replace(ctx, m)
+	}
 	if n.anchor != nil {
 		return errors.Join(n.anchor.Replace(ctx, m), n.dir.home.ReachEntry(reached))
 	}

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type evidence struct {
 	marks     []marks.Mark
 	anchor    marks.Mark // this node's anchor; empty if it is lost
 	anchorErr error      // why the anchor cannot be read
+	// ownStore is the fingerprint of the store that this node has used last, or empty if it is unknown.
+	ownStore events.Digest
 	// disputed lists the marks that have made a node distrust the log.
 	disputed []marks.Mark
 	digests  map[uint64]events.Digest // of the entries at which there is a mark
@@ -73,7 +76,7 @@ func (rec *recovery) readOwnMarks(ctx context.Context) error {
 		}
 		_ = p.Close()
 	}
-	rec.memory = memory
+	rec.memory, rec.ownStore = memory, cmp.Or(rec.ownStore, head.Fingerprint)
 	rec.marks = append(d.readFormerMarks(ctx, memory), rec.anchor, projectionMark(head), d.readOwnBackup(ctx), rec.readArchiveMark(head))
 	if m := d.readDirectoryMark(); m.SHA256 != rec.anchor.SHA256 {
 		rec.marks = append(rec.marks, m)
@@ -148,10 +151,13 @@ func (rec *recovery) observe(s *events.Stored) {
 // compareMarks compares the entries that have been read with the marks.
 func (rec *recovery) compareMarks(ctx context.Context) (err error) {
 	rec.compared, err = marks.Compare(ctx, marks.Copy{Head: rec.audit.State().Head(), Digests: rec.digests}, rec.marks...)
-	if err == nil && len(rec.compared.Conflicts) > 0 && !rec.acceptLoss {
-		return incompleteError{newConflictError(rec.from, rec.compared.Conflicts)}
+	switch {
+	case err != nil || len(rec.compared.Conflicts) == 0 || rec.acceptLoss:
+		return err
+	case rec.from == migrationSource:
+		return incompleteError{fmt.Errorf("%w; effectd serve reports the next step", newConflictError("log", rec.compared.Conflicts))}
 	}
-	return err
+	return incompleteError{newConflictError(rec.from, rec.compared.Conflicts)}
 }
 
 // isDisputed reports whether a node has distrusted the log since its last gap.

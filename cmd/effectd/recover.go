@@ -67,7 +67,7 @@ func (c *recoverCmd) nextStep(err error) string {
 	const page = `see "The ledger is not trusted" in docs/operations/recovery.md`
 	unchanged := "nothing was changed; "
 	if errors.Is(err, embedded.ErrConflictRecorded) {
-		unchanged = "nothing was changed in the log, but it has gone backwards, so every node stops writing to it; "
+		unchanged = "nothing was changed in the log; "
 	}
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):

@@ -34,7 +34,7 @@ type Mark struct {
 	Disputed bool `json:"disputed,omitzero"`
 }
 
-// AnyEntry is the digest of a mark that records only a position.
+// AnyEntry is the digest of a [Directory] mark that records only a position.
 const AnyEntry = events.ZeroDigest
 
 // String returns the mark's name, for use in a sentence.
@@ -106,7 +106,7 @@ func Compare(ctx context.Context, log History, all ...Mark) (r Result, err error
 			}
 			if sha == "" {
 				last = end
-			} else if m.SHA256 == AnyEntry {
+			} else if m.Kind == Directory && m.SHA256 == AnyEntry {
 				sha = AnyEntry
 			}
 		}

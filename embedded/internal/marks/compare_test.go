@@ -51,8 +51,8 @@ func TestCompare(t *testing.T) {
 			"the last entry":            {Mark{Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}, "contained"},
 			"ahead":                     {Mark{Seq: head.Seq + 1, SHA256: other, Time: head.Time}, "ahead"},
 			"another entry":             {Mark{Seq: head.Seq, SHA256: other, Time: head.Time + 1}, "differs"},
-			"only a position":           {Mark{Seq: head.Seq, SHA256: AnyEntry, Time: head.Time + 1}, "contained"},
-			"only a position, ahead":    {Mark{Seq: head.Seq + 1, SHA256: AnyEntry, Time: head.Time}, "ahead"},
+			"only a position":           {Mark{Kind: Directory, Seq: head.Seq, SHA256: AnyEntry, Time: head.Time + 1}, "contained"},
+			"only a position, ahead":    {Mark{Kind: Directory, Seq: head.Seq + 1, SHA256: AnyEntry, Time: head.Time}, "ahead"},
 			"as old as the gap":         {Mark{Seq: head.Seq + 1, SHA256: other, Time: gap.Time}, "ahead"},
 			"ahead, older generation":   {Mark{Seq: head.Seq + 1, SHA256: other, Time: gap.Time - 1}, "superseded"},
 			"another, older":            {Mark{Seq: 1, SHA256: other, Time: gap.Time - 1}, "superseded"},
@@ -103,7 +103,7 @@ func TestTimeoutIsNoConflict(t *testing.T) {
 func TestDamagedBackupIsNoConflict(t *testing.T) {
 	w, log, _ := newLog(t)
 	head := w.State.Head()
-	r, err := Compare(t.Context(), Stream{Log: log}, Mark{Kind: Backup, Seq: head.Seq, SHA256: events.DigestBytes([]byte("other")), Time: head.Time})
+	r, err := Compare(t.Context(), Stream{Log: log}, Mark{Kind: Backup, Seq: head.Seq, SHA256: events.ZeroDigest, Time: head.Time})
 	if err != nil || len(r.Conflicts) > 0 {
 		t.Errorf("Compare = %+v, %v, want no conflict", r, err)
 	}
