@@ -72,6 +72,8 @@ type simOperator struct {
 	isStreamLost bool
 	hadGap       bool
 	isWithheld   bool // the ledger was restored, and the operator has not run --take-backup
+	// isArchiveLost is set once one node has given up the archive, until the others have too.
+	isArchiveLost bool
 	// known lists the sends of which the node that recorded the current gap had evidence.
 	known map[string]bool
 	// confirmer is the node on which a gap was confirmed, while its operation is not allowed yet.
@@ -282,7 +284,7 @@ func (o *simOperator) repair(isHarmful bool) {
 			o.start(o.confirmer)
 			o.confirmer, o.requests, o.protected, o.known = nil, nil, nil, nil
 		default:
-			o.forgetLostBackups()
+			o.forgetLostMarks()
 			o.protected, o.isStreamLost, o.stream.sends = nil, false, map[string]bool{}
 			for _, r := range o.requests { // each has just been recognized
 				o.stream.sends[r] = true
@@ -332,9 +334,14 @@ func (o *simOperator) awaitConflict(refusal error) {
 	}
 }
 
-// forgetLostBackups acts on the problem of a node that only started because another node was running.
-func (o *simOperator) forgetLostBackups() {
+// forgetLostMarks acts on the problem of a node that only started because another node was running.
+func (o *simOperator) forgetLostMarks() {
+	defer func() { o.isArchiveLost = false }()
 	for _, n := range o.nodes {
+		if o.isArchiveLost {
+			_, err := embedded.ForgetMark(n.dir, "archive")
+			must(o, err)
+		}
 		if _, err := os.Stat(filepath.Join(n.backup.dir, "log.jsonl")); err != nil {
 			_, err = embedded.ForgetMark(n.dir, "backup")
 			must(o, err)
@@ -364,6 +371,7 @@ func (o *simOperator) follow(n *deployedNode, message string) {
 		o.note("forget-mark", n.data.name)
 		_, err := embedded.ForgetMark(n.dir, words[2])
 		must(o, err)
+		o.isArchiveLost = o.isArchiveLost || words[2] == "archive"
 	case strings.Contains(message, "run recover on each of them"):
 		var awaits bool
 		for _, each := range o.shuffledNodes() {
