@@ -42,6 +42,7 @@ type testDeployment struct {
 
 	mu         sync.Mutex
 	accepted   map[events.EffectID]time.Time
+	pending    []time.Time // when each request that awaits its reply was sent
 	unanswered []time.Time // when each unanswered request was sent
 	kills      []time.Time // when servers were killed
 	refused    map[wire.Code]int
@@ -129,6 +130,9 @@ func (f *testDeployment) pay(ctx context.Context, producer *client.Client, causa
 func (f *testDeployment) tryPay(ctx context.Context, producer *client.Client, causal string) bool {
 	conn := producer.Conn()
 	connected, reconnects, began := conn.IsConnected(), conn.Stats().Reconnects, time.Now()
+	f.mu.Lock()
+	f.pending = append(f.pending, began)
+	f.mu.Unlock()
 	within, cancel := context.WithTimeout(ctx, maxReplyTime)
 	defer cancel()
 	e, err := producer.Submit(within, wire.SubmitRequest{PrepareRequest: newChargeRequest("r", causal, 1), Wait: wire.WaitAdmitted})
@@ -138,6 +142,8 @@ func (f *testDeployment) tryPay(ctx context.Context, producer *client.Client, ca
 	same := connected && conn.IsConnected() && conn.Stats().Reconnects == reconnects
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	i := slices.Index(f.pending, began)
+	f.pending = slices.Delete(f.pending, i, i+1)
 	var refusal *wire.Error
 	switch {
 	case err == nil:
@@ -301,8 +307,16 @@ func (f *testDeployment) runFaultRound(pause, frozen time.Duration) {
 	})
 }
 
-// interruptNode calls `do`, which kills or freezes node i, and records the downtime.
+// interruptNode calls `do`, which kills or freezes node i, and records the downtime. A reply is
+// promised only if one node fails, so it first lets the requests finish that may have arrived while
+// the other node was down. Only node i can reply to those.
 func (f *testDeployment) interruptNode(i int, do func()) {
+	bothUp := time.Now()
+	eventually(f, "the earlier requests have finished", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return !slices.ContainsFunc(f.pending, bothUp.After)
+	})
 	d := downtime{node: f.nodeName(i), from: time.Now()}
 	do()
 	d.to = time.Now()
