@@ -100,6 +100,22 @@ payload: protected
 	b.close(1)
 }
 
+// A job that failed at a cost keeps its key after a correction to zero, and the hints say so.
+func TestHintsNameKeyOfCorrectedJob(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	charged, free := b.pay("a1", "a", 202), b.pay("b1", "b", 202)
+	b.do(withEvidence("1", "settle", charged, "--outcome", "failed")...).want(t, 0)
+	b.do(withEvidence("2", "correct", charged, "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "must release its business key")
+	b.do(payArgs("a2", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
+	b.notify(free, "returned", "", "recorded")
+	if r := b.do(withEvidence("3", "correct", free, "--cost", "usd_cents=0")...).want(t, 0); strings.Contains(r.err, "--release-key") {
+		t.Errorf("the hint is %q, want no mention of a key that is already released", r.err)
+	}
+	b.pay("b2", "b", 201)
+	b.close(1)
+}
+
 // The command that get suggests for a late job ends the job.
 func TestHintFinishesLateJob(t *testing.T) {
 	t.Parallel()

@@ -194,12 +194,27 @@ func isFailureWithCost(x *wire.Effect) bool {
 	return failed && len(x.Contradicted) == 0 && !x.StepInDoubt && x.HasCost()
 }
 
-// keepsKeyAfterCorrection reports whether x failed at a cost, and its corrections have left its
-// business key held.
+// keepsKeyAfterCorrection reports whether x or its job failed at a cost, and its corrections have left
+// its business key held.
 func keepsKeyAfterCorrection(x *wire.Effect) bool {
-	isHeld := len(x.Corrections) > 0 && x.Completion == nil && x.Outcome == events.OutcomeFailed && !words.IsFree(x.Cost)
+	isHeld := len(x.Corrections) > 0 && x.Outcome == events.OutcomeFailed && !words.IsFree(x.Cost)
+	if job := x.Completion; job != nil {
+		isHeld = len(x.Corrections) > 0 && x.Corrections[0].At > job.At && job.Outcome == events.OutcomeFailed && isJobCharged(x)
+	}
 	for _, c := range x.Corrections {
 		isHeld = !c.ReleaseKey && (isHeld || !words.IsFree(c.Cost))
 	}
 	return isHeld && x.BusinessKey != ""
+}
+
+// isJobCharged reports whether anything remained charged for x when its job completed.
+func isJobCharged(x *wire.Effect) bool {
+	for _, amounts := range []events.Amounts{x.Cost, x.Completion.Cost} {
+		for u := range amounts {
+			if x.Cost[u]+x.Completion.Cost[u] > x.Completion.Released[u] {
+				return true
+			}
+		}
+	}
+	return false
 }
