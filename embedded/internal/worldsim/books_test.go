@@ -107,7 +107,8 @@ func (w *world) cleanUp() {
 		if w.isUnresolved(e) {
 			w.settleTruthfully(e)
 		}
-		if w.needsCorrection(e) {
+		// A correction to zero does not release the key unless the operator says so.
+		if w.needsCorrection(e) || w.isIn(wire.StateSettled)(e) && e.taken() == 0 && !e.isKeyReleased && len(w.view(e).Corrections) > 0 {
 			w.correctTruthfully(e)
 		}
 		if w.hasAlarm(e) {
