@@ -24,12 +24,18 @@ type NATS struct {
 func (n NATS) Render(s Send) (Shot, error) {
 	request := wire.ExecRequest{V: events.Format, EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Payload: s.Payload.Raw(),
 		Context: s.Context, Binding: s.Binding, Claim: s.Claim}
-	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange { return n.roundTrip(ctx, request, deadline) }}, nil
+	subject := wire.ExecSubject(s.Context.Tenant, s.Binding.Operation)
+	if s.Contract.Guarded {
+		subject = wire.GuardSubject(s.Context.Tenant, s.Binding.Operation, s.EffectID)
+	}
+	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {
+		return n.roundTrip(ctx, subject, request, deadline)
+	}}, nil
 }
 
-func (n NATS) roundTrip(ctx context.Context, r wire.ExecRequest, deadline time.Time) Exchange {
+func (n NATS) roundTrip(ctx context.Context, subject string, r wire.ExecRequest, deadline time.Time) Exchange {
 	r.Deadline = events.InstantOf(deadline)
-	call := natscall.Call{Subject: wire.ExecSubject(r.Context.Tenant, r.Binding.Operation), EffectID: r.EffectID, Body: events.CanonicalOf(r)}
+	call := natscall.Call{Subject: subject, EffectID: r.EffectID, Body: events.CanonicalOf(r)}
 	call.Header = tracecontext.Headers(ctx)
 	a := natscall.Do(ctx, call, natscall.Options{Connect: n.Connect, Deadline: deadline, Now: n.Now, Shutdown: ErrShutdown})
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(n.Now()), Status: a.Status, Detail: a.Detail}

@@ -81,7 +81,8 @@ func (c *compiler) parseAdapter(out *Contract, s section, l *exprCompiler) {
 	case KindHTTP:
 		out.send = c.parseHTTPAdapter(n, l, out.Exposes, &headers)
 	case KindNATS:
-		c.parseSection(n, "kind")
+		adapter := c.parseSection(n, c.withFormat5Keys([]string{"kind"}, "guarded")...)
+		out.Guarded = c.parseBoolValue(adapter.get("guarded"))
 	case KindExec:
 		out.Exec = c.parseExecAdapter(n)
 		if out.Exec.SecretsInEnv {

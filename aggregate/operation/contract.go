@@ -90,6 +90,8 @@ type Contract struct {
 
 	// ReadOnly is true if the contract declares that the operation has no side effects.
 	ReadOnly bool
+	// Guarded is true if each effect is a tool call that goes only to the guard which admitted it.
+	Guarded bool
 
 	// CredentialIdentity names the account to which every value of the secrets belongs, by the
 	// owner's statement. If it is set, permits bind it instead of the values.

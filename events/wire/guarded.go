@@ -1,0 +1,28 @@
+package wire
+
+import "github.com/effectd/effectd/events"
+
+// A GuardedCall is the payload of an effect that `effectd guard` requests: one call of an MCP tool.
+// The effect's resource is "SERVER/TOOL".
+type GuardedCall struct {
+	Server string `json:"server"` // the guard's --name
+	Tool   string `json:"tool"`
+	// Arguments is the JSON text that the server receives. It is text, because canonical JSON would
+	// change numbers. It is absent if the arguments of an allowed call do not fit in a record.
+	Arguments string `json:"arguments,omitzero"`
+	// ArgumentsSHA256 identifies the arguments, whatever their spacing and the order of their members.
+	ArgumentsSHA256 events.Digest `json:"arguments_sha256"`
+	// Directory is the working directory of the guard and its server.
+	Directory string `json:"directory"`
+	// URL is the scheme and host of a remote server. A path or query may contain a credential.
+	URL string `json:"url,omitzero"`
+	// Roots are the URIs of the roots that the client has given the server.
+	Roots []string `json:"roots,omitempty"`
+	// Session identifies the guard's process, which alone can perform the call.
+	Session string `json:"session"`
+}
+
+// GuardSubject returns the subject on which the guard that has admitted an effect receives it.
+func GuardSubject(t events.Tenant, o events.OperationName, id events.EffectID) string {
+	return ExecSubject(t, o) + ".to." + string(id)
+}
