@@ -130,6 +130,9 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 func (v *userRequest) serveApprovals() {
 	body := v.loadInbox(v.r.URL.Query(), events.MaxBatch)
 	if v.isApprover() {
+		if !isRefresh(v.r) {
+			v.inboxes.expect(v.sessions.now())
+		}
 		v.addDetails(body.Items)
 		stalled := v.stalledOperations()
 		for _, a := range body.Items {

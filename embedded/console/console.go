@@ -83,6 +83,7 @@ type Console struct {
 	localToken string
 	history    *history
 	followers  liveTracker
+	inboxes    inboxTabs
 	pages      map[string]*template.Template
 	handler    http.Handler
 	ctx        context.Context // canceled by Close
@@ -124,6 +125,7 @@ func New(c Config) (*Console, error) {
 		mux.HandleFunc("GET "+callbackPath, s.finishSSO)
 		mux.HandleFunc("GET "+registeredPath, s.serveRegistered)
 	}
+	mux.HandleFunc("POST "+presencePath, s.servePresence)
 	mux.HandleFunc("GET /invitations/{link}", s.serveInvitation)
 	mux.HandleFunc("POST /invitations/{link}", s.register)
 	for pattern, show := range map[string]func(*userRequest){

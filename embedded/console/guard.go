@@ -61,17 +61,17 @@ func (c *Console) isOwnHost(host string) bool {
 }
 
 // hasValidOrigin reports whether a POST request came from a console page, according to the
-// browser's Origin header. Requests for a sign-in link are an exception: they are valid only if
+// browser's Origin header. Requests of effectd's commands are an exception: they are valid only if
 // they did not come from a browser.
 func (c *Console) hasValidOrigin(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
-	if isLinkRequest(r) {
+	if isCommandRequest(r) {
 		return origin == "" && r.Header.Get("Sec-Fetch-Site") == ""
 	}
 	return origin == c.origin(r)
 }
 
-// isLinkRequest reports whether r targets an endpoint that only `effectd console` uses.
-func isLinkRequest(r *http.Request) bool {
-	return r.URL.Path == challengePath || r.URL.Path == linkPath
+// isCommandRequest reports whether r targets an endpoint that only effectd's commands use.
+func isCommandRequest(r *http.Request) bool {
+	return r.URL.Path == challengePath || r.URL.Path == linkPath || r.URL.Path == presencePath
 }

@@ -82,6 +82,10 @@ func (v *userRequest) serveLiveUpdates() {
 	v.w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the events
 	v.followers.addOpenPages(1)
 	defer v.followers.addOpenPages(-1)
+	if v.r.URL.Query().Has("inbox") && v.isApprover() {
+		v.inboxes.connect()
+		defer v.inboxes.disconnect()
+	}
 	ctx, cancel := context.WithCancel(v.r.Context())
 	defer cancel()
 	defer context.AfterFunc(v.ctx, cancel)()

@@ -137,6 +137,9 @@ func (p *page) CanSearch() bool { return p.canUseVerb(wire.EffectList) }
 
 // LiveURL returns the URL of the event stream that triggers the page's refreshes.
 func (p *page) LiveURL() string {
+	if p.Here == "/approvals" {
+		return p.To("/live", "after", p.seq, "inbox", 1)
+	}
 	return p.To("/live", "after", p.seq, "effect", p.r.PathValue("id"))
 }
 
