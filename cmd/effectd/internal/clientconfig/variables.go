@@ -92,3 +92,22 @@ func (x *expander) lookUp(name string) (string, error) {
 	x.used[m[2]] = cmp.Or(value, strings.TrimPrefix(m[3], ":-"))
 	return x.used[m[2]], nil
 }
+
+var bareVariablePattern = regexp.MustCompile(`\$([A-Za-z_]\w*)`)
+
+// Expand replaces the variables in one of the entry's strings, as the entry's client would.
+func (e *Entry) Expand(text string, getenv func(string) string) (string, error) {
+	if filepath.Base(filepath.Dir(e.file.Path)) == ".gemini" {
+		text = bareVariablePattern.ReplaceAllString(text, "$${$1}")
+	}
+	x := e.newExpander(getenv)
+	text = x.expand(text)
+	return text, x.err
+}
+
+// IsShared reports whether the file belongs to a project, which other users may check out.
+func (f *File) IsShared(getenv func(string) string) bool {
+	first := f.Entries[0]
+	isUsers := first.Project != "" || filepath.Dir(f.Path) == filepath.Join(getenv("HOME"), ".gemini")
+	return !isUsers && first.newExpander(getenv).workspace != ""
+}
