@@ -305,3 +305,32 @@ func TestUndeclaredArgumentsAreRefusedOrNoted(t *testing.T) {
 		}
 	}
 }
+
+func TestReadOnlyMemberIsNotRequiredInRequests(t *testing.T) {
+	const document = `openapi: 3.0.3
+servers: [{url: "https://shop.example"}]
+paths: {/p: {post: {requestBody: {required: true, content: {application/json: {schema: {type: object, required: [id, name], %s}}}}}}}
+x:
+  id: {type: string, readOnly: true}
+  alias: {$ref: "#/x/id"}
+  loop: {$ref: "#/x/loop"}
+  base: {properties: {id: {type: string, readOnly: true}}}
+`
+	const name = `name: {type: object, required: [id], properties: {id: {$ref: "#/x/loop"}}}`
+	for _, schema := range []string{
+		`properties: {id: {$ref: "#/x/id"}, ` + name + `}`,
+		`properties: {id: {allOf: [{$ref: "#/x/alias"}]}, ` + name + `}`,
+		`allOf: [{$ref: "#/x/base"}, {required: [id], properties: {` + name + `}}]`,
+	} {
+		all, err := FromOpenAPI(API{}, fmt.Appendf(nil, document, schema), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := compile(t, all[0])
+		for payload, isValid := range map[string]bool{`{"name":{"id":1}}`: true, `{"name":{}}`: false, `{}`: false} {
+			if err := c.Validate(mustParsePayload(t, payload)); (err == nil) != isValid {
+				t.Errorf("%s with %s: error = %v, want it accepted: %t", schema, payload, err, isValid)
+			}
+		}
+	}
+}

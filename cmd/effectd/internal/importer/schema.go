@@ -41,6 +41,9 @@ type schemaConverter struct {
 	open     []string // the references that are being expanded
 	loosened int      // the number of subschemas that became more permissive during conversion
 	err      error
+	// enclosing holds the outermost schema that is being converted at each depth. The others at that
+	// depth are its parts.
+	enclosing map[int]object
 	// isLenient leaves string formats to the service, and does not require a property that has a
 	// default, because MCP servers commonly accept such calls in spite of their own schemas.
 	isLenient bool
@@ -75,6 +78,13 @@ var (
 // convert converts the schema v, which describes a value at the given nesting depth in the payload.
 func (s *schemaConverter) convert(v any, depth int) object {
 	in, _ := v.(object)
+	if s.enclosing == nil {
+		s.enclosing = map[int]object{}
+	}
+	if s.enclosing[depth] == nil {
+		s.enclosing[depth] = in
+		defer delete(s.enclosing, depth)
+	}
 	switch {
 	case !s.spendBudget(stepCost * (1 + len(in))):
 		return object{}
@@ -142,7 +152,7 @@ func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, val
 	case "properties":
 		out[keyword] = s.convertProperties(value, depth)
 	case "required":
-		s.convertRequired(in, out)
+		s.convertRequired(in, out, depth)
 	case "additionalProperties":
 		switch {
 		case in["patternProperties"] != nil:
@@ -213,16 +223,18 @@ func isResponseOnly(property any) bool {
 	return schema["readOnly"] == true
 }
 
-func (s *schemaConverter) convertRequired(in, out object) {
+func (s *schemaConverter) convertRequired(in, out object, depth int) {
 	items, _ := in["required"].([]any)
 	if !s.isWithinBudget(items, 0) {
 		return
 	}
 	properties, _ := in["properties"].(object)
+	parts := append(s.listParts(s.enclosing[depth]), in)
 	names := slices.DeleteFunc(extractStrings(items), func(name string) bool {
 		property, _ := properties[name].(object)
 		_, hasDefault := property["default"]
-		return isResponseOnly(property) || s.isLenient && hasDefault
+		isDefaulted := s.isLenient && hasDefault
+		return isDefaulted || s.hasReadOnlyProperty(parts, name)
 	})
 	if slices.Sort(names); len(names) > 0 {
 		out["required"] = toAnySlice(slices.Compact(names))
