@@ -35,4 +35,6 @@
 //	    are waiting, they take turns.
 //	D12 While an operation is held by `hold_after`, its effects stay admitted and cause no I/O,
 //	    except for one probe at a time.
+//	D13 The writes of one wrapped MCP server are sent one at a time, by the leader, and the one that
+//	    was requested first goes first.
 package dispatcher

@@ -32,6 +32,17 @@ func NewMCP(http HTTP) MCP {
 // Close stops the servers that the adapter has started, and deletes its HTTP sessions.
 func (m MCP) Close() { m.pool.Close() }
 
+// Restart makes the next call start a new process or session for each wrapped server that has last
+// run one of the operations. Calls that are in progress continue.
+func (m MCP) Restart(operations []events.OperationName) {
+	for _, name := range operations {
+		m.pool.Restart(string(name))
+	}
+}
+
+// wrappedHangsAfter leaves time to replace a wrapped server while the agent's call is still open.
+const wrappedHangsAfter = 15 * time.Second
+
 // Render implements [Adapter].
 func (m MCP) Render(s Send) (Shot, error) {
 	c, err := m.newToolCall(s.Contract, s.input())
@@ -39,8 +50,11 @@ func (m MCP) Render(s Send) (Shot, error) {
 		return nil, err
 	}
 	c.isolate(events.ActorOf(s.Context.Tenant, s.Context.Principal))
-	// Listing the tools often takes a server longer than the read itself.
-	c.server.ReusesToolList = s.Contract.Wrapped != nil && s.Contract.ReadOnly
+	if s.Contract.Wrapped != nil {
+		// Listing the tools often takes a server longer than the read itself.
+		c.server.ReusesToolList = s.Contract.ReadOnly
+		c.server.Label, c.server.HangsAfter = string(s.Contract.Name), wrappedHangsAfter
+	}
 	prepare := func(ctx context.Context, deadline time.Time) error {
 		if c.prepare(ctx, deadline); c.session != nil {
 			// the server is reachable, even though its tool may no longer match the contract
@@ -161,18 +175,27 @@ func (c *toolCall) sentTokens() []string {
 
 // maxFailureLen is the maximum length of a failure message, in bytes. The limit is needed because a
 // message can include the server's standard error output.
-const maxFailureLen = 1 << 10
+const maxFailureLen = 900
 
 // prepare opens a session with the server and checks that the server's tool matches the contract.
 // It stores any error in c.failure.
 func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
-	var err error
+	c.failure = c.open(ctx, deadline)
+	if c.failure != nil && c.contract.Wrapped != nil {
+		c.failure = fmt.Errorf("%w; if the server, its location or its credentials have changed, its owner must run effectd wrap FILE --write again", c.failure)
+	}
+}
+
+func (c *toolCall) open(ctx context.Context, deadline time.Time) (err error) {
 	if c.session, err = c.adapter.pool.Open(ctx, c.server, deadline); err == nil {
-		c.tool, c.failure = findTool(c.session.Tools, c.contract.MCP)
-		return
+		c.tool, err = findTool(c.session.Tools, c.contract.MCP)
+		return err
+	}
+	if errors.Is(err, mcpcall.ErrUnauthorized) {
+		return mcpcall.ErrUnauthorized
 	}
 	text := c.contract.Scrubber(c.input, c.sentTokens()...).Text("cannot reach the MCP server: " + err.Error())
-	c.failure = errors.New(strings.ToValidUTF8(text[:min(len(text), maxFailureLen)], ""))
+	return errors.New(strings.ToValidUTF8(text[:min(len(text), maxFailureLen)], ""))
 }
 
 // findTool returns the tool that the contract specifies. It fails if the tool is missing, if its

@@ -46,6 +46,7 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) pacing {
 // until ctx is canceled. The scan is needed because the log entry that admitted such an effect may
 // have been delivered to a standby, and only the leader sends paced effects (invariant D8). For
 // the same reason, each scan applies any change of pacing to the effects that are already queued.
+// The scan also queues the writes of wrapped servers.
 func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	var scanned uint64
 	for delay := pacedScanInterval; wait.For(ctx, delay); {
@@ -56,13 +57,19 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 		state := d.ledger.State()
 		scanned, delay = state.Seq(), pacedScanInterval
 		d.scheduler.reassign()
+		writes := map[string][]*aggregate.Effect{}
 		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
-			if t := newDispatchTask(state, e); t.paced && isClaimable(state, e) {
+			if server := serverWrittenBy(state, e); server != "" {
+				writes[server] = append(writes[server], e)
+			} else if t := newDispatchTask(state, e); t.paced && isClaimable(state, e) {
 				d.scheduler.add(t)
 			}
 			delay += pacedScanDelayPerEffect
 			return true
 		})
+		if d.enqueueNextWrites(state, writes) {
+			scanned = 0
+		}
 	}
 }
 

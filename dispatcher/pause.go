@@ -10,9 +10,10 @@ import (
 // (invariant D10). When the pause is lifted, the node that receives the log entry for the resume
 // queues all admitted effects again.
 
-// enqueue queues an effect if it is admitted and not paused.
+// enqueue queues an effect if it is admitted and not paused. It leaves the writes of wrapped servers
+// to [Dispatcher.enqueueNextWrites].
 func (d *Dispatcher) enqueue(s *aggregate.State, e *aggregate.Effect) {
-	if isClaimable(s, e) {
+	if isClaimable(s, e) && serverWrittenBy(s, e) == "" {
 		d.scheduler.add(newDispatchTask(s, e))
 	}
 }

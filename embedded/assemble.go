@@ -186,6 +186,7 @@ func (n *Node) newRuleSyncer() *rulesync.Syncer {
 		ReloadTLS:        func() error { return n.connections.cert.load(d.config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile,
 		ReportProblem: n.reportConfigProblem, Watch: d.opts.Watch, KeepRules: d.opts.KeepRules}
+	cfg.RestartServers = func(operations []events.OperationName) { n.sending.tools.Restart(operations) }
 	if !n.connections.isShared() {
 		cfg.Server = n.connections.server
 	}

@@ -41,6 +41,7 @@ const dispatchConsumer = "dispatch"
 // sender sends admitted effects to their services, and queries the services for the outcomes. It
 // implements [leadership.Dispatcher].
 type sender struct {
+	tools      dispatcher.MCP
 	ledger     *leadership.Authority
 	log        *eventlog.Stream
 	js         jetstream.JetStream
@@ -69,6 +70,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		budget = time.Duration(d.config.ShutdownBudget)
 	}
 	s := &sender{ledger: n.ledger, log: n.store.log, js: n.js, isShared: n.connections.isShared(), logger: n.logger, enabled: make(chan struct{})}
+	s.tools = outside.tools
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.claimsBlockedReason, ShutdownBudget: budget,
@@ -191,6 +193,7 @@ func (s *sender) endOrphanedClaims(ctx context.Context) error {
 // serviceAdapters contains the adapter for each kind of effect.
 type serviceAdapters struct {
 	dispatcher.HTTP
+	tools    dispatcher.MCP
 	adapters map[string]dispatcher.Adapter
 }
 
@@ -198,9 +201,9 @@ func newServiceAdapters(d *dataDirectory, conns *connections) serviceAdapters {
 	out := serviceAdapters{HTTP: dispatcher.NewHTTP(time.Now)}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
 		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.newExecAdapter()}
-	tools := dispatcher.NewMCP(out.HTTP)
-	d.onRelease(func(context.Context) error { tools.Close(); return nil })
-	out.adapters[operation.KindMCP] = tools
+	out.tools = dispatcher.NewMCP(out.HTTP)
+	d.onRelease(func(context.Context) error { out.tools.Close(); return nil })
+	out.adapters[operation.KindMCP] = out.tools
 	maps.Copy(out.adapters, d.opts.Adapters)
 	return out
 }

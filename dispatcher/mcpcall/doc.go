@@ -31,6 +31,7 @@
 //	    fails, its secrets change, all of its operations have newer versions with different
 //	    settings, or the pool is closed. The pool waits for the last session to end before it
 //	    stops the process. A session on an HTTP server is shared and deleted in the same way.
+//	    [Pool.Restart] and [Server.HangsAfter] also replace a server.
 //	P7  A server does not inherit this process's environment and is not offered any client
 //	    capabilities. All of its requests except `ping` are rejected. Every request gets a
 //	    reply, so that no tool waits for one.

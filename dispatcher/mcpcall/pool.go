@@ -22,6 +22,11 @@ type Server struct {
 	Version   int64
 	// ReusesToolList lets a session start from a recent list of tools (invariant P5).
 	ReusesToolList bool
+	// HangsAfter, if set, is how long a running server may take to list its tools before it is
+	// replaced. A server that lets a call time out is then replaced too (invariant P6).
+	HangsAfter time.Duration
+	// Label selects the server for [Pool.Restart].
+	Label string
 
 	Command []string // Command[0] must be an absolute path
 	Dir     string   // working directory; defaults to the root directory
@@ -101,6 +106,7 @@ func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *
 	if s, isNew = p.acquire(server); s == nil {
 		return nil, true, errClosed
 	}
+	wasRunning := isClosed(s.link.ready)
 	if isNew {
 		s.link.err = s.connect(ctx, deadline)
 		if s.link.err != nil {
@@ -113,6 +119,9 @@ func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *
 	case <-ctx.Done():
 		s.Close()
 		return nil, isNew, errors.New("the server did not start in time")
+	}
+	if limit := p.Now().Add(server.HangsAfter); wasRunning && server.HangsAfter > 0 && limit.Before(deadline) {
+		deadline = limit
 	}
 	if err = s.link.err; err == nil {
 		err = s.listTools(ctx, deadline)
@@ -175,6 +184,20 @@ func (p *Pool) retireSuperseded(server Server) {
 		delete(p.links, previous.id)
 		l.retired = true
 		p.stopIfUnused(l)
+	}
+}
+
+// Restart retires the servers whose latest session has the label. Their open sessions continue, and
+// the next session starts a new server.
+func (p *Pool) Restart(label string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, l := range p.links {
+		if l.latest.Label == label {
+			delete(p.links, id)
+			l.retired = true
+			p.stopIfUnused(l)
+		}
 	}
 }
 

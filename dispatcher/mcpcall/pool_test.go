@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -167,5 +168,38 @@ func TestCallsWorkWithOfficialSDKServer(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A server that hangs or is restarted is replaced, and no call is sent again (invariants P1 and P6).
+func TestHangingOrRestartedServerIsReplaced(t *testing.T) {
+	for name, disturb := range map[string]func(*fixture, *Session){
+		"frozen": func(f *fixture, s *Session) {
+			f.server.HangsAfter = time.Millisecond
+			pid := s.link.process.cmd.Process.Pid
+			syscall.Kill(pid, syscall.SIGSTOP)
+			syscall.Wait4(pid, nil, syscall.WUNTRACED, nil)
+		},
+		"call times out": func(_ *fixture, s *Session) {
+			// On a stalled machine, the deadline can pass before the call is written.
+			for s.Call(t.Context(), Tool{Name: "hang"}, []byte(`{}`), time.Now().Add(50*time.Millisecond)).Sent == NotSent {
+			}
+		},
+		"restarted": func(f *fixture, s *Session) {
+			f.Restart("edit")
+			if a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), distantDeadline()); a.Sent != Answered {
+				t.Errorf("the open session's call = %+v, want an answer", a)
+			}
+		},
+	} {
+		f := newFixture(t)
+		f.server.Label, f.server.HangsAfter = "edit", time.Minute
+		old := f.openSession()
+		disturb(f, old)
+		old.Close()
+		if a := f.call("any"); a.Sent != Answered || f.countJournalLines("start") != 2 {
+			t.Fatalf("%s: the next call = %+v after %d starts, want an answer after 2", name, a, f.countJournalLines("start"))
+		}
+		<-old.link.process.exited
 	}
 }

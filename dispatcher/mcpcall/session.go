@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -72,6 +73,14 @@ func (s *Session) Close() { s.pool.release(s.link) }
 // known for certain about the result (invariants P1 to P4). The arguments must be a JSON object.
 // Call returns by the deadline, or soon after ctx is canceled.
 func (s *Session) Call(ctx context.Context, tool Tool, arguments []byte, deadline time.Time) Answer {
+	a := s.call(ctx, tool, arguments, deadline)
+	if a.Reason == events.ReasonTimeout && s.server.HangsAfter > 0 {
+		s.pool.retire(s.server.ID, s.link)
+	}
+	return a
+}
+
+func (s *Session) call(ctx context.Context, tool Tool, arguments []byte, deadline time.Time) Answer {
 	params := object{"name": tool.Name, "arguments": jsontext.Value(arguments)}
 	if parent := tracecontext.Of(ctx); parent != "" {
 		params["_meta"] = object{"traceparent": parent}
@@ -107,9 +116,15 @@ func (s *Session) send(ctx context.Context, r request, header [][2]string, deadl
 	return s.link.process.exchange(ctx, r, body, deadline)
 }
 
+// ErrUnauthorized reports that an HTTP server requires credentials, or has rejected them.
+var ErrUnauthorized = errors.New("the server requires a sign-in or other credentials (HTTP status 401)")
+
 // query sends a read-only request and decodes the result.
 func (s *Session) query(ctx context.Context, method string, params object, result any, deadline time.Time) (Answer, error) {
 	a := s.send(ctx, request{ID: s.link.lastID.Add(1), Method: method, Params: params}, nil, deadline)
+	if a.Status == http.StatusUnauthorized {
+		return a, ErrUnauthorized
+	}
 	if a.Sent != Answered {
 		return a, fmt.Errorf("%s: %s", method, a.Detail)
 	}

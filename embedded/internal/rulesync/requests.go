@@ -64,7 +64,11 @@ func (s *Syncer) loadRequest(ctx context.Context, r home.Request) error {
 		return nil
 	}
 	s.changes = changes{}
-	return s.load(ctx, selection{withUsers: r.User != "", withPolicy: r.Policy != "", only: r})
+	err := s.load(ctx, selection{withUsers: r.User != "", withPolicy: r.Policy != "", only: r})
+	if err == nil && s.cfg.RestartServers != nil {
+		s.cfg.RestartServers(r.Operations)
+	}
+	return err
 }
 
 // selectUser returns the logged users with only the change from the file that r names.

@@ -38,6 +38,9 @@ type Config struct {
 	// ReopenWithLimits reopens the ledger with new limits, which is the only way to change limits
 	// in a format 1 log. It is called only on the leader.
 	ReopenWithLimits func(context.Context, events.Limits) error
+	// RestartServers, if set, restarts the wrapped MCP servers of the operations that a request
+	// names, because an upgrade of a server need not change any operation.
+	RestartServers func([]events.OperationName)
 	// GrowLog raises the size limit of the log's stream.
 	GrowLog func(ctx context.Context, bytes int64)
 	// Announce publishes the result of the last load. It is never called concurrently.
