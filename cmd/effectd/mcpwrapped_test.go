@@ -225,6 +225,11 @@ func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
 		if len(got.Content) != 3 || toJSON(got.Content[:2]) != toJSON(want.Content) || toJSON(got.StructuredContent) != toJSON(want.StructuredContent) {
 			t.Errorf("result = %s, want the server's and one more block", toJSON(got.CallToolResult))
 		}
+		for _, chat := range []*testAgent{a, connectAgent(t, dir, "--as", "producer", "--server", "notes")} {
+			stale := chat.callWrapped(t, "writeNote", arguments).want(t, wire.AdviceDone, false, "Not performed now")
+			toolResult{text: toJSON(stale.StructuredContent)}.wantText(t, `"data":"AAAA"`, "Not performed now", "as of 20")
+		}
+		a.callWrapped(t, "writeNote", `{"step":"two","text":"[secret WRAP_NOTES__KEY]"}`).want(t, "", true, "placeholder")
 		a.callWrapped(t, "writeNote", `{"step":"one","text":"other"}`).want(t, "", true, "NOT done")
 		a.callWrapped(t, "writeNote", `{"text":"hello"}`).want(t, "", true, "step")
 		a.callWrapped(t, "writeNote", `{"step":"two","text":5}`).want(t, "", true, "Correct")

@@ -70,6 +70,10 @@ type Result struct {
 	toolResult   *upstreamResult // the same response, if it is an MCP tool's complete answer
 	reason       events.Reason   // why the effect ended, unless a rule classified it; may be empty
 
+	updatedAt events.Instant
+	// isStale is set if a wrapped write had ended before this call, and the agent was not waiting for it.
+	isStale bool
+
 	summary string // human-readable description of the state
 	// failed marks the result as a tool error. It means that nothing has happened, and that nothing
 	// will happen unless the agent makes another call.
@@ -118,7 +122,7 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
-	r.Refusal, r.DuplicateOf = x.Refusal, x.DuplicateOf
+	r.Refusal, r.DuplicateOf, r.updatedAt = x.Refusal, x.DuplicateOf, x.UpdatedAt
 	r.Advice, r.Next, r.Charged = x.AdviceOrFallback(), describeAdvice(x), x.CurrentCost()
 	for _, c := range x.Contradicted {
 		r.Contradicted = append(r.Contradicted, Contradiction{Outcome: c.Outcome})

@@ -57,6 +57,8 @@ type Server struct {
 	own        ownToolNames
 
 	versions map[operationVersion]wire.Operation // all registered versions of each operation
+
+	awaited sync.Map // the IDs of the wrapped writes for which the agent was told to wait
 }
 
 // New returns a server. It does not contact the ledger.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -29,10 +30,13 @@ func (s *Server) handleWrappedCall(ctx context.Context, r *sdk.CallToolRequest, 
 	defer done()
 	a, argErr := parseWrappedArguments(r.Params.Arguments, o)
 	var result Result
-	if argErr != nil {
+	switch {
+	case argErr != nil:
 		result = newRefusedResult(a.Step, argErr)
-	} else {
+	case o.ReadOnly:
 		result = s.submitWrapped(ctx, o.Name, &a)
+	default:
+		result = s.submitWrite(ctx, o.Name, &a)
 	}
 	if result.Code == wire.OperationRetired && o.ReadOnly {
 		_ = s.refresh(ctx) // a read names its version, so the next call needs the new one
@@ -42,6 +46,39 @@ func (s *Server) handleWrappedCall(ctx context.Context, r *sdk.CallToolRequest, 
 	}
 	return s.newWriteResult(result)
 }
+
+// submitWrite is like [Server.submitWrapped], but also recognizes a stale result. It reads the step
+// first, because a repeated request can be the one that admits its effect.
+func (s *Server) submitWrite(ctx context.Context, o events.OperationName, a *toolArgs) Result {
+	earlier, _ := withinAnswerTime(ctx, func(ctx context.Context) (client.Result, error) { // the submission reports an error
+		return s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
+	})
+	r := s.submitWrapped(ctx, o, a)
+	wasAwaited := s.trackWait(r)
+	if x := snapshotOf(earlier); x != nil && x.EffectID == r.EffectID && !wasAwaited {
+		r.isStale = x.State.Terminal() || x.State == wire.StateUnknown
+	}
+	return r
+}
+
+// maxAwait is how long a repeat can count as the continuation of a call that had to wait.
+const maxAwait = time.Hour
+
+// trackWait records whether r tells the agent to wait, and reports whether the effect's previous
+// result did.
+func (s *Server) trackWait(r Result) (wasAwaited bool) {
+	id := r.EffectID
+	if r.Advice != wire.AdviceWait {
+		_, wasAwaited = s.awaited.LoadAndDelete(id)
+	} else if _, wasAwaited = s.awaited.LoadOrStore(id, true); !wasAwaited {
+		time.AfterFunc(maxAwait, func() { s.awaited.Delete(id) })
+	}
+	return wasAwaited
+}
+
+// placeholderPattern matches the placeholder of any wrapped server's secret, also if it has been
+// escaped for Markdown or a URL.
+var placeholderPattern = regexp.MustCompile(`(?:\[|%5[Bb])secret(?: |\+|%20)WRAP\\*_`)
 
 func parseWrappedArguments(arguments []byte, o catalogEntry) (a toolArgs, argErr *wire.Error) {
 	members := map[string]jsontext.Value{}
@@ -63,6 +100,10 @@ func parseWrappedArguments(arguments []byte, o catalogEntry) (a toolArgs, argErr
 	payload, err := json.Marshal(members, json.Deterministic(true))
 	if err != nil {
 		return a, wire.NewError(wire.InvalidRequest, err.Error())
+	}
+	if !o.ReadOnly && placeholderPattern.Match(payload) {
+		return a, wire.NewError(wire.InvalidPayload, "the arguments contain a [secret WRAP_…] placeholder, which would overwrite the hidden value; "+
+			"make an edit that does not touch that value or, if it is not a credential, ask your user to run effectd wrap with --plain NAME")
 	}
 	a.Payload = payload
 	return a, nil
@@ -192,12 +233,20 @@ func (s *Server) newWriteResult(r Result) (*sdk.CallToolResult, error) {
 	default:
 		r.responseNote = ""
 	}
+	at := r.updatedAt.Time().Format(time.RFC3339)
 	if r.Advice == wire.AdviceDone {
 		r.summary, r.Next = "Done.", adviceContinuePlan
 		if r.Repeat {
-			r.summary = "Done. The step was performed once, and this is its result."
+			r.summary = "Done. The step was performed once, and this is its result from " + at + "."
+		}
+		if r.isStale {
+			r.summary = "Done. The step was performed once, and this is its stored result."
+			r.Next = "If you meant that action, continue with your plan. A new action needs a new step."
 		}
 		r.summary += " Effect ID: " + string(r.EffectID) + "." + describeRemaining(r.Remaining)
+	}
+	if r.isStale {
+		r.summary = "Not performed now, because an earlier call already used this step. That call, as of " + at + ": " + r.summary
 	}
 	if r.WaitingFor != nil || r.State == wire.StateAdmitted || r.State == wire.StateDispatched {
 		r.Next = strings.Replace(r.Next, "Call "+toolStatus, "Call the tool again with the same step and the same payload", 1)
@@ -207,11 +256,26 @@ func (s *Server) newWriteResult(r Result) (*sdk.CallToolResult, error) {
 	if r.Earlier != nil { // the step was used for another call
 		out.IsError = !slices.Contains([]wire.Advice{wire.AdviceAskOperator, wire.AdviceWait, wire.AdviceStop}, r.Earlier.Advice)
 	}
-	out.Content = append(out.Content, s.newNotice(r))
+	notice := s.newNotice(r)
+	out.Content = append(out.Content, notice)
+	if isPlainSuccess := r.Advice == wire.AdviceDone && !r.isStale; out.StructuredContent != nil && !isPlainSuccess {
+		out.StructuredContent = addNotice(r.toolResult.Structured, notice.Text)
+	}
 	r.Next, r.Response, r.StructuredResponse = s.rewordForWrappedTool(r.Next), "", nil
 	data, err := json.Marshal(r, json.Deterministic(true))
 	out.Meta["effectd"] = jsontext.Value(data)
 	return out, err
+}
+
+// addNotice adds effectd's text to a server's structured content, because many clients give the
+// model only that content.
+func addNotice(structured jsontext.Value, notice string) map[string]jsontext.Value {
+	var members map[string]jsontext.Value
+	if json.Unmarshal(structured, &members) != nil || members == nil || members["effectd"] != nil {
+		members = map[string]jsontext.Value{"result": structured}
+	}
+	members["effectd"], _ = jsontext.AppendQuote(nil, notice) // invalid UTF-8 is replaced
+	return members
 }
 
 // isCorrectable reports whether a call was refused only because of its arguments.
@@ -225,6 +289,9 @@ func (s *Server) newNotice(r Result) *sdk.TextContent {
 	if r.toolResult == nil && len(r.content) > 0 {
 		r.responseNote = "The server's response is not a tool result."
 	}
+	if r.Code == wire.Forbidden {
+		r.Next += " If this entry's token was revoked by mistake, your user can run effectd wrap FILE --write again, and restart this client."
+	}
 	parts := slices.DeleteFunc([]string{"[effectd]", r.summary, r.responseNote, s.rewordForWrappedTool(r.Next)}, func(part string) bool { return part == "" })
 	return &sdk.TextContent{Text: strings.Join(parts, " ")}
 }
@@ -236,6 +303,7 @@ func (s *Server) rewordForWrappedTool(advice string) string {
 	own := s.own
 	s.mu.Unlock()
 	return strings.NewReplacer(`, the same payload and "retry": true`, " and the same arguments", ` payload and "retry": true`, " arguments",
+		adviceRestartWithNewTask, " To continue, your user must run effectd wrap FILE --write again, and restart this client.",
 		"a changed payload", "changed arguments", "payload is wrong, correct it", "arguments are wrong, correct them",
 		"payload", "arguments", toolStatus, own.status, toolBudget+" tool", own.budget+" tool").Replace(advice)
 }

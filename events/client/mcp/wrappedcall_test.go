@@ -100,3 +100,30 @@ func TestScrubbedDataIsReplacedByANotice(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteOfAPlaceholderIsRefused(t *testing.T) {
+	for text, want := range map[string]bool{
+		`a [secret WRAP_WIKI__SPACE] b`: true, `\u005bsecret WRAP_A__B]`: true, `\\[secret WRAP\\_A\\_\\_B\\]`: true, `%5Bsecret%20WRAP_A__B%5D`: true,
+		`[secret plan]`: false, `the secret WRAP_A__B`: false,
+	} {
+		arguments, o := []byte(`{"step":"a","edits":[{"text":"`+text+`"}]}`), catalogEntry{stepArgument: "step"}
+		if _, err := parseWrappedArguments(arguments, o); (err != nil) != want {
+			t.Errorf("a write of %s: error = %v, want a refusal: %t", text, err, want)
+		}
+		o.ReadOnly = true
+		if _, err := parseWrappedArguments(arguments, o); err != nil {
+			t.Errorf("a read of %s: error = %v, want none", text, err)
+		}
+	}
+}
+
+func TestStructuredContentShowsAnUnknownOutcome(t *testing.T) {
+	for _, structured := range []string{`{"n":17}`, `[17]`, `{"effectd":17}`} {
+		r := describeEffect(&wire.Effect{EffectID: "E", State: wire.StateUnknown, Advice: wire.AdviceAskOperator})
+		r.toolResult = &upstreamResult{Structured: []byte(structured), IsError: true}
+		out, _ := (&Server{}).newWriteResult(r)
+		if got := fmt.Sprint(out.StructuredContent); !strings.Contains(got, "outcome is unknown") || !strings.Contains(got, "17") {
+			t.Errorf("structured content = %s, want the server's %s and the outcome", got, structured)
+		}
+	}
+}

@@ -255,7 +255,7 @@ func TestWrapOfficialServers(t *testing.T) {
 		return err == nil
 	})
 	repeat := sessions["files"].call("write_file", `{"step":"first",`+plan[1:])
-	if _, err := os.Stat(p.project + "/files/plan.txt"); err == nil || !reflect.DeepEqual(repeat.Structured, written.Structured) {
+	if _, err := os.Stat(p.project + "/files/plan.txt"); err == nil || !reflect.DeepEqual(repeat.Content[0], written.Content[0]) {
 		t.Errorf("a repeated step = %+v, want the stored result and no second write", repeat)
 	}
 
@@ -300,7 +300,7 @@ func TestWrapMovedProject(t *testing.T) {
 		t.Errorf("the moved file = %s, want the same entry", p.read(p.file))
 	}
 	repeat := s.call("write_file", `{"step":"first","path":"plan.txt","content":"hello"}`)
-	if _, err := os.Stat(p.project + "/files/plan.txt"); err == nil || !reflect.DeepEqual(repeat.Structured, written.Structured) {
+	if _, err := os.Stat(p.project + "/files/plan.txt"); err == nil || !reflect.DeepEqual(repeat.Content[0], written.Content[0]) {
 		t.Errorf("a repeated step = %+v, want the stored result and no second write", repeat)
 	}
 
