@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -30,7 +31,7 @@ func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.
 	if err != nil {
 		return who, nil, err
 	}
-	if err := c.checkEntry(h); err != nil {
+	if err := c.checkEntry(e, h); err != nil {
 		return who, nil, err
 	}
 	node := background.Node{Home: h, Warn: e.note}
@@ -53,15 +54,26 @@ func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.
 }
 
 // checkEntry refuses an entry of an earlier ledger in the same directory, whose names may now
-// belong to another project's user and server.
-func (c *mcpCmd) checkEntry(h *home.Home) error {
+// belong to another project's user and server. It also refuses an entry in another checkout.
+func (c *mcpCmd) checkEntry(e *env, h *home.Home) error {
 	if c.Entry == "" {
 		return nil
 	}
 	records, err := wrap.ReadRecords(h)
-	if err == nil && !records.Has(c.Entry) {
+	if err != nil {
+		return err
+	}
+	if !records.Has(c.Entry) {
 		return clierr.Hint(fmt.Errorf("this entry was wrapped with another ledger than the one in %s", h.Dir()),
 			"put that ledger back, or replace the entry with the server's own settings and run effectd wrap again")
 	}
-	return err
+	dir, err := filepath.Abs(e.resolvePath("."))
+	if err != nil {
+		return err
+	}
+	if file, wrappedIn := records.FindOtherCheckout(c.Entry, dir, e.getenv("HOME")); file != "" {
+		return clierr.Hint(fmt.Errorf("this entry is in %s, but was wrapped in %s, so its server would read and change that folder", file, wrappedIn),
+			"run effectd wrap %s --write, and restart your MCP client; if the file is a symbolic link, replace it with a copy first", shellQuote(file))
+	}
+	return nil
 }

@@ -77,6 +77,7 @@ type wrapReport struct {
 	File          string         `json:"file"`
 	Written       bool           `json:"written"`
 	Servers       []wrap.Report  `json:"servers"`
+	Unprotected   []string       `json:"unprotected,omitempty"`  // the servers that bypass effectd
 	Configuration string         `json:"configuration,omitzero"` // the new text, unless it was written
 	Data          string         `json:"data,omitzero"`
 	User          events.Actor   `json:"user,omitzero"`
@@ -89,6 +90,10 @@ type wrapReport struct {
 
 const shellWarning = "an agent that has a shell under your account can bypass effectd: it can read the ledger's keys and secrets, " +
 	"or start the servers itself"
+
+const designWarning = "wrapped servers run in the node, so all chats share one process, such as one browser; a server does not get your client's " +
+	"environment (such as AWS_PROFILE or KUBECONFIG), roots or working directory; and each write costs an approval and a chat turn; " +
+	"effectd guard has none of these limits"
 
 // Run implements the command. The exit code is 1 if no server was imported, or if a server that is
 // listed in --only was left as it was.
@@ -128,7 +133,7 @@ func (c *wrapCmd) Run(e *env) error {
 			report.Warnings = append(report.Warnings, "cannot tell whether waiting calls were canceled: "+err.Error())
 		}
 	}
-	report.Servers = plan.Reports(dir, e.getenv("HOME"))
+	report.Servers, report.Unprotected = plan.Reports(dir, e.getenv("HOME")), plan.Unprotected()
 	e.printWrapReport(&report)
 	if plan.IsEmpty() || len(c.Only) > 0 && slices.ContainsFunc(report.Servers, func(s wrap.Report) bool { return s.Reason != "" }) {
 		return exitRefused
@@ -215,7 +220,7 @@ func (c *wrapCmd) install(l *agentLedger, plan *wrap.Plan, report *wrapReport) e
 	if strings.Contains(program, "/go-build") {
 		report.Warnings = append(report.Warnings, "the entries run a temporary program that go run has built; install effectd, and run this command again")
 	}
-	report.Warnings = append(report.Warnings, shellWarning)
+	report.Warnings = append(report.Warnings, designWarning, shellWarning)
 	if !c.Write {
 		report.Configuration = string(plan.Configuration(l.home, program))
 		return nil
@@ -287,11 +292,15 @@ func (e *env) printWrapReport(r *wrapReport) {
 		p.line("To replace the file, run this command again with --write.")
 	}
 	if r.Invitation != "" {
-		p.line("Every write needs your approval. To register a passkey for that, open this link within an hour:")
+		p.line("The writes of the wrapped servers need your approval. To register a passkey for that, open this link within an hour:")
 		p.line("  " + r.Invitation)
 	}
 	p.line("To see the waiting writes in a terminal, run: effectd pending --data " + shellQuote(r.Data))
 	p.line("A node is running in the background. To stop it, run: effectd stop --data " + shellQuote(r.Data))
+	if len(r.Unprotected) > 0 {
+		p.line("")
+		p.line("Not protected: " + strings.Join(r.Unprotected, ", ") + ". If your client uses these servers, their writes run without approval, and are not logged.")
+	}
 }
 
 func printServerNotes(p *page, s wrap.Report) {

@@ -22,4 +22,5 @@
 //	W10 An entry does not lose the steps of a server that it seems to replace, or inherit steps with
 //	    another env or other headers, unless the owner says so. The waiting calls of a server that
 //	    it leaves behind are canceled.
+//	W11 An entry does not start from another checkout than the one in which its server runs.
 package wrap

@@ -230,7 +230,7 @@ func (p *Plan) remember(s *Server) {
 		known.Originals = append(known.Originals, o)
 	}
 	o.Settings, known.Place, known.Plain, known.Tools = s.settings, s.place, s.plain, s.tools
-	known.Settings, known.IsReplaced = s.settings, false
+	known.Settings, known.IsReplaced, known.Folder = s.settings, false, folderOf(p.file.Path)
 	for _, old := range s.leftBehind {
 		old.IsReplaced = old.sharesSteps(known)
 	}

@@ -460,3 +460,13 @@ func TestVariableThatEntersTheLogIsReported(t *testing.T) {
 		t.Errorf("warnings = %q, want one about FOO", r.Warnings)
 	}
 }
+
+func TestServerThatNeedsSignInIsNotCalledUnreachable(t *testing.T) {
+	p := newProject(t)
+	p.edit(p.file, "Authorization", "X-Other")
+	r, err := p.wrap(Choices{})
+	p.check(err)
+	if strings.Contains(r.Reason, "cannot reach") || !strings.Contains(r.Reason, "OAuth") || !strings.Contains(r.Reason, "effectd guard") {
+		t.Errorf("reason = %q, want OAuth as a cause, and guard as the remedy", r.Reason)
+	}
+}

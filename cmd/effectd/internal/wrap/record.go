@@ -47,9 +47,10 @@ type serverRecord struct {
 	Key       string      `json:"key"`
 	Run       string      `json:"run"` // Key, or the Run of the server whose steps this one shares
 	Place     place       `json:"place"`
-	Originals []*original `json:"originals"` // every version, because a copy can name an old one
-	Address   string      `json:"address"`   // see [Server.identify]; it never changes
-	Settings  string      `json:"settings"`  // the checksum of the variables and headers that are in use
+	Folder    string      `json:"folder,omitzero"` // see [folderOf]; 0.4.0 did not record it
+	Originals []*original `json:"originals"`       // every version, because a copy can name an old one
+	Address   string      `json:"address"`         // see [Server.identify]; it never changes
+	Settings  string      `json:"settings"`        // the checksum of the variables and headers that are in use
 	// IsReplaced is set if a later server has taken over the entry and its steps.
 	IsReplaced bool         `json:"replaced,omitzero"`
 	Plain      []string     `json:"plain,omitempty"`

@@ -51,6 +51,16 @@ func (p *Plan) Reports(data, homeDir string) (all []Report) {
 	return all
 }
 
+// Unprotected returns the file's servers, selected or not, whose calls do not pass through effectd.
+func (p *Plan) Unprotected() (names []string) {
+	for _, s := range p.all {
+		if p.entries[s.entry].original == nil && parseCommand(s.entry).id == "" && !runsEffectd(s.entry) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // findDirectoryAround returns a directory in the server's arguments or variables that contains the
 // ledger, or "".
 func (s *Server) findDirectoryAround(data, homeDir string) string {

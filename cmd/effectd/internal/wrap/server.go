@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
+	"github.com/effectd/effectd/dispatcher/mcpcall"
 	"github.com/effectd/effectd/events"
 )
 
@@ -56,7 +57,7 @@ func (s *Server) inspect(ctx context.Context, getenv func(string) string, timeou
 	if data := parseCommand(s.original).data; data != "" {
 		return fmt.Errorf("it was wrapped with the ledger in %s, and this ledger does not have its original", data)
 	}
-	if words := s.original.Command(); len(words) > 1 && filepath.Base(words[0]) == "effectd" && words[1] == "mcp" {
+	if runsEffectd(s.original) {
 		return errors.New("it already runs effectd")
 	}
 	if s.launchErr != nil {
@@ -78,6 +79,10 @@ func (s *Server) inspect(ctx context.Context, getenv func(string) string, timeou
 		return newSecretError(name, "its other settings")
 	}
 	listing, err := importer.Inspect(ctx, target, s.secrets, timeout)
+	if errors.Is(err, mcpcall.ErrUnauthorized) {
+		return fmt.Errorf("%w; correct its headers or, if it uses OAuth, which wrap does not support, run effectd guard %s --only %s",
+			err, words.ShellWord(s.place.File), words.ShellWord(s.Name))
+	}
 	if err != nil {
 		return err
 	}
@@ -90,6 +95,11 @@ func (s *Server) inspect(ctx context.Context, getenv func(string) string, timeou
 	target.Instructions = listing.Instructions
 	s.candidates, err = importer.FromTools(target, listing.Tools, s.known.Key+"_")
 	return err
+}
+
+func runsEffectd(e *clientconfig.Entry) bool {
+	words := e.Command()
+	return len(words) > 1 && filepath.Base(words[0]) == "effectd" && slices.Contains([]string{"mcp", "guard"}, words[1])
 }
 
 func (s *Server) checkPublic() error {
