@@ -178,6 +178,7 @@ func (s *State) notDoneOf(e *Effect, at events.Instant) *NotDone {
 		n.Since = min(at, e.ExpiresAt())
 	}
 	switch {
+	case s.isGuarded(e): // the agent has been told, and only its session could continue the step
 	case reason == events.ReasonExpired:
 		n.Interrupted, n.DroppedAt = true, n.Since
 	case e.Settled != nil && s.canHaveNextAttempt(attempts, e, at):

@@ -292,6 +292,11 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 			permit, approvalRequest = nil, &request
 		}
 	}
+	if permit != nil {
+		if refusal := t.checkUnreviewedCall(about); refusal != nil {
+			return refusal
+		}
+	}
 	var needsPreview *operation.Contract
 	// Attach a preview if someone will review the effect before it is committed.
 	if approvalRequest != nil || permit != nil && !c.Admit {

@@ -24,12 +24,11 @@ type NATS struct {
 func (n NATS) Render(s Send) (Shot, error) {
 	request := wire.ExecRequest{V: events.Format, EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Payload: s.Payload.Raw(),
 		Context: s.Context, Binding: s.Binding, Claim: s.Claim}
-	subject := wire.ExecSubject(s.Context.Tenant, s.Binding.Operation)
-	if s.Contract.Guarded {
-		subject = wire.GuardSubject(s.Context.Tenant, s.Binding.Operation, s.EffectID)
-	}
 	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {
-		return n.roundTrip(ctx, subject, request, deadline)
+		if s.Contract.Guarded {
+			return n.callGuard(ctx, request, deadline)
+		}
+		return n.roundTrip(ctx, wire.ExecSubject(s.Context.Tenant, s.Binding.Operation), request, deadline)
 	}}, nil
 }
 

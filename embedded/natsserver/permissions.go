@@ -85,6 +85,9 @@ func PermissionsOf(u events.User) Permissions {
 			// executed twice.
 			p.Subscribe = append(p.Subscribe, wire.ExecSubject(u.Tenant, events.OperationName(op))+" "+wire.ExecQueue)
 			p.Publish = append(p.Publish, wire.AuthoritySubject(u.Tenant, events.OperationName(op)))
+			if name := events.OperationName(op); name == wire.GuardOperation || name == wire.GuardAllowedOperation {
+				p.Subscribe = append(p.Subscribe, wire.GuardSubject(u.Tenant, name, "*")+" "+wire.ExecQueue)
+			}
 		}
 	}
 	return p

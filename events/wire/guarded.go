@@ -2,6 +2,13 @@ package wire
 
 import "github.com/effectd/effectd/events"
 
+// These are the operations of `effectd guard`. Only an executor who is given one of them by name may
+// subscribe to its [GuardSubject].
+const (
+	GuardOperation        events.OperationName = "guard"         // a write that needs approval
+	GuardAllowedOperation events.OperationName = "guard-allowed" // a write under --allow
+)
+
 // A GuardedCall is the payload of an effect that `effectd guard` requests: one call of an MCP tool.
 // The effect's resource is "SERVER/TOOL".
 type GuardedCall struct {
