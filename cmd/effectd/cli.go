@@ -17,11 +17,10 @@ type cli struct {
 	JSON bool `name:"json" help:"Print JSON objects, one per line, instead of tables."`
 
 	Demo   demoCmd   `cmd:"" group:"start" users:"anyone" help:"Run a short demo of effectd's guarantees against a local payment service."`
-	Wrap   wrapCmd   `cmd:"" group:"start" users:"owner" help:"Put effectd between an agent and its MCP servers, so that writes need approval."`
-	Unwrap unwrapCmd `cmd:"" group:"start" users:"owner" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
+	Guard  guardCmd  `cmd:"" group:"start" users:"owner" help:"Stand between an agent and its MCP servers, so that writes need approval and run at most once."`
 	Init   initCmd   `cmd:"" group:"start" users:"owner" help:"Create a ledger in a data directory, or on an external NATS server."`
 	Serve  serveCmd  `cmd:"" group:"start" users:"owner" help:"Run a node for the ledger in a data directory."`
-	Stop   stopCmd   `cmd:"" group:"start" users:"owner" help:"Stop the node that wrap or a wrapped server has started in the background."`
+	Stop   stopCmd   `cmd:"" group:"start" users:"owner" help:"Stop the node that guard or wrap has started in the background."`
 	Doctor doctorCmd `cmd:"" group:"start" users:"owner" help:"Check a data directory and its node, and suggest fixes."`
 
 	Submit   submitCmd   `cmd:"" group:"effects" help:"Request an effect: prepare it, admit it, and send it at most once."`
@@ -72,6 +71,8 @@ type cli struct {
 	Recover    recoverCmd    `cmd:"" group:"node" users:"owner" help:"Restore a damaged store from a copy of the log, or a whole ledger from a backup. The node must be stopped."`
 	Rebuild    rebuildCmd    `cmd:"" group:"node" users:"owner" help:"Rebuild the projection from the log. The node must be stopped."`
 	Archive    archiveCmd    `cmd:"" group:"node" help:"Move old entries from the log's stream to compressed, signed segments."`
+	Wrap       wrapCmd       `cmd:"" group:"node" users:"owner" help:"Move an agent's MCP servers and their credentials into the node. To leave them in place, use guard."`
+	Unwrap     unwrapCmd     `cmd:"" group:"node" users:"owner" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
 	Monitoring monitoringCmd `cmd:"" group:"node" users:"anyone" help:"Write Prometheus alert rules and a Grafana dashboard."`
 	Bench      benchCmd      `cmd:"" group:"node" users:"anyone" help:"Measure effects per second on a temporary ledger."`
 	Schema     schemaCmd     `cmd:"" group:"node" users:"anyone" help:"Print the JSON Schemas of events, requests and replies, or the OpenAPI or AsyncAPI document."`

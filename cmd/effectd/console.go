@@ -105,13 +105,22 @@ func (c *consoleCmd) resolveUserAndAddresses() (who connect.Identity, at, public
 // openBrowser opens url if a desktop is available. It ignores errors, because the caller also
 // prints the link.
 func (e *env) openBrowser(url string) {
-	open := "xdg-open"
-	if runtime.GOOS == "darwin" {
-		open = "open"
-	} else if e.getenv("DISPLAY") == "" && e.getenv("WAYLAND_DISPLAY") == "" {
+	open := e.browserOpener()
+	if open == "" {
 		return
 	}
 	if cmd := exec.Command(open, url); cmd.Start() == nil {
 		go func() { _ = cmd.Wait() }()
 	}
+}
+
+// browserOpener returns the program that opens a link, or "" if there is no desktop.
+func (e *env) browserOpener() string {
+	switch {
+	case runtime.GOOS == "darwin":
+		return "open"
+	case e.getenv("DISPLAY") != "" || e.getenv("WAYLAND_DISPLAY") != "":
+		return "xdg-open"
+	}
+	return ""
 }

@@ -27,6 +27,9 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+	if len(os.Args) > 1 && os.Args[1] == guardedServerCommand {
+		serveGuardedTools()
+	}
 	// The `demo`, `chaos` and `bench` commands start a node by re-executing the current program.
 	// When those commands run in process, the current program is this test binary.
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {

@@ -134,7 +134,7 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	// probably mistyped, and creating a new ledger there would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
 		if dir := e.findStateLedger(); dir != "" {
-			next = "to use the ledger of effectd wrap, pass --data " + shellQuote(dir) + "; for another ledger, " + next
+			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + shellQuote(dir) + "; for another ledger, " + next
 		} else {
 			next += "; to create a new ledger, run: effectd init"
 		}

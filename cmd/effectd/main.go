@@ -93,6 +93,9 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	if t, ok := e.command.Target.Addr().Interface().(interface{ readEnvironment(*env) }); ok {
 		t.readEnvironment(e)
 	}
+	if f, ok := e.command.Target.Addr().Interface().(interface{ preferStateLedger(*env) }); ok {
+		f.preferStateLedger(e)
+	}
 	e.warnAboutRepeatedFlags(chosen.Path)
 	if err = chosen.Run(e); err == nil && out.err != nil {
 		err = fmt.Errorf("write to standard output: %w", out.err)

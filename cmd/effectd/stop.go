@@ -24,7 +24,7 @@ func (c *stopCmd) Run(e *env) error {
 		if _, localErr := home.Open(e.resolvePath(defaultDataDir), ""); localErr == nil {
 			return clierr.Hint(err, "to stop the node of the ledger in this folder, run: effectd stop --data %s", defaultDataDir)
 		}
-		return clierr.Hint(err, "effectd wrap has not created a ledger there; to stop another ledger's node, pass --data DIR")
+		return clierr.Hint(err, "neither guard nor wrap has created a ledger there; to stop another ledger's node, pass --data DIR")
 	}
 	if err != nil {
 		return err

@@ -196,7 +196,7 @@ func TestMissingLedgerHintNamesTheLedgerOfWrap(t *testing.T) {
 	here := invocation{dir: t.TempDir(), env: map[string]string{"XDG_STATE_HOME": state}}
 	here.run(t, "pending").want(t, 1).wantStderr(t, "effectd init")
 	here.run(t, "init", "--data", filepath.Join(state, "effectd")).want(t, 0)
-	here.run(t, "pending").want(t, 1).wantStderr(t, "the ledger of effectd wrap, pass --data "+filepath.Join(state, "effectd"))
+	here.run(t, "report").want(t, 1).wantStderr(t, "the ledger of effectd guard or effectd wrap, pass --data "+filepath.Join(state, "effectd"))
 }
 
 func TestStopNamesTheLedgerInThisFolder(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -20,7 +19,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -107,19 +105,7 @@ func (l *agentLedger) create() error {
 	if l.home != nil {
 		return nil
 	}
-	if err := atomicfile.MkdirAll(l.dir, 0o700); err != nil {
-		return err
-	}
-	if _, err := embedded.Init(l.e.ctx, embedded.InitOptions{Data: l.dir, Profile: home.ProfileService}); err != nil {
-		return err
-	}
-	// Tools take whole files as arguments, so allow the largest records.
-	settings := filepath.Join(l.dir, "effectd.yaml")
-	text, err := os.ReadFile(settings)
-	if err == nil {
-		err = atomicfile.Write(settings, bytes.Replace(text, []byte("\nlimits:\n"), []byte("\nlimits:\n  record_bytes: 256KiB\n"), 1), 0o600)
-	}
-	if err := errors.Join(err, background.ChooseConsole(l.dir)); err != nil {
+	if _, err := background.Create(l.e.ctx, l.dir); err != nil {
 		return err
 	}
 	existing, err := l.open()
@@ -131,16 +117,11 @@ func (l *agentLedger) create() error {
 
 // asOperator calls f as the first of the default tenant's operators whose key is in the directory.
 func (l *agentLedger) asOperator(f func(context.Context, *client.Client) error) error {
-	users, err := l.home.Users()
+	operator, err := connect.LocalOperator(l.home)
 	if err != nil {
 		return err
 	}
-	t := target{dataDirFlag: dataDirFlag{l.dir}}
-	for _, u := range slices.Backward(users) {
-		if _, err := l.home.KeyFile(u.Tenant, u.Principal); err == nil && u.Tenant == home.DefaultTenant && u.Role == events.RoleOperator {
-			t.As = string(events.ActorOf(u.Tenant, u.Principal))
-		}
-	}
+	t := target{dataDirFlag: dataDirFlag{l.dir}, As: string(events.ActorOf(home.DefaultTenant, operator))}
 	return t.call(l.e, events.RoleOperator, f)
 }
 

@@ -18,10 +18,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
@@ -40,6 +43,7 @@ const (
 type Node struct {
 	Home *home.Home
 	Warn func(format string, args ...any)
+	Env  []string // of a node that Start launches; by default, that of this process
 }
 
 // CheckStartable returns an error if the ledger's node needs flags that Start does not know.
@@ -91,7 +95,7 @@ func (n Node) find(ctx context.Context) (info nodefile.Info, isRunning bool, err
 
 // launch starts `effectd serve` in a session of its own, and waits until it is ready.
 func (n Node) launch(ctx context.Context) (info nodefile.Info, err error) {
-	program, err := os.Executable()
+	program, err := ownProgram()
 	dir, dirErr := filepath.Abs(n.Home.Dir())
 	if err := errors.Join(err, dirErr, CheckStartable(n.Home)); err != nil {
 		return info, err
@@ -105,10 +109,11 @@ func (n Node) launch(ctx context.Context) (info nodefile.Info, err error) {
 		return info, err
 	}
 	defer log.Close()
-	// After an upgrade has replaced the program, Linux marks the old path.
-	cmd := exec.Command(strings.TrimSuffix(program, " (deleted)"), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+	cmd := exec.Command(program, "serve", "--data", dir, "--listen", "127.0.0.1:0")
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setsid: true}
-	cmd.Env = child.Environ()
+	if cmd.Env = n.Env; n.Env == nil {
+		cmd.Env = child.Environ()
+	}
 	if err := cmd.Start(); err != nil {
 		return info, fmt.Errorf("start the node: %w", err)
 	}
@@ -128,6 +133,26 @@ func (n Node) launch(ctx context.Context) (info nodefile.Info, err error) {
 		case <-time.After(pollInterval):
 		}
 	}
+}
+
+func ownProgram() (string, error) {
+	program, err := os.Executable()
+	// After an upgrade has replaced the program, Linux marks the old path.
+	return strings.TrimSuffix(program, " (deleted)"), err
+}
+
+// IsInBackground reports whether the running node was launched by Start, and not by its owner or a
+// service manager.
+func (n Node) IsInBackground(info nodefile.Info) bool {
+	log, err := os.Stat(filepath.Join(n.Home.Dir(), logName))
+	if session, _ := unix.Getsid(info.PID); err != nil || session != info.PID {
+		return false
+	}
+	if runtime.GOOS != "linux" {
+		return true
+	}
+	out, err := os.Stat(fmt.Sprintf("/proc/%d/fd/1", info.PID))
+	return err == nil && os.SameFile(log, out)
 }
 
 func openLog(path string) (log *os.File, size int, err error) {

@@ -26,9 +26,9 @@ func recordConsole(dir, address string) error {
 	return atomicfile.Write(filepath.Join(dir, consoleName), []byte(address+"\n"), 0o600)
 }
 
-// ChooseConsole records a free address for the console of a new ledger. The port is not the default
+// chooseConsole records a free address for the console of a new ledger. The port is not the default
 // one, which other ledgers expect to get, and is below the range that outgoing connections use.
-func ChooseConsole(dir string) (err error) {
+func chooseConsole(dir string) (err error) {
 	for range 100 {
 		address := "127.0.0.1:" + strconv.Itoa(30000+rand.IntN(2000))
 		var l net.Listener

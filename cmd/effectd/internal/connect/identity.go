@@ -50,6 +50,9 @@ func (i Identity) Dial() (*client.Client, error) {
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }
 
+// DialOnce opens a NATS connection that closes, instead of reconnecting, when it is lost.
+func (i Identity) DialOnce() (*client.Client, error) { return i.dialNATS(nats.NoReconnect()) }
+
 func (i Identity) dialNATS(more ...nats.Option) (*client.Client, error) {
 	var options []nats.Option
 	if i.Trust != nil {

@@ -225,6 +225,18 @@ func ArchiveDir(data, config string) string {
 	return c.Archive.Dir
 }
 
+// LocalOperator returns the first of the default tenant's operators whose key is in the directory. If
+// there is none, it returns the role's name, for which [Target.Identity] explains what is missing.
+func LocalOperator(h *home.Home) (events.Principal, error) {
+	users, err := h.Users()
+	for _, u := range users {
+		if _, err := h.KeyFile(u.Tenant, u.Principal); err == nil && u.Tenant == home.DefaultTenant && u.Role == events.RoleOperator {
+			return u.Principal, nil
+		}
+	}
+	return events.Principal(events.RoleOperator), err
+}
+
 // findUser returns the user with the given name. If there is no such user, it treats the name as a
 // role and returns the only user with that role.
 func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, error) {

@@ -156,6 +156,34 @@ former leader writes:
   new: 'true'
   test: embedded/internal/leadership.TestFormerLeaderDoesNotWrite
 
+guard relays a batch with a call:
+  guarantee: A guarded write is sent only with its claim
+  file: cmd/effectd/internal/guard/message.go
+  old: "case isInBatch:"
+  new: "case false:"
+  test: cmd/effectd/internal/guard.TestAmbiguousInputIsRefused
+
+guard sends a canceled write:
+  guarantee: A guarded write is sent only with its claim
+  file: cmd/effectd/internal/guard/perform.go
+  old: return context.Cause(w.ctx)
+  new: return nil
+  test: cmd/effectd/internal/guard.TestUnsentWritesAreGivenUp
+
+guard continues without authority:
+  guarantee: A guarded write is sent only with its claim
+  file: cmd/effectd/internal/guard/perform.go
+  old: claim.Check(g.ctx); err != nil
+  new: claim.Check(g.ctx); false
+  test: cmd/effectd/internal/guard.TestEachInputRequestAllowsOneContinuation
+
+guard repeats an unknown call unasked:
+  guarantee: A guarded write is sent only with its claim
+  file: aggregate/prepare.go
+  old: t.checkUnreviewedCall(about); refusal != nil
+  new: t.checkUnreviewedCall(about); false
+  test: cmd/effectd.TestGuardPerformsEachStepOnce
+
 # Durability and proven outcomes
 
 every lost send counts as a read:

@@ -1,0 +1,96 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/guard"
+	"github.com/effectd/effectd/cmd/effectd/internal/guard/local"
+	"github.com/effectd/effectd/cmd/effectd/internal/guard/upstream"
+)
+
+const maxGuardName = 64
+
+// guardCmd stands between an MCP client and one of its servers.
+type guardCmd struct {
+	Target     []string       `arg:"" optional:"" name:"command" help:"The server's command line, after --."`
+	Name       string         `placeholder:"NAME" help:"Name of the server. All sessions with this name share their steps."`
+	TrustHints bool           `help:"Treat every tool that its server describes as read-only as a read."`
+	ReadOnly   []string       `placeholder:"TOOL" help:"Tools that change nothing. Their calls pass, and are not logged. A name may contain *."`
+	Allow      []string       `placeholder:"TOOL" help:"Writes that need no approval. They are still logged, and performed at most once."`
+	ErrorsFail []string       `placeholder:"TOOL" help:"Tools whose errors prove that the call failed."`
+	Hold       *time.Duration `placeholder:"50s" help:"How long a write's call stays open for the approval and the result. The default is 50s, but returns the link at once if the approval page cannot be shown."`
+	Data       string         `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: effectd in $$XDG_STATE_HOME or ~/.local/state)."`
+}
+
+// Run implements the command.
+func (c *guardCmd) Run(e *env) error {
+	if err := c.checkRelayFlags(); err != nil {
+		return err
+	}
+	if len(c.Target) == 0 {
+		return clierr.Usage("the server's command is missing", "effectd guard --name NAME -- COMMAND…")
+	}
+	server, err := upstream.Start(c.Target, e.err)
+	if err != nil {
+		return clierr.Hint(err, "check the command after --, and the PATH that the MCP client gives it")
+	}
+	return c.relay(e, server, "")
+}
+
+func (c *guardCmd) checkRelayFlags() error {
+	switch {
+	case c.Name == "":
+		return clierr.Usage("--name is missing", "effectd guard --name NAME -- COMMAND…")
+	case len(c.Name) > maxGuardName || !utf8.ValidString(c.Name) || strings.ContainsFunc(c.Name, unicode.IsControl):
+		return clierr.Usage(fmt.Sprintf("--name must be printable text of at most %d bytes", maxGuardName), "effectd guard --help")
+	case c.Hold != nil && *c.Hold < 0:
+		return clierr.Usage("--hold must not be negative", "effectd guard --help")
+	}
+	return nil
+}
+
+// relay guards the server until the session ends. For a remote server, origin is its scheme and host.
+func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
+	// The guard withdraws its writes also if the terminal closes, or the client stops reading.
+	ctx, stop := signal.NotifyContext(e.ctx, syscall.SIGHUP)
+	defer stop()
+	brokenPipe := make(chan os.Signal, 1)
+	signal.Notify(brokenPipe, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipe)
+	e.setGCPercent(50) // a guard is idle most of the time, and a user has many
+
+	data, dataErr := (&stateDirFlag{c.Data}).dir(e, nil)
+	directory, err := filepath.Abs(e.resolvePath("."))
+	if err := errors.Join(dataErr, err); err != nil {
+		return errors.Join(err, server.Close())
+	}
+	ledger := &local.Ledger{Node: e.guardNode(data), Name: c.Name}
+	var opening sync.WaitGroup
+	opening.Go(func() {
+		if err := ledger.Open(ctx); err != nil && ctx.Err() == nil {
+			e.note("effectd guard: writes are refused while %v", err)
+		}
+	})
+	defer ledger.Close()
+	defer opening.Wait()
+	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold,
+		Choices: guard.Choices{TrustHints: c.TrustHints, ReadOnly: c.ReadOnly, Allow: c.Allow, ErrorsFail: c.ErrorsFail},
+		Server:  server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node, Opener: e.browserOpener()}}, e.in, e.out)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		e.note("effectd guard: the server %s ended: %v", c.Name, exit)
+		return exitStatus(max(exit.ExitCode(), 1))
+	}
+	return err
+}

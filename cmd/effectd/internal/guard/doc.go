@@ -1,0 +1,21 @@
+// Package guard stands in the pipe between an MCP client and its server, and lets a write pass only
+// after a ledger has claimed it.
+//
+//	client ──▶ guard ─────────── everything else ───────────▶ server
+//	             └─ a write: prepare ─ approval ─ admit ─ claim ─┘
+//
+// The package maintains the following invariants:
+//
+//	G1  The server receives a tool call only if the tool is a read, or with a [Claim]. Input that a
+//	    server might read differently than the guard does is refused.
+//	G2  A claim is used for one call, before its deadline, with the arguments that its effect binds.
+//	    Each input_required result allows one continuation.
+//	G3  A step is one effect, whose payload names the session. So no other process can admit it, and
+//	    the ledger, not the guard's memory, keeps a step from being performed twice.
+//	G4  An effect is admitted only while a call of its step is open. Writes take turns, in the order
+//	    of their open calls.
+//	G5  No write follows its cancellation, a change of the roots or the client's exit to the server.
+//	G6  The guard's own requests have IDs that the client cannot use, so only the response to a write
+//	    decides its outcome.
+//	G7  Other messages pass unchanged, except for lists of tools, and never wait for the ledger.
+package guard

@@ -1,0 +1,142 @@
+// Package local connects guards to the ledger on their machine, which it creates, starts and equips
+// when necessary.
+//
+// The package maintains the following invariants:
+//
+//	L1  Guards take turns at the set-up, and each part of it can be repeated after a crash.
+//	L2  The guard's users exist only after the policies that restrict them are in force.
+//	L3  The set-up applies no edit that the owner has not applied, and raises no budget or limit.
+//	L4  The node does not inherit a server's credentials from the guard's environment.
+package local
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/semver"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/child"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// minLogFormat is the first log format with guarded operations.
+const minLogFormat = 5
+
+// A Node is the node of the guards' data directory.
+type Node struct {
+	Dir string
+	// Apply makes the running node load the named parts of its files.
+	Apply func(*home.Home, home.Request) error
+	Warn  func(format string, args ...any)
+}
+
+// SetUp makes sure that the ledger exists, that its node runs, and that it accepts guarded calls.
+func (n Node) SetUp(ctx context.Context) (*home.Home, error) {
+	unlock, err := n.lock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	h, err := home.Open(n.Dir, "")
+	if errors.Is(err, home.ErrNotLedger) || errors.Is(err, home.ErrUnfinished) {
+		h, err = background.Create(ctx, n.Dir)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := n.start(ctx, h); err != nil {
+		return nil, err
+	}
+	if n.isInstalled() {
+		return h, nil
+	}
+	return h, n.install(ctx, h)
+}
+
+func (n Node) lock(ctx context.Context) (unlock func(), err error) {
+	if err := atomicfile.MkdirAll(n.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	return background.Lock(ctx, filepath.Join(n.Dir, "guard.lock"))
+}
+
+// start starts the node, or replaces an idle background node of an earlier version.
+func (n Node) start(ctx context.Context, h *home.Home) error {
+	node := background.Node{Home: h, Warn: n.Warn, Env: nodeEnvironment()}
+	info, err := node.Start(ctx)
+	if err != nil {
+		return err
+	}
+	var status wire.Status
+	if err := n.asOperator(func(c *client.Client) (err error) { status, err = c.Status(ctx); return err }); err != nil {
+		return err
+	}
+	isOlder := semver.Compare("v"+strings.TrimPrefix(status.Program, "effectd/"), "v"+embedded.Version) < 0
+	isIdle := status.Effects[wire.StateAdmitted]+status.Effects[wire.StateDispatched] == 0
+	switch {
+	case isOlder && isIdle && node.IsInBackground(info):
+		if _, err = node.Stop(ctx); err == nil {
+			_, err = node.Start(ctx)
+		}
+		return err
+	case !status.Trusted:
+		return fmt.Errorf("the node is not writing: %s; run %s", status.Reason, n.command("doctor"))
+	case status.Format >= minLogFormat:
+		return nil
+	case isOlder:
+		return fmt.Errorf("the running node is %s, which is too old for guarded calls; when its work is done, run %s", status.Program, n.command("stop"))
+	}
+	return fmt.Errorf("guarded calls need log format %d; run %s", minLogFormat, n.command("ledger upgrade"))
+}
+
+func (n Node) command(words string) string {
+	return "effectd " + words + " --data " + display.ShellWord(n.Dir)
+}
+
+// nodeEnvironment returns the variables that describe the user's machine or effectd (invariant L4).
+func nodeEnvironment() []string {
+	names := strings.Fields("HOME PATH USER LOGNAME SHELL DISPLAY LANG TZ TMPDIR SSL_CERT_FILE SSL_CERT_DIR AWS_EC2_METADATA_DISABLED")
+	return slices.DeleteFunc(child.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		return !slices.Contains(names, name) && !strings.HasPrefix(name, "XDG_") && !strings.HasPrefix(name, "EFFECTD_SECRET_")
+	})
+}
+
+// dial opens a connection that ends with the node, whose successor has another address.
+func (n Node) dial(user events.Principal) (*client.Client, error) {
+	who, err := connect.Target{Data: n.Dir, As: string(events.ActorOf(home.DefaultTenant, user))}.Identity("")
+	if err != nil {
+		return nil, err
+	}
+	return who.DialOnce()
+}
+
+// asOperator calls f as the first of the default tenant's operators whose key is in the directory.
+func (n Node) asOperator(f func(*client.Client) error) error {
+	h, err := home.Open(n.Dir, "")
+	if err != nil {
+		return err
+	}
+	operator, err := connect.LocalOperator(h)
+	if err != nil {
+		return err
+	}
+	c, err := n.dial(operator)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return f(c)
+}
