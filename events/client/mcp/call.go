@@ -23,7 +23,8 @@ type toolArgs struct {
 
 	Precondition events.Raw `json:"precondition"`
 
-	version int64 // operation version; 0 selects the latest
+	version  int64  // operation version; 0 selects the latest
+	onSubmit func() // if set, it is called after the ledger has replied to a submission
 }
 
 // parse decodes and validates the arguments of a tool call.
@@ -116,6 +117,9 @@ func (s *Server) send(ctx context.Context, o events.OperationName, a *toolArgs) 
 		request.Precondition = json.RawMessage(a.Precondition)
 	}
 	answer, err := s.cfg.Client.Do(ctx, request)
+	if a.onSubmit != nil && err == nil {
+		a.onSubmit()
+	}
 	if r, ok := answer.(client.Refused); ok && r.Code == wire.BindingMismatch {
 		if first, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step)); err == nil {
 			r.Effect = first.Snapshot()

@@ -130,7 +130,11 @@ func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {
 	defer cancel()
 	_ = s.refresh(begin) // load the tools first, so the client gets no needless change notification
 	following.Go(func() { s.Follow(ctx) })
-	if err := s.mcp.Run(ctx, t); err != nil && ctx.Err() == nil {
+	session := ctx
+	if s.cfg.Wrapped != "" {
+		session = withCallOrder(ctx, t)
+	}
+	if err := s.mcp.Run(session, t); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("mcp session: %w", err)
 	}
 	return nil
@@ -181,6 +185,7 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 				s.cfg.Logger.Warn("cannot refresh the list of operations; serving the cached list", "err", err)
 			}
 		case *sdk.CallToolRequest:
+			defer callOrderOf(ctx).endTurn(r.ID)
 			ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
 			defer cancel()
 			o, ok, err := s.findUnlistedOperation(ctx, r.Params.Name)

@@ -26,7 +26,7 @@ var tooLargeMessage = fmt.Sprintf("%s: the message was ignored because it is lon
 // the SDK's own transport would end the session.
 func Stdio(in io.Reader, out io.Writer) sdk.Transport {
 	w := &lockedWriter{w: out}
-	return &sdk.IOTransport{Reader: io.NopCloser(&lineFilter{in: bufio.NewReader(in), out: w}), Writer: w, MaxLineLength: -1}
+	return &sdk.IOTransport{Reader: &lineFilter{in: bufio.NewReader(in), out: w}, Writer: w, MaxLineLength: -1}
 }
 
 // lockedWriter serializes writes, so that replies from the filter and the SDK do not interleave.
@@ -49,7 +49,11 @@ type lineFilter struct {
 	out     io.Writer
 	pending []byte
 	batches bool // whether the client's protocol version supports batches
+
+	onToolCall func(jsonrpc.ID) // may be nil
 }
+
+func (*lineFilter) Close() error { return nil }
 
 func (f *lineFilter) Read(p []byte) (int, error) {
 	for len(f.pending) == 0 {
@@ -117,6 +121,9 @@ func (f *lineFilter) isDecodable(value []byte) bool {
 			return false
 		}
 		calls[request.ID] = true
+		if request.Method == "tools/call" && f.onToolCall != nil {
+			f.onToolCall(request.ID)
+		}
 		var params sdk.InitializeParams
 		if request.Method == "initialize" && json.Unmarshal(request.Params, &params) == nil {
 			f.batches = params.ProtocolVersion == "2025-03-26" || params.ProtocolVersion == "2024-11-05"

@@ -29,13 +29,17 @@ func (s *Server) handleWrappedCall(ctx context.Context, r *sdk.CallToolRequest, 
 	ctx, done := s.beginCallWithin(ctx, r, wrappedAnswerWithin, "calling "+r.Params.Name)
 	defer done()
 	a, argErr := parseWrappedArguments(r.Params.Arguments, o)
+	order := callOrderOf(ctx)
 	var result Result
 	switch {
 	case argErr != nil:
 		result = newRefusedResult(a.Step, argErr)
 	case o.ReadOnly:
+		order.endTurn(r.ID)
 		result = s.submitWrapped(ctx, o.Name, &a)
 	default:
+		order.awaitTurn(ctx, r.ID)
+		a.onSubmit = func() { order.endTurn(r.ID) }
 		result = s.submitWrite(ctx, o.Name, &a)
 	}
 	if result.Code == wire.OperationRetired && o.ReadOnly {
