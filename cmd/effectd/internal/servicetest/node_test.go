@@ -37,6 +37,10 @@ var buildProgram = sync.OnceValues(func() (program string, err error) {
 })
 
 func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == deployServerArgument {
+		serveDeployTools()
+		return
+	}
 	m.Run()
 	os.RemoveAll(buildDir)
 }
