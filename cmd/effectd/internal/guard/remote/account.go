@@ -93,6 +93,9 @@ func (a *account) noteRejection(resp *http.Response) bool {
 	if isRejected := r.needsScope || resp.StatusCode == http.StatusUnauthorized; a == nil || !isRejected {
 		return false
 	}
+	if g, _, _ := a.load(); r.needsScope && r.token == g.AccessToken && slices.Equal(r.challenge, g.Challenge) {
+		return false // the user has signed in for these scopes, and did not get them
+	}
 	a.rejection.Store(r)
 	return true
 }
@@ -186,7 +189,7 @@ func (a *account) refresh(g *grant) error {
 		return errSignInNeeded
 	}
 	if err != nil {
-		return fmt.Errorf("refresh the token: %s", describeOAuthError(err))
+		return fmt.Errorf("refresh the token: %s", a.describe(err))
 	}
 	g.setToken(token)
 	return nil

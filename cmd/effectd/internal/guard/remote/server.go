@@ -100,6 +100,9 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
+// Origin returns the scheme and host of the server's URL.
+func (s *Server) Origin() string { return s.url.Load().Scheme + "://" + s.url.Load().Host }
+
 func isWeb(u *url.URL) bool {
 	hasScheme := u.Scheme == "https" || u.Scheme == "http"
 	return hasScheme && u.Host != ""

@@ -68,7 +68,7 @@ func (a *account) signIn(g *grant) error {
 	defer cancel()
 	refusal := &http.Response{StatusCode: http.StatusUnauthorized, Header: http.Header{"Www-Authenticate": g.Challenge}, Body: http.NoBody}
 	if err := handler.Authorize(ctx, &http.Request{URL: a.resource}, refusal); err != nil {
-		return fmt.Errorf("%s asks for credentials, and the OAuth sign-in failed: %s; %s", a.resource.Host, describeOAuthError(err), advice)
+		return fmt.Errorf("%s asks for credentials, and the OAuth sign-in failed: %s; %s", a.resource.Host, a.describe(err), advice)
 	}
 	return nil
 }
@@ -137,14 +137,18 @@ func isProtected(u *url.URL) bool {
 
 var (
 	errorCodePattern = regexp.MustCompile(`^[a-z_]{1,32}$`)
-	// quotedPattern matches the path and query of a URL, and a response's body.
-	quotedPattern = regexp.MustCompile(`(://[^/?\s"]*)[^\s"]*|(?s)[:( ]*[{<\n].*`)
+	// quotedPattern matches the query of a URL, and a response's body.
+	quotedPattern = regexp.MustCompile(`\?[^\s"]*|(?s)[:( ]*[{<\n].*`)
 )
 
-// describeOAuthError returns a library's error without the parts that can hold a credential.
-func describeOAuthError(err error) string {
+// describe returns a library's error without the parts that can hold a credential.
+func (a *account) describe(err error) string {
 	if refusal, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		return strings.TrimSpace(fmt.Sprintf("the provider responded with HTTP status %d %s", refusal.Response.StatusCode, errorCodePattern.FindString(refusal.ErrorCode)))
 	}
-	return quotedPattern.ReplaceAllString(err.Error(), "$1")
+	text := quotedPattern.ReplaceAllString(err.Error(), "")
+	if path := a.resource.EscapedPath(); len(path) > len("/mcp/") {
+		text = strings.ReplaceAll(text, path, "/…")
+	}
+	return text
 }
