@@ -49,6 +49,7 @@ type account struct {
 	renewals  singleflight.Group
 	busy      sync.RWMutex // held for reading during a renewal
 	rejection atomic.Pointer[rejection]
+	failure   atomic.Pointer[setupError] // for the next rejection's advice
 }
 
 // A rejection is the server's refusal of a token, or of a request without one.
@@ -98,6 +99,17 @@ func (a *account) noteRejection(resp *http.Response) bool {
 	}
 	a.rejection.Store(r)
 	return true
+}
+
+// advise returns the next step after a rejection, and whether a new token is likely.
+func (a *account) advise() (advice string, isCurable bool) {
+	if g, _, _ := a.load(); g.AccessToken != "" {
+		return "the next call gets a new token; if that fails too, delete " + a.file + " to sign in again", true
+	}
+	if failure := a.failure.Swap(nil); failure != nil {
+		return failure.Error(), false
+	}
+	return "the next call tries to sign in", true
 }
 
 // load reads the token file, which other guards replace. It also returns the token's rejection, if any.
@@ -155,7 +167,7 @@ func (a *account) renew(how renewal) (string, error) {
 		g.Challenge = r.challenge
 	}
 	err = errSignInNeeded
-	if r == nil || !r.needsScope {
+	if needsScope := r != nil && r.needsScope; g.AccessToken != "" && !needsScope {
 		err = a.refresh(&g)
 	} else if how == withoutSignIn {
 		return g.AccessToken, nil
@@ -163,6 +175,10 @@ func (a *account) renew(how renewal) (string, error) {
 	if errors.Is(err, errSignInNeeded) && how == withSignIn {
 		err = a.signIn(&g)
 		a.rejection.CompareAndSwap(r, nil) // the old token stays in use if the user declines more scopes
+	}
+	if failure, ok := errors.AsType[*setupError](err); ok && g.AccessToken == "" {
+		a.failure.Store(failure)
+		return "", nil // the server may not use OAuth at all
 	}
 	if err != nil {
 		return "", err

@@ -108,3 +108,13 @@ func TestTokensAreSharedAndRenewed(t *testing.T) {
 		t.Errorf("the server got %d calls, want 11", got)
 	}
 }
+
+func TestStray401FromAServerWithoutOAuth(t *testing.T) {
+	s := newService(t, mcp.StreamableHTTPOptions{})
+	a := s.connect(t, sessionRevision, Options{Data: t.TempDir()})
+	for _, want := range []string{"status 401", "--header-env"} {
+		s.fault.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })))
+		a.wantCall("pay", want)
+		a.wantCall("pay", "paid")
+	}
+}

@@ -108,7 +108,7 @@ func (s *Server) exchange(ctx context.Context, c *call, in *session) (*message, 
 		if err != nil {
 			return nil, errLost
 		}
-		if s.deliver(body); len(c.response) > 0 {
+		if s.deliver(body, in); len(c.response) > 0 {
 			return <-c.response, nil
 		}
 	}
@@ -129,7 +129,7 @@ func (s *Server) handleRefusal(c *call, resp *http.Response) error {
 	e := &statusError{status: resp.StatusCode}
 	switch {
 	case s.account.noteRejection(resp):
-		e.isCurable, e.advice = true, "the next call gets a new token; if that fails too, delete "+s.account.file+" to sign in again"
+		e.advice, e.isCurable = s.account.advise()
 	case e.status == http.StatusUnauthorized, e.status == http.StatusForbidden:
 		e.advice = "check the credentials in the server's entry, and their permissions"
 	case e.status/100 == 3:

@@ -13,7 +13,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-const metaPrefix = "io.modelcontextprotocol/"
+const (
+	metaPrefix   = "io.modelcontextprotocol/"
+	methodCancel = "notifications/cancelled"
+)
 
 // A message is a JSON-RPC message. Only its text is ever sent.
 type message struct {

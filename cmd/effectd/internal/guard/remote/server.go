@@ -58,6 +58,7 @@ type Server struct {
 	stateless atomic.Pointer[message] // the latest request that stated its own revision
 	schemas   sync.Map                // a tool's name to its input schema
 	pending   sync.Map                // a request's key to its *call
+	asked     sync.Map                // the key of a request from the server to its *session
 
 	mu sync.Mutex
 	// barrier is closed when the server has taken every initialize request and notification so far.
@@ -121,10 +122,12 @@ func (s *Server) Send(text []byte) error {
 
 func (s *Server) start(m *message) {
 	if m.Method == "" { // the server may need this response to finish initialize
-		go func() { _ = s.notify(s.ctx, m, s.session.Load()) }()
+		if in, ok := s.asked.LoadAndDelete(keyOf(m.ID)); ok {
+			go func() { _ = s.notify(s.ctx, m, in.(*session)) }()
+		}
 		return
 	}
-	if m.Method == "notifications/cancelled" {
+	if m.Method == methodCancel {
 		c, ok := s.pending.LoadAndDelete(keyOf(m.param("requestId")))
 		if !ok {
 			return
@@ -176,10 +179,10 @@ func (s *Server) release(c *call) bool {
 }
 
 // deliver passes on the messages in a body or an event. It drops a response that nobody awaits.
-func (s *Server) deliver(text []byte) {
+func (s *Server) deliver(text []byte, in *session) {
 	for _, m := range parseMessages(text) {
 		if m.Method != "" {
-			s.emit(upstream.Message{Text: m.text})
+			s.deliverRequest(m, in)
 			continue
 		}
 		found, ok := s.pending.LoadAndDelete(keyOf(m.ID))
@@ -195,6 +198,22 @@ func (s *Server) deliver(text []byte) {
 			s.emit(upstream.Message{Text: m.text})
 		}
 	}
+}
+
+// deliverRequest passes on a request or notification. Each session numbers its requests anew, so it
+// refuses a request that could get the client's response to an earlier session.
+func (s *Server) deliverRequest(m *message, in *session) {
+	if m.Method == methodCancel {
+		s.asked.CompareAndDelete(keyOf(m.param("requestId")), in)
+	}
+	if m.ID != nil {
+		if earlier, _ := s.asked.LoadOrStore(keyOf(m.ID), in); earlier != in {
+			const refusal = `{"jsonrpc":"2.0","id":%s,"error":{"code":-32600,"message":"a request of an earlier session still has this ID"}}`
+			_ = s.notify(s.ctx, &message{text: fmt.Appendf(nil, refusal, m.ID)}, in)
+			return
+		}
+	}
+	s.emit(upstream.Message{Text: m.text})
 }
 
 func (s *Server) emit(m upstream.Message) {

@@ -271,3 +271,24 @@ func TestEventsBecomeLines(t *testing.T) {
 		t.Errorf("got %q up to event %s, want %q up to event 1", got, st.lastID, want)
 	}
 }
+
+func TestResponsesStayInTheirSession(t *testing.T) {
+	posted := make(chan string, 2)
+	web := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		posted <- fmt.Sprint(r.Header.Get(sessionHeader), " ", string(parseMessages(body)[0].Result))
+	}))
+	defer web.Close()
+	s, _ := New(Options{URL: web.URL, Data: t.TempDir()})
+	defer s.stop()
+	for _, id := range []string{"old", "new"} {
+		in := &session{}
+		in.headers.Store(sessionHeader, id)
+		s.session.Store(in)
+		s.deliver([]byte(`{"id":1,"method":"elicitation/create"}`), in)
+	}
+	s.Send([]byte(`{"id":1,"result":true}`))
+	if got, want := slices.Sorted(slices.Values([]string{<-posted, <-posted})), []string{"new ", "old true"}; !slices.Equal(got, want) {
+		t.Errorf("sessions and results = %q, want %q", got, want)
+	}
+}

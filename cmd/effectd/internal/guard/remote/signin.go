@@ -26,17 +26,20 @@ type Client struct {
 	Scopes     []string // replace the scopes that the server asks for
 }
 
+// A setupError reports that a sign-in failed before it had a link to show.
+type setupError struct{ error }
+
 // signIn runs the authorization code flow, and puts the result in g.
 func (a *account) signIn(g *grant) error {
 	if !isProtected(a.resource) {
-		return errors.New("the server asks for a sign-in, but guard does not send tokens over plain HTTP; use an https:// URL")
+		return &setupError{errors.New("guard does not sign in over plain HTTP; use an https:// URL, or pass a key with --header-env")}
 	}
 	listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", a.Client.Port))
 	if err != nil {
 		return fmt.Errorf("sign in: %w", err)
 	}
 	defer func() { _ = listener.Close() }()
-	advice := "if the server needs a key or a registered client, pass --header-env or --oauth-client-id"
+	hasLink := false
 	config := a.configureClient(listener.Addr())
 	config.ScopeFilter = func(asked []string) []string {
 		if len(a.Client.Scopes) > 0 {
@@ -49,7 +52,7 @@ func (a *account) signIn(g *grant) error {
 		if err != nil || !isProtected(link) {
 			return nil, errors.New("the provider's sign-in page does not have an https:// URL")
 		}
-		g.Resource, advice = link.Query().Get("resource"), "connect again for a new link"
+		g.Resource, hasLink = link.Query().Get("resource"), true
 		return a.awaitCode(ctx, listener, link)
 	}
 	config.NewTokenSource = func(_ context.Context, c *oauth2.Config, t *oauth2.Token) (oauth2.TokenSource, error) {
@@ -67,10 +70,13 @@ func (a *account) signIn(g *grant) error {
 	ctx, cancel := context.WithTimeout(a.ctx, signInTimeout)
 	defer cancel()
 	refusal := &http.Response{StatusCode: http.StatusUnauthorized, Header: http.Header{"Www-Authenticate": g.Challenge}, Body: http.NoBody}
-	if err := handler.Authorize(ctx, &http.Request{URL: a.resource}, refusal); err != nil {
-		return fmt.Errorf("%s asks for credentials, and the OAuth sign-in failed: %s; %s", a.resource.Host, a.describe(err), advice)
+	switch err = handler.Authorize(ctx, &http.Request{URL: a.resource}, refusal); {
+	case err == nil:
+		return nil
+	case hasLink:
+		return fmt.Errorf("sign in to %s: %s; connect again for a new link", a.resource.Host, a.describe(err))
 	}
-	return nil
+	return &setupError{fmt.Errorf("an OAuth sign-in could not start (%s); if the server needs a key or a registered client, pass --header-env or --oauth-client-id", a.describe(err))}
 }
 
 func (a *account) configureClient(callback net.Addr) *auth.AuthorizationCodeHandlerConfig {

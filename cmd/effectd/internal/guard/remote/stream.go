@@ -66,7 +66,7 @@ func (s *Server) follow(ctx context.Context, c *call, in *session, body io.ReadC
 	const maxFailures = 3
 	st := &stream{retry: time.Second}
 	handle := func(data []byte) bool {
-		s.deliver(data)
+		s.deliver(data, in)
 		return len(c.response) > 0
 	}
 	st.read(body, handle)
@@ -109,7 +109,7 @@ func (s *Server) listen(in *session, opened func()) {
 			continue
 		}
 		if isEventStream(resp) {
-			st.read(resp.Body, func(data []byte) bool { s.deliver(data); return false })
+			st.read(resp.Body, func(data []byte) bool { s.deliver(data, in); return false })
 			delay, wasOpen = st.retry, true
 		}
 		_ = resp.Body.Close()
