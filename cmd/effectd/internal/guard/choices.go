@@ -18,16 +18,17 @@ type Choices struct {
 func (g *guard) isListed(patterns []string, tool string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		if own, ok := strings.CutPrefix(pattern, g.Name+"/"); ok {
-			return matches(own, tool)
+			return Matches(own, tool)
 		}
-		if server, rest, ok := strings.Cut(pattern, "/"); ok && matches(server, g.Name) {
-			return matches(rest, tool)
+		if server, rest, ok := strings.Cut(pattern, "/"); ok && Matches(server, g.Name) {
+			return Matches(rest, tool)
 		}
-		return matches(pattern, tool)
+		return Matches(pattern, tool)
 	})
 }
 
-func matches(pattern, name string) bool {
+// Matches reports whether a name matches a pattern, in which * stands for any text.
+func Matches(pattern, name string) bool {
 	parts := strings.Split(pattern, "*")
 	if len(parts) == 1 {
 		return pattern == name
