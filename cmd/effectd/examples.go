@@ -50,6 +50,9 @@ var helpExamples = []helpExample{
 	{"Close a task, and cancel its unsent effects.", `effectd task close bills --reason "the month has ended"`},
 	{"End all access of a user.", `effectd user remove ann`},
 	{"Check the whole log.", `effectd verify`},
+	{"Preview a configuration in which reads pass and writes need approval. --write saves it.", `effectd guard .mcp.json --trust-hints`},
+	{"Preview one in which the edits of the server files need no approval.", `effectd guard .mcp.json --allow 'files/edit_*'`},
+	{"Remove the guards.", `effectd guard .mcp.json --undo`},
 }
 
 func examplesOf(command *kong.Node) (found []helpExample) {

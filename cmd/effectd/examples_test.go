@@ -23,6 +23,10 @@ func TestHelpExamplesRun(t *testing.T) {
 	// These create the files and effects that an example refers to.
 	before := map[string]func(){
 		"serve": func() { b.addService("", producersMayAsk) },
+		"guard": func() {
+			here.env = map[string]string{"HOME": here.dir}
+			os.WriteFile(filepath.Join(here.dir, ".mcp.json"), []byte(`{"mcpServers": {"files": {"command": "files"}}}`), 0o600)
+		},
 		"deny": func() {
 			b.do("task", "open", "other", "-b", "USD=100", "--approve-above", "USD=50/day", "--holder", "producer").want(t, 0)
 			request("sofa", "none", "6000", http.StatusCreated).want(t, 0)

@@ -2,17 +2,15 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard"
@@ -20,11 +18,14 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/upstream"
 )
 
-const maxGuardName = 64
+const (
+	guardHelp  = "effectd guard --help"
+	guardForms = "effectd guard FILE, effectd guard --name NAME -- COMMAND…, or effectd guard --name NAME --url URL"
+)
 
 // guardCmd stands between an MCP client and one of its servers.
 type guardCmd struct {
-	Target     []string       `arg:"" optional:"" name:"command" help:"The server's command line, after --."`
+	Target     []string       `arg:"" optional:"" name:"file-or-command" help:"An MCP client's configuration, such as .mcp.json. With --name, the server's command line, after --."`
 	Name       string         `placeholder:"NAME" help:"Name of the server. All sessions with this name share their steps."`
 	TrustHints bool           `help:"Treat every tool that its server describes as read-only as a read."`
 	ReadOnly   []string       `placeholder:"TOOL" help:"Tools that change nothing. Their calls pass, and are not logged. A name may contain *."`
@@ -32,15 +33,39 @@ type guardCmd struct {
 	ErrorsFail []string       `placeholder:"TOOL" help:"Tools whose errors prove that the call failed."`
 	Hold       *time.Duration `placeholder:"50s" help:"How long a write's call stays open for the approval and the result. The default is 50s, but returns the link at once if the approval page cannot be shown."`
 	Data       string         `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: effectd in $$XDG_STATE_HOME or ~/.local/state)."`
+	guardRemoteFlags
+	guardFileFlags
 }
 
 // Run implements the command.
 func (c *guardCmd) Run(e *env) error {
-	if err := c.checkRelayFlags(); err != nil {
-		return err
+	if c.Hold != nil && *c.Hold < 0 {
+		return clierr.Usage("--hold must not be negative", guardHelp)
 	}
-	if len(c.Target) == 0 {
-		return clierr.Usage("the server's command is missing", "effectd guard --name NAME -- COMMAND…")
+	isRemote := c.URL != "" || c.URLEnv != ""
+	if !isRemote && hasAnyValue(c.guardRemoteFlags) {
+		return clierr.Usage("the flags for headers and OAuth need --url", guardHelp)
+	}
+	if !isRemote && c.Name == "" && len(c.Target) == 1 {
+		return c.editFile(e)
+	}
+	switch err := guard.CheckName(c.Name); {
+	case hasAnyValue(c.guardFileFlags):
+		return clierr.Usage("--only, --forget, --no-trust-hints, --write and --undo need one file, and no --name or --url", guardForms)
+	case c.Name == "":
+		return clierr.Usage("--name is missing", guardForms)
+	case err != nil:
+		return clierr.Usage("--name "+err.Error(), guardHelp)
+	case isRemote && len(c.Target) > 0:
+		return clierr.Usage("--url cannot be used together with a command", guardForms)
+	case isRemote:
+		return c.relayRemote(e)
+	case len(c.Target) == 0:
+		return clierr.Usage("the server's command is missing", guardForms)
+	}
+	// Some clients expand "~" in an entry's command, but not in its arguments.
+	if rest, ok := strings.CutPrefix(c.Target[0], "~/"); ok && e.getenv("HOME") != "" {
+		c.Target[0] = filepath.Join(e.getenv("HOME"), rest)
 	}
 	server, err := upstream.Start(c.Target, e.err)
 	if err != nil {
@@ -49,16 +74,10 @@ func (c *guardCmd) Run(e *env) error {
 	return c.relay(e, server, "")
 }
 
-func (c *guardCmd) checkRelayFlags() error {
-	switch {
-	case c.Name == "":
-		return clierr.Usage("--name is missing", "effectd guard --name NAME -- COMMAND…")
-	case len(c.Name) > maxGuardName || !utf8.ValidString(c.Name) || strings.ContainsFunc(c.Name, unicode.IsControl):
-		return clierr.Usage(fmt.Sprintf("--name must be printable text of at most %d bytes", maxGuardName), "effectd guard --help")
-	case c.Hold != nil && *c.Hold < 0:
-		return clierr.Usage("--hold must not be negative", "effectd guard --help")
-	}
-	return nil
+func hasAnyValue(flags any) bool { return !reflect.ValueOf(flags).IsZero() }
+
+func (c *guardCmd) choices() guard.Choices {
+	return guard.Choices{TrustHints: c.TrustHints, ReadOnly: c.ReadOnly, Allow: c.Allow, ErrorsFail: c.ErrorsFail}
 }
 
 // relay guards the server until the session ends. For a remote server, origin is its scheme and host.
@@ -86,7 +105,7 @@ func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
 	defer ledger.Close()
 	defer opening.Wait()
 	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold,
-		Choices: guard.Choices{TrustHints: c.TrustHints, ReadOnly: c.ReadOnly, Allow: c.Allow, ErrorsFail: c.ErrorsFail},
+		Choices: c.choices(),
 		Server:  server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node, Opener: e.browserOpener()}}, e.in, e.out)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		e.note("effectd guard: the server %s ended: %v", c.Name, exit)

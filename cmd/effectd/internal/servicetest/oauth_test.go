@@ -29,14 +29,16 @@ type oauthServer struct {
 	tokens []string
 }
 
-func startOAuth(t *testing.T) *oauthServer {
+func startOAuth(t *testing.T) *oauthServer { return startOAuthScript(t, "testdata/oauth.mjs") }
+
+func startOAuthScript(t *testing.T, script string) *oauthServer {
 	module := installedPath(t, "npm/node_modules/oidc-provider/lib/index.js")
 	program, err := exec.LookPath("node")
 	if err != nil {
 		t.Skip("Node.js is not installed")
 	}
 	address := freeAddress()
-	startServer(t, newServerCommand(t.TempDir(), program, must(filepath.Abs("testdata/oauth.mjs"))(t), module, address, oauthSecret), acceptsConnections(address))
+	startServer(t, newServerCommand(t.TempDir(), program, must(filepath.Abs(script))(t), module, address, oauthSecret), acceptsConnections(address))
 	return &oauthServer{apiClient: apiClient{base: "http://" + address, authorize: func(r *http.Request, _ string) {
 		r.SetBasicAuth("billing", url.QueryEscape(oauthSecret))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
