@@ -61,6 +61,9 @@ type Effect struct {
 	FoundByReference bool       `json:"found_by_reference,omitzero"`
 	Polling          *Polling   `json:"polling,omitzero"`
 	Duplicate        *Duplicate `json:"duplicate,omitzero"`
+	// SameCalls lists guarded calls with the same tool and arguments that were open when this one was
+	// prepared. Its approver is warned of them even after they have settled.
+	SameCalls []events.EffectID `json:"same_calls,omitempty"`
 
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`

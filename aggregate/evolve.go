@@ -174,6 +174,7 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 	if task := s.Task(e.Tenant, e.TaskID()); task != nil && task.Amended != nil {
 		e.TaskExpiresAt = task.ExpiresAt
 	}
+	e.SameCalls = s.openSameCalls(e, ev.Time)
 	s.causal.Set(e.causalKey(), e.causalRecord())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
 		s.updateRun(ev, pos, e.Principal, func(r *Run) { r.hints.markUsed(d.Context.CausalID, pos.Seq) })
@@ -223,7 +224,11 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 			s.addReserved(e.Tenant, d.Reservation.Lines, +1)
 		}
 		s.addUnknown(e.Tenant, e.reservation(), +1)
-		s.head.trackFailure(old, ev, d.Reason, d.Evidence)
+		if s.IsGuardedToolError(&e) { // the server has answered normally
+			s.head.forgetFailures(ev.Operation)
+		} else {
+			s.head.trackFailure(old, ev, d.Reason, d.Evidence)
+		}
 		s.countUnknown(old, d.Reason)
 		s.trackHold(old, &e, ev.Time)
 	case events.ReconcileStarted:

@@ -20,6 +20,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 		MaxCost: p.Binding.MaxCost, Require: p.Require, Preview: p.Preview, Previewed: p.Previewed, Reservation: e.reservation(), Acknowledged: e.Acknowledged, Contradicted: e.Contradicted,
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, ExpiresAt: e.ExpiresAt(), Position: s.head.Last,
 	}
+	v.Tool, v.Guarded = s.toolOf(e)
 	v.TokenID, v.StepEnded, v.Unapplied = p.Context.Auth.TokenID, e.StepEnded, s.openWarning(e.ID)
 	if op := s.contract(&p.Binding); op != nil {
 		if sent := op.Contract.KeySent(v.IdempotencyKey); sent != v.IdempotencyKey {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,6 +90,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 				return err
 			}
 			x, err := send(l, e.ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
+			x = e.awaitGuard(l, x)
 			if err := e.showEffect(&x, o.explainOutdated(e, l, markOutcomeUnknown(err)), false); err != nil {
 				errs = append(errs, err)
 			}
@@ -190,7 +192,7 @@ func (o *approvalOffer) sharesKey(other approvalOffer) bool {
 // printStatement shows one statement together with the ledger's details of the effect.
 func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
-	p.field("request", display.AnnotatedFields(x.Exposed, p.costFields(x)))
+	printRequest(p, x)
 	p.field("business key", x.BusinessKey)
 	p.field("requested by", string(x.Principal))
 	p.field("on behalf of", x.Subject)
@@ -200,7 +202,7 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 	printPreview(p, x.Preview, x.Previewed, now)
 	p.field("reason", p.restate(x.Reason))
 	for _, call := range x.Earlier {
-		p.field("earlier call", string(call.Operation)+" "+display.Fields(call.Exposed)+", "+formatTime(call.At, now))
+		p.field("earlier call", string(call.Operation)+" "+cmp.Or(display.Fields(call.Exposed), string(call.EffectID))+", "+formatTime(call.At, now))
 	}
 	p.field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
 	p.field("maximum cost", p.amounts(s.MaxCost))
@@ -233,6 +235,7 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 	if decision != policy.DecisionApprove {
 		return nil
 	}
+	warnings = guardedCallWarnings(x)
 	if d := x.Denied; d != nil {
 		warnings = append(warnings, "effect "+string(d.EffectID)+" has the same business key, and was denied by "+string(d.By))
 	}
@@ -252,7 +255,11 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 		}
 		warnings = append(warnings, text)
 	}
-	for _, word := range words.Lookalikes(strings.Join([]string{display.Request(x, nil), x.BusinessKey, display.Fields(x.Preview)}, " ")) {
+	request := display.Request(x, nil)
+	if x.Guarded { // the arguments are JSON text, which can escape any letter
+		request = x.Tool + " " + words.NewToolCall(x.Exposed, true).Text()
+	}
+	for _, word := range words.Lookalikes(strings.Join([]string{request, x.BusinessKey, display.Fields(x.Preview)}, " ")) {
 		if word += ", so it can be mistaken for another name"; !slices.Contains(warnings, word) {
 			warnings = append(warnings, word)
 		}

@@ -87,14 +87,16 @@ func adviceHint(x *wire.Effect) string {
 	advice, id := x.AdviceOrFallback(), shellQuote(string(x.EffectID))
 	step := formatStepFlags(string(x.RunID), originalCausalID(x))
 	hint := advice.Meaning()
-	switch {
+	switch guarded := guardedCallHint(x); {
+	case guarded != "":
+		hint = guarded
 	case x.LatestAttempt != "":
 		hint = "this step has been retried; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
 		if advice == wire.AdviceAskOperator {
 			hint = advice.Meaning() + "; " + hint
 		}
 	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
-		hint = placeholders{"EFFECT": id}.expand(recoveryOptions{query: true, resubmit: x.Resubmittable}.hint())
+		hint = placeholders{"EFFECT": id}.expand(recoveryOptions{query: !x.Guarded, resubmit: x.Resubmittable}.hint())
 	case advice == wire.AdviceCheckFirst:
 		hint += "; an operator can record what happened: effectd settle " + id
 	case advice == wire.AdviceWait && x.BlockedBy != nil:
@@ -186,7 +188,7 @@ func (e *env) printEffectHints(x *wire.Effect) {
 	default:
 		e.note("  → %s", sanitize(adviceHint(e.restateBlocker(x))))
 	}
-	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
+	if !e.json && !x.Guarded && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
 		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
 	}
 }

@@ -74,7 +74,8 @@ func (c *listCmd) Run(e *env) error {
 			for _, x := range list.Items {
 				gap.subtract(&x)
 				contradicted = contradicted || x.ContradictionsOpen > 0
-				if x.State == wire.StateUnknown && x.Acknowledged == nil && !c.CSV {
+				isToolError := x.Guarded && x.Advice == wire.AdviceCheckFirst
+				if x.State == wire.StateUnknown && !isToolError && x.Acknowledged == nil && !c.CSV {
 					unknown = append(unknown, x)
 				}
 			}

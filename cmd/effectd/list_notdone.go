@@ -58,7 +58,8 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 		if x.BusinessKey == "" {
 			n.keyless[string(x.Operation)] = true
 		}
-		n.hasAny, n.hasRetryable = true, n.hasRetryable || x.Retryable
+		canSubmitRetry := x.Retryable && !x.Guarded
+		n.hasAny, n.hasRetryable = true, n.hasRetryable || canSubmitRetry
 		n.hasCollected, n.hasDropped = n.hasCollected || x.NotDone.Collected, n.hasDropped || x.NotDone.Dropped
 	}
 }

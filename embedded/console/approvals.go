@@ -20,6 +20,7 @@ type approval struct {
 	// Pending.
 	Pending         *wire.Pending
 	Fields          []fieldRow
+	Call            *toolCall           // replaces Fields for a tool call
 	DuplicateFields []fieldRow          // the fields of Pending.Duplicate
 	Holders         []*wire.Effect      // see [userRequest.keyHolders]; set only on the signing page
 	Denied          *wire.EarlierDenial // an earlier denial of the same business key or payload
@@ -36,10 +37,11 @@ func (a *approval) Validity() time.Duration {
 	return time.Duration(a.Pending.PermitMS) * time.Millisecond
 }
 
-// An earlierCall is a call that an approval may be meant to correct.
+// An earlierCall is a call that an approval repeats, or may be meant to correct.
 type earlierCall struct {
 	wire.EarlierCall
 	Fields []fieldRow
+	Call   *toolCall
 }
 
 // PolicyReason returns the reason why approval is required, omitting any details about denials,
@@ -65,6 +67,9 @@ type inbox struct {
 	Sort   sortLinks
 	Start  string // URL of the first page
 	Next   string // URL of the next page, if any
+
+	Featured  *signPage      // a guarded call that is ready to sign
+	Unstarted []*wire.Effect // see [userRequest.callsAwaitingAgent]
 }
 
 // First returns the 1-based number of the page's first effect.
@@ -117,6 +122,7 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 		e := s.Effect(a.EffectID)
 		if a.Effect = s.View(e, now); v.isApprover() {
 			a.Pending = s.Pending(v.caller(), e, now)
+			a.Call = v.newToolCall(a.Effect, a.Pending.Exposed)
 		}
 	}
 	if b.Start = buildURL("/approvals", "sort", q.Get("sort")); b.Last() < b.Count {
@@ -127,12 +133,19 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 
 // serveApprovals serves the approval inbox. The page size is the maximum number of effects that one
 // signature can cover.
-func (v *userRequest) serveApprovals() {
+func (v *userRequest) serveApprovals() { v.showInbox(nil) }
+
+// showInbox renders the inbox below the featured call, which is by default the first guarded one.
+func (v *userRequest) showInbox(featured *signPage) {
 	body := v.loadInbox(v.r.URL.Query(), events.MaxBatch)
 	if v.isApprover() {
 		if !isRefresh(v.r) {
 			v.inboxes.expect(v.sessions.now())
 		}
+		if featured == nil {
+			featured = v.firstGuardedCall(body.Items)
+		}
+		body.Featured, body.Unstarted = featured, v.callsAwaitingAgent()
 		v.addDetails(body.Items)
 		stalled := v.stalledOperations()
 		for _, a := range body.Items {
@@ -149,14 +162,17 @@ func (v *userRequest) addDetails(all []*approval) {
 	}
 	denials := v.recentDenials()
 	for _, a := range all {
-		a.Fields, a.Denied = v.payloadRows(a.Effect, a.Pending.Exposed), cmp.Or(a.Pending.Denied, denials[v.actionOf(a.EffectID)])
+		if a.Call == nil {
+			a.Fields = v.payloadRows(a.Effect, a.Pending.Exposed)
+		}
+		a.Denied = cmp.Or(a.Pending.Denied, denials[v.actionOf(a.EffectID)])
 		if d := a.Pending.Duplicate; d != nil && d.Effect != nil {
 			a.DuplicateFields = v.payloadRows(d.Effect, d.Exposed)
 		}
 		for _, x := range a.Pending.Earlier {
 			call := earlierCall{EarlierCall: x}
 			if effect, refusal := v.getEffect(x.EffectID); refusal == nil && x.Exposed != nil {
-				call.Fields = v.payloadRows(effect, x.Exposed)
+				call.Fields, call.Call = v.payloadRows(effect, x.Exposed), v.newToolCall(effect, x.Exposed)
 			}
 			a.EarlierCalls = append(a.EarlierCalls, call)
 		}

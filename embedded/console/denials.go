@@ -1,6 +1,9 @@
 package console
 
 import (
+	"slices"
+	"strconv"
+
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -44,9 +47,29 @@ func (v *userRequest) recentDenials() map[actionID]*wire.EarlierDenial {
 	return newest
 }
 
-// Undenied returns the number of effects on the page that "All" selects. An effect with an earlier
-// denial has to be selected individually.
-func (in inbox) Undenied() int { return len(in.Items) - countDenied(in.Items) }
+// IsRepeat reports whether a guarded call has the tool and arguments of an earlier one.
+func (a *approval) IsRepeat() bool {
+	return a.Guarded && a.Pending != nil && len(a.Pending.Earlier) > 0
+}
+
+// IsExcludedFromAll reports whether the effect has to be selected individually.
+func (a *approval) IsExcludedFromAll() bool { return a.Denied != nil || a.IsRepeat() }
+
+// AllLabel returns the label of the checkbox that selects the page's effects.
+func (in inbox) AllLabel() string {
+	n := len(slices.DeleteFunc(slices.Clone(in.Items), (*approval).IsExcludedFromAll))
+	switch label := "All " + strconv.Itoa(n); {
+	case slices.ContainsFunc(in.Items, (*approval).IsRepeat):
+		return label + " not requested before"
+	case n < len(in.Items):
+		return label + " not denied before"
+	default:
+		return label
+	}
+}
+
+// HasRepeat reports whether one of the effects repeats an earlier call.
+func (p signPage) HasRepeat() bool { return slices.ContainsFunc(p.Items, (*approval).IsRepeat) }
 
 // DeniedBefore returns the number of effects that have an earlier denial.
 func (p signPage) DeniedBefore() int { return countDenied(p.Items) }

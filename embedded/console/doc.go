@@ -32,4 +32,6 @@
 //	    it is displayed everywhere else.
 //	C14 A session from single sign-on works only if the provider has confirmed it within the last
 //	    hour. Like any session, it cannot sign a statement or register a passkey.
+//	C15 A page does not change while a passkey signs it. If a live update replaces the call that is
+//	    ready to sign, the page reports that, and briefly disables the button.
 package console

@@ -28,6 +28,7 @@ type effectPage struct {
 	Missing       *wire.Error     // the error from reading the history
 	Supports      map[string]bool // the contract's guarantees
 	Fields        []fieldRow      // the part of the payload that the user may see
+	Call          *toolCall       // nil unless the effect is a tool call
 	Response      *wire.Response  // nil if none was stored or the user may not read it
 	Pending       *wire.Pending   // set if this user can approve or deny the effect
 }
@@ -73,11 +74,11 @@ func (v *userRequest) serveEffect() {
 	if o := v.state().Operation(x.Operation, x.Version); o != nil {
 		body.Purpose = o.Contract.Description
 	}
-	body.Fields = v.payloadRows(x, body.Payload())
+	body.Fields, body.Call = v.payloadRows(x, body.Payload()), v.newToolCall(x, body.Payload())
 	if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
 		body.Response = v.loadStoredResponse(id)
 	}
-	v.showPage("effect", page{Title: string(x.Operation) + " " + policy.Legible(x.Resource), Here: "/effects", Live: true, Body: body})
+	v.showPage("effect", page{Title: policy.Legible(nameEffect(x).String()), Here: "/effects", Live: true, Body: body})
 }
 
 // Payload returns the payload, or only its exposed fields if the user may not see the rest.

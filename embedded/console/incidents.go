@@ -87,6 +87,9 @@ func (v *userRequest) collectIncidents(failing []monitor.Failure) (all []*incide
 		i.Stalled = append(i.Stalled, h)
 	}
 	v.forEachOpenEffect(wire.StateUnknown, func(x *wire.Effect) {
+		if isToolError(x) {
+			return
+		}
 		unknown.add(x)
 		of(x.Operation).add(x, v.contractGuarantees(x))
 	})

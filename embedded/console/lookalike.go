@@ -34,6 +34,9 @@ func (a *approval) Lookalikes() []string {
 	for _, row := range slices.Concat(a.Fields, flattenJSON(p.Preview)) {
 		texts = append(texts, row.Label, row.Value)
 	}
+	if a.Call != nil {
+		texts = append(texts, a.Tool, a.Call.Text())
+	}
 	for _, r := range p.References {
 		texts = append(texts, r.Resource)
 	}

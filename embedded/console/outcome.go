@@ -23,6 +23,9 @@ func describeState(x *wire.Effect) string {
 	case wire.StateDispatched:
 		return "It is being sent, and the service has not responded yet."
 	case wire.StateUnknown:
+		if isToolError(x) {
+			return "The tool returned an error, and may have changed something."
+		}
 		return "The outcome is unknown: it may have happened."
 	case wire.StateRefused:
 		if x.Reason == events.ReasonApprovalDenied {

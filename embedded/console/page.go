@@ -39,7 +39,7 @@ type notice struct {
 
 // parsePages parses each page template together with the shared frame.
 func parsePages(units words.Units) (map[string]*template.Template, error) {
-	frame, err := template.New("").Funcs(templateFuncs).Funcs(amountFuncs(units)).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html")
+	frame, err := template.New("").Funcs(templateFuncs).Funcs(amountFuncs(units)).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html", "pages/decision.html", "pages/toolcall.html")
 	if err != nil {
 		return nil, fmt.Errorf("parse console frame template: %w", err)
 	}

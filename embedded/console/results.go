@@ -80,6 +80,10 @@ func approvalVerdict(x *wire.Effect) verdict {
 		return verdict{Words: notSentPrefix + underscoresToSpaces(strings.TrimSuffix(string(x.AdmitError.Code), "_exceeded"))}
 	case x.State == wire.StatePrepared:
 		return verdict{"awaiting more approvals", true}
+	case isAwaitingAgent(x):
+		return verdict{"approved", true}
+	case isToolError(x):
+		return verdict{Words: "sent, but the tool returned an error"}
 	case x.State == wire.StatePermitted:
 		return verdict{"approved and awaiting admission by the producer", true}
 	case x.HeldBy == wire.HeldByPause:
@@ -138,21 +142,26 @@ var sendWaitTimeout = 3 * time.Second
 // awaitSends waits up to sendWaitTimeout for the admitted effects in results to reach an outcome,
 // and then updates their results.
 func (v *userRequest) awaitSends(results []actionResult) {
-	ctx, cancel := context.WithTimeout(v.r.Context(), sendWaitTimeout)
+	v.awaitResults(results, sendWaitTimeout, isInFlight)
+}
+
+// awaitResults updates the results until none of them is waiting, or the timeout has passed.
+func (v *userRequest) awaitResults(results []actionResult, timeout time.Duration, isWaiting func(*wire.Effect) bool) {
+	ctx, cancel := context.WithTimeout(v.r.Context(), timeout)
 	defer cancel()
 	for {
-		s, isSending := v.node.State(), false
+		s, hasWaiting := v.node.State(), false
 		for i := range results {
 			x := &results[i].Effect
-			if !isInFlight(*x) {
+			if !isWaiting(*x) {
 				continue
 			}
 			if e := s.Effect((*x).EffectID); e != nil && e.Admission != nil && v.canSee(e) {
 				*x = s.View(e, v.node.Now())
 			}
-			isSending = isSending || isInFlight(*x)
+			hasWaiting = hasWaiting || isWaiting(*x)
 		}
-		if !isSending || v.node.Await(ctx, s.Seq()+1) != nil || ctx.Err() != nil {
+		if !hasWaiting || v.node.Await(ctx, s.Seq()+1) != nil || ctx.Err() != nil {
 			return
 		}
 	}

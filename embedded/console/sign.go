@@ -29,7 +29,6 @@ type signPage struct {
 // signed data.
 func (v *userRequest) serveSigningPage() {
 	q := v.r.URL.Query()
-	body := signPage{Deny: q.Get("do") == "deny"}
 	var ids []string
 	for _, id := range q["effect"] {
 		if len(ids) <= events.MaxBatch && !slices.Contains(ids, id) {
@@ -40,11 +39,26 @@ func (v *userRequest) serveSigningPage() {
 		v.redirect("/approvals")
 		return
 	}
+	body, refusal := v.loadSignPage(ids, q.Get("do") == "deny")
+	if refusal != nil {
+		v.renderRefusal(refusal)
+		return
+	}
+	if x := v.Visible(events.EffectID(ids[0])); len(ids) == 1 && !body.Deny && x != nil && x.Guarded {
+		v.serveGuardedCall(x, body)
+		return
+	}
+	v.showPage("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
+}
+
+// loadSignPage returns the statements and details of those effects that still await the user's
+// decision.
+func (v *userRequest) loadSignPage(ids []string, isDenial bool) (*signPage, *wire.Error) {
+	body := &signPage{Deny: isDenial}
 	for _, id := range ids {
 		list, refusal := call[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{EffectID: events.EffectID(id)})
 		if refusal != nil {
-			v.renderRefusal(refusal)
-			return
+			return nil, refusal
 		}
 		s := v.state()
 		e := s.Effect(events.EffectID(id))
@@ -57,21 +71,21 @@ func (v *userRequest) serveSigningPage() {
 		if body.Deny {
 			text = x.DenyStatement
 		}
-		body.Items = append(body.Items, &approval{Effect: s.View(e, v.now()), Pending: &x, Holders: v.keyHolders(&x)})
+		view := s.View(e, v.now())
+		body.Items = append(body.Items, &approval{Effect: view, Pending: &x, Call: v.newToolCall(view, x.Exposed), Holders: v.keyHolders(&x)})
 		body.Stated = append(body.Stated, wire.Stated{EffectID: x.EffectID, Statement: text})
 	}
 	if len(body.Items) > 0 {
 		var err error
-		if body.Statement, err = v.buildStatement(&body); err != nil {
-			v.renderRefusal(wire.NewError(wire.LedgerUnavailable, "cannot sign, because the console cannot parse the ledger's approval statement: "+err.Error()))
-			return
+		if body.Statement, err = v.buildStatement(body); err != nil {
+			return nil, wire.NewError(wire.LedgerUnavailable, "cannot sign, because the console cannot parse the ledger's approval statement: "+err.Error())
 		}
 	}
 	v.addDetails(body.Items)
 	if !body.Deny {
 		v.forecastShortfalls(body.Items, v.stalledOperations())
 	}
-	v.showPage("sign", page{Title: body.Verb(), Here: "/approvals", Body: body})
+	return body, nil
 }
 
 // buildStatement returns the statement to sign, with a fresh nonce. For several effects, it returns
@@ -118,6 +132,9 @@ func (v *userRequest) submitSignedDecision() {
 	if len(ids) == 1 {
 		r.EffectID = events.EffectID(ids[0])
 		x, refusal := call[*wire.Effect](v, verb, r)
+		if v.returnToInbox(verb, []actionResult{{Effect: x, Refusal: refusal}}) {
+			return
+		}
 		v.session.setNotice(v.newDecisionNotice(verb, x, refusal))
 		if e := v.state().Effect(r.EffectID); e != nil && v.canSee(e) {
 			v.redirect("/effects/" + url.PathEscape(ids[0]))
@@ -141,6 +158,9 @@ func (v *userRequest) submitSignedDecision() {
 	results := make([]actionResult, len(all.Items))
 	for i, x := range all.Items {
 		results[i] = actionResult{Effect: cmp.Or(x.Effect, &wire.Effect{EffectID: stated[i].EffectID}), Refusal: x.Error}
+	}
+	if v.returnToInbox(verb, results) {
+		return
 	}
 	v.awaitSends(results)
 	body := newResultsPage(label, verb, results)
@@ -176,6 +196,14 @@ func (p signPage) Verb() string {
 		return "Deny"
 	}
 	return "Approve"
+}
+
+// Count returns the number of effects with its noun.
+func (p signPage) Count() string {
+	if slices.ContainsFunc(p.Items, func(a *approval) bool { return a.Call == nil }) {
+		return words.Count(len(p.Items), "effect", "effects")
+	}
+	return words.Count(len(p.Items), "tool call", "tool calls")
 }
 
 // Total returns the maximum total cost of the effects.

@@ -64,6 +64,10 @@ type Effect struct {
 	// DuplicateOf is the ID of an earlier effect that has the same business key. It is set only if
 	// such an effect exists and the caller is allowed to see it.
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
+	// Tool is "SERVER/TOOL" if the effect is the call of a guarded or wrapped MCP tool.
+	Tool string `json:"tool,omitzero"`
+	// Guarded is set if only the `effectd guard` that requested the effect can perform it.
+	Guarded bool `json:"guarded,omitzero"`
 	// Refusal explains why the policy or an approver refused the effect.
 	Refusal *events.Refusal `json:"refusal,omitzero"`
 	// KeySent is the idempotency key as it is sent to the service, if the contract reformats it.
@@ -419,7 +423,12 @@ type Pending struct {
 	Denied *EarlierDenial `json:"denied,omitzero"`
 	// Duplicate describes the earlier effect that holds the same business key, if there is one.
 	Duplicate *Duplicate `json:"duplicate,omitzero"`
-	// Earlier lists the requester's recent calls that this effect may be meant to correct.
+	// Tool and Guarded have the same meaning as in [Effect].
+	Tool    string `json:"tool,omitzero"`
+	Guarded bool   `json:"guarded,omitzero"`
+	// Directory is the working directory of a wrapped server. A guarded call has its own in Exposed.
+	Directory string `json:"directory,omitzero"`
+	// Earlier lists the requester's recent calls that this effect repeats, or may be meant to correct.
 	Earlier []EarlierCall `json:"earlier,omitempty"`
 	// Lifts lists the controls that would be overridden if the effect were approved. The same list
 	// appears in Statement, so the approver's signature covers it.
@@ -465,13 +474,32 @@ type EarlierDenial struct {
 }
 
 // An EarlierCall is an approved call of an MCP tool that returned an error, and whose advice is
-// [AdviceCheckFirst].
+// [AdviceCheckFirst]. For a guarded call, it is another call with the same tool and arguments.
 type EarlierCall struct {
 	EffectID  events.EffectID      `json:"effect_id"`
 	Operation events.OperationName `json:"operation"`
-	At        events.Instant       `json:"at"` // when the error was recorded
-	// Exposed is absent if the approver is not allowed to see the effect.
+	At        events.Instant       `json:"at"` // when the call entered its state
+	// State is set only for a guarded call.
+	State State `json:"state,omitzero"`
+	// Exposed is absent for a guarded call, and if the approver is not allowed to see the effect.
 	Exposed events.Raw `json:"exposed,omitzero"`
+}
+
+// Describe returns a phrase that follows "an earlier call", such as "is still running".
+func (c EarlierCall) Describe() string {
+	switch c.State {
+	case StatePrepared:
+		return "is also awaiting approval"
+	case StatePermitted, StateAdmitted:
+		return "is waiting to be sent"
+	case StateDispatched:
+		return "is still running"
+	case StateUnknown:
+		return "has an unknown outcome, and may have changed something"
+	case StateSettled:
+		return "has already run"
+	}
+	return "returned an error, and may have changed something"
 }
 
 // Duplicate describes the earliest effect that already holds the same business key as a pending

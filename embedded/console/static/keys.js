@@ -77,7 +77,7 @@ function addLocalTimes() {
   for (const t of document.querySelectorAll("time")) t.title = `${t.title.split(" · ")[0]} · ${new Date(t.dateTime).toLocaleString()}`;
 }
 
-// The "All" checkbox toggles every effect in its form, but never selects one that was denied before.
+// The "All" checkbox toggles every effect in its form, but never selects one that was denied before or repeats a call.
 function bindSelectAll() {
   for (const label of document.querySelectorAll("label.every")) {
     const box = label.querySelector("input"), all = () => [...label.closest("form").querySelectorAll("input[name=effect]")];

@@ -53,9 +53,18 @@ async function refresh() {
 }
 
 // An open form keeps the log position that its user saw, so that the node can refuse a stale decision.
-const typed = "input:not([type=hidden]), select, textarea, details[open] input[name=reviewed]", kept = ".copy button";
+const typed = "input:not([type=hidden]), select, textarea, details[open] input[name=reviewed], [data-passkey] :is(button, [role=alert])", kept = ".copy button";
 
 function show(page) {
+  if (document.querySelector("form[aria-busy]")) return; // the page must not change while a passkey signs it
+  // Another call never inherits the elements of the previous one, such as its enabled button.
+  const call = document.querySelector(".featured"), next = page.querySelector(".featured");
+  if (call?.id !== next?.id) {
+    call?.remove();
+    document.querySelector(".notice.good")?.remove();
+    if (call) next?.querySelector("[data-passkey]")?.setAttribute("data-replaces", "");
+    if (next) scrollTo(0, 0);
+  }
   const notice = document.querySelector(".notice"); // the fetched page has no notice, so copy it to keep the merge from reusing its element
   if (notice) page.getElementById("main").prepend(notice.cloneNode(true));
   Idiomorph.morph(document.getElementById("main"), page.getElementById("main"), {
@@ -95,6 +104,7 @@ if (follows) {
     follow();
     if (!document.hidden) refresh();
   });
+  document.addEventListener("unsigned", refresh);
   addEventListener("pagehide", () => source?.close());
   addEventListener("pageshow", (e) => e.persisted && follow());
 }

@@ -53,6 +53,7 @@ async function send(event) {
   const form = event.target, errorBox = form.querySelector("[role=alert]"), button = form.querySelector("button");
   button.disabled = true;
   errorBox.hidden = true;
+  form.ariaBusy = "true";
   try {
     const { credential, ...fields } = await ceremonies[form.dataset.passkey](form);
     for (const [name, value] of Object.entries({ ...fields, credential_id: credential.rawId, client_data_json: credential.response.clientDataJSON })) {
@@ -67,13 +68,30 @@ async function send(event) {
     errorBox.textContent = explain(error, form.dataset.passkey);
     errorBox.hidden = false;
     button.disabled = false;
+    form.ariaBusy = null;
+    document.dispatchEvent(new Event("unsigned"));
+  }
+}
+
+// A click that was meant for one call must not approve the call that has just taken its place.
+const replacementDelay = 1500, bound = new WeakSet();
+
+function bindForms() {
+  for (const form of document.querySelectorAll("form[data-passkey]")) {
+    if (bound.has(form)) continue;
+    bound.add(form);
+    form.addEventListener("submit", send);
+    form.hidden = false;
+    const button = form.querySelector("button"), errorBox = form.querySelector("[role=alert]");
+    button.disabled = "replaces" in form.dataset;
+    if (!button.disabled) continue;
+    errorBox.textContent = "This is another call. It has replaced the one that was shown here.";
+    errorBox.hidden = false;
+    setTimeout(() => (button.disabled = false), replacementDelay);
   }
 }
 
 if (window.PublicKeyCredential) {
-  for (const form of document.querySelectorAll("form[data-passkey]")) {
-    form.addEventListener("submit", send);
-    form.hidden = false;
-    form.querySelector("button").disabled = false;
-  }
+  bindForms();
+  document.addEventListener("shown", bindForms);
 }

@@ -225,10 +225,10 @@ func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant eve
 	return age, tenant
 }
 
-// isExcused reports whether a person has accepted or caused e's wait.
+// isExcused reports whether a person has accepted or caused e's wait, or an agent handles it.
 func (v *View) isExcused(e *aggregate.Effect) bool {
 	isPaused := e.State == wire.StateAdmitted && v.State.PauseOf(e) != nil
-	return isPaused || e.Acknowledged != nil
+	return isPaused || e.Acknowledged != nil || v.State.IsGuardedToolError(e)
 }
 
 // eachBudget calls f for each budget of each open root task.

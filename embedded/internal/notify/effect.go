@@ -106,7 +106,7 @@ func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, eve
 	switch {
 	case (event == events.TypePrepared || event == events.TypeApproved) && e.State == wire.StatePrepared:
 		return n.describeWaiting(s, e, what)
-	case event == events.TypeUnknown && e.State == wire.StateUnknown:
+	case event == events.TypeUnknown && e.State == wire.StateUnknown && !s.IsGuardedToolError(e):
 		return &Notice{On: home.NotifyUnknown, Title: "An effect may have happened",
 			Text: fmt.Sprintf("The outcome of %s is unknown, and its budget stays reserved until the effect is settled: %s", what, e.ID)}
 	}

@@ -1,0 +1,60 @@
+package aggregate
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// openSameCalls returns up to maxEarlierCalls other open effects that have the tool and arguments of
+// the guarded call e, and entered their state no earlier than a day before `at`. The most advanced
+// come first. It returns nil if e is not a guarded call.
+func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.EffectID) {
+	if _, isGuarded := s.toolOf(e); !isGuarded {
+		return nil
+	}
+	member := sync.OnceValue(func() []byte {
+		var call wire.GuardedCall
+		_ = json.Unmarshal(loggedFields(e), &call) // an empty digest matches no guard's call
+		// The payload is canonical, and a quote inside its arguments is escaped.
+		return []byte(`"arguments_sha256":"` + call.ArgumentsSHA256 + `"`)
+	})
+	for _, state := range slices.Backward(wire.States()) {
+		s.Longest(state, func(x *Effect, since events.Instant) bool {
+			if len(found) == maxEarlierCalls {
+				return false
+			}
+			isSameTool := x.ID != e.ID && x.Prepared.Binding.Resource == e.Prepared.Binding.Resource && x.Actor() == e.Actor()
+			if isSameTool && at.Sub(since) < earlierCallWindow && bytes.Contains(loggedFields(x), member()) {
+				found = append(found, x.ID)
+			}
+			return true
+		})
+	}
+	return found
+}
+
+// loggedFields returns e's payload or, if that is protected, its exposed fields.
+func loggedFields(e *Effect) events.Raw {
+	if e.Prepared.PayloadRef != "" {
+		return e.Prepared.Exposed
+	}
+	return e.Prepared.Payload
+}
+
+// toolOf returns "SERVER/TOOL" if e is the call of a guarded or wrapped tool, and otherwise "".
+func (s *State) toolOf(e *Effect) (name string, isGuarded bool) {
+	switch op := s.contract(&e.Prepared.Binding); {
+	case op == nil:
+	case op.Contract.Guarded:
+		return e.Prepared.Binding.Resource, true
+	case op.Contract.Wrapped != nil && op.Contract.MCP != nil:
+		return op.Contract.Wrapped.Server + "/" + op.Contract.MCP.Tool, false
+	}
+	return "", false
+}

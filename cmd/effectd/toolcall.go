@@ -1,0 +1,114 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// summarizeRequest describes a pending effect for a row of a table.
+func (p *page) summarizeRequest(x *wire.Pending) string {
+	if x.Tool == "" {
+		return truncate(display.Request(x, p.costFields(x)))
+	}
+	return x.Tool + " " + truncate(words.NewToolCall(x.Exposed, x.Guarded).Summary())
+}
+
+// printRequest shows the exposed fields of a pending effect in full.
+func printRequest(p *page, x *wire.Pending) {
+	if x.Tool == "" {
+		p.field("request", display.AnnotatedFields(x.Exposed, p.costFields(x)))
+		return
+	}
+	c := words.NewToolCall(x.Exposed, x.Guarded)
+	p.field("tool", x.Tool)
+	p.field("directory", x.Directory)
+	for _, f := range c.Place {
+		p.field(f.Label, f.Value)
+	}
+	// Each line has a prefix, so that no argument can pass for a part of the statement.
+	for _, f := range c.Fields {
+		if !f.IsJSON {
+			f.Value = `"` + f.Value + `"`
+		}
+		p.field("argument", f.Label+" "+f.Value)
+	}
+	for _, b := range c.Blocks {
+		p.field("argument", b.Label+":")
+		p.flush()
+		for _, line := range b.Lines {
+			_, _ = io.WriteString(p.out, "  | "+line.Mark+sanitizeCode(line.Text)+"\n")
+		}
+	}
+}
+
+// sanitizeCode is like [sanitize], but keeps tabs, and marks the end of trailing white space.
+func sanitizeCode(line string) string {
+	parts := strings.Split(line, "\t")
+	for i := range parts {
+		parts[i] = sanitize(parts[i])
+	}
+	if strings.TrimRight(line, " \t") != line {
+		parts[len(parts)-1] += "¶"
+	}
+	return strings.Join(parts, "\t")
+}
+
+// guardedCallWarnings returns the warnings for the approver of a guarded call.
+func guardedCallWarnings(x *wire.Pending) (warnings []string) {
+	if !x.Guarded {
+		return nil
+	}
+	for _, call := range x.Earlier {
+		warnings = append(warnings, "an earlier call with the same tool and arguments (effect "+string(call.EffectID)+") "+call.Describe()+
+			", so an approval could perform the action twice")
+	}
+	if words.NewToolCall(x.Exposed, true).LacksArguments {
+		warnings = append(warnings, "the arguments cannot be shown, because they were too large for the log")
+	}
+	return warnings
+}
+
+// guardAdmitWait is the time in which a guard admits an approved call if the agent is still waiting.
+const guardAdmitWait = 2 * time.Second
+
+// awaitGuard gives a guard the time to admit the approved call x, and returns its latest view.
+func (e *env) awaitGuard(l *client.Client, x wire.Effect) wire.Effect {
+	if !x.Guarded || x.State != wire.StatePermitted {
+		return x
+	}
+	latest, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: guardAdmitWait.Milliseconds()})
+	if err != nil { // the approval is recorded in any case
+		return x
+	}
+	return latest
+}
+
+// guardedCallHint returns the next step for a guarded call, or "" if the usual hint applies. Only
+// the agent can send or repeat such a call.
+func guardedCallHint(x *wire.Effect) string {
+	if !x.Guarded || x.LatestAttempt != "" {
+		return ""
+	}
+	switch x.Advice {
+	case wire.AdviceCheckFirst:
+		return "the tool returned an error, and may have changed something; check what happened before the agent repeats the call"
+	case wire.AdviceRepeat:
+		if x.AdmitError != nil {
+			return "the call has not started; " + admissionRemedy(x.AdmitError) + "; then tell the agent to continue"
+		}
+		return "the call has not started; tell the agent to continue, unless it is still waiting for an earlier call"
+	case wire.AdviceRetry, wire.AdviceNewStep:
+		if x.Outcome == events.OutcomeFailed {
+			return "the call failed; if you still need the action, ask the agent for a corrected call"
+		}
+		return "if you still need the action, ask the agent to call the tool again"
+	}
+	return ""
+}
