@@ -15,7 +15,7 @@ import (
 // the guarded call e, and entered their state no earlier than a day before `at`. The most advanced
 // come first. It returns nil if e is not a guarded call.
 func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.EffectID) {
-	if _, isGuarded := s.toolOf(e); !isGuarded {
+	if !s.isGuarded(e) {
 		return nil
 	}
 	member := sync.OnceValue(func() []byte {

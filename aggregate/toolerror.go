@@ -34,5 +34,5 @@ func (s *State) allowsCorrectedCall(e *Effect) bool {
 // IsGuardedToolError reports whether e is unknown only because a guarded tool returned an error.
 // That is an everyday event which the agent handles, so it raises no alarm.
 func (s *State) IsGuardedToolError(e *Effect) bool {
-	return s.allowsCorrectedCall(e) && s.contract(&e.Prepared.Binding).Contract.Guarded
+	return s.allowsCorrectedCall(e) && s.isGuarded(e)
 }

@@ -58,8 +58,7 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 		if x.BusinessKey == "" {
 			n.keyless[string(x.Operation)] = true
 		}
-		canSubmitRetry := x.Retryable && !x.Guarded
-		n.hasAny, n.hasRetryable = true, n.hasRetryable || canSubmitRetry
+		n.hasAny, n.hasRetryable = true, n.hasRetryable || x.Retryable
 		n.hasCollected, n.hasDropped = n.hasCollected || x.NotDone.Collected, n.hasDropped || x.NotDone.Dropped
 	}
 }

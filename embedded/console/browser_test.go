@@ -185,3 +185,33 @@ func (w *window) saveScreenshot(file string, whole bool) {
 		w.Fatal(err)
 	}
 }
+
+const axeFile = "../../bin/node_modules/axe-core/axe.min.js"
+
+// checkAccessibility checks that the page fits a phone and a desktop, and runs axe if it is installed.
+func (w *window) checkAccessibility(what string) {
+	w.Helper()
+	axe, _ := os.ReadFile(axeFile)
+	if len(axe) > 0 {
+		w.run(chromedp.Evaluate[chromedp.Void](string(axe) + ";void 0"))
+	}
+	// Unfold everything, because axe skips what is hidden.
+	w.run(chromedp.Evaluate[chromedp.Void](`document.querySelectorAll("main details").forEach((d) => (d.open = true))`))
+	for width, dark := range map[int64]bool{360: true, 2000: false} {
+		w.setViewport(width, dark)
+		if rows := runWithResult(w, chromedp.Evaluate[int](`new Set([...document.querySelectorAll(".top nav a")].map((a) => a.offsetTop)).size`)); rows > 1 {
+			w.Errorf("%s at %d pixels: the navigation has %d rows, want 1", what, width, rows)
+		}
+		if cut := runWithResult(w, chromedp.Evaluate[int]("document.documentElement.scrollWidth")) - int(width); cut > 0 {
+			w.Errorf("%s at %d pixels: overflows by %d", what, width, cut)
+		}
+		if len(axe) == 0 {
+			continue
+		}
+		found := runWithResult(w, chromedp.Evaluate[[]string](`axe.run({resultTypes: ["violations"]}).then((r) => r.violations
+				.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join("; ")))`, chromedp.EvalAwaitPromise))
+		for _, f := range found {
+			w.Errorf("%s at %d pixels: %s", what, width, f)
+		}
+	}
+}

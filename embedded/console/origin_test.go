@@ -188,17 +188,19 @@ func approveWithPasskey(t *testing.T, w *fixture, address string) {
 }
 
 // addAuthenticator adds a virtual authenticator that stores passkeys and always verifies the user.
-func (w *window) addAuthenticator() {
+func (w *window) addAuthenticator() webauthn.AuthenticatorID {
 	w.Helper()
 	w.visit("/")
 	if _, err := chromedp.Call(w.ctx, webauthn.Enable, webauthn.EnableParams{}); err != nil {
 		w.Fatal(err)
 	}
-	if _, err := chromedp.Call(w.ctx, webauthn.AddVirtualAuthenticator, webauthn.AddVirtualAuthenticatorParams{Options: &webauthn.VirtualAuthenticatorOptions{
+	added, err := chromedp.Call(w.ctx, webauthn.AddVirtualAuthenticator, webauthn.AddVirtualAuthenticatorParams{Options: &webauthn.VirtualAuthenticatorOptions{
 		Protocol: webauthn.AuthenticatorProtocolCtap2, Transport: webauthn.AuthenticatorTransportInternal, HasResidentKey: true, HasUserVerification: true,
-		IsUserVerified: true, AutomaticPresenceSimulation: true}}); err != nil {
+		IsUserVerified: true, AutomaticPresenceSimulation: true}})
+	if err != nil {
 		w.Fatal(err)
 	}
+	return added.AuthenticatorID
 }
 
 // stubDNS makes this process resolve name to address without contacting a DNS server.

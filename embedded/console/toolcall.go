@@ -96,7 +96,7 @@ var plainName = regexp.MustCompile(`^\w[\w .:@-]*$`)
 // Allow returns nil if --allow would not have spared this approval.
 func (a *approval) Allow() *allowFlags {
 	p := a.Pending
-	if !p.Guarded || p.Operation != "guard" || len(p.Earlier) > 0 || p.Lifts != nil {
+	if !p.Guarded || p.Operation != wire.GuardOperation || len(p.Earlier) > 0 || p.Lifts != nil {
 		return nil
 	}
 	var c wire.GuardedCall

@@ -113,38 +113,14 @@ func TestPagesAreAccessible(t *testing.T) {
 	b := openChromium(w)
 	// If the axe accessibility checker is not installed, the test runs its other checks and then
 	// reports itself as skipped.
-	axe, _ := os.ReadFile("../../bin/node_modules/axe-core/axe.min.js")
+	axe, _ := os.ReadFile(axeFile)
 	w.payWithLostResponse("r", "long", strings.Repeat("A long name without a gap", 40), 10)
 	w.openTask("small", 100)
 	batch := "/approvals/sign?effect=" + string(w.pay("small", "r", "a", "alice", 6000).EffectID) + "&effect=" + string(w.pay("shop", "r", "b", "b\u043eb", 6000).EffectID)
 	(&browser{fixture: w}).register(rehearsal.NewDevice("phone", w.url), w.invite("approver"))
 	w.newSignedInBrowser("operator").amendTask("shop", "new.max", "2000", "new.unit", "usd_cents", "new.window", "24h")
 	w.pause(wire.PauseScope{Operation: "note"})
-	check := func(what string) {
-		t.Helper()
-		if len(axe) > 0 {
-			b.run(chromedp.Evaluate[chromedp.Void](string(axe) + ";void 0"))
-		}
-		// Unfold everything, because axe skips what is hidden.
-		b.run(chromedp.Evaluate[chromedp.Void](`document.querySelectorAll("main details").forEach((d) => (d.open = true))`))
-		for width, dark := range map[int64]bool{360: true, 2000: false} {
-			b.setViewport(width, dark)
-			if rows := runWithResult(b, chromedp.Evaluate[int](`new Set([...document.querySelectorAll(".top nav a")].map((a) => a.offsetTop)).size`)); rows > 1 {
-				t.Errorf("%s at %d pixels: the navigation has %d rows, want 1", what, width, rows)
-			}
-			if cut := runWithResult(b, chromedp.Evaluate[int]("document.documentElement.scrollWidth")) - int(width); cut > 0 {
-				t.Errorf("%s at %d pixels: overflows by %d", what, width, cut)
-			}
-			if len(axe) == 0 {
-				continue
-			}
-			found := runWithResult(b, chromedp.Evaluate[[]string](`axe.run({resultTypes: ["violations"]}).then((r) => r.violations
-				.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join("; ")))`, chromedp.EvalAwaitPromise))
-			for _, f := range found {
-				t.Errorf("%s at %d pixels: %s", what, width, f)
-			}
-		}
-	}
+	check := b.checkAccessibility
 	b.visit("/")
 	check("the sign-in page")
 	for _, user := range [][]string{

@@ -255,6 +255,8 @@ export interface Decided {
   idempotency_key?: string;
   business_key?: string;
   duplicate_of?: string;
+  tool?: string;
+  guarded?: boolean;
   refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;
@@ -362,6 +364,7 @@ export interface EarlierCall {
   effect_id: string;
   operation: string;
   at: string;
+  state?: State;
   exposed?: unknown;
 }
 
@@ -392,6 +395,8 @@ export interface Effect {
   idempotency_key?: string;
   business_key?: string;
   duplicate_of?: string;
+  tool?: string;
+  guarded?: boolean;
   refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;
@@ -794,6 +799,9 @@ export interface Pending {
   business_key?: string;
   denied?: EarlierDenial;
   duplicate?: Duplicate;
+  tool?: string;
+  guarded?: boolean;
+  directory?: string;
   earlier?: EarlierCall[];
   lifts?: Lifts;
   limits?: LimitStatus[];

@@ -1,0 +1,122 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A toolWorld has two guarded and two MCP operations. Only "allowed" needs no approval.
+type toolWorld struct {
+	*rehearsal.World
+	t *testing.T
+}
+
+func newToolWorld(t *testing.T) toolWorld {
+	const guarded, mcp = "{kind: nats, guarded: true}", `{kind: mcp, url: "http://127.0.0.1:1/mcp", tool: t}`
+	w := toolWorld{rehearsal.New(), t}
+	for name, adapter := range map[string]string{"asked": guarded, "allowed": guarded, "edit": mcp, "move": mcp} {
+		w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract("name: " + name + "\nadapter: " + adapter + `
+version: 1
+input: {type: object, required: [tool], properties: {tool: {type: string}, path: {type: string}, source: {type: string}, text: {type: string}}}
+exposes: [tool, path, source, text]
+resource: files/${payload.tool}
+outcomes: [{when: response.status == 0, outcome: succeeded}]
+`)})
+	}
+	w.must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);
+forbid(principal, action == Action::"commit", resource) unless { resource == Operation::"allowed" };`})
+	return w
+}
+
+func (w toolWorld) must(c aggregate.Command) events.EffectID {
+	w.t.Helper()
+	return mustSucceed(w.t, w.Do(c)).EffectID
+}
+
+func (w toolWorld) request(o events.OperationName, tool, members string) events.EffectID {
+	w.t.Helper()
+	return w.must(rehearsal.Submit(rehearsal.Producer, o, fmt.Sprintf(`{"tool":%q,%s}`, tool, members), "run", events.CausalID(fmt.Sprint(w.State.Seq()))))
+}
+
+func digestMember(arguments string) string {
+	return fmt.Sprintf(`"arguments_sha256": %q`, events.DigestBytes([]byte(arguments)))
+}
+
+// answer sends a call, and reports a status that matches no rule.
+func (w toolWorld) answer(id events.EffectID, status int64) {
+	w.must(w.Claim(id))
+	r := w.Report(id, events.OutcomeUnknown, nil)
+	r.Result.Reason, r.Result.Evidence.Status, r.Result.Evidence.Detail = events.ReasonUnclassified, status, operation.Verdict{}.NoMatch()
+	w.must(r)
+}
+
+func (w toolWorld) wantEarlier(what string, id events.EffectID, want string) {
+	w.t.Helper()
+	var all []string
+	for _, x := range w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At).Earlier {
+		all = append(all, strings.TrimSpace(string(x.Operation)+" "+string(x.State)))
+	}
+	if got := strings.Join(all, ", "); got != want {
+		w.t.Errorf("%s: earlier calls = %q, want %q", what, got, want)
+	}
+}
+
+func TestApproverSeesRepeatedGuardedCall(t *testing.T) {
+	w := newToolWorld(t)
+	first := w.request("allowed", "write", digestMember("a"))
+	second := w.request("asked", "write", digestMember("a"))
+	w.wantEarlier("before the claim", second, "allowed admitted")
+	w.wantEarlier("another tool", w.request("asked", "delete", digestMember("a")), "")
+	w.wantEarlier("other arguments", w.request("asked", "write", digestMember("b")), "")
+	w.must(w.Claim(first))
+	w.wantEarlier("while it runs", second, "allowed dispatched")
+	w.must(w.Report(first, events.OutcomeSucceeded, nil))
+	w.wantEarlier("a third request", w.request("asked", "write", digestMember("a")), "asked prepared")
+	w.wantEarlier("after its success", second, "allowed settled")
+
+	w.answer(w.request("allowed", "write", digestMember("c")), 5)
+	w.Tick(time.Minute)
+	w.wantEarlier("after no answer", w.request("asked", "write", digestMember("c")), "allowed unknown")
+}
+
+func TestGuardedToolErrorIsNoFailedSend(t *testing.T) {
+	for status, want := range map[int64]wire.Advice{1: wire.AdviceCheckFirst, 5: wire.AdviceAskOperator} {
+		w := newToolWorld(t)
+		for _, arguments := range []string{"a", "b", "c"} {
+			id := w.request("allowed", "write", digestMember(arguments))
+			w.answer(id, status)
+			if got := w.State.View(w.State.Effect(id), w.At).Advice; got != want {
+				t.Errorf("status %d: advice = %s, want %s", status, got, want)
+			}
+		}
+		if got, want := len(w.State.Head().FailingAt(w.At)) > 0, status != 1; got != want {
+			t.Errorf("status %d: failing = %t, want %t", status, got, want)
+		}
+	}
+}
+
+func TestToolErrorMarksOnlyRelatedCalls(t *testing.T) {
+	w := newToolWorld(t)
+	failed := w.request("edit", "t", `"path":"a","text":"x"`)
+	w.must(w.Approve(rehearsal.Approver, failed))
+	w.answer(failed, 1)
+	for _, c := range []struct{ operation, members, want string }{
+		{"edit", `"path":"a","text":"y"`, "edit"},
+		{"edit", `"path":"b","text":"x"`, "edit"},
+		{"edit", `"text":"y"`, "edit"},
+		{"move", `"source":"a"`, "edit"},
+		{"edit", `"path":"b","text":"y"`, ""},
+		{"move", `"source":"b"`, ""},
+		{"move", `"text":"x"`, ""},
+	} {
+		w.wantEarlier(c.operation+" "+c.members, w.request(events.OperationName(c.operation), "t", c.members), c.want)
+	}
+}
