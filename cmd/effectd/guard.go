@@ -104,7 +104,7 @@ func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
 	})
 	defer ledger.Close()
 	defer opening.Wait()
-	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold,
+	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.freeMemory,
 		Choices: c.choices(),
 		Server:  server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node, Opener: e.browserOpener()}}, e.in, e.out)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -261,12 +261,7 @@ func BenchmarkGuard(b *testing.B) {
 			spent[i] += time.Since(start).Seconds() * 1000
 		}
 	}
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", guarded.cmd.Process.Pid))
-	_, resident, _ := strings.Cut(string(status), "VmRSS:")
-	var kib float64
-	fmt.Sscan(resident, &kib)
 	b.ReportMetric((spent[1]-spent[0])/float64(b.N), "added-ms/read")
 	b.ReportMetric((spent[2]-spent[0])/float64(b.N), "added-ms/write")
 	b.ReportMetric((spent[2]-spent[0])/spent[3], "effects/write")
-	b.ReportMetric(kib/1024, "MiB")
 }

@@ -20,6 +20,8 @@ const DefaultHold = 50 * time.Second
 // exitGrace limits each wait at the end of a session: for the server's responses, and for the ledger.
 const exitGrace = 3 * time.Second
 
+const idleDelay = 500 * time.Millisecond
+
 // Config describes one session between a client and a server.
 type Config struct {
 	Name      string // of the server
@@ -34,6 +36,8 @@ type Config struct {
 	Server   upstream.Server
 	Ledger   Ledger
 	Approver Approver
+	// OnIdle is called shortly after each burst of messages, whose memory it can release.
+	OnIdle func()
 }
 
 // These are the causes for which a write is given up.
@@ -55,6 +59,7 @@ type guard struct {
 	// undecided has the calls that wait for a list of the server's tools, and the calls behind them.
 	undecided queue
 	out       io.Writer
+	idle      *time.Timer
 	outMu     sync.Mutex
 
 	mu        sync.Mutex
@@ -80,6 +85,8 @@ func Run(ctx context.Context, c Config, in io.Reader, out io.Writer) (err error)
 	g := &guard{Config: c, session: rand.Text(), ctx: sending, out: out, serverGone: make(chan struct{}),
 		forwarded: map[idKey]forwardedRequest{}, calls: map[idKey]*call{}, own: map[idKey]chan response{}, writes: map[string]*write{},
 		accepted: map[sameCall]time.Time{}, catalog: catalog{tools: map[string]tool{}}, roots: roots{requests: map[idKey]bool{}}}
+	g.idle = time.AfterFunc(idleDelay, c.OnIdle)
+	defer g.idle.Stop()
 	var serverErr error
 	go func() {
 		defer close(g.serverGone)
@@ -158,6 +165,7 @@ func (g *guard) writeToClient(line []byte) {
 	g.outMu.Lock()
 	defer g.outMu.Unlock()
 	_, _ = g.out.Write(append(line, '\n')) // the end of the input reports the end of the client
+	g.idle.Reset(idleDelay)
 }
 
 func (g *guard) locked(f func()) {

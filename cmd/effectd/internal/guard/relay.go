@@ -194,7 +194,7 @@ func (g *guard) exchange(ctx context.Context, request object, check func() error
 		cause = context.Cause(ctx)
 	}
 	g.locked(func() {
-		if isSent && errors.Is(cause, errCanceled) {
+		if isSent && ctx.Err() != nil {
 			g.sendToServer(envelope.with("method", quote(methodCancel)).with("params", object{}.with("requestId", id).text()).text())
 		}
 		g.resolve(key, response{err: cause, isUnsent: !isSent})

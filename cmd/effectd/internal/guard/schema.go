@@ -13,7 +13,7 @@ const (
 	// stepPrefix is put before the argument's name while the tool has an argument of that name.
 	stepPrefix = "effectd_"
 	// stepSchema is short, because every write repeats it.
-	stepSchema = `{"type":"string","description":"New name per action; reuse to repeat"}`
+	stepSchema = `{"type":"string","description":"Unique name per action"}`
 )
 
 // addStep returns an input schema that also requires a step, and the name of that argument.

@@ -169,7 +169,7 @@ func TestSentWriteWithoutResponseIsUnknown(t *testing.T) {
 		w.wantEffect("silent", wire.StateUnknown, StatusUnanswered)
 		w.call(3, "put", "silent")
 		w.wantClient("still running", "unknown")
-		w.wantServer("silent")
+		w.wantServer("silent", methodCancel)
 	})
 }
 

@@ -115,6 +115,10 @@ func TestGuardedEverythingEqualsDirect(t *testing.T) {
 	p.write("toggle-subscriber-updates", "", "Started")
 	p.end(killClient, 2)
 	p.wantLogged(append(logged, "toggle-subscriber-updates succeeded")...)
+
+	allWrites := p.startOfficialPair("--read-only=none", "everything")
+	allWrites.await("received", `{}`, "Roots updated")
+	wantSmallGrowth(t, allWrites.sameTools("none"))
 }
 
 // Each session has a browser of its own, which ends with it.
