@@ -23,12 +23,14 @@ import (
 const guardedServerCommand = "test-mcp-server"
 
 // serveGuardedTools is an MCP server that appends each write's arguments to the file "performed". The
-// tool "slow" responds when the file "finish" exists, "fail" returns an error, and "job" a task.
+// tool "slow" responds when the file "finish" exists, "fail" returns an error, "job" a task, and "ask"
+// a request to continue.
 func serveGuardedTools() {
 	os.WriteFile("pid", []byte(strconv.Itoa(os.Getpid())), 0o600)
 	performed, _ := os.OpenFile("performed", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	results := map[string]string{"fail": `{"content":[],"isError":true}`, "job": `{"task":{"taskId":"t"}}`,
-		"": `{"tools":[{"name":"look"},{"name":"put"},{"name":"pay"},{"name":"slow"},{"name":"fail"},{"name":"job"}]}`}
+		"ask": `{"resultType":"input_required"}`,
+		"":    `{"tools":[{"name":"look"},{"name":"put"},{"name":"pay"},{"name":"slow"},{"name":"fail"},{"name":"job"}]}`}
 	for d := json.NewDecoder(os.Stdin); ; {
 		var m struct {
 			ID     json.RawMessage

@@ -70,38 +70,52 @@ func TestGuardObeysTheLedgersControls(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	p := newGuardedProject(t)
-	s := p.start(t, "--allow", "put")
+	s := p.start(t, "--allow", "put,ask")
 	s.call("pay", "denied", "0", "waiting for approval")
 	p.run(t, "deny", "--yes", "--run-id", "guard-shop", "--step", "denied", "--reason", "wrong shop")
 	s.call("pay", "denied", "0", "denied it (wrong shop)")
 
 	s.call("pay", "paused", "1", "waiting for approval")
 	p.approve(t, "paused")
-	p.run(t, "pause", "--reason", "lunch")
+	s.call("ask", "asked", "?", "input_required")
+	s.call("ask", "asked", "?", "input_required")
+	p.run(t, "pause", "--task", "guard", "--reason", "lunch")
+	s.call("ask", "asked", "?", "unknown", "paused")
+	p.wantPerformed(t, "?", 2)
 	s.call("pay", "paused", "1", "not sent", "paused")
-	p.run(t, "resume")
+	p.run(t, "resume", "--task", "guard")
 	s.call("pay", "paused", "1", "Done")
 
-	p.run(t, "task", "amend", "guard", "--yes", "--approve-above", "effects=1/1h", "--budget", "effects=3")
+	p.run(t, "task", "amend", "guard", "--yes", "--approve-above", "effects=1/1h")
 	s.call("put", "large", strings.Repeat("x", 300<<10), "too large")
 	s.call("put", "limited", "2", "waiting for approval")
 	p.approve(t, "limited")
 	s.call("put", "limited", "2", "Done")
 
-	// The next task has the same limit and the rest of the budget, and the steps stay used.
+	// Only the owner replaces a task with changed limits or a pause. The steps stay used.
 	p.run(t, "task", "close", "guard")
 	s.call("put", "closed", "3", "task_closed")
 	s = p.start(t, "--allow", "put")
+	_, remedy, _ := strings.Cut(s.call("put", "closed", "3", "restricted"), ": effectd task")
+	remedy, _, _ = strings.Cut("task"+remedy, " --data")
+	p.run(t, strings.Fields(remedy)...)
+	s.call("put", "closed", "3", "Done")
+	p.run(t, "pause", "--task", "guard.2", "--reason", "lunch")
+	p.run(t, "task", "close", "guard.2")
+	s = p.start(t, "--allow", "put")
+	s.call("put", "escaped", "5", "restricted")
+	p.run(t, "resume", "--task", "guard.2")
 	s.call("put", "limited", "2", "Not performed now", "succeeded")
-	task := decodeJSON[wire.Task](t, p.run(t, "task", "get", "guard.2", "--json"))
-	if task.Budgets["effects"].Max != 1 || len(task.Limits) != 1 || task.Limits[0].Max != 1 {
-		t.Errorf("the next task = %+v, want a budget and a limit of 1", task)
+	if got := decodeJSON[wire.Task](t, p.run(t, "task", "get", "guard.3", "--json")).Budgets["effects"].Max; got != 999_999 {
+		t.Errorf("the next task's budget = %d, want the remaining 999999", got)
 	}
 
 	editFile(t, filepath.Join(p.data, "policy.cedar"), func(text string) string { return text[:strings.Index(text, "// Written by effectd guard")] })
 	p.run(t, "policy", "apply")
 	s.call("pay", "unreviewed", "4", "guard-needs-approval")
 	p.wantPerformed(t, "4", 0)
+	p.run(t, "user", "remove", "guard")
+	p.start(t, "--allow", "put").call("put", "removed", "6", "the owner has removed")
 	p.run(t, "verify")
 }
 

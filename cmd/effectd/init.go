@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
@@ -19,6 +20,8 @@ type initCmd struct {
 
 	Profile string      `enum:"service,local" default:"service" help:"Capacity profile. With \"service\", the ledger is limited only by log size and disk space. With \"local\", it is limited to 10,000 effects and 64 MiB. The default is \"${default}\"."`
 	Example exampleName `placeholder:"NAME" help:"Add an example operation. The default example, \"note\", publishes notes as files. The other examples are stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email and delete-object."`
+	// ForTools is set by [background.Create].
+	ForTools bool `hidden:""`
 }
 
 // Validate checks that connection flags are given only with --nats. It is called by kong.
@@ -41,6 +44,11 @@ func (c *initCmd) Run(e *env) error {
 		created = existing.InitResult
 	} else if created, err = embedded.Init(e.ctx, o); err != nil {
 		return c.withSetupHint(err)
+	}
+	if c.ForTools && existing == nil {
+		if err := background.AllowLargestRecords(created.Data); err != nil {
+			return err
+		}
 	}
 	var example string
 	if c.Example != "" && existing == nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
@@ -23,20 +24,20 @@ func Create(ctx context.Context, dir string) (*home.Home, error) {
 	if err := chooseConsole(dir); err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, program, "init", "--data", dir)
+	cmd := exec.CommandContext(ctx, program, "init", "--for-tools", "--data", dir)
 	cmd.Env = child.Environ()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("create the ledger (%w): %s", err, bytes.TrimSpace(out))
 	}
-	h, err := home.Open(dir, "")
+	return home.Open(dir, "")
+}
+
+// AllowLargestRecords edits the settings of a new ledger, because tools take whole files as arguments.
+func AllowLargestRecords(dir string) error {
+	settings := filepath.Join(dir, "effectd.yaml")
+	text, err := os.ReadFile(settings)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	// Tools take whole files as arguments, so allow the largest records.
-	const limits, largest = "\nlimits:\n", "\nlimits:\n  record_bytes: 256KiB\n"
-	text, err := os.ReadFile(h.ConfigFile())
-	if err != nil || bytes.Contains(text, []byte(largest)) {
-		return h, err
-	}
-	return h, atomicfile.Write(h.ConfigFile(), bytes.Replace(text, []byte(limits), []byte(largest), 1), 0o600)
+	return atomicfile.Write(settings, bytes.Replace(text, []byte("\nlimits:\n"), []byte("\nlimits:\n  record_bytes: 256KiB\n"), 1), 0o600)
 }

@@ -7,12 +7,16 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
+
+// ledgerGrace extends a shorter hold while the ledger starts, so that there is a link to return.
+const ledgerGrace = 15 * time.Second
 
 // A call is a tools/call request of the client. The functions in this file run under guard.mu.
 type call struct {
@@ -69,20 +73,14 @@ func (g *guard) route(line []byte, c *call) {
 
 func (g *guard) routeWrite(c *call) {
 	step, payload, err := g.parseWrite(c)
+	_, isSent := g.sent[step]
 	switch w := g.writes[step]; {
 	case err != nil:
 		g.answer(c, replyInvalid(err))
-	case w == nil && !c.continues():
+	case w == nil && !isSent && !c.continues():
 		g.startWrite(step, payload).join(c)
 	case w == nil || !w.accepts(c, payload):
-		prepared := g.prepared
-		g.work.Go(func() {
-			if prepared != nil {
-				<-prepared
-			}
-			r := g.describeStep(step)
-			g.locked(func() { g.answer(c, r) })
-		})
+		g.refuseStep(c, step)
 	case w.kept != nil:
 		g.answer(c, *w.kept)
 		if w.kept = nil; w.stage == stageEnded {
@@ -103,8 +101,8 @@ func (g *guard) parseWrite(c *call) (step string, payload wire.GuardedCall, err 
 			name = stepPrefix + name
 		}
 	}
-	if step = stringOf(arguments.get(name)); strings.TrimSpace(step) == "" || len(step) > events.MaxID {
-		return "", payload, fmt.Errorf("%s, and needs the argument %q: a string of at most %d bytes that names this one action", kind, name, events.MaxID)
+	if step = stringOf(arguments.get(name)); strings.TrimSpace(step) == "" || len(step) > events.MaxID || strings.ContainsFunc(step, unicode.IsControl) {
+		return "", payload, fmt.Errorf("%s, and needs the argument %q: a printable string of at most %d bytes that names this one action", kind, name, events.MaxID)
 	}
 	if !c.params.get("arguments").IsValid(jsontext.AllowInvalidUTF8(true)) {
 		return "", payload, errors.New("a key is repeated in the arguments")
@@ -122,7 +120,8 @@ func (w *write) accepts(c *call, payload wire.GuardedCall) bool {
 		return false
 	}
 	if w.stage == stageInput && w.kept == nil {
-		return keyOf(c.params.get("requestState")) == keyOf(w.requestState)
+		isAnswer := c.continues() || len(w.question.child("inputRequests")) == 0
+		return isAnswer && keyOf(c.params.get("requestState")) == keyOf(w.question.get("requestState"))
 	}
 	return w.stage >= stageSent || !c.continues()
 }
@@ -144,8 +143,7 @@ func (w *write) join(c *call) {
 	c.hold = time.AfterFunc(g.holdTime()-time.Since(c.arrived), func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		// A short hold does not end before there is a link to return.
-		if w.stage == stagePreparing && time.Since(c.arrived)+g.holdTime() < DefaultHold {
+		if w.stage == stagePreparing && time.Since(c.arrived)+g.holdTime() < ledgerGrace {
 			c.hold.Reset(g.holdTime())
 			return
 		}

@@ -11,7 +11,7 @@
 //	G2  A claim is used for one call, before its deadline, with the arguments that its effect binds.
 //	    Each input_required result allows one continuation.
 //	G3  A step is one effect, whose payload names the session. So no other process can admit it, and
-//	    the ledger, not the guard's memory, keeps a step from being performed twice.
+//	    the ledger keeps a step from being performed twice.
 //	G4  An effect is admitted only while a call of its step is open. Writes take turns, in the order
 //	    of their open calls.
 //	G5  No write follows its cancellation, a change of the roots or the client's exit to the server.

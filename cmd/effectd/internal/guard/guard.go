@@ -70,6 +70,7 @@ type guard struct {
 	catalog   catalog
 	roots     roots
 	writes    map[string]*write      // by step, until the agent has the last reply
+	sent      map[string]sentStep    // by step: what this session has sent, and the outcome that it saw
 	line      []*write               // the writes with an open call, in the order of the calls
 	running   *write                 // has the turn
 	accepted  map[sameCall]time.Time // when the server answered a call with a task
@@ -84,7 +85,7 @@ func Run(ctx context.Context, c Config, in io.Reader, out io.Writer) (err error)
 	defer stopSending(nil)
 	g := &guard{Config: c, session: rand.Text(), ctx: sending, out: out, serverGone: make(chan struct{}),
 		forwarded: map[idKey]forwardedRequest{}, calls: map[idKey]*call{}, own: map[idKey]chan response{}, writes: map[string]*write{},
-		accepted: map[sameCall]time.Time{}, catalog: catalog{tools: map[string]tool{}}, roots: roots{requests: map[idKey]bool{}}}
+		sent: map[string]sentStep{}, accepted: map[sameCall]time.Time{}, catalog: catalog{tools: map[string]tool{}}, roots: roots{requests: map[idKey]bool{}}}
 	g.idle = time.AfterFunc(idleDelay, c.OnIdle)
 	defer g.idle.Stop()
 	var serverErr error

@@ -32,9 +32,7 @@ func (w *write) perform(c *call, claim Claim, x wire.Effect) reply {
 	if status == StatusError && w.g.isListed(w.g.ErrorsFail, w.payload.Tool) {
 		status = StatusFailed
 	}
-	if status == StatusAccepted {
-		w.g.locked(func() { w.g.accepted[sameCallOf(w.payload)] = time.Now() })
-	}
+	w.remember(x, status)
 	claim.Report(w.g.ctx, status)
 	switch {
 	case errors.Is(r.err, errCanceled): // so an open call is a repeat
@@ -68,7 +66,7 @@ func (w *write) send(c *call, claim Claim) response {
 func (w *write) sendContinuation(r response, claim Claim) response {
 	g := w.g
 	g.locked(func() {
-		w.stage, w.requestState = stageInput, r.child("result").get("requestState")
+		w.stage, w.question = stageInput, r.child("result")
 		w.deliver(reply{response: r.object})
 	})
 	// A client that drops the call tells nobody, so the other writes wait for only one hold.

@@ -61,7 +61,7 @@ func replyUnrecorded(cause error) reply {
 	if errors.Is(cause, errTooLarge) || codeOf(cause) == wire.InvalidRequest {
 		return replyInvalid(cause)
 	}
-	return replyf("Not performed now: effectd did not send this call: %v. Tell the user. It is safe to %s.", cause, repeatCall)
+	return replyf("Not performed now: effectd did not send this call: %v. Tell the user, and keep the same step if you try again.", cause)
 }
 
 func replyPostponed(cause error) reply {
@@ -82,7 +82,7 @@ func (w *write) replyWaiting() reply {
 			w.directions, repeatCall)
 	case stageTurn:
 		if ahead := w.g.running; ahead != nil {
-			return replyf("Not performed yet: this call waits for the step %q, which is still running. To continue, %s.", ahead.step, repeatCall)
+			return replyf("Not performed yet: this call waits for the step %q, which is still running, and may take up to 10 minutes. To continue, %s.", ahead.step, repeatCall)
 		}
 		return replyf("Not performed yet: this call is waiting for its turn. To continue, %s.", repeatCall)
 	case stageAdmitted:
@@ -166,7 +166,7 @@ func describeRefusal(x wire.Effect) string {
 }
 
 func adviseAfterRefusal(x wire.Effect) string {
-	if isDenied(x) {
+	if isDenied(x) || x.Advice == wire.AdviceStop { // a collected effect has lost its reason
 		return "Do not request that action again unless the user asks for it. Any other action needs its own step."
 	}
 	return "If the action is still wanted, use a new step."

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -49,18 +47,19 @@ type write struct {
 	abandon context.CancelCauseFunc
 
 	// These fields are protected by guard.mu.
-	stage        stage
-	calls        []*call
-	hasRoots     bool
-	summon       func() bool    // shows the approval page once, and reports whether a person sees it
-	directions   string         // for the approver
-	requestState jsontext.Value // of the last input_required result
-	kept         *reply         // a response that arrived while no call was open
+	stage      stage
+	calls      []*call
+	hasRoots   bool
+	summon     func() bool // shows the approval page once, and reports whether a person sees it
+	directions string      // for the approver
+	question   object      // the last input_required result
+	kept       *reply      // a response that arrived while no call was open
 }
 
 var (
-	errTooLarge = errors.New("the call needs approval, but its arguments are too large for the ledger's records; split it into smaller calls")
-	errNoReview = errors.New("the call needs approval, but the ledger's policy has lost the rule \"guard-needs-approval\"; the user has to restore it")
+	errTooLarge  = errors.New("the call needs approval, but its arguments are too large for the ledger's records; split it into smaller calls")
+	errSoftLimit = errors.New("the limit of writes without approval was reached while the call waited, and only a further call can ask for that approval")
+	errNoReview  = errors.New("the call needs approval, but the ledger's policy has lost the rule \"guard-needs-approval\"; the user has to restore it")
 )
 
 // startWrite runs under guard.mu.
@@ -123,22 +122,6 @@ func (w *write) prepare() (x wire.Effect, err error) {
 	return x, err
 }
 
-// A sameCall is equal for the calls of one tool with the same arguments.
-type sameCall struct {
-	tool      string
-	arguments events.Digest
-}
-
-func sameCallOf(c wire.GuardedCall) sameCall { return sameCall{c.Tool, c.ArgumentsSHA256} }
-
-// repeatsTask reports whether the same call started a task within the last day. The task may still be
-// running, although its effect is settled.
-func (w *write) repeatsTask() bool {
-	w.g.mu.Lock()
-	defer w.g.mu.Unlock()
-	return time.Since(w.g.accepted[sameCallOf(w.payload)]) < 24*time.Hour
-}
-
 func (w *write) prepareAllowed() (wire.Effect, error) {
 	x, err := w.g.Ledger.Prepare(w.g.ctx, w.step, w.payload, true)
 	if codeOf(err) != wire.RecordTooLarge {
@@ -150,18 +133,6 @@ func (w *write) prepareAllowed() (wire.Effect, error) {
 		w.stop(errTooLarge) // nobody can judge a digest
 	}
 	return x, err
-}
-
-// describeStep returns the reply to a call that cannot use its step.
-func (g *guard) describeStep(step string) reply {
-	x, err := g.Ledger.Get(g.ctx, step)
-	switch {
-	case codeOf(err) == wire.UnknownEffect:
-		return replyInvalid(errors.New("the call does not match an open call of its step"))
-	case err != nil:
-		return replyUnrecorded(err)
-	}
-	return replyUsedStep(step, x)
 }
 
 // follow takes a prepared effect to its end, and returns the last reply.
@@ -274,7 +245,7 @@ func (w *write) admit(x wire.Effect) (*call, Claim, error) {
 		return nil, nil, err
 	case refusal.Effect != nil && !isBeforeAdmission(*refusal.Effect):
 	case refusal.Limit != nil && refusal.Limit.Over == events.OverApproval:
-		w.stop(err) // only a new effect can ask for the approval
+		w.stop(errSoftLimit)
 	default:
 		w.postpone(err)
 	}

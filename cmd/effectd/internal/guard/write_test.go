@@ -222,3 +222,26 @@ func TestApprovedWriteOutlastsAnOutage(t *testing.T) {
 		w.wantServer("pay")
 	})
 }
+
+func TestRepeatIsNotAnAnswerToAQuestion(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.call(1, "put", "a")
+		w.respond(w.wantServer("put"), `"result":{"resultType":"input_required","inputRequests":{"sure":{}}}`)
+		w.call(2, "put", "a")
+		w.client(callLine(3, "put", "a", `,"inputResponses":{"sure":{}}`))
+		w.wantServer("sure")
+	})
+}
+
+func TestSessionRemembersStepsThatTheLedgerHasLost(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for step, response := range map[string]string{"succeeded": resultDone, "unknown": `"error":{}`} {
+			w.call(1, "put", step[:1])
+			w.respond(w.wantServer("put"), response)
+			w.set(func() { clear(w.effects) })
+			w.call(2, "put", step[:1])
+			w.wantServer()
+			w.wantClient(`"id":1`, step)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,10 +95,21 @@ func (c *claim) isFor(x wire.Effect) bool {
 
 func (c *claim) Deadline() time.Time { return c.request.Deadline.Time() }
 
+// Check also obeys a pause, which the ledger applies only before the claim.
 func (c *claim) Check(ctx context.Context) error {
 	a, err := c.executor.Authority(ctx, c.request)
-	if err == nil && !a.Stands {
+	if err != nil {
+		return err
+	}
+	if !a.Stands {
 		return fmt.Errorf("the call is no longer authorized: %s", a.Reason)
+	}
+	status, err := c.producer.Status(ctx)
+	b := &c.request.Binding
+	for _, p := range status.Pauses {
+		if cmp.Or(p.Operation, b.Operation) == b.Operation && cmp.Or(p.TaskID, b.TaskID) == b.TaskID && cmp.Or(p.Principal, producer) == producer {
+			return errors.New("an operator has paused the guard's writes")
+		}
 	}
 	return err
 }

@@ -36,16 +36,16 @@ var (
 	}
 )
 
-// isInstalled reports whether the node accepts both users, which are installed last.
-func (n Node) isInstalled() bool {
+// checkUsers returns an error unless the node accepts both users, which are installed last.
+func (n Node) checkUsers() error {
 	for _, user := range []events.Principal{executor, producer} {
 		c, err := n.dial(user)
 		if err != nil {
-			return false
+			return fmt.Errorf("connect as %s: %w", user, err)
 		}
 		c.Close()
 	}
-	return true
+	return nil
 }
 
 // install adds the operations, the policies and the users.

@@ -73,7 +73,7 @@ func (l *Ledger) connect(ctx context.Context) (link, error) {
 	}
 	if err == nil && l.link.task == "" {
 		var task events.TaskID
-		if task, err = l.renewTask(ctx, l.link.producer); err == nil {
+		if task, err = l.renewTask(ctx); err == nil {
 			l.link.task = task
 		}
 	}
@@ -146,7 +146,7 @@ func (l *Ledger) Prepare(ctx context.Context, step string, call wire.GuardedCall
 	}
 	switch codeOf(err) {
 	case wire.TaskClosed:
-		err = fmt.Errorf("%w; a restart of the MCP client opens a new task", err)
+		err = fmt.Errorf("%w; a guard looks for the next task only when the MCP client restarts", err)
 	case wire.UnknownRun, wire.RunCancelled, wire.RunFinished:
 		err = fmt.Errorf("%w; the run %q cannot be continued, so the guard needs another --name, under which all steps are new", err, l.run())
 	}

@@ -5,7 +5,8 @@
 //
 //	L1  Guards take turns at the set-up, and each part of it can be repeated after a crash.
 //	L2  The guard's users exist only after the policies that restrict them are in force.
-//	L3  The set-up applies no edit that the owner has not applied, and raises no budget or limit.
+//	L3  The set-up applies no edit that the owner has not applied, and undoes none of the owner's
+//	    restrictions, except for the end of the task.
 //	L4  The node does not inherit a server's credentials from the guard's environment.
 package local
 
@@ -59,8 +60,16 @@ func (n Node) SetUp(ctx context.Context) (*home.Home, error) {
 	if err := n.start(ctx, h); err != nil {
 		return nil, err
 	}
-	if n.isInstalled() {
+	refusal := n.checkUsers()
+	if refusal == nil {
 		return h, nil
+	}
+	var tasks int
+	if err := n.asOperator(func(c *client.Client) (err error) { _, tasks, err = findTask(ctx, c); return err }); err != nil {
+		return nil, err
+	}
+	if tasks > 0 { // the set-up was complete
+		return nil, fmt.Errorf("%w; a guard does not bring back a user that the owner has removed, but can use another --data directory", refusal)
 	}
 	return h, n.install(ctx, h)
 }

@@ -3,7 +3,9 @@ package local
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -21,40 +23,70 @@ const (
 	callsPerHour = 1000                // above which an allowed write needs approval
 )
 
-// renewTask returns a task that the producer can use. A task that has ended gets a successor with its
-// limits and the rest of its budget (invariant L3).
-func (n Node) renewTask(ctx context.Context, asProducer *client.Client) (id events.TaskID, err error) {
+var defaultLimit = events.TaskLimit{Unit: operation.EffectsUnit, Max: callsPerHour, Window: "1h", Over: events.OverApproval}
+
+// taskID returns "guard" for the first task, and "guard.2" and so on for its successors.
+func taskID(number int) events.TaskID {
+	return events.TaskID(strings.TrimSuffix(string(producer)+"."+strconv.Itoa(number), ".1"))
+}
+
+// findTask returns the newest of the guards' tasks and its number, which is 0 if there is none.
+func findTask(ctx context.Context, c *client.Client) (newest wire.Task, number int, err error) {
+	for r := (wire.TaskListRequest{Limit: 500}); ; {
+		page, err := c.TaskList(ctx, r)
+		for _, t := range page.Items {
+			n, _ := strconv.Atoi(strings.TrimPrefix(string(t.TaskID), string(producer)+"."))
+			if n = max(n, 1); t.TaskID == taskID(n) && t.Parent == "" && n > number {
+				newest, number = t, n
+			}
+		}
+		if r.Cursor = events.TaskID(page.Cursor); err != nil || r.Cursor == "" {
+			return newest, number, err
+		}
+	}
+}
+
+// renewTask returns an open task, which it extends or opens if necessary.
+func (n Node) renewTask(ctx context.Context) (id events.TaskID, err error) {
 	unlock, err := n.lock(ctx)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	next := wire.TaskOpenRequest{TaskID: events.TaskID(producer), Holders: []events.Actor{events.ActorOf(home.DefaultTenant, producer)},
-		Budgets: events.Amounts{operation.EffectsUnit: taskCalls}, ExpiresAt: time.Now().Add(taskLife).UTC().Format(time.RFC3339Nano),
-		Limits: []events.TaskLimit{{Unit: operation.EffectsUnit, Max: callsPerHour, Window: "1h", Over: events.OverApproval}}}
-	for number := 2; ; number++ {
-		t, err := asProducer.TaskGet(ctx, wire.TaskGetRequest{TaskID: next.TaskID})
-		switch left := time.Until(t.ExpiresAt.Time()); {
-		case codeOf(err) == wire.UnknownTask:
-			err := n.asOperator(func(c *client.Client) error { _, err := c.TaskOpen(ctx, next); return err })
-			if codeOf(err) != wire.TaskExists {
-				return next.TaskID, err
-			}
-		case err != nil:
-			return "", fmt.Errorf("read the task %s: %w", next.TaskID, err)
-		case t.Closed != nil || left <= 0:
-			next.Budgets[operation.EffectsUnit], next.Timezone, next.Limits = max(0, t.Budgets[operation.EffectsUnit].Available), t.Timezone, nil
-			for _, l := range t.Limits {
-				next.Limits = append(next.Limits, l.TaskLimit)
-			}
-		case left > taskRenewal:
-			return t.TaskID, nil
-		default:
-			return t.TaskID, n.asOperator(func(c *client.Client) error {
-				_, err := c.TaskAmend(ctx, wire.TaskAmendRequest{TaskID: t.TaskID, ExpiresAt: next.ExpiresAt})
-				return err
-			})
+	err = n.asOperator(func(c *client.Client) error {
+		t, number, err := findTask(ctx, c)
+		if err != nil {
+			return err
 		}
-		next.TaskID = events.TaskID(string(producer) + "." + strconv.Itoa(number))
+		expiry, calls := time.Now().Add(taskLife).UTC().Format(time.RFC3339Nano), int64(taskCalls)
+		if left := time.Until(t.ExpiresAt.Time()); t.Closed == nil && left > 0 {
+			if id = t.TaskID; left < taskRenewal {
+				_, err = c.TaskAmend(ctx, wire.TaskAmendRequest{TaskID: id, ExpiresAt: expiry})
+			}
+			return err
+		}
+		if id = taskID(number + 1); number > 0 {
+			if err := n.checkReplaceable(ctx, c, t, id); err != nil {
+				return err
+			}
+			calls = max(0, t.Budgets[operation.EffectsUnit].Available)
+		}
+		_, err = c.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: id, Holders: []events.Actor{events.ActorOf(home.DefaultTenant, producer)},
+			Budgets: events.Amounts{operation.EffectsUnit: calls}, ExpiresAt: expiry, Limits: []events.TaskLimit{defaultLimit}})
+		return err
+	})
+	return id, err
+}
+
+// checkReplaceable refuses to replace a task that the owner has restricted, because a successor would
+// escape its pause, and count its limits from zero (invariant L3).
+func (n Node) checkReplaceable(ctx context.Context, c *client.Client, t wire.Task, next events.TaskID) error {
+	status, err := c.Status(ctx)
+	isPaused := slices.ContainsFunc(status.Pauses, func(p wire.Pause) bool { return p.TaskID == t.TaskID })
+	isLimited := slices.ContainsFunc(t.Limits, func(l wire.LimitStatus) bool { return l.TaskLimit != defaultLimit })
+	if isPaused || isLimited || len(t.Exposure) > 0 || !slices.Contains(t.Holders, events.ActorOf(home.DefaultTenant, producer)) {
+		return fmt.Errorf("the task %s has ended, and its owner had restricted it; to continue, the owner opens the next one, with any limits: %s", t.TaskID,
+			n.command("task open "+string(next)+" --holder guard --budget effects=1000000 --approve-above effects=1000/1h --expires 365d"))
 	}
+	return err
 }

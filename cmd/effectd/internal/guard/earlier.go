@@ -1,0 +1,78 @@
+package guard
+
+import (
+	"errors"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A sentStep is a write that this session has sent. The ledger knows less about it if the node missed
+// the result, or was restored from a backup.
+type sentStep struct {
+	effect   events.EffectID
+	resource string
+	at       events.Instant
+	status   Status
+}
+
+func (w *write) remember(x wire.Effect, s Status) {
+	w.g.mu.Lock()
+	defer w.g.mu.Unlock()
+	w.g.sent[w.step] = sentStep{x.EffectID, x.Resource, x.CreatedAt, s}
+	if s == StatusAccepted {
+		w.g.accepted[sameCallOf(w.payload)] = time.Now()
+	}
+}
+
+// A sameCall is equal for the calls of one tool with the same arguments.
+type sameCall struct {
+	tool      string
+	arguments events.Digest
+}
+
+func sameCallOf(c wire.GuardedCall) sameCall { return sameCall{c.Tool, c.ArgumentsSHA256} }
+
+// repeatsTask reports whether the same call started a task within the last day. The task may still be
+// running, although its effect is settled.
+func (w *write) repeatsTask() bool {
+	w.g.mu.Lock()
+	defer w.g.mu.Unlock()
+	return time.Since(w.g.accepted[sameCallOf(w.payload)]) < 24*time.Hour
+}
+
+// refuseStep answers a call that cannot use its step. It runs under guard.mu.
+func (g *guard) refuseStep(c *call, step string) {
+	prepared := g.prepared
+	answer := func(r reply) { g.locked(func() { g.answer(c, r) }) }
+	g.work.Go(func() {
+		defer time.AfterFunc(max(g.holdTime(), ledgerGrace), func() { answer(replyUnrecorded(errors.New("its ledger does not respond"))) }).Stop()
+		if prepared != nil {
+			<-prepared
+		}
+		answer(g.describeStep(step))
+	})
+}
+
+// describeStep returns the reply to a call that cannot use its step.
+func (g *guard) describeStep(step string) reply {
+	g.mu.Lock()
+	sent, isSent := g.sent[step]
+	g.mu.Unlock()
+	own := wire.Effect{EffectID: sent.effect, Resource: sent.resource, CreatedAt: sent.at, State: wire.StateUnknown}
+	if isSent && sent.status == StatusSucceeded {
+		own.State, own.Outcome = wire.StateSettled, events.OutcomeSucceeded
+		return replyUsedStep(step, own)
+	}
+	switch x, err := g.Ledger.Get(g.ctx, step); {
+	case isSent && x.EffectID != sent.effect:
+		return replyUsedStep(step, own)
+	case codeOf(err) == wire.UnknownEffect:
+		return replyInvalid(errors.New("the call does not match an open call of its step"))
+	case err != nil:
+		return replyUnrecorded(err)
+	default:
+		return replyUsedStep(step, x)
+	}
+}
