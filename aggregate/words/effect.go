@@ -47,6 +47,9 @@ func describeLifecycleState(x *wire.Effect) string {
 		}
 		return "refused: " + string(x.Reason)
 	case wire.StateUnknown:
+		if x.Guarded && x.Advice == wire.AdviceCheckFirst {
+			return "unknown: the tool returned an error"
+		}
 		if x.Unknown != nil {
 			return "unknown: " + string(x.Unknown.Reason)
 		}

@@ -134,12 +134,18 @@ func appendLines(all []TextLine, mark string, texts []string) []TextLine {
 	return all
 }
 
-// Summary returns the short arguments on one line or, if there are none, the first block.
+// Summary returns the short arguments on one line or, if there are none, the first block. Names and
+// paths come before prose, so that they survive truncation.
 func (c *ToolCall) Summary() string {
-	var parts []string
+	var parts, prose []string
 	for _, f := range c.Fields {
-		parts = append(parts, f.Label+" "+f.Value)
+		if strings.Contains(f.Value, " ") {
+			prose = append(prose, f.Label+" "+f.Value)
+		} else {
+			parts = append(parts, f.Label+" "+f.Value)
+		}
 	}
+	parts = append(parts, prose...)
 	if len(parts) > 0 || len(c.Blocks) == 0 {
 		return strings.Join(parts, ", ")
 	}

@@ -63,3 +63,15 @@ func TestDiffHidesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestToolCallSummary(t *testing.T) {
+	for exposed, want := range map[string]string{
+		`{"content":"some words","path":"x"}`: "path x, content some words",
+		`{"script":"cd x\n\tmake"}`:           "script cd x make",
+		`{}`:                                  "",
+	} {
+		if got := NewToolCall(events.Raw(exposed), false).Summary(); got != want {
+			t.Errorf("summary of %s = %q, want %q", exposed, got, want)
+		}
+	}
+}

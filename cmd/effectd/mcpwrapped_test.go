@@ -240,7 +240,7 @@ func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
 	})
 	t.Run("errors", func(t *testing.T) {
 		first := approved(t, "writeNote", `{"step":"bad","text":"error"}`).want(t, wire.AdviceCheckFirst, true, "no such note", "may have changed something")
-		corrected := a.callWrapped(t, "writeNote", `{"step":"corrected","text":"better"}`)
+		corrected := a.callWrapped(t, "writeNote", `{"step":"corrected","text":"better\n\tindented"}`)
 		link := regexp.MustCompile(`http\S+/sign-in/\S+`).FindString(effectd(t, "console", "--as", "approver", "--data", dir).want(t, 0).out)
 		browser, at := followSignInLink(t, link)
 		page, err := browser.Get(at + "/approvals/sign?effect=" + string(corrected.effect.EffectID))
@@ -249,9 +249,9 @@ func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
 		}
 		defer page.Body.Close()
 		html, _ := io.ReadAll(page.Body)
-		toolResult{text: string(html)}.wantText(t, string(first.effect.EffectID), "earlier call of notes_write_note", "Its fields", "</html>")
+		toolResult{text: string(html)}.wantText(t, string(first.effect.EffectID), "earlier call of notes_write_note", "Its fields", "notes/writeNote", "<i>\t</i>indented", "</html>")
 		shown := effectd(t, "approve", string(corrected.effect.EffectID), "--yes", "--data", dir).want(t, 0)
-		toolResult{text: shown.out + shown.err}.wantText(t, string(first.effect.EffectID), "earlier call", "error")
+		toolResult{text: shown.out + shown.err}.wantText(t, string(first.effect.EffectID), "earlier call", "error", "| \tindented")
 
 		a.callWrapped(t, "auto", `{"step":"unapproved","text":"error"}`).want(t, wire.AdviceAskOperator, false, "no such note")
 		approved(t, "priced", `{"step":"priced","text":"error"}`).want(t, wire.AdviceAskOperator, false, "no such note")

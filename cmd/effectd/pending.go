@@ -135,8 +135,9 @@ func (p *page) describeBudget(budget map[events.Unit]wire.BudgetChange) string {
 }
 
 // truncate shortens text to fit a column.
-func truncate(text string) string {
-	const maxRunes = 60
+func truncate(text string) string { return truncateTo(text, 60) }
+
+func truncateTo(text string, maxRunes int) string {
 	if runes := []rune(sanitize(text)); len(runes) > maxRunes {
 		return string(runes[:maxRunes-1]) + "…"
 	}

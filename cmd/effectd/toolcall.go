@@ -17,7 +17,7 @@ func (p *page) summarizeRequest(x *wire.Pending) string {
 	if x.Tool == "" {
 		return truncate(display.Request(x, p.costFields(x)))
 	}
-	return x.Tool + " " + truncate(words.NewToolCall(x.Exposed, x.Guarded).Summary())
+	return x.Tool + " " + truncateTo(words.NewToolCall(x.Exposed, x.Guarded).Summary(), 120) // room for an absolute path
 }
 
 // printRequest shows the exposed fields of a pending effect in full.

@@ -35,7 +35,7 @@ func (v *userRequest) serveGuardedCall(x *wire.Effect, p *signPage) {
 		return
 	}
 	if !isRefresh(v.r) {
-		v.session.setNotice(&notice{Good: newVerdict(wire.PermitApprove, x, nil).IsGood,
+		v.session.setNotice(&notice{Good: newVerdict(wire.PermitApprove, x, nil).IsGood, IsMuted: true,
 			Text: "The call of " + escapeForDisplay(x.Tool) + " in your link no longer awaits your decision. " + describeState(x)})
 	}
 	v.redirect("/approvals")
@@ -69,7 +69,7 @@ func (v *userRequest) returnToInbox(verb wire.Verb, results []actionResult) bool
 	if len(results) == 1 {
 		text = "Previous call, " + escapeForDisplay(worst.Tool) + ": " + worst.Verdict.Words
 	}
-	v.session.setNotice(&notice{Good: worst.Verdict.IsGood, Text: text + "."})
+	v.session.setNotice(&notice{Good: worst.Verdict.IsGood, IsMuted: true, Text: text + "."})
 	v.redirect("/approvals")
 	return true
 }

@@ -90,7 +90,9 @@ func (d *guardedDesk) inspect(name string, shown ...string) {
 		d.b.setViewport(390, true)
 		d.b.saveScreenshot(filepath.Join(dir, "guard-"+name+"-phone.png"), true)
 		d.b.setViewport(1000, false)
-		d.b.saveScreenshot(filepath.Join(dir, "guard-"+name+".png"), true)
+		// The manual's picture must not show a temporary directory.
+		d.b.run(chromedp.Evaluate[chromedp.Void](`document.querySelector(".place code")?.replaceChildren("/home/ann/shop")`))
+		d.b.saveScreenshot(filepath.Join(dir, "guard-"+name+".png"), false)
 	}
 	d.b.checkAccessibility(name)
 	d.b.setViewport(1000, false)
@@ -153,7 +155,13 @@ func (d *guardedDesk) repeatFailedCall() {
 	d.approve("Approve 2 tool calls?")
 	d.files.wantResult("Successfully wrote")
 	d.files.wantResult("Successfully wrote")
-	d.b.waitForText("Nothing awaits your approval")
+
+	d.files.call("write_file", "unwanted", `"path":"unwanted.txt","content":"x"`)
+	d.b.waitForText("unwanted.txt")
+	d.b.click("[data-passkey] a.button")
+	d.b.click(passkeyButton)
+	d.files.wantResult("isError")
+	d.wantText(d.b.waitForText("Nothing awaits your approval"), "filesystem/write_file: denied")
 }
 
 func (d *guardedDesk) approveLate() {

@@ -31,8 +31,9 @@ type page struct {
 
 // A notice is a flash message with the result of an action.
 type notice struct {
-	Good bool
-	Text string
+	Good    bool
+	IsMuted bool // a good notice without color, because it appears above an unrelated call
+	Text    string
 	// link to the next waiting effect, shown after the user approves or denies one
 	Next *nextApprovalLink
 }

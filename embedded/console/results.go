@@ -83,7 +83,7 @@ func approvalVerdict(x *wire.Effect) verdict {
 	case isAwaitingAgent(x):
 		return verdict{"approved", true}
 	case isToolError(x):
-		return verdict{Words: "sent, but the tool returned an error"}
+		return verdict{"sent, but the tool returned an error", true}
 	case x.State == wire.StatePermitted:
 		return verdict{"approved and awaiting admission by the producer", true}
 	case x.HeldBy == wire.HeldByPause:

@@ -70,7 +70,10 @@ function show(page) {
   Idiomorph.morph(document.getElementById("main"), page.getElementById("main"), {
     morphStyle: "outerHTML",
     callbacks: {
-      beforeNodeMorphed: (old) => !old.matches?.(typed),
+      beforeNodeMorphed: (old, fresh) => {
+        if (old.matches?.("input[name=effect]")) old.toggleAttribute("data-denied", "denied" in fresh.dataset); // a warning can arrive later
+        return !old.matches?.(typed);
+      },
       beforeNodeRemoved: (old) => !old.matches?.(kept),
       beforeAttributeUpdated: (name, node) => name !== "open" || node.localName !== "details",
       afterNodeAdded: (node) => {
