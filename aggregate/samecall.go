@@ -58,3 +58,19 @@ func (s *State) toolOf(e *Effect) (name string, isGuarded bool) {
 	}
 	return "", false
 }
+
+// isGuarded reports whether e is a tool call of `effectd guard`.
+func (s *State) isGuarded(e *Effect) bool {
+	op := s.contract(&e.Prepared.Binding)
+	return op != nil && op.Contract.Guarded
+}
+
+// checkUnreviewedCall refuses to let the policy permit a guarded call while the same call is open under
+// another step. The guard then asks a person. Only the writer can decide this for two guards at once.
+func (t *draft) checkUnreviewedCall(e *Effect) *wire.Error {
+	earlier := t.s.openSameCalls(e, t.in.At)
+	if len(earlier) == 0 {
+		return nil
+	}
+	return wire.NewError(wire.DuplicateEffect, "the same call is waiting, running or unknown as the effect "+string(earlier[0])+", so this one needs approval")
+}

@@ -78,6 +78,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 				return err
 			}
 		}
+		var guarded []wire.Effect // shown last, so that their waits overlap
 		for i, o := range offers {
 			// Before log format 4, the ledger accepts a statement that names only the first holder.
 			if lifts := o.statement.Lifts.OrZero(); lifts.DuplicateOf != "" && len(lifts.Holders) == 0 && slices.ContainsFunc(offers[:i], o.sharesKey) {
@@ -90,12 +91,15 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 				return err
 			}
 			x, err := send(l, e.ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
-			x = e.awaitGuard(l, x)
+			if err == nil && x.Guarded && x.State == wire.StatePermitted {
+				guarded = append(guarded, x)
+				continue
+			}
 			if err := e.showEffect(&x, o.explainOutdated(e, l, markOutcomeUnknown(err)), false); err != nil {
 				errs = append(errs, err)
 			}
 		}
-		return e.reportErrors(errs)
+		return e.reportErrors(append(errs, e.showApprovedCalls(l, guarded)...))
 	})
 }
 

@@ -24,7 +24,8 @@ func TestGuardPerformsEachStepOnce(t *testing.T) {
 	a, b := p.start(t, "--allow", "put,fail,slow,job"), p.start(t, "--allow", "*", "--errors-fail", "fail")
 	a.call("put", "one", "1", "Done")
 	for _, s := range []*guardSession{a, b} {
-		s.call("put", "one", "1", "Not performed now", "shop/put at 2", "succeeded")
+		s.call("put", "one", "1", "Not performed now", "shop/put at 2", "That call succeeded")
+		s.call("put", "one", "other", "Not performed now", "other arguments")
 	}
 	p.wantPerformed(t, "1", 1)
 

@@ -26,7 +26,7 @@ func (e *env) setUpGuardLedger(dir string) (invitation string, err error) {
 }
 
 // stateLedgerCommands are the commands that an agent's owner needs from any folder.
-var stateLedgerCommands = []string{"pending", "approve", "deny", "list", "console", "get", "history"}
+var stateLedgerCommands = []string{"pending", "approve", "deny", "list", "console", "get", "history", "doctor"}
 
 // preferStateLedger selects the ledger of `guard` and `wrap`, if no other is named or present.
 func (f *dataDirFlag) preferStateLedger(e *env) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"strings"
 	"time"
@@ -78,16 +79,20 @@ func guardedCallWarnings(x *wire.Pending) (warnings []string) {
 // guardAdmitWait is the time in which a guard admits an approved call if the agent is still waiting.
 const guardAdmitWait = 2 * time.Second
 
-// awaitGuard gives a guard the time to admit the approved call x, and returns its latest view.
-func (e *env) awaitGuard(l *client.Client, x wire.Effect) wire.Effect {
-	if !x.Guarded || x.State != wire.StatePermitted {
-		return x
+// showApprovedCalls gives guards the time to admit the approved calls, and shows their latest state.
+func (e *env) showApprovedCalls(l *client.Client, calls []wire.Effect) (errs []error) {
+	deadline := e.now().Add(guardAdmitWait)
+	for _, x := range calls {
+		left := max(1, deadline.Sub(e.now()).Milliseconds())
+		if latest, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: left}); err == nil {
+			x = latest
+		}
+		// The approval has succeeded, also if the tool has already returned an error.
+		if err := e.showEffect(&x, nil, false); err != nil && !errors.As(err, new(exitStatus)) {
+			errs = append(errs, err)
+		}
 	}
-	latest, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: guardAdmitWait.Milliseconds()})
-	if err != nil { // the approval is recorded in any case
-		return x
-	}
-	return latest
+	return errs
 }
 
 // guardedCallHint returns the next step for a guarded call, or "" if the usual hint applies. Only
@@ -99,6 +104,10 @@ func guardedCallHint(x *wire.Effect) string {
 	switch x.Advice {
 	case wire.AdviceCheckFirst:
 		return "the tool returned an error, and may have changed something; check what happened before the agent repeats the call"
+	case wire.AdviceStop:
+		if x.State == wire.StateRefused {
+			return "the call was not sent, and will not be"
+		}
 	case wire.AdviceRepeat:
 		if x.AdmitError != nil {
 			return "the call has not started; " + admissionRemedy(x.AdmitError) + "; then tell the agent to continue"

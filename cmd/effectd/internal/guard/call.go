@@ -80,7 +80,7 @@ func (g *guard) routeWrite(c *call) {
 	case w == nil && !isSent && !c.continues():
 		g.startWrite(step, payload).join(c)
 	case w == nil || !w.accepts(c, payload):
-		g.refuseStep(c, step)
+		g.refuseStep(c, step, sameCallOf(payload))
 	case w.kept != nil:
 		g.answer(c, *w.kept)
 		if w.kept = nil; w.stage == stageEnded {

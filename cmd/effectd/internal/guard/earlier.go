@@ -43,7 +43,7 @@ func (w *write) repeatsTask() bool {
 }
 
 // refuseStep answers a call that cannot use its step. It runs under guard.mu.
-func (g *guard) refuseStep(c *call, step string) {
+func (g *guard) refuseStep(c *call, step string, wanted sameCall) {
 	prepared := g.prepared
 	answer := func(r reply) { g.locked(func() { g.answer(c, r) }) }
 	g.work.Go(func() {
@@ -51,28 +51,36 @@ func (g *guard) refuseStep(c *call, step string) {
 		if prepared != nil {
 			<-prepared
 		}
-		answer(g.describeStep(step))
+		answer(g.describeStep(step, wanted))
 	})
 }
 
 // describeStep returns the reply to a call that cannot use its step.
-func (g *guard) describeStep(step string) reply {
+func (g *guard) describeStep(step string, wanted sameCall) reply {
+	x, err := g.findStep(step)
+	switch {
+	case codeOf(err) == wire.UnknownEffect:
+		return replyInvalid(errors.New("the call does not match an open call of its step"))
+	case err != nil:
+		return replyUnrecorded(err)
+	}
+	earlier := g.Ledger.CallOf(g.ctx, x)
+	return replyUsedStep(step, x, earlier.Tool != "" && sameCallOf(earlier) != wanted)
+}
+
+// findStep returns the step's effect, as the ledger or this session knows it.
+func (g *guard) findStep(step string) (wire.Effect, error) {
 	g.mu.Lock()
 	sent, isSent := g.sent[step]
 	g.mu.Unlock()
 	own := wire.Effect{EffectID: sent.effect, Resource: sent.resource, CreatedAt: sent.at, State: wire.StateUnknown}
 	if isSent && sent.status == StatusSucceeded {
 		own.State, own.Outcome = wire.StateSettled, events.OutcomeSucceeded
-		return replyUsedStep(step, own)
+		return own, nil
 	}
-	switch x, err := g.Ledger.Get(g.ctx, step); {
-	case isSent && x.EffectID != sent.effect:
-		return replyUsedStep(step, own)
-	case codeOf(err) == wire.UnknownEffect:
-		return replyInvalid(errors.New("the call does not match an open call of its step"))
-	case err != nil:
-		return replyUnrecorded(err)
-	default:
-		return replyUsedStep(step, x)
+	x, err := g.Ledger.Get(g.ctx, step)
+	if isSent && x.EffectID != sent.effect {
+		return own, nil
 	}
+	return x, err
 }

@@ -230,3 +230,5 @@ func (w *world) wantEffect(step string, state wire.State, reported ...Status) {
 		w.Fatalf("the step %s is %s with the reports %v, want %q with %v", step, e.State, e.reported, state, reported)
 	}
 }
+
+func (w *world) CallOf(context.Context, wire.Effect) wire.GuardedCall { return wire.GuardedCall{} }

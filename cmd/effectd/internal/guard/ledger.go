@@ -14,6 +14,8 @@ type Ledger interface {
 	Prepare(ctx context.Context, step string, call wire.GuardedCall, isAllowed bool) (wire.Effect, error)
 	// Get returns the step's effect.
 	Get(ctx context.Context, step string) (wire.Effect, error)
+	// CallOf returns the effect's payload, which is zero if it cannot be read.
+	CallOf(ctx context.Context, x wire.Effect) wire.GuardedCall
 	// Admit admits the effect, and waits until a dispatcher has claimed it.
 	Admit(ctx context.Context, x wire.Effect) (Claim, error)
 	// Withdraw ends an effect that has not been claimed.

@@ -37,7 +37,7 @@ func (w *write) perform(c *call, claim Claim, x wire.Effect) reply {
 	switch {
 	case errors.Is(r.err, errCanceled): // so an open call is a repeat
 		x.State = wire.StateUnknown
-		return replyUsedStep(w.step, x)
+		return replyUsedStep(w.step, x, false)
 	case r.err != nil:
 		return replyUnknown(x, r.err)
 	case status == StatusError:

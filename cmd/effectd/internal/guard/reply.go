@@ -37,7 +37,7 @@ func replyf(format string, args ...any) reply { return reply{text: fmt.Sprintf(f
 const (
 	repeatCall = "repeat this call with the same step and arguments"
 	checkFirst = "Check what happened, and ask the user before you request that action again."
-	mayHaveRun = "effectd: the call may have changed something in spite of this error, so check before you try again."
+	mayHaveRun = "effectd: the call may have changed something in spite of this error, so check first, and give any corrected call its own step."
 )
 
 // replyError adds a warning to the server's error.
@@ -78,8 +78,12 @@ func (w *write) replyWaiting() reply {
 	case stagePreparing:
 		return replyf("This call has not been sent, because effectd's ledger has not responded yet. To continue, %s.", repeatCall)
 	case stageApproval:
-		return replyf("Not performed yet: this call is waiting for approval, which only the user can give. Show the user this:\n%s\nAfter the approval, %s.",
-			w.directions, repeatCall)
+		why := ""
+		if w.g.isListed(w.g.Allow, w.payload.Tool) {
+			why = " The tool is allowed, but this call repeats an unfinished or unknown one, or meets a limit or a policy."
+		}
+		return replyf("Not performed yet: this call is waiting for approval, which only the user can give.%s Show the user this:\n%s\nAfter the approval, %s.",
+			why, w.directions, repeatCall)
 	case stageTurn:
 		if ahead := w.g.running; ahead != nil {
 			return replyf("Not performed yet: this call waits for the step %q, which is still running, and may take up to 10 minutes. To continue, %s.", ahead.step, repeatCall)
@@ -105,7 +109,7 @@ func replyUnsent(step string, x wire.Effect, cause error) reply {
 
 // replyUsedStep is for a call whose step belongs to an earlier call. It suggests a new step only if
 // that call is neither running nor unknown.
-func replyUsedStep(step string, x wire.Effect) reply {
+func replyUsedStep(step string, x wire.Effect, isOtherCall bool) reply {
 	outcome := x.Outcome
 	if x.Completion != nil {
 		outcome = x.Completion.Outcome
@@ -129,6 +133,9 @@ func replyUsedStep(step string, x wire.Effect) reply {
 		fate = "failed. To try again, use a new step."
 	default:
 		fate = "was not performed: " + describeRefusal(x) + ". " + adviseAfterRefusal(x)
+	}
+	if isOtherCall {
+		fate = "had another tool or other arguments, so its outcome is not that of this call. It " + fate
 	}
 	return replyf("Not performed now: this step belongs to an earlier call of %s. That call %s", describeCall(step, x), fate)
 }

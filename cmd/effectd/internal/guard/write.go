@@ -77,11 +77,11 @@ func (g *guard) startWrite(step string, payload wire.GuardedCall) *write {
 		close(prepared)
 		switch {
 		case codeOf(err) == wire.BindingMismatch:
-			w.end(g.describeStep(step))
+			w.end(g.describeStep(step, sameCallOf(payload)))
 		case err != nil:
 			w.end(replyUnrecorded(err))
 		case x.Repeat && !isBeforeAdmission(x):
-			w.end(replyUsedStep(step, x))
+			w.end(replyUsedStep(step, x, false))
 		default:
 			w.end(w.follow(x))
 		}

@@ -56,7 +56,8 @@ func (a Approver) Directions(x wire.Effect) string {
 	case err != nil || info.Console == "":
 		return "Review the effect " + string(x.EffectID) + " in a terminal: " + a.command("pending")
 	case len(info.Passkeys) == 0:
-		return info.Console + console.ApprovalPath(x.EffectID) + "\nThat page needs a passkey. To register one, the user runs: " + a.command("user invite approver")
+		return info.Console + console.ApprovalPath(x.EffectID) + "\nThat page needs a passkey. To register one, the user runs: " + a.command("user invite approver") +
+			"\nThe user can also review the call in their own terminal: " + a.command("pending")
 	}
 	return info.Console + console.ApprovalPath(x.EffectID)
 }

@@ -160,6 +160,22 @@ func (l *Ledger) Get(ctx context.Context, step string) (wire.Effect, error) {
 	})
 }
 
+// CallOf implements guard.Ledger.
+func (l *Ledger) CallOf(ctx context.Context, x wire.Effect) wire.GuardedCall {
+	var prepared struct {
+		Data struct {
+			Payload wire.GuardedCall `json:"payload"`
+		} `json:"data"`
+	}
+	if k, err := l.connect(ctx); err == nil {
+		history, _ := client.Call[wire.HistoryRequest, wire.History](ctx, k.producer, wire.EffectHistory, wire.HistoryRequest{EffectID: x.EffectID})
+		if len(history.Items) > 0 {
+			_ = json.Unmarshal(history.Items[0].Event, &prepared)
+		}
+	}
+	return prepared.Data.Payload
+}
+
 // Withdraw implements guard.Ledger.
 func (l *Ledger) Withdraw(ctx context.Context, x wire.Effect, reason string) (wire.Effect, error) {
 	reason = strings.ToValidUTF8(reason[:min(len(reason), aggregate.MaxReason)], "")
