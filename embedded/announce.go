@@ -7,13 +7,14 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
 // announcer writes node.json, which tells local commands how to reach the node.
 type announcer struct {
-	dir         *dataDirectory
-	connections *connections
+	dir         *site.Directory
+	connections *site.Connections
 	state       func() *aggregate.State
 	hasWriter   func() bool
 	keyring     *keyringKeeper
@@ -33,23 +34,23 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 	d, state := a.dir, a.state()
 	_, _, last.PolicyRevision = state.Policy()
 	last.UsersRevision, last.LimitsRevision = state.AccessRevision(), state.Head().LimitsRevision
-	info := nodefile.Info{NATSURL: a.connections.url, Console: a.consoleURL, LocalURL: a.localConsoleURL,
-		PID: os.Getpid(), LedgerID: string(d.home.LedgerID()), Config: d.opts.Config, Data: d.home.Dir(), Waits: d.needsConfirmation,
-		External: a.connections.isShared(), Standby: !a.hasWriter(),
+	info := nodefile.Info{NATSURL: a.connections.URL, Console: a.consoleURL, LocalURL: a.localConsoleURL,
+		PID: os.Getpid(), LedgerID: string(d.Home.LedgerID()), Config: d.Options.Config, Data: d.Home.Dir(), Waits: d.NeedsConfirmation,
+		External: a.connections.IsShared(), Standby: !a.hasWriter(),
 		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.apiURL, Reload: last}
-	info.Restored, info.KeyWithheld = d.config.IsRestored(), a.keyring.withheldReason()
-	info.TakesRequests, info.Watch = true, d.opts.Watch
+	info.Restored, info.KeyWithheld = d.Config.IsRestored(), a.keyring.withheldReason()
+	info.TakesRequests, info.Watch = true, d.Options.Watch
 	if info.External {
-		s := a.connections.settings
+		s := a.connections.Settings
 		info.TLSCA, info.Creds, info.ClientCert, info.ClientKey, info.JSDomain = s.CA, s.Creds, s.Cert, s.Key, s.Domain
-		info.LedgerKey = a.connections.publicKey
-		if file, err := filepath.Abs(d.opts.NKeyFile); err == nil && file != s.Creds {
+		info.LedgerKey = a.connections.PublicKey
+		if file, err := filepath.Abs(d.Options.NKeyFile); err == nil && file != s.Creds {
 			info.NKeyFile = file
 		}
 	}
-	if a.connections.cert != nil {
-		own := a.connections.cert.current.Load()
+	if a.connections.Cert != nil {
+		own := a.connections.Cert.Current.Load()
 		info.TLSCert, info.TLSName = own.PEM(), own.Name
 	}
-	return d.writeNodeFile(info)
+	return d.WriteNodeFile(info)
 }

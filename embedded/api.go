@@ -24,7 +24,7 @@ func (a apiNode) lookupTokenUser(token events.Digest) (events.User, *wire.Error)
 func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Error {
 	_, refusal := a.lookupTokenUser(token)
 	// Another node may have just issued the token, so catch up with the log and check again.
-	if refusal != nil && a.node.connections.isShared() {
+	if refusal != nil && a.node.connections.IsShared() {
 		if refusal = a.catchUp(ctx); refusal == nil {
 			_, refusal = a.lookupTokenUser(token)
 		}
@@ -40,7 +40,7 @@ func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Er
 // token.
 func (a apiNode) catchUp(ctx context.Context) *wire.Error {
 	n := a.node
-	if !n.connections.isShared() || n.ledger.Distrusted() != "" {
+	if !n.connections.IsShared() || n.ledger.Distrusted() != "" {
 		return nil
 	}
 	last, err := n.store.lastSeq(catchUpTimeout)

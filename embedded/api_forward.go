@@ -32,12 +32,12 @@ const (
 // reply arrives. If there is no leader, forward waits for a takeover.
 func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error) {
 	n := a.node
-	for deadline := time.Now().Add(2 * time.Duration(n.dir.config.FailoverTimeout)); a.isStandby(); {
+	for deadline := time.Now().Add(2 * time.Duration(n.dir.Config.FailoverTimeout)); a.isStandby(); {
 		var err error
 		reply, refusal := n.requests.callHandler(ctx, chain(func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 			var m *nats.Msg
 			if m, err = a.sendToLeader(ctx, token, r); err != nil {
-				return nil, translateForwardError(err, n.connections.ledger.MaxPayload())
+				return nil, translateForwardError(err, n.connections.Ledger.MaxPayload())
 			}
 			return parseForwardedReply(m)
 		}, n.requests.limitInFlight), r)
@@ -76,7 +76,7 @@ func (a apiNode) sendToLeader(ctx context.Context, token events.Digest, r endpoi
 	for name, values := range tracecontext.Headers(tracecontext.Extract(context.Background(), r.Header)) {
 		header[name] = values
 	}
-	return n.connections.ledger.RequestMsgWithContext(ctx, &nats.Msg{Subject: wire.NodeSubject(n.dir.home.LedgerID(), verbAPI), Header: header, Data: r.Body})
+	return n.connections.Ledger.RequestMsgWithContext(ctx, &nats.Msg{Subject: wire.NodeSubject(n.dir.Home.LedgerID(), verbAPI), Header: header, Data: r.Body})
 }
 
 func parseForwardedReply(m *nats.Msg) (any, *wire.Error) {
@@ -93,7 +93,7 @@ func parseForwardedReply(m *nats.Msg) (any, *wire.Error) {
 // serveStandbys serves the requests that standbys forward. Only the leader runs it.
 func (a apiNode) serveStandbys(ctx context.Context) {
 	n := a.node
-	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(n.dir.home.LedgerID(), verbAPI), func(m *nats.Msg) {
+	sub, err := n.connections.Ledger.Subscribe(wire.NodeSubject(n.dir.Home.LedgerID(), verbAPI), func(m *nats.Msg) {
 		if strings.HasPrefix(m.Reply, wire.InboxPrefix) {
 			go a.serveForwarded(context.WithoutCancel(ctx), m)
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/embedded/internal/httpapi"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/web"
 	"github.com/effectd/effectd/embedded/internal/webhook"
 	"github.com/effectd/effectd/events/wire"
@@ -28,15 +29,15 @@ func (n *Node) apiRoutes() map[string]http.Handler {
 
 // checkAPIAddress returns an error if the API's listen address is reachable from other machines
 // without TLS, because tokens would then be sent in plain text.
-func (d *dataDirectory) checkAPIAddress() error {
-	if d.opts.API == "" {
+func checkAPIAddress(d *site.Directory) error {
+	if d.Options.API == "" {
 		return nil
 	}
-	if _, _, err := net.SplitHostPort(d.opts.API); err != nil {
+	if _, _, err := net.SplitHostPort(d.Options.API); err != nil {
 		return fmt.Errorf("invalid address for the HTTP API: %w", err)
 	}
-	if Exposed("http://"+d.opts.API) && d.config.TLS.Cert == "" && !d.config.DeclaresProxy() {
-		return fmt.Errorf("cannot serve the HTTP API on %s: %s", d.opts.API, apiNeedsTLSMessage)
+	if Exposed("http://"+d.Options.API) && d.Config.TLS.Cert == "" && !d.Config.DeclaresProxy() {
+		return fmt.Errorf("cannot serve the HTTP API on %s: %s", d.Options.API, apiNeedsTLSMessage)
 	}
 	return nil
 }
@@ -47,22 +48,22 @@ const apiNeedsTLSMessage = "other machines would be able to reach this address w
 // serveAPI starts the listener that serves only the API and health checks.
 func (n *Node) serveAPI() error {
 	d := n.dir
-	if d.opts.API == "" {
+	if d.Options.API == "" {
 		return nil
 	}
-	c := web.Config{Purpose: "the HTTP API", Listen: d.opts.API, TokenFile: d.home.MetricsTokenFile(), Logger: n.logger}
-	exposed := Exposed("http://" + d.opts.API)
+	c := web.Config{Purpose: "the HTTP API", Listen: d.Options.API, TokenFile: d.Home.MetricsTokenFile(), Logger: n.logger}
+	exposed := Exposed("http://" + d.Options.API)
 	if exposed {
 		if err := n.loadAPICert(); err != nil {
 			return err
 		}
-		c.TLS = cmp.Or(n.connections.cert, n.apiCert).config()
+		c.TLS = cmp.Or(n.connections.Cert, n.apiCert).Config()
 	}
 	s, err := web.Start(c)
 	if err != nil {
 		return err
 	}
-	d.onRelease(s.Stop)
+	d.OnRelease(s.Stop)
 	s.Health(n.unreadyReasons)
 	n.mountAPI(s, exposed && c.TLS == nil)
 	return nil
@@ -72,14 +73,14 @@ func (n *Node) serveAPI() error {
 // node is behind a proxy, it is not an error for the certificate files to be missing, because the
 // `tls` setting is then used only for connections to the external NATS servers.
 func (n *Node) loadAPICert() error {
-	if !n.connections.isShared() {
+	if !n.connections.IsShared() {
 		return nil
 	}
-	cert, err := loadServerCert(n.dir.config.TLS)
+	cert, err := site.LoadServerCert(n.dir.Config.TLS)
 	switch {
 	case err == nil:
 		n.apiCert = cert
-	case !errors.Is(err, fs.ErrNotExist) || !n.dir.config.DeclaresProxy():
+	case !errors.Is(err, fs.ErrNotExist) || !n.dir.Config.DeclaresProxy():
 		return fmt.Errorf("serve the HTTP API: %w", err)
 	}
 	return nil
@@ -89,7 +90,7 @@ func (n *Node) loadAPICert() error {
 // configured, the routes refuse every request. If several listeners serve the API, node.json lists
 // the one that was mounted last.
 func (n *Node) mountAPI(s *web.Server, plainText bool) {
-	refused := plainText && !n.dir.config.DeclaresProxy()
+	refused := plainText && !n.dir.Config.DeclaresProxy()
 	for pattern, h := range n.apiRoutes() {
 		if refused {
 			h = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -106,7 +107,7 @@ func (n *Node) mountAPI(s *web.Server, plainText bool) {
 			"can reach this port",
 			"address", s.URL())
 	}
-	n.announcer.apiURL = cmp.Or(strings.TrimRight(n.dir.config.API.URL, "/"), n.urlWithCertHost(s.URL()))
+	n.announcer.apiURL = cmp.Or(strings.TrimRight(n.dir.Config.API.URL, "/"), n.urlWithCertHost(s.URL()))
 }
 
 // urlWithCertHost returns a listener's URL. If the TLS certificate does not cover the listener's
@@ -116,7 +117,7 @@ func (n *Node) urlWithCertHost(listener string) string {
 	if err != nil || at.Scheme != "https" {
 		return listener
 	}
-	if cert := cmp.Or(n.connections.cert, n.apiCert).current.Load(); cert.Leaf.VerifyHostname(at.Hostname()) != nil {
+	if cert := cmp.Or(n.connections.Cert, n.apiCert).Current.Load(); cert.Leaf.VerifyHostname(at.Hostname()) != nil {
 		at.Host = net.JoinHostPort(cert.Name, at.Port())
 	}
 	return at.String()

@@ -14,7 +14,7 @@ func (n *Node) addApprovalURL(next endpoint.Serve) endpoint.Serve {
 		if v == nil || v.State != wire.StatePrepared {
 			return v
 		}
-		console := n.dir.config.Console.URL // set even if another node serves the console
+		console := n.dir.Config.Console.URL // set even if another node serves the console
 		if served := n.announcer.servedConsoleURL.Load(); served != nil {
 			console = *served
 		}

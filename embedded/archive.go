@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -20,16 +20,10 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// withArchive returns c with the ledger's archive settings added.
-func withArchive(c eventlog.Config, settings home.Config) eventlog.Config {
-	c.Archive, c.Purgeable = archive.NewSegments(settings.Archive.Dir), settings.Archive.Dir != ""
-	return c
-}
-
 func (n *Node) newArchiver() *archiver {
 	d := n.dir
-	return &archiver{home: d.home, config: d.config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, segments: n.store.segments, projection: n.store.projection,
-		problems: &n.monitor.Problems, step: d.opts.step, mark: n.store.Mark, signer: n.checkpoints.currentSigningKey, awaitFeedAndBackup: n.awaitFeedAndBackup, marks: n.marks,
+	return &archiver{home: d.Home, config: d.Config.Archive, logger: n.logger, ledger: n.ledger, log: n.store.log, segments: n.store.segments, projection: n.store.projection,
+		problems: &n.monitor.Problems, step: site.PrivateOf(&d.Options).Step, mark: n.store.Mark, signer: n.checkpoints.currentSigningKey, awaitFeedAndBackup: n.awaitFeedAndBackup, marks: n.marks,
 		awaitPeerBackups: n.awaitPeerBackups, redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) }, requests: make(chan archiveRequest)}
 }
 
@@ -44,7 +38,7 @@ func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) erro
 			return fmt.Errorf("the entries have not been backed up yet: %w", err)
 		}
 	}
-	for began := time.Now(); !n.dir.opts.NoFeed; {
+	for began := time.Now(); !n.dir.Options.NoFeed; {
 		s := n.feed.Status(ctx)
 		switch {
 		case s.Last >= head.Events:
@@ -99,7 +93,7 @@ func (a *archiver) serveRun(ctx context.Context, r endpoint.Request) (any, *wire
 	case a.ledger.Distrusted() != "":
 		return nil, eventlog.Refusal(a.ledger.Distrusted())
 	case a.config.Dir == "":
-		return nil, toArchiveRefusal(checkArchivable(a.config, 0, eventlog.Status{}, events.Archived{}))
+		return nil, toArchiveRefusal(offline.CheckArchivable(a.config, 0, eventlog.Status{}, events.Archived{}))
 	case !a.ledger.IsLeader():
 		return nil, leadership.StandbyError()
 	}
@@ -172,7 +166,7 @@ func (a *archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 		return &wire.Archive{}, wire.NewError(wire.LedgerUnavailable, err.Error())
 	}
 	state := a.ledger.State()
-	s := describeArchive(a.config, state.Format(), stream, state.Head().Archived)
+	s := offline.DescribeArchive(a.config, state.Format(), stream, state.Head().Archived)
 	s.Position = state.Head().Last
 	if err := a.segments.Recheck(state.Head().Archived); err != nil && s.Reason == "" {
 		s.Reason = err.Error()
@@ -186,76 +180,4 @@ func (a *archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 		s.Reason = "the ledger is not trusted: " + reason
 	}
 	return &s, nil
-}
-
-// describeArchive returns the part of an archive's status that can be derived from its files.
-func describeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) wire.Archive {
-	s := wire.Archive{Enabled: c.Dir != "" && stream.Purgeable, Dir: cmp.Or(c.Dir, newest.Dir), KeepMS: time.Duration(c.Keep).Milliseconds(),
-		Archived: newest.Last, FirstSeq: stream.FirstSeq, LastSeq: stream.LastSeq, StreamBytes: int64(stream.Bytes)}
-	var err error
-	s.Segments, s.Bytes, err = archive.Measure(s.Dir, newest)
-	if c.Dir != "" || stream.Purgeable {
-		err = cmp.Or(checkArchivable(c, format, stream, newest), err)
-	}
-	if err != nil {
-		s.Reason = err.Error()
-	}
-	return s
-}
-
-// ArchiveStatus returns the status of the archive of a node that is not running.
-func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error) {
-	n, err := openOffline(opts)
-	if err != nil {
-		return s, err
-	}
-	defer func() { err = errors.Join(err, n.dir.release(ctx)) }()
-	log, err := n.openLog(ctx)
-	if err != nil {
-		return s, err
-	}
-	stream, err := log.Status(ctx)
-	if err != nil {
-		return s, err
-	}
-	last, err := eventlog.Seen(ctx, log, stream.LastSeq)
-	if err != nil {
-		return s, err
-	}
-	var newest events.Archived
-	if stream.Purgeable {
-		if newest, err = log.Archived(ctx); err != nil {
-			return s, err
-		}
-	}
-	format := last.V
-	if !n.connections.isShared() {
-		format = events.NewestLogFormat // the log is upgraded at the next startup
-	}
-	s = describeArchive(n.dir.config.Archive, format, stream, newest)
-	s.Position = events.Position{Seq: last.Seq, Index: len(last.Events) - 1}
-	return s, nil
-}
-
-// checkSegments verifies the segments that are needed to read a log from its beginning.
-func checkSegments(ctx context.Context, log *eventlog.Stream, c home.Config) error {
-	stream, err := log.Status(ctx)
-	if err != nil || stream.FirstSeq <= 1 {
-		return err
-	}
-	newest, err := log.Archived(ctx)
-	if err != nil {
-		return err
-	}
-	dir := cmp.Or(c.Archive.Dir, newest.Dir)
-	err = archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
-		if m.First >= stream.FirstSeq {
-			return nil
-		}
-		return archive.VerifySegment(ctx, dir, m)
-	})
-	if err != nil {
-		return eventlog.ArchiveError(err)
-	}
-	return nil
 }

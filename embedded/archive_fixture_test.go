@@ -239,7 +239,7 @@ var errCrash = errors.New("crash")
 // returned flag is set once the step is reached.
 func (a *archivingFixture) injectCrash(step string) *atomic.Bool {
 	reached := new(atomic.Bool)
-	a.opts.OnStep(func(at string) error {
+	embedded.OnStep(&a.opts, func(at string) error {
 		if at == step || reached.Load() { // keep failing, because a crashed node would not retry
 			reached.Store(true)
 			return errCrash

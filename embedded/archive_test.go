@@ -90,7 +90,7 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 				t.Fatalf("%s: entries were removed: %+v", step, after)
 			}
 			a.readWholeLog()
-			a.opts.OnStep(nil)
+			embedded.OnStep(&a.opts, nil)
 			a.restart()
 			a.checkRepeats()
 			s := a.archiveAll()
@@ -129,7 +129,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 			if _, err := embedded.EnableArchive(t.Context(), a.opts); !errors.Is(err, errCrash) || !reached.Load() {
 				t.Fatalf("%s: EnableArchive = %v, want it interrupted at this step", step, err)
 			}
-			a.opts.OnStep(nil)
+			embedded.OnStep(&a.opts, nil)
 			if a.opts.NATSURL == "" { // both the old and the new store are complete
 				a.start()
 				a.checkRepeats()

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -21,7 +22,6 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wait"
-	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -50,7 +50,7 @@ type archiver struct {
 	projection *projector.Projection
 	problems   *monitor.Problems
 	marks      *markGuard
-	step       stepHook
+	step       site.StepHook
 
 	// mark records the sequence number and digest of a log entry in the anchor file.
 	mark func(ctx context.Context, seq uint64, sha events.Digest) error
@@ -75,17 +75,6 @@ type archiver struct {
 		after uint64
 		time  events.Instant
 	}
-}
-
-// A stepHook is called after each archiving or migration step. Tests return an error from the hook
-// to simulate an interruption at that step. A nil stepHook does nothing.
-type stepHook func(step string) error
-
-func (h stepHook) callAfter(step string, err error) error {
-	if h == nil || err != nil {
-		return err
-	}
-	return h(step)
 }
 
 // An archiveRequest requests one archiving pass. Its `done` channel must be buffered.
@@ -199,7 +188,7 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 		if err = a.ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest}); err == nil {
 			err = archive.RemoveAttempts(a.config.Dir, m)
 		}
-		if err := a.step.callAfter("recorded", err); err != nil {
+		if err := a.step.CallAfter("recorded", err); err != nil {
 			return err
 		}
 		if err := a.purge(ctx, m.Last); err != nil {
@@ -207,54 +196,6 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 		}
 		a.logger.Debug("archived entries", "first", m.First, "last", m.Last, "bytes", m.Bytes())
 	}
-}
-
-// checkArchivable returns an error if archiving is currently not possible. Among other things, it
-// checks that the newest manifest exists, in order to detect an archive directory that has been
-// unmounted or replaced.
-func checkArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
-	switch {
-	case c.Dir == "":
-		return wire.NewError(wire.Unsupported, "no archive is configured on this node; set archive.dir in effectd.yaml, stop "+
-			"all nodes, and run effectd archive enable")
-	case c.IsWithheld():
-		return wire.NewError(wire.Unsupported, "this restored ledger does not write to the original's archive; once the original can no "+
-			"longer run, run effectd ledger confirm-place --take-backup")
-	case format < 3:
-		return aggregate.ArchiveUnsupported()
-	case !stream.Purgeable:
-		return wire.NewError(wire.Unsupported, "archiving has not been enabled for this ledger; stop all nodes and run effectd archive enable")
-	}
-	if objectstore.IsURL(c.Dir) {
-		if newest.Last == 0 {
-			return checkBucket(c.Dir)
-		}
-		return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
-	}
-	info, err := os.Stat(c.Dir)
-	if err == nil && !info.IsDir() {
-		err = fmt.Errorf("%s is not a directory", c.Dir)
-	}
-	if err != nil {
-		next := "mount or create the directory"
-		if newest.Last > 0 {
-			next = "mount the directory, or restore it from a copy"
-		}
-		return fmt.Errorf("the archive directory is unavailable: %w; %s", err, next)
-	}
-	return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
-}
-
-// checkBucket returns an error unless the objects at an s3:// URL can be listed.
-func checkBucket(url string) error {
-	b, err := objectstore.Open(url)
-	if err == nil {
-		_, err = b.List(context.Background(), "", "", 1)
-	}
-	if err != nil {
-		return fmt.Errorf("the archive is unavailable: %w", err)
-	}
-	return nil
 }
 
 // nextSegment returns the manifest of the segment that follows `newest`, or nil if no entries are
@@ -284,7 +225,7 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 	if oldest, err := a.findOldestEntryTime(ctx, newest.Last, head.Seq); err != nil || oldest > due {
 		return nil, err
 	}
-	if err := a.step.callAfter("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
+	if err := a.step.CallAfter("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
 		return nil, err
 	}
 	// Advance the anchor before writing the segment, because recovery considers an anchor outdated
@@ -361,14 +302,14 @@ func (a *archiver) writeSegment(ctx context.Context, head aggregate.Head, newest
 	if err == nil {
 		err = a.checkLastEntry(ctx, w, head)
 	}
-	if err = a.step.callAfter("written", err); err == nil {
-		err = a.step.callAfter("stored", w.Store(ctx))
+	if err = a.step.CallAfter("written", err); err == nil {
+		err = a.step.CallAfter("stored", w.Store(ctx))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write the segment after entry %d: %w", newest.Last, err)
 	}
 	m, err := w.Publish(key, successors)
-	return m, a.step.callAfter("published", err)
+	return m, a.step.CallAfter("published", err)
 }
 
 // fillSegment appends entries to a segment until it reaches sequence `end` or the `wants` callback
@@ -457,11 +398,11 @@ func (a *archiver) purge(ctx context.Context, last uint64) error {
 	if err == nil {
 		err = a.projection.Sync()
 	}
-	if err := a.step.callAfter("anchored", err); err != nil {
+	if err := a.step.CallAfter("anchored", err); err != nil {
 		return err
 	}
 	defer a.redispatch() // the purge may take effect even if its reply is lost
-	return a.step.callAfter("purged", a.log.Purge(ctx, last))
+	return a.step.CallAfter("purged", a.log.Purge(ctx, last))
 }
 
 // maxFirstScrubDelay is the maximum delay before a node's first archive scrub. It also limits the

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -16,7 +17,7 @@ import (
 // If an operator has given up the archive, the next segment no longer needs the earlier ones.
 func (a *archiver) checkOrRepair(ctx context.Context, format int, stream eventlog.Status, newest events.Archived) error {
 	check := func() error {
-		if err := checkArchivable(a.config, format, stream, newest); err != nil {
+		if err := offline.CheckArchivable(a.config, format, stream, newest); err != nil {
 			return err
 		}
 		// A restore leaves archived entries in the stream if their files are missing.
@@ -34,9 +35,9 @@ func (a *archiver) checkOrRepair(ctx context.Context, format int, stream eventlo
 	case !errors.Is(err, os.ErrNotExist) || newest.Last == 0:
 		return err
 	case forgotten == newest.Last:
-		return checkArchivable(a.config, format, stream, events.Archived{})
+		return offline.CheckArchivable(a.config, format, stream, events.Archived{})
 	case forgotten > 0: // the entries before the new chain stay unreadable
-		return checkArchivable(a.config, format, stream, newest)
+		return offline.CheckArchivable(a.config, format, stream, newest)
 	}
 	return adviseIfLost(err)
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tracecontext"
@@ -28,25 +30,25 @@ import (
 
 // assembleNode creates and wires up a node's components without starting them. The components are
 // closed when the data directory d is released.
-func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
-	n := &Node{dir: d, logger: d.opts.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
-	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(newID())}
+func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
+	n := &Node{dir: d, logger: d.Options.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
+	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(site.NewID())}
 	n.monitor = monitor.New(n.healthSnapshot)
-	n.ledger = leadership.NewAuthority(d.opts.clock, newDecisionObserver(d.opts, n.monitor))
+	n.ledger = leadership.NewAuthority(site.PrivateOf(&d.Options).Clock, newDecisionObserver(d.Options, n.monitor))
 	if err := n.connect(ctx); err != nil {
 		return nil, err
 	}
-	results, err := spool.Open(vfs.Default, d.home.SpoolDir(), int64(d.config.SpoolBytes))
+	results, err := spool.Open(vfs.Default, d.Home.SpoolDir(), int64(d.Config.SpoolBytes))
 	if err != nil {
 		return nil, err
 	}
-	d.onRelease(func(context.Context) error { return results.Close() })
-	d.newExecAdapter().EndLeft()
+	d.OnRelease(func(context.Context) error { return results.Close() })
+	newExecAdapter(d).EndLeft()
 
-	bounds, replicas := d.streamLimits(), n.connections.replicas(d.config)
-	denials := intake.NewDenials(ctx, n.js, intakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
+	bounds, replicas := d.StreamLimits(), n.connections.Replicas(d.Config)
+	denials := intake.NewDenials(ctx, n.js, site.IntakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
 	n.keyring = n.newKeyringKeeper()
-	n.payloads = sealed.New(n.js, sealedStoreConfig(bounds, replicas), n.keyring.loadPayloadKey, n.logger)
+	n.payloads = sealed.New(n.js, site.SealedStoreConfig(bounds, replicas), n.keyring.loadPayloadKey, n.logger)
 	if err := n.replaceLostAnchor(ctx); err != nil {
 		return nil, err
 	}
@@ -65,41 +67,41 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 		return nil, err
 	}
 	log, projection := n.store.log, n.store.projection
-	n.capacity = &capacityMonitor{home: d.home, config: d.config, noFeed: d.opts.NoFeed, logger: n.logger, server: n.connections.server,
+	n.capacity = &capacityMonitor{home: d.Home, config: d.Config, noFeed: d.Options.NoFeed, logger: n.logger, server: n.connections.Server,
 		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results, problems: &n.monitor.Problems}
-	n.checkpoints = &checkpointer{home: d.home, config: d.config, logger: n.logger, incarnation: n.self.Incarnation,
+	n.checkpoints = &checkpointer{home: d.Home, config: d.Config, logger: n.logger, incarnation: n.self.Incarnation,
 		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js, keyring: n.keyring}
 	n.checkpoints.open(d, replicas)
 	if distrust == nil {
 		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
-		n.capacity.growLog(ctx, int64(d.config.Limits.LogBytes))
-		if distrust, err = d.checkPlaceAgainstLog(projection.State().Head(), n.connections.isShared()); err != nil {
+		n.capacity.growLog(ctx, int64(d.Config.Limits.LogBytes))
+		if distrust, err = trust.CheckPlaceAgainstLog(d, projection.State().Head(), n.connections.IsShared()); err != nil {
 			return nil, err
 		}
 		if n.isWaiting = wait != nil; n.isWaiting {
 			distrust = wait
 		}
-		if err := d.rememberAnchorDir(); err != nil {
+		if err := d.RememberAnchorDir(); err != nil {
 			return nil, err
 		}
 	}
-	n.incarnation = &incarnation{self: n.self, home: d.home, config: d.config, log: log, describe: n.connections.describeStore, ledger: n.ledger, marks: n.marks}
-	n.queue = &requestQueue{dir: d.home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
+	n.incarnation = &incarnation{self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks}
+	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring}
 	n.rules = n.newRuleSyncer()
-	n.secret = newSecretReader(d.opts.Config, d.config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
+	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
-	n.held = &holdReasonAnnotator{dispatcher: n.sending.effects, state: n.newestState, hasWriter: n.ledger.HasWriter, conn: n.connections.ledger,
-		subject: wire.NodeSubject(d.home.LedgerID(), verbHeldEffects), logger: n.logger}
-	if n.connections.isShared() {
-		n.peers = &peerHealth{conn: n.connections.ledger, subject: wire.NodeSubject(d.home.LedgerID(), verbHealth),
-			self: n.self.Incarnation, own: n.buildReport, now: n.ledger.Instant, sightings: loadSightings(d.home.Dir()),
+	n.held = &holdReasonAnnotator{dispatcher: n.sending.effects, state: n.newestState, hasWriter: n.ledger.HasWriter, conn: n.connections.Ledger,
+		subject: wire.NodeSubject(d.Home.LedgerID(), verbHeldEffects), logger: n.logger}
+	if n.connections.IsShared() {
+		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
+			self: n.self.Incarnation, own: n.buildReport, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
 			reports: map[events.Incarnation]nodeReport{}}
 	}
 	n.member = n.newMember(ctx, distrust)
-	if err = errors.Join(d.home.RememberConfigDir(d.opts.Watch), n.rules.AuthorizeUnchanged()); err != nil {
+	if err = errors.Join(d.Home.RememberConfigDir(d.Options.Watch), n.rules.AuthorizeUnchanged()); err != nil {
 		return nil, err
 	}
 	traces := &feed.Traces{Asked: n.effectTraceparent}
@@ -107,9 +109,9 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 		return nil, err
 	}
 	commands := ledger.NewEndpoints(n.ledger, projection, n.sending.reconciler, n.payloads, n.self)
-	queue := intakeConfig(bounds, replicas)
-	if !n.connections.isShared() {
-		queue.Listener = n.connections.replies
+	queue := site.IntakeConfig(bounds, replicas)
+	if !n.connections.IsShared() {
+		queue.Listener = n.connections.Replies
 	}
 	n.queue.intake = intake.New(ctx, n.js, queue, commands, denials, n.logger)
 	n.queue.indexRestoredRequests()
@@ -120,7 +122,7 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 	// Commands normally wait for a takeover to finish. A node that has just stepped down is not
 	// about to take over, so it refuses commands immediately instead.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
-	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: d.opts.tracer(),
+	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: tracer(d.Options),
 		denials: denials.Noting, replied: newReplyObserver(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
 	n.archiver = n.newArchiver()
@@ -133,62 +135,62 @@ func assembleNode(ctx context.Context, d *dataDirectory) (*Node, error) {
 // the leader.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
-	if err = errors.Join(d.checkLocation(), d.checkAPIAddress()); err != nil {
+	if err = errors.Join(trust.CheckLocation(d), checkAPIAddress(d)); err != nil {
 		return err
 	}
-	if pathExists(d.home.MigrationFile()) {
-		return fmt.Errorf("%s: %w; run that command again", d.home.Dir(), ErrMigrating)
+	if site.PathExists(d.Home.MigrationFile()) {
+		return fmt.Errorf("%s: %w; run that command again", d.Home.Dir(), ErrMigrating)
 	}
-	if n.connections, err = connect(ctx, d.opts, d.home, d.config); err != nil {
+	if n.connections, err = site.Connect(ctx, d.Options, d.Home, d.Config); err != nil {
 		return err
 	}
-	d.onRelease(n.connections.close)
-	if err = n.connections.checkMaxPayload(minMaxPayload); err != nil {
+	d.OnRelease(n.connections.Close)
+	if err = n.connections.CheckMaxPayload(site.MinMaxPayload); err != nil {
 		return err
 	}
-	if err = n.connections.checkMaxPayload(natsserver.MaxPayload); err != nil {
+	if err = n.connections.CheckMaxPayload(natsserver.MaxPayload); err != nil {
 		n.logger.Warn("the NATS server's max_payload is too small for a ledger with many users", "error", err)
 	}
-	if n.js, err = n.connections.jetStream(); err != nil || !n.connections.isShared() {
+	if n.js, err = n.connections.JetStream(); err != nil || !n.connections.IsShared() {
 		return err
 	}
-	found, err := leadership.HasLeader(ctx, leadership.NATS(n.connections.ledger), n.identity(), n.timers())
+	found, err := leadership.HasLeader(ctx, leadership.NATS(n.connections.Ledger), n.identity(), n.timers())
 	if err != nil || !found {
 		return err
 	}
-	return d.discardLossConfirmation()
+	return trust.DiscardLossConfirmation(d)
 }
 
 func (n *Node) identity() leadership.Identity {
-	return leadership.Identity{LedgerID: n.dir.home.LedgerID(), Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program}
+	return leadership.Identity{LedgerID: n.dir.Home.LedgerID(), Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program}
 }
 
 func (n *Node) timers() leadership.Timers {
-	return leadership.Timers{LeaderTimeout: time.Duration(n.dir.config.FailoverTimeout)}
+	return leadership.Timers{LeaderTimeout: time.Duration(n.dir.Config.FailoverTimeout)}
 }
 
 func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
 	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store, &n.monitor.Appends}, Projection: n.store.projection,
-		Writer: ledger.Config{Read: n.dir.opts.clock, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
+		Writer: ledger.Config{Read: site.PrivateOf(&n.dir.Options).Clock, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
 		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending,
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
-		FlushRequests: n.connections.replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}
-	if n.connections.isShared() {
-		cfg.Peers, cfg.LacksKeys = leadership.NATS(n.connections.ledger), n.lacksKeys
+		FlushRequests: n.connections.Replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}
+	if n.connections.IsShared() {
+		cfg.Peers, cfg.LacksKeys = leadership.NATS(n.connections.Ledger), n.lacksKeys
 	}
 	return leadership.New(ctx, cfg, n.ledger, distrust)
 }
 
 func (n *Node) newRuleSyncer() *rulesync.Syncer {
 	d := n.dir
-	cfg := rulesync.Config{Home: d.home, Settings: d.config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
-		JetStream: n.js, Replicas: n.connections.replicas(d.config), Secret: newSecretReader(d.opts.Config, d.config, isNeverRenewed, n.logger), Logger: n.logger,
-		ReloadTLS:        func() error { return n.connections.cert.load(d.config.TLS) },
+	cfg := rulesync.Config{Home: d.Home, Settings: d.Config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
+		JetStream: n.js, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d.Options.Config, d.Config, isNeverRenewed, n.logger), Logger: n.logger,
+		ReloadTLS:        func() error { return n.connections.Cert.Load(d.Config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile,
-		ReportProblem: n.reportConfigProblem, Watch: d.opts.Watch, KeepRules: d.opts.KeepRules}
+		ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules}
 	cfg.RestartServers = func(operations []events.OperationName) { n.sending.tools.Restart(operations) }
-	if !n.connections.isShared() {
-		cfg.Server = n.connections.server
+	if !n.connections.IsShared() {
+		cfg.Server = n.connections.Server
 	}
 	return rulesync.New(cfg)
 }
@@ -197,7 +199,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	reads := n.queries.Serve()
 	reads[wire.EffectChanges] = n.markIncompleteIfUntrusted(reads[wire.EffectChanges])
 	reads[wire.DenialsRead] = n.withProjectionCatchUp(n.queue.listDenials)
-	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.config.DisplayUnits())
+	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.Config.DisplayUnits())
 	reads[wire.LedgerUsage] = n.withProjectionCatchUp(n.capacity.serveUsage)
 	proofs := map[wire.Verb]endpoint.Serve{
 		wire.ProofInclusion:   n.checkpoints.newInclusionProofHandler(n.queries),
@@ -213,7 +215,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 			handlers[verb] = chain(serve, n.held.annotate, n.addApprovalURL, reader.OpenResults)
 		}
 	}
-	reads[wire.LedgerStatus] = withDeclaredUnits(n.withFindings(reads[wire.LedgerStatus]), n.dir.config.DisplayUnits())
+	reads[wire.LedgerStatus] = withDeclaredUnits(n.withFindings(reads[wire.LedgerStatus]), n.dir.Config.DisplayUnits())
 	reads[wire.EffectResponse] = serveResponse
 	reads[wire.LogRead] = n.newLogServer().serve
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}

@@ -3,29 +3,19 @@ package embedded
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
-)
-
-// Names of the files in a backup directory.
-const (
-	backupLogFile      = backupstore.LogFile
-	backupPayloadsFile = backupstore.PayloadsFile
-	backupRequestsFile = backupstore.RequestsFile
 )
 
 // backupScrubInterval is how often the files of a backup are checked even if they seem unmodified.
@@ -116,7 +106,7 @@ func (b *backup) write(ctx context.Context) error {
 	if time.Since(b.scrubbed) >= backupScrubInterval {
 		b.logStamp, b.payloadStamp, b.requestStamp, b.scrubbed = fileStamp{}, fileStamp{}, fileStamp{}, time.Now()
 	}
-	log := filepath.Join(b.dir, backupLogFile)
+	log := filepath.Join(b.dir, site.BackupLogFile)
 	// Check the log file first, because the directory may contain another ledger's backup.
 	if !b.logStamp.matches(log) {
 		if err := b.checkLogFile(ctx, log); err != nil {
@@ -162,7 +152,7 @@ func (b *backup) appendLog(ctx context.Context, path string) error {
 // appendPayloads appends the payloads that were added since the last call, without unsealing them.
 // A payload that is shredded later stays in the backup.
 func (b *backup) appendPayloads(ctx context.Context) error {
-	file := filepath.Join(b.dir, backupPayloadsFile)
+	file := filepath.Join(b.dir, site.BackupPayloadsFile)
 	if !b.payloadStamp.matches(file) || b.payloadStamp.info.Size() != b.payloadEnd {
 		b.payloadStamp = fileStamp{}
 		stream, err := b.js.Stream(ctx, wire.PayloadStream)
@@ -178,7 +168,7 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 		b.payloadStamp = newFileStamp(file)
 	}
 	for newest := events.InstantOf(time.Now()); ; {
-		fresh, err := readStreamMessages(ctx, b.js, wire.PayloadStream, b.payloadSeq+1)
+		fresh, err := site.ReadStreamMessages(ctx, b.js, wire.PayloadStream, b.payloadSeq+1)
 		if err != nil || len(fresh) == 0 {
 			return err
 		}
@@ -201,7 +191,7 @@ func (b *backup) saveRequests(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	now, file := stream.CachedInfo().State, filepath.Join(b.dir, backupRequestsFile)
+	now, file := stream.CachedInfo().State, filepath.Join(b.dir, site.BackupRequestsFile)
 	if now.LastSeq == b.queueLastSeq && now.Msgs == b.queueLength && b.requestStamp.matches(file) {
 		return nil
 	}
@@ -214,76 +204,3 @@ func (b *backup) saveRequests(ctx context.Context) error {
 	}
 	return err
 }
-
-// maxBatchBytes limits the total size of the messages that are read from a stream and written to
-// the backup in one batch.
-const maxBatchBytes = 16 << 20
-
-// readStreamMessages returns a batch of a stream's messages, starting at the given sequence number.
-// The request stream is always read in full.
-func readStreamMessages(ctx context.Context, js jetstream.JetStream, name string, from uint64) (all []archive.Message, err error) {
-	stream, err := js.Stream(ctx, name)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil, nil // the ledger predates this stream
-	}
-	for size := 0; err == nil && (size < maxBatchBytes || name == wire.RequestStream); {
-		var m *jetstream.RawStreamMsg
-		if m, err = stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(">")); err == nil {
-			all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})
-			from, size = m.Sequence+1, size+len(m.Data)
-		}
-	}
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		err = nil
-	}
-	return all, err
-}
-
-// restorePayloadStream restores the payloads from the backup, if their stream was missing or has
-// been rolled back.
-func (rec *recovery) restorePayloadStream(ctx context.Context, js jetstream.JetStream) error {
-	if rec.backupDir == "" {
-		return nil
-	}
-	store, err := backupstore.Open(rec.backupDir)
-	if err != nil {
-		return err
-	}
-	n, err := restorePayloads(ctx, store, js)
-	if err != nil {
-		return fmt.Errorf("recover %s: %w", wire.PayloadStream, err)
-	}
-	if n > 0 { // the stream is no longer empty
-		rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == wire.PayloadStream })
-	}
-	return nil
-}
-
-// restorePayloads publishes the backup's payloads that are newer than anything in the stream. An
-// older payload that the stream lacks has been shredded.
-func restorePayloads(ctx context.Context, store backupstore.Store, js jetstream.JetStream) (n int, err error) {
-	stream, err := js.Stream(ctx, wire.PayloadStream)
-	if errors.Is(err, jetstream.ErrStreamNotFound) { // the ledger predates protected payloads
-		return 0, nil
-	} else if err != nil {
-		return 0, err
-	}
-	had := stream.CachedInfo().State
-	err = store.Payloads(ctx, func(m archive.Message) error {
-		if had.LastSeq > 0 && (m.Seq <= had.LastSeq || !m.Time.Time().After(had.LastTime)) {
-			return nil
-		}
-		_, err := js.PublishMsg(ctx, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
-		var refused *jetstream.APIError
-		if errors.As(err, &refused) && refused.ErrorCode == errCodeSubjectExists {
-			// This is a second copy of a payload that was shredded and later sealed again.
-			return nil
-		}
-		n++
-		return err
-	})
-	return n, err
-}
-
-// errCodeSubjectExists is the server's error code for a subject that already has a message.
-const errCodeSubjectExists = 10077

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -153,7 +154,7 @@ func (o *objectBackup) PayloadSubjects(ctx context.Context, use func(subject str
 }
 
 func (o *objectBackup) Payloads(ctx context.Context, from uint64) ([]archive.Message, error) {
-	return readStreamMessages(ctx, o.backup.js, wire.PayloadStream, from)
+	return site.ReadStreamMessages(ctx, o.backup.js, wire.PayloadStream, from)
 }
 
 func (o *objectBackup) Unfinished(subjects map[string]bool) (map[string]bool, error) {

@@ -51,7 +51,7 @@ func startLedgerWithBuckets(t *testing.T) (a *archivingFixture, backup, segments
 func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
-	a.opts.SetFinalBackupTimeout(waitTimeout)
+	embedded.SetFinalBackupTimeout(&a.opts, waitTimeout)
 	for _, step := range []string{"stored", "published", "recorded"} {
 		reached := a.injectCrash(step)
 		a.restart()
@@ -59,7 +59,7 @@ func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 		if _, err := a.tryArchive(); err == nil || !reached.Load() {
 			t.Fatalf("%s: archiving returned %v, want the injected failure", step, err)
 		}
-		a.opts.OnStep(nil)
+		embedded.OnStep(&a.opts, nil)
 		a.restart()
 		a.sendCharges(1)
 		s, size := a.archiveAll(), 0

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog/beside"
@@ -32,7 +33,7 @@ func (q *queueCopy) read(ctx context.Context, js jetstream.JetStream) ([]archive
 	if len(all) > 0 {
 		from = all[len(all)-1].Seq + 1
 	}
-	fresh, err := readStreamMessages(ctx, js, wire.RequestStream, from)
+	fresh, err := site.ReadStreamMessages(ctx, js, wire.RequestStream, from)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +42,7 @@ func (q *queueCopy) read(ctx context.Context, js jetstream.JetStream) ([]archive
 	for _, m := range all {
 		size += len(m.Data)
 	}
-	if size <= maxBatchBytes { // a larger queue is read again, rather than kept in memory
+	if size <= site.MaxBatchBytes { // a larger queue is read again, rather than kept in memory
 		q.requests = slices.Clone(all)
 	}
 	return all, nil

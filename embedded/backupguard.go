@@ -8,16 +8,17 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
 // backupFiles lists the files of a backup directory. The log is last, so that an interrupted
 // [backup.setAside] is repeated.
-var backupFiles = []string{backupRequestsFile, backupPayloadsFile, backupLogFile}
+var backupFiles = []string{site.BackupRequestsFile, site.BackupPayloadsFile, site.BackupLogFile}
 
 func hasBackupFiles(dir string) bool {
-	return slices.ContainsFunc(backupFiles, func(name string) bool { return pathExists(filepath.Join(dir, name)) })
+	return slices.ContainsFunc(backupFiles, func(name string) bool { return site.PathExists(filepath.Join(dir, name)) })
 }
 
 // awaitNextWrite blocks until the next write is due. It returns false if ctx is canceled first.
@@ -54,7 +55,7 @@ func (b *backup) writeGuarded(ctx context.Context) error {
 // that can be restored or searched.
 func (b *backup) setAside() error {
 	kept := filepath.Join(b.dir, "before-"+b.guard.store.ledger.State().Head().Generation().Time().UTC().Format("20060102T150405.000Z"))
-	for pathExists(filepath.Join(kept, backupLogFile)) {
+	for site.PathExists(filepath.Join(kept, site.BackupLogFile)) {
 		kept += "+"
 	}
 	b.logger.Warn("starting a new backup, because the previous one contains entries whose loss an operator has accepted", "previous", kept)
@@ -67,7 +68,7 @@ func (b *backup) setAside() error {
 		}
 		// An empty queue takes the place of the old one at once, so that the directory never looks
 		// like an unused mount point.
-		if name == backupRequestsFile {
+		if name == site.BackupRequestsFile {
 			if err := atomicfile.Write(filepath.Join(b.dir, name), nil, 0o600); err != nil {
 				return err
 			}

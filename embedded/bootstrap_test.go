@@ -175,7 +175,7 @@ func TestNodesCreateOneLedger(t *testing.T) {
 			l := newUnbornLedger(t, s, []home.RootKeys{testRootKeys, {}}[steps%2])
 			if lost, left := l.newNode(), steps; steps > 0 {
 				killed := errors.New("killed")
-				lost.opts.OnStep(func(step string) error {
+				embedded.OnStep(&lost.opts, func(step string) error {
 					if step == "look for an earlier ledger" {
 						return nil // nothing has been written yet
 					}
@@ -302,7 +302,7 @@ func TestOneLedgerClaimsBackupLocation(t *testing.T) {
 
 	// The second node creates its ledger after the first one has found the location empty.
 	bucket.Inject(nil)
-	nodes[0].opts.OnStep(func(string) error { return bootstrapOnce(t.Context(), nodes[1].opts, true) })
+	embedded.OnStep(&nodes[0].opts, func(string) error { return bootstrapOnce(t.Context(), nodes[1].opts, true) })
 	if err := bootstrapOnce(t.Context(), nodes[0].opts, true); err == nil || !strings.Contains(err.Error(), "has been claimed by ledger") {
 		t.Errorf("error = %v, want the other node's claim", err)
 	}

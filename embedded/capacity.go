@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
@@ -22,6 +21,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -124,7 +124,7 @@ func (c *capacityMonitor) growLog(ctx context.Context, bytes int64) {
 	if !c.home.HoldsSettings(c.config) {
 		return
 	}
-	how := storeCompression(c.config.Compression)
+	how := site.StoreCompression(c.config.Compression)
 	changed, err := c.log.Compress(ctx, how)
 	if own := c.server; changed && own != nil {
 		err = own.Compress(wire.LogStream, how == jetstream.S2Compression)
@@ -136,24 +136,8 @@ func (c *capacityMonitor) growLog(ctx context.Context, bytes int64) {
 	}
 }
 
-// storeCompression converts the compression setting to its JetStream value.
-func storeCompression(setting string) jetstream.StoreCompression {
-	if setting == home.CompressionS2 {
-		return jetstream.S2Compression
-	}
-	return jetstream.NoCompression
-}
-
 // freeDisk returns the free disk space in bytes, or [math.MaxInt64] if it cannot be determined.
-func (c *capacityMonitor) freeDisk() int64 { return freeDiskSpace(c.home.Dir()) }
-
-func freeDiskSpace(dir string) int64 {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(dir, &disk); err != nil {
-		return math.MaxInt64
-	}
-	return int64(disk.Bavail) * int64(disk.Bsize) //nolint:unconvert // Bsize has 32 bits on macOS
-}
+func (c *capacityMonitor) freeDisk() int64 { return site.FreeDiskSpace(c.home.Dir()) }
 
 // isWritable reports whether a test write succeeds. A failed disk can report free space and still
 // reject writes.

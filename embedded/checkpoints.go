@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
@@ -79,12 +80,12 @@ type checkpointer struct {
 
 // open opens the Merkle tree and loads the signing key. If either step fails, the node keeps
 // running but does not sign heads.
-func (c *checkpointer) open(d *dataDirectory, replicas int) {
+func (c *checkpointer) open(d *site.Directory, replicas int) {
 	c.wanted, c.signed, c.stream = make(chan struct{}, 1), make(chan struct{}), heads.NewStream(c.js, replicas)
 	c.keysReloaded = make(chan struct{}, 1)
 	var err error
 	if c.tree, err = tree.Open(c.home.TreeDir(), projector.Options{Logger: c.logger}); err == nil {
-		d.onRelease(func(context.Context) error { return c.tree.Close() })
+		d.OnRelease(func(context.Context) error { return c.tree.Close() })
 		c.openSigner = func() (*heads.Signer, error) { return openSigner(d) }
 		var signer *heads.Signer
 		signer, err = c.openSigner()
@@ -99,21 +100,21 @@ func (c *checkpointer) open(d *dataDirectory, replicas int) {
 
 // openSigner returns a signer that uses the ledger's head-signing key. The key is generated at the
 // first startup of the node on which `effectd init` was run.
-func openSigner(n *dataDirectory) (*heads.Signer, error) {
-	dir := n.opts.anchorDir(n.home)
+func openSigner(n *site.Directory) (*heads.Signer, error) {
+	dir := site.AnchorDir(n.Options, n.Home)
 	if err := deleteStaleHead(n, dir); err != nil {
 		return nil, err
 	}
-	key, err := n.home.HeadKey()
+	key, err := n.Home.HeadKey()
 	if errors.Is(err, os.ErrNotExist) {
 		switch last, lost := anchor.LoadHead(vfs.Default, dir); {
-		case n.home.Joined():
-			return nil, fmt.Errorf("the signing key is missing; copy %s from the node where you ran effectd init, or give every node the root key", n.home.HeadKeyFile())
+		case n.Home.Joined():
+			return nil, fmt.Errorf("the signing key is missing; copy %s from the node where you ran effectd init, or give every node the root key", n.Home.HeadKeyFile())
 		case last != "" || lost != nil:
-			return nil, fmt.Errorf("the key that signed earlier heads is missing; restore %s from a backup", n.home.HeadKeyFile())
+			return nil, fmt.Errorf("the key that signed earlier heads is missing; restore %s from a backup", n.Home.HeadKeyFile())
 		}
-		if err = n.home.MakeHeadKey(); err == nil {
-			key, err = n.home.HeadKey()
+		if err = n.Home.MakeHeadKey(); err == nil {
+			key, err = n.Home.HeadKey()
 		}
 	}
 	if err != nil {
@@ -125,8 +126,8 @@ func openSigner(n *dataDirectory) (*heads.Signer, error) {
 // deleteStaleHead deletes the last signed head if the ledger has been given a new signing key. That
 // head was signed with the previous key, and may cover entries that have been lost. The deletion is
 // repeated at every startup until the new key has been recorded in the log.
-func deleteStaleHead(n *dataDirectory, dir string) error {
-	_, current, _, err := n.home.Place(n.config)
+func deleteStaleHead(n *site.Directory, dir string) error {
+	_, current, _, err := n.Home.Place(n.Config)
 	if err != nil || current.Confirmed == nil || current.Confirmed.HeadKey == "" {
 		return err
 	}

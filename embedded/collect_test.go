@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -50,7 +51,7 @@ func TestFullLedgerCollectsRecords(t *testing.T) {
 	s := newService(t)
 	r := newFixture(t, s, shortRetentionEdit...)
 	r.writeFile("effectd.yaml", "limits: {effect_records: 8}\n")
-	skip := r.opts.UseSkippingClock()
+	skip := embedded.UseSkippingClock(&r.opts)
 	r.start()
 	r.openTask("shop", 1_000_000)
 	kept := r.submit("kept", "1") // this effect belongs to a task that stays open

@@ -98,11 +98,11 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 		return err
 	}
 	names := []string{strings.ToLower(at.Hostname())}
-	if n.connections.cert != nil {
-		names = append(names, strings.ToLower(n.connections.cert.current.Load().Name))
+	if n.connections.Cert != nil {
+		names = append(names, strings.ToLower(n.connections.Cert.Current.Load().Name))
 	}
-	config := console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.config.Console.URL,
-		Units: n.dir.config.DisplayUnits(), Logger: n.logger, SessionFile: filepath.Join(n.dir.home.Dir(), "sessions.json")}
+	config := console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.Config.Console.URL,
+		Units: n.dir.Config.DisplayUnits(), Logger: n.logger, SessionFile: filepath.Join(n.dir.Home.Dir(), "sessions.json")}
 	if err := n.configureSSO(&config); err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 		at.Host = net.JoinHostPort(name, at.Port())
 	}
 	n.announcer.localConsoleURL = at.String()
-	n.announcer.consoleURL = cmp.Or(n.dir.config.Console.URL, n.announcer.localConsoleURL)
+	n.announcer.consoleURL = cmp.Or(n.dir.Config.Console.URL, n.announcer.localConsoleURL)
 	n.announcer.servedConsoleURL.Store(&n.announcer.consoleURL)
 	if left := usersWithForeignPasskeys(n.store.projection.State(), n.announcer.consoleURL); len(left) > 0 {
 		n.logger.Warn("some users cannot sign with their passkeys, because the passkeys were registered at a different "+
@@ -132,12 +132,12 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 
 // configureSSO adds the settings for single sign-on to c, if it is enabled.
 func (n *Node) configureSSO(c *console.Config) error {
-	h, oidc := n.dir.home, n.dir.config.Console.OIDC
+	h, oidc := n.dir.Home, n.dir.Config.Console.OIDC
 	if oidc.Issuer == "" {
 		return nil
 	}
 	c.Provider = sso.New(oidc, func() string {
-		if named, err := n.dir.config.Secret(h.SecretsDir(), oidc.ClientSecret); err == nil {
+		if named, err := n.dir.Config.Secret(h.SecretsDir(), oidc.ClientSecret); err == nil {
 			return named
 		}
 		return oidc.ClientSecret

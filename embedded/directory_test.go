@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
@@ -18,8 +19,8 @@ func TestReleaseRunsAllClosersAndUnlocksDirectory(t *testing.T) {
 	if _, err := Init(t.Context(), InitOptions{Data: data}); err != nil {
 		t.Fatal(err)
 	}
-	opts := Options{Data: data}.withDefaults()
-	d, err := openDirectory(opts)
+	opts := site.WithDefaults(Options{Data: data})
+	d, err := site.OpenDirectory(opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,15 +30,15 @@ func TestReleaseRunsAllClosersAndUnlocksDirectory(t *testing.T) {
 	broken := errors.New("close failed")
 	var closed []int
 	for i := range 3 {
-		d.onRelease(func(context.Context) error {
+		d.OnRelease(func(context.Context) error {
 			closed = append(closed, i)
-			if _, err := openDirectory(opts); err == nil {
+			if _, err := site.OpenDirectory(opts); err == nil {
 				t.Error("the directory was unlocked before all closers ran")
 			}
 			return broken
 		})
 	}
-	if err := d.release(t.Context()); !errors.Is(err, broken) {
+	if err := d.Release(t.Context()); !errors.Is(err, broken) {
 		t.Errorf("release did not return the closer's error: %v", err)
 	}
 	if !slices.Equal(closed, []int{2, 1, 0}) {
@@ -46,11 +47,11 @@ func TestReleaseRunsAllClosersAndUnlocksDirectory(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(data, nodefile.Name)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("node.json: %v", err)
 	}
-	again, err := openDirectory(opts)
+	again, err := site.OpenDirectory(opts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := again.release(t.Context()); err != nil {
+	if err := again.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

@@ -9,43 +9,44 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/embedded/internal/site"
 )
 
 // OnStep registers f to be called after each step of archiving, migration or creation. If f returns an error,
 // the operation stops.
-func (o *Options) OnStep(f func(step string) error) { o.step = f }
+func OnStep(o *Options, f func(step string) error) { site.PrivateOf(o).Step = f }
 
 // UseSkippingClock gives the ledger a clock that `skip` advances, as if the machine had slept.
 // It takes effect at the next start. Sends and queries still time out by the real clock.
-func (o *Options) UseSkippingClock() (skip func(time.Duration)) {
+func UseSkippingClock(o *Options) (skip func(time.Duration)) {
 	var skipped atomic.Int64
-	o.clock = func() ledger.Reading {
-		r, d := now(), time.Duration(skipped.Load())
+	site.PrivateOf(o).Clock = func() ledger.Reading {
+		r, d := site.Now(), time.Duration(skipped.Load())
 		return ledger.Reading{Wall: r.Wall.Add(d), Mono: r.Mono + d}
 	}
 	return func(d time.Duration) { skipped.Add(int64(d)) }
 }
 
 // UseClockOf gives the ledger the same clock as another node's.
-func (o *Options) UseClockOf(other Options) { o.clock = other.clock }
+func UseClockOf(o *Options, other Options) { site.PrivateOf(o).Clock = site.PrivateOf(&other).Clock }
 
 // SetFinalBackupTimeout sets how long a stopping node may take to update its backup.
-func (o *Options) SetFinalBackupTimeout(d time.Duration) { o.finalBackupTimeout = d }
+func SetFinalBackupTimeout(o *Options, d time.Duration) { site.PrivateOf(o).FinalBackupTimeout = d }
 
 // ConnectAsDispatcher opens a connection that may send requests to executors.
 func (n *Node) ConnectAsDispatcher(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
-	return n.connections.dispatch(ctx, opts...)
+	return n.connections.Dispatch(ctx, opts...)
 }
 
 // CountDuringAssembly returns the value of `count` once a node has compared its log with its marks.
 // The node is never run, so that no background task changes the count.
 func CountDuringAssembly(ctx context.Context, opts Options, count func() int) (int, error) {
-	d, err := openDirectory(opts.withDefaults())
+	d, err := site.OpenDirectory(site.WithDefaults(opts))
 	if err != nil {
 		return 0, err
 	}
 	_, err = assembleNode(ctx, d)
-	return count(), errors.Join(err, d.release(ctx))
+	return count(), errors.Join(err, d.Release(ctx))
 }
 
 // BackUp updates the node's backup, if it has one.

@@ -34,14 +34,14 @@ func (cn consoleNode) forward(r endpoint.Request) (any, *wire.Error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
-	m, err := n.connections.ledger.RequestWithContext(ctx, wire.NodeSubject(n.dir.home.LedgerID(), wire.NodeAsk), events.CanonicalOf(wire.AskRequest{V: events.Format,
-		LedgerID: n.dir.home.LedgerID(), Tenant: r.Tenant, Principal: r.Principal, UserID: user.Identity(), Verb: r.Verb, Body: r.Body}))
+	m, err := n.connections.Ledger.RequestWithContext(ctx, wire.NodeSubject(n.dir.Home.LedgerID(), wire.NodeAsk), events.CanonicalOf(wire.AskRequest{V: events.Format,
+		LedgerID: n.dir.Home.LedgerID(), Tenant: r.Tenant, Principal: r.Principal, UserID: user.Identity(), Verb: r.Verb, Body: r.Body}))
 	var reply wire.AskReply
 	if err == nil {
 		err = json.Unmarshal(m.Data, &reply)
 	}
 	if err != nil {
-		return nil, translateForwardError(err, n.connections.ledger.MaxPayload())
+		return nil, translateForwardError(err, n.connections.Ledger.MaxPayload())
 	}
 	if reply.Refusal != nil {
 		return nil, reply.Refusal
@@ -74,8 +74,8 @@ func translateForwardError(err error, maxPayload int64) *wire.Error {
 // serveStandbys serves the console requests that standbys forward to the leader. It runs only while
 // this node is the leader.
 func (n *Node) serveStandbys(ctx context.Context) {
-	id := n.dir.home.LedgerID()
-	sub, err := n.connections.ledger.Subscribe(wire.NodeSubject(id, wire.NodeAsk), func(m *nats.Msg) {
+	id := n.dir.Home.LedgerID()
+	sub, err := n.connections.Ledger.Subscribe(wire.NodeSubject(id, wire.NodeAsk), func(m *nats.Msg) {
 		if r, refusal := wire.Decode[wire.AskRequest](m.Data); refusal == nil && r.LedgerID == id && strings.HasPrefix(m.Reply, wire.InboxPrefix) {
 			go n.serveForwarded(m, r)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -16,13 +17,9 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-const (
-	// healthInterval is how often a node evaluates its health and reports it to the other nodes.
-	healthInterval = time.Second
-	// headSigningGrace is how long the leader can be unable to sign heads before it reports a
-	// problem.
-	headSigningGrace = time.Minute
-)
+// headSigningGrace is how long the leader can be unable to sign heads before it reports a
+// problem.
+const headSigningGrace = time.Minute
 
 // watchHealth periodically re-evaluates the node's problems until ctx is canceled.
 func (n *Node) watchHealth(ctx context.Context) {
@@ -34,12 +31,12 @@ func (n *Node) watchHealth(ctx context.Context) {
 		reconnects uint64
 	}
 	read := func() conditions {
-		return conditions{n.Writes(), n.ledger.State().Head().Limits, n.connections.ledger.Stats().Reconnects}
+		return conditions{n.Writes(), n.ledger.State().Head().Limits, n.connections.Ledger.Stats().Reconnects}
 	}
 	if v := n.healthSnapshot(); v.OpenContradictions() > 0 {
 		n.logger.Error("the ledger has open contradictions; run effectd list --contradicted", "count", v.OpenContradictions())
 	}
-	for before := read(); wait.For(ctx, wait.UntilTick(healthInterval)); {
+	for before := read(); wait.For(ctx, wait.UntilTick(site.HealthInterval)); {
 		if now := read(); now != before {
 			before = now
 			n.monitor.Appends.Forget()
@@ -89,7 +86,7 @@ func (c *checkpointer) hasUnusedKey() bool {
 // problems returns the node's current problems. To avoid duplicates, it leaves out failed appends
 // and refused requests if v already contains a problem that explains them.
 func (n *Node) problems(v *monitor.View) []monitor.Problem {
-	all := append(n.monitor.Current(), n.dir.restoredProblems()...)
+	all := append(n.monitor.Current(), restoredProblems(n.dir)...)
 	if err := n.store.projection.Fault(); err != nil {
 		all = append(all, monitor.Problem{Check: "projection",
 			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +
@@ -145,7 +142,7 @@ func newReplyObserver(m *monitor.Monitor) func(context.Context, endpoint.Request
 // falls below the configured reserve, or if its disk is not writable. It runs until ctx is
 // canceled.
 func (n *Node) handOverIfUnhealthy(ctx context.Context) {
-	for wait.For(ctx, wait.UntilTick(healthInterval)) {
+	for wait.For(ctx, wait.UntilTick(site.HealthInterval)) {
 		if n.capacity.fullReason() == "" && n.capacity.claimsBlockedReason() == "" {
 			continue
 		}

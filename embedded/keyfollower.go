@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -32,9 +33,9 @@ const (
 // A keyFollower compares a node's keys with the keys that the ledger uses. It fetches the missing
 // keys if it can, and otherwise reports them (invariant M16).
 type keyFollower struct {
-	dir      *dataDirectory
+	dir      *site.Directory
 	js       jetstream.JetStream
-	sources  keySources
+	sources  site.KeySources
 	problems *monitor.Problems
 	state    func() *aggregate.State
 
@@ -50,9 +51,9 @@ type keyFollower struct {
 func (n *Node) newKeyFollower() *keyFollower {
 	d := n.dir
 	f := &keyFollower{dir: d, js: n.js, problems: &n.monitor.Problems, state: func() *aggregate.State { return n.store.projection.State() },
-		sources: keySources{opts: d.opts, ledger: d.home.LedgerID(), backup: cmp.Or(d.config.Backup, d.config.WithheldBackup()), self: n.self.Incarnation}}
-	if n.connections.isShared() {
-		f.sources.js = n.js
+		sources: site.KeySources{Options: d.Options, Ledger: d.Home.LedgerID(), Backup: cmp.Or(d.Config.Backup, d.Config.WithheldBackup()), Self: n.self.Incarnation}}
+	if n.connections.IsShared() {
+		f.sources.JS = n.js
 	}
 	return f
 }
@@ -68,26 +69,26 @@ func (f *keyFollower) fetch(ctx context.Context) {
 	if public, err := sealed.PublicKey(limited, f.js); err == nil {
 		f.payloadKey = public
 	}
-	h, u := f.dir.home, f.inUse()
+	h, u := f.dir.Home, f.inUse()
 	lacksHeadKey, lacksPayloadKey := u.LacksHeadKey(h), u.LacksPayloadKey(h)
 	if !lacksHeadKey && !lacksPayloadKey {
 		return
 	}
 	f.lacksHeadKey, f.lacksPayloadKey = f.lacksHeadKey || lacksHeadKey, f.lacksPayloadKey || lacksPayloadKey
 	var unwritten error
-	found, err := f.sources.find(ctx, func(ring *keyring.Keyring) bool {
-		unwritten = ring.Install(h, u, now().Wall)
+	found, err := f.sources.Find(ctx, func(ring *keyring.Keyring) bool {
+		unwritten = ring.Install(h, u, site.Now().Wall)
 		return !u.LacksHeadKey(h) && !u.LacksPayloadKey(h)
 	})
 	if f.failure = errors.Join(unwritten, err); found {
-		f.dir.opts.Logger.Info("fetched the ledger's current keys")
+		f.dir.Options.Logger.Info("fetched the ledger's current keys")
 	}
 }
 
 // report raises or clears the problem of missing keys. It first calls the given functions if a key
 // has arrived, which may also have been copied by hand.
 func (f *keyFollower) report(useHeadKey, usePayloadKey func()) {
-	h, u := f.dir.home, f.inUse()
+	h, u := f.dir.Home, f.inUse()
 	lacksHeadKey, lacksPayloadKey := u.LacksHeadKey(h), u.LacksPayloadKey(h)
 	if f.lacksHeadKey && !lacksHeadKey {
 		useHeadKey()
@@ -114,7 +115,7 @@ func (f *keyFollower) report(useHeadKey, usePayloadKey func()) {
 		return
 	}
 	remedy := "set EFFECTD_ROOT_KEY on every node and restart them, or copy the current keys from another node"
-	if f.dir.opts.RootKeys.Current != "" {
+	if f.dir.Options.RootKeys.Current != "" {
 		remedy = "neither the backup nor another node with the same root key has supplied the keys, so check the root key, or copy the keys"
 		if f.failure != nil {
 			remedy += " (" + strings.ReplaceAll(f.failure.Error(), "\n", "; ") + ")"
@@ -142,7 +143,7 @@ func (n *Node) followKeys(ctx context.Context) {
 	isUpToDate := func() bool {
 		interval := streamCheckInterval
 		if f.lacksAny.Load() {
-			interval = healthInterval
+			interval = site.HealthInterval
 		}
 		return len(f.state().Head().Keys) == changes && time.Since(checked) < interval
 	}
@@ -162,16 +163,16 @@ func (n *Node) followKeys(ctx context.Context) {
 // until the connection is closed.
 func (n *Node) serveKeys() error {
 	d := n.dir
-	if d.opts.RootKeys.Current == "" {
+	if d.Options.RootKeys.Current == "" {
 		return nil
 	}
-	_, err := n.connections.ledger.Subscribe(wire.NodeSubject(d.home.LedgerID(), verbKeyring), func(msg *nats.Msg) {
+	_, err := n.connections.Ledger.Subscribe(wire.NodeSubject(d.Home.LedgerID(), site.VerbKeyring), func(msg *nats.Msg) {
 		if !strings.HasPrefix(msg.Reply, wire.InboxPrefix) || string(msg.Data) == string(n.self.Incarnation) {
 			return
 		}
-		own, _ := keyring.Collect(d.home, d.opts.NKeyFile) // the keys that can be read are still useful
+		own, _ := keyring.Collect(d.Home, d.Options.NKeyFile) // the keys that can be read are still useful
 		own.Keys = slices.DeleteFunc(own.Keys, func(k keyring.Key) bool { return k.Kind == events.KeyOfLedger })
-		if text, err := own.Seal(d.opts.RootKeys.Current); err == nil {
+		if text, err := own.Seal(d.Options.RootKeys.Current); err == nil {
 			_ = msg.Respond(text) // the other node repeats its request
 		}
 	})
@@ -192,7 +193,7 @@ func (n *Node) lacksKeys(node events.Incarnation) bool {
 // handOverIfKeysDiffer transfers leadership to a ready standby while this node lacks a key that a
 // leader needs. It runs until ctx is canceled.
 func (n *Node) handOverIfKeysDiffer(ctx context.Context) {
-	for ; ctx.Err() == nil; wait.For(ctx, wait.UntilTick(healthInterval)) {
+	for ; ctx.Err() == nil; wait.For(ctx, wait.UntilTick(site.HealthInterval)) {
 		if !n.keys.isBlocked.Load() {
 			continue
 		}
@@ -210,16 +211,16 @@ func (n *Node) handOverIfKeysDiffer(ctx context.Context) {
 // only the leader logs a key change, which the other nodes then follow.
 func (n *Node) takeOverToRotate(ctx context.Context) {
 	head := n.ledger.State().Head()
-	if n.ledger.HasWriter() || n.dir.opts.RootKeys.Current == "" || head.Format < 2 || n.keys.isBlocked.Load() {
+	if n.ledger.HasWriter() || n.dir.Options.RootKeys.Current == "" || head.Format < 2 || n.keys.isBlocked.Load() {
 		return
 	}
-	changes, _ := n.dir.home.KeyChanges() // reloadKeys reports an unreadable file
+	changes, _ := n.dir.Home.KeyChanges() // reloadKeys reports an unreadable file
 	if !slices.ContainsFunc(changes, func(c events.KeyChanged) bool {
 		return (c.Key == events.KeyOfPayloads || c.Statement != "") && !slices.Contains(head.Keys, c)
 	}) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*keyringTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*site.KeyringTimeout)
 	defer cancel()
 	if err := n.TakeOver(ctx); err != nil {
 		n.logger.Warn("cannot become the leader to record a new key", "error", err)
@@ -230,18 +231,18 @@ func (n *Node) takeOverToRotate(ctx context.Context) {
 // current root key does not protect them.
 func (n *Node) retireFirstKeys(ctx context.Context) {
 	for ; ctx.Err() == nil; wait.For(ctx, streamCheckInterval) {
-		text, err := readFirstKeys(ctx, n.js)
+		text, err := site.ReadFirstKeys(ctx, n.js)
 		if err != nil {
 			continue
 		}
 		if text == "" {
 			return
 		}
-		_, byRootKey, err := openFirstKeys(n.dir.opts, text)
+		_, byRootKey, err := site.OpenFirstKeys(n.dir.Options, text)
 		if n.keys.lacksAny.Load() || (err != nil || byRootKey) && len(*n.keyring.stored.Load()) == 0 {
 			continue
 		}
-		if removeFirstKeys(ctx, n.js) == nil {
+		if site.RemoveFirstKeys(ctx, n.js) == nil {
 			return
 		}
 	}

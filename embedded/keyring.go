@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
@@ -18,21 +16,17 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/objectstore"
 )
 
-const (
-	keyringProblem = "keyring"
-	// keyringTimeout limits how long a start or a reload waits for the keyring.
-	keyringTimeout = 5 * time.Second
-)
+const keyringProblem = "keyring"
 
 // A keyringKeeper maintains the keyring in the node's backup. It withholds a new key from the node
 // until the keyring contains it, so that a restore can read everything that was encrypted. It does
 // nothing unless the node has a root key and a backup.
 type keyringKeeper struct {
-	dir      *dataDirectory
+	dir      *site.Directory
 	problems *monitor.Problems
 	state    func() *aggregate.State
 	// useNewKeys makes the node load its keys again, because fewer of them may be withheld.
@@ -50,7 +44,7 @@ func (n *Node) newKeyringKeeper() *keyringKeeper {
 	k := &keyringKeeper{dir: n.dir, problems: &n.monitor.Problems, state: func() *aggregate.State { return n.store.projection.State() },
 		useNewKeys: func() { n.checkpoints.reloadKeys(); n.payloads.Renew() },
 		mayWrite:   func() bool { return n.backup != nil && (n.backup.objects == nil || n.backup.objects.isWriter()) }}
-	stored := keyring.ReadStored(n.dir.home)
+	stored := keyring.ReadStored(n.dir.Home)
 	if k.stored.Store(&stored); !k.isEnabled() {
 		k.remember(nil)
 	}
@@ -58,7 +52,7 @@ func (n *Node) newKeyringKeeper() *keyringKeeper {
 }
 
 func (k *keyringKeeper) isEnabled() bool {
-	return k != nil && k.dir.opts.RootKeys.Current != "" && k.dir.config.Backup != ""
+	return k != nil && k.dir.Options.RootKeys.Current != "" && k.dir.Config.Backup != ""
 }
 
 // remember records the public keys that the keyring has, and reports whether they have changed.
@@ -66,8 +60,8 @@ func (k *keyringKeeper) remember(public []string) (changed bool) {
 	if slices.Equal(*k.stored.Swap(&public), public) {
 		return false
 	}
-	if err := keyring.WriteStored(k.dir.home, public); err != nil {
-		k.dir.opts.Logger.Error("cannot record which keys the keyring has", "error", err)
+	if err := keyring.WriteStored(k.dir.Home, public); err != nil {
+		k.dir.Options.Logger.Error("cannot record which keys the keyring has", "error", err)
 	}
 	return true
 }
@@ -86,7 +80,7 @@ func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
 	if b == nil {
 		return
 	}
-	limited, cancel := context.WithTimeout(ctx, keyringTimeout)
+	limited, cancel := context.WithTimeout(ctx, site.KeyringTimeout)
 	defer cancel()
 	if !k.isEnabled() {
 		if _, _, err := k.read(limited); err == nil {
@@ -108,7 +102,7 @@ func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
 }
 
 func (k *keyringKeeper) read(ctx context.Context) (store backupstore.Store, stored []byte, err error) {
-	if store, err = backupstore.Open(k.dir.config.Backup); err == nil {
+	if store, err = backupstore.Open(k.dir.Config.Backup); err == nil {
 		stored, err = store.Keyring(ctx)
 	}
 	return store, stored, err
@@ -120,7 +114,7 @@ func (k *keyringKeeper) read(ctx context.Context) (store backupstore.Store, stor
 func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 	k.writing.Lock()
 	defer k.writing.Unlock()
-	h, root := k.dir.home, k.dir.opts.RootKeys
+	h, root := k.dir.Home, k.dir.Options.RootKeys
 	ring, changed := &keyring.Keyring{LedgerID: h.LedgerID()}, true
 	store, text, err := k.read(ctx)
 	mayWrite := k.mayWrite()
@@ -139,12 +133,12 @@ func (k *keyringKeeper) save(ctx context.Context, full bool) error {
 		}
 	}
 	if mayWrite {
-		own, err := keyring.Collect(h, k.dir.opts.NKeyFile)
+		own, err := keyring.Collect(h, k.dir.Options.NKeyFile)
 		if err != nil {
 			return err
 		}
 		changed = ring.Add(own) || changed
-		if full && (ring.Settings == nil || h.HoldsSettings(k.dir.config)) {
+		if full && (ring.Settings == nil || h.HoldsSettings(k.dir.Config)) {
 			changed = k.addSettings(ring) || changed
 		}
 	}
@@ -175,25 +169,16 @@ func writeKeyring(ctx context.Context, store backupstore.Store, ring *keyring.Ke
 // addSettings puts effectd.yaml into the keyring, and reports whether that changed the keyring. It
 // skips an invalid file, with which a restored ledger could not start.
 func (k *keyringKeeper) addSettings(ring *keyring.Keyring) (changed bool) {
-	text, err := os.ReadFile(k.dir.home.ConfigFile())
-	s := &keyring.Settings{Text: text, Backup: absoluteLocation(k.dir.config.Backup)}
+	text, err := os.ReadFile(k.dir.Home.ConfigFile())
+	s := &keyring.Settings{Text: text, Backup: site.AbsoluteLocation(k.dir.Config.Backup)}
 	if err != nil || ring.Settings != nil && bytes.Equal(ring.Settings.Text, s.Text) && ring.Settings.Backup == s.Backup {
 		return false
 	}
-	if _, err := k.dir.home.LoadConfig(); err != nil {
+	if _, err := k.dir.Home.LoadConfig(); err != nil {
 		return false
 	}
 	ring.Settings = s
 	return true
-}
-
-// absoluteLocation returns the location of a backup in a form that does not depend on the working
-// directory.
-func absoluteLocation(location string) string {
-	if abs, err := filepath.Abs(location); err == nil && !objectstore.IsURL(location) {
-		return abs
-	}
-	return location
 }
 
 func (k *keyringKeeper) report(ctx context.Context, err error) {
@@ -203,9 +188,9 @@ func (k *keyringKeeper) report(ctx context.Context, err error) {
 		k.problems.Clear(keyringProblem)
 	case !errors.Is(ctx.Err(), context.Canceled):
 		if k.failure.Swap(&err) == nil {
-			k.dir.opts.Logger.Error("cannot update the keyring", "backup", k.dir.config.Backup, "error", err)
+			k.dir.Options.Logger.Error("cannot update the keyring", "backup", k.dir.Config.Backup, "error", err)
 		}
-		k.problems.Raise(monitor.Problem{Check: keyringProblem, Message: "the keyring in " + k.dir.config.Backup +
+		k.problems.Raise(monitor.Problem{Check: keyringProblem, Message: "the keyring in " + k.dir.Config.Backup +
 			" cannot be updated, so new keys are not used: " + err.Error()})
 	}
 }
@@ -218,7 +203,7 @@ func (k *keyringKeeper) withheldKeys() (public []string) {
 	if !k.isEnabled() {
 		return nil
 	}
-	own, _ := keyring.Collect(k.dir.home, k.dir.opts.NKeyFile) // an unreadable file is reported when the keyring is updated
+	own, _ := keyring.Collect(k.dir.Home, k.dir.Options.NKeyFile) // an unreadable file is reported when the keyring is updated
 	stored, logged := *k.stored.Load(), k.state().Head().Keys
 	isNew := func(key string) bool {
 		return !slices.Contains(stored, key) && !slices.ContainsFunc(logged, func(l events.KeyChanged) bool { return l.PublicKey == key })
@@ -264,7 +249,7 @@ func KeyringLacks(h *home.Home, public string) bool {
 // loadPayloadKey loads the payload keys. A withheld key is moved to the end, where it only decrypts.
 func (k *keyringKeeper) loadPayloadKey() (*sealed.Key, error) {
 	// Read the keys before the list of changes, which a rotation writes first.
-	text, err := k.dir.home.PayloadKey()
+	text, err := k.dir.Home.PayloadKey()
 	if err != nil {
 		return nil, err
 	}

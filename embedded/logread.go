@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -54,8 +55,8 @@ func (n *Node) newLogServer() *logServer {
 		lastSeen: func() uint64 { return n.newestState().Seq() },
 		user:     func(who events.Actor) (events.User, bool) { return n.newestState().User(who) },
 		open: func(ctx context.Context) (eventlog.Log, error) {
-			c := eventlog.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(n.dir.config)}
-			return eventlog.Attach(ctx, n.js, withArchive(c, n.dir.config))
+			c := eventlog.Config{LedgerID: n.dir.Home.LedgerID(), Replicas: n.connections.Replicas(n.dir.Config)}
+			return eventlog.Attach(ctx, n.js, site.WithArchive(c, n.dir.Config))
 		}}
 }
 

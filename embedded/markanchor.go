@@ -9,6 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector/anchor"
@@ -20,8 +22,8 @@ import (
 // An anchor outside of the data directory is not replaced, because its disk may only be unmounted.
 func (n *Node) replaceLostAnchor(ctx context.Context) error {
 	d := n.dir
-	dir := d.opts.anchorDir(d.home)
-	if !n.connections.isShared() || d.mismatch != "" || dir != filepath.Join(d.home.Dir(), "anchor") || pathExists(filepath.Join(dir, "anchor")) {
+	dir := site.AnchorDir(d.Options, d.Home)
+	if !n.connections.IsShared() || d.Mismatch != "" || dir != filepath.Join(d.Home.Dir(), "anchor") || site.PathExists(filepath.Join(dir, "anchor")) {
 		return nil
 	}
 	found, ok := n.copyPeersAnchor(ctx)
@@ -33,7 +35,7 @@ func (n *Node) replaceLostAnchor(ctx context.Context) error {
 		err = anchor.Create(vfs.Default, dir, found)
 	}
 	if err == nil {
-		err = d.home.Anchored(d.config)
+		err = d.Home.Anchored(d.Config)
 	}
 	if err != nil {
 		return fmt.Errorf("replace the lost anchor: %w", err)
@@ -44,14 +46,14 @@ func (n *Node) replaceLostAnchor(ctx context.Context) error {
 
 // copyPeersAnchor returns the anchor of a running node that trusts the log, if there is one.
 func (n *Node) copyPeersAnchor(ctx context.Context) (_ anchor.Mark, ok bool) {
-	id := n.dir.home.LedgerID()
-	peers, _ := marks.Peers{Conn: n.connections.ledger, Ledger: id}.Ask(ctx)
-	all, _ := marksOfPeers(slices.DeleteFunc(peers, func(p marks.Peer) bool { return !p.Trusted }))
+	id := n.dir.Home.LedgerID()
+	peers, _ := marks.Peers{Conn: n.connections.Ledger, Ledger: id}.Ask(ctx)
+	all, _ := trust.MarksOfPeers(slices.DeleteFunc(peers, func(p marks.Peer) bool { return !p.Trusted }))
 	i := slices.IndexFunc(all, func(m marks.Mark) bool { return m.Kind == marks.Anchor && m.Seq > 0 })
 	if i < 0 {
 		return anchor.Mark{}, false
 	}
-	log, err := eventlog.Attach(ctx, n.js, withArchive(eventlog.Config{LedgerID: id}, n.dir.config))
+	log, err := eventlog.Attach(ctx, n.js, site.WithArchive(eventlog.Config{LedgerID: id}, n.dir.Config))
 	if err != nil {
 		return anchor.Mark{}, false
 	}

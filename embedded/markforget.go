@@ -6,54 +6,27 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
 )
-
-// ForgetMark asks the node of a data directory to stop requiring its "backup" or its "archive". A
-// running node accepts the request within a second, and otherwise the next start does. The returned
-// function reports whether the request is still pending.
-//
-// A mark that can be read is still compared with the log, and a conflict that was found stays.
-func ForgetMark(data, mark string) (isPending func() bool, err error) {
-	if kind := marks.Kind(mark); kind != marks.Backup && kind != marks.Archive {
-		return nil, fmt.Errorf("cannot forget the mark %q: specify backup or archive", mark)
-	}
-	h, err := home.Open(data, "")
-	if err != nil {
-		return nil, err
-	}
-	file := forgetRequestFile(h, marks.Kind(mark))
-	return func() bool { return pathExists(file) }, atomicfile.Write(file, nil, 0o600)
-}
-
-func forgetRequestFile(h *home.Home, kind marks.Kind) string {
-	return filepath.Join(h.Dir(), "forget-"+string(kind))
-}
-
-func (d *dataDirectory) forgetRequests() []marks.Kind {
-	return slices.DeleteFunc([]marks.Kind{marks.Backup, marks.Archive}, func(k marks.Kind) bool { return !pathExists(forgetRequestFile(d.home, k)) })
-}
 
 // acceptForgetRequests moves the operator's requests into the memory, where they take effect.
 func (g *markGuard) acceptForgetRequests() error {
-	for _, kind := range g.dir.forgetRequests() {
+	for _, kind := range trust.ForgetRequests(g.dir) {
 		archived := g.store.projection.State().Head().Archived
 		g.mu.Lock()
 		err := g.saveMemory(func(next *marks.Memory) {
 			forgotten := events.MarkForgotten{Mark: string(kind), Node: g.dir.Name()}
 			if kind == marks.Backup {
-				forgotten.Location, next.BackupForgotten = cmp.Or(g.dir.config.Backup, next.Backup), true
+				forgotten.Location, next.BackupForgotten = cmp.Or(g.dir.Config.Backup, next.Backup), true
 			} else {
-				forgotten.Location, next.ArchiveRead, next.ArchiveForgotten = cmp.Or(g.archive.dir, archived.Dir), false, archived.Last
+				forgotten.Location, next.ArchiveRead, next.ArchiveForgotten = cmp.Or(g.archive.Dir, archived.Dir), false, archived.Last
 			}
 			if !slices.Contains(next.Unlogged, forgotten) {
 				next.Unlogged = append(slices.Clip(next.Unlogged), forgotten)
@@ -61,7 +34,7 @@ func (g *markGuard) acceptForgetRequests() error {
 		})
 		g.mu.Unlock()
 		if err == nil {
-			err = os.Remove(forgetRequestFile(g.dir.home, kind))
+			err = os.Remove(trust.ForgetRequestFile(g.dir.Home, kind))
 		}
 		if err != nil {
 			return fmt.Errorf("forget the %s: %w", kind, err)
@@ -92,7 +65,7 @@ func (g *markGuard) logForgottenMarks(ctx context.Context, l *ledger.Ledger) err
 
 // followForgetRequests accepts and records the requests that reach a node while it is trusted.
 func (n *Node) followForgetRequests(ctx context.Context) {
-	if len(n.dir.forgetRequests()) == 0 {
+	if len(trust.ForgetRequests(n.dir)) == 0 {
 		return
 	}
 	err := n.marks.acceptForgetRequests()

@@ -17,6 +17,8 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
@@ -26,14 +28,14 @@ import (
 // A markGuard compares a node's log with its marks: at the start, before every backup, and when
 // another node asks for it (invariant M14).
 type markGuard struct {
-	dir      *dataDirectory
+	dir      *site.Directory
 	store    *store
 	js       jetstream.JetStream
 	peers    *marks.Peers // nil if the server is embedded
 	problems *monitor.Problems
-	archive  *archiveMarkReader
+	archive  *trust.ArchiveMarkReader
 
-	withheldBackup ownershipCheck
+	withheldBackup trust.OwnershipCheck
 	unanchored     atomic.Pointer[[]marks.Mark] // see [markGuard.unanchoredMarks]
 
 	compareNow chan struct{}
@@ -57,11 +59,11 @@ type markGuard struct {
 func (n *Node) newMarkGuard() (g *markGuard, err error) {
 	d := n.dir
 	g = &markGuard{dir: d, store: n.store, js: n.js, problems: &n.monitor.Problems, compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
-		archive: d.newArchiveMarkReader(), withheldBackup: ownershipCheck{entry: d.config.RestoredEntry()}}
-	if n.connections.isShared() {
-		g.peers = &marks.Peers{Conn: n.connections.ledger, Ledger: d.home.LedgerID()}
+		archive: trust.NewArchiveMarkReader(d), withheldBackup: trust.OwnershipCheck{Entry: d.Config.RestoredEntry()}}
+	if n.connections.IsShared() {
+		g.peers = &marks.Peers{Conn: n.connections.Ledger, Ledger: d.Home.LedgerID()}
 	}
-	if g.memory, err = marks.LoadMemory(d.home.Dir()); err != nil {
+	if g.memory, err = marks.LoadMemory(d.Home.Dir()); err != nil {
 		return nil, err
 	}
 	g.setMemory(g.memory)
@@ -112,7 +114,7 @@ func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison,
 		if err != nil {
 			return c, err
 		}
-		if all = append(all, notes.Disputed...); notes.Restore != nil && notes.Restore.Store == status.Fingerprint(g.dir.home.LedgerID()) {
+		if all = append(all, notes.Disputed...); notes.Restore != nil && notes.Restore.Store == status.Fingerprint(g.dir.Home.LedgerID()) {
 			c.restore = notes.Restore
 		}
 	}
@@ -140,12 +142,12 @@ func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison,
 // without EFFECTD_BACKUP. The caller must hold g.mu.
 func (g *markGuard) warnOfUnsetBackup() {
 	const check = "backup_unset"
-	if c := g.dir.config; c.Backup != "" || c.WithheldBackup() != "" || g.memory.Backup == "" || g.memory.BackupForgotten {
+	if c := g.dir.Config; c.Backup != "" || c.WithheldBackup() != "" || g.memory.Backup == "" || g.memory.BackupForgotten {
 		g.problems.Clear(check)
 		return
 	}
 	g.problems.Raise(monitor.Problem{Check: check, Warning: true, Message: fmt.Sprintf("the ledger has used the backup in %s, but this node has none; set \"backup\" or "+
-		"EFFECTD_BACKUP and restart it, or, if this is intended, run: effectd ledger forget-mark backup --data %s", g.memory.Backup, words.ShellWord(g.dir.home.Dir()))})
+		"EFFECTD_BACKUP and restart it, or, if this is intended, run: effectd ledger forget-mark backup --data %s", g.memory.Backup, words.ShellWord(g.dir.Home.Dir()))})
 }
 
 func (g *markGuard) readRemoteMarks(ctx context.Context, c *comparison) (all []marks.Mark, err error) {
@@ -154,11 +156,11 @@ func (g *markGuard) readRemoteMarks(ctx context.Context, c *comparison) (all []m
 		if err != nil {
 			return nil, err
 		}
-		all, c.hasTrustedPeer = marksOfPeers(peers)
+		all, c.hasTrustedPeer = trust.MarksOfPeers(peers)
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	published, err := readStreamMarks(ctx, g.js, g.dir.home.LedgerID())
+	published, err := trust.ReadStreamMarks(ctx, g.js, g.dir.Home.LedgerID())
 	c.isPartial = err != nil
 	return append(all, published...), nil
 }
@@ -171,17 +173,17 @@ func (g *markGuard) askOthers(ctx context.Context) ([]marks.Peer, error) {
 // readOwnMarks returns the node's anchor and backup, and the ones that it used before.
 func (g *markGuard) readOwnMarks(ctx context.Context, head aggregate.Head, c *comparison) []marks.Mark {
 	d := g.dir
-	all := append(d.readFormerMarks(ctx, g.memory), g.store.anchorMark())
+	all := append(trust.ReadFormerMarks(ctx, d, g.memory), g.store.anchorMark())
 	c.unread = map[marks.Kind]error{}
-	if d.config.Backup == "" {
-		c.backup = d.readWithheldBackup(ctx, &g.withheldBackup)
+	if d.Config.Backup == "" {
+		c.backup = trust.ReadWithheldBackup(ctx, d, &g.withheldBackup)
 		return append(all, c.backup)
 	}
 	c.backup, c.backupErr = g.readBackup(ctx)
 	// A location that this node has not used yet may be another name of one that the ledger has used.
-	mayBeUsed := c.backupErr != nil && head.Format >= 4 && !g.memory.BackupForgotten && (g.memory.Backup != "" || d.home.Joined())
-	if c.backup.Seq == 0 && (mayBeUsed || g.memory.RequiresBackup(d.config.Backup, head)) {
-		c.unread[marks.Backup] = d.newUnreadMarkError(c.backup, c.backupErr)
+	mayBeUsed := c.backupErr != nil && head.Format >= 4 && !g.memory.BackupForgotten && (g.memory.Backup != "" || d.Home.Joined())
+	if c.backup.Seq == 0 && (mayBeUsed || g.memory.RequiresBackup(d.Config.Backup, head)) {
+		c.unread[marks.Backup] = trust.NewUnreadMarkError(d, c.backup, c.backupErr)
 	}
 	if m := g.foreign.Load(); m != nil {
 		all = append(all, *m)
@@ -191,7 +193,7 @@ func (g *markGuard) readOwnMarks(ctx context.Context, head aggregate.Head, c *co
 
 // readBackup reads the end of the node's backup, which becomes required once it has an entry.
 func (g *markGuard) readBackup(ctx context.Context) (marks.Mark, error) {
-	m, err := readBackupMark(ctx, g.dir.config.Backup, g.dir.home.LedgerID())
+	m, err := trust.ReadBackupMark(ctx, g.dir.Config.Backup, g.dir.Home.LedgerID())
 	if g.backup.Store(&m); m.Seq > 0 && (g.memory.Backup != m.Location || g.memory.BackupForgotten) {
 		g.remember(func(next *marks.Memory) { next.Backup, next.BackupForgotten = m.Location, false })
 	}
@@ -202,41 +204,36 @@ func (g *markGuard) readBackup(ctx context.Context) (marks.Mark, error) {
 // beyond it.
 func (g *markGuard) readArchive(ctx context.Context, history marks.Stream, stream eventlog.Status, c *comparison) (marks.Mark, error) {
 	head := history.Known
-	end, err := g.archive.read(head, stream.FirstSeq)
+	end, err := g.archive.Read(head, stream.FirstSeq)
 	switch {
 	case err != nil && g.memory.RequiresArchive(head):
-		c.unread[marks.Archive] = g.dir.newUnreadMarkError(end.Mark, err)
-	case err == nil && end.Location != "" && g.archive.withheld == nil && stream.Purgeable && !g.memory.ArchiveRead && head.Format >= 4:
+		c.unread[marks.Archive] = trust.NewUnreadMarkError(g.dir, end.Mark, err)
+	case err == nil && end.Location != "" && g.archive.Withheld == nil && stream.Purgeable && !g.memory.ArchiveRead && head.Format >= 4:
 		g.remember(func(next *marks.Memory) { next.ArchiveRead = true })
 	}
-	if !end.isUnverified {
+	if !end.IsUnverified {
 		return end.Mark, nil
 	}
 	// Such a manifest is either foreign or proof of a rollback, and only the key can tell which.
 	r, err := marks.Compare(ctx, history, end.Mark)
 	if len(r.Conflicts) > 0 {
 		c.unread[marks.Archive] = fmt.Errorf("%s has a manifest that does not match the log, and this node cannot check its signature; "+
-			"copy %s from the node where you ran effectd init", end.Mark, g.dir.home.HeadKeyFile())
+			"copy %s from the node where you ran effectd init", end.Mark, g.dir.Home.HeadKeyFile())
 	}
 	return marks.Mark{}, err
-}
-
-func (d *dataDirectory) newUnreadMarkError(m marks.Mark, cause error) error {
-	return fmt.Errorf("%s cannot be read, so a rollback of the log could go unnoticed: %w; make it available again; "+
-		"only if it is permanently lost, run: effectd ledger forget-mark %s --data %s", m, cmp.Or(cause, errors.New("it is missing or empty")), m.Kind, words.ShellWord(d.home.Dir()))
 }
 
 // remember changes the memory. If it cannot be saved, the next comparison repeats the change.
 func (g *markGuard) remember(change func(*marks.Memory)) {
 	if err := g.saveMemory(change); err != nil {
-		g.dir.opts.Logger.Error("cannot record the state of the marks in the data directory", "error", err)
+		g.dir.Options.Logger.Error("cannot record the state of the marks in the data directory", "error", err)
 	}
 }
 
 func (g *markGuard) saveMemory(change func(*marks.Memory)) error {
 	next := g.memory
 	change(&next)
-	err := next.Save(g.dir.home.Dir())
+	err := next.Save(g.dir.Home.Dir())
 	if err == nil {
 		g.setMemory(next)
 	}
@@ -257,23 +254,9 @@ func (g *markGuard) recordConflicts(ctx context.Context, all []marks.Conflict) {
 	if g.peers == nil {
 		return
 	}
-	if err := publishConflicts(ctx, g.js, *g.peers, all, g.dir.Name()); err != nil && ctx.Err() == nil {
-		g.dir.opts.Logger.Error("cannot tell the other nodes that the log has gone backwards", "error", err)
+	if err := trust.PublishConflicts(ctx, g.js, *g.peers, all, g.dir.Name()); err != nil && ctx.Err() == nil {
+		g.dir.Options.Logger.Error("cannot tell the other nodes that the log has gone backwards", "error", err)
 	}
-}
-
-// publishConflicts adds the marks that the log does not contain to the notes on its stream.
-func publishConflicts(ctx context.Context, js jetstream.JetStream, peers marks.Peers, all []marks.Conflict, node string) error {
-	all = slices.DeleteFunc(slices.Clone(all), func(c marks.Conflict) bool { return !c.Ahead && !c.Differs })
-	if len(all) == 0 {
-		return nil
-	}
-	changed := false
-	err := marks.EditNotes(ctx, js, func(n *marks.Notes) { n.Disputed, changed = marks.Dispute(n.Disputed, all, node) })
-	if changed {
-		peers.Send(marks.CompareNow)
-	}
-	return err
 }
 
 // distrustOf returns the distrust that a comparison causes, with the next step, or nil.
@@ -283,17 +266,17 @@ func (g *markGuard) distrustOf(ctx context.Context, c *comparison) error {
 	}
 	advice := g.adviseRecovery(ctx, c.Conflicts, c.backup)
 	if g.store.anchor == nil && g.store.isAnchorMissing {
-		advice = fmt.Sprintf("the anchor is missing too, so if its disk is not mounted, mount it at %s and see ledger status; if it is lost, %s", g.dir.opts.anchorDir(g.dir.home), advice)
+		advice = fmt.Sprintf("the anchor is missing too, so if its disk is not mounted, mount it at %s and see ledger status; if it is lost, %s", site.AnchorDir(g.dir.Options, g.dir.Home), advice)
 	}
-	return fmt.Errorf("%w; %s", newConflictError("log", c.Conflicts), advice)
+	return fmt.Errorf("%w; %s", trust.NewConflictError("log", c.Conflicts), advice)
 }
 
 func (g *markGuard) adviseRecovery(ctx context.Context, conflicts []marks.Conflict, backup marks.Mark) string {
-	own := []marks.Mark{g.store.anchorMark(), projectionMark(g.store.projection.State().Head()), g.dir.readDirectoryMark()}
+	own := []marks.Mark{g.store.anchorMark(), trust.ProjectionMark(g.store.projection.State().Head()), trust.ReadDirectoryMark(g.dir)}
 	if g.store.log == nil {
-		return g.dir.adviseRecovery(ctx, nil, conflicts, backup, own...)
+		return trust.AdviseRecovery(ctx, g.dir, nil, conflicts, backup, own...)
 	}
-	return g.dir.adviseRecovery(ctx, g.store.log, conflicts, backup, own...)
+	return trust.AdviseRecovery(ctx, g.dir, g.store.log, conflicts, backup, own...)
 }
 
 // waitReason returns why a node that has just started must wait although no mark conflicts with the
@@ -301,7 +284,7 @@ func (g *markGuard) adviseRecovery(ctx context.Context, conflicts []marks.Confli
 func (g *markGuard) waitReason(c *comparison) error {
 	if c.restore != nil {
 		return fmt.Errorf("the log is being restored, and has not been compared with the anchor of every node; stop the nodes, and "+
-			"run recover on each of them, adding --accept-loss only if a node is permanently lost: %s", g.dir.recoverCommand())
+			"run recover on each of them, adding --accept-loss only if a node is permanently lost: %s", trust.RecoverCommand(g.dir))
 	}
 	if c.hasTrustedPeer {
 		return nil
@@ -321,7 +304,7 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 	}
 	began := time.Now()
 	c, err := g.compare(ctx, true)
-	g.dir.opts.Logger.Debug("compared the log with its marks", "took", time.Since(began))
+	g.dir.Options.Logger.Debug("compared the log with its marks", "took", time.Since(began))
 	if c.isPartial {
 		notifyOnce(g.compareNow)
 	}
@@ -330,9 +313,9 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return cmp.Or(found, err), nil, nil
 	case err != nil:
 		return nil, nil, fmt.Errorf("compare the log with its marks: %w", err)
-	case errors.Is(found, errStreamRecreated) && len(c.Conflicts) == 0 && g.peers != nil:
-		return fmt.Errorf("%w; if the log was restored, stop the node and run: %s", found, g.dir.recoverCommand()), nil, nil
-	case errors.Is(found, errStreamRecreated):
+	case errors.Is(found, trust.ErrStreamRecreated) && len(c.Conflicts) == 0 && g.peers != nil:
+		return fmt.Errorf("%w; if the log was restored, stop the node and run: %s", found, trust.RecoverCommand(g.dir)), nil, nil
+	case errors.Is(found, trust.ErrStreamRecreated):
 		return fmt.Errorf("%w; %s", found, g.adviseRecovery(ctx, c.Conflicts, c.backup)), nil, nil
 	case len(c.Conflicts) > 0:
 		return g.distrustOf(ctx, &c), nil, nil
@@ -341,7 +324,7 @@ func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wa
 		return g.distrustOf(ctx, &c), nil, nil
 	case g.store.anchor == nil && found != nil:
 		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
-			found, g.dir.opts.anchorDir(g.dir.home), g.recoverAnchorCommand(&c)), nil, nil
+			found, site.AnchorDir(g.dir.Options, g.dir.Home), g.recoverAnchorCommand(&c)), nil, nil
 	case found != nil:
 		return found, nil, nil
 	}
@@ -354,7 +337,7 @@ func (g *markGuard) adviseIfStreamIsMissing(ctx context.Context, found error) er
 	if _, err := g.js.Stream(ctx, wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return found
 	}
-	backup := g.dir.readOwnBackup(ctx)
+	backup := trust.ReadOwnBackup(ctx, g.dir)
 	if backup.Seq == 0 {
 		return found
 	}
@@ -365,9 +348,9 @@ func (g *markGuard) adviseIfStreamIsMissing(ctx context.Context, found error) er
 // recoverAnchorCommand returns the command that replaces a lost anchor.
 func (g *markGuard) recoverAnchorCommand(c *comparison) string {
 	if c.hasTrustedPeer {
-		return g.dir.recoverCommand()
+		return trust.RecoverCommand(g.dir)
 	}
-	return g.dir.recoverCommand("--accept-loss")
+	return trust.RecoverCommand(g.dir, "--accept-loss")
 }
 
 // check compares the log of a running node with its marks, and distrusts the log if they conflict.
@@ -392,7 +375,7 @@ func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err er
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	location := g.dir.config.Backup
+	location := g.dir.Config.Backup
 	switch {
 	case errors.Is(c.backupErr, backupstore.ErrDamaged) && !objectstore.IsURL(location) && g.store.ledger.Distrusted() == "":
 		// The writer reports the damage, with its remedy.
@@ -401,7 +384,7 @@ func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err er
 	case c.backup.Seq > 0 || g.memory.Backup != location:
 	case objectstore.IsURL(location):
 		return false, c.unread[marks.Backup]
-	case !pathExists(location):
+	case !site.PathExists(location):
 		return false, fmt.Errorf("the directory %s is missing, and effectd does not recreate it; %w", location,
 			cmp.Or(c.unread[marks.Backup], errors.New("mount it, or create it to start a new backup")))
 	case !hasBackupFiles(location): // a single lost file is rewritten, but this may be a mount point

@@ -6,16 +6,17 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
 // noteStartMarks records the marks that stand in for an anchor that has been lost or rolled back. On
-// an embedded server, [dataDirectory.detectRollback] checks the directory's mark instead.
+// an embedded server, [Directory.detectRollback] checks the directory's mark instead.
 func (g *markGuard) noteStartMarks() {
-	all := []marks.Mark{projectionMark(g.store.projection.State().Head())}
+	all := []marks.Mark{trust.ProjectionMark(g.store.projection.State().Head())}
 	if g.peers != nil {
-		all = append(all, g.dir.readDirectoryMark())
+		all = append(all, trust.ReadDirectoryMark(g.dir))
 	}
 	g.unanchored.Store(&all)
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
@@ -73,7 +75,7 @@ func (n *Node) watchMarks(ctx context.Context) {
 		reconnects uint64
 	}
 	read := func() conditions {
-		return conditions{n.ledger.Distrusted() == "", n.connections.ledger.Stats().Reconnects}
+		return conditions{n.ledger.Distrusted() == "", n.connections.Ledger.Stats().Reconnects}
 	}
 	g, gap := n.marks, n.store.projection.State().Head().Gap
 	var archived uint64
@@ -104,7 +106,7 @@ func (n *Node) watchMarks(ctx context.Context) {
 		isDue := time.Since(compared) >= streamCheckInterval || n.isWaiting && time.Since(compared) >= time.Second
 		if head := n.store.projection.State().Head(); isDue || head.Archived.Last != archived {
 			archived = head.Archived.Last
-			if end, _ := g.archive.read(head, 0); end.Location != "" { // the comparison reports an error
+			if end, _ := g.archive.Read(head, 0); end.Location != "" { // the comparison reports an error
 				g.archived.Store(&end.Mark)
 			}
 		}
@@ -126,7 +128,7 @@ func (n *Node) watchMarks(ctx context.Context) {
 // markCheckInterval returns the time between two rounds of [Node.watchMarks]. A trusted node with an
 // embedded server checks less often, because no other process writes to its log or replaces it.
 func (n *Node) markCheckInterval() time.Duration {
-	if n.connections.isShared() || n.ledger.Distrusted() != "" {
+	if n.connections.IsShared() || n.ledger.Distrusted() != "" {
 		return markPollInterval
 	}
 	return wait.IdleInterval
@@ -138,11 +140,11 @@ func (n *Node) canResume(ctx context.Context) bool {
 	d := n.dir
 	switch {
 	case n.store.anchor == nil:
-		_, err := anchor.Read(vfs.Default, d.opts.anchorDir(d.home))
+		_, err := anchor.Read(vfs.Default, site.AnchorDir(d.Options, d.Home))
 		return err == nil && n.store.isAnchorMissing
-	case n.isWaiting && len(d.forgetRequests()) > 0:
+	case n.isWaiting && len(trust.ForgetRequests(d)) > 0:
 		return true
-	case !d.needsConfirmation || d.mismatch != "" || n.peers == nil:
+	case !d.NeedsConfirmation || d.Mismatch != "" || n.peers == nil:
 		return false
 	}
 	// The log has an unconfirmed gap, and nothing but a leader that confirms it appends much more.
@@ -194,20 +196,31 @@ func (n *Node) markStatuses(ctx context.Context, caller aggregate.Caller) (all [
 	if u, ok := state.User(caller.Actor()); !ok || u.Role != events.RoleOperator && u.Role != events.RoleAuditor {
 		return nil
 	}
-	found, _ := marksOfPeers([]marks.Peer{{Node: n.self.Node, Marks: n.marks.knownOwnMarks()}})
+	found, _ := trust.MarksOfPeers([]marks.Peer{{Node: n.self.Node, Marks: n.marks.knownOwnMarks()}})
 	found = append(found, marksOfReports(n.peerReports())...)
 	if end := n.marks.archived.Load(); end != nil {
 		found = append(found, *end)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	published, _ := readStreamMarks(ctx, n.js, n.dir.home.LedgerID())
+	published, _ := trust.ReadStreamMarks(ctx, n.js, n.dir.Home.LedgerID())
 	for _, m := range append(found, published...) {
 		s := wire.MarkStatus{Name: string(m.Kind), Node: m.Node, Location: m.Location, Seq: m.Seq}
 		if m.Seq > 0 {
 			s.AgeMS = max(0, n.ledger.Instant().Sub(m.Time).Milliseconds())
 		}
 		all = append(all, s)
+	}
+	return all
+}
+
+// marksOfReports returns the marks in the health reports of other nodes.
+func marksOfReports(reports []nodeReport) (all []marks.Mark) {
+	for _, r := range reports {
+		for _, m := range r.Marks {
+			m.Node = r.Node
+			all = append(all, m)
+		}
 	}
 	return all
 }

@@ -76,30 +76,30 @@ func (p projectedLog) logAlarms(e *events.Stored) {
 
 // serveWeb starts the HTTP servers for health checks, metrics, the console and the API.
 func (n *Node) serveWeb() error {
-	d, listener := n.dir, n.connections.cert
-	for _, address := range []string{d.opts.Console, d.opts.Metrics} {
+	d, listener := n.dir, n.connections.Cert
+	for _, address := range []string{d.Options.Console, d.Options.Metrics} {
 		if address == "" {
 			continue
 		}
-		c := web.Config{Listen: address, AnyPort: d.opts.ConsoleAnyPort && address == d.opts.Console,
-			TokenFile: d.home.MetricsTokenFile(), Logger: d.opts.Logger}
+		c := web.Config{Listen: address, AnyPort: d.Options.ConsoleAnyPort && address == d.Options.Console,
+			TokenFile: d.Home.MetricsTokenFile(), Logger: d.Options.Logger}
 		exposed := Exposed("http://" + address)
 		if exposed && listener != nil {
-			c.TLS = listener.config()
+			c.TLS = listener.Config()
 		} else if exposed {
-			d.opts.Logger.Warn("the health and metrics endpoints are exposed to other machines without TLS, so the metrics "+
+			d.Options.Logger.Warn("the health and metrics endpoints are exposed to other machines without TLS, so the metrics "+
 				"token can be intercepted; configure TLS in effectd.yaml", "address", address)
 		}
 		s, err := web.Start(c)
 		if err != nil {
 			return err
 		}
-		d.onRelease(s.Stop)
+		d.OnRelease(s.Stop)
 		n.web = append(n.web, s)
 		s.Health(n.unreadyReasons)
 		s.Handle("GET /metrics", s.Only(n.monitor.Handler()))
 		s.Handle("GET /findings", s.OnlyWithToken(http.HandlerFunc(n.serveFindings)))
-		if address == d.opts.Console && len(n.web) == 1 {
+		if address == d.Options.Console && len(n.web) == 1 {
 			n.mountAPI(s, exposed && c.TLS == nil)
 			if err := n.serveConsole(s, exposed && c.TLS == nil); err != nil {
 				return err
@@ -122,10 +122,10 @@ func (n *Node) metricsURL() string {
 // restarted to recover. Readiness is reported separately, by the /readyz endpoint.
 func (n *Node) Live(within time.Duration) error {
 	n.unreadyReasons()
-	if n.connections.server == nil {
+	if n.connections.Server == nil {
 		return nil // restarting this node would not fix a problem with an external server
 	}
-	if err := n.connections.replies.FlushTimeout(within); err != nil {
+	if err := n.connections.Replies.FlushTimeout(within); err != nil {
 		return fmt.Errorf("the embedded NATS server is not responding: %w", err)
 	}
 	return nil
@@ -145,7 +145,7 @@ func (n *Node) unreadyReasons() (all []string) {
 // healthSnapshot returns a snapshot of the node's health without contacting any server.
 func (n *Node) healthSnapshot() monitor.View {
 	at, clock := n.ledger.Now()
-	v := monitor.View{State: n.store.projection.State(), Now: at, Units: n.dir.config.DisplayUnits(), Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
+	v := monitor.View{State: n.store.projection.State(), Now: at, Units: n.dir.Config.DisplayUnits(), Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
 		Held: n.capacity.claimsBlockedReason(), Limits: n.capacity.collectLimitUsage()}
 	if v.Distrusted == "" { // a node that does not trust its log does not poll it
 		v.LogSilent = n.store.health.sinceLastResponse()
@@ -162,8 +162,8 @@ func (n *Node) healthSnapshot() monitor.View {
 			v.Backup, v.BackupLate = f.err, time.Since(f.since)
 		}
 	}
-	if n.connections.cert != nil {
-		v.Certificate = n.connections.cert.current.Load().NotAfter
+	if n.connections.Cert != nil {
+		v.Certificate = n.connections.Cert.Current.Load().NotAfter
 	}
 	v.CountDropped = n.countDropped
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)

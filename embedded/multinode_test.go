@@ -52,7 +52,7 @@ func (es *externalServer) join(r *fixture) *fixture {
 	}
 	j := &fixture{TB: es, dir: dir, opts: embedded.Options{Data: dir, NATSURL: es.server.ClientURL(), NKeyFile: es.keyFile, Logger: newTestLogger(), ShutdownBudget: 10 * time.Second}}
 	j.opts.FailoverTimeout = r.opts.FailoverTimeout
-	j.opts.UseClockOf(r.opts)
+	embedded.UseClockOf(&j.opts, r.opts)
 	j.start()
 	es.Cleanup(j.stop)
 	return j

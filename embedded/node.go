@@ -1,8 +1,8 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/oklog/ulid/v2"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/aggregate/ledger/peer"
@@ -21,6 +20,8 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/notify"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/embedded/internal/web"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -29,19 +30,13 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// Version is the semantic version of the program.
-const Version = "0.5.0"
-
-// Program is the program name and version, as recorded in the log.
-const Program = "effectd/" + Version
-
 // A Node is a running effectd node. It wires its components together, and starts and stops them in
 // order. Each component owns its own state.
 type Node struct {
 	self        events.Dispatcher // the node's name and incarnation
 	logger      *slog.Logger
-	dir         *dataDirectory
-	connections *connections
+	dir         *site.Directory
+	connections *site.Connections
 	js          jetstream.JetStream
 	monitor     *monitor.Monitor
 	ledger      *leadership.Authority // routes commands to the local writer or to the leader
@@ -71,7 +66,7 @@ type Node struct {
 	notifier    *notify.Notifier // nil if no notifications are configured
 	web         []*web.Server
 	tokens      tokenWatch
-	apiCert     *serverCert // nil unless the API uses TLS and the NATS server is external
+	apiCert     *site.ServerCert // nil unless the API uses TLS and the NATS server is external
 
 	stopLeading context.CancelFunc // stops the leader's tasks
 	leadingDone chan struct{}      // closed when the leader's tasks have stopped
@@ -86,7 +81,7 @@ type Node struct {
 // An untrusted log does not cause Start to fail, unless the log is completely unreadable. Instead,
 // the node serves only reads, and [Node.Ready] reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
-	d, err := openDirectory(opts.withDefaults())
+	d, err := site.OpenDirectory(site.WithDefaults(opts))
 	if errors.Is(err, home.ErrNotLedger) {
 		return nil, fmt.Errorf("%w: run effectd init --data %s", err, words.ShellWord(opts.Data))
 	}
@@ -98,12 +93,10 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 		err = n.run(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(err, d.release(ctx))
+		return nil, errors.Join(err, d.Release(ctx))
 	}
 	return n, nil
 }
-
-func newID() string { return ulid.MustNew(ulid.Now(), rand.Reader).String() }
 
 // run starts the node's background tasks, which run until Stop is called.
 func (n *Node) run(ctx context.Context) error {
@@ -119,7 +112,7 @@ func (n *Node) run(ctx context.Context) error {
 		n.member.Stop()
 		n.err = n.group.Wait()
 		n.store.anchorLastEntry(ctx) // advance the anchor to the last entry (invariant M7)
-		if n.connections.ledger.IsConnected() {
+		if n.connections.Ledger.IsConnected() {
 			n.checkpoints.signFinalHead(ctx)
 		}
 		close(n.done)
@@ -180,17 +173,17 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 // startFollowers starts the components that tail the log.
 func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
-	places := n.dir.watchedPaths(!n.connections.isShared())
+	places := watchedPaths(n.dir, !n.connections.IsShared())
 	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.run, n.followKeys,
-		func(ctx context.Context) { n.archiver.scrub(ctx, time.Duration(n.dir.config.ScrubEvery)) },
+		func(ctx context.Context) { n.archiver.scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
-	if c := n.dir.config; c.Backup != "" {
+	if c := n.dir.Config; c.Backup != "" {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow,
-			finalTimeout: n.dir.opts.finalBackupTimeout}
+			finalTimeout: cmp.Or(site.PrivateOf(&n.dir.Options).FinalBackupTimeout, finalWriteTimeout)}
 		n.backup.objects = n.newObjectBackup(n.backup)
 		n.backup.markWritten()
-		_ = os.Remove(needsBackupFile(n.dir.home)) // it causes no warning while there is a backup
+		_ = os.Remove(site.NeedsBackupFile(n.dir.Home)) // it causes no warning while there is a backup
 		n.backup.keyring = n.keyring
 		n.keyring.saveNewKeys(ctx, n.backup)
 		n.spawn(ctx, n.backup.run)
@@ -205,7 +198,7 @@ func (n *Node) serve(ctx context.Context) error {
 		return err
 	}
 	var router endpoint.Shared
-	if n.connections.isShared() {
+	if n.connections.IsShared() {
 		if err := n.member.Listen(ctx); err != nil {
 			return err
 		}
@@ -218,7 +211,7 @@ func (n *Node) serve(ctx context.Context) error {
 		n.spawn(ctx, n.member.Heartbeats)
 		router = n.member.Router(func(verb wire.Verb) bool { return n.handlers.reads[verb] != nil })
 	}
-	if err := n.requests.serve(ctx, n.connections.replies, n.handlers, router); err != nil {
+	if err := n.requests.serve(ctx, n.connections.Replies, n.handlers, router); err != nil {
 		return err
 	}
 	n.member.Join()
@@ -235,7 +228,7 @@ func (n *Node) serve(ctx context.Context) error {
 // leaderTasks returns the background tasks that run only while this node is the leader.
 func (n *Node) leaderTasks() []func(context.Context) {
 	tasks := []func(context.Context){n.sending.reconcile, n.queue.run, n.capacity.collectPayloads, n.servePeers}
-	if !n.dir.opts.NoFeed {
+	if !n.dir.Options.NoFeed {
 		tasks = append(tasks, n.feed.Run)
 	}
 	if n.archiver.config.Dir != "" || n.store.isPurgeable {
@@ -244,13 +237,13 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	if n.backup != nil && n.backup.objects != nil && n.keyring.isEnabled() {
 		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
 	}
-	if n.connections.isShared() {
+	if n.connections.IsShared() {
 		tasks = append(tasks, n.handOverIfKeysDiffer, n.retireFirstKeys)
 	}
 	if n.notifier != nil {
 		tasks = append(tasks, n.notifier.Effects)
 	}
-	if n.connections.isShared() {
+	if n.connections.IsShared() {
 		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.serveStandbys, n.sending.dispatchUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
 	}
 	return tasks
@@ -259,7 +252,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 // servePeers processes the commands that other nodes forward to the leader. If servePeers fails,
 // those nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
-	if err := peer.Serve(ctx, n.connections.ledger, n.ledger.Writer(), n.logger); err != nil {
+	if err := peer.Serve(ctx, n.connections.Ledger, n.ledger.Writer(), n.logger); err != nil {
 		n.logger.Error("cannot serve requests from other nodes", "error", err)
 	}
 }
@@ -283,7 +276,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	case <-ctx.Done():
 		err = errors.Join(err, context.Cause(ctx))
 	}
-	return errors.Join(err, n.dir.release(ctx))
+	return errors.Join(err, n.dir.Release(ctx))
 }
 
 // Done returns a channel that is closed when the node has stopped.
@@ -303,7 +296,7 @@ func (n *Node) Reload(ctx context.Context) error {
 	if restarts, err := n.restartIfConfirmed(); restarts || err != nil {
 		return err
 	}
-	if err := n.apiCert.load(n.dir.config.TLS); err != nil {
+	if err := n.apiCert.Load(n.dir.Config.TLS); err != nil {
 		n.logger.Error("cannot reload the HTTP API certificate; keeping the previous certificate", "error", err)
 	}
 	if err := n.refresh(ctx); err != nil {
@@ -331,12 +324,12 @@ func (n *Node) ApplyRequests(ctx context.Context) error {
 // restartIfConfirmed restarts the node if the owner has given the confirmation that it was waiting
 // for. It returns an error if the node must go on waiting.
 func (n *Node) restartIfConfirmed() (restarts bool, err error) {
-	if n.dir.needsConfirmation {
-		if err := n.dir.requireConfirmation(); err != nil {
+	if n.dir.NeedsConfirmation {
+		if err := trust.RequireConfirmation(n.dir); err != nil {
 			return false, err
 		}
 	}
-	if restarts = n.dir.needsConfirmation || n.dir.hasTakenBackup(); restarts {
+	if restarts = n.dir.NeedsConfirmation || hasTakenBackup(n.dir); restarts {
 		n.restart()
 	}
 	return restarts, nil
@@ -359,3 +352,7 @@ func (n *Node) refresh(ctx context.Context) error {
 // TakeOver makes this node the leader. It asks the leader to hand over, and takes over anyway if
 // the leader does not respond.
 func (n *Node) TakeOver(ctx context.Context) error { return n.member.TakeOver(ctx) }
+
+// ErrConfirmed is returned by a node that stopped because the owner confirmed the ledger's
+// location, or because another reason to wait has passed or arisen. Start the node again.
+var ErrConfirmed = errors.New("the ledger's location was confirmed; the node must restart")

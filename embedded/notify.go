@@ -8,15 +8,15 @@ import (
 
 // newNotifier returns the notifier, or nil if no notification URL is configured.
 func (n *Node) newNotifier() *notify.Notifier {
-	receivers := n.dir.config.Notify.Receivers()
+	receivers := n.dir.Config.Notify.Receivers()
 	if len(receivers) == 0 {
 		return nil
 	}
-	return notify.New(notify.Config{Receivers: receivers, Units: n.dir.config.DisplayUnits(), Dir: n.dir.home.Dir(),
+	return notify.New(notify.Config{Receivers: receivers, Units: n.dir.Config.DisplayUnits(), Dir: n.dir.Home.Dir(),
 		JetStream: n.js, State: n.store.projection.State, Now: n.ledger.Instant, View: n.healthSnapshot,
 		Link: func(path string) string {
 			// Prefer the configured console URL, even if another node serves it.
-			at := cmp.Or(n.dir.config.Console.URL, n.announcer.consoleURL)
+			at := cmp.Or(n.dir.Config.Console.URL, n.announcer.consoleURL)
 			if at == "" {
 				return ""
 			}

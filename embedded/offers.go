@@ -10,11 +10,11 @@ import (
 // offersConfig returns the configuration with which this node shares the work of sending. It returns
 // nil if the log has a single replica, where a consumer's state costs no replication.
 func (n *Node) offersConfig() *offers.Config {
-	if n.connections.replicas(n.dir.config) <= 1 {
+	if n.connections.Replicas(n.dir.Config) <= 1 {
 		return nil
 	}
 	return &offers.Config{
-		LedgerID: n.dir.home.LedgerID(), Self: n.self.Incarnation, Peers: leadership.NATS(n.connections.ledger), Log: n.store.log,
+		LedgerID: n.dir.Home.LedgerID(), Self: n.self.Incarnation, Peers: leadership.NATS(n.connections.Ledger), Log: n.store.log,
 		Head: func() (eventlog.Tip, bool) {
 			head := n.ledger.State().Head()
 			return eventlog.Tip{Seq: head.Seq, SHA256: head.SHA256}, head.Writer().Incarnation == n.self.Incarnation

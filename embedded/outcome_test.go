@@ -125,7 +125,7 @@ func TestNotFoundSettlesAfterWindow(t *testing.T) {
 		dropConnection(w, r)
 	})
 	r := newFixture(t, s, "reconcile:\n", conclusiveNotFoundEdit+"  settling_window: 1h\n")
-	skip := r.opts.UseSkippingClock()
+	skip := embedded.UseSkippingClock(&r.opts)
 	r.start()
 	r.openTask("shop", 1000)
 	e := r.submit("r", "c")

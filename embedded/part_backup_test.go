@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -39,7 +40,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	sealAndWrite := func(b *backup) {
 		t.Helper()
 		sealed++
-		check(discardResult(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
+		check(site.DiscardResult(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
 		check(b.write(t.Context()))
 	}
 	edit := func(name string, change func([]byte) []byte) func(*backup) {
@@ -62,18 +63,18 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 			check(os.RemoveAll(b.dir))
 			check(os.Rename(b.dir+".away", b.dir))
 		},
-		"payloads are truncated": edit(backupPayloadsFile, halve),
-		"payloads have zeros":    edit(backupPayloadsFile, zero),
-		"log is truncated":       edit(backupLogFile, halve),
-		"log has zeros":          edit(backupLogFile, zero),
-		"requests are replaced":  edit(backupRequestsFile, func([]byte) []byte { return []byte("{}\n") }),
+		"payloads are truncated": edit(site.BackupPayloadsFile, halve),
+		"payloads have zeros":    edit(site.BackupPayloadsFile, zero),
+		"log is truncated":       edit(site.BackupLogFile, halve),
+		"log has zeros":          edit(site.BackupLogFile, zero),
+		"requests are replaced":  edit(site.BackupRequestsFile, func([]byte) []byte { return []byte("{}\n") }),
 	} {
 		b, want := newBackup(), newBackup()
 		sealAndWrite(b)
 		damage(b)
 		sealAndWrite(b)
 		check(want.write(t.Context()))
-		for _, file := range []string{backupLogFile, backupPayloadsFile, backupRequestsFile} {
+		for _, file := range []string{site.BackupLogFile, site.BackupPayloadsFile, site.BackupRequestsFile} {
 			if !bytes.Equal(read(b.dir, file), read(want.dir, file)) {
 				t.Errorf("%s: %s differs from a new backup", name, file)
 			}
@@ -83,9 +84,9 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	b := newBackup()
 	check(b.write(t.Context()))
 	other, _ := startLeader(t, initLedgerDir(t))
-	before := read(b.dir, backupRequestsFile)
+	before := read(b.dir, site.BackupRequestsFile)
 	foreign := &backup{dir: b.dir, logger: n.logger, log: other.store.log, js: other.js}
-	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, backupRequestsFile), before) {
+	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, site.BackupRequestsFile), before) {
 		t.Errorf("a write to another ledger's backup: %v", err)
 	}
 
@@ -93,10 +94,10 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	stream, err := n.js.Stream(t.Context(), wire.PayloadStream)
 	check(err)
 	check(n.js.DeleteStream(t.Context(), wire.PayloadStream))
-	check(discardResult(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
+	check(site.DiscardResult(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
 	sealAndWrite(&backup{dir: b.dir, logger: n.logger, log: n.store.log, js: n.js})
 	var subjects []string
-	check(discardResult(archive.ReadMessages(filepath.Join(b.dir, backupPayloadsFile), func(m archive.Message) error {
+	check(site.DiscardResult(archive.ReadMessages(filepath.Join(b.dir, site.BackupPayloadsFile), func(m archive.Message) error {
 		subjects = append(subjects, m.Subject)
 		return nil
 	})))

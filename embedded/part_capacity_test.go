@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -81,7 +82,7 @@ func TestSpooledResultsCountAgainstSpoolLimit(t *testing.T) {
 		if ratio := usedFraction(c, "spool_bytes"); ratio != float64(n)/32 {
 			t.Fatalf("ratio with %d results = %g", n, ratio)
 		}
-		id := events.EffectID(newID())
+		id := events.EffectID(site.NewID())
 		if err := results.Put(spool.Record{EffectID: id, Result: events.Raw("{}")}); err != nil {
 			t.Fatal(err)
 		}

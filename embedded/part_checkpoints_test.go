@@ -51,7 +51,7 @@ func TestHeadSigningResumesAfterRestart(t *testing.T) {
 		t.Errorf("the next incarnation starts with %+v, want %+v", now, last)
 	}
 	last = signs()
-	key := s.dir.home.HeadKeyFile()
+	key := s.dir.Home.HeadKeyFile()
 	end()
 
 	if err := os.Remove(key); err != nil {
@@ -82,7 +82,7 @@ func TestKeyChainStaysCompleteDuringRotation(t *testing.T) {
 		name string
 		do   func(context.Context) error
 	}{{"signs before recording the change", c.sign}, {"has recorded the change but not signed", c.recordKeyChanges}} {
-		if _, err := s.dir.home.RotateHeads(); err != nil {
+		if _, err := s.dir.Home.RotateHeads(); err != nil {
 			t.Fatal(err)
 		}
 		c.reloadKeys()

@@ -21,7 +21,7 @@ func TestQueuedRequestBecomesEffect(t *testing.T) {
 	s, _ := startLeader(t, initLedgerDir(t))
 	admitNotes(t, s, 0)
 	q := s.queue
-	producer, err := client.Dial(s.connections.url, filepath.Join(s.dir.home.KeysDir(), "producer.nk"), "main", "producer")
+	producer, err := client.Dial(s.connections.URL, filepath.Join(s.dir.Home.KeysDir(), "producer.nk"), "main", "producer")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func TestReloadIsAtomicAndRejectsOutdatedFiles(t *testing.T) {
 	s, _ := startLeader(t, initLedgerDir(t))
 	announced := func() nodefile.Info {
 		t.Helper()
-		info, err := nodefile.Read(s.dir.home.Dir())
+		info, err := nodefile.Read(s.dir.Home.Dir())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,15 +34,15 @@ func TestReloadIsAtomicAndRejectsOutdatedFiles(t *testing.T) {
 	}
 	operation := func(name string) {
 		t.Helper()
-		if err := writeFile(s.dir.home.Dir(), "operations/"+name+".yaml", strings.Replace(noteOperationYAML, "NAME", name, 1)); err != nil {
+		if err := writeFile(s.dir.Home.Dir(), "operations/"+name+".yaml", strings.Replace(noteOperationYAML, "NAME", name, 1)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	policy := func(change func(string) string) {
 		t.Helper()
-		text, err := os.ReadFile(s.dir.home.PolicyFile())
+		text, err := os.ReadFile(s.dir.Home.PolicyFile())
 		if err == nil {
-			err = writeFile(filepath.Dir(s.dir.home.PolicyFile()), filepath.Base(s.dir.home.PolicyFile()), change(string(text)))
+			err = writeFile(filepath.Dir(s.dir.Home.PolicyFile()), filepath.Base(s.dir.Home.PolicyFile()), change(string(text)))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -58,7 +58,7 @@ func TestReloadIsAtomicAndRejectsOutdatedFiles(t *testing.T) {
 	}
 	operation("second")
 	policy(func(text string) string { return text + "\npermit(" })
-	if err := s.rules.Reload(t.Context()); err == nil || registered("second") || !strings.Contains(announced().Refused, s.dir.home.PolicyFile()) {
+	if err := s.rules.Reload(t.Context()); err == nil || registered("second") || !strings.Contains(announced().Refused, s.dir.Home.PolicyFile()) {
 		t.Errorf("with an invalid policy: registered = %v, error = %v", registered("second"), err)
 	}
 	policy(func(text string) string { return strings.TrimSuffix(text, "\npermit(") })

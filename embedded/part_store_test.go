@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector/anchor"
@@ -38,7 +39,7 @@ func TestLogMustMatchAnchor(t *testing.T) {
 	} {
 		mark := anchor.Mark{LedgerID: rehearsal.LedgerID, Fingerprint: status.Fingerprint(rehearsal.LedgerID), Seq: last.Seq, SHA256: last.SHA256}
 		c.seen(&mark)
-		_, err := checkAnchor(t.Context(), log, mark)
+		_, err := trust.CheckAnchor(t.Context(), log, mark)
 		if c.wantText == "" && err != nil || c.wantText != "" && (!errors.Is(err, eventlog.ErrUntrusted) || !strings.Contains(err.Error(), c.wantText)) {
 			t.Errorf("%s: %v, want %q", name, err, c.wantText)
 		}
@@ -55,7 +56,7 @@ func TestUnwritableAnchorBlocksClaims(t *testing.T) {
 		t.Fatalf("Mark = %v, held reason = %q", err, c.claimsBlockedReason())
 	}
 	good := s.store.anchor
-	broken, _, err := s.dir.openAnchor()
+	broken, _, err := trust.OpenAnchor(s.dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -32,7 +34,7 @@ func initLedgerDir(t *testing.T) string {
 // is called or the test ends.
 func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	t.Helper()
-	d, err := openDirectory(Options{Data: data, Listen: "127.0.0.1:0"}.withDefaults())
+	d, err := site.OpenDirectory(site.WithDefaults(Options{Data: data, Listen: "127.0.0.1:0"}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +45,7 @@ func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	end = sync.OnceFunc(func() {
 		cancel()
 		n.member.Stop()
-		if err := errors.Join(n.group.Wait(), d.release(ctx)); err != nil {
+		if err := errors.Join(n.group.Wait(), d.Release(ctx)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -84,4 +86,12 @@ func admitNotes(t *testing.T, s *Node, n int) (admitted []*aggregate.Effect) {
 		admitted = append(admitted, e)
 	}
 	return admitted
+}
+
+func writeFile(dir, name, text string) error {
+	path := filepath.Join(dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return os.WriteFile(path, []byte(text), 0o600)
 }

@@ -13,7 +13,7 @@ import (
 
 // Invited implements [console.Node].
 func (cn consoleNode) Invited(secret string) (console.Invited, bool) {
-	i, ok := cn.node.dir.home.Invitation(secret, wallClock())
+	i, ok := cn.node.dir.Home.Invitation(secret, wallClock())
 	if !ok {
 		return console.Invited{}, false
 	}
@@ -24,7 +24,7 @@ func (cn consoleNode) Invited(secret string) (console.Invited, bool) {
 // Register implements [console.Node].
 func (cn consoleNode) Register(ctx context.Context, secret string, p events.Passkey) error {
 	n := cn.node
-	err := n.dir.home.UseInvitation(secret, wallClock(), func(i home.Invitation) error { return n.rules.AddPasskey(ctx, i, p) })
+	err := n.dir.Home.UseInvitation(secret, wallClock(), func(i home.Invitation) error { return n.rules.AddPasskey(ctx, i, p) })
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/tiertest"
@@ -296,7 +297,7 @@ func TestSuspendedProcessReportsLateResult(t *testing.T) {
 	log := x.attachLog(r.openHome().LedgerID())
 	receive(t, "its result is reported", proxy.reached)
 	p.signal(t, syscall.SIGSTOP)
-	skip := r.opts.UseSkippingClock()
+	skip := embedded.UseSkippingClock(&r.opts)
 	x.join(r)
 	skip(time.Minute + aggregate.Grace) // the claim expires
 	wantUnknown(t, awaitState(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)

@@ -16,19 +16,16 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// verbHealth is the last token of the subject on which every node publishes its [nodeReport]. To
-// request the report of a specific node, append "-" and the node's incarnation ID to that subject.
-const verbHealth wire.NodeVerb = "health"
 
 const (
 	// reportTimeout limits how long an unresponsive node can delay the reply to a status request.
 	reportTimeout = 500 * time.Millisecond
 	// reportLifetime is how long the last report of an unresponsive node remains valid.
-	reportLifetime = 5 * healthInterval
+	reportLifetime = 5 * site.HealthInterval
 )
 
 // A nodeReport describes a node's own view of its health, including problems that other nodes

@@ -2,13 +2,11 @@ package embedded
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -104,58 +102,4 @@ func (w *replicaWatcher) report() {
 		return
 	}
 	w.problems.Raise(monitor.Problem{Check: replicaContentCheckName, Message: strings.Join(append(all, ReplicaRepair), "; ")})
-}
-
-// A ServerReport is the result of [CheckServers].
-type ServerReport struct {
-	Limits   error // why the account's limits are too low, or nil
-	Replicas []eventlog.Replica
-	// Contents is true if the check read every entry from each server, and false if it only
-	// compared entry counts.
-	Contents bool
-}
-
-// maxFullCheckBytes is the log size up to which [CheckServers] always reads every entry. It is
-// small, because that downloads the log once from each server, and the nodes do it regularly anyway.
-const maxFullCheckBytes = 256 << 10
-
-// CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
-// the entries of a large log only if `contents` is true.
-func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport, err error) {
-	o = o.withDefaults()
-	h, err := home.Open(o.Data, o.Config)
-	if err != nil {
-		return r, err
-	}
-	cfg, err := h.LoadConfig()
-	if err != nil {
-		return r, err
-	}
-	conns, err := dialExternal(ctx, o, cfg.TLS)
-	if err != nil {
-		return r, err
-	}
-	defer func() { err = errors.Join(err, conns.close(ctx)) }()
-	js, err := conns.jetStream()
-	if err != nil {
-		return r, err
-	}
-	// A node that joined without the configuration files does not know the stream sizes.
-	if h.HoldsSettings(cfg) {
-		if err := checkAccountLimits(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
-			r.Limits = err
-		}
-	}
-	// Do not rely on the stream's leader, because its replica may be the damaged one.
-	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: h.LedgerID()})
-	if err != nil {
-		return r, err
-	}
-	status, err := log.Status(ctx)
-	if err != nil {
-		return r, err
-	}
-	r.Contents = contents || status.Bytes <= maxFullCheckBytes
-	r.Replicas, err = log.CheckReplicas(ctx, eventlog.ReplicaCheck{Contents: r.Contents})
-	return r, err
 }

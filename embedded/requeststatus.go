@@ -38,7 +38,7 @@ func (n *Node) addRequestStatus(get endpoint.Serve) endpoint.Serve {
 			isQueued := status != nil && status.State == wire.RequestQueued
 			switch {
 			// Reads keep working on an untrusted ledger, and on a single node whose streams have failed.
-			case err != nil && (n.ledger.Distrusted() != "" || !waits && !n.connections.isShared()):
+			case err != nil && (n.ledger.Distrusted() != "" || !waits && !n.connections.IsShared()):
 				return nil, refusal
 			case err != nil:
 				return nil, wire.NewError(wire.LedgerUnavailable, "this node has no effect for the step, and cannot check the request queue; "+

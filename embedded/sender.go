@@ -23,6 +23,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/offers"
 	"github.com/effectd/effectd/embedded/internal/renewal"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -60,27 +61,27 @@ type sender struct {
 // is called.
 func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	d := n.dir
-	key, err := d.home.CredentialKey(d.opts.NKeyFile)
+	key, err := d.Home.CredentialKey(d.Options.NKeyFile)
 	if err != nil {
 		return nil, err
 	}
 	outside, secret := newServiceAdapters(d, n.connections), n.secret
-	budget := d.opts.ShutdownBudget
+	budget := d.Options.ShutdownBudget
 	if budget <= 0 {
-		budget = time.Duration(d.config.ShutdownBudget)
+		budget = time.Duration(d.Config.ShutdownBudget)
 	}
-	s := &sender{ledger: n.ledger, log: n.store.log, js: n.js, isShared: n.connections.isShared(), logger: n.logger, enabled: make(chan struct{})}
+	s := &sender{ledger: n.ledger, log: n.store.log, js: n.js, isShared: n.connections.IsShared(), logger: n.logger, enabled: make(chan struct{})}
 	s.tools = outside.tools
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.claimsBlockedReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		Logger: n.logger, Tracer: d.opts.tracer(),
+		Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store, results)
 	s.reconciler = reconciler.New(reconciler.Config{
 		Self: n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		Asker: outside, Pacer: s.effects, Logger: n.logger, Tracer: d.opts.tracer(),
+		Asker: outside, Pacer: s.effects, Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store)
 	s.offers = n.offersConfig()
 	return s, nil
@@ -197,24 +198,24 @@ type serviceAdapters struct {
 	adapters map[string]dispatcher.Adapter
 }
 
-func newServiceAdapters(d *dataDirectory, conns *connections) serviceAdapters {
+func newServiceAdapters(d *site.Directory, conns *site.Connections) serviceAdapters {
 	out := serviceAdapters{HTTP: dispatcher.NewHTTP(time.Now)}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
-		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.dispatch}, operation.KindExec: d.newExecAdapter()}
+		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.Dispatch}, operation.KindExec: newExecAdapter(d)}
 	out.tools = dispatcher.NewMCP(out.HTTP)
-	d.onRelease(func(context.Context) error { out.tools.Close(); return nil })
+	d.OnRelease(func(context.Context) error { out.tools.Close(); return nil })
 	out.adapters[operation.KindMCP] = out.tools
-	maps.Copy(out.adapters, d.opts.Adapters)
+	maps.Copy(out.adapters, d.Options.Adapters)
 	return out
 }
 
 // newExecAdapter returns the adapter that runs programs. The adapter needs an owner ID that no
 // other running process uses. The ID is derived from the data directory and the node name, because
 // only one process can use that directory at a time.
-func (d *dataDirectory) newExecAdapter() dispatcher.Exec {
-	dir, err := filepath.Abs(d.home.Dir())
+func newExecAdapter(d *site.Directory) dispatcher.Exec {
+	dir, err := filepath.Abs(d.Home.Dir())
 	if err != nil {
-		dir = d.home.Dir() // the working directory no longer exists
+		dir = d.Home.Dir() // the working directory no longer exists
 	}
 	owner := events.DigestBytes([]byte(dir + "\x00" + d.Name()))
 	return dispatcher.Exec{Now: time.Now, Owner: string(owner[:16])}

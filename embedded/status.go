@@ -19,8 +19,8 @@ import (
 // Ready returns the node's serving status.
 func (n *Node) Ready() Ready {
 	reason := n.ledger.Distrusted()
-	return Ready{Ready: true, Trusted: reason == "", Reason: reason, Newer: eventlog.SaysNewer(reason), Standby: !n.ledger.HasWriter(), NATSURL: n.connections.url,
-		LedgerID: string(n.dir.home.LedgerID()), Data: n.dir.home.Dir(), ConsoleURL: n.announcer.consoleURL, APIURL: n.announcer.apiURL, MetricsURL: n.metricsURL()}
+	return Ready{Ready: true, Trusted: reason == "", Reason: reason, Newer: eventlog.SaysNewer(reason), Standby: !n.ledger.HasWriter(), NATSURL: n.connections.URL,
+		LedgerID: string(n.dir.Home.LedgerID()), Data: n.dir.Home.Dir(), ConsoleURL: n.announcer.consoleURL, APIURL: n.announcer.apiURL, MetricsURL: n.metricsURL()}
 }
 
 // Name returns the name that identifies this node in the log.
@@ -39,7 +39,7 @@ func (n *Node) Acknowledged() uint64 {
 		return 0
 	}
 	seq := ledger.State().Seq()
-	if !n.connections.isShared() {
+	if !n.connections.IsShared() {
 		return seq
 	}
 	for range 2 { // retry once, in case this process stalled and missed the reply
@@ -170,4 +170,22 @@ func (n *Node) nodeStatuses() (all []wire.NodeStatus) {
 	}
 	slices.SortStableFunc(all, func(a, b wire.NodeStatus) int { return strings.Compare(a.Node, b.Node) })
 	return all
+}
+
+// Ready is the status that a node reports once it is serving.
+type Ready struct {
+	Ready   bool `json:"ready"`
+	Trusted bool `json:"trusted"`
+	// Reason explains why the log is not trusted, and where in the log the problem was found.
+	Reason string `json:"reason,omitzero"`
+	// Newer is true if the log is intact, but was written by a later version of effectd.
+	Newer      bool   `json:"newer,omitzero"`
+	Standby    bool   `json:"standby,omitzero"` // another node is the leader
+	NATSURL    string `json:"nats_url"`
+	ConsoleURL string `json:"console_url"`      // empty if the console is not served
+	APIURL     string `json:"api_url,omitzero"` // base URL of the HTTP API, without /v1/
+	// MetricsURL is the URL of the metrics endpoint. Its server also serves /readyz and /livez.
+	MetricsURL string `json:"metrics_url,omitzero"`
+	LedgerID   string `json:"ledger_id"`
+	Data       string `json:"data"`
 }

@@ -3,7 +3,6 @@ package embedded
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -19,6 +18,8 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -59,55 +60,55 @@ type storeHealth struct {
 	responded   atomic.Int64           // monotonic time of the log's last response
 }
 
-func (h *storeHealth) recordResponse() { h.responded.Store(int64(time.Since(processStart))) }
+func (h *storeHealth) recordResponse() { h.responded.Store(int64(time.Since(site.ProcessStart))) }
 
 // sinceLastResponse returns the time since the log last responded.
 func (h *storeHealth) sinceLastResponse() time.Duration {
-	return time.Since(processStart) - time.Duration(h.responded.Load())
+	return time.Since(site.ProcessStart) - time.Duration(h.responded.Load())
 }
 
 // openStore opens the log, the anchor and the projection. They are closed when d is released.
 //
 // If the three are inconsistent, openStore returns the reason as the `distrust` error, together
 // with a store that can still serve reads. If it returns a `fatal` error, the store cannot be used.
-func openStore(ctx context.Context, d *dataDirectory, conns *connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
-	s = &store{home: d.home, scrubInterval: time.Duration(d.config.ScrubEvery), logger: d.opts.Logger, ledger: authority, problems: &m.Problems,
-		archiveDir: d.config.Archive.Dir, opened: events.InstantOf(time.Now())}
-	if !d.opts.NoMetrics {
+func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
+	s = &store{home: d.Home, scrubInterval: time.Duration(d.Config.ScrubEvery), logger: d.Options.Logger, ledger: authority, problems: &m.Problems,
+		archiveDir: d.Config.Archive.Dir, opened: events.InstantOf(time.Now())}
+	if !d.Options.NoMetrics {
 		s.monitor = m
 	}
 	s.segments = archive.NewSegments(s.archiveDir)
-	s.log, distrust = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: d.home.LedgerID(), Replicas: conns.replicas(d.config), Alone: !conns.isShared(), Archive: s.segments})
+	s.log, distrust = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: d.Home.LedgerID(), Replicas: conns.Replicas(d.Config), Alone: !conns.IsShared(), Archive: s.segments})
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
 		return nil, nil, distrust
 	}
-	if s.projection, fatal = openProjection(d.home.ProjectionDir(), d.home.LedgerID(), s.projectionOptions()); fatal != nil {
+	if s.projection, fatal = site.OpenProjection(d.Home.ProjectionDir(), d.Home.LedgerID(), s.projectionOptions()); fatal != nil {
 		return nil, nil, fatal
 	}
 	opened := s // Keep a reference, because returning a fatal error sets s to nil.
-	d.onRelease(func(context.Context) error { return opened.projection.Close() })
+	d.OnRelease(func(context.Context) error { return opened.projection.Close() })
 	var mark anchor.Mark
 	var err error
-	if s.anchor, mark, err = d.openAnchor(); distrust == nil {
+	if s.anchor, mark, err = trust.OpenAnchor(d); distrust == nil {
 		distrust = err
 	}
-	if s.isAnchorMissing = !pathExists(filepath.Join(d.opts.anchorDir(d.home), "anchor")); s.anchor != nil {
-		d.onRelease(func(context.Context) error { return opened.anchor.Close() })
+	if s.isAnchorMissing = !site.PathExists(filepath.Join(site.AnchorDir(d.Options, d.Home), "anchor")); s.anchor != nil {
+		d.OnRelease(func(context.Context) error { return opened.anchor.Close() })
 	}
 	var isSuperseded bool
 	if distrust == nil {
 		isSuperseded, distrust = s.checkHistory(ctx, mark)
 	}
 	if s.log == nil {
-		return s, withAnchorPosition(distrust, mark), nil
+		return s, trust.WithAnchorPosition(distrust, mark), nil
 	}
 	// Apply the intact entries to the projection even if the log is untrusted, so that the node can
 	// still serve reads.
-	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.opts.Progress("projection", done, total) }); distrust == nil {
+	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.Options.Progress("projection", done, total) }); distrust == nil {
 		distrust = err
 	}
 	if distrust == nil && isSuperseded {
-		distrust = s.followGeneration(ctx, d.opts.anchorDir(d.home))
+		distrust = s.followGeneration(ctx, site.AnchorDir(d.Options, d.Home))
 	}
 	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
 		// This error means that the log could not be checked, not that it is damaged, so report the
@@ -155,58 +156,19 @@ func (s *store) reader() logReader {
 	return s.log
 }
 
-// openProjection opens a ledger's projection. If the projection is damaged, has a different format
-// or belongs to another ledger, it is reset so that it is rebuilt from the log.
-func openProjection(dir string, of events.LedgerID, opts projector.Options) (*projector.Projection, error) {
-	p, err := projector.Open(dir, opts)
-	if err == nil {
-		if head := p.State().Head(); head.Seq > 0 && head.LedgerID != of {
-			err = errors.Join(projector.ErrRebuild, errors.New("the projection belongs to another ledger"), p.Close())
-		}
-	}
-	if !errors.Is(err, projector.ErrRebuild) {
-		return p, err
-	}
-	opts.Logger.Warn("rebuilding the projection", "reason", err)
-	if err := projector.Reset(dir, opts); err != nil {
-		return nil, err
-	}
-	return projector.Open(dir, opts)
-}
-
-// anchorReadError wraps a failure to read the anchor in an error that marks the ledger as
-// untrusted.
-func anchorReadError(err error) error {
-	return eventlog.Unread(0, fmt.Errorf("anchor: %w", err))
-}
-
-func newDistrustError(seq uint64, reason string) error {
-	return &eventlog.Distrust{Reason: reason, Seq: seq}
-}
-
-// withAnchorPosition extends err, which reports that the log's stream is missing, with the sequence
-// number of the last entry that the anchor recorded.
-func withAnchorPosition(err error, mark anchor.Mark) error {
-	var d *eventlog.Distrust
-	if mark.Seq == 0 || !errors.As(err, &d) {
-		return err
-	}
-	return newDistrustError(d.Seq, fmt.Sprintf("%s; the last entry recorded in the anchor is %d", d.Reason, mark.Seq))
-}
-
 // checkHistory verifies the log against the anchor and the projection. It discards a projection
 // that belongs to an older generation, and reports whether the anchor does.
 func (s *store) checkHistory(ctx context.Context, mark anchor.Mark) (isSuperseded bool, err error) {
-	if mark, err = followMigration(ctx, s.log, s.anchor, mark); err != nil {
+	if mark, err = trust.FollowMigration(ctx, s.log, s.anchor, mark); err != nil {
 		return false, err
 	}
-	status, err := checkFingerprint(ctx, s.log, mark)
+	status, err := trust.CheckFingerprint(ctx, s.log, mark)
 	if err != nil {
 		return false, err
 	}
 	s.isPurgeable = status.Purgeable
 	head := s.projection.State().Head()
-	r, err := requireMarks(ctx, marks.Stream{Log: s.log, Known: head}, anchorMark(mark), projectionMark(head))
+	r, err := trust.RequireMarks(ctx, marks.Stream{Log: s.log, Known: head}, trust.AnchorMark(mark), trust.ProjectionMark(head))
 	if err == nil && r.Supersedes(marks.Projection, "") {
 		err = s.discardProjection()
 	}
@@ -248,37 +210,7 @@ func (s *store) anchorMark() marks.Mark {
 	if s.anchor == nil || s.anchor.Load().LedgerID != s.home.LedgerID() {
 		return marks.Mark{Kind: marks.Anchor}
 	}
-	return anchorMark(s.anchor.Load())
-}
-
-// errStreamRecreated is the distrust of a log that is not in the store that the anchor records.
-var errStreamRecreated = newDistrustError(0, "the log stream was recreated: its fingerprint differs from the one recorded in the anchor")
-
-func checkFingerprint(ctx context.Context, log eventlog.Log, mark anchor.Mark) (eventlog.Status, error) {
-	status, err := log.Status(ctx)
-	if err == nil && status.Fingerprint(mark.LedgerID) != mark.Fingerprint {
-		err = errStreamRecreated
-	}
-	return status, err
-}
-
-// checkAnchor verifies that the log has the fingerprint that the anchor recorded, and does not
-// conflict with the anchored entry.
-func checkAnchor(ctx context.Context, log eventlog.Log, mark anchor.Mark) (eventlog.Status, error) {
-	status, err := checkFingerprint(ctx, log, mark)
-	if err == nil {
-		_, err = requireMarks(ctx, marks.Stream{Log: log}, anchorMark(mark))
-	}
-	return status, err
-}
-
-// requireMarks is like [marks.Compare], but returns any conflict as distrust.
-func requireMarks(ctx context.Context, log marks.History, all ...marks.Mark) (marks.Result, error) {
-	r, err := marks.Compare(ctx, log, all...)
-	if err == nil && len(r.Conflicts) > 0 {
-		err = newConflictError("log", r.Conflicts)
-	}
-	return r, err
+	return trust.AnchorMark(s.anchor.Load())
 }
 
 // Mark durably records a log entry in the anchor. It is called for every claim before the claimed
@@ -402,11 +334,11 @@ type watchedPath struct {
 // watchedPaths returns the files and directories that the node writes to. They need to be watched
 // because writes to an open file still succeed after the file has been removed, but the data is
 // lost when the process exits.
-func (d *dataDirectory) watchedPaths(withLog bool) (all []watchedPath) {
-	paths := []string{d.opts.anchorDir(d.home), d.home.SpoolDir(), filepath.Join(d.home.SpoolDir(), spool.FileName)}
+func watchedPaths(d *site.Directory, withLog bool) (all []watchedPath) {
+	paths := []string{site.AnchorDir(d.Options, d.Home), d.Home.SpoolDir(), filepath.Join(d.Home.SpoolDir(), spool.FileName)}
 	if withLog {
 		// Glob cannot fail, because the pattern is valid.
-		log, _ := filepath.Glob(filepath.Join(d.home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs"))
+		log, _ := filepath.Glob(filepath.Join(d.Home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs"))
 		paths = append(paths, log...)
 	}
 	for _, path := range paths {

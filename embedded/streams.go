@@ -7,52 +7,16 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
-	"github.com/effectd/effectd/aggregate/ledger/sealed"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/feed"
 )
-
-// streamLimits returns the configuration from which the size limits of the auxiliary streams are
-// taken.
-//
-// A node that has joined an existing ledger does not have that ledger's configuration file, and
-// applying the default limits could truncate the streams. For such a node, streamLimits returns
-// values that leave the current limits unchanged.
-func (d *dataDirectory) streamLimits() home.Config {
-	c := d.config
-	if !d.home.HoldsSettings(c) {
-		c.RequestBytes, c.DenialBytes, c.PayloadBytes, c.ResponseBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs, beside.AsItIs
-	}
-	return c
-}
-
-// intakeConfig returns the configuration of the request and denial streams.
-func intakeConfig(c home.Config, replicas int) intake.Config {
-	return intake.Config{RequestBytes: int64(c.RequestBytes), RecordBytes: int64(c.Limits.RecordBytes), DenialBytes: int64(c.DenialBytes), Replicas: replicas}
-}
-
-func sealedStoreConfig(c home.Config, replicas int) sealed.Config {
-	return sealed.Config{Bytes: int64(c.PayloadBytes), Replicas: replicas,
-		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep)}
-}
-
-// loadPayloadKey reads the key that is used to encrypt protected payloads.
-func loadPayloadKey(h *home.Home) (*sealed.Key, error) {
-	seed, err := h.PayloadKey()
-	if err != nil {
-		return nil, err
-	}
-	defer clear(seed)
-	return sealed.ParseKey(seed)
-}
 
 // A requestQueue processes the requests in the request stream, and serves reads of the denial
 // stream.
@@ -137,13 +101,13 @@ func (noLog) Recent(events.Digest) (events.Stored, bool) { return events.Stored{
 // newFeed creates the feed. The feed publishes an entry only after the projection has read it, so
 // that the feed can get the entry from the log's cache.
 func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
-	s, config := n.store, n.dir.config
+	s, config := n.store, n.dir.Config
 	var log feedSource = noLog{}
 	if s.log != nil {
 		log = s.log
 	}
-	cfg := feed.Config{LedgerID: n.dir.home.LedgerID(), Replicas: n.connections.replicas(config),
-		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.home.HoldsSettings(config), NewEpoch: newID,
+	cfg := feed.Config{LedgerID: n.dir.Home.LedgerID(), Replicas: n.connections.Replicas(config),
+		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.Home.HoldsSettings(config), NewEpoch: site.NewID,
 		End: func() feed.End {
 			head := s.projection.State().Head()
 			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256, Archived: head.Archived.Last}
@@ -151,17 +115,17 @@ func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 		Await: func(ctx context.Context, seq uint64) error {
 			return s.projection.AwaitPosition(ctx, events.Position{Seq: seq})
 		},
-		Opened: n.onFeedOpened, Domain: n.connections.settings.Domain, Traces: traces, Logger: n.logger}
-	if n.connections.server != nil {
-		cfg.Frames = func() (io.WriteCloser, error) { return n.connections.server.Frames(natsserver.Ledger) }
+		Opened: n.onFeedOpened, Domain: n.connections.Settings.Domain, Traces: traces, Logger: n.logger}
+	if n.connections.Server != nil {
+		cfg.Frames = func() (io.WriteCloser, error) { return n.connections.Server.Frames(natsserver.Ledger) }
 	}
-	return feed.New(n.connections.feed, log, cfg)
+	return feed.New(n.connections.Feed, log, cfg)
 }
 
 // onFeedOpened is called when the feed's stream has been opened. It gives auditors access to the
 // stream again, in case the stream was recreated.
 func (n *Node) onFeedOpened(ctx context.Context) error {
-	if own := n.connections.server; own != nil {
+	if own := n.connections.Server; own != nil {
 		own.BoundCaches()
 	}
 	return n.rules.SyncConsumers(ctx)

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
@@ -71,7 +72,7 @@ func newDecisionTracer(o Options) *decisionTracer {
 	if o.Traces == nil {
 		return nil
 	}
-	return &decisionTracer{o.tracer()}
+	return &decisionTracer{tracer(o)}
 }
 
 // record creates the spans for a command that was submitted to the writer at the given time.
@@ -115,4 +116,12 @@ func (n *Node) effectTraceparent(id events.EffectID) string {
 		return e.Prepared.Traceparent
 	}
 	return ""
+}
+
+// tracer returns the tracer for the node's spans.
+func tracer(o Options) trace.Tracer {
+	if o.Traces == nil {
+		return noop.Tracer{}
+	}
+	return o.Traces.Tracer("github.com/effectd/effectd", trace.WithInstrumentationVersion(Version))
 }

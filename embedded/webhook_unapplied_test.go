@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -72,7 +73,7 @@ func TestWebhookForCollectedEffectIsReported(t *testing.T) {
 	t.Parallel()
 	r := newWebhookFixture(t, newService(t), "key", shortRetentionEdit...)
 	r.writeFile("effectd.yaml", "limits: {effect_records: 1}\n")
-	skip := r.opts.UseSkippingClock()
+	skip := embedded.UseSkippingClock(&r.opts)
 	r.start()
 	r.openShortLivedTask("brief")
 	e, err := r.userClient("producer").Submit(t.Context(), newTaskChargeRequest("brief", "run", "1"))

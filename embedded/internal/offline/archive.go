@@ -1,0 +1,127 @@
+package offline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// DescribeArchive returns the part of an archive's status that can be derived from its files.
+func DescribeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) wire.Archive {
+	s := wire.Archive{Enabled: c.Dir != "" && stream.Purgeable, Dir: cmp.Or(c.Dir, newest.Dir), KeepMS: time.Duration(c.Keep).Milliseconds(),
+		Archived: newest.Last, FirstSeq: stream.FirstSeq, LastSeq: stream.LastSeq, StreamBytes: int64(stream.Bytes)}
+	var err error
+	s.Segments, s.Bytes, err = archive.Measure(s.Dir, newest)
+	if c.Dir != "" || stream.Purgeable {
+		err = cmp.Or(CheckArchivable(c, format, stream, newest), err)
+	}
+	if err != nil {
+		s.Reason = err.Error()
+	}
+	return s
+}
+
+// ArchiveStatus returns the status of the archive of a node that is not running.
+func ArchiveStatus(ctx context.Context, opts site.Options) (s wire.Archive, err error) {
+	n, err := openOffline(opts)
+	if err != nil {
+		return s, err
+	}
+	defer func() { err = errors.Join(err, n.dir.Release(ctx)) }()
+	log, err := n.openLog(ctx)
+	if err != nil {
+		return s, err
+	}
+	stream, err := log.Status(ctx)
+	if err != nil {
+		return s, err
+	}
+	last, err := eventlog.Seen(ctx, log, stream.LastSeq)
+	if err != nil {
+		return s, err
+	}
+	var newest events.Archived
+	if stream.Purgeable {
+		if newest, err = log.Archived(ctx); err != nil {
+			return s, err
+		}
+	}
+	format := last.V
+	if !n.connections.IsShared() {
+		format = events.NewestLogFormat // the log is upgraded at the next startup
+	}
+	s = DescribeArchive(n.dir.Config.Archive, format, stream, newest)
+	s.Position = events.Position{Seq: last.Seq, Index: len(last.Events) - 1}
+	return s, nil
+}
+
+// checkSegments verifies the segments that are needed to read a log from its beginning.
+func checkSegments(ctx context.Context, log *eventlog.Stream, c home.Config) error {
+	stream, err := log.Status(ctx)
+	if err != nil || stream.FirstSeq <= 1 {
+		return err
+	}
+	newest, err := log.Archived(ctx)
+	if err != nil {
+		return err
+	}
+	dir := cmp.Or(c.Archive.Dir, newest.Dir)
+	err = archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
+		if m.First >= stream.FirstSeq {
+			return nil
+		}
+		return archive.VerifySegment(ctx, dir, m)
+	})
+	if err != nil {
+		return eventlog.ArchiveError(err)
+	}
+	return nil
+}
+
+// CheckArchivable returns an error if archiving is currently not possible. Among other things, it
+// checks that the newest manifest exists, in order to detect an archive directory that has been
+// unmounted or replaced.
+func CheckArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
+	switch {
+	case c.Dir == "":
+		return wire.NewError(wire.Unsupported, "no archive is configured on this node; set archive.dir in effectd.yaml, stop "+
+			"all nodes, and run effectd archive enable")
+	case c.IsWithheld():
+		return wire.NewError(wire.Unsupported, "this restored ledger does not write to the original's archive; once the original can no "+
+			"longer run, run effectd ledger confirm-place --take-backup")
+	case format < 3:
+		return aggregate.ArchiveUnsupported()
+	case !stream.Purgeable:
+		return wire.NewError(wire.Unsupported, "archiving has not been enabled for this ledger; stop all nodes and run effectd archive enable")
+	}
+	if objectstore.IsURL(c.Dir) {
+		if newest.Last == 0 {
+			return site.CheckBucket(c.Dir)
+		}
+		return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
+	}
+	info, err := os.Stat(c.Dir)
+	if err == nil && !info.IsDir() {
+		err = fmt.Errorf("%s is not a directory", c.Dir)
+	}
+	if err != nil {
+		next := "mount or create the directory"
+		if newest.Last > 0 {
+			next = "mount the directory, or restore it from a copy"
+		}
+		return fmt.Errorf("the archive directory is unavailable: %w; %s", err, next)
+	}
+	return archive.Walk(c.Dir, newest, newest.Last, func(*archive.Manifest) error { return nil })
+}

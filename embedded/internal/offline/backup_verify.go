@@ -1,0 +1,146 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/keyring"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/wait"
+)
+
+// OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first checks the
+// backup's payloads and queued requests, and returns an error if they are damaged or if an object
+// is known to be missing. The caller must close the reader.
+func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return nil, err
+	}
+	ignore := func(archive.Message) error { return nil }
+	if err := store.Payloads(ctx, ignore); err != nil {
+		return nil, err
+	}
+	if err := store.Requests(ctx, ignore); err != nil {
+		return nil, err
+	}
+	if err := store.CheckComplete(ctx); err != nil {
+		return nil, err
+	}
+	return store.Log(ctx)
+}
+
+// A BackupReport describes a backup that [CheckBackup] has accepted.
+type BackupReport struct {
+	// Seq and Time are those of the backup's last entry.
+	Seq  uint64         `json:"seq"`
+	Time events.Instant `json:"time"`
+	// Keyring is "verified", "absent", or "encrypted" if there is no root key to decrypt it.
+	Keyring string `json:"keyring"`
+	// Archived is the last entry of the ledger's archive, if that is ahead of the backup.
+	Archived uint64 `json:"archived,omitzero"`
+}
+
+// CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
+// an error if the keyring is damaged or lacks a key, if the root key does not decrypt it, or if the
+// payload of an unfinished effect is missing.
+func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return r, err
+	}
+	head := end.Head()
+	r.Seq, r.Time = head.Seq, head.Time
+	if r.Keyring, err = checkKeyring(ctx, store, root, end); err != nil {
+		return r, fmt.Errorf("check the keyring in %s: %w", location, err)
+	}
+	if err := checkUnfinishedPayloads(ctx, store, end); err != nil {
+		return r, fmt.Errorf("check the payloads in %s: %w", location, err)
+	}
+	if dir := head.Archived.Dir; dir != "" {
+		// The archive need not be reachable from here. A running node may have extended both.
+		if m, _ := archive.Newest(dir); m != nil && m.LedgerID == head.LedgerID {
+			if now, err := store.End(ctx); err == nil && m.Last > now.Seq && m.Generation() >= now.Generation {
+				r.Archived = m.Last
+			}
+		}
+	}
+	return r, nil
+}
+
+func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKeys, end *aggregate.State) (result string, err error) {
+	text, err := store.Keyring(ctx)
+	switch {
+	case errors.Is(err, backupstore.ErrAbsent):
+		return "absent", nil
+	case err != nil:
+		return "", err
+	}
+	copies, err := store.KeyringCopies(ctx)
+	if err != nil {
+		return "", err
+	}
+	for location, stored := range copies {
+		if err := keyring.Check(stored); err != nil {
+			return "", fmt.Errorf("%w; delete the copy %s", err, location)
+		}
+	}
+	if root.Current == "" {
+		return "encrypted", keyring.Check(text)
+	}
+	ring, _, err := keyring.Open(text, root.Current, root.Previous)
+	switch head := end.Head(); {
+	case errors.Is(err, keyring.ErrWrongKey):
+		return "", fmt.Errorf("%w; check %s", err, root.Source())
+	case err != nil:
+		return "", err
+	case ring.LedgerID != head.LedgerID:
+		return "", fmt.Errorf("it belongs to ledger %s, but the log belongs to ledger %s", ring.LedgerID, head.LedgerID)
+	}
+	ring.AddCopies(copies, root.Current, root.Previous)
+	const remedy = "copy keys/payload.xk to the node that writes this backup, and start that node with the root key"
+	for _, c := range end.Head().Keys {
+		if c.Key == events.KeyOfPayloads && !ring.Has(c.PublicKey) {
+			return "", fmt.Errorf("it lacks the payload key %s; %s", c.PublicKey, remedy)
+		}
+	}
+	if end.Protects("") && len(ring.NewestFirst(events.KeyOfPayloads)) == 0 {
+		return "", errors.New("it has no payload key; " + remedy)
+	}
+	return "verified", nil
+}
+
+// checkUnfinishedPayloads looks for the only payloads that cannot have been shredded or collected.
+func checkUnfinishedPayloads(ctx context.Context, store backupstore.Store, end *aggregate.State) error {
+	missing, state := map[string]events.EffectID{}, end.Reading()
+	if state.Protects("") {
+		state.EachEffect(func(e *aggregate.Effect) bool {
+			if e.Prepared != nil && e.Prepared.PayloadRef != "" && !e.State.Terminal() {
+				missing[e.Prepared.PayloadRef] = e.ID
+			}
+			return true
+		})
+	}
+	// A node appends to a directory's payloads just after it has appended to the log.
+	for attempt := 0; attempt < 2 && len(missing) > 0 && wait.For(ctx, time.Duration(attempt)*time.Second); attempt++ {
+		if err := store.Payloads(ctx, func(m archive.Message) error { delete(missing, m.Subject); return nil }); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(state.Unread(), ctx.Err()); err != nil || len(missing) == 0 {
+		return err
+	}
+	// If the backup has moved on, the effects may have finished since.
+	if now, err := store.End(ctx); err != nil || now.Seq > end.Seq() {
+		return err
+	}
+	return fmt.Errorf("%w: the payload of the unfinished effect %s is missing", backupstore.ErrDamaged, slices.Min(slices.Collect(maps.Values(missing))))
+}

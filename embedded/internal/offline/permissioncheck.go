@@ -1,0 +1,172 @@
+package offline
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/natsconn"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	// maxCheckedUsers is the maximum number of users that [CheckPermissions] connects as.
+	maxCheckedUsers = 100
+	// The cross-account probe is retried, because a subscription takes time to propagate to the
+	// other servers in a cluster.
+	crossAccountProbeInterval, crossAccountProbeAttempts = 250 * time.Millisecond, 20
+)
+
+// A PermissionReport is the result of [CheckPermissions].
+type PermissionReport struct {
+	Users   int      // number of users in the user list
+	Checked int      // number of users for which every check ran
+	Excess  []string // actions that the server should have denied but allowed
+	Failed  []string // errors that prevented a user's checks from running
+}
+
+// CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
+// each user whose key is in the directory, and checks that the user is denied access to a sample of
+// forbidden subjects and does not belong to the ledger's NATS account.
+//
+// The probe messages are harmless even if they are delivered. Each denied probe appears in the
+// server's log.
+func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, err error) {
+	o = site.WithDefaults(o)
+	h, err := home.Open(o.Data, o.Config)
+	if err != nil {
+		return r, err
+	}
+	cfg, err := h.LoadConfig()
+	if err != nil {
+		return r, err
+	}
+	users, err := h.Users()
+	if err != nil {
+		return r, err
+	}
+	conns, err := site.DialExternal(ctx, o, cfg.TLS)
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, conns.Close(ctx)) }()
+	r.Users = len(users)
+	for i, u := range users {
+		if r.Checked+len(r.Failed) == maxCheckedUsers || ctx.Err() != nil {
+			break
+		}
+		if key := h.SeedFile(u); key != "" {
+			excess, err := checkUser(ctx, conns, key, u, users[(i+1)%len(users)])
+			name := string(events.ActorOf(u.Tenant, u.Principal))
+			if len(excess) > 0 {
+				r.Excess = append(r.Excess, name+" "+strings.Join(excess, ", "))
+			}
+			if err != nil {
+				r.Failed = append(r.Failed, name+": "+err.Error())
+			} else {
+				r.Checked++
+			}
+		}
+	}
+	return r, ctx.Err()
+}
+
+// checkUser returns the permissions that u has but should not have. If an error occurs, it returns
+// the permissions found so far along with the error.
+func checkUser(ctx context.Context, conns *site.Connections, key string, u, other events.User) (excess []string, err error) {
+	if other.PublicKey == u.PublicKey {
+		other.Principal = events.SystemPrincipal
+	}
+	creds := ""
+	if conns.Settings.Creds != "" {
+		creds = natsconn.CredsFile(key)
+	}
+	c, err := client.DialCreds(conns.URL, creds, key, u.Tenant, u.Principal, conns.Settings.TLSOption(), nats.NoReconnect(),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	nc := c.Conn()
+	// Set the expected stream to one that does not exist, so that the message is never stored.
+	header := nats.Header{jetstream.ExpectedStreamHeader: {"EFFECT_NONE_" + rand.Text()}}
+	publish := func(subject string) error { return nc.PublishMsg(&nats.Msg{Subject: subject, Header: header}) }
+	subscribe := func(subject string) error {
+		sub, err := nc.SubscribeSync(subject)
+		if err != nil {
+			return err
+		}
+		return sub.Unsubscribe()
+	}
+	type attempt struct {
+		verb, subject string
+		try           func(string) error
+	}
+	// Use a random tenant, so that no executor receives the message.
+	job := wire.ExecSubject(events.Tenant("doctor-"+strings.ToLower(rand.Text())), "none")
+	attempts := []attempt{
+		{"can publish to", wire.LogSubject, publish},
+		{"can publish to", wire.APISubject(other.Tenant, other.Principal, wire.LedgerStatus), publish},
+		{"can publish to", wire.RequestsSubject(other.Tenant, other.Principal), publish},
+		{"can subscribe to", wire.Inbox(other.Tenant, other.Principal) + ".doctor", subscribe},
+		{"can publish to", job, publish},
+		{"can subscribe to", job, subscribe},
+	}
+	if u.Role != events.RoleExecutor {
+		attempts = append(attempts, attempt{"can publish to", wire.Inbox(events.SystemTenant, events.Principal(natsserver.Dispatch)) + ".doctor", publish})
+	}
+	for _, forbidden := range attempts {
+		if err := errors.Join(forbidden.try(forbidden.subject), nc.FlushTimeout(client.Patience)); err != nil {
+			return excess, err
+		}
+		// The server reports a violation before it replies to the flush.
+		if err := nc.LastError(); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), strconv.Quote(forbidden.subject)) {
+			excess = append(excess, forbidden.verb+" "+forbidden.subject)
+		}
+	}
+	shared, err := isSameAccount(ctx, nc, conns.Replies)
+	if shared {
+		excess = append(excess, "is in the same NATS account as the log")
+	}
+	return excess, err
+}
+
+// isSameAccount reports whether the user's connection and the node's connection belong to the same
+// NATS account. It relies on the fact that the server rewrites a request's reply subject only when
+// the request crosses accounts.
+func isSameAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
+	subject, reply := "$SRV.DOCTOR."+rand.Text(), user.NewInbox()
+	sub, err := node.SubscribeSync(subject)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = sub.Unsubscribe() }()
+	if err := node.FlushTimeout(client.Patience); err != nil {
+		return false, err
+	}
+	for range crossAccountProbeAttempts {
+		if err := errors.Join(user.PublishRequest(subject, reply, nil), user.FlushTimeout(client.Patience)); err != nil {
+			return false, err
+		}
+		m, err := sub.NextMsg(crossAccountProbeInterval)
+		if err == nil {
+			return m.Reply == reply, errors.Join(m.Respond(nil), node.FlushTimeout(client.Patience))
+		}
+		if !errors.Is(err, nats.ErrTimeout) || ctx.Err() != nil {
+			return false, fmt.Errorf("receive a request: %w", err)
+		}
+	}
+	return false, errors.New("the user's requests do not reach the ledger's NATS account")
+}

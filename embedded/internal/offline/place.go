@@ -1,0 +1,191 @@
+package offline
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// PlaceOptions configures [ConfirmPlace].
+type PlaceOptions struct {
+	Data, Config string
+	// External is true if the log is on a NATS server that all nodes share. In that case, a copy of
+	// this directory cannot have a diverging log.
+	External bool
+	// Allow lists the operations that should accept new effects anyway, even though part of the
+	// history is missing and their services do not deduplicate requests.
+	Allow []events.OperationName
+	Show  bool // dry run: only report what a confirmation would do
+	// TakeBackup lets a ledger that [Restore] has restored write to the original's backup and archive.
+	TakeBackup bool
+	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
+	// hold where they differ after a recovery. It does not apply to outdated files.
+	Rules string
+	// EachEntry calls its argument for each entry of the log. It is used to recognize outdated
+	// files. If it is nil, every file that differs requires Rules.
+	EachEntry func(func(*events.Stored)) error
+}
+
+// ConfirmedPlace is the result of [ConfirmPlace].
+type ConfirmedPlace struct {
+	Place          string         `json:"place"`
+	Reason         string         `json:"reason,omitzero"` // why a confirmation was needed
+	HistoryMissing bool           `json:"history_missing"`
+	Since          events.Instant `json:"since,omitzero"`
+	// Unknown is the number of effects that become unknown because they may have been sent.
+	Unknown int `json:"unknown"`
+	// RestoredRequests is the number of requests from a backup's queue that will be decided again.
+	RestoredRequests int `json:"restored_requests,omitzero"`
+	// Refused lists the operations that refuse new effects until they are explicitly allowed.
+	Refused []events.OperationName `json:"refused,omitzero"`
+	// Until maps each operation that is not in Refused to the time when it will start refusing new
+	// effects. New effects are safe before then, because the operation's service can still
+	// recognize duplicates of the requests that are missing from the history.
+	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
+	// HeadKey is the ledger's new public key for signed heads. The key is replaced because the
+	// previous one may have signed entries that are missing from this log.
+	HeadKey string `json:"head_key,omitzero"`
+	// BackupWithheld is true if a restored ledger still leaves the backup and archive to the original.
+	BackupWithheld bool `json:"backup_withheld,omitzero"`
+	// Differences lists the configuration files that differ from a recovered log.
+	Differences []RuleDifference `json:"differences,omitzero"`
+}
+
+// ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
+// The running node, or the next node to start, writes the confirmation to the log before any other
+// entry. The `end` argument must be the state after the last entry in the log.
+func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
+	h, err := home.Open(o.Data, o.Config)
+	if err != nil {
+		return r, err
+	}
+	restored, err := h.Restoration()
+	switch {
+	case err != nil:
+		return r, err
+	case restored != nil && !restored.Finished:
+		return r, fmt.Errorf("%s: the restore did not finish; run effectd recover --from again", h.Dir())
+	}
+	if r, err = confirmLocation(h, o, end); err != nil {
+		return r, err
+	}
+	if r.BackupWithheld = restored != nil && !o.TakeBackup; restored == nil || o.Show || !o.TakeBackup {
+		return r, nil
+	}
+	return r, h.TakeBackup()
+}
+
+func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
+	c, err := h.LoadConfig()
+	if err != nil {
+		return r, err
+	}
+	recorded, current, mismatch, err := h.Place(c)
+	if err != nil {
+		return r, err
+	}
+	head := end.Head()
+	moved, err := h.Moved()
+	if err != nil {
+		return r, err
+	}
+	if moved != nil && mismatch == "" && current.Confirmed == nil {
+		return r, fmt.Errorf("%s: %w", h.Dir(), moved)
+	}
+	// A damaged memory is reported when the node starts.
+	memory, _ := marks.LoadMemory(h.Dir())
+	if i := slices.IndexFunc(memory.Disputed, func(m marks.Mark) bool { return m.Time >= head.Generation() }); i >= 0 && !o.Show {
+		return r, fmt.Errorf("nothing was confirmed, because the log conflicts with %s; run effectd recover first, as effectd ledger status "+
+			"and effectd serve describe", memory.Disputed[i])
+	}
+	if waits := head.Gap != nil && !head.Gap.Confirmed; mismatch == "" && !waits && current.Confirmed == nil && len(o.Allow) == 0 {
+		return ConfirmedPlace{Place: current.String()}, nil
+	}
+	for _, name := range o.Allow {
+		if end.Operation(name, 0) == nil {
+			return r, fmt.Errorf("operation %s is not registered", name)
+		}
+	}
+	confirmation := home.Confirmation{}
+	if current.Confirmed != nil && mismatch == "" {
+		confirmation = *current.Confirmed
+	}
+	confirmation.Allowed = append(confirmation.Allowed, o.Allow...)
+	gap, renew := head.Gap, true
+	switch whole := moved.Ends(head.Seq, head.SHA256); {
+	case recorded.Lost != 0 && gap != nil && !gap.Confirmed:
+		confirmation.HistoryMissing, confirmation.Since = true, min(recorded.Lost, gap.From)
+	case recorded.Lost != 0:
+		confirmation.HistoryMissing, confirmation.Since = true, recorded.Lost
+	case gap != nil && !gap.Confirmed:
+		confirmation.HistoryMissing, confirmation.Since = true, gap.From
+	case mismatch != "" && !whole && !o.External:
+		confirmation.HistoryMissing, confirmation.Since = true, head.Time
+	case mismatch != "" && !whole: // A node may still be running in the original directory.
+	default:
+		renew = false
+	}
+	r = describeConfirmation(current, mismatch, confirmation, end)
+	r.RestoredRequests = countRestoredRequests(h.Dir())
+	if recorded.Lost != 0 || gap != nil && !gap.Confirmed && (current.Confirmed == nil || mismatch != "") {
+		if r.Differences, err = reviewRules(o, end); err != nil {
+			return r, err
+		}
+	}
+	if o.Show {
+		return r, nil
+	}
+	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Confirmed = true }); err != nil {
+		return r, err
+	}
+	if renew {
+		if err := h.Renew(); err != nil {
+			return r, err
+		}
+	}
+	if confirmation.HistoryMissing && confirmation.HeadKey == "" {
+		if confirmation.HeadKey, err = h.RenewHeadKey(site.Now().Wall); err != nil {
+			return r, err
+		}
+		r.HeadKey = confirmation.HeadKey
+	}
+	return r, h.Settle(c, &confirmation)
+}
+
+func describeConfirmation(current home.Place, mismatch string, confirmation home.Confirmation, end *aggregate.State) ConfirmedPlace {
+	r := ConfirmedPlace{Place: current.String(), Reason: mismatch, HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since}
+	if !confirmation.HistoryMissing {
+		return r
+	}
+	end.EachEffect(func(e *aggregate.Effect) bool {
+		if !e.State.Terminal() && e.State != wire.StateUnknown {
+			r.Unknown++
+		}
+		return true
+	})
+	r.Until = map[events.OperationName]events.Instant{}
+	for _, o := range end.Operations() {
+		if until := end.WouldRecognize(o.Contract, confirmation.Since, confirmation.Allowed); !o.Retired && until != aggregate.Never {
+			before, known := r.Until[o.Contract.Name]
+			if !known {
+				before = until
+			}
+			r.Until[o.Contract.Name] = min(before, until)
+		}
+	}
+	for name, until := range r.Until {
+		if until <= events.InstantOf(time.Now()) {
+			r.Refused = append(r.Refused, name)
+			delete(r.Until, name)
+		}
+	}
+	slices.Sort(r.Refused)
+	return r
+}

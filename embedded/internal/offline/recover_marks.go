@@ -1,0 +1,282 @@
+package offline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
+)
+
+// ErrLeaderRunning is returned when a recovery would write to a log that a running node trusts.
+var ErrLeaderRunning = errors.New("recover: another node is running and trusts the log, so it is or can become the leader")
+
+// evidence is what a recovery has learned about the log from its marks. The marks are read before
+// the first entry is.
+type evidence struct {
+	marks     []marks.Mark
+	anchor    marks.Mark // this node's anchor; empty if it is lost
+	anchorErr error      // why the anchor cannot be read
+	// ownStore is the fingerprint of the store that this node has used last, or empty if it is unknown.
+	ownStore events.Digest
+	// disputed lists the marks that have made a node distrust the log.
+	disputed []marks.Mark
+	digests  map[uint64]events.Digest // of the entries at which there is a mark
+	compared marks.Result             // set by [recovery.validate]
+	memory   marks.Memory
+	// archive is the end of the archive, whose entries up to archiveLimit may extend the log.
+	archive      trust.ArchiveMark
+	archiveLimit uint64
+	// hasRestoredEntry is set if the log contains [home.Config.RestoredEntry].
+	hasRestoredEntry bool
+	// claimed lists the effects that this node claimed after the entry in its anchor.
+	claimed map[events.EffectID]bool
+	// isAnchorRolledBack is set if the node has done something that its anchor would have recorded.
+	isAnchorRolledBack bool
+	// gapAt is the time of the entry that first recorded the newest gap, or of the last entry that
+	// opened the ledger before it, because the node that confirms a gap opens the ledger first.
+	gapAt, openedAt events.Instant
+	firstTime       events.Instant // of the log's first entry
+}
+
+// addDisputed adds marks that have conflicted with the log. A recovery is the check that they were
+// waiting for, so it compares them like any other mark.
+func (e *evidence) addDisputed(all []marks.Mark) {
+	e.disputed = append(e.disputed, all...)
+	for _, m := range all {
+		m.Disputed = false
+		e.marks = append(e.marks, m)
+	}
+}
+
+// readOwnMarks adds the marks that the node can read without a NATS server, other than its anchor.
+// It skips those that are unreadable, because the node's next start waits for them.
+func (rec *recovery) readOwnMarks(ctx context.Context) error {
+	d := rec.node.dir
+	memory, err := marks.LoadMemory(d.Home.Dir())
+	if err != nil && !rec.acceptLoss {
+		return incompleteError{err}
+	}
+	var head aggregate.Head
+	if p, err := projector.Open(d.Home.ProjectionDir(), projector.Options{}); err == nil {
+		if p.State().Head().LedgerID == d.Home.LedgerID() {
+			head = p.State().Head()
+		}
+		_ = p.Close()
+	}
+	rec.memory, rec.ownStore = memory, cmp.Or(rec.ownStore, head.Fingerprint)
+	rec.marks = append(trust.ReadFormerMarks(ctx, d, memory), rec.anchor, trust.ProjectionMark(head), trust.ReadOwnBackup(ctx, d), rec.readArchiveMark(head))
+	if m := trust.ReadDirectoryMark(d); m.SHA256 != rec.anchor.SHA256 {
+		rec.marks = append(rec.marks, m)
+	}
+	rec.addDisputed(memory.Disputed)
+	return nil
+}
+
+// readServerMarks adds the marks on an external server and those of the running nodes. It reports
+// whether a node is running that may write.
+func (rec *recovery) readServerMarks(ctx context.Context, js jetstream.JetStream) (isLive bool, err error) {
+	// Use a timeout, because a cluster does not reply at all during a leader election.
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	conn, id := rec.node.connections.Ledger, rec.node.dir.Home.LedgerID()
+	peers, err := marks.Peers{Conn: conn, Ledger: id}.Ask(ctx)
+	if err != nil {
+		return false, err
+	}
+	running, isLive := trust.MarksOfPeers(peers)
+	published, err := trust.ReadStreamMarks(ctx, js, id)
+	if err != nil && !rec.acceptLoss {
+		return false, err
+	}
+	notes, err := marks.ReadNotes(ctx, js)
+	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		return false, err
+	}
+	rec.marks = slices.Concat(rec.marks, running, published)
+	rec.addDisputed(notes.Disputed)
+	// A leader that has stalled, or runs an older version, is still subscribed to probes.
+	probe, stop := context.WithTimeout(ctx, 2*time.Second)
+	defer stop()
+	_, err = conn.RequestWithContext(probe, wire.NodeSubject(id, wire.NodeAlive), []byte("{}"))
+	return isLive || !errors.Is(err, nats.ErrNoResponders), nil
+}
+
+// observe records what an entry of the recovered log shows about the marks.
+func (rec *recovery) observe(s *events.Stored) {
+	if s.Seq == 1 {
+		rec.digests, rec.claimed, rec.gapAt = map[uint64]events.Digest{}, map[events.EffectID]bool{}, 0
+		rec.firstTime = s.Time
+	}
+	rec.hasRestoredEntry = rec.hasRestoredEntry || s.SHA256 == rec.node.dir.Config.RestoredEntry().SHA256
+	if slices.ContainsFunc(rec.marks, func(m marks.Mark) bool { return m.Seq == s.Seq }) {
+		rec.digests[s.Seq] = s.SHA256
+	}
+	for i := range s.Events {
+		switch d := s.Events[i].Data.(type) {
+		case events.LedgerOpened:
+			rec.openedAt = s.Time
+		case events.LedgerRecovered:
+			if d.HistoryMissing {
+				if rec.gapAt, rec.isAnchorRolledBack = s.Time, false; d.Confirmed != nil {
+					rec.gapAt = rec.openedAt
+				}
+			}
+		case events.Dispatched:
+			if s.Seq > rec.anchor.Seq && rec.anchor.Seq > 0 && nodeID(d.Dispatcher.Node) == nodeID(rec.node.dir.Name()) {
+				rec.claimed[s.Events[i].EffectID] = true
+			}
+		case events.Settled: // the claim was anchored before the send (invariant M4)
+			if rec.claimed[s.Events[i].EffectID] && d.Outcome != events.OutcomeNoEffect {
+				rec.isAnchorRolledBack = true
+				clear(rec.claimed)
+			}
+		default:
+		}
+	}
+}
+
+// compareMarks compares the entries that have been read with the marks.
+func (rec *recovery) compareMarks(ctx context.Context) (err error) {
+	rec.compared, err = marks.Compare(ctx, marks.Copy{Head: rec.audit.State().Head(), Digests: rec.digests}, rec.marks...)
+	switch {
+	case err != nil || len(rec.compared.Conflicts) == 0 || rec.acceptLoss:
+		return err
+	case rec.from == trust.MigrationSource:
+		return incompleteError{fmt.Errorf("%w; effectd serve reports the next step", trust.NewConflictError("log", rec.compared.Conflicts))}
+	}
+	return incompleteError{trust.NewConflictError(rec.from, rec.compared.Conflicts)}
+}
+
+// isDisputed reports whether a node has distrusted the log since its last gap.
+func (rec *recovery) isDisputed() bool {
+	generation := rec.audit.State().Head().Generation()
+	return slices.ContainsFunc(rec.disputed, func(m marks.Mark) bool { return m.Time >= generation })
+}
+
+// contribute adds this node's anchor and marks to a restore. An anchor proves that the log is
+// complete only if it has not been rolled back itself, which any mark that is ahead of it suggests.
+func (rec *recovery) contribute(r *marks.Restore) {
+	head, name := rec.audit.State().Head(), rec.node.dir.Name()
+	if r.Anchors == nil {
+		r.Anchors = map[string]uint64{}
+	}
+	r.Anchors[name] = 0
+	if slices.Contains(rec.compared.Contained, rec.anchor) {
+		r.Anchors[name] = rec.anchor.Seq
+	}
+	r.Reached = max(r.Reached, head.Archived.Last)
+	r.Gap = r.Gap || rec.historyMissing || rec.isAnchorRolledBack
+	for _, m := range rec.compared.Contained {
+		if m.Kind != marks.Projection && m.Kind != marks.Directory {
+			r.Reached = max(r.Reached, m.Seq)
+		}
+		isOwn := m.Node == "" && (m.Kind == marks.Anchor || m.Kind == marks.Backup && !objectstore.IsURL(m.Location))
+		r.Gap = r.Gap || isOwn && m.Seq > r.Anchors[name] || m.Node == "" && m.Kind == marks.Directory && m.Seq > rec.anchor.Seq
+	}
+}
+
+// conclude returns the nodes that a restore still waits for. If there are none, it decides whether
+// the log gets a gap.
+func (rec *recovery) conclude(r *marks.Restore) (awaited []string) {
+	if awaited = awaitedNodes(rec.audit.State().Head(), rec.gapAt, r.Anchors); len(awaited) > 0 && !rec.acceptLoss {
+		return awaited
+	}
+	rec.historyMissing = r.Gap || r.Reached > r.Anchored()
+	return nil
+}
+
+// concludeAlone decides whether a log that is recovered into an embedded store gets a gap.
+func (rec *recovery) concludeAlone() error {
+	if rec.migrated != nil {
+		rec.historyMissing = rec.historyMissing || rec.isAnchorOutdated()
+		return nil
+	}
+	var r marks.Restore
+	rec.contribute(&r)
+	// An embedded store has one node. If the log names another, this directory was rolled back to
+	// before confirm-place renamed it, or it is a copy.
+	if head := rec.audit.State().Head(); head.Store.Kind == events.StoreEmbedded && len(awaitedNodes(head, rec.gapAt, r.Anchors)) > 0 {
+		r.Gap = true
+	}
+	if awaited := rec.conclude(&r); len(awaited) > 0 && !r.Gap {
+		return incompleteError{fmt.Errorf("the %s cannot be compared with the anchors of the ledger's other nodes: %s", rec.from, strings.Join(awaited, ", "))}
+	}
+	rec.historyMissing = rec.historyMissing || r.Gap
+	return nil
+}
+
+// newestConflict returns the time of the newest mark that the recovery gives up, or 0.
+func (rec *recovery) newestConflict() (at events.Instant) {
+	for _, c := range rec.compared.Conflicts {
+		at = max(at, c.Time)
+	}
+	return at
+}
+
+// describeUnreadMarks explains which required marks the node will wait for, or returns "".
+func (rec *recovery) describeUnreadMarks(ctx context.Context) string {
+	d, head := rec.node.dir, rec.audit.State().Head()
+	var unread []string
+	add := func(m marks.Mark, cause error) {
+		if !slices.Contains(trust.ForgetRequests(d), m.Kind) {
+			unread = append(unread, trust.NewUnreadMarkError(d, m, cause).Error())
+		}
+	}
+	if rec.memory.RequiresBackup(d.Config.Backup, head) {
+		if m, err := trust.ReadBackupMark(ctx, d.Config.Backup, d.Home.LedgerID()); m.Seq == 0 {
+			add(m, err)
+		}
+	}
+	if end, err := trust.NewArchiveMarkReader(d).Read(head, 1); err != nil && rec.memory.RequiresArchive(head) {
+		add(end.Mark, err)
+	}
+	return strings.Join(unread, "; ")
+}
+
+// forgetDisputes records that the recovery has checked the marks that this node distrusted the log
+// for.
+func (n *offlineNode) forgetDisputes() error {
+	memory, err := marks.LoadMemory(n.dir.Home.Dir())
+	if err == nil && len(memory.Disputed) == 0 {
+		return nil
+	}
+	memory.Disputed = nil // a damaged file is replaced
+	return memory.Save(n.dir.Home.Dir())
+}
+
+// awaitedNodes returns the nodes that the log lists, and whose anchors a restore has not compared
+// with it. A node that was last recorded before gapAt belongs to an older generation, and an
+// embedded server has only the node that wrote last.
+func awaitedNodes(head aggregate.Head, gapAt events.Instant, compared map[string]uint64) (awaited []string) {
+	var ids []string
+	for name := range compared {
+		ids = append(ids, nodeID(name))
+	}
+	for _, name := range slices.Sorted(maps.Keys(head.Nodes)) {
+		life := head.Nodes[name]
+		isCurrent := life == head.Writer() || head.Store.Kind != events.StoreEmbedded && life.Since >= gapAt
+		if isCurrent && !slices.Contains(ids, nodeID(name)) {
+			awaited = append(awaited, name)
+		}
+	}
+	return awaited
+}
+
+// nodeID returns the part of a node's name that identifies its data directory. The rest is a
+// setting, and by default the host name.
+func nodeID(name string) string { return name[strings.LastIndexByte(name, '-')+1:] }

@@ -1,0 +1,161 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A denial is not in the log, so a complete log does not prove that a copy of the queue is current.
+// A request in an older copy may have been denied since, and its producer may have acted on that.
+// A recovery therefore keeps a request only if a copy that is as new as the log contains it.
+
+// queueEvidence is what a recovery has learned about the age of the queue.
+type queueEvidence struct {
+	// servedSeq and servedAt identify the last entry that does not record a recovery.
+	servedSeq uint64
+	servedAt  events.Instant
+	// isStoreBehind is set if the store that contains the queue did not reach that entry.
+	isStoreBehind  bool
+	deniedRequests int
+}
+
+// readStoreEnd returns the last entry that an embedded store is known to have had. The feed and
+// the heads show it even if the log's own stream is damaged.
+func readStoreEnd(ctx context.Context, js jetstream.JetStream, of events.LedgerID) (seq uint64) {
+	if log, err := js.Stream(ctx, wire.LogStream); err == nil {
+		seq = log.CachedInfo().State.LastSeq
+	}
+	published, _ := trust.ReadStreamMarks(ctx, js, of) // an unreadable stream proves nothing
+	for _, m := range published {
+		seq = max(seq, m.Seq)
+	}
+	return seq
+}
+
+// A requestID identifies a request in every copy of the queue.
+type requestID struct {
+	seq    uint64
+	queued events.Instant
+}
+
+// readBackupQueue returns the requests in the backup, if there is one. It also reports whether that
+// copy of the queue is as new as the log.
+func (rec *recovery) readBackupQueue(ctx context.Context) (all []archive.Message, isCurrent bool, err error) {
+	// The directory of an export is not necessarily a backup.
+	if dir := rec.backupDir; dir == "" || !objectstore.IsURL(dir) && !site.PathExists(filepath.Join(dir, site.BackupRequestsFile)) {
+		return nil, false, nil
+	}
+	store, err := backupstore.Open(rec.backupDir)
+	if err != nil {
+		return nil, false, err
+	}
+	if err := store.Requests(ctx, func(m archive.Message) error { all = append(all, m); return nil }); err != nil {
+		return nil, false, err
+	}
+	end, err := store.End(ctx)
+	if errors.Is(err, backupstore.ErrUnreachable) {
+		return nil, false, err
+	}
+	return all, end.LedgerID == rec.node.dir.Home.LedgerID() && end.Seq >= rec.servedSeq, nil
+}
+
+// recoverQueue restores the backup's requests that the stream has not had, and denies the requests
+// that are only in outdated copies of the queue. It must be called after the log has been read. If
+// keepsStream is set, the stream is known to be current or to have been checked.
+func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, keepsStream bool) (err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("recover %s: %w", wire.RequestStream, err)
+		}
+	}()
+	stream, err := js.Stream(ctx, wire.RequestStream)
+	if err != nil {
+		return err
+	}
+	backedUp, isBackupCurrent, err := rec.readBackupQueue(ctx)
+	if err != nil {
+		return err
+	}
+	inBackup := map[requestID]bool{}
+	for _, m := range backedUp {
+		inBackup[requestID{m.Seq, m.Time}] = true
+	}
+	isOutdated := func(m archive.Message, isCopyBehind bool) bool {
+		if isBackupCurrent {
+			isCopyBehind = !inBackup[requestID{m.Seq, m.Time}]
+		}
+		return isCopyBehind && m.Time <= rec.servedAt // a later request was published to this copy
+	}
+
+	// An earlier recovery may have left requests that no leader has processed yet.
+	file, inFile := site.RestoredRequestsFile(rec.node.dir.Home.Dir()), map[requestID]bool{}
+	var restored, outdated, queued []archive.Message
+	add := func(m archive.Message, isOutdated bool) {
+		if isOutdated {
+			outdated = append(outdated, m)
+		} else {
+			restored = append(restored, m)
+		}
+	}
+	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
+		inFile[requestID{m.Seq, m.Time}] = true
+		add(m, !keepsStream && isOutdated(m, rec.isStoreBehind))
+		return nil
+	}); err != nil {
+		return err
+	}
+	if !keepsStream && (isBackupCurrent || rec.isStoreBehind) {
+		if queued, err = site.ReadStreamMessages(ctx, js, wire.RequestStream, 1); err != nil {
+			return err
+		}
+		queued = slices.DeleteFunc(queued, func(m archive.Message) bool { return !isOutdated(m, rec.isStoreBehind) })
+		outdated = append(outdated, queued...)
+	}
+	had, isNew := stream.CachedInfo(), slices.Contains(rec.recreated, wire.RequestStream)
+	for _, m := range backedUp {
+		at := m.Time.Time()
+		if !inFile[requestID{m.Seq, m.Time}] && (isNew || at.After(had.Created) && at.After(had.State.LastTime) && m.Seq > had.State.LastSeq) {
+			add(m, isOutdated(m, true))
+		}
+	}
+
+	if err := intake.DenyOutdated(ctx, js, site.Now().Wall, outdated); err != nil {
+		return err
+	}
+	rec.deniedRequests = len(outdated)
+	for _, m := range queued {
+		// Overwrite the request if possible, because it may contain a protected payload.
+		if stream.SecureDeleteMsg(ctx, m.Seq) != nil {
+			if err := stream.DeleteMsg(ctx, m.Seq); err != nil {
+				return err
+			}
+		}
+	}
+	if len(restored) == 0 {
+		return os.RemoveAll(file)
+	}
+	rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == wire.RequestStream })
+	return archive.ReplaceMessages(file, restored)
+}
+
+// countRestoredRequests returns the number of restored requests that can be read. The leader
+// reports a damaged file.
+func countRestoredRequests(dir string) (n int) {
+	_, _ = archive.ReadMessages(site.RestoredRequestsFile(dir), func(archive.Message) error { n++; return nil })
+	return n
+}

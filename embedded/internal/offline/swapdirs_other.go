@@ -1,0 +1,7 @@
+//go:build !linux
+
+package offline
+
+import "errors"
+
+func swapDirs(string, string) error { return errors.ErrUnsupported }

@@ -1,0 +1,130 @@
+package site
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/nodefile"
+)
+
+// A Directory is a ledger's locked data directory, together with its settings. The lock
+// prevents any other process from using the directory (invariant M1).
+type Directory struct {
+	Options Options
+	Home    *home.Home
+	Config  home.Config
+	lock    *home.Lock
+	Closers []func(context.Context) error // called by release, in reverse order
+
+	Mismatch          string // why the directory appears to be moved or copied, or ""
+	CanSetPlace       bool   // setting `place` in effectd.yaml would resolve the mismatch
+	NeedsConfirmation bool   // the owner must run `confirm-place` before anything is written
+
+	// FormerAnchorDir is the remembered directory of the anchor, if the options specify another one.
+	FormerAnchorDir string
+
+	announceMu sync.Mutex // guards node.json
+	released   bool       // node.json has been removed permanently
+}
+
+// OpenDirectory opens and locks a data directory. It fails if the log is on an external server and
+// the options do not specify that server.
+func OpenDirectory(o Options) (*Directory, error) {
+	h, err := home.Open(o.Data, o.Config)
+	if err != nil {
+		return nil, err
+	}
+	if o.NATSURL == "" && h.Elsewhere() {
+		return nil, fmt.Errorf("%s: the log is on an external NATS server; specify the server with --nats and a key with --nkey or --creds", h.Dir())
+	}
+	return LockDirectory(o, h)
+}
+
+// LockDirectory loads the settings and locks the data directory. Unlike [OpenDirectory], it does
+// not check whether the log is on an external server.
+func LockDirectory(o Options, h *home.Home) (*Directory, error) {
+	h.UseBackup(o.Backup)
+	c, err := h.LoadConfig()
+	if err != nil {
+		return nil, err
+	}
+	if c.Format > home.FileFormat {
+		o.Logger.Warn("the configuration file is for a newer version of effectd; ignoring unknown settings", "file", h.ConfigFile(), "format", c.Format)
+	}
+	if o.FailoverTimeout != 0 {
+		c.FailoverTimeout = home.Duration(o.FailoverTimeout)
+		if err := c.Validate(); err != nil {
+			return nil, fmt.Errorf("option FailoverTimeout: %w", err)
+		}
+	}
+	lock, err := home.Acquire(h.Dir())
+	if err != nil {
+		return nil, err
+	}
+	d := &Directory{Options: o, Home: h, Config: c, lock: lock}
+	if AnchorDir(o, h) != h.AnchorDir() {
+		d.FormerAnchorDir = h.AnchorDir()
+	}
+	return d, nil
+}
+
+// Name returns the name under which this node appears in the log.
+func (d *Directory) Name() string { return d.Home.Node(d.Config) }
+
+// RememberAnchorDir makes later commands use the anchor that the options specify. Call it once that
+// anchor is known to match the log.
+func (d *Directory) RememberAnchorDir() error {
+	if err := d.Home.RememberAnchorDir(AnchorDir(d.Options, d.Home)); err != nil {
+		return fmt.Errorf("record the anchor's directory: %w", err)
+	}
+	return nil
+}
+
+// OnRelease registers a cleanup function to be called by [Directory.release].
+func (d *Directory) OnRelease(close func(context.Context) error) {
+	d.Closers = append(d.Closers, close)
+}
+
+// Release calls the registered functions in reverse order, and unlocks the directory.
+func (d *Directory) Release(ctx context.Context) error {
+	var errs []error
+	for _, close := range slices.Backward(d.Closers) {
+		errs = append(errs, close(context.WithoutCancel(ctx)))
+	}
+	return errors.Join(append(errs, d.removeNodeFile(), d.lock.Release())...)
+}
+
+// WriteNodeFile writes node.json, unless the directory has been released.
+func (d *Directory) WriteNodeFile(info nodefile.Info) error {
+	d.announceMu.Lock()
+	defer d.announceMu.Unlock()
+	if d.released {
+		return nil
+	}
+	return nodefile.Write(d.Home.Dir(), info)
+}
+
+// removeNodeFile removes node.json and prevents a reload that is still running from recreating the
+// file.
+func (d *Directory) removeNodeFile() error {
+	d.announceMu.Lock()
+	defer d.announceMu.Unlock()
+	d.released = true
+	if err := os.Remove(filepath.Join(d.Home.Dir(), nodefile.Name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func NewID() string { return ulid.MustNew(ulid.Now(), rand.Reader).String() }
+
+func DiscardResult[T any](_ T, err error) error { return err }

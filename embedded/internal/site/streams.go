@@ -1,0 +1,113 @@
+package site
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// StreamLimits returns the configuration from which the size limits of the auxiliary streams are
+// taken.
+//
+// A node that has joined an existing ledger does not have that ledger's configuration file, and
+// applying the default limits could truncate the streams. For such a node, StreamLimits returns
+// values that leave the current limits unchanged.
+func (d *Directory) StreamLimits() home.Config {
+	c := d.Config
+	if !d.Home.HoldsSettings(c) {
+		c.RequestBytes, c.DenialBytes, c.PayloadBytes, c.ResponseBytes = beside.AsItIs, beside.AsItIs, beside.AsItIs, beside.AsItIs
+	}
+	return c
+}
+
+// IntakeConfig returns the configuration of the request and denial streams.
+func IntakeConfig(c home.Config, replicas int) intake.Config {
+	return intake.Config{RequestBytes: int64(c.RequestBytes), RecordBytes: int64(c.Limits.RecordBytes), DenialBytes: int64(c.DenialBytes), Replicas: replicas}
+}
+
+func SealedStoreConfig(c home.Config, replicas int) sealed.Config {
+	return sealed.Config{Bytes: int64(c.PayloadBytes), Replicas: replicas,
+		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep)}
+}
+
+// LoadPayloadKey reads the key that is used to encrypt protected payloads.
+func LoadPayloadKey(h *home.Home) (*sealed.Key, error) {
+	seed, err := h.PayloadKey()
+	if err != nil {
+		return nil, err
+	}
+	defer clear(seed)
+	return sealed.ParseKey(seed)
+}
+
+// WithArchive returns c with the ledger's archive settings added.
+func WithArchive(c eventlog.Config, settings home.Config) eventlog.Config {
+	c.Archive, c.Purgeable = archive.NewSegments(settings.Archive.Dir), settings.Archive.Dir != ""
+	return c
+}
+
+// MaxBatchBytes limits the total size of the messages that are read from a stream and written to
+// the backup in one batch.
+const MaxBatchBytes = 16 << 20
+
+// ReadStreamMessages returns a batch of a stream's messages, starting at the given sequence number.
+// The request stream is always read in full.
+func ReadStreamMessages(ctx context.Context, js jetstream.JetStream, name string, from uint64) (all []archive.Message, err error) {
+	stream, err := js.Stream(ctx, name)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil, nil // the ledger predates this stream
+	}
+	for size := 0; err == nil && (size < MaxBatchBytes || name == wire.RequestStream); {
+		var m *jetstream.RawStreamMsg
+		if m, err = stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(">")); err == nil {
+			all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})
+			from, size = m.Sequence+1, size+len(m.Data)
+		}
+	}
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		err = nil
+	}
+	return all, err
+}
+
+// StoreCompression converts the compression setting to its JetStream value.
+func StoreCompression(setting string) jetstream.StoreCompression {
+	if setting == home.CompressionS2 {
+		return jetstream.S2Compression
+	}
+	return jetstream.NoCompression
+}
+
+// ForEachEntry calls `use` for each entry from sequence `first` through `last`, all of which must
+// exist. It stops early if `use` returns false or an error.
+func ForEachEntry(ctx context.Context, log eventlog.Log, first, last uint64, use func(events.Stored) (more bool, err error)) error {
+	for next := first; next <= last; {
+		entries, err := log.Read(ctx, next, 0)
+		// A lagging replica may wrongly report that the log ends here.
+		if err == nil && len(entries) == 0 {
+			entries = make([]events.Stored, 1)
+			entries[0], err = eventlog.Seen(ctx, log, next)
+		}
+		if err != nil {
+			return err
+		}
+		for _, s := range entries[:min(uint64(len(entries)), last-next+1)] {
+			if more, err := use(s); !more || err != nil {
+				return err
+			}
+			next++
+		}
+	}
+	return nil
+}

@@ -1,0 +1,360 @@
+package embedded
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file exports the options and the tools that work without a running node.
+
+// Adopt makes a stopped node trust a log that has been restored on an external server. This is
+// necessary because a restored log has a new store fingerprint.
+//
+// The log must contain an unchanged copy of every entry that a mark or the node's projection
+// records. If it does not, Adopt fails without changing the log. See also [ErrConflictRecorded].
+//
+// Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
+// were not restored, and the last one records the recovery. No node writes before then.
+func Adopt(ctx context.Context, opts Options) (r Recovered, err error) {
+	return offline.Adopt(ctx, opts)
+}
+
+// AdoptWithLoss is like [Adopt], but accepts a log that is missing entries that the ledger has
+// seen. Nothing is written until the owner confirms the loss, and all open effects then become
+// unknown.
+func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error) {
+	return offline.AdoptWithLoss(ctx, opts)
+}
+
+// ArchiveStatus returns the status of the archive of a node that is not running.
+func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error) {
+	return offline.ArchiveStatus(ctx, opts)
+}
+
+// OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first checks the
+// backup's payloads and queued requests, and returns an error if they are damaged or if an object
+// is known to be missing. The caller must close the reader.
+func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
+	return offline.OpenBackup(ctx, location)
+}
+
+// A BackupReport describes a backup that [CheckBackup] has accepted.
+type BackupReport = offline.BackupReport
+
+// CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
+// an error if the keyring is damaged or lacks a key, if the root key does not decrypt it, or if the
+// payload of an unfinished effect is missing.
+func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
+	return offline.CheckBackup(ctx, location, root, end)
+}
+
+// BootstrapOptions configures [Bootstrap].
+type BootstrapOptions = offline.BootstrapOptions
+
+// Bootstrap prepares an empty data directory for [Start], and does nothing to a prepared one. It
+// joins the ledger on the external server, or else restores the ledger in the backup, or else creates
+// a ledger if o.Create is set (invariant M15).
+//
+// It retries until one of these succeeds or ctx is canceled, except after an error that only the
+// node's own settings can cause, such as a wrong root key. It can be interrupted at any point, and
+// can run on several nodes at once.
+func Bootstrap(ctx context.Context, o BootstrapOptions) error {
+	return offline.Bootstrap(ctx, o)
+}
+
+// ErrServer is returned when the external server is unreachable, rejects the ledger's key, or does
+// not require authentication.
+var ErrServer = site.ErrServer
+
+// ErrPayload is returned when the external server's max_payload is too small for a ledger.
+var ErrPayload = site.ErrPayload
+
+// LetsIn checks that the ledger's NATS server accepts the key in o. It returns [ErrServer] if the
+// server does not.
+func LetsIn(ctx context.Context, o Options) error {
+	return site.LetsIn(ctx, o)
+}
+
+// Exposed reports whether other machines can connect to natsURL without TLS, so that requests and
+// replies could be read or modified in transit.
+func Exposed(natsURL string) bool {
+	return site.Exposed(natsURL)
+}
+
+// An Existing describes the ledger that an earlier [Init] or [Join] has left in a data directory.
+type Existing = offline.Existing
+
+// FindExisting returns the ledger in o.Data, or nil if there is none. It returns an error if that
+// ledger's log is not on the server that o specifies. It changes nothing, and works while a node is
+// running.
+func FindExisting(ctx context.Context, o InitOptions) (*Existing, error) {
+	return offline.FindExisting(ctx, o)
+}
+
+// ErrReplicas is returned when the external server cannot provide the configured number of
+// replicas.
+var ErrReplicas = offline.ErrReplicas
+
+// InitOptions configures [Init].
+type InitOptions = offline.InitOptions
+
+// InitResult describes the ledger that [Init] created.
+type InitResult = offline.InitResult
+
+// Init creates a new ledger, including its data directory, keys, streams, first entries and anchor.
+// A running node never creates the log (invariant M2). Init fails if the directory already
+// contains a ledger, or if the server has a stream that belongs to another ledger.
+//
+// If Init is interrupted, calling it again resumes the work. This lets you configure an external
+// server between two calls: Init returns [ErrServer] until the server has been configured.
+func Init(ctx context.Context, o InitOptions) (InitResult, error) {
+	return offline.Init(ctx, o)
+}
+
+// PrepareKeys creates the keys and files of a ledger that does not exist yet, from which an external
+// server can be configured. [Init] later creates the ledger with them.
+func PrepareKeys(data, config string) (*home.Home, error) {
+	return offline.PrepareKeys(data, config)
+}
+
+// JoinOptions configures [Join].
+type JoinOptions = offline.JoinOptions
+
+// JoinResult describes the ledger that [Join] joined.
+type JoinResult = offline.JoinResult
+
+// Join creates a data directory for an additional node of a ledger that is stored on an external
+// server. It verifies the whole log and records the log's last entry in the new node's anchor. It
+// returns an error if verification fails. If Join is interrupted, calling it again resumes the
+// work.
+func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
+	return offline.Join(ctx, o)
+}
+
+// ForgetMark asks the node of a data directory to stop requiring its "backup" or its "archive". A
+// running node accepts the request within a second, and otherwise the next start does. The returned
+// function reports whether the request is still pending.
+//
+// A mark that can be read is still compared with the log, and a conflict that was found stays.
+func ForgetMark(data, mark string) (isPending func() bool, err error) {
+	return trust.ForgetMark(data, mark)
+}
+
+// Migration describes the result of [EnableArchive].
+type Migration = offline.Migration
+
+// EnableArchive creates the archive directory, replaces the log's stream with a copy that allows
+// purges, and records the fingerprints of the old and new streams in the log. If the stream already
+// allows purges, EnableArchive only creates the directory.
+//
+// All nodes must be stopped. If EnableArchive is interrupted, call it again to finish the migration
+// (invariant M13).
+func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
+	return offline.EnableArchive(ctx, opts)
+}
+
+// ErrMigrating is returned when [EnableArchive] was interrupted on an external server.
+var ErrMigrating = offline.ErrMigrating
+
+// MoveResult describes a completed [Move].
+type MoveResult = offline.MoveResult
+
+// Move retires the data directory of a stopped node by writing a tombstone to it, so that no node
+// can start there again.
+//
+// If dir is set, Move also copies the ledger to dir. Otherwise the owner must copy the ledger
+// manually, and the tombstone proves that the copy contains the whole history. If Move is
+// interrupted, calling it again resumes the move.
+func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err error) {
+	return offline.Move(ctx, opts, to, dir)
+}
+
+// Version is the semantic version of the program.
+const Version = site.Version
+
+// Program is the program name and version, as recorded in the log.
+const Program = site.Program
+
+// OpenLog opens the log of a stopped node for reading. It either connects to the external server or
+// starts a private server on a copy of the store. The caller must call `release` to close the log
+// and unlock the directory.
+//
+// If the log is damaged, reading it returns the entries that survived, followed by an error of type
+// [*eventlog.Distrust].
+func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
+	return offline.OpenLog(ctx, opts)
+}
+
+// Rebuild deletes the projection of a stopped node and rebuilds it from the log. It first verifies
+// the log against the anchor, so that a damaged log cannot replace a good projection.
+func Rebuild(ctx context.Context, opts Options) (err error) {
+	return offline.Rebuild(ctx, opts)
+}
+
+// CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It is intended for
+// read-only callers, since the anchor may be stored elsewhere.
+func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error {
+	return offline.CheckSeen(ctx, opts, log)
+}
+
+// CheckAnchor verifies a log against the anchor of a data directory, whether or not a node is
+// running there. It returns a *eventlog.Distrust error that describes any mismatch.
+func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
+	return offline.CheckAnchor(ctx, opts, log)
+}
+
+// CheckMarks compares a log with the backup and the archive of a data directory, and with the marks
+// that have conflicted with it before. It returns a conflict as a *eventlog.Distrust that includes
+// the next step. It skips marks that it cannot read, and works whether or not a node is running.
+func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error) {
+	return offline.CheckMarks(ctx, opts, log)
+}
+
+// Options configures a node. Zero values select the defaults.
+type Options = site.Options
+
+// A PermissionReport is the result of [CheckPermissions].
+type PermissionReport = offline.PermissionReport
+
+// CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
+// each user whose key is in the directory, and checks that the user is denied access to a sample of
+// forbidden subjects and does not belong to the ledger's NATS account.
+//
+// The probe messages are harmless even if they are delivered. Each denied probe appears in the
+// server's log.
+func CheckPermissions(ctx context.Context, o Options) (r PermissionReport, err error) {
+	return offline.CheckPermissions(ctx, o)
+}
+
+// PlaceOptions configures [ConfirmPlace].
+type PlaceOptions = offline.PlaceOptions
+
+// ConfirmedPlace is the result of [ConfirmPlace].
+type ConfirmedPlace = offline.ConfirmedPlace
+
+// ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
+// The running node, or the next node to start, writes the confirmation to the log before any other
+// entry. The `end` argument must be the state after the last entry in the log.
+func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
+	return offline.ConfirmPlace(o, end)
+}
+
+// The values of [PlaceOptions.Rules].
+const (
+	RulesFromLog   = offline.RulesFromLog
+	RulesFromFiles = offline.RulesFromFiles
+)
+
+// ErrRulesDiffer is returned by [ConfirmPlace] if a configuration file may be newer than the
+// recovered log, and [PlaceOptions.Rules] does not specify which of the two holds.
+var ErrRulesDiffer = offline.ErrRulesDiffer
+
+// A RuleDifference describes a configuration file that differs from a recovered log.
+type RuleDifference = offline.RuleDifference
+
+// RecoverOptions configures [Recover].
+type RecoverOptions = offline.RecoverOptions
+
+// Recovered describes a completed recovery.
+type Recovered = offline.Recovered
+
+// Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
+// the log, and then adds any later entries that the damaged store still has.
+//
+// The rebuilt log must contain an identical copy of every entry that a mark or the projection
+// records. If it does not, Recover fails without changing anything. If Recover is interrupted,
+// the next call starts over.
+//
+// If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
+// [Adopt].
+func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
+	return offline.Recover(ctx, o)
+}
+
+// ErrOutdatedAnchor is returned, together with [ErrIncomplete], when a node whose anchor is behind
+// the archive tries to restore the log on an external server.
+var ErrOutdatedAnchor = offline.ErrOutdatedAnchor
+
+// ErrPartlyRestored is returned when [Recover] fails after it has begun writing to an external
+// server. Calling Recover again resumes the restore.
+var ErrPartlyRestored = offline.ErrPartlyRestored
+
+// ErrAlreadyRestored is returned when the log on an external server is longer than the copy, as is
+// the case after a completed restore.
+var ErrAlreadyRestored = offline.ErrAlreadyRestored
+
+// ErrConflictRecorded is added to the error of a recovery that has found the log on an external server
+// to conflict with a mark. No node writes to that log until a recovery succeeds.
+var ErrConflictRecorded = offline.ErrConflictRecorded
+
+// ErrIncomplete is returned when a copy of the log is missing entries that the ledger has seen, or
+// when the anchor cannot be read. Set [RecoverOptions.AcceptLoss] to recover anyway.
+var ErrIncomplete = offline.ErrIncomplete
+
+// ErrLeaderRunning is returned when a recovery would write to a log that a running node trusts.
+var ErrLeaderRunning = offline.ErrLeaderRunning
+
+// A ServerReport is the result of [CheckServers].
+type ServerReport = offline.ServerReport
+
+// CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
+// the entries of a large log only if `contents` is true.
+func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport, err error) {
+	return offline.CheckServers(ctx, o, contents)
+}
+
+// ErrServerVersion is returned when an external server is older than effectd supports.
+var ErrServerVersion = site.ErrServerVersion
+
+// ErrAccountLimits is returned when the JetStream limits of the ledger's account are too low.
+var ErrAccountLimits = offline.ErrAccountLimits
+
+// AccountRemedy is the hint that is shown with [ErrAccountLimits].
+const AccountRemedy = offline.AccountRemedy
+
+// Restored describes a ledger that [Restore] has restored.
+type Restored = offline.Restored
+
+// ErrRestoreUnfinished is returned when [Restore] fails after it has written the keys and the
+// configuration files. Calling Restore again resumes the work.
+var ErrRestoreUnfinished = offline.ErrRestoreUnfinished
+
+// Restore fills a data directory that has no ledger from the backup at a location. The keys and
+// effectd.yaml come from the backup's keyring, and the users, policy and operations from its log.
+// Files that the directory already has are kept, and if it has keys, no keyring is needed.
+//
+// Nothing proves that the backup is complete, so the ledger waits for [ConfirmPlace]. It does not
+// write to the original's backup or archive without [PlaceOptions.TakeBackup].
+func Restore(ctx context.Context, opts Options, location string) (r Restored, err error) {
+	return offline.Restore(ctx, opts, location)
+}
+
+// RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from
+// which external servers can be configured before Restore copies the log to them.
+func RestoreFiles(ctx context.Context, opts Options, location string) error {
+	return offline.RestoreFiles(ctx, opts, location)
+}
+
+// RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
+func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (r Recovered, err error) {
+	return offline.RecoverFromBackup(ctx, o, location)
+}
+
+// A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.
+type LogSnapshot = offline.LogSnapshot
+
+// OpenLogAsOwner opens the log for reading without any user's key, which a restored data directory
+// does not have. It connects to the external server as the ledger, or reads a copy of the embedded
+// server's store. Unlike [OpenLog], it works while a node is running, and returns the copy as a
+// [LogSnapshot]. The caller must call `release`.
+func OpenLogAsOwner(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
+	return offline.OpenLogAsOwner(ctx, opts)
+}
