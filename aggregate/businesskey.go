@@ -28,7 +28,9 @@ type businessKey struct {
 	LastDropped events.Position `json:"last_dropped,omitzero"`
 	// LastDenial is the latest denial of an effect with this key. It is recorded since log format 5.
 	LastDenial *wire.EarlierDenial `json:"last_denial,omitzero"`
-	changed    uint64
+	// Sent is set while the owner states that the key was already sent. Such a record has no tenant.
+	Sent    *sentKey `json:"sent,omitzero"`
+	changed uint64
 }
 
 // A keyTaker is an effect that acquired a business key for the first time, at the given position.

@@ -66,4 +66,7 @@
 //	    effect is a duplicate, and an ended one has neither the advice retry nor new_step,
 //	    even if that key has lapsed. A later denial under the key also ends that advice.
 //	    (Since log format 5.)
+//	A22 An effect with a key that the owner has recorded as already sent is not permitted,
+//	    admitted, claimed or resubmitted, and has neither the advice retry nor new_step.
+//	    Recording a key never changes a claimed effect. (Since log format 5.)
 package aggregate

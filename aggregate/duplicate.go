@@ -39,6 +39,18 @@ func (s *State) foldDuplicate(e *Effect, ev *events.Event) {
 	}
 }
 
+// endsAsDuplicate reports whether an event ends an unclaimed effect as a duplicate.
+func endsAsDuplicate(data events.Data) bool {
+	switch d := data.(type) {
+	case events.Refused:
+		return d.Reason == events.ReasonDuplicate
+	case events.Settled:
+		return d.Reason == events.ReasonDuplicate
+	default:
+		return false
+	}
+}
+
 // recordDuplicate sets e.Duplicate to identify the effect that e duplicates. That effect is the key
 // holder whose ID is `named`, or the first holder if `named` is empty.
 func (s *State) recordDuplicate(e *Effect, named events.EffectID, at events.Instant) {

@@ -70,6 +70,8 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.Archived:
 		s.head.Archived = d
 	case events.MarkForgotten: // only the node that it names acts on it
+	case events.AlreadySent:
+		s.applyAlreadySent(ev.Operation, d)
 	case events.LedgerRecovered:
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:

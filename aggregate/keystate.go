@@ -83,6 +83,9 @@ func (e *Effect) releasesKey() bool {
 // foldBusinessKey updates the record of e's business key in response to an event about e. `old`
 // and `e` are the effect's records before and after the event.
 func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Position) {
+	if endsAsDuplicate(ev.Data) {
+		e.AlreadySent = s.isAlreadySent(e)
+	}
 	if e.BusinessKey() == "" {
 		return
 	}

@@ -44,8 +44,12 @@ func (k *businessKey) hasDroppedHolderSince(e *Effect) bool {
 // isOvertaken reports whether the action of the ended effect e must not be requested again, because
 // another effect with its business key may have performed the action since e was prepared, or has been
 // denied since e ended (invariant A21). Unlike the key itself, that does not lapse. It applies only to
-// an effect that was prepared in log format 5, so that the upgrade changes no advice.
+// an effect that was prepared in log format 5, so that the upgrade changes no advice, or whose key the owner
+// has recorded as already sent.
 func (s *State) isOvertaken(e *Effect) bool {
+	if s.isAlreadySent(e) {
+		return true
+	}
 	return s.isPreparedInFormat5(e) && slices.ContainsFunc(s.possibleKeys(e), func(key string) bool {
 		k := s.keyRecord(e, key)
 		if k == nil {

@@ -31,6 +31,9 @@ type controlsResult struct {
 // applyControls applies the owner's controls, such as soft limits and business keys, to a new
 // effect.
 func (t *draft) applyControls(e *Effect, producer events.User) controlsResult {
+	if t.s.isAlreadySentAt(e, t.in.At) {
+		return controlsResult{refusal: events.ReasonDuplicate}
+	}
 	if t.s.waitingTwin(e, t.in.At) != nil {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}

@@ -23,18 +23,19 @@ const (
 // Since log format 5, the ledger stores this record when it collects the effect, so that the step
 // stays listed and can still be revoked.
 type NotDone struct {
-	EffectID    events.EffectID      `json:"effect_id"`
-	Tenant      events.Tenant        `json:"tenant"`
-	Principal   events.Principal     `json:"principal"`
-	UserID      string               `json:"user_id,omitzero"`
-	Operation   events.OperationName `json:"operation"`
-	Version     int64                `json:"version"`
-	TaskID      events.TaskID        `json:"task_id"`
-	RunID       events.RunID         `json:"run_id"`
-	CausalID    events.CausalID      `json:"causal_id"`
-	Resource    string               `json:"resource,omitzero"`
-	Subject     string               `json:"subject,omitzero"`
-	BusinessKey string               `json:"business_key,omitzero"`
+	EffectID       events.EffectID       `json:"effect_id"`
+	Tenant         events.Tenant         `json:"tenant"`
+	Principal      events.Principal      `json:"principal"`
+	UserID         string                `json:"user_id,omitzero"`
+	Operation      events.OperationName  `json:"operation"`
+	Version        int64                 `json:"version"`
+	TaskID         events.TaskID         `json:"task_id"`
+	RunID          events.RunID          `json:"run_id"`
+	CausalID       events.CausalID       `json:"causal_id"`
+	Resource       string                `json:"resource,omitzero"`
+	Subject        string                `json:"subject,omitzero"`
+	BusinessKey    string                `json:"business_key,omitzero"`
+	IdempotencyKey events.IdempotencyKey `json:"idempotency_key,omitzero"`
 	// NewestKey is the business key that a new step would get, if a newer version has changed it.
 	NewestKey  string          `json:"newest_key,omitzero"`
 	Requested  events.Amounts  `json:"requested,omitempty"`
@@ -90,9 +91,12 @@ func (s *State) ifStillWanted(n *NotDone) *NotDone {
 }
 
 // IsSuperseded reports whether another effect is responsible for the action: a later one that has
-// taken the business key, or one that n duplicates. Only a change to [NotDone.Records] can change the
-// result.
+// taken the business key, one that n duplicates, or one that the owner has recorded as already sent.
+// Only a change to [NotDone.Records] can change the result.
 func (s *State) IsSuperseded(n *NotDone) bool {
+	if s.hasSentKeys(n.Operation) && s.isAnySent(n.sentKeyIDs(), n.CreatedAt) {
+		return true
+	}
 	return slices.ContainsFunc(n.keys(), func(key string) bool { return s.isTakenSince(n.identity(), key) })
 }
 
@@ -135,6 +139,9 @@ func (n *NotDone) Records() []Key {
 	for _, key := range n.keys() {
 		all = append(all, Key{KindBusinessKey, keyRecordID(n.Tenant, n.Operation, key)})
 	}
+	for _, id := range n.sentKeyIDs() {
+		all = append(all, Key{KindBusinessKey, id})
+	}
 	return all
 }
 
@@ -170,7 +177,7 @@ func (s *State) notDoneOf(e *Effect, at events.Instant) *NotDone {
 	b, c := &e.Prepared.Binding, &e.Prepared.Context
 	n := &NotDone{EffectID: e.ID, Tenant: e.Tenant, Principal: e.Principal, UserID: c.Auth.UserID, Operation: b.Operation, Version: b.OperationVersion,
 		TaskID: b.TaskID, RunID: c.RunID, CausalID: c.CausalID, Resource: b.Resource, Subject: c.Subject, BusinessKey: b.BusinessKey,
-		Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Reason: reason, Since: e.UpdatedAt}
+		IdempotencyKey: b.IdempotencyKey, Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Reason: reason, Since: e.UpdatedAt}
 	if key, _ := s.currentKey(e); key != b.BusinessKey {
 		n.NewestKey = key
 	}

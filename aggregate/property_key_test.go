@@ -22,11 +22,13 @@ type keyChecker struct {
 	blocked bool
 	clock   int // number of events so far
 	seen    map[string]int
-	newest  int64 // the newest version of "bill"
+	sent    map[string]bool // the keys that the owner has recorded as already sent, and not removed
+	newest  int64           // the newest version of "bill"
 }
 
 type trackedBill struct {
 	business    string
+	keys        []string // as the owner would record them
 	version     int64
 	preparedAt  int
 	admittedAt  int
@@ -56,7 +58,7 @@ func normalized(name string) string {
 }
 
 func newKeyChecker(seen map[string]int) *keyChecker {
-	return &keyChecker{bills: map[events.EffectID]*trackedBill{}, seen: seen}
+	return &keyChecker{bills: map[events.EffectID]*trackedBill{}, seen: seen, sent: map[string]bool{}}
 }
 
 func (k *keyChecker) checkEntries(t rapid.TB, entries []events.Stored) {
@@ -106,6 +108,11 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	if d, ok := ev.Data.(events.OperationRegistered); ok {
 		k.newest = d.Version
 	}
+	if d, ok := ev.Data.(events.AlreadySent); ok {
+		for _, key := range slices.Concat(d.IdempotencyKeys, d.BusinessKeys) {
+			k.sent[key] = !d.Removed
+		}
+	}
 	if _, isNew := ev.Data.(events.Prepared); !isNew && b == nil {
 		return
 	}
@@ -116,7 +123,8 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			t.Fatalf("%s is prepared; missing history: %v; payload: %v", ev.EffectID, k.blocked, err)
 		}
 		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", normalized(payload.Account)), version: d.Binding.OperationVersion, preparedAt: k.clock,
-			maxCost: d.Binding.MaxCost["usd_cents"], waitsUntil: d.Binding.ExpiresAt}
+			maxCost: d.Binding.MaxCost["usd_cents"], waitsUntil: d.Binding.ExpiresAt,
+			keys: []string{string(d.Binding.IdempotencyKey), "account/" + normalized(payload.Account)}}
 		if k.kind(d.Binding.OperationVersion) == billHasNoKey {
 			k.bills[ev.EffectID].business = ""
 		}
@@ -135,7 +143,8 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			}
 		}
 	case events.Refused:
-		if b.waitsUntil = 0; d.Reason == events.ReasonDuplicate {
+		isAlreadySent := slices.ContainsFunc(b.keys, func(key string) bool { return k.sent[key] })
+		if b.waitsUntil = 0; d.Reason == events.ReasonDuplicate && !isAlreadySent {
 			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrSuccessor(b, ev.Time) {
 				t.Fatalf("%s is refused although its key is free", ev.EffectID)
 			}

@@ -30,6 +30,9 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 		return wire.FieldError(wire.PolicyDenied, "method", "the owner's policy no longer allows the effect, or the effect no longer "+
 			"has the approvers that it needs"+instead)
 	case events.ReasonDuplicate:
+		if s.isAlreadySent(e) {
+			return wire.FieldError(wire.DuplicateEffect, "method", "the ledger's owner has recorded the effect's key as already sent"+instead)
+		}
 		return wire.FieldError(wire.DuplicateEffect, "method", "another effect with the same business key may have happened, or "+
 			"has been approved in place of this one"+instead)
 	case events.ReasonHistoryMissing:

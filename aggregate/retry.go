@@ -196,6 +196,9 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	if e == nil || !s.Owned(e) || !s.canHaveNextAttempt(p, e, at) {
 		return nil
 	}
+	if s.isAlreadySentAt(e, at) {
+		return e // the new attempt is refused as a duplicate
+	}
 	// While another effect holds the key, the new attempt is refused or approved as its duplicate.
 	if key, _ := s.currentKey(e); s.isOvertaken(e) && len(s.holdersOf(e, key, at)) == 0 {
 		return nil

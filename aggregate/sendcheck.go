@@ -56,6 +56,9 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 	if kind == byResubmission && e.Prepared.Binding.Retry != nil && s.isContradicted(s.step(e.causalRecord())) {
 		return events.ReasonContradicted
 	}
+	if s.isAlreadySent(e) {
+		return events.ReasonDuplicate
+	}
 	return s.keyRefusal(e, kind, at)
 }
 

@@ -98,6 +98,9 @@ func (s *State) appendTraceRecord(b traceBuffer, k Key) traceBuffer {
 		}
 	case KindBusinessKey:
 		if key := findRecord(s, s.keys, k.Kind, k.ID); key != nil {
+			if key.Sent != nil {
+				b = b.appendInts(int64(key.Sent.Until))
+			}
 			for _, h := range key.Holders {
 				b = b.appendString(string(h.EffectID)).appendInts(int64(h.Until)).appendPosition(h.Contradicted)
 			}

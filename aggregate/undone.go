@@ -39,7 +39,7 @@ func (s *State) undoneAdvice(e *Effect) wire.Advice {
 	switch {
 	case s.isKeyTakenSince(e), e.StepEnded != nil, s.isDeniedSince(e, e.UpdatedAt):
 		return wire.AdviceStop
-	case s.precedesGap(e): // the missing history may contain the replacement
+	case s.precedesGap(e), s.isAlreadySent(e): // the missing history may contain the replacement
 		return wire.AdviceAskOperator
 	case slices.ContainsFunc(s.step(e.causalRecord()), s.mayStillStand):
 		return wire.AdviceAskOperator

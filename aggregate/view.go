@@ -68,6 +68,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	s.addPauseToView(e, v)
 	s.addAdvice(e, v, at)
 	v.NotDone = s.ifStillWanted(s.notDoneOf(e, at)).view(at)
+	v.AlreadySent = e.AlreadySent
 	v.AdmitError = e.admitErrorView(v.State)
 	if v.State == wire.StatePrepared {
 		v.BlockedBy = s.forecastRefusal(e, at)

@@ -217,6 +217,7 @@ func Types() []Data {
 		Paused{}, Resumed{}, Approved{},
 		TaskAmended{},
 		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{}, AccountPinned{},
+		AlreadySent{},
 	}
 }
 
@@ -273,6 +274,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeConfigApplied:       newDataDecoder[ConfigApplied](),
 	TypeMarkForgotten:       newDataDecoder[MarkForgotten](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),
+	TypeAlreadySent:         newDataDecoder[AlreadySent](),
 }
 
 func decodeAs[T Data](b jsontext.Value) (Data, error) {

@@ -66,6 +66,8 @@ const (
 	TypeConfigApplied     Type = "config-applied"     // added in log format 4
 	TypeAccountPinned     Type = "account-pinned"     // added in log format 4
 	TypeStepEnded         Type = "step-ended"         // added in log format 4
+
+	TypeAlreadySent Type = "already-sent" // added in log format 5
 )
 
 // Data is the type-specific part of an event.

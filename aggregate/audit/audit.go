@@ -163,6 +163,8 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 		a.applyRuleChange(ev)
 	case events.MarkForgotten:
 		a.checkMarkForgotten(ev, d)
+	case events.AlreadySent:
+		a.checkAlreadySent(ev, d)
 	case events.Archived:
 		a.checkArchived(ev, d)
 	case events.TaskOpened:

@@ -16,6 +16,8 @@ type keyRecord struct {
 	LastLapsed events.Position `json:"last_lapsed,omitzero"`
 	// Waiting lists the effects with this key that have neither a permit nor a refusal.
 	Waiting []events.EffectID `json:"waiting,omitempty"`
+	// Sent is set while the owner states that the key was already sent.
+	Sent *keyHold `json:"sent,omitzero"`
 }
 
 // A keyHold records that an effect holds a business key, and for how long.
@@ -134,7 +136,7 @@ func liftsKey(l events.Lifts) bool { return l.DuplicateOf != "" || len(l.Holders
 func (a *Audit) isDuplicate(e *effectRecord) bool {
 	unapproved, retaken := a.businessKeyStatus(e)
 	isBlocked := unapproved && !e.Admitted
-	return retaken || isBlocked || e.HasTwin || a.isOvertaken(e)
+	return retaken || isBlocked || e.HasTwin || a.isOvertaken(e) || a.isAlreadySent(e)
 }
 
 // checkCurrentKey checks that e's business key is the one that its operation now gives it.
@@ -152,6 +154,7 @@ func (a *Audit) checkResubmittedKey(e *effectRecord) {
 	a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the effect was resubmitted even though another effect had regained "+
 		"the business key as a result of new evidence")
 	a.checkCurrentKey(e)
+	a.checkNotAlreadySent(e)
 	if a.head.Format < 4 || e.Prepared.Binding.BusinessKey == "" {
 		return
 	}
@@ -175,6 +178,7 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	advances := ev.Type == events.TypePermitted || ev.Type == events.TypeAdmitted || ev.Type == events.TypeDispatched
 	if advances {
 		a.checkCurrentKey(e)
+		a.checkNotAlreadySent(e)
 	}
 	if e.Prepared.Binding.BusinessKey == "" {
 		return

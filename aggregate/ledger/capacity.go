@@ -110,6 +110,8 @@ func estimateNewWork(s *aggregate.State, c aggregate.Command, at events.Instant)
 		if s.Task(c.Tenant, c.Request.TaskID) == nil {
 			return small, 0
 		}
+	case aggregate.RecordAlreadySent:
+		return maxCommandBytes(c), 0
 	case aggregate.Collect:
 		return aggregate.MaxCollected * bytesPerCollectedRecord, 0
 	default: // The other commands only continue or finish work that has already been accepted.

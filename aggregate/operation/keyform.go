@@ -136,3 +136,13 @@ func (c *Contract) KeySent(key events.IdempotencyKey) events.IdempotencyKey {
 	f := c.Idempotency.form
 	return events.IdempotencyKey(f.before + f.form(hex) + f.after)
 }
+
+// KeyFingerprint returns the part of an idempotency key that all of its formats share. The key must
+// be in lower case, without a contract's prefix and suffix. For any other text, the result is "".
+func KeyFingerprint(key string) string {
+	hex := strings.ReplaceAll(strings.TrimPrefix(key, "ek_"), "-", "")
+	if len(hex) < 32 || len(hex) > 64 || strings.Trim(hex, "0123456789abcdef") != "" {
+		return ""
+	}
+	return formatUUIDv8(hex)
+}

@@ -157,6 +157,12 @@ func NormalizeKey(text string) string {
 	return strings.TrimSpace(norm.NFKC.String(strings.Map(foldCherokee, folded)))
 }
 
+// IsBusinessKey reports whether text is normalized, and has only what a business key can contain.
+func IsBusinessKey(text string) bool {
+	key, err := normalizeKeyValue(text)
+	return err == nil && key == text && len(key) <= maxBusinessKeyLen
+}
+
 // foldCherokee maps Cherokee letters to upper case, which is their case-folded form in Unicode.
 // This works around the `cases` package, which swaps their case instead.
 func foldCherokee(r rune) rune {

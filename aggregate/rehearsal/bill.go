@@ -60,6 +60,9 @@ func (w *Walker) Billing() aggregate.Command {
 	if gap := w.State.Head().Gap; gap != nil && !slices.Contains(gap.Allowed, "bill") && w.Pick(8) == 0 {
 		return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored", Allowed: []events.OperationName{"bill"}}}
 	}
+	if w.State.Format() >= 5 && w.Pick(40) == 0 {
+		return w.randomAlreadySent()
+	}
 	switch w.Pick(17) {
 	case 16:
 		return w.randomCorrection()
@@ -97,4 +100,15 @@ func (w *Walker) Billing() aggregate.Command {
 	cmd.Admit = w.Pick(4) > 0
 	w.requests = append(w.requests, cmd)
 	return cmd
+}
+
+// randomAlreadySent records or removes a business key, or the idempotency key of an effect.
+func (w *Walker) randomAlreadySent() aggregate.Command {
+	c := aggregate.RecordAlreadySent{Operation: "bill", Remove: w.Pick(3) == 0}
+	if e := w.State.Effect(w.pickEffect(wire.StateAdmitted, wire.StateSettled)); e != nil && w.Pick(2) == 0 {
+		c.Operation, c.IdempotencyKeys = e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}
+		return c
+	}
+	c.BusinessKeys = []string{"account/c"}
+	return c
 }

@@ -106,6 +106,12 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 		return joinNonEmpty(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
 	case events.AccountPinned:
 		return joinNonEmpty(string(d.User), d.Account.Issuer)
+	case events.AlreadySent:
+		keys := Count(len(d.IdempotencyKeys)+len(d.BusinessKeys), "key", "keys")
+		if d.Removed {
+			keys += " removed"
+		}
+		return joinNonEmpty(string(ev.Operation), keys)
 	case events.MarkForgotten:
 		return joinNonEmpty(d.Mark, d.Location, d.Node)
 	case events.Archived:

@@ -43,6 +43,8 @@ func (e *Effect) RefusalError() *Error {
 	err := RefusalError(e.Reason)
 	err.Effect = e
 	switch {
+	case e.AlreadySent:
+		err.Message = "the ledger's owner has recorded that a request with the same key was already sent, in a part of the history that is missing from the log"
 	case e.Reason == events.ReasonDuplicate && e.DuplicateOf != "":
 		err.Message = "effect " + string(e.DuplicateOf) + " already held the same business key, or was waiting for approval with it"
 	case e.Reason == events.ReasonPolicyDenied && e.Refusal != nil && e.Refusal.Reason != "":

@@ -68,6 +68,9 @@ type Effect struct {
 	Tool string `json:"tool,omitzero"`
 	// Guarded is set if only the `effectd guard` that requested the effect can perform it.
 	Guarded bool `json:"guarded,omitzero"`
+	// AlreadySent is true if the effect ended as a duplicate because the ledger's owner had recorded one
+	// of its keys as already sent.
+	AlreadySent bool `json:"already_sent,omitzero"`
 	// Refusal explains why the policy or an approver refused the effect.
 	Refusal *events.Refusal `json:"refusal,omitzero"`
 	// KeySent is the idempotency key as it is sent to the service, if the contract reformats it.

@@ -72,6 +72,11 @@ var longWaitActions = []action{
 	{(*world).correctByHand, 10, everyTheme},
 }
 
+// repairActions are added to the runs in which the owner repairs the results of an accident.
+var repairActions = []action{
+	{(*world).reportSend, 20, everyTheme},
+}
+
 // newActionPicker draws the weights of a run, and returns a function that picks the next action.
 func (w *world) newActionPicker() func() func(*world) {
 	var urn []action
@@ -94,6 +99,9 @@ func (w *world) newActionPicker() func() func(*world) {
 	}
 	if w.traits.hasQueue {
 		added = append(added, queueActions...)
+	}
+	if w.traits.hasRepairs {
+		added = append(added, repairActions...)
 	}
 	for _, a := range added {
 		urn = append(urn, slices.Repeat([]action{a}, a.weight)...)

@@ -152,7 +152,7 @@ func (w *world) checkUnpaidInvoices() {
 	w.openTask()
 	t := w.tasks[len(w.tasks)-1]
 	var payments []*step
-	for _, inv := range w.invoices {
+	for _, inv := range filter(w.invoices, func(inv *invoice) bool { return !inv.isReported }) {
 		if !inv.isRefund() && !slices.ContainsFunc(w.steps, func(s *step) bool {
 			return s.invoice == inv && (s.taken() > 0 || slices.ContainsFunc(s.attempts, w.isCollected))
 		}) {

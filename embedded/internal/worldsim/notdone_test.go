@@ -91,7 +91,7 @@ func (w *world) mayHaveBeenRepeated(e *effect) bool {
 
 // isRefused reports whether a person or the policy has decided against an attempt.
 func (e *effect) isRefused() bool {
-	return e.step.isStopped || slices.Contains([]events.Reason{events.ReasonPolicyDenied, events.ReasonTaskClosed, events.ReasonRunCancelled}, e.reason)
+	return e.step.isStopped || e.step.wasSentElsewhere() || slices.Contains([]events.Reason{events.ReasonPolicyDenied, events.ReasonTaskClosed, events.ReasonRunCancelled}, e.reason)
 }
 
 // isCalledOff reports whether somebody has ended the task or run of a request that was still good.

@@ -15,6 +15,7 @@ type invoice struct {
 	id, vendor string
 	amount     int64
 	payment    *effect // set if the invoice is the refund of this effect
+	isReported bool    // the owner has recorded its business key as already sent
 }
 
 // A step is a producer's request to pay an invoice. All of its attempts share one idempotency key.
@@ -41,6 +42,7 @@ type step struct {
 	isTolerated     bool // an operator has left a wrong amount in the books
 	isDefaulted     bool // an operator has let the cost default to the maximum
 	isShredded      bool
+	isReported      bool  // the owner has recorded its idempotency key as already sent
 	corrected       int64 // the net amount of the corrections in the books
 	isOld           bool  // the step had evidence while the log was in the former format
 }
@@ -191,6 +193,9 @@ func (w *world) depart(e *effect, key events.IdempotencyKey, isResubmission bool
 	w.tell("%v leaves", d)
 	if key != e.step.key {
 		w.violate("X1", "%v has the key %s, want the step's key %s", d, key, e.step.key)
+	}
+	if e.step.wasSentElsewhere() {
+		w.violate("X16", "%v leaves, want it stopped because the owner has reported it as sent", d)
 	}
 	w.checkAuthority(d)
 	w.noteWait(d)

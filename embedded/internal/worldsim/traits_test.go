@@ -16,6 +16,7 @@ type traits struct {
 
 	hasRefunds   bool
 	hasLongWaits bool
+	hasRepairs   bool // see repairActions
 	hasQueue     bool
 	// hasFixedNames is set if the producers name each step after its invoice. A new step then needs
 	// a person, who gets involved only if there is a cause to fix.

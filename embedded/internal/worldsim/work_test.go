@@ -49,7 +49,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonConditionUnmet:
 		return s.invoice.isRefund() && s.invoice.payment.isRevised
 	case events.ReasonDuplicate, events.ReasonContradicted:
-		return slices.ContainsFunc(w.effects, func(other *effect) bool { return other.step.invoice == s.invoice && other.wasClaimed })
+		return s.wasSentElsewhere() || slices.ContainsFunc(w.effects, func(other *effect) bool { return other.step.invoice == s.invoice && other.wasClaimed })
 	}
 	return false
 }
@@ -119,7 +119,7 @@ func (s *step) isWanted() bool {
 
 // isPayable reports whether the advice for a step has to lead to a payment.
 func (w *world) isPayable(s *step) bool {
-	if !s.isWanted() || w.hasRunEnded(s) || w.hasCollected(s.invoice) {
+	if !s.isWanted() || s.wasSentElsewhere() || w.hasRunEnded(s) || w.hasCollected(s.invoice) {
 		return false
 	}
 	if len(s.attempts) == 0 {

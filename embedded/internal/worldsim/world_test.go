@@ -31,6 +31,7 @@
 //	X14 Under `duplicate: refuse`, approvers are never offered two effects for one invoice.
 //	X15 Queued requests are decided in order. However often one is delivered, it creates only its
 //	    step's first attempt, or the one after the attempt that its `retry_of` names.
+//	X16 No request leaves with a key that the owner has recorded as already sent.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -136,6 +137,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	if seed%3 == 0 {
 		w.traits.addRefunds()
 	}
+	w.traits.hasRepairs = seed%11 == 0
 	if seed%7 == 0 {
 		w.traits.addQueue()
 	}

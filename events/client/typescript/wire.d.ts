@@ -257,6 +257,7 @@ export interface Decided {
   duplicate_of?: string;
   tool?: string;
   guarded?: boolean;
+  already_sent?: boolean;
   refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;
@@ -397,6 +398,7 @@ export interface Effect {
   duplicate_of?: string;
   tool?: string;
   guarded?: boolean;
+  already_sent?: boolean;
   refusal?: Refusal;
   key_sent?: string;
   permit?: Permit;

@@ -1,0 +1,187 @@
+package aggregate
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// The owner can record the keys of actions that a service performed during a gap (invariant A22).
+// Each is stored as a [businessKey] record without a tenant, because a service's list names none.
+
+// A sentKey marks a key as already sent.
+type sentKey struct {
+	Until events.Instant `json:"until,omitzero"` // zero if the key never lapses
+}
+
+func (k *sentKey) isActive(at events.Instant) bool {
+	if k == nil {
+		return false
+	}
+	return k.Until == 0 || at < k.Until
+}
+
+func sentBusinessKeyID(o events.OperationName, key string) string { return keyRecordID("", o, key) }
+
+func sentIdempotencyKeyID(o events.OperationName, key string) string {
+	return keyRecordID("", o, "\x00"+operation.KeyFingerprint(key))
+}
+
+func sentKeyIDs(o events.OperationName, idempotencyKeys, businessKeys []string) (ids []string) {
+	for _, key := range idempotencyKeys {
+		ids = append(ids, sentIdempotencyKeyID(o, key))
+	}
+	for _, key := range businessKeys {
+		ids = append(ids, sentBusinessKeyID(o, key))
+	}
+	return ids
+}
+
+// RecordAlreadySent records keys under which an operation's service has already acted, or removes
+// them. A long list must be divided with [RecordAlreadySent.Split]. The operation need not be
+// registered, because its registration may be part of the missing history.
+type RecordAlreadySent struct {
+	Operation events.OperationName
+	// The keys have the forms that [events.AlreadySent] describes.
+	IdempotencyKeys, BusinessKeys []string
+	Remove                        bool
+}
+
+// Split divides c into commands whose events fit in a record of a ledger with the given limits.
+func (c RecordAlreadySent) Split(limits events.Limits) (parts []RecordAlreadySent) {
+	const envelopeBytes = 1 << 10
+	room := 48 << 10
+	if limits.RecordBytes > 0 {
+		room = min(room, int(limits.RecordBytes)-envelopeBytes)
+	}
+	for _, keys := range chunkKeys(c.IdempotencyKeys, room) {
+		parts = append(parts, RecordAlreadySent{Operation: c.Operation, IdempotencyKeys: keys, Remove: c.Remove})
+	}
+	for _, keys := range chunkKeys(c.BusinessKeys, room) {
+		parts = append(parts, RecordAlreadySent{Operation: c.Operation, BusinessKeys: keys, Remove: c.Remove})
+	}
+	return parts
+}
+
+// chunkKeys divides keys into lists whose encodings have at most `room` bytes.
+func chunkKeys(keys []string, room int) (chunks [][]string) {
+	left := 0
+	for _, key := range keys {
+		size := encodedSize(&key) + len(",")
+		if size > left {
+			chunks, left = append(chunks, nil), room
+		}
+		last := len(chunks) - 1
+		chunks[last], left = append(chunks[last], key), left-size
+	}
+	return chunks
+}
+
+func (c RecordAlreadySent) decide(t *draft) *wire.Error {
+	if refusal := c.check(t); refusal != nil {
+		return refusal
+	}
+	d := events.AlreadySent{Removed: c.Remove}
+	d.IdempotencyKeys = slices.DeleteFunc(slices.Clone(c.IdempotencyKeys), func(key string) bool {
+		return c.isRedundant(t.s.sentKey(sentIdempotencyKeyID(c.Operation, key)))
+	})
+	d.BusinessKeys = slices.DeleteFunc(slices.Clone(c.BusinessKeys), func(key string) bool {
+		return c.isRedundant(t.s.sentKey(sentBusinessKeyID(c.Operation, key)))
+	})
+	if t.d.Repeat = len(d.IdempotencyKeys)+len(d.BusinessKeys) == 0; t.d.Repeat {
+		return nil
+	}
+	if len(d.BusinessKeys) > 0 && !c.Remove {
+		d.Until = t.s.sentKeyLapse(c.Operation, t.in.At)
+	}
+	about := systemSubject
+	about.operation = c.Operation
+	if t.exceedsRecordLimit(t.maxEventSize(about, d)) {
+		return t.recordTooLarge("keys", "the list of keys")
+	}
+	t.emit(about, d)
+	return nil
+}
+
+func (c RecordAlreadySent) check(t *draft) *wire.Error {
+	switch {
+	case slices.ContainsFunc(c.IdempotencyKeys, func(key string) bool { return operation.KeyFingerprint(key) == "" }):
+		return wire.FieldError(wire.InvalidRequest, "keys", "one of the idempotency keys is malformed")
+	case slices.ContainsFunc(c.BusinessKeys, func(key string) bool { return !operation.IsBusinessKey(key) }):
+		return wire.FieldError(wire.InvalidRequest, "keys", "one of the business keys is malformed or not normalized")
+	}
+	return t.requireFormat(5, "keys")
+}
+
+// isRedundant reports whether c would leave a key as it is.
+func (c RecordAlreadySent) isRedundant(k *sentKey) bool {
+	if c.Remove {
+		return k == nil
+	}
+	return k.isActive(Never)
+}
+
+// sentKeyLapse returns the time at which a business key that is recorded now lapses, or zero. The
+// time and the version of the action are not known, so the longest `within` counts from now.
+func (s *State) sentKeyLapse(o events.OperationName, at events.Instant) (until events.Instant) {
+	for _, v := range s.rules.versions[o] {
+		switch u := s.keyContract(v.Contract).Unique; {
+		case u == nil:
+		case u.Within == 0:
+			return 0
+		default:
+			until = max(until, at.Add(u.Within))
+		}
+	}
+	return until
+}
+
+func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent) {
+	forever, lapsing := &sentKey{}, &sentKey{Until: d.Until}
+	if d.Removed {
+		forever, lapsing = nil, nil
+	}
+	for _, key := range d.IdempotencyKeys {
+		s.updateKeyRecord(sentIdempotencyKeyID(o, key), func(k *businessKey) { k.Sent = forever })
+	}
+	for _, key := range d.BusinessKeys {
+		s.updateKeyRecord(sentBusinessKeyID(o, key), func(k *businessKey) { k.Sent = lapsing })
+	}
+	if !s.hasSentKeys(o) {
+		s.head.AlreadySent = append(slices.Clip(s.head.AlreadySent), o)
+	}
+	s.head.Retractions++ // triggers a sweep that ends the unclaimed effects with these keys
+}
+
+func (s *State) hasSentKeys(o events.OperationName) bool {
+	return slices.Contains(s.head.AlreadySent, o)
+}
+
+func (s *State) sentKey(id string) *sentKey {
+	if k := findRecord(s, s.keys, KindBusinessKey, id); k != nil {
+		return k.Sent
+	}
+	return nil
+}
+
+func (s *State) isAnySent(ids []string, at events.Instant) bool {
+	return slices.ContainsFunc(ids, func(id string) bool { return s.sentKey(id).isActive(at) })
+}
+
+// isAlreadySent reports whether the owner has recorded one of e's keys as already sent. A key that
+// had not lapsed when e was prepared never lapses for e, as in invariant A21.
+func (s *State) isAlreadySent(e *Effect) bool { return s.isAlreadySentAt(e, e.CreatedAt) }
+
+// isAlreadySentAt is like [State.isAlreadySent] for a request with e's keys that is made at the given time.
+func (s *State) isAlreadySentAt(e *Effect, at events.Instant) bool {
+	if !s.hasSentKeys(e.Operation()) {
+		return false
+	}
+	return s.isAnySent(sentKeyIDs(e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}, s.possibleKeys(e)), at)
+}
+
+func (n *NotDone) sentKeyIDs() []string {
+	return sentKeyIDs(n.Operation, []string{string(n.IdempotencyKey)}, n.keys())
+}

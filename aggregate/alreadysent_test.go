@@ -1,0 +1,158 @@
+package aggregate_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+var sentAccount = aggregate.RecordAlreadySent{Operation: "bill", BusinessKeys: []string{"account/secret-7"}}
+
+func (w *billFixture) sentStep(id events.EffectID) aggregate.RecordAlreadySent {
+	return aggregate.RecordAlreadySent{Operation: "bill", IdempotencyKeys: []string{string(w.State.Effect(id).Prepared.Binding.IdempotencyKey)}}
+}
+
+func (w retryFixture) wantAuditToPass() {
+	w.t.Helper()
+	a := audit.New()
+	for _, entry := range w.Entries {
+		a.Entry(entry)
+	}
+	if f := a.Report().First; f != nil {
+		w.t.Errorf("first finding = %+v, want none", *f)
+	}
+}
+
+func (w *billFixture) wantAlreadySent(d aggregate.Decision) {
+	w.t.Helper()
+	v := w.view(d.EffectID)
+	if d.Claimed || v.Reason != events.ReasonDuplicate || !v.AlreadySent {
+		w.t.Errorf("claimed = %v, reason = %q, already_sent = %v, want an unclaimed duplicate that was already sent", d.Claimed, v.Reason, v.AlreadySent)
+	}
+	w.wantAdvice(d.EffectID, wire.AdviceStop)
+}
+
+func TestAlreadySentKeyStopsEveryWayToSend(t *testing.T) {
+	kinds := map[string]func(*billFixture, events.EffectID) aggregate.RecordAlreadySent{
+		"idempotency key": (*billFixture).sentStep,
+		"business key":    func(*billFixture, events.EffectID) aggregate.RecordAlreadySent { return sentAccount },
+	}
+	for kind, keyOf := range kinds {
+		for way, try := range map[string]func(*billFixture, aggregate.Prepare){
+			"request": func(w *billFixture, request aggregate.Prepare) {
+				backup := len(w.Entries)
+				sent := keyOf(w, w.mustDo(request))
+				w.Restore(backup)
+				w.mustDo(sent)
+				w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
+				w.wantAlreadySent(w.Do(request))
+				w.Tick(2 * rehearsal.BillWithin)
+				wantRefusal(w.t, w.Do(request), wire.DuplicateEffect)
+			},
+			"admission": func(w *billFixture, request aggregate.Prepare) {
+				request.Admit = false
+				id := w.mustDo(request)
+				w.mustDo(keyOf(w, id))
+				w.wantAlreadySent(w.Do(w.Admit(rehearsal.Producer, id)))
+			},
+			"approval after the key has lapsed": func(w *billFixture, _ aggregate.Prepare) {
+				id := w.mustDo(w.billCommand(rehearsal.Producer, 0, 101))
+				w.mustDo(keyOf(w, id))
+				w.Tick(rehearsal.BillWithin)
+				w.wantAlreadySent(w.Do(w.Approve(rehearsal.Approver, id)))
+			},
+			"claim": func(w *billFixture, request aggregate.Prepare) {
+				id := w.mustDo(request)
+				w.mustDo(keyOf(w, id))
+				w.wantAlreadySent(w.Do(w.Claim(id)))
+			},
+			"retry": func(w *billFixture, request aggregate.Prepare) {
+				id := w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(request)))))
+				w.mustDo(keyOf(w, id))
+				w.wantAdvice(id, wire.AdviceStop)
+				if got := w.view(id).NotDone; got != nil {
+					w.t.Errorf("not_done = %+v, want none", got)
+				}
+				w.wantAlreadySent(w.Do(rehearsal.Retry(w.State.Effect(id), "t")))
+			},
+			"retry after the key has lapsed": func(w *billFixture, request aggregate.Prepare) {
+				id := w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(request)))))
+				w.mustDo(keyOf(w, id))
+				w.Tick(rehearsal.BillWithin)
+				w.wantAdvice(w.Do(rehearsal.Retry(w.State.Effect(id), "t")).EffectID, wire.AdviceStop)
+			},
+			"resubmission": func(w *billFixture, request aggregate.Prepare) {
+				id := w.lose(w.mustDo(request))
+				w.mustDo(keyOf(w, id))
+				w.wantResubmission(id, wire.DuplicateEffect)
+			},
+			"a claimed effect does not change": func(w *billFixture, request aggregate.Prepare) {
+				id := w.mustDo(w.Claim(w.mustDo(request)))
+				w.mustDo(keyOf(w, id))
+				w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
+				w.wantAdvice(id, wire.AdviceWait)
+				w.wantAdvice(w.mustDo(w.Report(id, events.OutcomeSucceeded, nil)), wire.AdviceDone)
+			},
+		} {
+			t.Run(kind+"/"+way, func(t *testing.T) {
+				w := newBillFixture(t)
+				try(w, w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5))
+				w.wantAuditToPass()
+			})
+		}
+	}
+}
+
+func TestAlreadySentBusinessKeyEnds(t *testing.T) {
+	removal := sentAccount
+	removal.Remove = true
+	for name, c := range map[string]struct {
+		kind int64
+		then func(*billFixture)
+		held bool
+	}{
+		"just before within": {billRefusesDuplicates, func(w *billFixture) { w.Tick(rehearsal.BillWithin - time.Second) }, true},
+		"after within":       {billRefusesDuplicates, func(w *billFixture) { w.Tick(rehearsal.BillWithin) }, false},
+		"without within":     {billHoldsKeyForever, func(w *billFixture) { w.Tick(time.Hour) }, true},
+		"removed":            {billHoldsKeyForever, func(w *billFixture) { w.mustDo(removal) }, false},
+		"a new template":     {billHoldsKeyForever, func(w *billFixture) { w.changeKey(7, "customer") }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newBillFixture(t)
+			w.govern(c.kind)
+			w.mustDo(sentAccount)
+			c.then(w)
+			if got := w.isKeyHeld(); got != c.held {
+				t.Errorf("a new request is refused = %v, want %v", got, c.held)
+			}
+			w.wantAuditToPass()
+		})
+	}
+}
+
+func TestAlreadySentKeysFitInRecords(t *testing.T) {
+	w := newBillFixture(t)
+	limits := w.State.Head().Limits
+	limits.RecordBytes = 4 << 10
+	w.mustDo(aggregate.ChangeLimits{Limits: limits})
+	all := aggregate.RecordAlreadySent{Operation: "bill"}
+	for i := range 200 {
+		all.IdempotencyKeys = append(all.IdempotencyKeys, "ek_"+string(events.DigestOf(i)))
+		all.BusinessKeys = append(all.BusinessKeys, fmt.Sprint(i, strings.Repeat(`"`, 5*i)))
+	}
+	wantRefusal(t, w.Do(all), wire.RecordTooLarge)
+	for _, part := range all.Split(limits) {
+		w.mustDo(part)
+	}
+	if d := w.Do(all); !d.Repeat {
+		t.Errorf("recording the keys again emits %d events and is refused with %v, want a repeat", len(d.Events), d.Refusal)
+	}
+	wantRefusal(t, rehearsal.NewInFormat(4).Do(sentAccount), wire.Unsupported)
+}

@@ -1,0 +1,109 @@
+package aggregate
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// A KeyStatus describes what the log has about a key in a service's list. A later constant
+// overrides an earlier one.
+type KeyStatus int
+
+// The statuses of a key.
+const (
+	KeyAbsent KeyStatus = iota
+	// KeySeen means that the log has the key, but a request could have been sent under it since.
+	KeySeen
+	// KeyTaken means that a successful effect stops every other request with the key.
+	KeyTaken
+	// KeyRecorded means that the key is recorded as already sent, and has not lapsed.
+	KeyRecorded
+)
+
+// KnownKeys contains the keys that the log has for one operation, in all tenants.
+type KnownKeys struct {
+	Idempotency map[string]KeyStatus // by [operation.KeyFingerprint]
+	Business    map[string]KeyStatus
+	// Examples has the keys of one send, as its service would list them. It is empty if the log has
+	// no send of the operation.
+	Examples []string
+}
+
+// KnownKeys reads every record, and returns the keys of an operation as of the given time.
+func (s *State) KnownKeys(o events.OperationName, at events.Instant) KnownKeys {
+	known := KnownKeys{Idempotency: map[string]KeyStatus{}, Business: map[string]KeyStatus{}}
+	s.addCollectedKeys(&known, o)
+	s.EachEffect(func(e *Effect) bool {
+		if e.Operation() != o {
+			return true
+		}
+		b := &e.Prepared.Binding
+		known.addStep(b.IdempotencyKey, e.hasSucceeded())
+		if e.Claim != nil {
+			known.Examples = []string{string(s.contract(b).Contract.KeySent(b.IdempotencyKey))}
+		}
+		if e.Claim != nil && b.BusinessKey != "" {
+			known.Examples = append(known.Examples, b.BusinessKey)
+		}
+		return true
+	})
+	s.addKeyRecords(&known, o, at)
+	return known
+}
+
+func (k *KnownKeys) addStep(key events.IdempotencyKey, hasSucceeded bool) {
+	status, fingerprint := KeySeen, operation.KeyFingerprint(string(key))
+	if hasSucceeded {
+		status = KeyTaken
+	}
+	k.Idempotency[fingerprint] = max(k.Idempotency[fingerprint], status)
+}
+
+func (s *State) addCollectedKeys(known *KnownKeys, o events.OperationName) {
+	for _, c := range scanMergedRecords(s, s.causal, KindCausal, "") {
+		if !c.Collected || c.Operation != o {
+			continue
+		}
+		step := events.Context{Tenant: c.Tenant, RunID: c.RunID, CausalID: c.CausalID}
+		if c.Retry != nil {
+			step.CausalID = c.Retry.FirstCausalID
+		}
+		key := s.idempotencyKey(c.EffectID, "", &step)
+		known.addStep(key, c.Outcome == events.OutcomeSucceeded)
+		if c.Claimed {
+			known.Examples = []string{string(key)}
+		}
+	}
+}
+
+func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at events.Instant) {
+	users := s.Users()
+	// A holder stops only its own tenant, and the service's list does not say which tenant sent the key.
+	hasOtherTenant := func(t events.Tenant) bool {
+		return slices.ContainsFunc(users, func(u events.User) bool { return u.Role == events.RoleProducer && u.Tenant != t })
+	}
+	isPerformed := func(h keyHolder) bool {
+		e := s.Effect(h.EffectID)
+		return e != nil && e.hasSucceeded() && h.isActive(at)
+	}
+	for id, k := range scanMergedRecords(s, s.keys, KindBusinessKey, "") {
+		tenant, rest, _ := strings.Cut(id, "\x00")
+		key, isOfOperation := strings.CutPrefix(rest, string(o)+"\x00")
+		fingerprint, isIdempotencyKey := strings.CutPrefix(key, "\x00")
+		switch {
+		case !isOfOperation:
+		case k.Sent != nil && isIdempotencyKey:
+			known.Idempotency[fingerprint] = KeyRecorded
+		case k.Sent.isActive(at):
+			known.Business[key] = KeyRecorded
+		case tenant == "":
+		case slices.ContainsFunc(k.Holders, isPerformed) && !hasOtherTenant(events.Tenant(tenant)):
+			known.Business[key] = max(known.Business[key], KeyTaken)
+		default:
+			known.Business[key] = max(known.Business[key], KeySeen)
+		}
+	}
+}
