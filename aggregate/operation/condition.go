@@ -118,7 +118,7 @@ func (x *examiner) checkConditions(samples []sample) {
 		}
 		for _, s := range samples {
 			if _, err := k.eval(x.newConditionScope(s.Payload)); err != nil {
-				x.reportProblem(k.key+".when", "cannot be evaluated "+s.describe()+", so such a request is refused", s.hint(), true)
+				x.reportUnevaluable(k.key+".when", s.describe()+", so such a request is refused", s.hint(), true)
 			}
 		}
 	}

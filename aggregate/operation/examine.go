@@ -43,6 +43,7 @@ type examiner struct {
 	// precondition is a sample precondition that contains every field used by the contract. It is
 	// nil if no valid sample could be generated.
 	precondition events.Raw
+	unevaluable  []string // the keys whose expressions have failed with an error
 }
 
 // newBareExaminer returns an examiner that can find keys and report problems, but has no samples.
@@ -103,14 +104,21 @@ func (x *examiner) reportProblem(key, message, next string, warning bool) {
 	if slices.ContainsFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key && (!d.Warning || warning) }) {
 		return
 	}
-	// Ignore evaluation failures in expressions that read the result of a referenced effect.
-	// Results do not have a schema, so the sample result is only a guess, and the failure does not
-	// mean that the contract is wrong.
-	if n := x.find(key); n != nil && strings.HasPrefix(message, "cannot be evaluated") && referenceResultPattern.MatchString(n.text) {
-		return
-	}
 	x.out.Doubts = slices.DeleteFunc(x.out.Doubts, func(d Doubt) bool { return d.Key == key })
 	x.add(key, message, next, warning)
+}
+
+// reportUnevaluable records that the expression at a key fails under the given circumstances. It
+// ignores an expression that reads the result of a referenced effect, because results have no schema,
+// so the sample result is only a guess.
+func (x *examiner) reportUnevaluable(key, circumstances, next string, warning bool) {
+	if n := x.find(key); n != nil && referenceResultPattern.MatchString(n.text) {
+		return
+	}
+	if !warning {
+		x.unevaluable = append(x.unevaluable, key)
+	}
+	x.reportProblem(key, "cannot be evaluated "+circumstances, next, warning)
 }
 
 var referenceResultPattern = regexp.MustCompile(`\breferences\b\S*\bresult\b`)
@@ -175,7 +183,7 @@ func (x *examiner) checkResourceKeyAndCost(s sample) {
 		key := "cost." + string(term.unit)
 		value, err := term.program.eval(v)
 		if err != nil {
-			x.reportProblem(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+			x.reportUnevaluable(key, s.describe(), s.hint(), false)
 		} else if _, ok := toAmount(value); !ok {
 			x.reportProblem(key, "the cost is not an integer from 0 to 2^53−1 "+s.describe(), "round the cost up, as in int(payload.amount "+
 				"* 100 + 0.999), or make the input schema stricter", false)
@@ -188,7 +196,7 @@ func (x *examiner) checkResourceKeyAndCost(s sample) {
 // segment, is reported only as a warning.
 func (x *examiner) reportRenderError(key string, err error, s sample) {
 	if errors.Is(err, errTemplateExpressionFailed) || errors.Is(err, errValueExpressionFailed) {
-		x.reportProblem(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+		x.reportUnevaluable(key, s.describe(), s.hint(), false)
 		return
 	}
 	message := err.Error()
@@ -263,7 +271,7 @@ func (x *examiner) checkRequests(s sample) {
 		without.Precondition = nil
 		for key := range x.tryBuildRequests(without) {
 			if len(failed) == 0 {
-				x.reportProblem(key, "cannot be evaluated when a request does not include a precondition, so such "+
+				x.reportUnevaluable(key, "when a request does not include a precondition, so such "+
 					"requests always end as no_effect", "set \"precondition.required\" to true", true)
 			}
 		}
@@ -304,7 +312,7 @@ func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 		x.out.Rules++
 		for _, s := range samples {
 			if _, err := r.when.eval(x.sampleScope(s, matching[0])); err != nil {
-				x.reportProblem(r.name+".when", "cannot be evaluated "+s.describe()+", so the rule does not match", s.hint(), false)
+				x.reportUnevaluable(r.name+".when", s.describe()+", so the rule does not match", s.hint(), false)
 			}
 		}
 		for name, p := range r.expressionsByKey() {
@@ -345,13 +353,13 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 	fails := func(s sample, a Response) bool { _, err := p.eval(x.sampleScope(s, a)); return err != nil }
 	good := slices.IndexFunc(responses, func(a Response) bool { return !fails(samples[0], a) })
 	if good < 0 {
-		x.reportProblem(key, "cannot be evaluated for any sample response that matches the rule", "check the expression against a real "+
+		x.reportUnevaluable(key, "for any sample response that matches the rule", "check the expression against a real "+
 			"response from the service", true)
 		return
 	}
 	for _, s := range samples {
 		if fails(s, responses[good]) {
-			x.reportProblem(key, "cannot be evaluated "+s.describe(), s.hint(), false)
+			x.reportUnevaluable(key, s.describe(), s.hint(), false)
 		}
 	}
 	var whole, fraction *Response
@@ -364,7 +372,7 @@ func (x *examiner) checkExpression(key string, p *program, responses []Response,
 		}
 	}
 	if whole != nil && fraction != nil && fails(samples[0], *whole) != fails(samples[0], *fraction) {
-		x.reportProblem(key, "cannot be evaluated for one of the two number types that the service may return, integers (20) or "+
+		x.reportUnevaluable(key, "for one of the two number types that the service may return, integers (20) or "+
 			"decimals (20.5)", "wrap the number in double(…)", false)
 	}
 }
@@ -378,7 +386,7 @@ func (x *examiner) reportUnmatched(r *rule, responses []Response, s sample) {
 			return
 		}
 	}
-	x.reportProblem(r.name+".when", "cannot be evaluated for any sample response, so the rule does not match", "check the expression against a real "+
+	x.reportUnevaluable(r.name+".when", "for any sample response, so the rule does not match", "check the expression against a real "+
 		"response from the service, and test optional fields with has(…)", true)
 }
 

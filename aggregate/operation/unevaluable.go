@@ -2,7 +2,6 @@ package operation
 
 import (
 	"slices"
-	"strings"
 
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
@@ -24,17 +23,13 @@ func (c *Contract) Unevaluable() Faults {
 	}
 	var always []Doubt
 	for i, s := range samples {
-		x.out.Doubts = nil
+		x.out.Doubts, x.unevaluable = nil, nil
 		x.checkResourceKeyAndCost(s)
 		x.checkRequests(s)
 		if i == 0 {
 			always = x.out.Doubts
 		}
-		always = slices.DeleteFunc(always, func(d Doubt) bool {
-			return !slices.ContainsFunc(x.out.Doubts, func(o Doubt) bool {
-				return o.Key == d.Key && !o.Warning && strings.HasPrefix(o.Says, "cannot be evaluated")
-			})
-		})
+		always = slices.DeleteFunc(always, func(d Doubt) bool { return !slices.Contains(x.unevaluable, d.Key) })
 		if len(always) == 0 {
 			break
 		}

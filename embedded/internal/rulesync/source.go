@@ -68,8 +68,24 @@ func (s source) checkBase() error {
 	if s.base.Number > 0 {
 		cause, from = ErrOutdated, fmt.Sprintf("revision %d", s.base.Number)
 	}
-	return fmt.Errorf("%s: %w: the log has revision %d, but the file is based on %s. Nothing was changed. Applying the file would remove (-) and add (+) these lines:\n%s\n"+"To update the file from the log: %s. To overwrite the log's revision with the file: effectd policy apply --replace",
-		s.file, cause, s.revision, from, formatDiff(s.lines()), s.fetch)
+	return baseError{
+		summary: fmt.Errorf("%s: %w: the log has revision %d, but the file is based on %s", s.file, cause, s.revision, from),
+		diff:    formatDiff(s.lines()),
+		fetch:   s.fetch,
+	}
+}
+
+// A baseError refuses a file that is not based on the log's revision.
+type baseError struct {
+	summary     error
+	diff, fetch string
+}
+
+func (e baseError) Unwrap() error { return e.summary }
+
+func (e baseError) Error() string {
+	return fmt.Sprintf("%v. Nothing was changed. Applying the file would remove (-) and add (+) these lines:\n%s\n"+
+		"To update the file from the log: %s. To overwrite the log's revision with the file: effectd policy apply --replace", e.summary, e.diff, e.fetch)
 }
 
 // compareFilesWithLog pairs the users, policy and limits files with their current revisions in the

@@ -89,6 +89,7 @@ type Syncer struct {
 
 	mu       sync.Mutex      // held while loading files or authorizing users
 	result   nodefile.Reload // the result of the last load
+	refusal  error           // the error in result.Refused, while that is set
 	changes  changes         // what the current load has recorded so far
 	withheld []string        // the files that the last full load skipped; see [home.Basis.Withheld]
 }
@@ -114,7 +115,7 @@ func (s *Syncer) Reload(ctx context.Context) error {
 	s.result.Reloads++
 	s.result.Refused = ""
 	if err != nil {
-		s.result.Refused = err.Error()
+		s.refusal, s.result.Refused = err, err.Error()
 	}
 	s.reportProblems()
 	return errors.Join(err, s.cfg.Announce(s.result))
@@ -239,7 +240,7 @@ func (s *Syncer) announceInitialLoad(err error) {
 // recordRefusal records why the files were not loaded. The caller must hold s.mu.
 func (s *Syncer) recordRefusal(err error) {
 	s.cfg.Logger.Error("the configuration files were not loaded; the existing rules in the log remain in effect", "error", err)
-	s.result.Refused = err.Error()
+	s.refusal, s.result.Refused = err, err.Error()
 }
 
 // submitTimeout is how long to keep retrying a command. It allows enough time for another node to

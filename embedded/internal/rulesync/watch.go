@@ -75,10 +75,7 @@ func (s *Syncer) reportProblems() {
 	problems := s.cfg.Home.IgnoredFiles()
 	switch {
 	case s.result.Refused != "":
-		// The lines after the first are omitted, because a diff can show the rules of any tenant.
-		first, _, _ := strings.Cut(s.result.Refused, "\n")
-		first, _, _ = strings.Cut(first, ". Nothing was changed.")
-		problems = append(problems, "the configuration files were not loaded: "+first+"; for details, run on that node: effectd policy apply")
+		problems = append(problems, "the configuration files were not loaded: "+summarize(s.refusal)+"; for details, run on that node: effectd policy apply")
 	case s.cfg.Watch && !s.cfg.Home.HoldsRules():
 		problems = append(problems, "the node runs with --watch, but "+s.cfg.Home.PolicyFile()+" is missing; add the policy")
 	case !s.cfg.Watch && s.cfg.Home.HoldsRules():
@@ -88,6 +85,15 @@ func (s *Syncer) reportProblems() {
 		}
 	}
 	s.cfg.ReportProblem(strings.Join(problems, "; "))
+}
+
+// summarize returns one line of a refusal, because the details can show the rules of any tenant.
+func summarize(refusal error) string {
+	if outdated, ok := errors.AsType[baseError](refusal); ok {
+		refusal = outdated.summary
+	}
+	first, _, _ := strings.Cut(refusal.Error(), "\n")
+	return first
 }
 
 // describeOutdatedFiles describes the files in the configuration directory that another node has
