@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -12,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -23,10 +25,11 @@ import (
 // An objectBackup writes a node's [backup] to object storage. All nodes share that backup, so only
 // the leader writes to it. It is the [backupstore.Source] of its writer.
 type objectBackup struct {
-	backup *backup
-	ledger *leadership.Authority
-	log    *eventlog.Stream
-	writer *backupstore.Writer // nil until the first write
+	backup   *backup
+	ledger   *leadership.Authority
+	log      *eventlog.Stream
+	problems *monitor.Problems
+	writer   *backupstore.Writer // nil until the first write
 	// ledAtStop is set if the node was the leader when it began to stop. Such a node writes the last
 	// update, because there may be no next leader.
 	ledAtStop atomic.Bool
@@ -37,7 +40,7 @@ func (n *Node) newObjectBackup(b *backup) *objectBackup {
 	if !objectstore.IsURL(b.dir) {
 		return nil
 	}
-	return &objectBackup{backup: b, ledger: n.ledger, log: n.store.log}
+	return &objectBackup{backup: b, ledger: n.ledger, log: n.store.log, problems: &n.monitor.Problems}
 }
 
 func (o *objectBackup) isWriter() bool { return o.ledger.IsLeader() || o.ledAtStop.Load() }
@@ -45,6 +48,7 @@ func (o *objectBackup) isWriter() bool { return o.ledger.IsLeader() || o.ledAtSt
 func (o *objectBackup) write(ctx context.Context) (err error) {
 	if !o.isWriter() {
 		o.backup.keyring.update(ctx) // only reads which keys the leader has stored
+		o.reportUnrestorable(nil)
 		return nil
 	}
 	if reason := o.ledger.Distrusted(); reason != "" {
@@ -61,6 +65,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 	}
 	o.backup.keyring.update(ctx) // a restore needs the keys of every entry in the backup
 	err = o.writer.Write(ctx, head.Generation())
+	o.reportUnrestorable(o.writer.Unrestorable())
 	var foreign *backupstore.ForeignEntryError
 	if errors.As(err, &foreign) { // only the comparison decides whether the log is distrusted
 		end := foreign.End
@@ -71,6 +76,18 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 	}
 	return err
 }
+
+func (o *objectBackup) reportUnrestorable(losses []string) {
+	const check = "backup_incomplete"
+	if len(losses) == 0 {
+		o.problems.Clear(check)
+		return
+	}
+	o.problems.Raise(monitor.Problem{Check: check, Message: fmt.Sprintf("new entries are backed up, but the ledger cannot be restored from %s: %s; "+
+		"bring those objects back, and remove any lifecycle rule that expires or moves them", o.backup.dir, strings.Join(losses[:min(len(losses), 5)], "; "))})
+}
+
+func (o *objectBackup) FirstUnarchived() uint64 { return o.log.First() }
 
 // Last also anchors the last entry. Otherwise a crash could leave the backup ahead of the anchor,
 // from which recover concludes that the anchor was rolled back.

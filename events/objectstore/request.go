@@ -161,6 +161,8 @@ func (b *Bucket) explainRefusal(r request, got response) error {
 		if r.name != "" {
 			return missingObjectError{}
 		}
+	case "InvalidObjectState":
+		return fmt.Errorf("%w (%s)", ErrColdStorage, detail)
 	case "NoSuchBucket":
 		return fmt.Errorf("bucket %s does not exist; create the bucket, or check the URL and AWS_ENDPOINT_URL", b.name)
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "InvalidTokenId", "ExpiredToken":
@@ -182,10 +184,19 @@ var ErrUnavailable = errors.New("the object store is unavailable")
 
 // An unavailableError hides the type of its cause, so that a missing local file, such as a token
 // file, is not mistaken for a missing object.
+// ErrColdStorage means that an object exists, but must be restored before it can be read. The error
+// also matches [ErrUnavailable].
+var ErrColdStorage = errors.New("the object is in cold storage")
+
 type unavailableError struct{ cause error }
 
 func (e unavailableError) Error() string { return e.cause.Error() }
 func (unavailableError) Unwrap() error   { return ErrUnavailable }
+
+// Is exposes only this cause, because a missing credentials file must not look like a missing object.
+func (e unavailableError) Is(target error) bool {
+	return target == ErrColdStorage && errors.Is(e.cause, target)
+}
 
 type missingObjectError struct{}
 

@@ -26,4 +26,6 @@
 //	    the index before it is deleted. A restore does not depend on the index.
 //	B8  Only keyring.json is ever replaced, and a write that has timed out can still replace it with
 //	    an older one. Each keyring is therefore first written as a copy, under a name of its own.
+//	B9  Old entries that cannot be read, from the archive or from the backup, never keep new entries
+//	    from being written. The writer reports them.
 package backupstore

@@ -20,6 +20,8 @@ import (
 type Source interface {
 	// Last returns the sequence number of the log's last entry.
 	Last(ctx context.Context) (uint64, error)
+	// FirstUnarchived returns the first entry that can be read without the archive.
+	FirstUnarchived() uint64
 	// Bodies returns the stored bytes of one or more consecutive entries.
 	Bodies(ctx context.Context, from uint64) ([][]byte, error)
 	// Digest returns the verified digest of an entry, or "" if the log ends before that entry.
@@ -80,6 +82,8 @@ type Writer struct {
 	hasUnknownChanges bool
 	updates           int
 
+	unrestorable []string // see [Writer.Unrestorable]
+
 	queue, index revision // as last written
 	queueVersion string
 }
@@ -134,7 +138,11 @@ func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
 	if log, err = w.compactLog(ctx, log); err != nil {
 		return err
 	}
-	return w.scrubLog(ctx, log)
+	if err := w.scrubLog(ctx, log); err != nil {
+		return err
+	}
+	w.unrestorable = w.describeLosses(log)
+	return nil
 }
 
 // checkNewestGeneration returns an error if the backup is another ledger's, or if a restored copy

@@ -19,6 +19,7 @@ type logCheck struct {
 	// the given ETag, or to the next version that is listed if the ETag is empty.
 	isIntact bool
 	etag     string
+	loss     loss // why the object cannot be restored, if it cannot
 }
 
 // recentObjects is how many of the newest objects a writer compares with its log. Their hash chain
@@ -78,6 +79,10 @@ func (w *Writer) copyLog(ctx context.Context, all []logObject, last uint64) ([]l
 	for _, following := range append(needed, logObject{first: last + 1}) {
 		for end := min(following.first-1, last); next <= end; {
 			o, body, err := w.readEntries(ctx, next, end, 2*w.fullBytes)
+			if errors.Is(err, eventlog.ErrArchive) && w.canSkipArchived(ctx, next, isNew) {
+				next = w.source.FirstUnarchived()
+				continue
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -97,6 +102,19 @@ func (w *Writer) copyLog(ctx context.Context, all []logObject, last uint64) ([]l
 		return nil, err
 	}
 	return all, w.checkNewestGeneration(ctx)
+}
+
+// canSkipArchived reports whether the archived entries from `next` on may be left out (invariant B9). A
+// new generation with a hole must not hide an older one that can be restored.
+func (w *Writer) canSkipArchived(ctx context.Context, next uint64, isNewGeneration bool) bool {
+	if next >= w.source.FirstUnarchived() {
+		return false
+	}
+	if !isNewGeneration {
+		return true
+	}
+	_, err := w.store.End(ctx)
+	return errors.Is(err, ErrAbsent)
 }
 
 func (w *Writer) listAfterWriting(ctx context.Context, name string) ([]logObject, error) {
@@ -160,13 +178,16 @@ func (w *Writer) rewriteLogObject(ctx context.Context, first uint64, last logObj
 // compactLog merges small objects and deletes the objects that others cover (invariant B5). It
 // returns the objects that remain.
 func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, error) {
+	var readableFrom uint64
 	for {
 		needed, covered := splitCovered(all)
 		if len(needed) == 0 || needed[len(needed)-1].partial { // another writer is still catching up
 			return needed, nil
 		}
 		for _, o := range covered {
-			if err := w.checkIsOwn(ctx, o); err != nil {
+			if err := w.checkIsOwn(ctx, o); errors.Is(err, eventlog.ErrArchive) {
+				continue
+			} else if err != nil {
 				return nil, err
 			}
 			if err := w.delete(ctx, o.name()); err != nil {
@@ -175,13 +196,19 @@ func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, 
 		}
 		sizes := make([]int64, len(needed))
 		for i, o := range needed {
-			sizes[i] = o.size
+			if sizes[i] = o.size; o.first < readableFrom {
+				sizes[i] = w.fullBytes // a full object is not merged
+			}
 		}
 		begin, end := w.nextMerge(sizes)
 		if begin == end {
 			return needed, nil
 		}
 		name, err := w.rewriteLogObject(ctx, needed[begin].first, needed[end-1])
+		if errors.Is(err, eventlog.ErrArchive) && readableFrom == 0 {
+			readableFrom = w.source.FirstUnarchived()
+			continue
+		}
 		if err == nil {
 			all, err = w.listAfterWriting(ctx, name)
 		}
@@ -189,29 +216,4 @@ func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, 
 			return nil, err
 		}
 	}
-}
-
-// scrubLog verifies some of the objects that this writer has neither written nor verified, newest
-// first, and rewrites those that are damaged.
-func (w *Writer) scrubLog(ctx context.Context, needed []logObject) error {
-	var read int64
-	for _, o := range slices.Backward(needed) {
-		c := w.log[o.name()]
-		if c.isIntact || read >= w.fullBytes {
-			continue
-		}
-		read += o.size
-		_, err := w.store.readLogObject(ctx, o)
-		if err == nil {
-			c.isIntact = true
-			w.log[o.name()] = c
-		} else if errors.Is(err, ErrDamaged) {
-			w.logger.Warn("rewriting a damaged backup object", "object", w.store.bucket.URL(o.name()))
-			_, err = w.rewriteLogObject(ctx, o.first, o)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -48,8 +48,8 @@ func (w *Writer) listPayloads(ctx context.Context, written ...string) ([]objects
 		if !known || index.etag != "" && index.etag != o.ETag {
 			index, w.hasUnknownChanges = payloadIndex{}, true
 			err := w.store.readMessages(ctx, o.Name, func(m archive.Message) error { index.add(m); return nil })
-			if errors.Is(err, ErrDamaged) {
-				w.logger.Warn("rewriting a damaged backup object", "object", w.store.bucket.URL(o.Name))
+			if errors.Is(err, ErrDamaged) || errors.Is(err, objectstore.ErrColdStorage) {
+				w.logger.Warn("rewriting a damaged backup object", "object", w.store.bucket.URL(o.Name), "error", err)
 				index = payloadIndex{isDamaged: true}
 			} else if err != nil {
 				return nil, err

@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
 )
 
 const (
@@ -36,10 +37,11 @@ type model struct {
 	seq        uint64
 
 	subjectListings int
+	lostArchive     uint64 // the last archived entry, while the archive cannot be read
 }
 
 func (m *model) clone() *model {
-	return &model{m.id, slices.Clone(m.log), slices.Clone(m.payloads), slices.Clone(m.queue), maps.Clone(m.unfinished), m.seq, 0}
+	return &model{m.id, slices.Clone(m.log), slices.Clone(m.payloads), slices.Clone(m.queue), maps.Clone(m.unfinished), m.seq, 0, 0}
 }
 
 // grow adds an entry and a payload, and replaces the queue.
@@ -55,11 +57,18 @@ func (m *model) grow(text string) {
 }
 
 func (m *model) Last(context.Context) (uint64, error) { return uint64(len(m.log)), nil }
+func (m *model) FirstUnarchived() uint64              { return m.lostArchive + 1 }
 func (m *model) Bodies(_ context.Context, from uint64) ([][]byte, error) {
+	if from <= m.lostArchive {
+		return nil, eventlog.ErrArchive
+	}
 	return m.log[from-1 : min(int(from)+2, len(m.log))], nil
 }
 
 func (m *model) Digest(_ context.Context, seq uint64) (events.Digest, error) {
+	if seq <= m.lostArchive {
+		return "", eventlog.ErrArchive
+	}
 	if seq > uint64(len(m.log)) {
 		return "", nil
 	}
@@ -526,6 +535,61 @@ func TestDigestFindsEachEntry(t *testing.T) {
 			if got, err := store.Digest(t.Context(), seq); got != want || err != nil {
 				t.Errorf("digest of entry %d in %s = %q, %v, want %q", seq, location, got, err, want)
 			}
+		}
+	}
+}
+
+// Invariant B9.
+func TestLifecycleRuleDoesNotStopBackup(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		harm func(b *s3test.Bucket, oldest string)
+		want []string
+	}{
+		"only the archive": {func(*s3test.Bucket, string) {}, nil},
+		"expired":          {func(b *s3test.Bucket, oldest string) { b.Set(oldest, nil) }, []string{"entries 1 to 1 " + string(lossMissing)}},
+		"all expired":      {func(b *s3test.Bucket, _ string) { b.Clear() }, []string{"entries 1 to 2 " + string(lossMissing)}},
+		"damaged":          {func(b *s3test.Bucket, oldest string) { b.Set(oldest, []byte("x")) }, []string{"entries 1 to 1 " + string(lossDamaged)}},
+		"cold": {func(b *s3test.Bucket, oldest string) {
+			cold := b.Objects("payloads/")
+			cold[oldest] = nil
+			b.Inject(func(method, name string) s3test.Fault {
+				if _, isCold := cold[name]; isCold && method == http.MethodGet {
+					return s3test.Cold
+				}
+				delete(cold, name)
+				return s3test.None
+			})
+		}, []string{"entries 1 to 1 " + string(lossCold)}},
+	} {
+		for _, restarts := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", restarts), func(t *testing.T) {
+				b, m, w := newBackup(t, 3)
+				m.lostArchive = 2
+				c.harm(b, slices.Max(slices.Collect(maps.Keys(b.Objects(logPrefix)))))
+				if restarts {
+					w = newWriter(t, b, m)
+				}
+				var failure error
+				for range 8 {
+					m.grow("later")
+					failure = w.Write(t.Context(), 0) // a merge may be the first to meet a cold object
+					if end, err := w.store.End(t.Context()); end.Seq != m.seq {
+						t.Fatalf("the backup ends at entry %d (%v, %v), want %d", end.Seq, err, failure, m.seq)
+					}
+				}
+				check(t, failure)
+				if got := w.Unrestorable(); !slices.Equal(got, c.want) {
+					t.Errorf("unrestorable = %q, want %q", got, c.want)
+				}
+				m.lostArchive = 0
+				b.Inject(nil)
+				check(t, w.Write(t.Context(), 0))
+				if got := w.Unrestorable(); got != nil {
+					t.Errorf("unrestorable = %q, want nothing once the objects are back", got)
+				}
+				wantBackup(t, b, m)
+			})
 		}
 	}
 }

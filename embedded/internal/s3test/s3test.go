@@ -29,6 +29,7 @@ const (
 	Fail               // The request has no effect, and gets a server error.
 	Full               // The request has no effect, because the store is full.
 	LoseResponse       // The request takes effect, and then the connection is closed.
+	Cold               // The request is refused, because the object is in cold storage.
 )
 
 // A Bucket is a bucket in memory. It ignores the conditions of writes, as some stores do.
@@ -176,6 +177,8 @@ func (b *Bucket) serve(w http.ResponseWriter, r *http.Request, name string) {
 	switch {
 	case fault == Fail:
 		refuse(w, http.StatusServiceUnavailable, "SlowDown")
+	case fault == Cold:
+		refuse(w, http.StatusForbidden, "InvalidObjectState")
 	case fault == Full:
 		refuse(w, http.StatusInsufficientStorage, "XMinioStorageFull")
 	case name == "":
