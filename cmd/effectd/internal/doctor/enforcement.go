@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -50,26 +52,31 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 		"user's subjects. This check runs as a client, so it cannot cover other subjects, other servers, other keys accepted by the accounts, or exports to other accounts", r.Checked, r.Users)))
 }
 
-// checkSync checks that the servers sync every write to disk. This setting is exposed only by the
-// servers' monitoring endpoints.
+// checkSync checks that the servers sync every write to a lasting directory. These settings are
+// exposed only by the servers' monitoring endpoints.
 func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
 	const check, askMonitor = "sync", "pass the monitoring address of each server with --nats-monitor URL"
 	if len(doc.Monitors) == 0 {
 		return []Diagnosis{newWarningDiagnosis(check, "not checked: a client cannot tell whether the NATS servers are configured with "+
-			"\"sync_interval: always\"", askMonitor)}
+			"\"sync_interval: always\" and a lasting store_dir", askMonitor)}
 	}
 	var seen, syncing []string
 	for _, address := range doc.Monitors {
-		name, always, err := fetchSyncSetting(ctx, address)
+		name, store, err := fetchStoreSettings(ctx, address)
 		switch {
 		case err != nil:
 			found = append(found, newWarningDiagnosis(check, "not checked: "+err.Error(), askMonitor))
 			continue
-		case always:
+		case store.SyncAlways:
 			syncing = append(syncing, name)
 		default:
 			found = append(found, newWarningDiagnosis(check, "the NATS server "+name+" does not sync every write to disk, so acknowledged entries can be lost in a power failure",
 				"set \"jetstream { sync_interval: always }\" in the server's configuration, and restart the server"))
+		}
+		if store.isTemporary() {
+			found = append(found, newWarningDiagnosis("store", "the NATS server "+name+" stores its streams in the temporary directory "+store.Dir+", so a restart can lose the log",
+				"move that directory to a persistent disk while the server is stopped, and set store_dir; a second \"jetstream\" block replaces the first, "+
+					"so add effectd to an existing configuration with effectd nats-config --accounts-only"))
 		}
 		seen = append(seen, name)
 	}
@@ -84,35 +91,45 @@ func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (
 	return found
 }
 
-// fetchSyncSetting queries a server's monitoring endpoint, and returns the server's name and
-// whether the server syncs every write.
-func fetchSyncSetting(ctx context.Context, address string) (name string, always bool, err error) {
+// storeSettings are the settings of a server's JetStream store.
+type storeSettings struct {
+	SyncAlways bool   `json:"sync_always"`
+	Dir        string `json:"store_dir"`
+}
+
+// isTemporary recognizes the directory of a server without store_dir, which is nats/jetstream in the
+// temporary directory of its machine.
+func (s storeSettings) isTemporary() bool {
+	parent, isDefault := strings.CutSuffix(s.Dir, "/nats/jetstream")
+	return isDefault && slices.ContainsFunc([]string{"/tmp/", "/var/tmp/", filepath.Clean(os.TempDir()) + "/"}, func(temp string) bool { return strings.HasPrefix(parent+"/", temp) })
+}
+
+// fetchStoreSettings queries a server's monitoring endpoint, and also returns the server's name.
+func fetchStoreSettings(ctx context.Context, address string) (name string, store *storeSettings, err error) {
 	at, err := url.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), "/varz") + "/varz")
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" {
-		return "", false, errors.New("a monitoring address must be an http:// or https:// URL")
+		return "", nil, errors.New("a monitoring address must be an http:// or https:// URL")
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), http.NoBody)
 	if err != nil {
-		return "", false, err
+		return "", nil, err
 	}
 	request.Close = true
 	resp, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return "", false, err
+		return "", nil, err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	var varz struct {
 		Name      string `json:"server_name"`
 		JetStream struct {
-			Config *struct {
-				SyncAlways bool `json:"sync_always"`
-			} `json:"config"`
+			Config *storeSettings `json:"config"`
 		} `json:"jetstream"`
 	}
 	if err := json.UnmarshalRead(io.LimitReader(resp.Body, 16<<20), &varz); err != nil || varz.JetStream.Config == nil {
-		return "", false, fmt.Errorf("%s does not appear to be the monitoring endpoint of a NATS server with JetStream (HTTP status %d)", at.Redacted(), resp.StatusCode)
+		return "", nil, fmt.Errorf("%s does not appear to be the monitoring endpoint of a NATS server with JetStream (HTTP status %d)", at.Redacted(), resp.StatusCode)
 	}
-	return varz.Name, varz.JetStream.Config.SyncAlways, nil
+	return varz.Name, varz.JetStream.Config, nil
 }
