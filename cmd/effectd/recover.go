@@ -25,7 +25,7 @@ type recoverCmd struct {
 	dataDirFlag
 	Config       string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: the one that the node used last)."`
-	Backup       string `placeholder:"DIR" type:"path" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
+	Backup       string `placeholder:"DIR" type:"location" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
 	Export       string `placeholder:"FILE" type:"location" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\", or from the directory or s3:// URL of a continuous backup."`
 	From         string `placeholder:"URL" type:"location" xor:"from" help:"Restore a whole ledger into an empty data directory, from the directory or s3:// URL of a continuous backup. Requires --accept-loss, and the root key in EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE."`
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
@@ -42,6 +42,7 @@ type recoverCmd struct {
 func (c *recoverCmd) Run(e *env) error {
 	bars := newProgress(e.err)
 	defer bars.close()
+	c.recognizeCopy()
 	if c.From != "" {
 		return c.restore(e, bars)
 	}

@@ -23,6 +23,19 @@ func isBackupLocation(path string) bool {
 	return objectstore.IsURL(path) || err == nil && info.IsDir()
 }
 
+// recognizeCopy selects the kind of recovery by the content of the copy. Only a continuous backup has
+// the keys and settings that --from restores.
+func (c *recoverCmd) recognizeCopy() {
+	if isBackupLog(c.From) {
+		c.From = filepath.Dir(c.From)
+	}
+	if c.From != "" {
+		sortCopyFlags(&c.Export, &c.Backup, &c.From)
+		return
+	}
+	sortCopyFlags(&c.Export, &c.Backup, &c.Export)
+}
+
 // restore implements --from.
 func (c *recoverCmd) restore(e *env, bars *progress) error {
 	if err := c.check(c.NATS); err != nil {

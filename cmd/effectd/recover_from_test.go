@@ -443,3 +443,18 @@ func TestOperationCannotNameRootKey(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyIsRecognizedByItsContent(t *testing.T) {
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	stopNode(t, l.node)
+	export := filepath.Join(t.TempDir(), "log.jsonl.zst")
+	effectd(t, "export", "--data", l.dir, "--out", export).want(t, 0)
+	for _, flag := range []string{"--from", "--export", "--backup"} {
+		effectd(t, "verify", flag, l.backup).want(t, 0).wantStdout(t, "Every rule holds", "keyring")
+		effectd(t, "verify", flag, export).want(t, 0).wantStdout(t, "Every rule holds")
+	}
+	effectd(t, "replay", "--backup", l.backup).want(t, 0)
+	effectd(t, "recover", "--data", l.dir, "--backup", l.backup).want(t, 0)
+	effectd(t, "recover", "--data", l.dir, "--from", export).want(t, 0)
+}

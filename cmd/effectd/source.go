@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -13,8 +14,8 @@ import (
 // or an export file.
 type logSourceFlags struct {
 	target
-	Backup string `placeholder:"DIR" type:"path" xor:"taken" help:"Read the log from a backup created by \"nats backup stream\", instead of from a ledger."`
-	Export string `placeholder:"FILE" type:"path" xor:"taken" help:"Read the log from a file written by \"effectd export\", instead of from a ledger."`
+	Backup string `placeholder:"DIR" type:"location" xor:"taken" help:"Read the log from a continuous backup or one created by \"nats backup stream\", instead of from a ledger."`
+	Export string `placeholder:"FILE" type:"location" xor:"taken" help:"Read the log from a file written by \"effectd export\", instead of from a ledger."`
 
 	ArchiveDir string `placeholder:"DIR" type:"location" help:"Directory or s3:// URL to read archived entries from when using --nats or --backup (default: the directory recorded in the log, or else the ledger's nodes)."`
 
@@ -49,4 +50,14 @@ func (s *logSourceFlags) read(e *env, what string, use func(*events.Stored) (mor
 		}
 		return err
 	})
+}
+
+// sortCopyFlags moves the location of a copy to the flag for its kind, whichever flag named it.
+func sortCopyFlags(export, streamBackup, continuousBackup *string) {
+	location := cmp.Or(*export, *streamBackup, *continuousBackup)
+	flags := map[logsource.Kind]*string{logsource.Export: export, logsource.StreamBackup: streamBackup, logsource.ContinuousBackup: continuousBackup}
+	if flag := flags[logsource.KindOf(location)]; flag != nil {
+		*export, *streamBackup, *continuousBackup = "", "", ""
+		*flag = location
+	}
 }

@@ -45,6 +45,7 @@ func (c *verifyCmd) Run(e *env) error {
 		}
 		return c.checkPassport(e, file)
 	}
+	sortCopyFlags(&c.Export, &c.Backup, &c.From)
 	report, err := c.audit(e)
 	// If an archive file has been altered, or is missing from the --archive directory, report a
 	// verification failure instead of reporting that the ledger is unavailable.

@@ -2,6 +2,7 @@
 package logsource
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,11 +47,12 @@ func FromFile(file *archive.Reader) *Entries { return &Entries{File: file, close
 // Open opens the source. The caller must close the result.
 func (s Source) Open(ctx context.Context) (*Entries, error) {
 	if s.Backup != "" || s.Export != "" {
-		file, err := s.openFile()
+		open := func() (*archive.Reader, error) { return s.openCopy(ctx) }
+		file, err := open()
 		if err != nil {
 			return nil, clierr.Hint(err, "specify a complete, unmodified export file or backup directory")
 		}
-		return &Entries{File: file, reopen: s.openFile, close: file.Close}, nil
+		return &Entries{File: file, reopen: open, close: file.Close}, nil
 	}
 	log, closeLog, err := s.Ledger.OpenLog(ctx)
 	if err != nil {
@@ -65,11 +67,20 @@ func (s Source) Open(ctx context.Context) (*Entries, error) {
 	return entries, nil
 }
 
-func (s Source) openFile() (*archive.Reader, error) {
+// openCopy opens a copy by its content. The field that names it only selects the error for a location
+// that has no copy.
+func (s Source) openCopy(ctx context.Context) (*archive.Reader, error) {
+	location, named := s.Export, Export
 	if s.Backup != "" {
-		return archive.OpenBackupWith(s.Backup, archive.NewSegments(s.Ledger.Archive))
+		location, named = s.Backup, StreamBackup
 	}
-	return archive.Open(s.Export)
+	switch cmp.Or(KindOf(location), named) {
+	case ContinuousBackup:
+		return embedded.OpenBackup(ctx, location)
+	case StreamBackup:
+		return archive.OpenBackupWith(location, archive.NewSegments(s.Ledger.Archive))
+	}
+	return archive.Open(location)
 }
 
 // Close closes the log or file.
