@@ -57,7 +57,7 @@ func (n *Node) serveAPI() error {
 		if err := n.loadAPICert(); err != nil {
 			return err
 		}
-		c.TLS = cmp.Or(n.connections.Cert, n.apiCert).Config()
+		c.TLS = n.certificate().Config()
 	}
 	s, err := web.Start(c)
 	if err != nil {
@@ -73,18 +73,28 @@ func (n *Node) serveAPI() error {
 // node is behind a proxy, it is not an error for the certificate files to be missing, because the
 // `tls` setting is then used only for connections to the external NATS servers.
 func (n *Node) loadAPICert() error {
-	if !n.connections.IsShared() {
-		return nil
-	}
-	cert, err := site.LoadServerCert(n.dir.Config.TLS)
-	switch {
-	case err == nil:
-		n.apiCert = cert
-	case !errors.Is(err, fs.ErrNotExist) || !n.dir.Config.DeclaresProxy():
+	err := n.loadWebCert()
+	isLeftToProxy := errors.Is(err, fs.ErrNotExist) && n.dir.Config.DeclaresProxy()
+	if err != nil && !isLeftToProxy {
 		return fmt.Errorf("serve the HTTP API: %w", err)
 	}
 	return nil
 }
+
+// loadWebCert loads the configured certificate, unless another listener has.
+func (n *Node) loadWebCert() error {
+	if n.certificate() != nil {
+		return nil
+	}
+	cert, err := site.LoadServerCert(n.dir.Config.TLS)
+	if err == nil {
+		n.webCert.Store(cert)
+	}
+	return err
+}
+
+// certificate returns nil if none of the node's listeners uses TLS.
+func (n *Node) certificate() *site.ServerCert { return cmp.Or(n.connections.Cert, n.webCert.Load()) }
 
 // mountAPI adds the API's routes to s. If other machines can reach s without TLS and no proxy is
 // configured, the routes refuse every request. If several listeners serve the API, node.json lists
@@ -117,7 +127,7 @@ func (n *Node) urlWithCertHost(listener string) string {
 	if err != nil || at.Scheme != "https" {
 		return listener
 	}
-	if cert := cmp.Or(n.connections.Cert, n.apiCert).Current.Load(); cert.Leaf.VerifyHostname(at.Hostname()) != nil {
+	if cert := n.certificate().Current.Load(); cert.Leaf.VerifyHostname(at.Hostname()) != nil {
 		at.Host = net.JoinHostPort(cert.Name, at.Port())
 	}
 	return at.String()

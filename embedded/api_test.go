@@ -262,12 +262,15 @@ func TestHTTPRequestsFailWhenLeaderIsDisconnected(t *testing.T) {
 	t.Cleanup(leader.stop)
 	standby := x.join(leader)
 
-	// With an external NATS server, only the API uses the node's certificate.
+	// With an external NATS server, the API and the console use the node's certificate.
 	ca := certtest.New(t)
 	ca.Issue(t, standby.dir, "ledger.test", time.Now().Add(time.Hour))
 	standby.writeFile("effectd.yaml", "node: second\nreplicas: 1\ntls: {cert: server.pem, key: server.key}\n")
-	standby.opts.API = "0.0.0.0:0"
+	standby.opts.API, standby.opts.Console = "0.0.0.0:0", "0.0.0.0:0"
 	standby.restart()
+	if got := standby.node.Ready().ConsoleURL; !strings.HasPrefix(got, "https://ledger.test:") {
+		t.Errorf("console URL = %q, want https://ledger.test", got)
+	}
 	trust, _ := home.TrustFile(ca.File)
 	url := standby.node.Ready().APIURL
 	c, err := client.Open(t.Context(), client.Config{APIURL: url, Token: token, TLS: trust})

@@ -98,8 +98,8 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 		return err
 	}
 	names := []string{strings.ToLower(at.Hostname())}
-	if n.connections.Cert != nil {
-		names = append(names, strings.ToLower(n.connections.Cert.Current.Load().Name))
+	if cert := n.certificate(); cert != nil {
+		names = append(names, strings.ToLower(cert.Current.Load().Name))
 	}
 	config := console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.Config.Console.URL,
 		Units: n.dir.Config.DisplayUnits(), Logger: n.logger, SessionFile: filepath.Join(n.dir.Home.Dir(), "sessions.json")}

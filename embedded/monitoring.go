@@ -2,7 +2,9 @@ package embedded
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"time"
@@ -76,7 +78,7 @@ func (p projectedLog) logAlarms(e *events.Stored) {
 
 // serveWeb starts the HTTP servers for health checks, metrics, the console and the API.
 func (n *Node) serveWeb() error {
-	d, listener := n.dir, n.connections.Cert
+	d := n.dir
 	for _, address := range []string{d.Options.Console, d.Options.Metrics} {
 		if address == "" {
 			continue
@@ -84,6 +86,14 @@ func (n *Node) serveWeb() error {
 		c := web.Config{Listen: address, AnyPort: d.Options.ConsoleAnyPort && address == d.Options.Console,
 			TokenFile: d.Home.MetricsTokenFile(), Logger: d.Options.Logger}
 		exposed := Exposed("http://" + address)
+		listener := n.connections.Cert
+		if exposed && address == d.Options.Console {
+			// The files may be only on the external NATS servers, whose configuration "tls" also describes.
+			if err := n.loadWebCert(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("serve the console: %w", err)
+			}
+			listener = n.certificate()
+		}
 		if exposed && listener != nil {
 			c.TLS = listener.Config()
 		} else if exposed {
@@ -162,8 +172,8 @@ func (n *Node) healthSnapshot() monitor.View {
 			v.Backup, v.BackupLate = f.err, time.Since(f.since)
 		}
 	}
-	if n.connections.Cert != nil {
-		v.Certificate = n.connections.Cert.Current.Load().NotAfter
+	if cert := n.certificate(); cert != nil {
+		v.Certificate = cert.Current.Load().NotAfter
 	}
 	v.CountDropped = n.countDropped
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -66,7 +67,7 @@ type Node struct {
 	notifier    *notify.Notifier // nil if no notifications are configured
 	web         []*web.Server
 	tokens      tokenWatch
-	apiCert     *site.ServerCert // nil unless the API uses TLS and the NATS server is external
+	webCert     atomic.Pointer[site.ServerCert] // nil unless the API or the console uses TLS and the NATS server is external
 
 	stopLeading context.CancelFunc // stops the leader's tasks
 	leadingDone chan struct{}      // closed when the leader's tasks have stopped
@@ -296,7 +297,7 @@ func (n *Node) Reload(ctx context.Context) error {
 	if restarts, err := n.restartIfConfirmed(); restarts || err != nil {
 		return err
 	}
-	if err := n.apiCert.Load(n.dir.Config.TLS); err != nil {
+	if err := n.webCert.Load().Load(n.dir.Config.TLS); err != nil {
 		n.logger.Error("cannot reload the HTTP API certificate; keeping the previous certificate", "error", err)
 	}
 	if err := n.refresh(ctx); err != nil {

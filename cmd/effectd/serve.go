@@ -47,6 +47,8 @@ type serveCmd struct {
 	Watch   bool   `help:"Apply the files in the configuration directory whenever \"revision\" in effectd.yaml is higher than the last revision that was applied."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
 
+	Maintenance bool `help:"Wait for a termination signal without starting a node, so that a container stays up for commands that need a stopped node."`
+
 	Bootstrap bootstrapMode `help:"Prepare an empty data directory: join the ledger on the --nats server, or else restore it from the backup, or else wait. With --bootstrap=create, create a ledger if there is no trace of an earlier one."`
 
 	LogFormat logFormat `enum:"text,json" default:"text" env:"EFFECTD_LOG_FORMAT" placeholder:"text|json" help:"Format of the log messages written to standard error (default: ${default})."`
@@ -61,6 +63,11 @@ func (c *serveCmd) Run(e *env) error {
 	lines := newAsyncLog(e.err, c.LogFormat)
 	defer lines.flush()
 	log := c.LogFormat.newLogger(lines, level)
+	if c.Maintenance {
+		log.Warn("in maintenance: no node is running, and nothing is sent")
+		<-e.ctx.Done()
+		return nil
+	}
 	if c.LogFormat != logFormatJSON {
 		return c.serve(e, log, newProgress(e.err))
 	}

@@ -97,7 +97,7 @@ const allFeatureValues = newLedgerValues + ",nats.url=nats://a,nats.credentials=
 
 func TestChartValues(t *testing.T) {
 	tiertest.Soak(t)
-	for _, values := range []string{"createLedger=false", allFeatureValues + ",monitoring.enabled=true"} {
+	for _, values := range []string{"createLedger=false", "maintenance=true", allFeatureValues + ",monitoring.enabled=true"} {
 		must(runHelm(t, "lint", "--strict", chartDir, "--set", values))(t)
 	}
 	for values, want := range map[string]string{
@@ -113,9 +113,11 @@ func TestChartValues(t *testing.T) {
 			t.Errorf("error with %s = %v, want %q", values, err, want)
 		}
 	}
-	out := must(runHelm(t, "template", chartDir, "--set", "monitoring.enabled=true,shutdownBudgetSeconds=300"))(t)
+	out := must(runHelm(t, "template", chartDir, "--set", "monitoring.enabled=true,shutdownBudgetSeconds=300,secrets.tls=tls", "--values",
+		writeFile(t, t.TempDir(), "values.yaml", "settings: {console: {url: 'https://ledger.test'}, notify: {on: [unknown]}}")))(t)
 	alerts := strings.ReplaceAll(strings.TrimSpace(string(must(os.ReadFile("../../monitoring/alerts.yaml"))(t))), "\n", "\n  ")
-	for _, want := range []string{alerts, "shutdown_budget: 300s", "terminationGracePeriodSeconds: 330"} {
+	for _, want := range []string{alerts, "shutdown_budget: 300s", "terminationGracePeriodSeconds: 330", "--console=0.0.0.0:8222", "targetPort: console",
+		`notify:\n  \"on\":\n  - unknown\nrevision`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the rendered objects lack %q:\n%s", want, out)
 		}

@@ -4,6 +4,9 @@
 # because a new ledger would perform every repeated request again.
 createLedger: false
 
+# Starts the pods without a node, for commands that need a stopped one, such as "effectd archive enable".
+maintenance: false
+
 image:
   # The registry to which you have pushed the image from cmd/effectd/release/build.
   repository: effectd
@@ -48,7 +51,7 @@ secrets:
   keys: effectd-keys
   # The operations' secrets, by name. This Secret need not exist.
   operations: effectd-operations
-  # A Secret of type kubernetes.io/tls, for the HTTP API and the embedded server.
+  # A Secret of type kubernetes.io/tls, for the HTTP API, the console and the embedded server.
   tls: ""
 
 # More environment variables, such as AWS_REGION or EFFECTD_JS_DOMAIN.

@@ -13,6 +13,11 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- if .Values.secrets.tls }}
   {{- $_ := merge $settings (dict "tls" (dict "cert" "/run/effectd/tls/tls.crt" "key" "/run/effectd/tls/tls.key")) }}
 {{- end }}
+{{- /* Helm reads YAML 1.1, in which the key "on" means true. */}}
+{{- if and (kindIs "map" $settings.notify) (hasKey $settings.notify "true") }}
+  {{- $_ := merge $settings.notify (dict "on" (get $settings.notify "true")) }}
+  {{- $_ := unset $settings.notify "true" }}
+{{- end }}
 {{- toYaml $settings }}
 {{- end }}
 
@@ -30,6 +35,11 @@ would apply a new revision without its new operation.
 {{- /* The HTTP API is served to other pods only with TLS, or behind a proxy that terminates it. */}}
 {{- define "effectd.hasAPI" -}}
 {{- if or .Values.secrets.tls (dig "api" "url" "" .Values.settings) }}true{{ end }}
+{{- end }}
+
+{{- /* A node serves the console to other machines only with TLS. */}}
+{{- define "effectd.hasConsole" -}}
+{{- if and .Values.secrets.tls (hasPrefix "https://" (dig "console" "url" "" .Values.settings)) }}true{{ end }}
 {{- end }}
 
 {{- /* Only a node with the embedded server uses its certificate for health checks and metrics. */}}

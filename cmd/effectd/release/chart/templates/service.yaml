@@ -13,3 +13,6 @@ spec:
     {{- if include "effectd.hasAPI" . }}
     - {name: api, port: 8443, targetPort: api}
     {{- end }}
+    {{- if include "effectd.hasConsole" . }}
+    - {name: console, port: 8222, targetPort: console}
+    {{- end }}

@@ -47,7 +47,10 @@ spec:
             - serve
             - --config=/etc/effectd
             - --watch
-            - --console=127.0.0.1:8222
+            {{- if .Values.maintenance }}
+            - --maintenance
+            {{- end }}
+            - --console={{ if include "effectd.hasConsole" . }}0.0.0.0{{ else }}127.0.0.1{{ end }}:8222
             - --metrics=0.0.0.0:9222
             {{- if include "effectd.hasAPI" . }}
             - --api=0.0.0.0:8443
@@ -83,6 +86,10 @@ spec:
             {{- if include "effectd.hasAPI" . }}
             - {name: api, containerPort: 8443}
             {{- end }}
+            {{- if include "effectd.hasConsole" . }}
+            - {name: console, containerPort: 8222}
+            {{- end }}
+          {{- if not .Values.maintenance }}
           {{- /* Nothing listens while a node waits, restores or replays its log, and a restart would not help. */}}
           startupProbe:
             httpGet: {path: /livez, port: health, scheme: {{ $scheme }}}
@@ -98,6 +105,7 @@ spec:
             httpGet: {path: /readyz, port: health, scheme: {{ $scheme }}}
             periodSeconds: 5
             timeoutSeconds: 3
+          {{- end }}
           resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false
