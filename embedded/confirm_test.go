@@ -3,10 +3,13 @@ package embedded_test
 import (
 	"context"
 	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -46,5 +49,34 @@ func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 	})
 	if e.State != wire.StatePermitted {
 		t.Errorf("an effect prepared after the confirmation is %s: %+v", e.State, e.Unknown)
+	}
+}
+
+// Keys that the owner gives to a standby are logged at once, and before their operation is allowed.
+func TestStandbyLogsSentKeysBeforeAllowing(t *testing.T) {
+	t.Parallel()
+	x, first, second := startLeaderAndStandby(t, newService(t))
+	log, file := x.attachLog(first.openHome().LedgerID()), filepath.Join(t.TempDir(), "sent")
+	if err := os.WriteFile(file, []byte("ek_"+events.DigestOf(1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o := embedded.PlaceOptions{Data: second.dir, External: true, Allow: []events.OperationName{"charge"}, AlreadySent: file}
+	if _, err := embedded.ConfirmPlace(o, foldAndCheck(t, readAll(t, log))); err != nil {
+		t.Fatal(err)
+	}
+	if err := second.node.ApplyRequests(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	want := []events.Type{events.TypeAlreadySent, events.TypeLedgerRecovered}
+	var got []events.Type
+	for _, entry := range readAll(t, log) {
+		for _, ev := range entry.Events {
+			if slices.Contains(want, ev.Type) {
+				got = append(got, ev.Type)
+			}
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("events = %v, want %v", got, want)
 	}
 }

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"context"
+	"errors"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
@@ -56,7 +57,9 @@ func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, limits event
 	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
 		return err
 	}
-	if err := inc.recordConfirmation(ctx, l); err != nil {
+	if err := inc.recordConfirmation(ctx, l); errors.Is(err, errKeysRefused) {
+		inc.marks.dir.Options.Logger.Error("nothing was allowed; raise limits.log_bytes, and run effectd ledger confirm-place again", "error", err)
+	} else if err != nil {
 		return err
 	}
 	return inc.marks.logForgottenMarks(ctx, l)
@@ -82,39 +85,4 @@ func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *
 		}
 	}
 	return wire.UpgradeReply{Format: inc.ledger.State().Format()}, nil
-}
-
-// markUnknownBatchSize is the maximum number of effects that are marked as unknown in a single log
-// entry.
-const markUnknownBatchSize = 50
-
-// recordConfirmation writes the owner's confirmation of the ledger's location to the log. It then
-// marks effects as unknown if another copy of the ledger may have sent them. It must finish before
-// the node serves any requests.
-func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger) error {
-	_, current, _, err := inc.home.Place(inc.config)
-	if err != nil {
-		return err
-	}
-	if confirmation := current.Confirmed; confirmation != nil {
-		if l.State().Format() < 2 && (confirmation.HistoryMissing || len(confirmation.Allowed) > 0) {
-			// Format 1 cannot record the confirmation, so upgrade the log first. Open then calls
-			// recordConfirmation again.
-			return inc.Open(ctx, l, true)
-		}
-		c := aggregate.ConfirmPlace{HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since,
-			Place: events.PlaceConfirmed{Allowed: confirmation.Allowed, Node: inc.self.Node, Place: current.String(), HeadKey: confirmation.HeadKey}}
-		if err := leadership.AsError(l.Do(ctx, events.SystemActor, c)); err != nil {
-			return err
-		}
-		if err := inc.home.Settle(inc.config, nil); err != nil {
-			return err
-		}
-	}
-	for len(l.State().Astray(1)) > 0 {
-		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: markUnknownBatchSize})); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -300,7 +300,7 @@ func (n *Node) Reload(ctx context.Context) error {
 	if err := n.webCert.Load().Load(n.dir.Config.TLS); err != nil {
 		n.logger.Error("cannot reload the HTTP API certificate; keeping the previous certificate", "error", err)
 	}
-	if err := n.refresh(ctx); err != nil {
+	if err := n.refresh(ctx); err != nil && !errors.Is(err, errKeysRefused) { // the reload may make room for them
 		return err
 	}
 	return n.rules.Reload(ctx)
@@ -342,6 +342,9 @@ func (n *Node) refresh(ctx context.Context) error {
 	n.keyring.saveNewKeys(ctx, n.backup)
 	n.checkpoints.reloadKeys()
 	n.payloads.Renew()
+	if err := n.takeOverForSentKeys(ctx); err != nil {
+		return err
+	}
 	// Record the location confirmation again, because the owner may have allowed more operations
 	// since it was last recorded.
 	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() {

@@ -146,3 +146,28 @@ func KeyFingerprint(key string) string {
 	}
 	return formatUUIDv8(hex)
 }
+
+// ParseKeySent returns the key in a result of [Contract.KeySent], in the form that [KeyFingerprint]
+// requires, or "" if text is something else. It ignores case. It also accepts the ledger's own form,
+// even if a service has shortened it, as long as it has a fingerprint.
+func (c *Contract) ParseKeySent(text string) string {
+	text = strings.ToLower(text)
+	if i := c.Idempotency; i != nil && i.form != nil {
+		if key := i.form.parse(text); key != "" {
+			return key
+		}
+	}
+	if strings.HasPrefix(text, "ek_") && KeyFingerprint(text) != "" {
+		return text
+	}
+	return ""
+}
+
+func (f *keyTemplate) parse(text string) string {
+	key, hasPrefix := strings.CutPrefix(text, strings.ToLower(f.before))
+	key, hasSuffix := strings.CutSuffix(key, strings.ToLower(f.after))
+	if !hasPrefix || !hasSuffix || KeyFingerprint(key) == "" || len(key) != len(f.form(string(events.ZeroDigest))) {
+		return ""
+	}
+	return key
+}

@@ -3,6 +3,7 @@ package operation
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -32,6 +33,19 @@ type Unique struct {
 
 	template     *template
 	line, column int
+}
+
+// Pattern returns an unanchored pattern for the normalized keys, with a group for each expression.
+func (u *Unique) Pattern() *regexp.Regexp {
+	var parts []string
+	for _, part := range u.template.parts {
+		if part.program != nil {
+			parts = append(parts, "(.+)")
+		} else {
+			parts = append(parts, regexp.QuoteMeta(NormalizeKey(part.literal)))
+		}
+	}
+	return regexp.MustCompile(strings.Join(parts, ""))
 }
 
 // maxBusinessKeyLen is the maximum length of a normalized business key, in bytes.

@@ -152,10 +152,14 @@ func formatStepFlags(run, step string) string {
 	return flag("--run-id", run) + " " + flag("--step", step)
 }
 
+const alreadySentHint = "the ledger's owner has recorded this request's key as already sent; the service's records have the outcome"
+
 // stopDetail returns the clause that tells the user where to find out why an effect was stopped.
 func stopDetail(x *wire.Effect) string {
 	const duplicate = "; the effect was not sent, because another effect held its business key at the time, or was waiting for approval with it; "
 	switch {
+	case x.AlreadySent:
+		return "; " + alreadySentHint
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "":
 		return duplicate + "to see the outcome of the earlier effect, run: effectd get " + shellQuote(string(x.DuplicateOf))
 	case x.Reason == events.ReasonDuplicate:

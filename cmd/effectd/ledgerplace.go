@@ -27,6 +27,9 @@ type ledgerConfirmPlaceCmd struct {
 	Show  bool     `help:"Show what would be confirmed, without confirming it."`
 	Rules string   `enum:",log,files" default:"" placeholder:"log|files" help:"After a recovery, choose whether the log or the configuration files hold where they differ. Files that match an earlier revision are never loaded."`
 
+	AlreadySent []string `placeholder:"FILE" sep:"none" help:"With --allow, refuse the requests that the service has already carried out. The file has the service's idempotency keys or the business keys, one on each line, and must reach back before the gap."`
+	NotSent     []string `placeholder:"OPERATION=KEY" sep:"none" help:"Remove a key that was recorded as already sent by mistake. You can repeat this flag."`
+
 	TakeBackup bool `help:"After \"effectd recover --from\", let this ledger write to the original's backup and archive. The original must never run again."`
 }
 
@@ -38,8 +41,11 @@ type confirmPlaceResult struct {
 	Users     []events.User     `json:"users"`
 	Policy    string            `json:"policy"`
 	Tasks     []wire.TenantTask `json:"tasks"`
+	// KeysPending is set if keys wait in the data directory for the node to log them.
+	KeysPending bool `json:"keys_pending,omitzero"`
 
 	allowed []string // the operations passed to --allow
+	removed []string // the values of --not-sent
 	rules   string   // the value of --rules
 }
 
@@ -68,7 +74,10 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	for _, name := range c.Allow {
 		o.Allow = append(o.Allow, events.OperationName(name))
 	}
-	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, rules: c.Rules}
+	if err := c.setKeyOptions(&o); err != nil {
+		return err
+	}
+	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, rules: c.Rules}
 	r.Policy, _, _ = now.State.Policy()
 	now.State.EachTask(func(t *aggregate.Task) bool {
 		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
@@ -81,11 +90,38 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(&r, func(p *page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
-	if c.Show {
-		return nil
+	if !c.Show {
+		err = e.resumeWritesAndWait(h, c.TakeBackup)
 	}
-	return e.resumeWritesAndWait(h, c.TakeBackup)
+	r.KeysPending = h.HasUnloggedKeys()
+	e.show(&r, func(p *page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
+	return err
+}
+
+// setKeyOptions applies --already-sent and --not-sent.
+func (c *ledgerConfirmPlaceCmd) setKeyOptions(o *embedded.PlaceOptions) error {
+	// Ignoring a file, or an unset shell variable, would allow the operation without its keys.
+	if len(c.AlreadySent) > 1 || slices.Contains(c.AlreadySent, "") {
+		return clierr.Usage("--already-sent takes the name of one file", "join the files of one operation, and run the command once for each operation")
+	}
+	o.AlreadySent, o.NotSent = strings.Join(c.AlreadySent, ""), map[events.OperationName][]string{}
+	for _, text := range c.NotSent {
+		name, key, ok := strings.Cut(text, "=")
+		if !ok {
+			return clierr.Usage("--not-sent "+text+" names no operation", "pass --not-sent OPERATION=KEY")
+		}
+		o.NotSent[events.OperationName(name)] = append(o.NotSent[events.OperationName(name)], key)
+	}
+	return nil
+}
+
+// isConfirmationInForce reports whether the running node has done all that it will do for a confirmation.
+// A standby keeps a confirmation until it leads, unless the confirmation has keys.
+func isConfirmationInForce(h *home.Home, isExternal bool) bool {
+	if isExternal {
+		return !h.HasUnloggedKeys()
+	}
+	return !h.Unsaid()
 }
 
 // resumeWritesAndWait signals the running node to resume writes, and blocks until writes are
@@ -101,7 +137,7 @@ func (e *env) resumeWritesAndWait(h *home.Home, takeBackup bool) error {
 	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
 	defer cancel()
 	for {
-		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && !(takeBackup && node.Restored) && (node.External || !h.Unsaid()) {
+		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && !(takeBackup && node.Restored) && isConfirmationInForce(h, node.External) {
 			return nil
 		}
 		select {
@@ -120,6 +156,8 @@ func (e *env) resumeWritesAndWait(h *home.Home, takeBackup bool) error {
 // printConfirmPlaceResult shows the last state recorded in this copy of the ledger, and explains
 // what could happen if later entries are missing from its log.
 func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
+	printBlocked(p, r)
+	p.line("")
 	p.field("place", r.Place)
 	p.field("log ends", r.Position.String()+", "+now.UTC().Format(time.RFC3339))
 	for i, u := range r.Users {
@@ -147,7 +185,7 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 		p.line("Confirmation is required because " + r.Reason + ".")
 	}
 	if r.HistoryMissing {
-		p.line("The log has no record of effects after " + formatClockTime(r.Since) + ". Check each service for effects that happened after that time, and do not submit those effects again.")
+		p.line("The log has no record of effects after " + formatClockTime(r.Since) + ". Check each service for effects that happened after that time, and pass their keys to --allow OPERATION --already-sent FILE.")
 		p.line(formatCount(r.Unknown, "effect was", "effects were") + " open and may have been sent. When you confirm the location, open effects are marked as unknown, and this ledger will never send them.")
 		queued := "Any requests in the queue"
 		if r.RestoredRequests > 0 {
@@ -162,16 +200,7 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	if r.HeadKey != "" {
 		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes unless they have the root key, and give this public key to your witnesses and auditors: " + r.HeadKey)
 	}
-	if len(r.Refused) > 0 {
-		names := make([]string, len(r.Refused))
-		for i, n := range r.Refused {
-			names[i] = string(n)
-		}
-		p.line("These operations do not accept new effects, because a new effect could duplicate one that is missing from the log: " + strings.Join(names, ", ") + ". To accept that risk, pass --allow NAME.")
-	}
-	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
-		p.line("Operation " + string(name) + " accepts new effects only until " + formatClockTime(r.Until[name]) + ". After that time, its service may forget the idempotency keys of effects that are missing from the log, so those effects could happen twice. To accept that risk, pass --allow " + string(name) + ".")
-	}
+	printSentKeys(p, r)
 	if len(r.allowed) > 0 {
 		p.line("These operations accept new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
 	}
@@ -180,6 +209,53 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	}
 	if r.Confirmed {
 		p.line("Confirmed: the ledger will run from this location. Do not run any other copy of this ledger.")
+	}
+	printBlocked(p, r)
+}
+
+// printBlocked shows the operations that refuse new effects after the confirmation, or will.
+func printBlocked(p *page, r *confirmPlaceResult) {
+	if len(r.Refused) == 0 && r.Confirmed {
+		p.line("No operation is blocked now.")
+	} else if len(r.Refused) == 0 {
+		p.line("No operation would be blocked after this confirmation.")
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
+		p.line("Operation " + string(name) + " accepts new effects only until " + formatClockTime(r.Until[name]) + ". It is then blocked, because its service may forget the idempotency keys of effects that are missing from the log. To prevent that, pass --allow " + string(name) + " --already-sent FILE.")
+	}
+	if len(r.Refused) == 0 {
+		return
+	}
+	names := make([]string, len(r.Refused))
+	for i, n := range r.Refused {
+		names[i] = string(n)
+	}
+	p.line("Still blocked: " + strings.Join(names, ", ") + ". These operations do not accept new effects, because a new effect could duplicate one that is missing from the log. " +
+		"Pass --allow NAME --already-sent FILE with the service's keys, or --allow NAME alone to accept that risk.")
+}
+
+// printSentKeys shows the result of --already-sent and --not-sent.
+func printSentKeys(p *page, r *confirmPlaceResult) {
+	verb := "recorded"
+	if !r.Confirmed || r.KeysPending {
+		verb = "to record"
+	}
+	for _, s := range r.AlreadySent {
+		p.line(fmt.Sprintf("Operation %s: the file has %s, and %s that the log knows; %s %s as already sent. They do not count against budgets and limits.",
+			s.Operation, formatCount(s.New, "new key", "new keys"), formatNumber(int64(s.Known)), formatCount(s.Recorded, "key", "keys"), verb))
+		if s.Skipped > 0 {
+			p.line("Skipped " + formatCount(s.Skipped, "line", "lines") + " without a key of this operation, starting with " + s.FirstSkipped + ".")
+		}
+		if s.LacksBusinessKeys {
+			p.line("An idempotency key stops only a request with the same run and step. To stop the same action under another step, also pass the business keys.")
+		}
+	}
+	if len(r.removed) > 0 {
+		p.line("Not sent after all: " + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step.")
+	}
+	if r.KeysPending {
+		p.line("The keys are not in the log yet. The node of this data directory logs them, and allows their operations, when it next becomes the leader. " +
+			"If it starts as a standby, run effectd ledger confirm-place again.")
 	}
 }
 

@@ -134,6 +134,6 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	}
 	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data + " --take-backup")
 	step("Start the node, with the root key in its environment: " + serve)
-	step("confirm-place lists the operations that refuse new effects. Check each one's service for effects after the backup, and then repeat confirm-place with --allow NAME.")
+	step("confirm-place lists the operations that refuse new effects. Check each one's service for effects after the backup, and then repeat confirm-place with --allow NAME --already-sent FILE, where FILE lists the service's keys.")
 	p.line(takeBackupWarning)
 }

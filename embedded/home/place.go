@@ -52,6 +52,16 @@ type Confirmation struct {
 	Since          events.Instant `json:"since,omitzero"` // time of the last known entry
 	// HeadKey is the new public key for signing heads, or empty if the key is unchanged.
 	HeadKey string `json:"head_key,omitzero"`
+	// AlreadySent is logged before Allowed, in this order.
+	AlreadySent []SentKeys `json:"already_sent,omitzero"`
+}
+
+// SentKeys lists keys under which an operation's service has already acted. See [events.AlreadySent].
+type SentKeys struct {
+	Operation       events.OperationName `json:"operation"`
+	IdempotencyKeys []string             `json:"idempotency_keys,omitzero"`
+	BusinessKeys    []string             `json:"business_keys,omitzero"`
+	Remove          bool                 `json:"remove,omitzero"` // the owner withdraws these keys
 }
 
 func (p Place) String() string {
@@ -234,8 +244,18 @@ func (h *Home) Anchored(c Config) error {
 }
 
 // Unsaid reports whether there is a confirmation that has not been written to the log yet.
-func (h *Home) Unsaid() bool {
+func (h *Home) Unsaid() bool { return h.unloggedConfirmation() != nil }
+
+// HasUnloggedKeys reports whether such a confirmation has [SentKeys].
+func (h *Home) HasUnloggedKeys() bool {
+	c := h.unloggedConfirmation()
+	return c != nil && len(c.AlreadySent) > 0
+}
+
+func (h *Home) unloggedConfirmation() *Confirmation {
 	var p Place
-	text, err := os.ReadFile(h.PlaceFile())
-	return err == nil && json.Unmarshal(text, &p) == nil && p.Confirmed != nil
+	if text, err := os.ReadFile(h.PlaceFile()); err != nil || json.Unmarshal(text, &p) != nil {
+		return nil
+	}
+	return p.Confirmed
 }

@@ -154,7 +154,7 @@ func (v *View) blockedFindings() (all []Finding) {
 		}
 		reported = name
 		all = append(all, Problem{Check: "blocked", Message: fmt.Sprintf("operation %s is blocked, because a new effect could duplicate "+
-			"one that is missing from the log; check what its service did, then run effectd ledger confirm-place --allow %s", name, name)}.toFinding())
+			"one that is missing from the log; check what its service did, then run effectd ledger confirm-place --allow %s, and pass the service's keys with --already-sent FILE", name, name)}.toFinding())
 	}
 	return all
 }

@@ -1,13 +1,14 @@
 package offline
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/sentkeys"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -23,6 +24,11 @@ type PlaceOptions struct {
 	// history is missing and their services do not deduplicate requests.
 	Allow []events.OperationName
 	Show  bool // dry run: only report what a confirmation would do
+	// AlreadySent is the path of a file with the keys under which the services of the operations in
+	// Allow have acted, one on each line. No effect with such a key is sent.
+	AlreadySent string
+	// NotSent lists keys that were recorded as already sent by mistake.
+	NotSent map[events.OperationName][]string
 	// TakeBackup lets a ledger that [Restore] has restored write to the original's backup and archive.
 	TakeBackup bool
 	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
@@ -49,6 +55,8 @@ type ConfirmedPlace struct {
 	// effects. New effects are safe before then, because the operation's service can still
 	// recognize duplicates of the requests that are missing from the history.
 	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
+	// AlreadySent describes the file [PlaceOptions.AlreadySent] for each allowed operation.
+	AlreadySent []sentkeys.Summary `json:"already_sent,omitzero"`
 	// HeadKey is the ledger's new public key for signed heads. The key is replaced because the
 	// previous one may have signed entries that are missing from this log.
 	HeadKey string `json:"head_key,omitzero"`
@@ -105,19 +113,24 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 		return r, fmt.Errorf("nothing was confirmed, because the log conflicts with %s; run effectd recover first, as effectd ledger status "+
 			"and effectd serve describe", memory.Disputed[i])
 	}
-	if waits := head.Gap != nil && !head.Gap.Confirmed; mismatch == "" && !waits && current.Confirmed == nil && len(o.Allow) == 0 {
-		return ConfirmedPlace{Place: current.String()}, nil
+	if waits := head.Gap != nil && !head.Gap.Confirmed; mismatch == "" && !waits && current.Confirmed == nil && len(o.Allow) == 0 && !o.changesKeys() {
+		return describeConfirmation(current, "", home.Confirmation{}, end), nil
 	}
 	for _, name := range o.Allow {
 		if end.Operation(name, 0) == nil {
 			return r, fmt.Errorf("operation %s is not registered", name)
 		}
 	}
+	changes, summaries, err := planSentKeys(o, end, ledgerTime(head))
+	if err != nil {
+		return r, fmt.Errorf("nothing was confirmed or allowed: %w", err)
+	}
 	confirmation := home.Confirmation{}
 	if current.Confirmed != nil && mismatch == "" {
 		confirmation = *current.Confirmed
 	}
 	confirmation.Allowed = append(confirmation.Allowed, o.Allow...)
+	confirmation.AlreadySent = append(confirmation.AlreadySent, changes...)
 	gap, renew := head.Gap, true
 	switch whole := moved.Ends(head.Seq, head.SHA256); {
 	case recorded.Lost != 0 && gap != nil && !gap.Confirmed:
@@ -133,6 +146,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 		renew = false
 	}
 	r = describeConfirmation(current, mismatch, confirmation, end)
+	r.AlreadySent = summaries
 	r.RestoredRequests = countRestoredRequests(h.Dir())
 	if recorded.Lost != 0 || gap != nil && !gap.Confirmed && (current.Confirmed == nil || mismatch != "") {
 		if r.Differences, err = reviewRules(o, end); err != nil {
@@ -161,6 +175,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 
 func describeConfirmation(current home.Place, mismatch string, confirmation home.Confirmation, end *aggregate.State) ConfirmedPlace {
 	r := ConfirmedPlace{Place: current.String(), Reason: mismatch, HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since}
+	r.listBlocked(confirmation, end)
 	if !confirmation.HistoryMissing {
 		return r
 	}
@@ -170,22 +185,30 @@ func describeConfirmation(current home.Place, mismatch string, confirmation home
 		}
 		return true
 	})
+	return r
+}
+
+// listBlocked fills in the operations that refuse new effects after the confirmation, or will.
+func (r *ConfirmedPlace) listBlocked(confirmation home.Confirmation, end *aggregate.State) {
 	r.Until = map[events.OperationName]events.Instant{}
 	for _, o := range end.Operations() {
-		if until := end.WouldRecognize(o.Contract, confirmation.Since, confirmation.Allowed); !o.Retired && until != aggregate.Never {
-			before, known := r.Until[o.Contract.Name]
-			if !known {
-				before = until
-			}
-			r.Until[o.Contract.Name] = min(before, until)
+		name, until := o.Contract.Name, end.Recognized(o.Contract)
+		if confirmation.HistoryMissing {
+			until = end.WouldRecognize(o.Contract, confirmation.Since, nil)
 		}
+		if o.Retired || until == aggregate.Never || slices.Contains(confirmation.Allowed, name) {
+			continue
+		}
+		r.Until[name] = min(cmp.Or(r.Until[name], until), until)
 	}
 	for name, until := range r.Until {
-		if until <= events.InstantOf(time.Now()) {
+		if until <= ledgerTime(end.Head()) {
 			r.Refused = append(r.Refused, name)
 			delete(r.Until, name)
 		}
 	}
 	slices.Sort(r.Refused)
-	return r
 }
+
+// ledgerTime returns the time that the next entry would have.
+func ledgerTime(head aggregate.Head) events.Instant { return max(head.Time, site.Now().Wall) }

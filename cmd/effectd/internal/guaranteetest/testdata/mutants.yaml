@@ -22,6 +22,41 @@ sleeping sweep ignores deadlines:
   new: "if rechecked"
   test: aggregate/ledger.TestSleepingSweepMeetsDeadline
 
+already sent key is requested:
+  guarantee: Nothing is sent with a key that the owner
+  file: aggregate/lifts.go
+  old: "if t.s.isAlreadySentAt(e, t.in.At) {"
+  new: "if false {"
+  test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
+
+already sent key is claimed:
+  guarantee: Nothing is sent with a key that the owner
+  file: aggregate/sendcheck.go
+  old: "if s.isAlreadySent(e) {"
+  new: "if false {"
+  test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
+
+already sent key lapses for a retry:
+  guarantee: Nothing is sent with a key that the owner
+  file: aggregate/keytaken.go
+  old: "if s.isAlreadySent(e) {"
+  new: "if false {"
+  test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
+
+already sent key is skipped if known:
+  guarantee: Nothing is sent with a key that the owner
+  file: embedded/internal/sentkeys/sentkeys.go
+  old: "status <= aggregate.KeySeen"
+  new: "status < aggregate.KeySeen"
+  test: embedded/internal/sentkeys.TestKnownKeyIsRecordedUnlessItIsTaken
+
+already sent keys from the wrong column:
+  guarantee: Nothing is sent with a key that the owner
+  file: embedded/internal/sentkeys/sentkeys.go
+  old: "summary.Known == 0 &&"
+  new: "summary.Known < 0 &&"
+  test: embedded/internal/sentkeys.TestFileMustReachBackOnceTheLogHasASend
+
 hint expands the run ID:
   guarantee: A hint names the same run
   file: cmd/effectd/hints.go

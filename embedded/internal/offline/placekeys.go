@@ -1,0 +1,56 @@
+package offline
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/sentkeys"
+	"github.com/effectd/effectd/events"
+)
+
+func (o PlaceOptions) changesKeys() bool { return o.AlreadySent != "" || len(o.NotSent) > 0 }
+
+// planSentKeys returns the changes that the options make to the keys that were already sent.
+func planSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (changes []home.SentKeys, summaries []sentkeys.Summary, err error) {
+	// A node that does not share its log upgrades it when it starts.
+	if o.changesKeys() && o.External && end.Format() < 5 {
+		return nil, nil, errors.New("recording keys requires log format 5; confirm the location without --allow and --already-sent, " +
+			"run effectd ledger upgrade, and then repeat this command")
+	}
+	if o.AlreadySent != "" {
+		if changes, summaries, err = readSentKeys(o, end, at); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.NotSent)) {
+		removal, err := sentkeys.Removal(o.NotSent[name], end, name, at)
+		if err != nil {
+			return nil, nil, err
+		}
+		changes = append(changes, removal)
+	}
+	return changes, summaries, nil
+}
+
+func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (lists []home.SentKeys, summaries []sentkeys.Summary, err error) {
+	if len(o.Allow) == 0 {
+		return nil, nil, errors.New("--already-sent requires --allow with the operation that the keys belong to")
+	}
+	saved, err := os.ReadFile(o.AlreadySent)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, name := range o.Allow {
+		list, summary, err := sentkeys.Read(saved, end, name, at)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", o.AlreadySent, err)
+		}
+		lists, summaries = append(lists, list), append(summaries, summary)
+	}
+	return lists, summaries, nil
+}

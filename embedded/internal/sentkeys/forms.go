@@ -1,0 +1,111 @@
+package sentkeys
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// forms recognizes the keys of every version of one operation.
+type forms struct {
+	versions []*operation.Contract
+	patterns []*regexp.Regexp // of business keys
+	// hasOwnFormat is set if a version sends idempotency keys in another form than the ledger's.
+	hasOwnFormat bool
+}
+
+var sampleKey = events.IdempotencyKey("ek_" + events.DigestBytes(nil))
+
+func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
+	for _, v := range s.Operations() {
+		c := v.Contract
+		if c.Name != o {
+			continue
+		}
+		f.versions, f.hasOwnFormat = append(f.versions, c), f.hasOwnFormat || c.KeySent(sampleKey) != sampleKey
+		if c.Unique != nil {
+			f.patterns = append(f.patterns, c.Unique.Pattern())
+		}
+	}
+	return f
+}
+
+// describe names the keys that the newest version has.
+func (f forms) describe() string {
+	c := f.versions[len(f.versions)-1]
+	text := "an idempotency key like " + string(c.KeySent(sampleKey))
+	if c.Unique != nil {
+		text += ", or a business key of the form " + c.Unique.Key
+	}
+	return text
+}
+
+// A key is what one line means. A UUID can be both kinds of key, and other text can be neither.
+type key struct{ idempotency, business string }
+
+var (
+	ledgerKeyStart = regexp.MustCompile(`\bek_[0-9a-f]{4}`)
+	hexRun         = regexp.MustCompile(`[0-9a-f]{16}|[0-9a-f]{8}\W[0-9a-f]{4}\W[48]`)
+	roundedNumber  = regexp.MustCompile(`\d[.,]\d+e\+\d\d$`)
+
+	errDamaged = errors.New("contains only a part of a key, or other text beside it; keep one whole key on each line")
+	errColumns = errors.New("seems to have several columns; keep only the column of keys, and put a key that contains a " +
+		"comma or another delimiter in double quotes")
+)
+
+// parse returns the meaning of a line. It fails if the line may be a key that it would misread.
+func (f forms) parse(l line) (k key, err error) {
+	text := operation.NormalizeKey(l.text)
+	k.idempotency = f.idempotencyKey(text)
+	if strings.HasPrefix(k.idempotency, "ek_") {
+		return k, nil
+	}
+	if ledgerKeyStart.MatchString(text) {
+		return k, errDamaged
+	}
+	if k.business, err = f.businessKey(text, l.isQuoted); err != nil {
+		return k, err
+	}
+	if k == (key{}) && f.resemblesKey(text) {
+		return k, errDamaged
+	}
+	return k, nil
+}
+
+func (f forms) idempotencyKey(text string) string {
+	for _, c := range f.versions {
+		if key := c.ParseKeySent(text); key != "" {
+			return key
+		}
+	}
+	return ""
+}
+
+func (f forms) businessKey(text string, isQuoted bool) (string, error) {
+	i := slices.IndexFunc(f.patterns, func(p *regexp.Regexp) bool { return p.FindString(text) == text })
+	if i < 0 {
+		return "", nil
+	}
+	values := strings.Join(f.patterns[i].FindStringSubmatch(text)[1:], "")
+	switch {
+	case !isQuoted && strings.ContainsAny(values, delimiters):
+		return "", errColumns
+	case roundedNumber.MatchString(values):
+		return "", errors.New("has a number that a spreadsheet has rounded; export the keys again, as text")
+	case !operation.IsBusinessKey(text), strings.ContainsRune(text, '\ufffd'):
+		return "", errors.New("has an invisible or damaged character, or is too long for a key; export the keys again")
+	}
+	return text, nil
+}
+
+func (f forms) resemblesKey(text string) bool {
+	if f.hasOwnFormat && hexRun.MatchString(text) {
+		return true
+	}
+	return slices.ContainsFunc(f.patterns, func(p *regexp.Regexp) bool { return p.MatchString(text) })
+}

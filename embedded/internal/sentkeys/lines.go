@@ -1,0 +1,58 @@
+package sentkeys
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"unicode"
+
+	unicodeencoding "golang.org/x/text/encoding/unicode"
+
+	"github.com/effectd/effectd/events"
+)
+
+// delimiters separate the columns of a table.
+const delimiters = ",;\t|"
+
+// A line is a line of the file that is not blank, without its padding and quotation marks.
+type line struct {
+	number   int
+	text     string
+	isQuoted bool
+}
+
+// readLines accepts UTF-8, UTF-16 with a byte-order mark, and the line endings of every system.
+func readLines(saved []byte) (lines []line, err error) {
+	if bytes.HasPrefix(saved, []byte("PK\x03\x04")) {
+		return nil, errors.New("the file is a workbook or a ZIP archive; save the column of keys as text or CSV")
+	}
+	if decoded, err := unicodeencoding.UTF16(unicodeencoding.LittleEndian, unicodeencoding.ExpectBOM).NewDecoder().Bytes(saved); err == nil {
+		saved = decoded
+	}
+	plain, err := events.PlainText(saved)
+	if err != nil {
+		return nil, err
+	}
+	for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(plain)), "\n") {
+		l := line{number: i + 1}
+		if l.text, l.isQuoted = unquote(strings.TrimFunc(text, isPadding)); l.text != "" {
+			lines = append(lines, l)
+		}
+	}
+	return lines, nil
+}
+
+// isPadding includes the delimiters, which a spreadsheet writes for empty columns.
+func isPadding(r rune) bool {
+	return unicode.IsSpace(r) || events.IsInvisible(r) || strings.ContainsRune(delimiters, r)
+}
+
+// unquote returns the content of a line that is one quoted CSV field, and any other line unchanged.
+func unquote(text string) (_ string, isQuoted bool) {
+	inner, isOpened := strings.CutPrefix(text, `"`)
+	inner, isClosed := strings.CutSuffix(inner, `"`)
+	if !isOpened || !isClosed || strings.Contains(strings.ReplaceAll(inner, `""`, ""), `"`) {
+		return text, false
+	}
+	return strings.TrimSpace(strings.ReplaceAll(inner, `""`, `"`)), true
+}

@@ -1,0 +1,126 @@
+package sentkeys
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func bill(account string) aggregate.Prepare {
+	return rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"`+account+`","amount":5}`, "run", events.CausalID(account))
+}
+
+// newWorld returns a ledger with one tenant, whose keys have the given idempotency.format.
+func newWorld(format string) *rehearsal.World {
+	w := rehearsal.New()
+	w.Do(aggregate.ChangeAccess{Users: slices.DeleteFunc(rehearsal.Users(), func(u events.User) bool { return u.Tenant != "main" })})
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(rehearsal.Bill(1).Text, "idempotency: {", `idempotency: {format: "`+format+`", `, 1))})
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	return w
+}
+
+// send returns the idempotency key that the service receives.
+func send(w *rehearsal.World, account string, o events.Outcome) string {
+	id := w.Do(w.Claim(w.Do(bill(account)).EffectID)).EffectID
+	w.Do(w.Report(id, o, nil))
+	return string(w.State.Operation("bill", 0).Contract.KeySent(w.State.Effect(id).Prepared.Binding.IdempotencyKey))
+}
+
+func TestEveryFormatOfKeyStopsItsRequest(t *testing.T) {
+	seen := map[string]bool{}
+	for _, format := range []string{"${key}", "${hex32}", "${hex40}", "${uuid}", "${uuid4}", "Cafe${hex32}-01", "pay_${key}"} {
+		w := newWorld(format)
+		old, lost := send(w, "old", events.OutcomeSucceeded), send(newWorld(format), "lost", events.OutcomeSucceeded)
+		list, got, err := Read([]byte("Key\n"+old+"\nanother client\n"+strings.ToUpper(lost)+"\n"+lost), w.State, "bill", w.At)
+		want := Summary{Operation: "bill", Known: 1, New: 1, Recorded: 1, Skipped: 2, FirstSkipped: `line 1 ("Key")`, LacksBusinessKeys: true}
+		if err != nil || got != want || seen[lost] {
+			t.Fatalf("%s: summary for %s = %+v, %v; want %+v for a new form", format, lost, got, err, want)
+		}
+		seen[lost] = true
+		w.Do(aggregate.RecordAlreadySent(list))
+		if d := w.Do(bill("lost")); d.Refusal == nil || d.Refusal.Code != wire.DuplicateEffect {
+			t.Errorf("%s: refusal = %v, want duplicate_effect", format, d.Refusal)
+		}
+		if _, _, err := Read([]byte(old+"\n"+lost[:30]), w.State, "bill", w.At); err == nil {
+			t.Errorf("%s: a truncated key is accepted, want an error", format)
+		}
+	}
+}
+
+func TestFilesAsPeopleSaveThem(t *testing.T) {
+	w := newWorld("${key}")
+	old := send(w, "old", events.OutcomeSucceeded)
+	utf16, _ := unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewEncoder().String("account/old\r\naccount/né\r\n")
+	for _, file := range []string{
+		"account/old\naccount/né", "\ufeffaccount/old\r\n\r\nACCOUNT/NE\u0301\r\n", "account/old\raccount/né\r", utf16,
+		"Export, March\n\"key\"\n\"account/old\"\n\"account/né\"\n", ";account/old;;\n;;;\n;account/né\u00a0;;\n", old + "\n\ufeffaccount/né\n",
+	} {
+		if got, _, err := Read([]byte(file), w.State, "bill", w.At); err != nil || !slices.Equal(got.BusinessKeys, []string{"account/né"}) {
+			t.Errorf("keys of %q = %q, %v; want only account/né", file, got.BusinessKeys, err)
+		}
+	}
+	for file, want := range map[string]string{
+		" \n":                              "empty",
+		"id\nch_1\n":                       `no usable key, so it is probably the wrong column: line 2 ("ch_1")`,
+		"account/new":                      "such as " + old + " or account/old",
+		"account/old\nnew":                 `line 2 ("new") is not`,
+		"account/old\naccount/new,12.00":   "several columns",
+		"7,account/new\naccount/old":       "line 1",
+		old + ",paid":                      "other text beside it",
+		"account/old\naccount/1.23457E+15": "rounded",
+		"account/old\naccount/n\u200bew":   "invisible",
+		"account/old\naccount/n\xe9":       "line 2: found a character that is not valid UTF-8",
+		"PK\x03\x04":                       "workbook",
+	} {
+		if _, _, err := Read([]byte(file), w.State, "bill", w.At); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error for %q = %v, want %q in it", file, err, want)
+		}
+	}
+}
+
+// The missing history may have paid under a key that the log has, unless an effect has held it throughout.
+func TestKnownKeyIsRecordedUnlessItIsTaken(t *testing.T) {
+	for name, c := range map[string]struct {
+		outcome  events.Outcome
+		then     func(*rehearsal.World)
+		recorded int
+	}{
+		"paid":           {events.OutcomeSucceeded, func(*rehearsal.World) {}, 0},
+		"declined":       {events.OutcomeNoEffect, func(*rehearsal.World) {}, 1},
+		"unknown":        {events.OutcomeUnknown, func(*rehearsal.World) {}, 1},
+		"lapsed":         {events.OutcomeSucceeded, func(w *rehearsal.World) { w.Tick(rehearsal.BillWithin) }, 1},
+		"another tenant": {events.OutcomeSucceeded, func(w *rehearsal.World) { w.Do(aggregate.ChangeAccess{Users: rehearsal.Users()}) }, 1},
+	} {
+		w := newWorld("${key}")
+		send(w, "old", c.outcome)
+		c.then(w)
+		if _, got, err := Read([]byte("account/old"), w.State, "bill", w.At); err != nil || got.Known != 1 || got.Recorded != c.recorded {
+			t.Errorf("%s: summary = %+v, %v; want 1 known and %d recorded", name, got, err, c.recorded)
+		}
+	}
+}
+
+func TestFileMustReachBackOnceTheLogHasASend(t *testing.T) {
+	w := newWorld("${key}")
+	if _, _, err := Read([]byte(sampleKey), w.State, "bill", w.At); err != nil {
+		t.Errorf("without a send, error = %v, want none", err)
+	}
+	old := send(w, "old", events.OutcomeSucceeded)
+	w.Tick(10_000 * time.Hour)
+	if w.Do(aggregate.Collect{Limit: 10}); w.State.EffectCount() > 0 {
+		t.Fatal("the effect is live, want it collected")
+	}
+	for file, isAccepted := range map[string]bool{old: true, "account/old": true, string(sampleKey): false} {
+		if _, _, err := Read([]byte(file), w.State, "bill", w.At); (err == nil) != isAccepted {
+			t.Errorf("error for %s = %v, want accepted = %v", file, err, isAccepted)
+		}
+	}
+}
