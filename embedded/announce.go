@@ -3,11 +3,13 @@ package embedded
 import (
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
@@ -27,6 +29,11 @@ type announcer struct {
 	servedConsoleURL atomic.Pointer[string]
 
 	apiURL string // empty if the HTTP API is not served
+	waits  bool   // the node has started without the owner's confirmation
+
+	mu      sync.Mutex
+	info    *nodefile.Info // nil until node.json is first written
+	verdict trust.Verdict
 }
 
 // writeNodeFile writes node.json with the result of the last reload.
@@ -35,7 +42,7 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 	_, _, last.PolicyRevision = state.Policy()
 	last.UsersRevision, last.LimitsRevision = state.AccessRevision(), state.Head().LimitsRevision
 	info := nodefile.Info{NATSURL: a.connections.URL, Console: a.consoleURL, LocalURL: a.localConsoleURL,
-		PID: os.Getpid(), LedgerID: string(d.Home.LedgerID()), Config: d.Options.Config, Data: d.Home.Dir(), Waits: d.NeedsConfirmation,
+		PID: os.Getpid(), LedgerID: string(d.Home.LedgerID()), Config: d.Options.Config, Data: d.Home.Dir(), Waits: a.waits,
 		External: a.connections.IsShared(), Standby: !a.hasWriter(),
 		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.apiURL, Reload: last}
 	info.Restored, info.KeyWithheld = d.Config.IsRestored(), a.keyring.withheldReason()
@@ -52,5 +59,26 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 		own := a.connections.Cert.Current.Load()
 		info.TLSCert, info.TLSName = own.PEM(), own.Name
 	}
-	return d.WriteNodeFile(info)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.info = &info
+	return a.write()
+}
+
+// publishVerdict adds the verdict to node.json, for the commands that run beside the node.
+func (a *announcer) publishVerdict(v trust.Verdict) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.verdict = v; a.info == nil {
+		return
+	}
+	if err := a.write(); err != nil {
+		a.dir.Options.Logger.Error("cannot update node.json, so stop the node before you repair it", "error", err)
+	}
+	a.dir.Options.Logger.Warn("the node does not write", "cause", v.Cause, "reason", v.Reason)
+}
+
+func (a *announcer) write() error {
+	a.info.Cause, a.info.Reason, a.info.Remedy = a.verdict.Cause, a.verdict.Reason, a.verdict.Remedy
+	return a.dir.WriteNodeFile(*a.info)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,6 +15,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
@@ -52,17 +52,17 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	if err := n.replaceLostAnchor(ctx); err != nil {
 		return nil, err
 	}
-	var distrust error
-	if n.store, distrust, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
+	if n.store, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err
 	}
-	if n.keys = n.newKeyFollower(); distrust == nil {
+	if n.keys = n.newKeyFollower(); n.store.isConsistent() {
 		n.keys.fetch(ctx)
 	}
+	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring}
 	if n.marks, err = n.newMarkGuard(); err != nil {
 		return nil, err
 	}
-	distrust, wait, err := n.marks.checkAtStart(ctx, distrust)
+	distrust, err := n.marks.judgeAtStart(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -72,22 +72,12 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.checkpoints = &checkpointer{home: d.Home, config: d.Config, logger: n.logger, incarnation: n.self.Incarnation,
 		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js, keyring: n.keyring}
 	n.checkpoints.open(d, replicas)
-	if distrust == nil {
+	if n.marks.isIntact {
 		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
 		n.capacity.growLog(ctx, int64(d.Config.Limits.LogBytes))
-		if distrust, err = trust.CheckPlaceAgainstLog(d, projection.State().Head(), n.connections.IsShared()); err != nil {
-			return nil, err
-		}
-		if n.isWaiting = wait != nil; n.isWaiting {
-			distrust = wait
-		}
-		if err := d.RememberAnchorDir(); err != nil {
-			return nil, err
-		}
 	}
 	n.incarnation = &incarnation{self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks}
 	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
-	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring}
 	n.rules = n.newRuleSyncer()
 	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
 	if n.sending, err = n.newSender(results); err != nil {
@@ -101,6 +91,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 			reports: map[events.Incarnation]nodeReport{}}
 	}
 	n.member = n.newMember(ctx, distrust)
+	n.announcer.waits = n.marks.place().NeedsConfirmation()
 	if err = errors.Join(d.Home.RememberConfigDir(d.Options.Watch), n.rules.AuthorizeUnchanged()); err != nil {
 		return nil, err
 	}
@@ -135,11 +126,8 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 // the leader.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
-	if err = errors.Join(trust.CheckLocation(d), checkAPIAddress(d)); err != nil {
+	if err = errors.Join(trust.CheckLocation(d), checkAPIAddress(d), offline.CheckNotMigrating(d)); err != nil {
 		return err
-	}
-	if site.PathExists(d.Home.MigrationFile()) {
-		return fmt.Errorf("%s: %w; run that command again", d.Home.Dir(), ErrMigrating)
 	}
 	if n.connections, err = site.Connect(ctx, d.Options, d.Home, d.Config); err != nil {
 		return err

@@ -22,6 +22,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -73,7 +74,7 @@ func (c *capacityMonitor) measureLoop(ctx context.Context, places []watchedPath)
 	for wait.For(ctx, wait.UntilTick(measureInterval)) {
 		c.measureOnce(ctx)
 		if path := firstRemovedPath(places); path != "" {
-			c.ledger.Distrust(path + " was removed or replaced while the node was running, so the data that was written to it is lost")
+			c.ledger.Fail(fmt.Errorf("%s was removed or replaced while the node was running, so the data that was written to it is lost, and %w", path, trust.ErrRestartNeeded))
 		}
 		c.reopenStore(ctx)
 	}

@@ -196,7 +196,7 @@ func (c *checkpointer) update(ctx context.Context, wanted bool) bool {
 		return true
 	}
 	if errors.Is(err, heads.ErrContradicted) || errors.Is(err, eventlog.ErrUntrusted) {
-		c.ledger.Distrust(err.Error())
+		c.ledger.Fail(err)
 	}
 	if c.recordError(err) {
 		c.logger.Warn("cannot update the log's signed heads", "error", err)

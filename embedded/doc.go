@@ -11,7 +11,8 @@
 // Each component owns its state, and refers to the components that it depends on through named
 // fields. A [Node] connects the components, and starts and stops them in the right order.
 // [Recover], [Adopt], [Rebuild], [Move] and [OpenLog] operate on the data directory of a stopped
-// node.
+// node, and are implemented in internal/offline. Package internal/trust decides whether a node may
+// write.
 //
 // At startup, [Start] verifies the stream's configuration, the anchor, the projection's position
 // and every entry after that position. If any of these checks fails, the node serves only reads.

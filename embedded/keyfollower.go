@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -64,7 +65,7 @@ func (f *keyFollower) inUse() keyring.InUse {
 
 // fetch installs the keys that the node lacks.
 func (f *keyFollower) fetch(ctx context.Context) {
-	limited, cancel := context.WithTimeout(ctx, markTimeout)
+	limited, cancel := context.WithTimeout(ctx, trust.StreamsTimeout)
 	defer cancel()
 	if public, err := sealed.PublicKey(limited, f.js); err == nil {
 		f.payloadKey = public

@@ -23,7 +23,10 @@ import (
 func (n *Node) replaceLostAnchor(ctx context.Context) error {
 	d := n.dir
 	dir := site.AnchorDir(d.Options, d.Home)
-	if !n.connections.IsShared() || d.Mismatch != "" || dir != filepath.Join(d.Home.Dir(), "anchor") || site.PathExists(filepath.Join(dir, "anchor")) {
+	if _, _, mismatch, err := d.Home.Place(d.Config); err != nil || mismatch != "" {
+		return err
+	}
+	if !n.connections.IsShared() || dir != filepath.Join(d.Home.Dir(), "anchor") || site.PathExists(filepath.Join(dir, "anchor")) {
 		return nil
 	}
 	found, ok := n.copyPeersAnchor(ctx)

@@ -26,7 +26,7 @@ func (g *markGuard) acceptForgetRequests() error {
 			if kind == marks.Backup {
 				forgotten.Location, next.BackupForgotten = cmp.Or(g.dir.Config.Backup, next.Backup), true
 			} else {
-				forgotten.Location, next.ArchiveRead, next.ArchiveForgotten = cmp.Or(g.archive.Dir, archived.Dir), false, archived.Last
+				forgotten.Location, next.ArchiveRead, next.ArchiveForgotten = cmp.Or(g.sources.Archive.Dir, archived.Dir), false, archived.Last
 			}
 			if !slices.Contains(next.Unlogged, forgotten) {
 				next.Unlogged = append(slices.Clip(next.Unlogged), forgotten)

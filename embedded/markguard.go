@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -19,10 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
-	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // A markGuard compares a node's log with its marks: at the start, before every backup, and when
@@ -33,10 +28,12 @@ type markGuard struct {
 	js       jetstream.JetStream
 	peers    *marks.Peers // nil if the server is embedded
 	problems *monitor.Problems
-	archive  *trust.ArchiveMarkReader
 
-	withheldBackup trust.OwnershipCheck
-	unanchored     atomic.Pointer[[]marks.Mark] // see [markGuard.unanchoredMarks]
+	sources  trust.Sources // those that do not change while the node runs
+	verdicts verdictKeeper
+	isIntact bool // at the start, the log was undamaged and agreed with every mark that could be read
+	// unanchored has the marks that the node has started with, and that its anchor does not cover yet.
+	unanchored atomic.Pointer[[]marks.Mark]
 
 	compareNow chan struct{}
 	backUpNow  chan struct{}
@@ -59,7 +56,11 @@ type markGuard struct {
 func (n *Node) newMarkGuard() (g *markGuard, err error) {
 	d := n.dir
 	g = &markGuard{dir: d, store: n.store, js: n.js, problems: &n.monitor.Problems, compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
-		archive: trust.NewArchiveMarkReader(d), withheldBackup: trust.OwnershipCheck{Entry: d.Config.RestoredEntry()}}
+		sources: trust.SourcesOf(d, marks.Memory{}), verdicts: verdictKeeper{ledger: n.ledger, publish: n.announcer.publishVerdict}}
+	if g.sources.JS = n.js; n.store.log != nil {
+		g.sources.Log = n.store.log
+	}
+	g.unanchored.Store(new(g.sources.StandIns(n.store.projection.State().Head())))
 	if n.connections.IsShared() {
 		g.peers = &marks.Peers{Conn: n.connections.Ledger, Ledger: d.Home.LedgerID()}
 	}
@@ -70,72 +71,107 @@ func (n *Node) newMarkGuard() (g *markGuard, err error) {
 	return g, g.acceptForgetRequests()
 }
 
-// A comparison is the result of comparing the log with the marks that a node could reach.
-type comparison struct {
-	marks.Result
-	backup marks.Mark
-	// unread explains, for each required mark that could not be read, why and what to do.
-	unread         map[marks.Kind]error
-	backupErr      error // why the backup could not be read, even if it is not required
-	restore        *marks.Restore
-	hasTrustedPeer bool
-	isPartial      bool // the feed or the signed heads did not reply
-	// lostDecisions is the conflict of a projection whose sends are all in the log. It is not recorded.
-	lostDecisions []marks.Conflict
+// judgeAtStart reaches the node's first verdict, before it writes or sends. It returns the verdict as
+// `distrust`, which is nil if the node may write.
+func (g *markGuard) judgeAtStart(ctx context.Context) (distrust, err error) {
+	d, head := g.dir, g.store.projection.State().Head()
+	facts := trust.Facts{IsShared: g.peers != nil, Fault: g.store.fault, AnchorErr: g.store.anchorErr}
+	if facts.Place, err = trust.ReadPlace(d, head); err != nil {
+		return nil, err
+	}
+	e, err := g.gather(ctx, facts, true)
+	if err != nil {
+		return nil, fmt.Errorf("compare the log with its marks: %w", err)
+	}
+	if e.StreamsErr != nil {
+		notifyOnce(g.compareNow)
+	}
+	if g.isIntact = e.Fault == nil && e.AnchorErr == nil && len(e.AllConflicts()) == 0; g.isIntact {
+		if err := g.recordDirectory(e.Place, head); err != nil {
+			return nil, err
+		}
+	} else {
+		e.Place = trust.Place{} // there is nothing to confirm before the log has been repaired
+	}
+	v := trust.Judge(e)
+	e.HasPassedMarks = !isWaitingForMarks(v)
+	g.verdicts.set(*e)
+	return e.AsError(v), nil
 }
 
-// markTimeout limits how long a comparison waits for the feed and the signed heads.
-const markTimeout = 3 * time.Second
-
-// compare reads the marks and then compares the log with them. It leaves out the running nodes, the
-// feed and the signed heads unless `everything` is set. Conflicts are recorded before it returns.
-func (g *markGuard) compare(ctx context.Context, everything bool) (c comparison, err error) {
-	var remote []marks.Mark
-	if everything {
-		if remote, err = g.readRemoteMarks(ctx, &c); err != nil {
-			return c, err
+// recordDirectory records what the start has learned about a directory whose log is intact.
+func (g *markGuard) recordDirectory(place trust.Place, head aggregate.Head) error {
+	if err := place.Record(g.dir, head); err != nil {
+		return err
+	}
+	if g.peers != nil {
+		if err := g.dir.Home.NoteElsewhere(); err != nil {
+			return err
 		}
 	}
+	return g.dir.RememberAnchorDir()
+}
+
+// place returns what the owner had to confirm when the node started.
+func (g *markGuard) place() trust.Place {
+	_, facts := g.verdicts.current()
+	return facts.Place
+}
+
+// check compares the log of a running node with its marks, and updates the verdict. It returns any
+// conflict, or the error that prevented the comparison.
+func (g *markGuard) check(ctx context.Context, everything bool) (*trust.Evidence, error) {
+	v, facts := g.verdicts.current()
+	e, err := g.gather(ctx, facts, everything || !v.MayWrite())
+	if err != nil {
+		return nil, err
+	}
+	if v = g.verdicts.update(*e); len(e.Conflicts) > 0 {
+		return e, e.AsError(v)
+	}
+	return e, e.CompareErr
+}
+
+// gather gathers the evidence, and records its conflicts and the marks that are now required. It
+// leaves out the running nodes, the feed and the signed heads unless `everything` is set.
+func (g *markGuard) gather(ctx context.Context, facts trust.Facts, everything bool) (*trust.Evidence, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	status, err := g.store.log.Status(ctx)
+	s := g.sources
+	s.Facts, s.IsQuick, s.Memory, s.Projected = facts, !everything, g.memory, g.store.projection.State()
+	s.Anchor, s.Head, s.Unanchored = g.store.anchorMark(), s.Projected.Head(), *g.unanchored.Load()
+	if m := g.foreign.Load(); m != nil {
+		s.Known = []marks.Mark{*m}
+	}
+	e, err := trust.Gather(ctx, s)
 	if err != nil {
-		return c, err
+		return nil, err
 	}
-	head := g.store.projection.State().Head()
-	history := marks.Stream{Log: g.store.log, Known: head}
-	all := slices.Concat(g.readOwnMarks(ctx, head, &c), remote, g.memory.Disputed)
-	archived, err := g.readArchive(ctx, history, status, &c)
-	if err != nil {
-		return c, err
+	g.unanchored.Store(&e.Unanchored)
+	g.recordConflicts(ctx, e.Conflicts)
+	if g.dir.Config.Backup != "" {
+		g.noteBackup(e.Backup)
 	}
-	if all = append(all, archived); g.peers != nil {
-		notes, err := marks.ReadNotes(ctx, g.js)
-		if err != nil {
-			return c, err
-		}
-		if all = append(all, notes.Disputed...); notes.Restore != nil && notes.Restore.Store == status.Fingerprint(g.dir.Home.LedgerID()) {
-			c.restore = notes.Restore
-		}
+	if e.HasReadArchive && !g.memory.ArchiveRead && s.Head.Format >= 4 {
+		g.remember(func(next *marks.Memory) { next.ArchiveRead = true })
 	}
-	if c.Result, err = marks.Compare(ctx, history, all...); err != nil {
-		return c, err
-	}
-	if len(c.Conflicts) == 0 {
-		if err := g.compareUnanchored(ctx, history, &c); err != nil {
-			return c, err
-		}
-	}
-	g.recordConflicts(ctx, c.Conflicts)
 	for _, kind := range []marks.Kind{marks.Backup, marks.Archive} {
-		if check := string(kind) + "_mark"; c.unread[kind] == nil {
+		if check, v := string(kind)+"_mark", e.JudgeUnread(kind); v.MayWrite() {
 			g.problems.Clear(check)
 		} else {
-			g.problems.Raise(monitor.Problem{Check: check, Message: c.unread[kind].Error()})
+			g.problems.Raise(monitor.Problem{Check: check, Message: v.Reason, Remedy: v.Remedy})
 		}
 	}
 	g.warnOfUnsetBackup()
-	return c, nil
+	return e, nil
+}
+
+// noteBackup records the end of the node's backup, which becomes required once it has an entry.
+func (g *markGuard) noteBackup(end marks.Mark) {
+	isRequired := g.memory.Backup == end.Location && !g.memory.BackupForgotten
+	if g.backup.Store(&end); end.Seq > 0 && !isRequired {
+		g.remember(func(next *marks.Memory) { next.Backup, next.BackupForgotten = end.Location, false })
+	}
 }
 
 // warnOfUnsetBackup warns if the node has lost its backup setting, as it does when it is started
@@ -148,79 +184,6 @@ func (g *markGuard) warnOfUnsetBackup() {
 	}
 	g.problems.Raise(monitor.Problem{Check: check, Warning: true, Message: fmt.Sprintf("the ledger has used the backup in %s, but this node has none; set \"backup\" or "+
 		"EFFECTD_BACKUP and restart it, or, if this is intended, run: effectd ledger forget-mark backup --data %s", g.memory.Backup, words.ShellWord(g.dir.Home.Dir()))})
-}
-
-func (g *markGuard) readRemoteMarks(ctx context.Context, c *comparison) (all []marks.Mark, err error) {
-	if g.peers != nil {
-		peers, err := g.askOthers(ctx)
-		if err != nil {
-			return nil, err
-		}
-		all, c.hasTrustedPeer = trust.MarksOfPeers(peers)
-	}
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
-	defer cancel()
-	published, err := trust.ReadStreamMarks(ctx, g.js, g.dir.Home.LedgerID())
-	c.isPartial = err != nil
-	return append(all, published...), nil
-}
-
-func (g *markGuard) askOthers(ctx context.Context) ([]marks.Peer, error) {
-	peers, err := g.peers.Ask(ctx)
-	return slices.DeleteFunc(peers, func(p marks.Peer) bool { return p.Node == g.dir.Name() }), err
-}
-
-// readOwnMarks returns the node's anchor and backup, and the ones that it used before.
-func (g *markGuard) readOwnMarks(ctx context.Context, head aggregate.Head, c *comparison) []marks.Mark {
-	d := g.dir
-	all := append(trust.ReadFormerMarks(ctx, d, g.memory), g.store.anchorMark())
-	c.unread = map[marks.Kind]error{}
-	if d.Config.Backup == "" {
-		c.backup = trust.ReadWithheldBackup(ctx, d, &g.withheldBackup)
-		return append(all, c.backup)
-	}
-	c.backup, c.backupErr = g.readBackup(ctx)
-	// A location that this node has not used yet may be another name of one that the ledger has used.
-	mayBeUsed := c.backupErr != nil && head.Format >= 4 && !g.memory.BackupForgotten && (g.memory.Backup != "" || d.Home.Joined())
-	if c.backup.Seq == 0 && (mayBeUsed || g.memory.RequiresBackup(d.Config.Backup, head)) {
-		c.unread[marks.Backup] = trust.NewUnreadMarkError(d, c.backup, c.backupErr)
-	}
-	if m := g.foreign.Load(); m != nil {
-		all = append(all, *m)
-	}
-	return append(all, c.backup)
-}
-
-// readBackup reads the end of the node's backup, which becomes required once it has an entry.
-func (g *markGuard) readBackup(ctx context.Context) (marks.Mark, error) {
-	m, err := trust.ReadBackupMark(ctx, g.dir.Config.Backup, g.dir.Home.LedgerID())
-	if g.backup.Store(&m); m.Seq > 0 && (g.memory.Backup != m.Location || g.memory.BackupForgotten) {
-		g.remember(func(next *marks.Memory) { next.Backup, next.BackupForgotten = m.Location, false })
-	}
-	return m, err
-}
-
-// readArchive returns the end of the archive, unless the stream itself proves that the log extends
-// beyond it.
-func (g *markGuard) readArchive(ctx context.Context, history marks.Stream, stream eventlog.Status, c *comparison) (marks.Mark, error) {
-	head := history.Known
-	end, err := g.archive.Read(head, stream.FirstSeq)
-	switch {
-	case err != nil && g.memory.RequiresArchive(head):
-		c.unread[marks.Archive] = trust.NewUnreadMarkError(g.dir, end.Mark, err)
-	case err == nil && end.Location != "" && g.archive.Withheld == nil && stream.Purgeable && !g.memory.ArchiveRead && head.Format >= 4:
-		g.remember(func(next *marks.Memory) { next.ArchiveRead = true })
-	}
-	if !end.IsUnverified {
-		return end.Mark, nil
-	}
-	// Such a manifest is either foreign or proof of a rollback, and only the key can tell which.
-	r, err := marks.Compare(ctx, history, end.Mark)
-	if len(r.Conflicts) > 0 {
-		c.unread[marks.Archive] = fmt.Errorf("%s has a manifest that does not match the log, and this node cannot check its signature; "+
-			"copy %s from the node where you ran effectd init", end.Mark, g.dir.Home.HeadKeyFile())
-	}
-	return marks.Mark{}, err
 }
 
 // remember changes the memory. If it cannot be saved, the next comparison repeats the change.
@@ -259,113 +222,6 @@ func (g *markGuard) recordConflicts(ctx context.Context, all []marks.Conflict) {
 	}
 }
 
-// distrustOf returns the distrust that a comparison causes, with the next step, or nil.
-func (g *markGuard) distrustOf(ctx context.Context, c *comparison) error {
-	if len(c.Conflicts) == 0 {
-		return nil
-	}
-	advice := g.adviseRecovery(ctx, c.Conflicts, c.backup)
-	if g.store.anchor == nil && g.store.isAnchorMissing {
-		advice = fmt.Sprintf("the anchor is missing too, so if its disk is not mounted, mount it at %s and see ledger status; if it is lost, %s", site.AnchorDir(g.dir.Options, g.dir.Home), advice)
-	}
-	return fmt.Errorf("%w; %s", trust.NewConflictError("log", c.Conflicts), advice)
-}
-
-func (g *markGuard) adviseRecovery(ctx context.Context, conflicts []marks.Conflict, backup marks.Mark) string {
-	own := []marks.Mark{g.store.anchorMark(), trust.ProjectionMark(g.store.projection.State().Head()), trust.ReadDirectoryMark(g.dir)}
-	if g.store.log == nil {
-		return trust.AdviseRecovery(ctx, g.dir, nil, conflicts, backup, own...)
-	}
-	return trust.AdviseRecovery(ctx, g.dir, g.store.log, conflicts, backup, own...)
-}
-
-// waitReason returns why a node that has just started must wait although no mark conflicts with the
-// log, or nil.
-func (g *markGuard) waitReason(c *comparison) error {
-	if c.restore != nil {
-		return fmt.Errorf("the log is being restored, and has not been compared with the anchor of every node; stop the nodes, and "+
-			"run recover on each of them, adding --accept-loss only if a node is permanently lost: %s", trust.RecoverCommand(g.dir))
-	}
-	if c.hasTrustedPeer {
-		return nil
-	}
-	return cmp.Or(c.unread[marks.Backup], c.unread[marks.Archive])
-}
-
-// checkAtStart compares the log with every mark before the node first writes or sends. The argument
-// is the distrust that opening the store has caused, if any. The result `distrust` replaces it, and
-// `wait` is a reason not to write that can pass by itself.
-func (g *markGuard) checkAtStart(ctx context.Context, found error) (distrust, wait, fatal error) {
-	if g.noteStartMarks(); errors.Is(found, events.ErrNewer) {
-		return found, nil, nil
-	}
-	if g.store.log == nil {
-		return g.adviseIfStreamIsMissing(ctx, found), nil, nil
-	}
-	began := time.Now()
-	c, err := g.compare(ctx, true)
-	g.dir.Options.Logger.Debug("compared the log with its marks", "took", time.Since(began))
-	if c.isPartial {
-		notifyOnce(g.compareNow)
-	}
-	switch {
-	case err != nil && (found != nil || errors.Is(err, eventlog.ErrUntrusted)):
-		return cmp.Or(found, err), nil, nil
-	case err != nil:
-		return nil, nil, fmt.Errorf("compare the log with its marks: %w", err)
-	case errors.Is(found, trust.ErrStreamRecreated) && len(c.Conflicts) == 0 && g.peers != nil:
-		return fmt.Errorf("%w; if the log was restored, stop the node and run: %s", found, trust.RecoverCommand(g.dir)), nil, nil
-	case errors.Is(found, trust.ErrStreamRecreated):
-		return fmt.Errorf("%w; %s", found, g.adviseRecovery(ctx, c.Conflicts, c.backup)), nil, nil
-	case len(c.Conflicts) > 0:
-		return g.distrustOf(ctx, &c), nil, nil
-	case len(c.lostDecisions) > 0:
-		c.Conflicts = c.lostDecisions
-		return g.distrustOf(ctx, &c), nil, nil
-	case g.store.anchor == nil && found != nil:
-		return fmt.Errorf("%w; if its disk is not mounted, mount it at %s; never put an older anchor there; if the anchor is lost, stop the node and run: %s",
-			found, site.AnchorDir(g.dir.Options, g.dir.Home), g.recoverAnchorCommand(&c)), nil, nil
-	case found != nil:
-		return found, nil, nil
-	}
-	return nil, g.waitReason(&c), nil
-}
-
-// adviseIfStreamIsMissing adds the command that restores from the backup to the distrust of a log
-// whose stream does not exist.
-func (g *markGuard) adviseIfStreamIsMissing(ctx context.Context, found error) error {
-	if _, err := g.js.Stream(ctx, wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
-		return found
-	}
-	backup := trust.ReadOwnBackup(ctx, g.dir)
-	if backup.Seq == 0 {
-		return found
-	}
-	return fmt.Errorf("%w; %s has recorded entry %d; if the store is lost, %s", found, backup, backup.Seq,
-		g.adviseRecovery(ctx, []marks.Conflict{{Mark: backup, Ahead: true}}, backup))
-}
-
-// recoverAnchorCommand returns the command that replaces a lost anchor.
-func (g *markGuard) recoverAnchorCommand(c *comparison) string {
-	if c.hasTrustedPeer {
-		return trust.RecoverCommand(g.dir)
-	}
-	return trust.RecoverCommand(g.dir, "--accept-loss")
-}
-
-// check compares the log of a running node with its marks, and distrusts the log if they conflict.
-// It returns that distrust, or the error that prevented the comparison.
-func (g *markGuard) check(ctx context.Context, everything bool) (comparison, error) {
-	c, err := g.compare(ctx, everything)
-	if err != nil {
-		return c, err
-	}
-	if err = g.distrustOf(ctx, &c); err != nil {
-		g.store.ledger.Distrust(err.Error())
-	}
-	return c, err
-}
-
 // beforeBackup returns an error unless the backup may be written. It also reports whether the
 // backup ends in a history that the ledger has given up.
 func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err error) {
@@ -376,19 +232,23 @@ func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err er
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	location := g.dir.Config.Backup
+	var unread error
+	if v := c.JudgeUnread(marks.Backup); !v.MayWrite() {
+		unread = errors.New(v.Reason)
+	}
 	switch {
-	case errors.Is(c.backupErr, backupstore.ErrDamaged) && !objectstore.IsURL(location) && g.store.ledger.Distrusted() == "":
+	case errors.Is(c.BackupErr, backupstore.ErrDamaged) && !objectstore.IsURL(location) && g.store.ledger.Distrusted() == "":
 		// The writer reports the damage, with its remedy.
-	case c.backupErr != nil:
-		return false, fmt.Errorf("%s cannot be read: %w", c.backup, c.backupErr)
-	case c.backup.Seq > 0 || g.memory.Backup != location:
+	case c.BackupErr != nil:
+		return false, fmt.Errorf("%s cannot be read: %w", c.Backup, c.BackupErr)
+	case c.Backup.Seq > 0 || g.memory.Backup != location:
 	case objectstore.IsURL(location):
-		return false, c.unread[marks.Backup]
+		return false, unread
 	case !site.PathExists(location):
 		return false, fmt.Errorf("the directory %s is missing, and effectd does not recreate it; %w", location,
-			cmp.Or(c.unread[marks.Backup], errors.New("mount it, or create it to start a new backup")))
+			cmp.Or(unread, errors.New("mount it, or create it to start a new backup")))
 	case !hasBackupFiles(location): // a single lost file is rewritten, but this may be a mount point
-		return false, c.unread[marks.Backup]
+		return false, unread
 	}
 	return c.Supersedes(marks.Backup, location), nil
 }
@@ -409,10 +269,11 @@ func (g *markGuard) replaceBackup(remove func() error) error {
 func (g *markGuard) afterBackup(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	end, err := g.readBackup(ctx)
-	if err != nil || end.Seq == 0 {
+	end, err := trust.ReadBackupMark(ctx, g.dir.Config.Backup, g.dir.Home.LedgerID())
+	if g.noteBackup(end); err != nil || end.Seq == 0 {
 		return err
 	}
+	g.verdicts.noteBackup(end)
 	g.problems.Clear(string(marks.Backup) + "_mark")
 	if g.peers != nil && g.store.ledger.IsLeader() && g.store.projection.State().Format() >= 4 {
 		_ = marks.EditNotes(ctx, g.js, func(n *marks.Notes) { n.Backup = end.Location }) // the next backup tries again

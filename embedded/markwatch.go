@@ -2,22 +2,17 @@ package embedded
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/projector/anchor"
 )
 
 // markPollInterval is how often a node checks whether its marks need attention. It reads them only
@@ -34,10 +29,8 @@ func (n *Node) serveMarks(ctx context.Context) error {
 			return err
 		}
 	}
-	n.spawn(ctx, func(ctx context.Context) {
-		if n.store.log != nil {
-			n.watchMarks(ctx)
-		}
+	n.spawn(ctx, n.yieldOnRequest, func(ctx context.Context) {
+		n.watchMarks(ctx)
 		<-ctx.Done()
 		stop()
 	})
@@ -45,7 +38,7 @@ func (n *Node) serveMarks(ctx context.Context) error {
 }
 
 func (n *Node) describeAsPeer() marks.Peer {
-	return marks.Peer{Node: n.self.Node, Trusted: n.ledger.Distrusted() == "", Marks: append(n.marks.knownOwnMarks(), n.marks.unanchoredMarks()...)}
+	return marks.Peer{Node: n.self.Node, Trusted: n.ledger.Distrusted() == "", Marks: append(n.marks.knownOwnMarks(), *n.marks.unanchored.Load()...)}
 }
 
 // knownOwnMarks returns the node's anchor and backup without reading them.
@@ -91,8 +84,8 @@ func (n *Node) watchMarks(ctx context.Context) {
 		if now := read(); now != before {
 			before, compared, everything = now, time.Time{}, true
 		}
-		if newest := n.store.projection.State().Head().Gap; before.isTrusted && newest != nil && !newest.Confirmed && (gap == nil || gap.Position != newest.Position) {
-			n.ledger.Distrust("another node has recorded that part of the ledger's history is missing")
+		if before.isTrusted && isNewGap(n.store.projection.State().Head().Gap, gap) {
+			n.ledger.Fail(fmt.Errorf("another node has recorded that %s, so %w", trust.UnconfirmedGap, trust.ErrRestartNeeded))
 			n.restart()
 			return
 		}
@@ -103,26 +96,36 @@ func (n *Node) watchMarks(ctx context.Context) {
 		if before.isTrusted {
 			n.followForgetRequests(ctx)
 		}
-		isDue := time.Since(compared) >= streamCheckInterval || n.isWaiting && time.Since(compared) >= time.Second
+		isDue := time.Since(compared) >= n.compareInterval()
 		if head := n.store.projection.State().Head(); isDue || head.Archived.Last != archived {
 			archived = head.Archived.Last
-			if end, _ := g.archive.Read(head, 0); end.Location != "" { // the comparison reports an error
+			if end, _ := g.sources.Archive.Read(head, 0); end.Location != "" { // the comparison reports an error
 				g.archived.Store(&end.Mark)
 			}
 		}
 		if !isDue {
 			continue
 		}
-		c, err := g.check(ctx, everything || n.isWaiting)
-		if err == nil && (n.isWaiting && g.waitReason(&c) == nil || c.restore != nil && before.isTrusted) || n.isWaiting && len(c.Conflicts) > 0 {
-			n.ledger.Distrust("the log is being restored")
-			n.restart() // the next start gives the current reason, if there is one
-			return
-		}
-		if compared = time.Now(); err == nil || errors.Is(err, eventlog.ErrUntrusted) {
-			everything = everything && c.isPartial
+		e, _ := g.check(ctx, everything) // a failed comparison is repeated
+		if compared = time.Now(); e != nil && e.StreamsErr == nil {
+			everything = false
 		}
 	}
+}
+
+func isNewGap(gap, known *aggregate.Gap) bool {
+	if gap == nil || gap.Confirmed {
+		return false
+	}
+	return known == nil || gap.Position != known.Position
+}
+
+// compareInterval returns the longest time between two comparisons.
+func (n *Node) compareInterval() time.Duration {
+	if isWaitingForMarks(n.verdict()) {
+		return time.Second
+	}
+	return streamCheckInterval
 }
 
 // markCheckInterval returns the time between two rounds of [Node.watchMarks]. A trusted node with an
@@ -137,14 +140,20 @@ func (n *Node) markCheckInterval() time.Duration {
 // canResume reports whether a node that has not written since its start should start again, because
 // an operator has acted or its anchor has appeared.
 func (n *Node) canResume(ctx context.Context) bool {
-	d := n.dir
+	v, facts := n.marks.verdicts.current()
 	switch {
-	case n.store.anchor == nil:
-		_, err := anchor.Read(vfs.Default, site.AnchorDir(d.Options, d.Home))
+	case !site.CanYield(v.Cause):
+		return false
+	case facts.AnchorErr != nil:
+		_, err := trust.ReadAnchor(n.dir)
 		return err == nil && n.store.isAnchorMissing
-	case n.isWaiting && len(trust.ForgetRequests(d)) > 0:
+	case isWaitingForMarks(v) && len(trust.ForgetRequests(n.dir)) > 0:
 		return true
-	case !d.NeedsConfirmation || d.Mismatch != "" || n.peers == nil:
+	case !facts.IsShared:
+		return false
+	case facts.Fault != nil:
+		return n.isStreamRestored(ctx)
+	case v.Cause != wire.CauseGap:
 		return false
 	}
 	// The log has an unconfirmed gap, and nothing but a leader that confirms it appends much more.
@@ -157,6 +166,20 @@ func (n *Node) canResume(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// isStreamRestored reports whether another node has restored the log to a new stream since this node
+// started, and is waiting for this node's anchor or has recorded the recovery.
+func (n *Node) isStreamRestored(ctx context.Context) bool {
+	stream, err := n.js.Stream(ctx, wire.LogStream)
+	if err != nil || stream.CachedInfo().Created.Equal(n.store.created) || stream.CachedInfo().State.Msgs == 0 {
+		return false
+	}
+	notes, err := marks.ReadNotes(ctx, n.js)
+	if err != nil {
+		return false
+	}
+	return notes.Restore == nil || len(notes.Restore.Anchors) > 0
 }
 
 // restart stops the node with [ErrConfirmed], so that the caller of Start starts it again.

@@ -155,7 +155,9 @@ func (n *Node) unreadyReasons() (all []string) {
 // healthSnapshot returns a snapshot of the node's health without contacting any server.
 func (n *Node) healthSnapshot() monitor.View {
 	at, clock := n.ledger.Now()
-	v := monitor.View{State: n.store.projection.State(), Now: at, Units: n.dir.Config.DisplayUnits(), Distrusted: n.ledger.Distrusted(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
+	verdict := n.verdict()
+	v := monitor.View{State: n.store.projection.State(), Now: at, Units: n.dir.Config.DisplayUnits(), Distrusted: verdict.Reason, Cause: verdict.Cause, Remedy: verdict.Remedy,
+		ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
 		Held: n.capacity.claimsBlockedReason(), Limits: n.capacity.collectLimitUsage()}
 	if v.Distrusted == "" { // a node that does not trust its log does not poll it
 		v.LogSilent = n.store.health.sinceLastResponse()

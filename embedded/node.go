@@ -45,7 +45,6 @@ type Node struct {
 	incarnation *incarnation
 	store       *store
 	marks       *markGuard
-	isWaiting   bool // the node started without writing, for a reason that can pass by itself
 	payloads    *sealed.Store
 	capacity    *capacityMonitor
 	rules       *rulesync.Syncer
@@ -82,7 +81,11 @@ type Node struct {
 // An untrusted log does not cause Start to fail, unless the log is completely unreadable. Instead,
 // the node serves only reads, and [Node.Ready] reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
-	d, err := site.OpenDirectory(site.WithDefaults(opts))
+	opts = site.WithDefaults(opts)
+	if err := awaitDirectory(ctx, opts); err != nil {
+		return nil, err
+	}
+	d, err := site.OpenDirectory(opts)
 	if errors.Is(err, home.ErrNotLedger) {
 		return nil, fmt.Errorf("%w: run effectd init --data %s", err, words.ShellWord(opts.Data))
 	}
@@ -325,12 +328,13 @@ func (n *Node) ApplyRequests(ctx context.Context) error {
 // restartIfConfirmed restarts the node if the owner has given the confirmation that it was waiting
 // for. It returns an error if the node must go on waiting.
 func (n *Node) restartIfConfirmed() (restarts bool, err error) {
-	if n.dir.NeedsConfirmation {
+	waits := n.marks.place().NeedsConfirmation()
+	if waits {
 		if err := trust.RequireConfirmation(n.dir); err != nil {
 			return false, err
 		}
 	}
-	if restarts = n.dir.NeedsConfirmation || hasTakenBackup(n.dir); restarts {
+	if restarts = waits || hasTakenBackup(n.dir); restarts {
 		n.restart()
 	}
 	return restarts, nil

@@ -40,6 +40,7 @@ type nodeReport struct {
 	LacksKeys    bool               `json:"lacks_keys,omitzero"`
 	Troubles     []string           `json:"troubles,omitempty"`
 	Warnings     []string           `json:"warnings,omitempty"`
+	Findings     []wire.Finding     `json:"findings,omitempty"`
 	Marks        []marks.Mark       `json:"marks,omitempty"`
 	// TaskRefusals are the refusals that the node has decided as the leader.
 	TaskRefusals []monitor.TaskRefusal `json:"task_refusals,omitempty"`
@@ -47,6 +48,20 @@ type nodeReport struct {
 	Seen map[string]events.Instant `json:"seen,omitempty"`
 
 	received time.Time
+}
+
+// listFindings returns the node's findings. A node of an earlier release reports only their text.
+func (r nodeReport) listFindings() (all []wire.Finding) {
+	if len(r.Findings) > 0 {
+		return r.Findings
+	}
+	for _, line := range r.Troubles {
+		all = append(all, wire.Finding{ID: "other", Severity: wire.SeverityFault, Message: line, Node: r.Node})
+	}
+	for _, line := range r.Warnings {
+		all = append(all, wire.Finding{ID: "other", Severity: wire.SeverityWarning, Message: line, Node: r.Node})
+	}
+	return all
 }
 
 // peerHealth exchanges reports with the other nodes, so that the ledger's status does not depend on

@@ -24,6 +24,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/offers"
 	"github.com/effectd/effectd/embedded/internal/renewal"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -122,7 +123,7 @@ func (s *sender) dispatch(ctx context.Context) {
 	deliveries, err := s.openDeliveries(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
-			s.ledger.Distrust("the dispatch consumer cannot be opened: " + err.Error())
+			s.ledger.Fail(fmt.Errorf("the dispatch consumer cannot be opened: %w; once that is fixed, %w", err, trust.ErrRestartNeeded))
 		}
 		return
 	}
@@ -171,7 +172,7 @@ func (s *sender) Recover(ctx context.Context) bool {
 			return true
 		}
 		if errors.Is(err, events.ErrNewer) {
-			s.ledger.Distrust(err.Error())
+			s.ledger.Fail(err)
 			return false
 		}
 		s.logger.Warn("cannot yet record the results of effects that were sent before the restart; retrying", "error", err)

@@ -10,7 +10,6 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
@@ -18,8 +17,9 @@ import (
 
 // Ready returns the node's serving status.
 func (n *Node) Ready() Ready {
-	reason := n.ledger.Distrusted()
-	return Ready{Ready: true, Trusted: reason == "", Reason: reason, Newer: eventlog.SaysNewer(reason), Standby: !n.ledger.HasWriter(), NATSURL: n.connections.URL,
+	v := n.verdict()
+	return Ready{Ready: true, Trusted: v.MayWrite(), Cause: v.Cause, Reason: v.Reason, Remedy: v.Remedy, Newer: v.Cause == wire.CauseNewer,
+		Standby: !n.ledger.HasWriter(), NATSURL: n.connections.URL,
 		LedgerID: string(n.dir.Home.LedgerID()), Data: n.dir.Home.Dir(), ConsoleURL: n.announcer.consoleURL, APIURL: n.announcer.apiURL, MetricsURL: n.metricsURL()}
 }
 
@@ -58,8 +58,8 @@ func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 // the findings of all tenants.
 func (n *Node) Standing() projector.Standing {
 	s := sharedStanding{n}.Standing()
-	troubles, warnings := n.describeFindings(monitor.Owner(), n.held.backlog(context.Background(), monitor.Owner()))
-	s.Troubles, s.Warnings = strings.Join(troubles, "\n"), strings.Join(warnings, "\n")
+	found := n.describeFindings(monitor.Owner(), n.held.backlog(context.Background(), monitor.Owner()))
+	s.Troubles, s.Warnings = strings.Join(found.Troubles, "\n"), strings.Join(found.Warnings, "\n")
 	return s
 }
 
@@ -84,19 +84,33 @@ func (n sharedStanding) Standing() projector.Standing {
 	return s
 }
 
-// describeFindings returns a line for each finding of any node that the reader may see, except for
-// the findings that have a dedicated field in a status.
-func (n *Node) describeFindings(r monitor.Reader, backlog []wire.Held) (troubles, warnings []string) {
+// A findingList has the findings of all nodes. Troubles and Warnings repeat them as lines, except for
+// those that have a dedicated field in a status.
+type findingList struct {
+	Findings []wire.Finding `json:"findings,omitempty"`
+	Troubles []string       `json:"troubles,omitempty"`
+	Warnings []string       `json:"warnings,omitempty"`
+}
+
+// describeFindings returns the findings that the reader may see.
+func (n *Node) describeFindings(r monitor.Reader, backlog []wire.Held) (l findingList) {
 	v, others := n.healthSnapshot(), n.peerReports()
 	v.Backlog = backlog
-	troubles, warnings = monitor.Lines(v.Findings(r), func(f monitor.Finding) bool { return !f.Dedicated && (!f.Local || len(others) == 0) })
-	if len(others) > 0 {
-		all := append(others, n.buildReportFromView(&v))
-		slices.SortFunc(all, compareReports)
-		troubles = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Troubles }), troubles...)
-		warnings = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Warnings }), warnings...)
+	own := v.Findings(r)
+	l.Findings = monitor.List(own, n.self.Node)
+	if len(others) == 0 {
+		l.Troubles, l.Warnings = monitor.Lines(own, func(f monitor.Finding) bool { return !f.Dedicated })
+		return l
 	}
-	return troubles, warnings
+	for _, report := range others {
+		l.Findings = append(l.Findings, report.listFindings()...)
+	}
+	all := append(others, n.buildReportFromView(&v))
+	slices.SortFunc(all, compareReports)
+	troubles, warnings := monitor.Lines(own, func(f monitor.Finding) bool { return !f.Dedicated && !f.Local })
+	l.Troubles = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Troubles }), troubles...)
+	l.Warnings = append(prefixWithNodeNames(all, func(r nodeReport) []string { return r.Warnings }), warnings...)
+	return l
 }
 
 // peerReports returns the latest reports of the other nodes, if there are any.
@@ -111,14 +125,13 @@ func (n *Node) peerReports() []nodeReport {
 // `doctor`.
 func (n *Node) serveFindings(w http.ResponseWriter, r *http.Request) {
 	var reply struct {
-		Troubles []string     `json:"troubles,omitempty"`
-		Warnings []string     `json:"warnings,omitempty"`
-		Pauses   []wire.Pause `json:"pauses,omitempty"`
+		findingList
+		Pauses []wire.Pause `json:"pauses,omitempty"`
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 	defer cancel()
 	_ = n.queries.Fresh(ctx) // a log that does not respond is itself a finding
-	reply.Troubles, reply.Warnings = n.describeFindings(monitor.Owner(), n.held.backlog(r.Context(), monitor.Owner()))
+	reply.findingList = n.describeFindings(monitor.Owner(), n.held.backlog(r.Context(), monitor.Owner()))
 	reply.Pauses = n.newestState().AllPauses()
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(events.CanonicalOf(reply)) // Write fails only if the client has gone.
@@ -133,7 +146,9 @@ func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
 		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready() && !n.member.IsLeaving(), ClockStepped: !v.ClockTrusted, Marks: n.marks.knownOwnMarks()}
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
-	r.Troubles, r.Warnings = monitor.Lines(v.LocalFindings(), func(monitor.Finding) bool { return true })
+	local := v.LocalFindings()
+	r.Findings = monitor.List(local, r.Node)
+	r.Troubles, r.Warnings = monitor.Lines(local, func(monitor.Finding) bool { return true })
 	return r
 }
 
@@ -145,7 +160,9 @@ func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 		if status, ok := reply.(*wire.Status); ok {
 			reader := monitor.ReaderOf(n.newestState(), aggregate.Caller(r.Caller))
 			status.Held = n.held.backlog(ctx, reader)
-			status.Troubles, status.Warnings = n.describeFindings(reader, status.Held)
+			found, v := n.describeFindings(reader, status.Held), n.verdict()
+			status.Troubles, status.Warnings, status.Findings = found.Troubles, found.Warnings, found.Findings
+			status.Trusted, status.Cause, status.Reason, status.Remedy = v.MayWrite(), v.Cause, v.Reason, v.Remedy
 			status.Marks = n.markStatuses(ctx, aggregate.Caller(r.Caller))
 			if n.peers != nil {
 				status.Nodes = n.nodeStatuses()
@@ -178,6 +195,9 @@ type Ready struct {
 	Trusted bool `json:"trusted"`
 	// Reason explains why the log is not trusted, and where in the log the problem was found.
 	Reason string `json:"reason,omitzero"`
+	// Cause identifies the reason, and Remedy is the command to run on the node's machine, if one helps.
+	Cause  wire.Cause `json:"cause,omitzero"`
+	Remedy string     `json:"remedy,omitzero"`
 	// Newer is true if the log is intact, but was written by a later version of effectd.
 	Newer      bool   `json:"newer,omitzero"`
 	Standby    bool   `json:"standby,omitzero"` // another node is the leader

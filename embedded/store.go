@@ -47,6 +47,9 @@ type store struct {
 	archiveDir  string            // archive directory from the configuration, if any
 	isPurgeable bool              // whether archived entries can be purged from the stream
 	health      storeHealth
+	// fault is why the log failed its checks at the start, and anchorErr why the anchor did.
+	fault, anchorErr error
+	created          time.Time // when the stream was created; zero if it is missing
 	// isAnchorMissing is set if the anchor did not exist at the start, as when a disk is not mounted.
 	isAnchorMissing bool
 	// reached is the highest sequence number that has been saved in the data directory with
@@ -69,54 +72,59 @@ func (h *storeHealth) sinceLastResponse() time.Duration {
 
 // openStore opens the log, the anchor and the projection. They are closed when d is released.
 //
-// If the three are inconsistent, openStore returns the reason as the `distrust` error, together
-// with a store that can still serve reads. If it returns a `fatal` error, the store cannot be used.
-func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (s *store, distrust, fatal error) {
-	s = &store{home: d.Home, scrubInterval: time.Duration(d.Config.ScrubEvery), logger: d.Options.Logger, ledger: authority, problems: &m.Problems,
+// If the three are inconsistent, the store records why, and can still serve reads.
+func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (*store, error) {
+	s := &store{home: d.Home, scrubInterval: time.Duration(d.Config.ScrubEvery), logger: d.Options.Logger, ledger: authority, problems: &m.Problems,
 		archiveDir: d.Config.Archive.Dir, opened: events.InstantOf(time.Now())}
 	if !d.Options.NoMetrics {
 		s.monitor = m
 	}
 	s.segments = archive.NewSegments(s.archiveDir)
-	s.log, distrust = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: d.Home.LedgerID(), Replicas: conns.Replicas(d.Config), Alone: !conns.IsShared(), Archive: s.segments})
-	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
-		return nil, nil, distrust
+	if stream, err := js.Stream(ctx, wire.LogStream); err == nil { // Attach reports an error
+		s.created = stream.CachedInfo().Created
 	}
-	if s.projection, fatal = site.OpenProjection(d.Home.ProjectionDir(), d.Home.LedgerID(), s.projectionOptions()); fatal != nil {
-		return nil, nil, fatal
+	s.log, s.fault = eventlog.Attach(ctx, js, eventlog.Config{LedgerID: d.Home.LedgerID(), Replicas: conns.Replicas(d.Config), Alone: !conns.IsShared(), Archive: s.segments})
+	if isInconclusive(s.fault) {
+		return nil, s.fault
 	}
-	opened := s // Keep a reference, because returning a fatal error sets s to nil.
-	d.OnRelease(func(context.Context) error { return opened.projection.Close() })
-	var mark anchor.Mark
 	var err error
-	if s.anchor, mark, err = trust.OpenAnchor(d); distrust == nil {
-		distrust = err
+	if s.projection, err = site.OpenProjection(d.Home.ProjectionDir(), d.Home.LedgerID(), s.projectionOptions()); err != nil {
+		return nil, err
 	}
-	if s.isAnchorMissing = !site.PathExists(filepath.Join(site.AnchorDir(d.Options, d.Home), "anchor")); s.anchor != nil {
-		d.OnRelease(func(context.Context) error { return opened.anchor.Close() })
+	d.OnRelease(func(context.Context) error { return s.projection.Close() })
+	var mark anchor.Mark
+	if s.anchor, mark, s.anchorErr = trust.OpenAnchor(d); s.anchor != nil {
+		d.OnRelease(func(context.Context) error { return s.anchor.Close() })
+	}
+	s.isAnchorMissing = !site.PathExists(filepath.Join(site.AnchorDir(d.Options, d.Home), "anchor"))
+	if s.log == nil {
+		s.fault = trust.WithAnchorPosition(s.fault, mark)
+		return s, nil
 	}
 	var isSuperseded bool
-	if distrust == nil {
-		isSuperseded, distrust = s.checkHistory(ctx, mark)
-	}
-	if s.log == nil {
-		return s, trust.WithAnchorPosition(distrust, mark), nil
+	if s.anchorErr == nil {
+		isSuperseded, s.fault = s.checkHistory(ctx, mark)
 	}
 	// Apply the intact entries to the projection even if the log is untrusted, so that the node can
 	// still serve reads.
-	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.Options.Progress("projection", done, total) }); distrust == nil {
-		distrust = err
+	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.Options.Progress("projection", done, total) }); s.isConsistent() {
+		s.fault = err
 	}
-	if distrust == nil && isSuperseded {
-		distrust = s.followGeneration(ctx, site.AnchorDir(d.Options, d.Home))
+	if s.isConsistent() && isSuperseded {
+		s.fault = s.followGeneration(ctx, site.AnchorDir(d.Options, d.Home))
 	}
-	if distrust != nil && !errors.Is(distrust, eventlog.ErrUntrusted) {
-		// This error means that the log could not be checked, not that it is damaged, so report the
-		// error as fatal.
-		return nil, nil, distrust
+	if isInconclusive(s.fault) {
+		return nil, s.fault
 	}
-	return s, distrust, nil
+	return s, nil
 }
+
+// isInconclusive reports whether an error means that the log could not be checked, rather than that it
+// is damaged.
+func isInconclusive(err error) bool { return err != nil && !errors.Is(err, eventlog.ErrUntrusted) }
+
+// isConsistent reports whether the log, the anchor and the projection agreed at the start.
+func (s *store) isConsistent() bool { return s.fault == nil && s.anchorErr == nil }
 
 func (s *store) projectionOptions() projector.Options {
 	return projector.Options{Now: s.ledger.Instant, Logger: s.logger, Folded: s.ledger.Folded}
@@ -133,7 +141,7 @@ func (s *store) lastSeq(d time.Duration) (uint64, error) {
 func (s *store) foldLog(ctx context.Context) {
 	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor, s.logger, s.opened})
 	if ctx.Err() == nil {
-		s.ledger.Distrust(err.Error())
+		s.ledger.Fail(err)
 	}
 }
 
@@ -222,7 +230,7 @@ func (s *store) Mark(ctx context.Context, seq uint64, sha events.Digest) error {
 	head := s.ledger.State().Head()
 	err := s.anchor.Ensure(ctx, anchor.Mark{LedgerID: s.home.LedgerID(), Fingerprint: head.Fingerprint, Seq: seq, SHA256: sha, Time: head.Time})
 	if errors.Is(err, anchor.ErrOther) {
-		s.ledger.Distrust(err.Error())
+		s.ledger.Fail(err)
 	}
 	unwritten := ""
 	if err != nil {
@@ -291,7 +299,7 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 	for next := first; wait.For(ctx, next); {
 		err := check(ctx)
 		if errors.Is(err, eventlog.ErrUntrusted) {
-			s.ledger.Distrust(err.Error())
+			s.ledger.Fail(err)
 			return
 		}
 		if next = every; err != nil { // the check could not run, so retry sooner

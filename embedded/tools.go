@@ -358,3 +358,19 @@ type LogSnapshot = offline.LogSnapshot
 func OpenLogAsOwner(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
 	return offline.OpenLogAsOwner(ctx, opts)
 }
+
+// A Verdict explains why a node must not write or send: a Cause, a Reason, and a command as the
+// Remedy. It is empty if the node may write.
+type Verdict = trust.Verdict
+
+// Inspect returns the verdict of the node that is running in a data directory, or else the verdict
+// that a node would reach there. It changes nothing, and fails if a node could not start at all.
+//
+// Inspect does not read every entry. A caller that has the log open passes it, together with any
+// damage that it has found. Both may be nil.
+func Inspect(ctx context.Context, opts Options, log eventlog.Log, damage error) (Verdict, error) {
+	return offline.Inspect(ctx, opts, log, damage)
+}
+
+// RestartWaiting makes a running node that is not writing stop with [ErrConfirmed].
+func RestartWaiting(ctx context.Context, data string) error { return offline.RestartWaiting(ctx, data) }

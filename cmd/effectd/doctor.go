@@ -35,7 +35,11 @@ func (c *doctorCmd) Run(e *env) error {
 	found := e.newPage(e.out)
 	for _, d := range c.runChecks(e) {
 		worst = max(worst, diagnosisExitCode(d))
-		if d.Do = e.addInheritedFlags(d.Do); d.Verdict != doctor.OK {
+		isComplete := d.Cause != "" // a remedy has all of its flags
+		if !isComplete {
+			d.Do = e.addInheritedFlags(d.Do)
+		}
+		if !isComplete && d.Verdict != doctor.OK {
 			d.Says = e.addInheritedFlags(d.Says)
 		}
 		if e.json {
@@ -62,6 +66,10 @@ func (c *doctorCmd) runChecks(e *env) []doctor.Diagnosis {
 	if c.Bisect {
 		log := logSourceFlags{target: target{dataDirFlag: c.dataDirFlag}}
 		return []doctor.Diagnosis{d.Bisect(log.logEntries(e, "replay"), c.Other)}
+	}
+	var err error
+	if d.Backup, err = e.backupFromEnvironment(); err != nil {
+		return []doctor.Diagnosis{{Check: "configuration", Verdict: doctor.Fault, Says: err.Error()}}
 	}
 	return d.Examine(e.ctx)
 }

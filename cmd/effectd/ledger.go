@@ -20,7 +20,8 @@ type ledgerCmd struct {
 	Status       ledgerStatusCmd       `cmd:"" users:"any user" help:"Show whether the ledger is trusted, whether it is sending effects, and how much storage it uses."`
 	Usage        ledgerUsageCmd        `cmd:"" users:"operator, auditor" help:"Show how much storage each user and operation uses, and when records can be garbage-collected."`
 	ConfirmPlace ledgerConfirmPlaceCmd `cmd:"" name:"confirm-place" users:"owner" help:"Review a copied, moved or restored ledger, and enable writes in its new location."`
-	ForgetMark   ledgerForgetMarkCmd   `cmd:"" name:"forget-mark" users:"owner" help:"Let a node start without a backup or archive that is permanently lost."`
+	ForgetMark   ledgerForgetMarkCmd   `cmd:"" name:"forget-mark" users:"owner" help:"Let a node start without a backup or archive that is lost or unreachable."`
+	Restart      ledgerRestartCmd      `cmd:"" users:"owner" help:"Restart a node that is not writing, without stopping its process."`
 	ConfirmClock ledgerConfirmClockCmd `cmd:"" name:"confirm-clock" help:"Accept the current system time after a clock jump, and resume writes."`
 	Upgrade      ledgerUpgradeCmd      `cmd:"" help:"Switch the log to the newest format. Upgrade every node to this version of effectd first."`
 }
@@ -95,6 +96,8 @@ func printStatus(p *page, s *wire.Status) {
 		trusted = "NO: " + s.Reason
 	}
 	p.field("trusted", trusted)
+	p.field("cause", string(s.Cause))
+	p.field("remedy", s.Remedy)
 	if !s.ClockTrusted {
 		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms that the system time is correct")
 	}

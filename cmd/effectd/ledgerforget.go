@@ -12,10 +12,10 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// ledgerForgetMarkCmd lets a node start without a backup or an archive that is lost.
+// ledgerForgetMarkCmd lets a node start without a backup or an archive that is lost or unreachable.
 type ledgerForgetMarkCmd struct {
 	dataDirFlag
-	Mark string `arg:"" enum:"backup,archive" help:"The mark that is lost: backup or archive."`
+	Mark string `arg:"" enum:"backup,archive" help:"The mark that is lost or unreachable: backup or archive."`
 }
 
 // forgetMarkResult is the command's JSON output.
@@ -56,7 +56,7 @@ func (c *ledgerForgetMarkCmd) Run(e *env) error {
 		}
 		p.line("The node " + from + " for the " + c.Mark + ", and records this in the log when it leads. A rollback that only the " + c.Mark + " could have shown will not be detected.")
 		if c.Mark == "backup" {
-			p.line("A new backup begins once its directory or bucket exists.")
+			p.line("If the backup returns, it is compared with the log before anything is written to it, and is required again. Otherwise, a new backup begins once its directory or bucket exists.")
 		}
 	})
 	return nil

@@ -19,7 +19,9 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// recoverCmd restores the damaged store of a stopped node. If the log has already been restored on
+// recoverCmd restores the damaged store of a node that is stopped or not writing.
+//
+// If the log has already been restored on
 // an external NATS server, the command instead tells the node to trust that log.
 type recoverCmd struct {
 	dataDirFlag
@@ -36,6 +38,8 @@ type recoverCmd struct {
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. No effects are sent until you run \"effectd ledger confirm-place\"."`
 	natsFlags
 	MirrorServer natsFlags `embed:"" prefix:"mirror-"`
+
+	isBesideNode bool // a node was running, and restarts by itself
 }
 
 // Run implements the command.
@@ -46,8 +50,11 @@ func (c *recoverCmd) Run(e *env) error {
 	if c.From != "" {
 		return c.restore(e, bars)
 	}
+	c.isBesideNode = isNodeRunning(c.Data)
 	done, err := c.recover(e, bars)
-	bars.close()
+	if bars.close(); c.isBesideNode {
+		e.awaitRestart(c.Data)
+	}
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
 		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, pass --accept-loss to restore the ledger using its keys, its configuration files and this copy of the log (see \"After a total loss\" in docs/operations/recovery.md)")
@@ -116,6 +123,9 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
 	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Logger: log, Progress: bars.updateBar}
 	if opts.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
+		return r, err
+	}
+	if opts.Backup, err = e.backupFromEnvironment(); err != nil {
 		return r, err
 	}
 	if c.NATS != "" && !c.hasRecoverySource() && c.AcceptLoss {
@@ -206,6 +216,13 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	if r.Unconfirmed && r.BackupWithheld {
 		p.line(takeBackupWarning)
 		confirm += " --take-backup"
+	}
+	if by.isBesideNode {
+		p.line("The node restarts by itself; see effectd ledger status --data " + shellQuote(r.Data))
+		if r.Unconfirmed {
+			p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
+		}
+		return
 	}
 	if r.Unconfirmed && by.NATS != "" {
 		p.line("The log may be missing effects that were already sent. First, start a node (it will be read-only): " + next)

@@ -12,12 +12,15 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // nodeFlags specify a node's directories and NATS server.
@@ -120,6 +123,10 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 			node, err = embedded.Start(e.ctx, o)
 		}
 		c.Bootstrap = bootstrapMode{} // a restart must not replace a directory that has disappeared
+		// A command, such as doctor, may have taken the directory in the middle of a restart.
+		if !first && errors.Is(err, home.ErrLocked) && !isNodeRunning(c.Data) && wait.For(e.ctx, 100*time.Millisecond) {
+			continue
+		}
 		bars.close()
 		if err != nil && e.ctx.Err() != nil {
 			log.Info("stopped cleanly during startup")
@@ -216,7 +223,7 @@ func formatReadyLine(r embedded.Ready) string {
 	case r.Trusted:
 	case r.Newer:
 		text += ". The ledger is read-only: " + sanitize(r.Reason) + "; " + clierr.StartNewer
-	case strings.Contains(r.Reason, "confirm-place"):
+	case r.Cause == wire.CauseCopy, r.Cause == wire.CauseGap:
 		text += ". The ledger is read-only: " + sanitize(r.Reason)
 	default:
 		text += ". The ledger is read-only because its log is not trusted: " + sanitize(r.Reason)

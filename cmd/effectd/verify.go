@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -35,6 +36,14 @@ type verifyCmd struct {
 	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in the --verified directory (default: your cache directory)."`
 
 	backup *embedded.BackupReport // set once the backup that --from names has been checked
+	// verdict is set once a data directory has been judged, and verdictErr if that has failed.
+	verdict    *verdictReport
+	verdictErr error
+}
+
+type verdictReport struct {
+	Trusted bool `json:"trusted"`
+	embedded.Verdict
 }
 
 // Run implements the command.
@@ -66,7 +75,19 @@ func (c *verifyCmd) Run(e *env) error {
 	e.show(struct {
 		audit.Report
 		Backup *embedded.BackupReport `json:"backup,omitzero"`
-	}{report, c.backup}, func(p *page) { printAuditReport(p, &report); printBackupReport(p, c.backup) })
+		*verdictReport
+	}{report, c.backup, c.verdict}, func(p *page) {
+		printAuditReport(p, &report)
+		printBackupReport(p, c.backup)
+		if c.verdict != nil && !c.verdict.Trusted {
+			p.line("")
+			p.line("A node in this directory does not write or send:")
+			printVerdict(p, c.verdict.Verdict)
+		}
+	})
+	if c.verdictErr != nil {
+		_, _ = fmt.Fprintf(e.err, "warning: a node may not be able to start in this directory: %s\n", sanitize(c.verdictErr.Error()))
+	}
 	if report.First != nil && report.Before > 0 {
 		_, _ = fmt.Fprintf(e.err, "The log was compared with the state saved in %s by an earlier run, so the counts above include "+
 			"that run. To check an older export or a different ledger from scratch, use --head FILE without --verified.\n", c.Verified)
@@ -96,6 +117,9 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 		return audit.New().Report(), err
 	}
 	entries, err := c.openEntries(e)
+	if errors.Is(err, eventlog.ErrUntrusted) {
+		c.judge(e, nil, err)
+	}
 	if err != nil {
 		return audit.New().Report(), err
 	}
@@ -127,7 +151,29 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 		}
 	}
 	o.Progress = func(done, total uint64) { bars.updateBar("verify", done, total) }
-	return verify.Log(e.ctx, entries, o)
+	report, err := verify.Log(e.ctx, entries, o)
+	if c.judge(e, entries.Log, err); err == nil && c.verdict != nil && c.verdict.IsConflict() {
+		err = &eventlog.Distrust{Reason: c.verdict.Reason}
+	}
+	return report, err
+}
+
+// judge gets the verdict if the source is a data directory. The error is that of reading the log.
+func (c *verifyCmd) judge(e *env, log eventlog.Log, damage error) {
+	if c.resolver().IsRemote() || cmp.Or(c.From, c.Archive, c.Backup, c.Export) != "" {
+		return
+	}
+	if !errors.Is(damage, eventlog.ErrUntrusted) || errors.As(damage, new(verify.MarkError)) {
+		damage = nil
+	}
+	o := embedded.Options{Data: c.Data, Anchor: c.Anchor}
+	if o.Backup, c.verdictErr = e.backupFromEnvironment(); c.verdictErr != nil {
+		return
+	}
+	v, err := embedded.Inspect(e.ctx, o, log, damage)
+	if c.verdictErr = err; err == nil {
+		c.verdict = &verdictReport{v.MayWrite(), v}
+	}
 }
 
 // openEntries opens the source that the flags select.

@@ -140,6 +140,13 @@ func (p Place) describeDifference(is Place) string {
 	return ""
 }
 
+// DescribeMove describes how the current location differs from p, regardless of any missing history.
+// It returns "" if there is no sign that the directory has moved.
+func (p Place) DescribeMove(is Place) string {
+	p.Lost = 0
+	return p.describeDifference(is)
+}
+
 // wasCopied reports whether place.json or the anchor has been recreated since p was recorded.
 func (p Place) wasCopied(is Place) bool {
 	return p.Born != 0 && p.Born != is.Born || p.Anchor != 0 && is.Anchor != 0 && p.Anchor != is.Anchor

@@ -40,6 +40,10 @@ type Info struct {
 	TLSName  string `json:"tls_name,omitzero"`    // host name in TLSCert
 	Secrets  string `json:"credentials,omitzero"` // the service manager's credentials directory
 	Restored bool   `json:"restored,omitzero"`    // awaiting `ledger confirm-place --take-backup`
+	// Cause, Reason and Remedy are set while the node does not write, as in [wire.Status].
+	Cause  wire.Cause `json:"cause,omitzero"`
+	Reason string     `json:"reason,omitzero"`
+	Remedy string     `json:"remedy,omitzero"`
 	// TakesRequests is true if SIGUSR1 makes the node apply queued requests without a reload.
 	TakesRequests bool `json:"takes_requests,omitzero"`
 	// Watch is true if the node applies its configuration directory by revision.

@@ -565,6 +565,9 @@ type Status struct {
 	// Reason is set if the log is not trusted. It explains what is wrong and at which log position.
 	Reason       string `json:"reason,omitzero"`
 	ClockTrusted bool   `json:"clock_trusted"`
+	// Cause identifies the reason, and Remedy is the command to run on the node's machine, if one helps.
+	Cause  Cause  `json:"cause,omitzero"`
+	Remedy string `json:"remedy,omitzero"`
 	// Newer is set if the log is intact, but was written by a newer version of effectd.
 	Newer          bool            `json:"newer,omitzero"`
 	Dispatching    bool            `json:"dispatching"`
@@ -592,6 +595,8 @@ type Status struct {
 	Pauses []Pause `json:"pauses,omitempty"`
 	// Held lists the operations that have admitted effects waiting to be sent, with the reasons.
 	Held []Held `json:"held,omitempty"`
+	// Findings lists every current problem, including those that other members report.
+	Findings []Finding `json:"findings,omitzero"`
 	// Troubles lists current failures that do not affect the log's integrity, each with its cause,
 	// such as a full disk. The ledger recovers automatically once the cause is fixed.
 	Troubles []string `json:"troubles,omitzero"`

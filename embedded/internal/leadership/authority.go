@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/peer"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -26,7 +27,7 @@ type Authority struct {
 	writer    atomic.Pointer[ledger.Ledger] // nil on a standby
 	remote    atomic.Pointer[peer.Remote]
 	takenOver atomic.Bool
-	distrust  atomic.Pointer[string]
+	distrust  atomic.Pointer[error]
 	// roleChanged is replaced and then closed after each change of role.
 	roleChanged atomic.Pointer[chan struct{}]
 }
@@ -71,7 +72,7 @@ func (a *Authority) RoleChanged() <-chan struct{} { return *a.roleChanged.Load()
 // reaches the new target directly or is observed here.
 func (a *Authority) propagateDistrust(reason string) {
 	if first := a.distrust.Load(); first != nil {
-		reason = *first
+		reason = (*first).Error()
 	}
 	if reason != "" {
 		a.Distrust(reason)
@@ -197,8 +198,12 @@ func (a *Authority) Appended() int64 {
 
 // Distrust marks the log as untrusted, which permanently stops this node from writing to the log
 // and from submitting commands.
-func (a *Authority) Distrust(reason string) {
-	a.distrust.CompareAndSwap(nil, &reason)
+func (a *Authority) Distrust(reason string) { a.Fail(reportedFault(reason)) }
+
+// Fail is like [Authority.Distrust], but keeps the error for [Authority.Fault].
+func (a *Authority) Fail(err error) {
+	reason := err.Error()
+	a.distrust.CompareAndSwap(nil, &err)
 	if w := a.Writer(); w != nil {
 		w.Distrust(reason)
 		return
@@ -212,6 +217,28 @@ func (a *Authority) Distrusted() string {
 		return w.Distrusted()
 	}
 	return a.remote.Load().Distrusted()
+}
+
+// Fault returns the first error that stopped this node from writing, or nil.
+func (a *Authority) Fault() error {
+	reason := a.Distrusted()
+	if reason == "" {
+		return nil
+	}
+	// The writer may have stopped by itself before Fail was called.
+	if first := a.distrust.Load(); first != nil && (*first).Error() == reason {
+		return *first
+	}
+	return reportedFault(reason)
+}
+
+// A reportedFault has arrived through one of the released interfaces that carry only text.
+type reportedFault string
+
+func (f reportedFault) Error() string { return string(f) }
+
+func (f reportedFault) Is(target error) bool {
+	return target == events.ErrNewer && eventlog.SaysNewer(string(f))
 }
 
 // StandbyError returns the refusal for a request that only the leader can serve.

@@ -117,7 +117,7 @@ func (m *Member) updateRoster() {
 	case m.ledger.State().Head().Nodes[self.Node].Incarnation == self.Incarnation:
 		m.recorded.Store(true)
 	case m.recorded.Load():
-		m.ledger.Distrust(ErrTwin.Error()) // The log contains a newer incarnation of this node.
+		m.ledger.Fail(ErrTwin) // The log contains a newer incarnation of this node.
 	}
 	// If the log shows this node as the leader, wait until its writer has been installed before
 	// telling the roster, because the node cannot serve commands until then.

@@ -59,7 +59,7 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 		case namesake.Incarnation != self.Incarnation && namesake.Follows(opened):
 			// Another process with the same node name has taken over. It started before it could
 			// have detected that this process was running.
-			m.ledger.Distrust(ErrTwin.Error())
+			m.ledger.Fail(ErrTwin)
 		case leader.Follows(opened):
 			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)
 			return

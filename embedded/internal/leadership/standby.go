@@ -39,7 +39,7 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		case <-tick.C:
 		}
 		if m.twin.Load() {
-			m.ledger.Distrust(ErrTwin.Error())
+			m.ledger.Fail(ErrTwin)
 			break
 		}
 		// Missed probes do not prove that the leader is down if this node itself has lost its

@@ -70,7 +70,7 @@ func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggre
 	defer log.replaces.Store(nil)
 	err := log.writer.CatchUp(ctx)
 	if errors.Is(err, eventlog.ErrUntrusted) {
-		m.ledger.Distrust(err.Error())
+		m.ledger.Fail(err)
 	}
 	if err != nil {
 		return err

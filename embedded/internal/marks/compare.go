@@ -70,6 +70,9 @@ type Conflict struct {
 	Differs bool   // the log has another entry at the mark's position
 }
 
+// IsMissing reports whether the log still lacks the mark's entry.
+func (c Conflict) IsMissing() bool { return c.Ahead || c.Differs }
+
 // Describe returns the first entry that is affected, and the reason. The log is referred to by the
 // given noun.
 func (c Conflict) Describe(log string) (seq uint64, reason string) {

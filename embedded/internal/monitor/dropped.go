@@ -27,7 +27,7 @@ func (v *View) DroppedSteps(r Reader) DroppedCount {
 func (v *View) droppedFindings(r Reader) (all []Finding) {
 	count := v.DroppedSteps(r)
 	if count.isUnknown() { // no alert, because the gauge is absent until a count finishes
-		return []Finding{{Warning: true, Message: "the node is too busy to count the steps that are not done; run effectd list --not-done"}}
+		return []Finding{{ID: "steps_uncounted", Warning: true, Message: "the node is too busy to count the steps that are not done; run effectd list --not-done"}}
 	}
 	for _, d := range count.Totals {
 		f := Finding{Tenant: d.Tenant, Alert: "EffectdStepsDropped", Warning: true}

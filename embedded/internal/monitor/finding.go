@@ -1,7 +1,9 @@
 package monitor
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,9 +17,11 @@ import (
 // A Finding is one problem with a ledger or with the reporting node.
 type Finding struct {
 	Tenant    events.Tenant           // the tenant that has the problem; empty if all tenants share it
+	ID        string                  // identifies a problem that has no alert
 	Alert     string                  // name of the corresponding alert, if any
 	Check     string                  // label of the `effectd_problem` metric, if the alert is based on it
 	Message   string                  // the problem and its remedy
+	Remedy    string                  // the command that the message advises, if any
 	Warning   bool                    // true if the problem has not interrupted service yet
 	Unready   bool                    // the problem makes this node unready
 	Dedicated bool                    // ledger.status has a dedicated field for the problem
@@ -57,25 +61,50 @@ const maxLinesPerKind = 100
 // Lines returns a line for each of the findings that satisfy `include`, with the problems and the
 // warnings apart.
 func Lines(all []Finding, include func(Finding) bool) (troubles, warnings []string) {
-	type kind struct{ alert, check string }
-	total, listed := map[kind]int{}, map[kind]int{}
-	all = slices.DeleteFunc(slices.Clone(all), func(f Finding) bool { return !include(f) })
-	for _, f := range all {
-		total[kind{f.Alert, f.Check}]++
-	}
-	for _, f := range all {
-		k, lines := kind{f.Alert, f.Check}, &troubles
-		if f.Warning {
-			lines = &warnings
-		}
-		switch listed[k]++; {
-		case listed[k] < maxLinesPerKind || listed[k] == total[k] && total[k] == maxLinesPerKind:
-			*lines = append(*lines, f.Line())
-		case listed[k] == maxLinesPerKind:
-			*lines = append(*lines, fmt.Sprintf("%s (and %d more like this)", f.Line(), total[k]-listed[k]))
+	for _, f := range List(slices.DeleteFunc(slices.Clone(all), func(f Finding) bool { return !include(f) }), "") {
+		if f.Severity == wire.SeverityWarning {
+			warnings = append(warnings, f.Message)
+		} else {
+			troubles = append(troubles, f.Message)
 		}
 	}
 	return troubles, warnings
+}
+
+// List returns the findings of the given node as a status reports them. The result is not nil.
+func List(all []Finding, node string) []wire.Finding {
+	type kind struct{ alert, check string }
+	total, listed := map[kind]int{}, map[kind]int{}
+	for _, f := range all {
+		total[kind{f.Alert, f.Check}]++
+	}
+	list := []wire.Finding{}
+	for _, f := range all {
+		k := kind{f.Alert, f.Check}
+		if listed[k]++; listed[k] > maxLinesPerKind {
+			continue
+		}
+		item := wire.Finding{ID: f.id(), Severity: wire.SeverityFault, Message: f.Line(), Remedy: f.Remedy}
+		if f.Warning {
+			item.Severity = wire.SeverityWarning
+		}
+		if f.Local {
+			item.Node = node
+		}
+		if more := total[k] - listed[k]; listed[k] == maxLinesPerKind && more > 0 {
+			item.Message += fmt.Sprintf(" (and %d more like this)", more)
+		}
+		list = append(list, item)
+	}
+	return list
+}
+
+var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
+
+// id returns the finding's ID or check, or else its alert in snake case, such as "not_trusted".
+func (f Finding) id() string {
+	alert := wordBoundary.ReplaceAllString(strings.TrimPrefix(f.Alert, "Effectd"), "${1}_$2")
+	return cmp.Or(f.ID, f.Check, strings.ToLower(alert), "other")
 }
 
 // Thresholds for findings. The alert rules use the same values.
@@ -173,12 +202,13 @@ func (v *View) ExplainsRefusals() bool {
 
 func (v *View) nodeFindings() (all []Finding) {
 	if v.Distrusted != "" {
-		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Dedicated: true, Message: "the ledger is not trusted: " + v.Distrusted,
+		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Dedicated: true, Remedy: v.Remedy,
+			Message: fmt.Sprintf("the ledger is not trusted: cause %s: %s", v.Cause, v.Distrusted),
 			Notice: &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Path: "/",
 				Text: "The ledger has stopped writing to the log and sending effects: " + v.Distrusted}})
 	}
 	if !v.ClockTrusted {
-		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true,
+		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true, Remedy: "effectd ledger confirm-clock",
 			Message: "the clock is not trusted; correct the system time, or confirm that it is correct by running effectd " +
 				"ledger confirm-clock"})
 	}
@@ -257,7 +287,7 @@ func (v *View) waitFindings(r Reader) (all []Finding) {
 	}
 	for _, held := range v.Backlog {
 		if held.HeldBy == wire.HeldByUnreachable { // no alert, because EffectdNothingSent fires if the wait lasts
-			all = append(all, Finding{Tenant: r.user.Tenant, Warning: true, Listed: true,
+			all = append(all, Finding{Tenant: r.user.Tenant, ID: "service_unreachable", Warning: true, Listed: true,
 				Message: fmt.Sprintf("cannot connect to the service for operation %s, so its effects are waiting and may expire: %s", held.Operation, held.Detail)})
 		}
 		if held.HeldBy == wire.HeldByFailing {

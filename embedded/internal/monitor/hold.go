@@ -12,7 +12,7 @@ import (
 // holdFinding reports effects that wait because of `hold_after`. It has no alert of its own, because
 // EffectdOperationFails and EffectdNothingSent fire if the hold lasts.
 func holdFinding(r Reader, held wire.Held) Finding {
-	return Finding{Tenant: r.user.Tenant, Warning: true, Listed: true,
+	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Warning: true, Listed: true,
 		Message: fmt.Sprintf("the latest sends of operation %s failed, so its effects are held and may expire; %s; "+
 			"if the service works again, an operator can send them now with effectd resume --operation %[1]s", held.Operation, words.DuringHold)}
 }

@@ -16,6 +16,8 @@ type Problem struct {
 	Check string
 	// Message explains what caused the problem and what to do about it.
 	Message string
+	// Remedy is the command that the message advises, if any.
+	Remedy string
 	// Warning is true if the problem has not interrupted service yet. Warnings do not affect the
 	// exit code of any command.
 	Warning bool
@@ -75,7 +77,7 @@ func (p *Problems) Current() (all []Problem) {
 
 func (p Problem) toFinding() Finding {
 	if p.Warning {
-		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Message: p.Message}
+		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Message: p.Message, Remedy: p.Remedy}
 	}
-	return Finding{Alert: "EffectdTrouble", Check: p.Check, Unready: p.Unready, Message: p.Message}
+	return Finding{Alert: "EffectdTrouble", Check: p.Check, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy}
 }

@@ -20,6 +20,8 @@ type View struct {
 	Now          events.Instant
 	Units        words.Units // how to display amounts
 	Distrusted   string      // why the log is not trusted; empty if it is trusted
+	Cause        wire.Cause  // identifies that reason
+	Remedy       string      // the command that ends it, if any
 	ClockTrusted bool
 	Leads        bool
 	Leaderless   bool // true if this node is not aware of any leader

@@ -38,7 +38,7 @@ func AdoptWithLoss(ctx context.Context, opts site.Options) (r Recovered, err err
 // adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, adopt
 // first writes those entries to the server.
 func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
-	n, err := openOffline(o.Options)
+	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
 		return r, err
 	}
@@ -109,11 +109,14 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 			return r, err
 		}
 	}
-	r = f.result(ctx, end)
+	r = f.result(end)
 	if gap := f.audit.State().Head().Gap; len(awaited) > 0 {
 		r.Awaits = strings.Join(awaited, ", ")
 	} else if gap != nil && !gap.Confirmed {
 		r.Unconfirmed = true
+	}
+	if err := f.addVerdict(ctx, &r); err != nil {
+		return r, err
 	}
 	return r, n.dir.Home.LeaveStore(home.Moved{LedgerID: n.dir.Home.LedgerID(), To: o.NATSURL, At: site.Now().Wall, Seq: end.Seq, SHA256: end.SHA256})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -22,6 +21,7 @@ import (
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"
+	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -164,35 +164,17 @@ var errUncheckedLog = errors.New("the log was restored or copied to this server,
 // checkMarksForJoin compares the log with the marks that a node without a data directory can reach.
 // [Bootstrap] omits the backup, because its node inherits that mark, and can then run recover.
 func checkMarksForJoin(ctx context.Context, js jetstream.JetStream, peers marks.Peers, log marks.Stream, archiveDir string, withBackup bool) error {
-	running, err := peers.Ask(ctx)
+	e, err := trust.Gather(ctx, trust.Sources{Facts: trust.Facts{IsShared: true}, Ledger: peers.Ledger, JS: js, Log: log.Log, Head: log.Known,
+		Archive: &trust.ArchiveMarkReader{Ledger: peers.Ledger, Dir: archiveDir}, UsesNotedBackup: withBackup})
 	if err != nil {
 		return err
 	}
-	all, _ := trust.MarksOfPeers(running)
-	published, err := trust.ReadStreamMarks(ctx, js, peers.Ledger)
-	if err != nil {
-		return err
-	}
-	notes, err := marks.ReadNotes(ctx, js)
-	if err != nil {
-		return err
-	}
-	if withBackup && notes.Backup != "" {
-		// The backup may be on another machine, or need credentials that this node lacks.
-		if end, err := trust.ReadBackupMark(ctx, notes.Backup, peers.Ledger); err == nil {
-			all = append(all, end)
-		}
-	}
-	// The node's first start waits for an archive that it cannot read or verify.
-	if end, _ := (&trust.ArchiveMarkReader{Ledger: peers.Ledger, Dir: archiveDir}).Read(log.Known, 1); !end.IsUnverified {
-		all = append(all, end.Mark)
-	}
-	r, err := trust.RequireMarks(ctx, log, slices.Concat(all, published, notes.Disputed)...)
-	if len(r.Conflicts) > 0 {
-		return errors.Join(fmt.Errorf("%w; stop every node, and run effectd recover with --nats on an existing one", err), trust.PublishConflicts(ctx, js, peers, r.Conflicts, ""))
-	}
-	if err == nil && notes.Restore != nil && notes.Restore.Store == log.Known.Fingerprint {
+	switch v := trust.Judge(e); {
+	case v.MayWrite():
+		return e.StreamsErr
+	case v.Cause == wire.CauseRestoring:
 		return errUncheckedLog
+	default:
+		return errors.Join(e.AsError(v), trust.PublishConflicts(ctx, js, peers, e.Conflicts, ""))
 	}
-	return err
 }

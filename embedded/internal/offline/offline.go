@@ -10,13 +10,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
@@ -42,6 +41,26 @@ func openOffline(opts site.Options) (*offlineNode, error) {
 	return &offlineNode{dir: d}, nil
 }
 
+// requestOffline is like [openOffline], but also works beside a node that is not writing.
+func requestOffline(ctx context.Context, opts site.Options) (*offlineNode, error) {
+	opts.Listen = "127.0.0.1:0"
+	d, err := site.RequestDirectory(ctx, site.WithDefaults(opts))
+	return &offlineNode{dir: d}, err
+}
+
+// RestartWaiting implements embedded.RestartWaiting.
+func RestartWaiting(ctx context.Context, data string) error {
+	node, err := nodefile.Read(data)
+	if err != nil {
+		return err
+	}
+	n, err := requestOffline(ctx, site.Options{Data: data, Config: node.Config, NATSURL: node.NATSURL})
+	if err != nil {
+		return err
+	}
+	return n.dir.Release(ctx)
+}
+
 // OpenLog opens the log of a stopped node for reading. It either connects to the external server or
 // starts a private server on a copy of the store. The caller must call `release` to close the log
 // and unlock the directory.
@@ -53,18 +72,18 @@ func OpenLog(ctx context.Context, opts site.Options) (log eventlog.Log, release 
 	if err != nil {
 		return nil, nil, err
 	}
-	log, err = n.openLog(ctx)
+	stream, err := n.openLog(ctx)
 	var damage *eventlog.Distrust
 	if errors.As(err, &damage) && n.connections != nil {
-		log, err = n.openDamagedLog(ctx, damage)
+		stream, err = n.openDamagedLog(ctx, damage)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, n.dir.Release(ctx))
 	}
-	return log, func() { _ = n.dir.Release(ctx) }, nil
+	return stoppedLog{stream, n.connections, damage}, func() { _ = n.dir.Release(ctx) }, nil
 }
 
-func (n *offlineNode) openDamagedLog(ctx context.Context, why *eventlog.Distrust) (eventlog.Log, error) {
+func (n *offlineNode) openDamagedLog(ctx context.Context, why *eventlog.Distrust) (*eventlog.Stream, error) {
 	js, err := n.connections.JetStream()
 	if err != nil {
 		return nil, err
@@ -73,20 +92,22 @@ func (n *offlineNode) openDamagedLog(ctx context.Context, why *eventlog.Distrust
 	if err != nil {
 		return nil, why
 	}
-	return damagedLog{log, why}, nil
+	return log, nil
 }
 
-// A damagedLog returns an error after its last readable entry, so that callers cannot mistake that
-// entry for the end of the log.
-type damagedLog struct {
+// A stoppedLog is the log of a stopped node, whose directory this process has locked.
+type stoppedLog struct {
 	*eventlog.Stream
-	cause *eventlog.Distrust
+	connections *site.Connections
+	damage      *eventlog.Distrust // nil if the stream has passed its checks
 }
 
-func (d damagedLog) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
-	entries, err := d.Stream.Read(ctx, from, limit)
-	if err == nil && len(entries) == 0 {
-		err = trust.NewDistrustError(from, d.cause.Reason)
+// Read returns an error after the last readable entry of a damaged log, so that callers cannot
+// mistake that entry for the end.
+func (l stoppedLog) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+	entries, err := l.Stream.Read(ctx, from, limit)
+	if l.damage != nil && err == nil && len(entries) == 0 {
+		err = trust.NewDistrustError(from, l.damage.Reason)
 	}
 	return entries, err
 }
@@ -219,44 +240,13 @@ func CheckAnchor(ctx context.Context, opts site.Options, log eventlog.Log) error
 	if err != nil {
 		return err
 	}
-	mark, err := anchor.Read(vfs.Default, site.AnchorDir(opts, h))
+	mark, err := trust.ReadAnchor(&site.Directory{Options: opts, Home: h})
 	if err != nil {
-		return trust.AnchorReadError(err)
-	}
-	if mark.LedgerID != h.LedgerID() {
-		return trust.NewDistrustError(0, "the anchor belongs to another ledger")
+		return err
 	}
 	if mark, err = trust.FollowMigration(ctx, log, nil, mark); err != nil {
 		return err
 	}
 	_, err = trust.CheckAnchor(ctx, log, mark)
 	return err
-}
-
-// CheckMarks compares a log with the backup and the archive of a data directory, and with the marks
-// that have conflicted with it before. It returns a conflict as a *eventlog.Distrust that includes
-// the next step. It skips marks that it cannot read, and works whether or not a node is running.
-func CheckMarks(ctx context.Context, opts site.Options, log eventlog.Log) (err error) {
-	d := &site.Directory{Options: site.WithDefaults(opts)}
-	if d.Home, err = home.Open(opts.Data, opts.Config); err != nil {
-		return err
-	}
-	// A node does not start with invalid files, and reports them.
-	d.Config, _ = d.Home.LoadConfig()
-	memory, _ := marks.LoadMemory(d.Home.Dir())
-	backup := trust.ReadOwnBackup(ctx, d)
-	all := slices.Concat(trust.ReadFormerMarks(ctx, d, memory), memory.Disputed, []marks.Mark{backup})
-	if end, _ := trust.NewArchiveMarkReader(d).Read(aggregate.Head{}, 1); !end.IsUnverified {
-		all = append(all, end.Mark)
-	}
-	r, err := trust.RequireMarks(ctx, marks.Stream{Log: log}, all...)
-	var conflict *eventlog.Distrust
-	if len(r.Conflicts) == 0 || !errors.As(err, &conflict) {
-		return err
-	}
-	if d.Home.Elsewhere() {
-		return trust.NewDistrustError(conflict.Seq, conflict.Reason+"; stop every node, and run effectd recover with --nats")
-	}
-	own, _ := anchor.Read(vfs.Default, site.AnchorDir(d.Options, d.Home))
-	return trust.NewDistrustError(conflict.Seq, conflict.Reason+"; "+trust.AdviseRecovery(ctx, d, log, r.Conflicts, backup, trust.AnchorMark(own)))
 }

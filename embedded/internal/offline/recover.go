@@ -68,6 +68,8 @@ type Recovered struct {
 	// BackupWithheld is true if the ledger does not write to the original's backup and archive until
 	// [PlaceOptions.TakeBackup].
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
+	// Verdict is why the node will not write yet, if there is a reason.
+	trust.Verdict
 }
 
 // Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
@@ -93,7 +95,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.NATSURL != "" {
 		return adopt(ctx, o)
 	}
-	n, err := openOffline(o.Options)
+	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
 		return r, err
 	}
@@ -120,8 +122,9 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, err
 	}
 	err = rec.dirs.finish()
-	r = rec.result(ctx, end)
+	r = rec.result(end)
 	r.Damaged = rec.dirs.archived
+	err = errors.Join(err, rec.addVerdict(ctx, &r))
 	return r, err
 }
 
@@ -428,7 +431,7 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 	return all
 }
 
-func (rec *recovery) result(ctx context.Context, m anchor.Mark) Recovered {
+func (rec *recovery) result(m anchor.Mark) Recovered {
 	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
-		Unread: rec.describeUnreadMarks(ctx), BackupWithheld: rec.node.dir.Config.IsRestored()}
+		BackupWithheld: rec.node.dir.Config.IsRestored()}
 }

@@ -53,11 +53,13 @@ type evidence struct {
 	firstTime       events.Instant // of the log's first entry
 }
 
-// addDisputed adds marks that have conflicted with the log. A recovery is the check that they were
-// waiting for, so it compares them like any other mark.
-func (e *evidence) addDisputed(all []marks.Mark) {
-	e.disputed = append(e.disputed, all...)
+// addMarks adds marks. A recovery is the check that the disputed ones were waiting for, so it compares
+// them like any other.
+func (e *evidence) addMarks(all []marks.Mark) {
 	for _, m := range all {
+		if m.Disputed {
+			e.disputed = append(e.disputed, m)
+		}
 		m.Disputed = false
 		e.marks = append(e.marks, m)
 	}
@@ -79,11 +81,16 @@ func (rec *recovery) readOwnMarks(ctx context.Context) error {
 		_ = p.Close()
 	}
 	rec.memory, rec.ownStore = memory, cmp.Or(rec.ownStore, head.Fingerprint)
-	rec.marks = append(trust.ReadFormerMarks(ctx, d, memory), rec.anchor, trust.ProjectionMark(head), trust.ReadOwnBackup(ctx, d), rec.readArchiveMark(head))
+	s := trust.SourcesOf(d, memory)
+	s.Anchor, s.Known, s.Archive = rec.anchor, []marks.Mark{trust.ProjectionMark(head)}, nil
+	e, err := trust.Gather(ctx, s)
+	if err != nil {
+		return err
+	}
+	rec.addMarks(append(e.Marks, rec.readArchiveMark(head)))
 	if m := trust.ReadDirectoryMark(d); m.SHA256 != rec.anchor.SHA256 {
 		rec.marks = append(rec.marks, m)
 	}
-	rec.addDisputed(memory.Disputed)
 	return nil
 }
 
@@ -94,26 +101,19 @@ func (rec *recovery) readServerMarks(ctx context.Context, js jetstream.JetStream
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	conn, id := rec.node.connections.Ledger, rec.node.dir.Home.LedgerID()
-	peers, err := marks.Peers{Conn: conn, Ledger: id}.Ask(ctx)
+	e, err := trust.Gather(ctx, trust.Sources{Facts: trust.Facts{IsShared: true}, Ledger: id, JS: js})
+	if err == nil && !rec.acceptLoss {
+		err = e.StreamsErr
+	}
 	if err != nil {
 		return false, err
 	}
-	running, isLive := trust.MarksOfPeers(peers)
-	published, err := trust.ReadStreamMarks(ctx, js, id)
-	if err != nil && !rec.acceptLoss {
-		return false, err
-	}
-	notes, err := marks.ReadNotes(ctx, js)
-	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
-		return false, err
-	}
-	rec.marks = slices.Concat(rec.marks, running, published)
-	rec.addDisputed(notes.Disputed)
+	rec.addMarks(e.Marks)
 	// A leader that has stalled, or runs an older version, is still subscribed to probes.
 	probe, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
 	_, err = conn.RequestWithContext(probe, wire.NodeSubject(id, wire.NodeAlive), []byte("{}"))
-	return isLive || !errors.Is(err, nats.ErrNoResponders), nil
+	return e.HasTrustedPeer || !errors.Is(err, nats.ErrNoResponders), nil
 }
 
 // observe records what an entry of the recovered log shows about the marks.
@@ -228,24 +228,23 @@ func (rec *recovery) newestConflict() (at events.Instant) {
 	return at
 }
 
-// describeUnreadMarks explains which required marks the node will wait for, or returns "".
-func (rec *recovery) describeUnreadMarks(ctx context.Context) string {
-	d, head := rec.node.dir, rec.audit.State().Head()
+// addVerdict completes the result of a recovery with what the node will wait for.
+func (rec *recovery) addVerdict(ctx context.Context, r *Recovered) error {
+	s := trust.SourcesOf(rec.node.dir, rec.memory)
+	s.Head = rec.audit.State().Head()
+	e, err := trust.Gather(ctx, s)
+	if err != nil {
+		return err
+	}
 	var unread []string
-	add := func(m marks.Mark, cause error) {
-		if !slices.Contains(trust.ForgetRequests(d), m.Kind) {
-			unread = append(unread, trust.NewUnreadMarkError(d, m, cause).Error())
-		}
+	for _, u := range e.Unread {
+		unread = append(unread, e.MarkUnreadable(u).Reason)
 	}
-	if rec.memory.RequiresBackup(d.Config.Backup, head) {
-		if m, err := trust.ReadBackupMark(ctx, d.Config.Backup, d.Home.LedgerID()); m.Seq == 0 {
-			add(m, err)
-		}
+	if e.IsRestoring = r.Awaits != ""; r.Unconfirmed {
+		e.Place.Gap = trust.UnconfirmedGap
 	}
-	if end, err := trust.NewArchiveMarkReader(d).Read(head, 1); err != nil && rec.memory.RequiresArchive(head) {
-		add(end.Mark, err)
-	}
-	return strings.Join(unread, "; ")
+	r.Unread, r.Verdict = strings.Join(unread, "; "), trust.Judge(e)
+	return nil
 }
 
 // forgetDisputes records that the recovery has checked the marks that this node distrusted the log

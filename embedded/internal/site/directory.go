@@ -25,12 +25,10 @@ type Directory struct {
 	lock    *home.Lock
 	Closers []func(context.Context) error // called by release, in reverse order
 
-	Mismatch          string // why the directory appears to be moved or copied, or ""
-	CanSetPlace       bool   // setting `place` in effectd.yaml would resolve the mismatch
-	NeedsConfirmation bool   // the owner must run `confirm-place` before anything is written
-
 	// FormerAnchorDir is the remembered directory of the anchor, if the options specify another one.
 	FormerAnchorDir string
+
+	withdrawRequest func() // nil unless the directory was taken from a running node
 
 	announceMu sync.Mutex // guards node.json
 	released   bool       // node.json has been removed permanently
@@ -70,11 +68,33 @@ func LockDirectory(o Options, h *home.Home) (*Directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Directory{Options: o, Home: h, Config: c, lock: lock}
+	d := newDirectory(o, h, c)
+	d.lock = lock
+	return d, nil
+}
+
+// ReadDirectory opens a data directory without locking it. The configuration directory defaults to
+// the one that was last loaded. If only the settings are invalid, it returns the directory too.
+func ReadDirectory(o Options) (*Directory, error) {
+	h, err := home.Open(o.Data, o.Config)
+	if err == nil && o.Config == "" {
+		o.Config = h.LoadedConfigDir()
+		h, err = home.Open(o.Data, o.Config)
+	}
+	if err != nil {
+		return nil, err
+	}
+	h.UseBackup(o.Backup)
+	c, err := h.LoadConfig()
+	return newDirectory(WithDefaults(o), h, c), err
+}
+
+func newDirectory(o Options, h *home.Home, c home.Config) *Directory {
+	d := &Directory{Options: o, Home: h, Config: c}
 	if AnchorDir(o, h) != h.AnchorDir() {
 		d.FormerAnchorDir = h.AnchorDir()
 	}
-	return d, nil
+	return d
 }
 
 // Name returns the name under which this node appears in the log.
@@ -96,6 +116,9 @@ func (d *Directory) OnRelease(close func(context.Context) error) {
 
 // Release calls the registered functions in reverse order, and unlocks the directory.
 func (d *Directory) Release(ctx context.Context) error {
+	if d.withdrawRequest != nil {
+		defer d.withdrawRequest()
+	}
 	var errs []error
 	for _, close := range slices.Backward(d.Closers) {
 		errs = append(errs, close(context.WithoutCancel(ctx)))

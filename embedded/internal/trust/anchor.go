@@ -1,10 +1,12 @@
 package trust
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go/jetstream"
@@ -21,18 +23,18 @@ import (
 func OpenAnchor(d *site.Directory) (*anchor.Anchor, anchor.Mark, error) {
 	a, err := anchor.Open(vfs.Default, site.AnchorDir(d.Options, d.Home))
 	if err != nil {
-		return nil, anchor.Mark{}, AnchorReadError(err)
+		return nil, anchor.Mark{}, anchorReadError(err)
 	}
 	mark := a.Load()
 	if mark.LedgerID != d.Home.LedgerID() {
-		return a, mark, NewDistrustError(0, "the anchor belongs to another ledger")
+		return a, mark, errForeignAnchor
 	}
 	return a, mark, nil
 }
 
 // PublishConflicts adds the marks that the log does not contain to the notes on its stream.
 func PublishConflicts(ctx context.Context, js jetstream.JetStream, peers marks.Peers, all []marks.Conflict, node string) error {
-	all = slices.DeleteFunc(slices.Clone(all), func(c marks.Conflict) bool { return !c.Ahead && !c.Differs })
+	all = slices.DeleteFunc(slices.Clone(all), func(c marks.Conflict) bool { return !c.IsMissing() })
 	if len(all) == 0 {
 		return nil
 	}
@@ -79,9 +81,9 @@ func FollowMigration(ctx context.Context, log eventlog.Log, a *anchor.Anchor, ma
 	return followed, a.Replace(ctx, followed)
 }
 
-// AnchorReadError wraps a failure to read the anchor in an error that marks the ledger as
+// anchorReadError wraps a failure to read the anchor in an error that marks the ledger as
 // untrusted.
-func AnchorReadError(err error) error {
+func anchorReadError(err error) error {
 	return eventlog.Unread(0, fmt.Errorf("anchor: %w", err))
 }
 
@@ -128,3 +130,33 @@ func RequireMarks(ctx context.Context, log marks.History, all ...marks.Mark) (ma
 	}
 	return r, err
 }
+
+// NewConflictError returns the distrust that the conflicts cause. It names up to three marks,
+// starting with the one that reaches furthest. The log is referred to by the given noun.
+func NewConflictError(log string, conflicts []marks.Conflict) *eventlog.Distrust {
+	conflicts = slices.Clone(conflicts)
+	slices.SortStableFunc(conflicts, func(a, b marks.Conflict) int { return cmp.Compare(b.Seq, a.Seq) })
+	first, _ := conflicts[0].Describe(log)
+	var named []marks.Kind
+	var reasons []string
+	for _, c := range conflicts {
+		if seq, reason := c.Describe(log); !slices.Contains(named, c.Kind) && (len(named) < 3 || c.Kind == marks.Backup) {
+			first, named, reasons = min(first, seq), append(named, c.Kind), append(reasons, reason)
+		}
+	}
+	return &eventlog.Distrust{Seq: first, Reason: strings.Join(reasons, "; ")}
+}
+
+// ReadAnchor is like [OpenAnchor] for a reader. The mark is empty after an error.
+func ReadAnchor(d *site.Directory) (anchor.Mark, error) {
+	mark, err := anchor.Read(vfs.Default, site.AnchorDir(d.Options, d.Home))
+	if err != nil {
+		return anchor.Mark{}, anchorReadError(err)
+	}
+	if mark.LedgerID != d.Home.LedgerID() {
+		return anchor.Mark{}, errForeignAnchor
+	}
+	return mark, nil
+}
+
+var errForeignAnchor = NewDistrustError(0, "the anchor belongs to another ledger")

@@ -1,78 +1,131 @@
 package trust
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/events"
 )
 
-// CheckLocation determines whether the directory has been moved or copied. It returns an error if
-// the ledger has moved out of this directory. A directory that was moved or copied here is served
-// read-only until the owner confirms its location.
-func CheckLocation(d *site.Directory) error {
-	recorded, current, mismatch, err := d.Home.Place(d.Config)
+// Place is what the owner has yet to confirm about a data directory.
+type Place struct {
+	Gap      string // describes the missing history, if any
+	Mismatch string // why the directory appears to be moved or copied, if it does
+	// NameIn is the settings file, if setting `place` there would resolve the mismatch.
+	NameIn string
+
+	isRolledBack    bool // an older copy was restored over the directory
+	isLossConfirmed bool // another node has confirmed the loss that place.json records
+}
+
+// UnconfirmedGap describes a gap that only the log records.
+const UnconfirmedGap = "part of the ledger's history is missing"
+
+// NeedsConfirmation reports whether the owner must run confirm-place.
+func (p Place) NeedsConfirmation() bool { return p.Gap != "" || p.Mismatch != "" }
+
+// ReadPlace compares a data directory with its recorded location, and with the head of its log.
+func ReadPlace(d *site.Directory, head aggregate.Head) (p Place, err error) {
+	recorded, current, difference, err := d.Home.Place(d.Config)
+	if err != nil {
+		return p, err
+	}
+	reached, err := d.Home.Reached()
+	if err != nil {
+		return p, err
+	}
+	if p.Mismatch = difference; recorded.Lost != 0 {
+		p.Mismatch = recorded.DescribeMove(current)
+	}
+	if p.Mismatch != "" && recorded.Namable(current) {
+		p.NameIn = d.Home.ConfigFile()
+	}
+	// Restoring the directory does not affect a log on a shared server.
+	isShared := d.Options.NATSURL != ""
+	p.isRolledBack = !isShared && reached > head.Seq
+	p.isLossConfirmed = isShared && p.Mismatch == "" && confirmsLoss(head, recorded.Lost)
+	switch {
+	case p.isRolledBack:
+		p.Gap = fmt.Sprintf("an older copy was restored over this directory: the log previously reached entry %d, but the "+
+			"restored log ends at entry %d", reached, head.Seq)
+	case recorded.Lost != 0 && !p.isLossConfirmed:
+		p.Gap = difference
+	case head.Gap != nil && !head.Gap.Confirmed && current.Confirmed == nil:
+		p.Gap = UnconfirmedGap
+	}
+	return p, nil
+}
+
+// confirmsLoss reports whether the log has a confirmed gap that includes the given time.
+func confirmsLoss(head aggregate.Head, lost events.Instant) bool {
+	for gap := head.Gap; gap != nil && lost != 0; gap = gap.Before {
+		if gap.Confirmed && gap.From <= lost && lost < gap.Since {
+			return true
+		}
+	}
+	return false
+}
+
+// Record brings place.json up to date with what [ReadPlace] has found. The caller must hold the
+// directory's lock.
+func (p Place) Record(d *site.Directory, head aggregate.Head) error {
+	switch {
+	case p.isRolledBack:
+		if err := d.Home.Lose(d.Config, head.Time); err != nil {
+			return err
+		}
+		return d.Home.Reach(head.Seq)
+	case p.isLossConfirmed:
+		if err := d.Home.UpdateRestoration(func(r *home.Restoration) { r.Confirmed = true }); err != nil {
+			return err
+		}
+		return d.Home.Settle(d.Config, nil)
+	}
+	return nil
+}
+
+// CheckNotMoved returns an error if the ledger or its log has moved out of this directory.
+func CheckNotMoved(d *site.Directory) error {
+	_, current, mismatch, err := d.Home.Place(d.Config)
 	if err != nil {
 		return err
 	}
 	moved, err := d.Home.Moved()
 	switch {
-	case err != nil:
+	case err != nil || mismatch != "":
 		return err
-	case mismatch != "":
-		d.Mismatch, d.CanSetPlace = mismatch, recorded.Namable(current)
-		return nil
 	case moved != nil && current.Confirmed == nil:
 		return fmt.Errorf("%s: %w", d.Home.Dir(), moved)
-	case moved != nil:
-		if err := d.Home.Arrived(); err != nil {
-			return err
-		}
-	}
-	if d.Options.NATSURL == "" {
-		if moved, err := d.Home.StoreMoved(); err != nil || moved != nil {
-			return errors.Join(err, newStoreMovedError(d.Home, moved))
-		}
-	}
-	if recorded.Same(current) {
+	case d.Options.NATSURL != "":
 		return nil
 	}
+	if moved, err = d.Home.StoreMoved(); err != nil || moved == nil {
+		return err
+	}
+	return fmt.Errorf("%s: this ledger's log was moved to %s; specify that server with --nats and a key with --nkey or --creds", d.Home.Dir(), moved.To)
+}
+
+// CheckLocation is like [CheckNotMoved], but also records the directory's location, unless the owner
+// has to confirm it.
+func CheckLocation(d *site.Directory) error {
+	if err := CheckNotMoved(d); err != nil {
+		return err
+	}
+	recorded, current, mismatch, err := d.Home.Place(d.Config)
+	if err != nil || mismatch != "" {
+		return err
+	}
+	moved, err := d.Home.Moved()
+	if moved != nil {
+		err = d.Home.Arrived()
+	}
+	if err != nil || recorded.Same(current) {
+		return err
+	}
 	return d.Home.Settle(d.Config, current.Confirmed)
-}
-
-// CheckPlaceAgainstLog checks the data directory against the head of a trusted log. It returns a
-// non-nil `unconfirmed` error if writes must be blocked until the owner runs `effectd ledger
-// confirm-place`.
-func CheckPlaceAgainstLog(d *site.Directory, head aggregate.Head, shared bool) (unconfirmed, err error) {
-	if err = detectRollback(d, head, shared); err == nil && shared {
-		err = d.Home.NoteElsewhere()
-	}
-	if err != nil {
-		return nil, err
-	}
-	unconfirmed = unconfirmedError(d, head)
-	d.NeedsConfirmation = unconfirmed != nil
-	return unconfirmed, nil
-}
-
-// detectRollback checks whether the data directory has been overwritten with an older copy of
-// itself. If it has, the log ends before the last entry that the directory recorded as seen. The
-// check is skipped if the log is on a shared server, because restoring the directory does not
-// affect such a log.
-func detectRollback(d *site.Directory, head aggregate.Head, shared bool) error {
-	reached, err := d.Home.Reached()
-	if err != nil || reached <= head.Seq || shared {
-		return err
-	}
-	d.Mismatch = fmt.Sprintf("an older copy was restored over this directory: the log previously reached entry %d, but the "+
-		"restored log ends at entry %d", reached, head.Seq)
-	if err := d.Home.Lose(d.Config, head.Time); err != nil {
-		return err
-	}
-	return d.Home.Reach(head.Seq)
 }
 
 // DiscardLossConfirmation discards the owner's confirmation that part of the history is missing. It
@@ -92,36 +145,6 @@ func DiscardLossConfirmation(d *site.Directory) error {
 		return d.Home.Settle(d.Config, &home.Confirmation{Allowed: c.Allowed, AlreadySent: c.AlreadySent})
 	}
 	return d.Home.Settle(d.Config, nil)
-}
-
-func newStoreMovedError(h *home.Home, m *home.Moved) error {
-	if m == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: this ledger's log was moved to %s; specify that server with --nats and a key with --nkey or --creds", h.Dir(), m.To)
-}
-
-// unconfirmedError returns an error that explains why writes and sends are blocked until the owner
-// confirms the ledger's location. It returns nil if no confirmation is needed.
-func unconfirmedError(d *site.Directory, head aggregate.Head) error {
-	reason := d.Mismatch
-	if gap := head.Gap; reason == "" && gap != nil && !gap.Confirmed {
-		if _, is, _, err := d.Home.Place(d.Config); err != nil || is.Confirmed != nil {
-			return err
-		}
-		reason = "part of the ledger's history is missing"
-	}
-	if reason == "" {
-		return nil
-	}
-	err := fmt.Errorf("%s; another copy of the ledger may have been used in the meantime. If you are sure that no other copy "+
-		"has been used, continue with this copy by running: effectd ledger confirm-place --data %s",
-		reason, words.ShellWord(d.Home.Dir()))
-	if d.CanSetPlace {
-		err = fmt.Errorf("%w; if this directory is not a copy (for example, if you only recreated the container), set "+
-			"\"place: NAME\" in %s and restart the node", err, d.Home.ConfigFile())
-	}
-	return err
 }
 
 // RequireConfirmation returns an error until the owner has confirmed the location.

@@ -47,9 +47,9 @@ func ReadDirectoryMark(d *site.Directory) marks.Mark {
 	return marks.Mark{Kind: marks.Directory, Seq: e.Seq, SHA256: cmp.Or(e.SHA256, marks.AnyEntry), Time: e.Time}
 }
 
-// ReadFormerMarks returns the anchor and the backup that the directory used before its settings
+// readFormerMarks returns the anchor and the backup that the directory used before its settings
 // changed, as far as they can still be read. Pointing a node elsewhere must not hide a rollback.
-func ReadFormerMarks(ctx context.Context, d *site.Directory, memory marks.Memory) (all []marks.Mark) {
+func readFormerMarks(ctx context.Context, d *site.Directory, memory marks.Memory) (all []marks.Mark) {
 	if dir := d.FormerAnchorDir; dir != "" {
 		if a, err := anchor.Read(vfs.Default, dir); err == nil && a.LedgerID == d.Home.LedgerID() {
 			m := AnchorMark(a)
@@ -63,16 +63,6 @@ func ReadFormerMarks(ctx context.Context, d *site.Directory, memory marks.Memory
 		}
 	}
 	return all
-}
-
-// ReadOwnBackup returns the end of the backup that this ledger has written. The mark is empty if
-// there is none, or if it cannot be read.
-func ReadOwnBackup(ctx context.Context, d *site.Directory) marks.Mark {
-	if d.Config.Backup == "" {
-		return ReadWithheldBackup(ctx, d, &OwnershipCheck{Entry: d.Config.RestoredEntry()})
-	}
-	m, _ := ReadBackupMark(ctx, d.Config.Backup, d.Home.LedgerID())
-	return m
 }
 
 // backupMarkTimeout is how long an object store may take before its backup counts as unreadable.
@@ -136,9 +126,9 @@ func (o *OwnershipCheck) IsOwn(last uint64, digest func(seq uint64) (events.Dige
 	return sha == o.Entry.SHA256
 }
 
-// ReadWithheldBackup returns the end of a withheld backup if this ledger wrote it, and otherwise an
+// readWithheldBackup returns the end of a withheld backup if this ledger wrote it, and otherwise an
 // empty mark. A drill does not depend on the original's backup, so an error is not reported.
-func ReadWithheldBackup(ctx context.Context, d *site.Directory, owner *OwnershipCheck) marks.Mark {
+func readWithheldBackup(ctx context.Context, d *site.Directory, owner *OwnershipCheck) marks.Mark {
 	if location := d.Config.WithheldBackup(); location != "" && !owner.isForeign.Load() {
 		m, _ := ReadBackupMark(ctx, location, d.Home.LedgerID())
 		if owner.IsOwn(m.Seq, func(seq uint64) (events.Digest, error) { return ReadBackupDigest(ctx, location, seq) }) {

@@ -522,6 +522,14 @@ export interface Feed {
   reason?: string;
 }
 
+export interface Finding {
+  id: string;
+  severity: string;
+  message: string;
+  remedy?: string;
+  node?: string;
+}
+
 export interface GetRequest {
   effect_id?: string;
   run_id?: string;
@@ -1066,6 +1074,8 @@ export interface Status {
   trusted: boolean;
   reason?: string;
   clock_trusted: boolean;
+  cause?: string;
+  remedy?: string;
   newer?: boolean;
   dispatching: boolean;
   node: string;
@@ -1085,6 +1095,7 @@ export interface Status {
   units?: Record<string, Currency>;
   pauses?: Pause[];
   held?: Held[];
+  findings?: Finding[];
   troubles?: string[];
   warnings?: string[];
   time: string;

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/natsconn"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A Doctor checks one data directory.
@@ -15,6 +16,7 @@ type Doctor struct {
 	Data   string
 	Config string // the configuration directory, if different from Data
 	Anchor string // the anchor directory, if outside Data
+	Backup string // overrides the setting "backup"
 	// NATS is the URL of the external servers, and NKey is the ledger's key file for connecting to
 	// them. Both default to the running node's, and NKey otherwise to keys/ledger.nk.
 	NATS, NKey string
@@ -41,6 +43,9 @@ type Diagnosis struct {
 	Verdict Verdict `json:"verdict"`
 	Says    string  `json:"says"`
 	Do      string  `json:"do,omitzero"` // what the user should do next
+	// Cause and Remedy are those of the verdict, if the node does not write.
+	Cause  wire.Cause `json:"cause,omitzero"`
+	Remedy string     `json:"remedy,omitzero"`
 	// Unavailable is set if the fault makes the ledger unreachable or untrusted.
 	Unavailable bool `json:"-"`
 }
@@ -59,6 +64,18 @@ func newFaultDiagnosis(check, message, next string) Diagnosis {
 
 // Examine runs every check that applies to the directory, in order.
 func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
+	all := doc.runChecks(ctx)
+	// The verdict has more evidence than the check of the store's files, so only its remedy is shown.
+	hasVerdict := slices.ContainsFunc(all, func(d Diagnosis) bool { return d.Cause != "" })
+	for i := range all {
+		if hasVerdict && all[i].Check == "store" && all[i].Verdict == Fault {
+			all[i].Do = "see the fault of the ledger below"
+		}
+	}
+	return all
+}
+
+func (doc *Doctor) runChecks(ctx context.Context) []Diagnosis {
 	h, d := doc.checkDirectory()
 	if h == nil {
 		return []Diagnosis{d}
@@ -79,6 +96,9 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all = append(all, checkPrograms(contracts)...)
 	all = append(all, checkOutdatedExamples(h, contracts)...)
 	running := doc.checkNode(ctx, h, contracts)
+	if own := checkPublishedVerdict(h); own != nil {
+		running = append(slices.DeleteFunc(running, func(d Diagnosis) bool { return d.Check == "ledger" }), own...)
+	}
 	// A running node reports low disk space itself, so drop the duplicate diagnosis.
 	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) {
 		all = slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Check == "disk" && d.Verdict != OK })

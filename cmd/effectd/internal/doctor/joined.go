@@ -25,7 +25,10 @@ func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.C
 	if err != nil || home.Unlocked(h.Dir()) == nil {
 		return append(append(found, checkDisk(h, cfg)), doc.checkStopped(ctx, h, nil, "not running")...)
 	}
-	running := checkReadiness(ctx, node)
+	running := checkPublishedVerdict(h)
+	if running == nil {
+		running = checkReadiness(ctx, node)
+	}
 	if all, err := fetchFindings(ctx, h); err == nil {
 		// The findings include the reasons why the node is not ready, except for an untrusted log
 		// or clock.

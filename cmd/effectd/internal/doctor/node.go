@@ -1,9 +1,10 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"log/slog"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -35,7 +36,11 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 		return doc.checkStopped(ctx, h, contracts, "not running")
 	}
 	if err != nil {
-		return []Diagnosis{newFaultDiagnosis("node", err.Error(), "")}
+		found := []Diagnosis{newFaultDiagnosis("node", err.Error(), "")}
+		if home.Unlocked(h.Dir()) == nil { // the verdict needs no key
+			found = append(found, doc.checkStopped(ctx, h, contracts, "not running")...)
+		}
+		return found
 	}
 	l, err := who.Dial()
 	if errors.Is(err, connect.ErrNotRunning) {
@@ -97,7 +102,9 @@ func preferOwnStatus(ctx context.Context, h *home.Home, s wire.Status, ask func(
 	}
 	if !strings.HasSuffix(s.Node, id) {
 		for _, reason := range []*string{&s.Heads.Reason, &s.Intake.Reason, &s.Feed.Reason} {
-			*reason = strings.ReplaceAll(*reason, "this node", "node "+s.Node)
+			if *reason != "" {
+				*reason = "node " + s.Node + " reports: " + *reason
+			}
 		}
 	}
 	return s
@@ -145,23 +152,78 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		serve += " --nats URL --nkey FILE"
 	}
 	found := []Diagnosis{newWarningDiagnosis("node", message, serve)}
-	if h.Elsewhere() {
+	o := embedded.Options{Data: doc.Data, Config: cmp.Or(doc.Config, h.LoadedConfigDir()), Anchor: doc.Anchor, Backup: doc.Backup}
+	if !h.Elsewhere() {
+		return append(found, checkStoppedLog(ctx, h, o, contracts)...)
+	}
+	if doc.NATS == "" {
+		found[0].Says += "; to check whether it could write, pass --nats"
 		return found
 	}
-	registered, conflict, err := doc.readStoppedLog(ctx)
+	o.NATSURL, o.NKeyFile, o.NATS = doc.NATS, cmp.Or(doc.NKey, connect.SeedFile(h, doc.Settings)), doc.Settings
+	return append(found, inspect(ctx, o, nil, nil)...)
+}
+
+// checkStoppedLog reads the whole log in an embedded store. It does not take the operation versions
+// from the projection, which may be incomplete if the node was killed.
+func checkStoppedLog(ctx context.Context, h *home.Home, o embedded.Options, contracts []*operation.Contract) []Diagnosis {
+	var registered map[embedded.OperationVersion]events.Digest
+	log, closeLog, err := embedded.OpenLog(ctx, o)
+	if err == nil {
+		defer closeLog()
+		registered, err = datadir.RegisteredIn(ctx, log)
+	}
+	if errors.Is(err, eventlog.ErrUntrusted) {
+		found := inspect(ctx, o, log, err)
+		if errors.Is(err, events.ErrNewer) { // scripts know this check's name and exit code
+			found[0].Check, found[0].Unavailable = "log", false
+		}
+		return found
+	}
+	var found []Diagnosis
+	if log != nil {
+		found = inspect(ctx, o, log, nil)
+	}
 	switch {
-	case errors.Is(err, events.ErrNewer):
-		return append(found, newFaultDiagnosis("log", err.Error(), clierr.StartNewer))
-	case errors.Is(conflict, eventlog.ErrUntrusted):
-		d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+conflict.Error(), "the node will not write or send anything until you have done this")
-		d.Unavailable = true
-		return append(found, d)
 	case len(contracts) == 0:
 		return found
 	case err != nil:
 		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log: "+err.Error(), "effectd verify"))
 	}
 	return append(found, checkVersions(h, contracts, registered))
+}
+
+// inspect reports why a stopped node would not write, if there is a reason.
+func inspect(ctx context.Context, o embedded.Options, log eventlog.Log, damage error) []Diagnosis {
+	switch v, err := embedded.Inspect(ctx, o, log, damage); {
+	case err != nil:
+		return []Diagnosis{newFaultDiagnosis("ledger", "a node could not start: "+err.Error(), "")}
+	case !v.MayWrite():
+		return []Diagnosis{diagnoseVerdict(v)}
+	}
+	return nil
+}
+
+// diagnoseVerdict reports why a node does not write. A node of an earlier release gives only a reason.
+func diagnoseVerdict(v embedded.Verdict) Diagnosis {
+	d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+v.Reason, cmp.Or(v.Remedy, "the node will not write or send anything; see docs/operations/recovery.md"))
+	if v.Cause == wire.CauseNewer {
+		d.Says, d.Do = "read only: "+v.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer
+	} else if v.Cause != "" {
+		d.Says = fmt.Sprintf("NOT TRUSTED: cause %s: %s", v.Cause, v.Reason)
+	}
+	d.Cause, d.Remedy, d.Unavailable = v.Cause, v.Remedy, true
+	return d
+}
+
+// checkPublishedVerdict reports the verdict of a running node that is not writing. Such a node may be
+// unable to authorize a user, and another node may reply in its place.
+func checkPublishedVerdict(h *home.Home) []Diagnosis {
+	node, err := connect.Node(h)
+	if err != nil || node.Cause == "" || home.Unlocked(h.Dir()) == nil {
+		return nil
+	}
+	return []Diagnosis{diagnoseVerdict(embedded.Verdict{Cause: node.Cause, Reason: node.Reason, Remedy: node.Remedy})}
 }
 
 // checkMoved reports whether the ledger or its log has been moved to another location, which
@@ -191,21 +253,6 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 		return true, newWarningDiagnosis("node", "not running; the log was moved to "+store.To, "effectd serve --data "+display.ShellWord(h.Dir())+" --nats "+display.ShellWord(store.To)+" --nkey FILE")
 	}
 	return false, Diagnosis{}
-}
-
-// readStoppedLog reads the registered operation versions from a stopped node's log, and compares the
-// log with its marks. It does not use the projection, which may be incomplete if the node was killed.
-func (doc *Doctor) readStoppedLog(ctx context.Context) (registered map[embedded.OperationVersion]events.Digest, conflict, err error) {
-	opts := embedded.Options{Data: doc.Data, Config: doc.Config, Logger: slog.New(slog.DiscardHandler)}
-	log, closeLog, err := embedded.OpenLog(ctx, opts)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer closeLog()
-	if registered, err = datadir.RegisteredIn(ctx, log); err != nil {
-		return nil, nil, err
-	}
-	return registered, embedded.CheckMarks(ctx, opts, log), nil
 }
 
 // checkVersions looks for two mistakes that would prevent `serve` from starting: editing an
@@ -245,20 +292,9 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 func checkTrust(s *wire.Status) Diagnosis {
 	switch {
 	case s.Newer:
-		d := newFaultDiagnosis("ledger", "read only: "+s.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer)
-		d.Unavailable = true
-		return d
+		return diagnoseVerdict(embedded.Verdict{Cause: wire.CauseNewer, Reason: s.Reason})
 	case !s.Trusted:
-		next := "the node will not write or send anything. Run \"effectd verify\" to locate the damage, then restore the store from a replica, " +
-			"backup or export"
-		if strings.Contains(s.Reason, "confirm-place") {
-			next = "make sure that no other copy of this ledger is in use, then run effectd ledger confirm-place"
-		} else if strings.Contains(s.Reason, "forget-mark") || strings.Contains(s.Reason, "effectd recover") {
-			next = "the node will not write or send anything until you have done this"
-		}
-		d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+s.Reason, next)
-		d.Unavailable = true
-		return d
+		return diagnoseVerdict(embedded.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy})
 	case !s.ClockTrusted:
 		d := newFaultDiagnosis("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run effectd ledger confirm-clock")
 		d.Unavailable = true

@@ -63,7 +63,7 @@ func TestStatusDescribesOwnNode(t *testing.T) {
 	}
 	nodes := []wire.NodeStatus{{Node: "host-0a", Ready: true}, {Node: "host-0b", Ready: true}}
 	other := wire.Status{Node: "host-0b", Nodes: nodes, Heads: wire.Heads{Reason: "this node is a standby"}}
-	for ownReply, want := range map[int]string{3: "", maxStatusRequests + 1: "node host-0b is a standby"} {
+	for ownReply, want := range map[int]string{3: "", maxStatusRequests + 1: "node host-0b reports: this node is a standby"} {
 		asked := 0
 		got := preferOwnStatus(t.Context(), h, other, func(context.Context) (wire.Status, error) {
 			if asked++; asked == ownReply {

@@ -78,10 +78,18 @@ func (ar *auditRun) auditLog(ctx context.Context, a *audit.Audit) error {
 		return err
 	}
 	if err := embedded.CheckAnchor(ctx, *ar.Anchor, ar.Log); err != nil {
-		return err
+		return MarkError{err}
 	}
-	return embedded.CheckMarks(ctx, *ar.Anchor, ar.Log)
+	if err := embedded.CheckMarks(ctx, *ar.Anchor, ar.Log); err != nil {
+		return MarkError{err}
+	}
+	return nil
 }
+
+// A MarkError is the failure to match a log whose entries are intact with its anchor or another mark.
+type MarkError struct{ error }
+
+func (e MarkError) Unwrap() error { return e.error }
 
 // startOrResumeAudit resumes the saved audit if there is one, and otherwise starts a new audit.
 func (ar *auditRun) startOrResumeAudit() (*audit.Audit, *projector.Scratch) {
