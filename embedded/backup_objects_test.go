@@ -1,6 +1,7 @@
 package embedded_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // readBackupLength returns the number of entries in a backup, or 0 if it cannot be read.
@@ -162,6 +164,48 @@ func TestUnreachableObjectStoreDelaysTheStart(t *testing.T) {
 		a.node = nil
 		a.start()
 		a.sendCharges(1)
+	}
+}
+
+// After forget-mark, a node pays during an outage. The backup that returns is required again, and is
+// left unchanged if it shows a rollback.
+func TestForgottenBackupReturns(t *testing.T) {
+	t.Parallel()
+	a, backup, _ := startLedgerWithBuckets(t)
+	a.backUp()
+	payDuringOutage := func() {
+		t.Helper()
+		a.stop()
+		backup.Inject(func(string, string) s3test.Fault { return s3test.Fail })
+		a.start()
+		if r := a.node.Ready(); r.Cause != wire.CauseMarkUnreadable || !strings.Contains(r.Reason, "outage") || !strings.Contains(r.Reason, "twice") {
+			t.Fatalf("ready = %+v, want forget-mark for an outage, with its risk", r)
+		}
+		_, err := embedded.ForgetMark(a.dir, "backup")
+		must(t, err)
+		receive(t, "the node stops waiting", a.node.Done())
+		_ = a.node.Stop(t.Context()) // it reports the request for a restart
+		a.node = nil
+		a.start()
+		a.sendCharges(1)
+	}
+	payDuringOutage()
+	backup.Inject(nil)
+	a.backUp()
+	payDuringOutage()
+
+	newest := slices.Min(slices.Collect(maps.Keys(backup.Objects("log/"))))
+	fields := strings.Split(newest, "_")
+	fields[3], fields[5] = fmt.Sprint(time.Now().UnixNano()), strings.Repeat("0", 64)+".jsonl.zst" // its time and digest
+	backup.Set(newest, nil)
+	backup.Set(strings.Join(fields, "_"), []byte("another history"))
+	before := backup.Objects("")
+	backup.Inject(nil)
+	if err := a.node.BackUp(t.Context()); err == nil || a.node.Ready().Trusted {
+		t.Errorf("backup = %v, ready = %+v, want a conflict that stops the node", err, a.node.Ready())
+	}
+	if a.stop(); !maps.EqualFunc(backup.Objects(""), before, bytes.Equal) {
+		t.Error("the backup has changed, want nothing written to it")
 	}
 }
 

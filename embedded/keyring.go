@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 )
 
 const keyringProblem = "keyring"
@@ -88,6 +89,11 @@ func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
 				"cannot keep up to date; set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE, and restart the node"})
 		}
 		return
+	}
+	if end := b.guard.backup.Load(); end.Seq == 0 { // the backup may have returned since it was last read
+		if _, err := b.guard.check(limited, false); errors.Is(err, eventlog.ErrUntrusted) {
+			return
+		}
 	}
 	switch err := k.save(limited, false); {
 	case !errors.Is(err, backupstore.ErrAbsent):

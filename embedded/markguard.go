@@ -15,8 +15,10 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/rulesync"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
@@ -101,6 +103,16 @@ func (g *markGuard) judgeAtStart(ctx context.Context) (distrust, err error) {
 
 // recordDirectory records what the start has learned about a directory whose log is intact.
 func (g *markGuard) recordDirectory(place trust.Place, head aggregate.Head) error {
+	if place.IsLossConfirmed {
+		// Nobody has reviewed this node's files, which may be older than the log.
+		review, err := rulesync.ReviewFiles(g.dir.Home, g.store.projection.State(), func(func(*events.Stored)) error { return nil })
+		if err == nil {
+			err = review.Resolve(false)
+		}
+		if err != nil {
+			return fmt.Errorf("compare the configuration files with the recovered log: %w", err)
+		}
+	}
 	if err := place.Record(g.dir, head); err != nil {
 		return err
 	}

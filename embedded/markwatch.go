@@ -147,8 +147,6 @@ func (n *Node) canResume(ctx context.Context) bool {
 	case facts.AnchorErr != nil:
 		_, err := trust.ReadAnchor(n.dir)
 		return err == nil && n.store.isAnchorMissing
-	case isWaitingForMarks(v) && len(trust.ForgetRequests(n.dir)) > 0:
-		return true
 	case !facts.IsShared:
 		return false
 	case facts.Fault != nil:

@@ -199,3 +199,22 @@ func TestRecoverBesideANode(t *testing.T) {
 	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", l.dir, "--accept-loss").want(t, 0))
 	l.wantSame("recover", r.Verdict, l.wantAgreement(wire.CauseGap, 0))
 }
+
+// A gap that one node has confirmed needs no confirmation on the node that accepted the loss, and that
+// node does not load files that nobody has reviewed.
+func TestOneConfirmationHoldsForTheLedger(t *testing.T) {
+	s := ledgerState{isExternal: true, hasNoBackup: true}
+	l := newHarmedLedger(t, s, "")
+	other := filepath.Join(t.TempDir(), "other")
+	l.before(append([]string{"recover", "--data", l.dir, "--accept-loss"}, l.serverFlags()...)...)
+	l.before(append([]string{"join", "--data", other}, l.serverFlags()...)...)
+	appendToFile(t, filepath.Join(l.dir, "policy.cedar"), "\nforbid (principal, action, resource);\n")
+	serve(t, l.dir, l.serverFlags()...)
+	confirmer := serve(t, other, l.serverFlags()...)
+	awaitCause(t, l.dir, wire.CauseGap)
+	l.runPrinted(awaitCause(t, other, wire.CauseGap).Remedy)
+	awaitCause(t, l.dir, "")
+	stopNode(t, confirmer)
+	awaitLeader(t, "--data", l.dir)
+	l.wantPayments(s)
+}

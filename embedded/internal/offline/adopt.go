@@ -109,6 +109,8 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 			return r, err
 		}
 	}
+	// The remedy of a node that is still running may have changed. A lost signal only delays that.
+	marks.Peers{Conn: n.connections.Ledger, Ledger: end.LedgerID}.Send(marks.CompareNow)
 	r = f.result(end)
 	if gap := f.audit.State().Head().Gap; len(awaited) > 0 {
 		r.Awaits = strings.Join(awaited, ", ")

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/marks"
@@ -12,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/anchor"
 )
 
 // PlaceOptions configures [ConfirmPlace].
@@ -100,6 +103,10 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 		return r, err
 	}
 	head := end.Head()
+	isRolledBack := !o.External && hasUnrecordedRollback(h, head)
+	if isRolledBack {
+		recorded.Lost, mismatch = min(head.Time, cmp.Or(recorded.Lost, head.Time)), "an older copy was restored over this directory"
+	}
 	moved, err := h.Moved()
 	if err != nil {
 		return r, err
@@ -170,7 +177,18 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 		}
 		r.HeadKey = confirmation.HeadKey
 	}
-	return r, h.Settle(c, &confirmation)
+	if err := h.Settle(c, &confirmation); err != nil || !isRolledBack {
+		return r, err
+	}
+	return r, h.Reach(head.Seq)
+}
+
+// hasUnrecordedRollback reports whether the log and the anchor were rolled back since a node last
+// started in the directory. A running node's anchor is never behind the directory's mark.
+func hasUnrecordedRollback(h *home.Home, head aggregate.Head) bool {
+	reached, _ := h.Reached() // the node reports an error
+	mark, err := anchor.Read(vfs.Default, h.AnchorDir())
+	return err == nil && mark.Seq <= head.Seq && head.Seq < reached
 }
 
 func describeConfirmation(current home.Place, mismatch string, confirmation home.Confirmation, end *aggregate.State) ConfirmedPlace {

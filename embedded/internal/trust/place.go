@@ -18,7 +18,7 @@ type Place struct {
 	NameIn string
 
 	isRolledBack    bool // an older copy was restored over the directory
-	isLossConfirmed bool // another node has confirmed the loss that place.json records
+	IsLossConfirmed bool // another node has confirmed the loss that place.json records
 }
 
 // UnconfirmedGap describes a gap that only the log records.
@@ -46,12 +46,12 @@ func ReadPlace(d *site.Directory, head aggregate.Head) (p Place, err error) {
 	// Restoring the directory does not affect a log on a shared server.
 	isShared := d.Options.NATSURL != ""
 	p.isRolledBack = !isShared && reached > head.Seq
-	p.isLossConfirmed = isShared && p.Mismatch == "" && confirmsLoss(head, recorded.Lost)
+	p.IsLossConfirmed = isShared && p.Mismatch == "" && confirmsLoss(head, recorded.Lost)
 	switch {
 	case p.isRolledBack:
 		p.Gap = fmt.Sprintf("an older copy was restored over this directory: the log previously reached entry %d, but the "+
 			"restored log ends at entry %d", reached, head.Seq)
-	case recorded.Lost != 0 && !p.isLossConfirmed:
+	case recorded.Lost != 0 && !p.IsLossConfirmed:
 		p.Gap = difference
 	case head.Gap != nil && !head.Gap.Confirmed && current.Confirmed == nil:
 		p.Gap = UnconfirmedGap
@@ -78,7 +78,7 @@ func (p Place) Record(d *site.Directory, head aggregate.Head) error {
 			return err
 		}
 		return d.Home.Reach(head.Seq)
-	case p.isLossConfirmed:
+	case p.IsLossConfirmed:
 		if err := d.Home.UpdateRestoration(func(r *home.Restoration) { r.Confirmed = true }); err != nil {
 			return err
 		}

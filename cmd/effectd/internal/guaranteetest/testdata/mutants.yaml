@@ -801,3 +801,61 @@ restored ledger derives another key:
   old: if s.Format() < 2 {
   new: if true {
   test: aggregate.TestIdempotencyKeyIsStableAcrossRestores
+
+# Marks, the anchor and the place
+
+backup is no mark:
+  guarantee: A log that is behind its backup
+  file: embedded/internal/trust/gather.go
+  old: "g.Known, []marks.Mark{e.Backup})"
+  new: "g.Known)"
+  test: embedded.TestBackupAheadOfLogIsDistrusted
+
+conflict is not remembered:
+  guarantee: A log that is behind its backup
+  file: embedded/internal/trust/gather.go
+  old: "g.add(g.Memory.Disputed...)"
+  new: "g.add()"
+  test: embedded.TestBackupAheadOfLogIsDistrusted
+
+unreadable mark is not awaited:
+  guarantee: A log that is behind its backup
+  file: embedded/internal/trust/judge.go
+  old: "len(e.Unread) > 0 &&"
+  new: "len(e.Unread) > 1 &&"
+  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+
+unchecked restore is trusted:
+  guarantee: A log that is behind its backup
+  file: embedded/internal/trust/judge.go
+  old: "case e.IsRestoring:"
+  new: "case e.IsRestoring && e.IsJoining:"
+  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+
+lost anchor is ignored:
+  guarantee: The ledger detects a log that was damaged
+  file: embedded/internal/trust/judge.go
+  old: "case e.AnchorErr != nil:"
+  new: "case e.AnchorErr != nil && e.IsShared:"
+  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+
+anchor of another store is accepted:
+  guarantee: The ledger detects a log that was damaged
+  file: embedded/internal/trust/anchor.go
+  old: "err = ErrStreamRecreated"
+  new: "err = nil"
+  test: embedded.TestLogMustMatchAnchor
+
+copy needs no confirmation:
+  guarantee: A copy of a ledger writes and sends nothing
+  file: embedded/internal/trust/judge.go
+  old: "case e.Place.Mismatch != \"\":"
+  new: "case e.Place.NameIn != \"\":"
+  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+
+rollback in place is missed:
+  guarantee: A copy of a ledger writes and sends nothing
+  file: embedded/internal/trust/place.go
+  old: "!isShared && reached > head.Seq"
+  new: "isShared && reached > head.Seq"
+  test: cmd/effectd.TestEveryStateHasOneVerdictAndAWayOut
