@@ -91,12 +91,14 @@ func (s objects) readLogObject(ctx context.Context, o logObject) ([]byte, error)
 	}
 }
 
-func (s objects) Log(ctx context.Context) (*archive.Reader, error) {
+func (s objects) Log(ctx context.Context) (*archive.Reader, error) { return s.logAfter(ctx, 0) }
+
+func (s objects) logAfter(ctx context.Context, seq uint64) (*archive.Reader, error) {
 	end, err := s.End(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c := &logCursor{store: s, end: end}
+	c := &logCursor{store: s, end: end, last: seq}
 	if err := c.list(ctx); err != nil {
 		return nil, err
 	}

@@ -34,6 +34,7 @@ type Store interface {
 	Digest(ctx context.Context, seq uint64) (events.Digest, error)
 	// Log opens the log of the newest generation. The caller must close the reader.
 	Log(ctx context.Context) (*archive.Reader, error)
+	logAfter(ctx context.Context, seq uint64) (*archive.Reader, error)
 	// Payloads calls `use` for each sealed payload. A payload may occur more than once.
 	Payloads(ctx context.Context, use func(archive.Message) error) error
 	// Requests calls `use` for each queued request, in order.
@@ -82,7 +83,12 @@ func Open(location string) (Store, error) {
 
 // Entries calls `use` for each entry of a backup's log, in order.
 func Entries(ctx context.Context, s Store, use func(events.Stored) error) error {
-	log, err := s.Log(ctx)
+	return EntriesAfter(ctx, s, 0, use)
+}
+
+// EntriesAfter is like [Entries], but skips the entries up to the given one.
+func EntriesAfter(ctx context.Context, s Store, seq uint64, use func(events.Stored) error) error {
+	log, err := s.logAfter(ctx, seq)
 	if err != nil {
 		return err
 	}
