@@ -55,7 +55,7 @@ func adviseIfLost(err error) error {
 // because a purge would then make readable entries unreadable (invariant M11).
 func (a *archiver) verifyBeforePurge(ctx context.Context, newest events.Archived, first uint64) error {
 	err := a.verifyOrRewriteSegments(ctx, newest, first)
-	if forgotten := a.marks.archiveForgotten.Load(); errors.Is(err, os.ErrNotExist) && forgotten >= first {
+	if forgotten := a.marks.remembered.Load().ArchiveForgotten; errors.Is(err, os.ErrNotExist) && forgotten >= first {
 		if first, err = a.reproduceSegments(ctx, newest, first); err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func (a *archiver) rebuildManifests(ctx context.Context, newest events.Archived)
 // forgottenArchive returns the last entry of the part of the archive that an operator has given up,
 // or 0. If the archive, which ends at entry `last`, is intact again, nothing is given up any more.
 func (g *markGuard) forgottenArchive(isIntact bool, last uint64) uint64 {
-	if forgotten := g.archiveForgotten.Load(); !isIntact || forgotten == 0 || forgotten != last {
+	if forgotten := g.remembered.Load().ArchiveForgotten; !isIntact || forgotten == 0 || forgotten != last {
 		return forgotten
 	}
 	g.mu.Lock()

@@ -76,7 +76,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
 		n.capacity.growLog(ctx, int64(d.Config.Limits.LogBytes))
 	}
-	n.incarnation = &incarnation{self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks}
+	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks}
 	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.rules = n.newRuleSyncer()
 	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
@@ -140,6 +140,9 @@ func (n *Node) connect(ctx context.Context) (err error) {
 		n.logger.Warn("the NATS server's max_payload is too small for a ledger with many users", "error", err)
 	}
 	if n.js, err = n.connections.JetStream(); err != nil || !n.connections.IsShared() {
+		return err
+	}
+	if err := trust.FollowRestoration(ctx, d, n.js); err != nil {
 		return err
 	}
 	found, err := leadership.HasLeader(ctx, leadership.NATS(n.connections.Ledger), n.identity(), n.timers())

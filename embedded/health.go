@@ -49,6 +49,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 		}
 		if n.peers != nil {
 			n.peers.publish(n.buildReportFromView(&v))
+			n.marks.noteReturnedNodes(n.peers.knownReports())
 			if err := n.peers.sightings.save(); err != nil {
 				n.logger.Warn("cannot record when the other nodes were last seen", "error", err)
 			}

@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
@@ -22,13 +23,14 @@ var ErrTwin = leadership.ErrTwin
 // An incarnation is one run of a node, from start to stop. It is recorded in the log when the node
 // becomes the leader.
 type incarnation struct {
-	self     events.Dispatcher
-	home     *home.Home
-	config   home.Config
-	log      *eventlog.Stream
-	describe func(eventlog.Status) events.Store
-	ledger   *leadership.Authority
-	marks    *markGuard
+	self       events.Dispatcher
+	home       *home.Home
+	config     home.Config
+	log        *eventlog.Stream
+	describe   func(eventlog.Status) events.Store
+	ledger     *leadership.Authority
+	marks      *markGuard
+	olderNodes func(context.Context) []string
 }
 
 // Open implements [leadership.Opener]. It leaves the limits unchanged.
@@ -80,6 +82,10 @@ func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *
 		return nil, leadership.StandbyError()
 	}
 	if l.State().Format() < events.NewestLogFormat {
+		if older := inc.olderNodes(ctx); len(older) > 0 {
+			return nil, wire.NewError(wire.Unsupported, "the ledger was not upgraded, because these nodes run an older version and could no longer take over: "+
+				strings.Join(older, ", ")+"; upgrade or stop them first")
+		}
 		if err := inc.Open(context.WithoutCancel(ctx), l, true); err != nil {
 			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger was not upgraded: "+err.Error())
 		}

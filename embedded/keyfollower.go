@@ -15,7 +15,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
-	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -101,7 +100,7 @@ func (f *keyFollower) report(useHeadKey, usePayloadKey func()) {
 	var files, effects []string
 	isBlocked := false
 	if lacksPayloadKey {
-		files, effects, isBlocked = append(files, h.PayloadKeyFile()), append(effects, "handle all protected payloads and kept responses"), needsPayloadKey(f.state())
+		files, effects, isBlocked = append(files, h.PayloadKeyFile()), append(effects, "handle all protected payloads and kept responses"), site.NeedsPayloadKey(f.state())
 	}
 	if lacksHeadKey {
 		files, effects = append(files, h.HeadKeyFile()), append(effects, "sign heads")
@@ -124,16 +123,6 @@ func (f *keyFollower) report(useHeadKey, usePayloadKey func()) {
 	}
 	f.problems.Raise(monitor.Problem{Check: keysProblem, Warning: !isBlocked, Unready: isBlocked,
 		Message: fmt.Sprintf("the ledger's current key is missing from %s, so this node cannot %s; %s", strings.Join(files, " and "), strings.Join(effects, ", or "), remedy)})
-}
-
-// needsPayloadKey reports whether an operation cannot do its work without the payload key.
-func needsPayloadKey(s *aggregate.State) bool {
-	for _, o := range s.Operations() {
-		if c := o.Contract; !o.Retired && (c.Payload == operation.PayloadProtected || c.ReturnResponse || c.Wrapped != nil) {
-			return true
-		}
-	}
-	return false
 }
 
 // followKeys checks the node's keys after each key change in the log, and periodically, until ctx is

@@ -47,7 +47,7 @@ func (g *markGuard) acceptForgetRequests() error {
 // logForgottenMarks records the marks that this node has been told to forget. A node needs its marks
 // only to become the leader, so a standby records them then.
 func (g *markGuard) logForgottenMarks(ctx context.Context, l *ledger.Ledger) error {
-	if !g.hasUnlogged.Load() {
+	if len(g.remembered.Load().Unlogged) == 0 {
 		return nil
 	}
 	g.mu.Lock()

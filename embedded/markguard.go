@@ -46,10 +46,8 @@ type markGuard struct {
 	foreign atomic.Pointer[marks.Mark]
 	// archived is the end of the archive when it was last read, or nil if there is none.
 	archived atomic.Pointer[marks.Mark]
-	// These fields mirror the memory, so that a takeover or an archiving pass never waits for a
-	// comparison.
-	hasUnlogged      atomic.Bool
-	archiveForgotten atomic.Uint64
+	// remembered mirrors the memory, so that its readers never wait for a comparison.
+	remembered atomic.Pointer[marks.Memory]
 
 	mu     sync.Mutex // serializes comparisons, and guards memory
 	memory marks.Memory
@@ -217,8 +215,7 @@ func (g *markGuard) saveMemory(change func(*marks.Memory)) error {
 
 func (g *markGuard) setMemory(m marks.Memory) {
 	g.memory = m
-	g.hasUnlogged.Store(len(m.Unlogged) > 0)
-	g.archiveForgotten.Store(m.ArchiveForgotten)
+	g.remembered.Store(&m)
 }
 
 // recordConflicts makes conflicts last across restarts, and tells the other nodes about them.
@@ -287,8 +284,12 @@ func (g *markGuard) afterBackup(ctx context.Context) error {
 	}
 	g.verdicts.noteBackup(end)
 	g.problems.Clear(string(marks.Backup) + "_mark")
-	if g.peers != nil && g.store.ledger.IsLeader() && g.store.projection.State().Format() >= 4 {
-		_ = marks.EditNotes(ctx, g.js, func(n *marks.Notes) { n.Backup = end.Location }) // the next backup tries again
+	if g.peers != nil && g.store.projection.State().Format() >= 4 {
+		_ = marks.EditNotes(ctx, g.js, func(n *marks.Notes) { // the next backup tries again
+			if n.Backup == "" || g.store.ledger.IsLeader() {
+				n.Backup = end.Location
+			}
+		})
 	}
 	// A standby does not write to an object store, so the end may be one that it has not compared.
 	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log}, end)

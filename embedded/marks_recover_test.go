@@ -164,7 +164,7 @@ func TestGapBeginsAtTheFork(t *testing.T) {
 	}
 	toSecond()
 	toFirstBackup()
-	o.followOnce(n, o.wantDistrust(n, "--export", "--accept-loss"))
+	o.follow(n, o.wantDistrust(n, "--fork keep"))
 }
 
 // After a rollback across a confirmation, the log knows the node by another name, and the archive is

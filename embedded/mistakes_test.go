@@ -22,8 +22,11 @@ import (
 
 var mistakeSeeds = flag.Int("mistakes", 0, "how many seeds TestOperatorsMistakes runs, instead of its tier's number")
 
-// Operators roll back, lose and unmount each part of a deployment separately, start stale nodes and
-// copies, and then do what the messages tell them. Producers keep repeating their requests, and the
+// Operators roll back, lose and unmount each part of a deployment separately, start stale nodes,
+// copies and clones that share the backup, and then do what the messages tell them. Some cannot stop
+// their nodes, and all check the service only from the printed time on.
+//
+// Producers keep repeating their requests, and the
 // service does not deduplicate. A request is never sent again while a reachable mark has evidence of
 // it, unless the operation was allowed after a gap; a gap begins before such a send; a recovery keeps
 // an intact store's entries; a ledger to which nothing harmful happened is trusted; and the messages
@@ -40,7 +43,7 @@ func TestOperatorsMistakes(t *testing.T) {
 				t.Parallel()
 				rng := rand.New(rand.NewPCG(first+i, 0))
 				layout := simLayout{isExternal: rng.IntN(2) == 0, hasAnchorDisk: rng.IntN(2) == 0, hasArchive: rng.IntN(2) == 0}
-				o := &simOperator{simWorld: newSimWorld(t, rng, seen, layout)}
+				o := &simOperator{simWorld: newSimWorld(t, rng, seen, layout), cannotStop: rng.IntN(2) == 0}
 				if !layout.isExternal && rng.IntN(2) == 0 {
 					o.replaceByRestore()
 				}
@@ -52,13 +55,17 @@ func TestOperatorsMistakes(t *testing.T) {
 					o.work()
 					o.repair(o.makeMistakes())
 				}
+				if !o.isWithheld && o.chance(2) {
+					o.shareBackupWithClone()
+				}
 			})
 		}
 	})
 	t.Log(seen.count)
 	for _, situation := range []string{"roll back", "copy back", "lose", "lose a node", "unmount", "omit --anchor", "join", "join is refused",
 		"recover", "accept the loss", "confirm-place", "forget-mark", "mount", "nothing harmful", "undetectable rollback",
-		"restore", "take the backup", "roll back the archive", "lost send in a gap", "bootstrap", "bootstrap is refused"} {
+		"restore", "take the backup", "roll back the archive", "lost send in a gap", "bootstrap", "bootstrap is refused",
+		"clone", "keep this copy", "repeat after --allow", "recover beside the node"} {
 		if seeds >= 300 && seen.count[situation] == 0 {
 			t.Errorf("the situation %q never occurred, want every situation at least once", situation)
 		}
@@ -70,6 +77,7 @@ type simOperator struct {
 	*simWorld
 	lostAnchors  []*disk // of the nodes that were lost
 	isStreamLost bool
+	cannotStop   bool // the nodes run in pods, so recover runs beside them
 	hadGap       bool
 	isWithheld   bool // the ledger was restored, and the operator has not run --take-backup
 	// isArchiveLost is set once one node has given up the archive, until the others have too.
@@ -78,6 +86,10 @@ type simOperator struct {
 	known map[string]bool
 	// confirmer is the node on which a gap was confirmed, while its operation is not allowed yet.
 	confirmer *deployedNode
+	// since is the earliest time from which confirm-place has told the operator to check the service.
+	since events.Instant
+	// cloned is a request that a clone has sent and backed up. The operator overlooks it.
+	cloned string
 }
 
 func (o *simOperator) anyNode() *deployedNode { return o.nodes[o.rng.IntN(len(o.nodes))] }
@@ -137,6 +149,63 @@ func (o *simOperator) takeBackup() {
 	_, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.dir, TakeBackup: true}, foldAndCheck(o, o.readLog(n)))
 	must(o, err)
 	o.isWithheld = false
+}
+
+// shareBackupWithClone starts a staging system with the settings of production, and follows its
+// advice to take the backup. Both sides send after they have parted.
+func (o *simOperator) shareBackupWithClone() {
+	production := o.nodes
+	if _, err := os.Stat(filepath.Join(production[0].dir, "keys", "heads.key")); err != nil {
+		return // the node with the keys was lost
+	}
+	sendOnProduction := func() {
+		o.start(production[0])
+		o.sendNew()
+		o.stopAll()
+	}
+	o.note("clone")
+	sendOnProduction()
+	clone := o.restoreNode(production[0])
+	for range o.rng.IntN(3) {
+		sendOnProduction()
+	}
+	o.nodes = []*deployedNode{clone}
+	_, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: clone.dir, Allow: []events.OperationName{"charge"}}, foldAndCheck(o, o.readLog(clone)))
+	must(o, err)
+	o.start(clone)
+	o.stop(clone)
+	o.takeBackup()
+	o.start(clone)
+	o.sendNew()
+	o.stop(clone)
+	o.nodes, o.cloned = production, o.requests[len(o.requests)-1]
+	o.protectEverything()
+	o.start(production[0])
+	reason := production[0].node.Ready().Reason
+	if !o.cannotStop {
+		o.stopAll()
+	}
+	o.follow(production[0], reason)
+	o.repair(true)
+	o.work()
+}
+
+// allow allows the operation after a gap. The operator has checked the service only from the printed
+// time on, so the producers still repeat the requests that were sent before it.
+func (o *simOperator) allow() {
+	o.confirm(o.confirmer, "charge")
+	o.start(o.confirmer)
+	for _, r := range o.requests {
+		isOverlooked := r == o.cloned || o.firstSent(r).Before(o.since.Time())
+		if !o.known[r] || !isOverlooked {
+			continue
+		}
+		o.note("repeat after --allow", r)
+		if _ = o.submit(r); o.sent(r) > 1 {
+			o.failf("%s was sent twice, want it refused or recognized; the operator checked the service from %s", r, o.since.Time())
+		}
+	}
+	o.confirmer, o.requests, o.protected, o.known, o.since = nil, nil, nil, nil, 0
 }
 
 // disks returns the disks that can be rolled back on their own.
@@ -272,6 +341,11 @@ func (o *simOperator) repair(isHarmful bool) {
 		if n != nil && !isHarmful {
 			o.failf("%s distrusts a ledger to which nothing harmful happened", n.data.name)
 		}
+		if o.cannotStop && o.isAwaitingRecovery(n) {
+			o.follow(n, reason)
+			o.stopAll() // the next attempt starts the nodes again, as serve would
+			continue
+		}
 		o.stopAll()
 		switch {
 		case len(o.unmounted) > 0:
@@ -279,10 +353,7 @@ func (o *simOperator) repair(isHarmful bool) {
 		case n != nil:
 			o.follow(n, reason)
 		case o.confirmer != nil:
-			// The operator has checked the service, so the producers stop repeating their requests.
-			o.confirm(o.confirmer, "charge")
-			o.start(o.confirmer)
-			o.confirmer, o.requests, o.protected, o.known = nil, nil, nil, nil
+			o.allow()
 		default:
 			o.forgetLostMarks()
 			o.protected, o.isStreamLost, o.stream.sends = nil, false, map[string]bool{}
@@ -293,6 +364,28 @@ func (o *simOperator) repair(isHarmful bool) {
 		}
 	}
 	o.failf("the messages did not lead back to a working ledger")
+}
+
+func (o *simOperator) isAwaitingRecovery(n *deployedNode) bool {
+	return n != nil && len(o.unmounted) == 0 && o.trustedNode() == nil && strings.HasPrefix(n.node.Ready().Remedy, "effectd recover")
+}
+
+// beside runs a command that needs a node's directory. Like serve, it stops the node when that asks to
+// be restarted.
+func (o *simOperator) beside(n *deployedNode, command func()) {
+	if n.node == nil {
+		command()
+		return
+	}
+	o.note("recover beside the node", n.data.name)
+	finished := make(chan struct{})
+	go func() { defer close(finished); command() }()
+	select {
+	case <-n.node.Done():
+		o.stop(n)
+	case <-finished:
+	}
+	<-finished
 }
 
 // bootstrapEmptyNode runs --bootstrap=create on an empty disk with the settings of a running node, and
@@ -367,6 +460,8 @@ func (o *simOperator) follow(n *deployedNode, message string) {
 	switch {
 	case slices.Contains(words, "confirm-place"):
 		o.confirm(n)
+	case slices.Contains(words, "--fork"):
+		o.keep(n)
 	case slices.Contains(words, "forget-mark"):
 		o.note("forget-mark", n.data.name)
 		_, err := embedded.ForgetMark(n.dir, words[2])
@@ -406,16 +501,19 @@ func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recov
 	if i < 0 && o.server == nil {
 		stored = o.readLog(n)
 	}
-	if opts.Entries == nil && opts.AcceptLoss {
-		r, err = embedded.AdoptWithLoss(o.Context(), n.opts)
-	} else {
-		r, err = embedded.Recover(o.Context(), opts)
-	}
+	o.beside(n, func() {
+		if opts.Entries == nil && opts.AcceptLoss {
+			r, err = embedded.AdoptWithLoss(o.Context(), n.opts)
+		} else {
+			r, err = embedded.Recover(o.Context(), opts)
+		}
+	})
 	o.note(map[bool]string{false: "recover", true: "accept the loss"}[opts.AcceptLoss], n.data.name, " ", opts.From, fmt.Sprintf(": %v, %v", r.Unconfirmed, err))
 	switch {
 	case errors.Is(err, embedded.ErrIncomplete) && !opts.AcceptLoss:
 		return o.runRecover(n, append(slices.Clone(flags), "--accept-loss"))
 	case err != nil && strings.Contains(err.Error(), "restore to servers whose stores are empty"):
+		o.stopAll()
 		o.whileServerIsDown(func() { o.stream.lose(o) })
 		return o.runRecover(n, flags)
 	case errors.Is(err, embedded.ErrAlreadyRestored):
@@ -440,6 +538,19 @@ func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recov
 		o.protected = map[string]bool{}
 	}
 	return r
+}
+
+// keep ends a fork in favor of a node's log.
+func (o *simOperator) keep(n *deployedNode) {
+	o.note("keep this copy", n.data.name)
+	var err error
+	o.beside(n, func() { _, err = embedded.KeepFork(o.Context(), n.opts) })
+	if err != nil {
+		o.failf("recover --fork keep fails, want it to succeed as printed: %v", err)
+	}
+	if o.protectEverything(); o.known == nil {
+		o.known = o.evidence(n)
+	}
 }
 
 func (o *simOperator) protectEverything() {
@@ -472,15 +583,13 @@ func (o *simOperator) checkGapStart(log []events.Stored, since events.Instant) {
 	for g := foldAndCheck(o, log).Head().Gap; g != nil && len(g.Allowed) == 0; g = g.Before {
 		since = min(since, g.From)
 	}
+	o.since = since
 	for _, r := range o.requests {
 		if !o.known[r] || hasRequest(log, r) {
 			continue
 		}
 		o.note("lost send in a gap", r)
-		o.mu.Lock()
-		sent := o.sentAt[r]
-		o.mu.Unlock()
-		if sent.Before(since.Time()) {
+		if sent := o.firstSent(r); sent.Before(since.Time()) {
 			o.failf("the gap begins at %s, want it to begin before the lost send of %s at %s", since.Time(), r, sent)
 		}
 	}

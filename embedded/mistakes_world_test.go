@@ -222,9 +222,13 @@ func (w *simWorld) restoreNode(original *deployedNode) *deployedNode {
 	return &deployedNode{fixture: r, data: data, anchor: data, backup: original.backup}
 }
 
-// readLog returns the log of a stopped node.
+// readLog returns a node's log.
 func (w *simWorld) readLog(n *deployedNode) []events.Stored {
-	log, release, err := embedded.OpenLog(w.Context(), n.opts)
+	open := embedded.OpenLog
+	if n.node != nil {
+		open = embedded.OpenLogAsOwner
+	}
+	log, release, err := open(w.Context(), n.opts)
 	must(w, err)
 	defer release()
 	last, err := log.Last(w.Context())
@@ -330,6 +334,12 @@ func (w *simWorld) sent(request string) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.sends[request]
+}
+
+func (w *simWorld) firstSent(request string) time.Time {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.sentAt[request]
 }
 
 func (w *simWorld) trustedNode() *deployedNode {

@@ -212,7 +212,7 @@ func (n *Node) serve(ctx context.Context) error {
 		if err := n.serveKeys(); err != nil {
 			return err
 		}
-		n.spawn(ctx, n.member.Heartbeats)
+		n.spawn(ctx, n.member.Heartbeats, n.watchSharedBackup)
 		router = n.member.Router(func(verb wire.Verb) bool { return n.handlers.reads[verb] != nil })
 	}
 	if err := n.requests.serve(ctx, n.connections.Replies, n.handlers, router); err != nil {

@@ -44,6 +44,9 @@ type nodeReport struct {
 	Marks        []marks.Mark       `json:"marks,omitempty"`
 	// TaskRefusals are the refusals that the node has decided as the leader.
 	TaskRefusals []monitor.TaskRefusal `json:"task_refusals,omitempty"`
+	// LogFormat is the newest format that the node can write. Releases before format 5 omit it.
+	LogFormat int                 `json:"log_format,omitzero"`
+	Replaced  marks.ReplacedNodes `json:"replaced,omitempty"`
 	// Seen contains the time at which each node was last seen running.
 	Seen map[string]events.Instant `json:"seen,omitempty"`
 
@@ -158,6 +161,19 @@ func (p *peerHealth) refreshReports(ctx context.Context) []nodeReport {
 	}
 	requests.Wait()
 	return p.knownReports()
+}
+
+// listOlderNodes names the running nodes that cannot write the newest log format.
+func (n *Node) listOlderNodes(ctx context.Context) (names []string) {
+	if n.peers == nil {
+		return nil
+	}
+	for _, r := range n.peers.refreshReports(ctx) {
+		if r.LogFormat < events.NewestLogFormat {
+			names = append(names, r.Node+" ("+r.Program+")")
+		}
+	}
+	return names
 }
 
 func compareReports(a, b nodeReport) int {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/archive"
@@ -44,7 +45,7 @@ func restoredProblems(d *site.Directory) []monitor.Problem {
 	case d.Config.Backup != "":
 		return nil
 	case d.Config.IsRestored():
-		reason = "it does not write to the original's; once the original can no longer run, run effectd ledger confirm-place --take-backup"
+		reason = "it does not write to the original's; once the original can no longer run, run effectd ledger confirm-place --take-backup; " + home.TakeBackupWarning
 	case site.PathExists(site.NeedsBackupFile(d.Home)):
 		reason = fmt.Sprintf("its settings name none; set \"backup\" in %s and restart the node, or delete %s to run without one", d.Home.ConfigFile(), site.NeedsBackupFile(d.Home))
 	default:

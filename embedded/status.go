@@ -145,6 +145,7 @@ func (n *Node) buildReport() nodeReport {
 func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
 		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready() && !n.member.IsLeaving(), ClockStepped: !v.ClockTrusted, Marks: n.marks.knownOwnMarks()}
+	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.remembered.Load().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
 	local := v.LocalFindings()
 	r.Findings = monitor.List(local, r.Node)
@@ -173,15 +174,17 @@ func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 }
 
 // nodeStatuses returns the status of every node that reports its health, or that is recorded in the
-// log and has not been gone for a week.
+// log and has neither been replaced nor been gone for a week.
 func (n *Node) nodeStatuses() (all []wire.NodeStatus) {
 	reports := append(n.peers.knownReports(), n.buildReport())
 	slices.SortFunc(reports, compareReports)
 	for _, r := range reports {
 		all = append(all, wire.NodeStatus{Node: r.Node, Reporting: true, Program: r.Program, Leader: r.Leader, Ready: r.Ready})
 	}
-	for name, life := range n.store.projection.State().Head().Nodes {
-		if !slices.ContainsFunc(reports, func(r nodeReport) bool { return r.Node == name }) && !n.peers.sightings.isGone(name, life, n.ledger.Instant()) {
+	head := n.store.projection.State().Head()
+	for name, life := range head.Nodes {
+		isOrReplaces := func(r nodeReport) bool { return r.Node == name || r.Replaced.Has(name, head) }
+		if !slices.ContainsFunc(reports, isOrReplaces) && !n.peers.sightings.isGone(name, life, n.ledger.Instant()) {
 			all = append(all, wire.NodeStatus{Node: name})
 		}
 	}

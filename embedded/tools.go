@@ -374,3 +374,24 @@ func Inspect(ctx context.Context, opts Options, log eventlog.Log, damage error) 
 
 // RestartWaiting makes a running node that is not writing stop with [ErrConfirmed].
 func RestartWaiting(ctx context.Context, data string) error { return offline.RestartWaiting(ctx, data) }
+
+// ErrForked is returned when [Recover] would replace an intact log by another history.
+var ErrForked = offline.ErrForked
+
+// KeepFork continues with this directory's log after another copy of the ledger has taken its backup.
+// It records that copy's sends as already sent, and a gap, which needs [ConfirmPlace].
+func KeepFork(ctx context.Context, opts Options) (Recovered, error) {
+	return offline.KeepFork(ctx, opts)
+}
+
+// RetireFork gives up this directory after another copy of the ledger has taken its backup. Its node
+// never starts again.
+func RetireFork(ctx context.Context, opts Options) (RetiredFork, error) {
+	return offline.RetireFork(ctx, opts)
+}
+
+// RetiredFork is the result of [RetireFork].
+type RetiredFork = offline.RetiredFork
+
+// A SentKeyList has the keys of a retired copy's sends, which the other copy must record.
+type SentKeyList = offline.SentKeyList

@@ -30,7 +30,7 @@ type ledgerConfirmPlaceCmd struct {
 	AlreadySent []string `placeholder:"FILE" sep:"none" help:"With --allow, refuse the requests that the service has already carried out. The file has the service's idempotency keys or the business keys, one on each line, and must reach back before the gap."`
 	NotSent     []string `placeholder:"OPERATION=KEY" sep:"none" help:"Remove a key that was recorded as already sent by mistake. You can repeat this flag."`
 
-	TakeBackup bool `help:"After \"effectd recover --from\", let this ledger write to the original's backup and archive. The original must never run again."`
+	TakeBackup bool `help:"After \"effectd recover --from\", let this ledger write to the original's backup and archive. That stops the original. A separate ledger needs its own backup."`
 }
 
 // confirmPlaceResult is the command's JSON output.
@@ -206,6 +206,7 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	}
 	if r.BackupWithheld {
 		p.line("This ledger does not write to the original's backup or archive. Once the original can no longer run, repeat this command with --take-backup.")
+		p.line(takeBackupWarning)
 	}
 	if r.Confirmed {
 		p.line("Confirmed: the ledger will run from this location. Do not run any other copy of this ledger.")

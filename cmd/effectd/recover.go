@@ -31,6 +31,7 @@ type recoverCmd struct {
 	Export       string `placeholder:"FILE" type:"location" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\", or from the directory or s3:// URL of a continuous backup."`
 	From         string `placeholder:"URL" type:"location" xor:"from" help:"Restore a whole ledger into an empty data directory, from the directory or s3:// URL of a continuous backup. Requires --accept-loss, and the root key in EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE."`
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
+	Fork         string `enum:",keep,retire" default:"" placeholder:"keep|retire" help:"After another copy of the ledger has taken the backup, keep this copy and record the other's sends as already sent, or retire this copy."`
 	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
 	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
 	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If you do not specify a source, the command uses the log that is already on this server. Separate several URLs with commas. Requires --nkey or --creds."`
@@ -47,6 +48,12 @@ func (c *recoverCmd) Run(e *env) error {
 	bars := newProgress(e.err)
 	defer bars.close()
 	c.recognizeCopy()
+	if hasSource := c.From != "" || c.hasRecoverySource(); hasSource && c.Fork != "" {
+		return clierr.Usage("--fork cannot be used with a source", "effectd recover --help")
+	}
+	if c.Fork == "retire" {
+		return c.retire(e, bars)
+	}
 	if c.From != "" {
 		return c.restore(e, bars)
 	}
@@ -80,6 +87,9 @@ func (c *recoverCmd) nextStep(err error) string {
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):
 		return "fix the cause, then run the same command again to resume"
+	case errors.Is(err, embedded.ErrForked):
+		return unchanged + "if another copy of the ledger has taken the backup, pass --fork keep or --fork retire instead of a source; " +
+			`see "Another copy has taken the backup" in docs/operations/recovery.md`
 	case errors.Is(err, embedded.ErrAlreadyRestored):
 		return unchanged + "start the node by running effectd serve with the same --nats and --nkey flags"
 	case errors.Is(err, embedded.ErrLeaderRunning):
@@ -117,7 +127,7 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 		return r, clierr.Usage("--mirror must be used together with --mirror-nkey or --mirror-creds, and "+
 			"--nats must be used together with --nkey or --creds", "effectd recover --help")
 	}
-	if !c.hasRecoverySource() && c.NATS == "" && !c.AcceptLoss {
+	if !c.hasRecoverySource() && c.NATS == "" && !c.AcceptLoss && c.Fork == "" {
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
@@ -127,6 +137,9 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	}
 	if opts.Backup, err = e.backupFromEnvironment(); err != nil {
 		return r, err
+	}
+	if c.Fork == "keep" {
+		return embedded.KeepFork(e.ctx, opts)
 	}
 	if c.NATS != "" && !c.hasRecoverySource() && c.AcceptLoss {
 		return embedded.AdoptWithLoss(e.ctx, opts)
@@ -190,7 +203,16 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	p.field("last good", r.LastGood.String())
 	p.field("new store", string(r.Store))
 	p.field("damaged store", r.Damaged)
-	if r.Own > 0 {
+	if r.AlreadySent > 0 {
+		p.line("Recorded " + formatCount(r.AlreadySent, "send", "sends") + " of the other copy as already sent. Its history stays in the backup as an older generation.")
+	}
+	if by.Fork != "" {
+		p.line("The other copy must not run again. It may have sent more after its last backup.")
+	}
+	if r.MissingKey != "" {
+		p.line(describeMissingKey(r.MissingKey))
+	}
+	if r.Own > 0 && by.Fork == "" {
 		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because no other source had the end of the log.", formatCount(int64(r.Own), "entry", "entries")))
 	}
 	if len(r.Fresh) > 0 {
@@ -238,5 +260,13 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 		p.line("Then start the node, which makes the comparison: " + next)
 		return
 	}
+	if r.MissingKey != "" {
+		return
+	}
 	p.line("The ledger is complete. Start the node: " + next)
+}
+
+func describeMissingKey(file string) string {
+	return "The payload key is missing, so protected payloads and kept responses are unavailable. Restore " + file +
+		", or set EFFECTD_ROOT_KEY if the backup has a keyring. Then run effectd recover with --export and the backup."
 }

@@ -72,7 +72,7 @@ func (c *recoverCmd) restore(e *env, bars *progress) error {
 	return nil
 }
 
-const takeBackupWarning = "With --take-backup, this ledger takes over the original's backup and archive, so the original must never run again. Leave that flag out in a drill."
+const takeBackupWarning = "Warning: " + home.TakeBackupWarning + ". Leave that flag out in a drill."
 
 func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	p.field("ledger", r.LedgerID)
@@ -88,6 +88,9 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	step := func(text string) { number++; p.line(strconv.Itoa(number) + ". " + text) }
 	if len(r.Secrets) > 0 {
 		step("Put these secrets in " + filepath.Join(cmp.Or(c.Config, r.Data), "secrets") + " or in the node's environment: " + strings.Join(r.Secrets, ", "))
+	}
+	if r.MissingKey != "" {
+		step(describeMissingKey(r.MissingKey))
 	}
 	if len(r.Files) > 0 {
 		step("Restore these files, or remove them from effectd.yaml: " + strings.Join(r.Files, ", "))

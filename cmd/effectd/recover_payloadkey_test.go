@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events/tiertest"
@@ -63,4 +64,27 @@ func TestRecoveryAcceptsOutdatedPayloadKeyInKeyring(t *testing.T) {
 	root.run(t, restore...).want(t, 0)
 	root.serve(t, l.dir)
 	effectd(t, submit...).want(t, 0).wantStdout(t, "succeeded", "repeat")
+}
+
+func TestRecoveryFetchesOrReportsLostPayloadKey(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	first := submitHushed(t, l.dir, "note")
+	awaitSettledInBackup(t, l.backup, 1)
+	awaitTextInFile(t, filepath.Join(l.backup, "payloads.jsonl"), "\n")
+	stopNode(t, l.node)
+	export := filepath.Join(t.TempDir(), "log.jsonl")
+	effectd(t, "export", "--data", l.dir, "--out", export).want(t, 0)
+	os.RemoveAll(filepath.Join(l.dir, "nats"))
+	os.Remove(filepath.Join(l.dir, "keys", "payload.xk"))
+	r := effectd(t, "recover", "--data", l.dir, "--export", export).want(t, 0).wantStdout(t, "The payload key is missing", "payload.xk")
+	if strings.Contains(r.out, "is complete") {
+		t.Errorf("output = %q, want no claim that the ledger is complete", r.out)
+	}
+	withRootKey(testRootKey).run(t, "recover", "--data", l.dir, "--export", l.backup).want(t, 0).wantStdout(t, "The ledger is complete")
+	serve(t, l.dir)
+	if again := submitHushed(t, l.dir, "note"); again.EffectID != first.EffectID {
+		t.Errorf("a repeat returned effect %s, want %s", again.EffectID, first.EffectID)
+	}
 }

@@ -260,6 +260,14 @@ func replaceNodes(t *testing.T, before string) {
 		c.phase.Add(1)
 		c.awaitProgress(step.when)
 	}
+	if strings.HasSuffix(before, release4.version) {
+		c.phase.Add(1)
+		run(1, before)
+		do("ledger", "upgrade").want(t, 1).wantStderr(t, "node-1", "older version")
+		run(1, effectdBinaryPath(t))
+		c.awaitProgress("after the refused upgrade")
+		c.phase.Add(1)
+	}
 	operator, err := client.Dial(url, filepath.Join(dirs[0], "keys", "operator.nk"), "main", "operator")
 	if err != nil {
 		t.Fatal(err)

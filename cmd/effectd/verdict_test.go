@@ -60,6 +60,7 @@ var ledgerStates = map[string]ledgerState{
 		stopNode(l.T, l.serveBefore())
 		l.remove(archive)
 	}},
+	"backup taken":  {causes: causes(wire.CauseFork, wire.CauseGap), verifyCode: 4, harm: func(l *harmedLedger) { l.fork(func(string) {}) }},
 	"spool removed": {causes: causes(wire.CauseRestartNeeded), harmRunning: func(l *harmedLedger) { l.remove(l.dir, "spool") }},
 	"newer format":  {causes: causes(wire.CauseNewer), verifyCode: 4, hasNoRemedy: true, harm: func(l *harmedLedger) { appendNewerEntry(l.T, l.dir) }},
 	"server lost":   {causes: causes(wire.CauseDamaged), verifyCode: 4, isExternal: true, harm: (*harmedLedger).replaceServer},
@@ -74,7 +75,7 @@ var ledgerStates = map[string]ledgerState{
 }
 
 func TestEveryCauseHasAState(t *testing.T) {
-	covered := []wire.Cause{wire.CauseFork}
+	var covered []wire.Cause
 	for _, s := range ledgerStates {
 		covered = append(covered, s.causes...)
 	}

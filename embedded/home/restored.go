@@ -31,7 +31,14 @@ type Restoration struct {
 	// Finished is set once the log has been restored, and Confirmed once the ledger may write to it.
 	Finished  bool `json:"finished,omitzero"`
 	Confirmed bool `json:"confirmed,omitzero"`
+	// Shared is set once the ledger's other nodes have been told of the restore. The file then outlasts
+	// the handover, with Taken set, so that this node tells them of that too.
+	Shared bool `json:"shared,omitzero"`
+	Taken  bool `json:"taken,omitzero"`
 }
+
+// TakeBackupWarning accompanies every mention of --take-backup.
+const TakeBackupWarning = "--take-backup stops the original, which must never run again; a separate ledger, such as staging, needs its own backup"
 
 // A RestoredEntry identifies an entry that only a restored ledger has. A backup or an archive that
 // contains the entry was written by that ledger, and not by its original.
@@ -42,8 +49,21 @@ type RestoredEntry struct {
 
 func (h *Home) restorationFile() string { return filepath.Join(h.dir, "restored.json") }
 
-// Restoration reads restored.json. It returns nil if the file does not exist.
+// Restoration reads restored.json. It returns nil if the file does not exist, or if the backup has
+// been taken.
 func (h *Home) Restoration() (*Restoration, error) {
+	r, err := h.LastRestoration()
+	if r == nil || r.Taken {
+		return nil, err
+	}
+	return r, nil
+}
+
+// SetRestoration replaces restored.json.
+func (h *Home) SetRestoration(r Restoration) error { return h.writeRestoration(&r) }
+
+// LastRestoration is like [Home.Restoration], but also returns a restoration that has Taken set.
+func (h *Home) LastRestoration() (*Restoration, error) {
 	text, err := os.ReadFile(h.restorationFile())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -80,7 +100,13 @@ func (h *Home) writeRestoration(r *Restoration) error {
 }
 
 // TakeBackup lets the ledger write to the backup and the archive that its settings name.
-func (h *Home) TakeBackup() error { return removeFile(h.restorationFile()) }
+func (h *Home) TakeBackup() error {
+	if r, _ := h.LastRestoration(); r != nil && r.Shared { // a damaged file is removed
+		r.Taken = true
+		return h.writeRestoration(r)
+	}
+	return removeFile(h.restorationFile())
+}
 
 // withhold removes the original's backup from the settings of a restored ledger, and marks its
 // archive as read-only.

@@ -31,6 +31,16 @@ type Memory struct {
 	ArchiveForgotten uint64 `json:"archive_forgotten,omitzero"`
 	// Unlogged lists the marks that have been given up, until the log records them.
 	Unlogged []events.MarkForgotten `json:"unlogged,omitempty"`
+	// Replaced lists the nodes whose place this node took when it began with an empty disk.
+	Replaced ReplacedNodes `json:"replaced,omitempty"`
+}
+
+// ReplacedNodes maps the names of nodes that have lost their data directories to their last incarnations.
+type ReplacedNodes map[string]events.Incarnation
+
+// Has reports whether a node was replaced, and the log does not show that it has started since.
+func (r ReplacedNodes) Has(node string, head aggregate.Head) bool {
+	return r[node] != "" && r[node] == head.Nodes[node].Incarnation
 }
 
 // RequiresBackup reports whether a node must be able to read its configured backup at the start.

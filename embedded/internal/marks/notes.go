@@ -21,6 +21,18 @@ type Notes struct {
 	// Backup is the backup that a leader has written most recently. A node that begins with an empty
 	// disk can inherit it.
 	Backup string `json:"backup,omitzero"`
+	// Original is set if the ledger was restored from a backup that its original may still write.
+	Original *Original `json:"original,omitzero"`
+}
+
+// Original tells every node of a restored ledger which backup to leave alone.
+type Original struct {
+	Backups []string `json:"backups"`
+	// Seq and SHA256 identify the entry that recorded the restore. They are empty until it exists.
+	Seq    uint64        `json:"seq"`
+	SHA256 events.Digest `json:"sha256,omitzero"`
+	// Taken is set once the owner has handed the backup over.
+	Taken bool `json:"taken,omitzero"`
 }
 
 // A Restore is a recovery that has begun, and is not yet recorded in the log.
@@ -77,7 +89,7 @@ func EditNotes(ctx context.Context, js jetstream.JetStream, edit func(*Notes)) e
 	}
 	edit(&n)
 	text := string(events.CanonicalOf(n))
-	if len(n.Disputed) == 0 && n.Restore == nil && n.Backup == "" {
+	if len(n.Disputed) == 0 && n.Restore == nil && n.Backup == "" && n.Original == nil {
 		text = ""
 	}
 	if text == cfg.Metadata[notesKey] {

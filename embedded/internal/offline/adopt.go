@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector/anchor"
@@ -93,12 +94,19 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err := f.checkServerLog(ctx, js, isLive); err != nil {
 		return r, fmt.Errorf("recover from the %s: %w", f.from, err)
 	}
+	if err := f.readOtherSide(ctx); err != nil {
+		return r, err
+	}
 	f.backupDir = o.Beside
+	f.fetchPayloadKey(ctx)
 	end, awaited, err := f.restoreOnServer(ctx, js, replicas, isLive)
 	if err != nil {
 		return r, err
 	}
 	if err := f.requireLossConfirmation(end); err != nil {
+		return r, err
+	}
+	if err := trust.PublishRestoration(ctx, n.dir.Home, js); err != nil {
 		return r, err
 	}
 	if err := n.finishRecovery(ctx, end); err != nil {
@@ -156,6 +164,9 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 		}
 	}
 	restore, err := rec.noteRestore(ctx, js, rec.log, rec.contribute)
+	if err == nil { // a node can join as soon as the recovery is recorded
+		err = trust.PublishRestoration(ctx, rec.node.dir.Home, js)
+	}
 	if err == nil {
 		err = rec.deleteStaleStreams(ctx, js)
 	}

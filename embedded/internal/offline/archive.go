@@ -100,7 +100,7 @@ func CheckArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 			"all nodes, and run effectd archive enable")
 	case c.IsWithheld():
 		return wire.NewError(wire.Unsupported, "this restored ledger does not write to the original's archive; once the original can no "+
-			"longer run, run effectd ledger confirm-place --take-backup")
+			"longer run, run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning)
 	case format < 3:
 		return aggregate.ArchiveUnsupported()
 	case !stream.Purgeable:

@@ -8,10 +8,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/keyring"
@@ -71,6 +73,7 @@ type bootstrapAttempt struct {
 	backup      string
 	isRestoring bool         // the directory has an unfinished restore
 	server      *serverState // nil if the server is embedded
+	running     []marks.Peer // the nodes that were running before this one read the log
 }
 
 func attemptBootstrap(ctx context.Context, o BootstrapOptions) (err error) {
@@ -149,10 +152,14 @@ func (b *bootstrapAttempt) join(ctx context.Context) error {
 	if _, err := sources.Find(ctx, func(*keyring.Keyring) bool { return true }); errors.Is(err, keyring.ErrWrongKey) {
 		return finalError{fmt.Errorf("cannot decrypt the ledger's keys, so the node did not join: %w; check %s", err, b.RootKeys.Source())}
 	}
+	var err error
+	if b.running, err = (marks.Peers{Conn: b.server.conns.Ledger, Ledger: b.server.ledger}).Ask(ctx); err != nil {
+		return err
+	}
 	o := JoinOptions{Data: b.Data, Archive: b.config.Archive.Dir, Progress: b.Progress}
 	setup := home.SetupOptions{Config: b.Config, Unattended: true}
-	r, err := joinLog(ctx, b.server.conns, o, setup, func(h *home.Home) error {
-		return errors.Join(b.inheritBackup(ctx, h), b.copyAnchor(h, false))
+	r, err := joinLog(ctx, b.server.conns, o, setup, func(h *home.Home, head aggregate.Head) error {
+		return errors.Join(b.inheritBackup(ctx, h), b.noteReplacedNodes(h, head), b.copyAnchor(h, false))
 	})
 	if err == nil {
 		b.Logger.Info("joined the ledger on the NATS server", "ledger", r.LedgerID)
@@ -168,13 +175,31 @@ func (b *bootstrapAttempt) inheritBackup(ctx context.Context, h *home.Home) erro
 	if err != nil || notes.Backup == "" {
 		return err
 	}
-	if !objectstore.IsURL(notes.Backup) {
-		running, err := marks.Peers{Conn: b.server.conns.Ledger, Ledger: b.server.ledger}.Ask(ctx)
-		if _, hasTrustedPeer := trust.MarksOfPeers(running); err != nil || hasTrustedPeer {
-			return err
-		}
+	if _, hasTrustedPeer := trust.MarksOfPeers(b.running); hasTrustedPeer && !objectstore.IsURL(notes.Backup) {
+		return nil
 	}
 	return marks.Memory{Backup: notes.Backup}.Save(h.Dir())
+}
+
+// noteReplacedNodes records the stopped nodes that had this node's name with another data directory,
+// as a pod does before it loses its volume.
+func (b *bootstrapAttempt) noteReplacedNodes(h *home.Home, head aggregate.Head) error {
+	memory, err := marks.LoadMemory(h.Dir())
+	if err != nil {
+		return err
+	}
+	memory.Replaced = marks.ReplacedNodes{}
+	for name, life := range head.Nodes {
+		isRunning := slices.ContainsFunc(b.running, func(p marks.Peer) bool { return p.Node == name })
+		if name == b.config.Node+"-"+nodeID(name) && !isRunning {
+			memory.Replaced[name] = life.Incarnation
+		}
+	}
+	// Without a node that trusts the log, the stopped nodes' anchors may be the only sign of a rollback.
+	if _, hasTrustedPeer := trust.MarksOfPeers(b.running); !hasTrustedPeer || len(memory.Replaced) == 0 {
+		return nil
+	}
+	return memory.Save(h.Dir())
 }
 
 // restore restores the ledger whose backup has the given end.
@@ -204,7 +229,7 @@ func (b *bootstrapAttempt) restore(ctx context.Context, end backupstore.End) err
 	site.PrivateOf(&opts).IsUnattended, site.PrivateOf(&opts).KeepsConfig = true, b.home.HasOwnConfigDir() && site.PathExists(b.home.PolicyFile())
 	r, err := Restore(ctx, opts, b.backup)
 	if err == nil {
-		b.Logger.Warn("restored the ledger from its backup; review it, and run effectd ledger confirm-place --take-backup on this node",
+		b.Logger.Warn("restored the ledger from its backup; if it replaces the original, review it, and run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning,
 			"ledger", r.LedgerID, "backup", b.backup, "last_good", r.LastGood)
 		return nil
 	}

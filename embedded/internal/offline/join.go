@@ -65,11 +65,11 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 		return r, fmt.Errorf("join: %w", err)
 	}
 	o.Progress = opts.Progress
-	return joinLog(ctx, conns, o, home.SetupOptions{}, func(*home.Home) error { return nil })
+	return joinLog(ctx, conns, o, home.SetupOptions{}, func(*home.Home, aggregate.Head) error { return nil })
 }
 
 // joinLog verifies the log and sets up the directory. It calls `finish` once the anchor exists.
-func joinLog(ctx context.Context, conns *site.Connections, o JoinOptions, begin home.SetupOptions, finish func(*home.Home) error) (r JoinResult, err error) {
+func joinLog(ctx context.Context, conns *site.Connections, o JoinOptions, begin home.SetupOptions, finish func(*home.Home, aggregate.Head) error) (r JoinResult, err error) {
 	js, err := conns.JetStream()
 	if err != nil {
 		return r, err
@@ -106,7 +106,7 @@ func joinLog(ctx context.Context, conns *site.Connections, o JoinOptions, begin 
 		if err := anchor.Create(vfs.Default, h.AnchorDir(), mark); err != nil {
 			return err
 		}
-		return finish(h)
+		return finish(h, head)
 	})
 	if err != nil {
 		return r, err

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/fork"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
@@ -70,6 +71,10 @@ type Recovered struct {
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
 	// Verdict is why the node will not write yet, if there is a reason.
 	trust.Verdict
+	// AlreadySent is the number of another copy's sends that were recorded as already sent.
+	AlreadySent int `json:"already_sent,omitzero"`
+	// MissingKey is the file of the payload key, if the ledger needs that key and no keyring supplied it.
+	MissingKey string `json:"missing_key,omitzero"`
 }
 
 // Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
@@ -108,6 +113,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	rec.backupDir = o.Beside
+	rec.fetchPayloadKey(ctx)
 	end, err := rec.run(ctx, o.Entries)
 	if err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
@@ -185,6 +191,9 @@ type recovery struct {
 	// migrated is the status of the source stream when an undamaged log is being migrated. It is
 	// nil when a damaged log is being recovered.
 	migrated *eventlog.Status
+	// These fields describe the sends in a forked backup that the recovery gives up.
+	otherSends int
+	otherKeys  fork.KeysByOperation
 }
 
 // run copies the entries from source into the new store, and then appends an entry that records the
@@ -222,6 +231,9 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 		return m, err
 	}
 	if err := rec.validate(ctx); err != nil {
+		return m, err
+	}
+	if err := rec.readOtherSide(ctx); err != nil {
 		return m, err
 	}
 	if err := rec.concludeAlone(); err != nil {
@@ -299,6 +311,8 @@ func (rec *recovery) extend(ctx context.Context) error {
 	defer func() { rec.isStoreBehind = storeEnd < rec.servedSeq }()
 	if damage != nil {
 		rec.node.dir.Options.Logger.Warn("cannot salvage any entries from the damaged store", "error", damage)
+	} else if err := rec.checkNotReplacing(ctx, log, storeEnd); err != nil {
+		return err
 	} else if err := rec.salvage(ctx, log); err != nil {
 		return err
 	}
@@ -417,21 +431,30 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 // listCommands returns the commands that record the recovery to a store.
 //
 // Format 1 cannot record a gap, without which other nodes would not wait, and the marks that were
-// given up would still conflict. The log is therefore upgraded now instead of at the confirmation.
+// given up would still conflict. The log is therefore upgraded now instead of at the confirmation,
+// and so is a log whose format cannot record the keys of a fork.
 func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation) (all []aggregate.Command) {
 	state, d := rec.audit.State(), rec.node.dir
 	head, recovered := state.Head(), aggregate.RecoverLedger{From: rec.from, Fingerprint: store, HistoryMissing: rec.historyMissing, Since: rec.gapStart}
-	if head.Fingerprint != store || rec.historyMissing && state.Format() >= 2 {
+	keys := rec.listAlreadySent()
+	cannotRecordGap, cannotRecordKeys := rec.historyMissing && state.Format() < 2, len(keys) > 0 && state.Format() < 5
+	isNewStore := head.Fingerprint != store
+	if isNewStore {
 		all = append(all, recovered)
 	}
-	if rec.historyMissing && state.Format() < 2 {
+	if cannotRecordGap || cannotRecordKeys {
 		all = append(all, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: writer, Node: d.Name(), Program: site.Program, Limits: head.Limits,
-			Fingerprint: store, Upgrade: true}, recovered)
+			Fingerprint: store, Store: head.Store, Upgrade: true})
+	}
+	// In a store that is in use, the keys precede the gap, so that an interruption leaves the fork open.
+	all = append(all, keys...)
+	if hasGap := isNewStore && !cannotRecordGap; rec.historyMissing && !hasGap {
+		all = append(all, recovered)
 	}
 	return all
 }
 
 func (rec *recovery) result(m anchor.Mark) Recovered {
 	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
-		BackupWithheld: rec.node.dir.Config.IsRestored()}
+		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), BackupWithheld: rec.node.dir.Config.IsRestored()}
 }

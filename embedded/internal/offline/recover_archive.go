@@ -27,6 +27,8 @@ func (rec *recovery) readArchiveMark(head aggregate.Head) marks.Mark {
 	case restored.Seq > 0 && !r.Withheld.IsOwn(end.Seq, end.Digest):
 		rec.archiveLimit = min(end.Seq, restored.Seq-1)
 		return marks.Mark{}
+	case rec.from == forkSource: // later entries are the other copy's
+		rec.archiveLimit = min(end.Seq, rec.anchor.Seq)
 	case end.Time < head.Generation():
 		rec.archiveLimit = min(end.Seq, head.Archived.Last)
 	default:

@@ -119,6 +119,9 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 		case s.Seq == min(stored, last):
 			found, err := eventlog.Seen(ctx, log, s.Seq)
 			if err == nil && found.SHA256 != s.SHA256 {
+				if rec.isIntactToAnchor(ctx, log) {
+					return ErrForked
+				}
 				err = trust.NewDistrustError(s.Seq, "the entry differs from the one in the "+rec.from)
 			}
 			if errors.Is(err, eventlog.ErrUntrusted) {
@@ -143,7 +146,7 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 // markPartlyRestored wraps an error that interrupted a restore in [ErrPartlyRestored]. It does not
 // wrap a refusal of the log, which another attempt would only repeat.
 func markPartlyRestored(err error) error {
-	if err == nil || errors.Is(err, eventlog.ErrUntrusted) || errors.Is(err, ErrPartlyRestored) {
+	if err == nil || errors.Is(err, eventlog.ErrUntrusted) || errors.Is(err, ErrForked) || errors.Is(err, ErrPartlyRestored) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrPartlyRestored, err)

@@ -51,6 +51,8 @@ type evidence struct {
 	// opened the ledger before it, because the node that confirms a gap opens the ledger first.
 	gapAt, openedAt events.Instant
 	firstTime       events.Instant // of the log's first entry
+	gaps            []loggedGap
+	projected       aggregate.Head // of this node's projection; empty if that is lost
 }
 
 // addMarks adds marks. A recovery is the check that the disputed ones were waiting for, so it compares
@@ -80,7 +82,7 @@ func (rec *recovery) readOwnMarks(ctx context.Context) error {
 		}
 		_ = p.Close()
 	}
-	rec.memory, rec.ownStore = memory, cmp.Or(rec.ownStore, head.Fingerprint)
+	rec.memory, rec.projected, rec.ownStore = memory, head, cmp.Or(rec.ownStore, head.Fingerprint)
 	s := trust.SourcesOf(d, memory)
 	s.Anchor, s.Known, s.Archive = rec.anchor, []marks.Mark{trust.ProjectionMark(head)}, nil
 	e, err := trust.Gather(ctx, s)
@@ -120,7 +122,7 @@ func (rec *recovery) readServerMarks(ctx context.Context, js jetstream.JetStream
 func (rec *recovery) observe(s *events.Stored) {
 	if s.Seq == 1 {
 		rec.digests, rec.claimed, rec.gapAt = map[uint64]events.Digest{}, map[events.EffectID]bool{}, 0
-		rec.firstTime = s.Time
+		rec.firstTime, rec.gaps = s.Time, nil
 	}
 	rec.hasRestoredEntry = rec.hasRestoredEntry || s.SHA256 == rec.node.dir.Config.RestoredEntry().SHA256
 	if slices.ContainsFunc(rec.marks, func(m marks.Mark) bool { return m.Seq == s.Seq }) {
@@ -132,6 +134,7 @@ func (rec *recovery) observe(s *events.Stored) {
 			rec.openedAt = s.Time
 		case events.LedgerRecovered:
 			if d.HistoryMissing {
+				rec.gaps = append(rec.gaps, loggedGap{recorded: s.Time, since: cmp.Or(d.Since, rec.time), store: d.NewFingerprint})
 				if rec.gapAt, rec.isAnchorRolledBack = s.Time, false; d.Confirmed != nil {
 					rec.gapAt = rec.openedAt
 				}
@@ -174,6 +177,11 @@ func (rec *recovery) contribute(r *marks.Restore) {
 	head, name := rec.audit.State().Head(), rec.node.dir.Name()
 	if r.Anchors == nil {
 		r.Anchors = map[string]uint64{}
+	}
+	for node := range head.Nodes {
+		if _, isCompared := r.Anchors[node]; !isCompared && rec.memory.Replaced.Has(node, head) {
+			r.Anchors[node] = 0 // this node's anchor began where that one ended, or later
+		}
 	}
 	r.Anchors[name] = 0
 	if slices.Contains(rec.compared.Contained, rec.anchor) {

@@ -10,6 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/keyring"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -62,3 +65,34 @@ func restorePayloads(ctx context.Context, store backupstore.Store, js jetstream.
 
 // errCodeSubjectExists is the server's error code for a subject that already has a message.
 const errCodeSubjectExists = 10077
+
+// fetchPayloadKey takes a lost payload key from the keyring of the source or of the node's backup.
+// [recovery.findMissingKey] reports a failure.
+func (rec *recovery) fetchPayloadKey(ctx context.Context) {
+	d := rec.node.dir
+	hasKey := func() bool {
+		_, err := site.LoadPayloadKey(d.Home)
+		return err == nil
+	}
+	install := func(ring *keyring.Keyring) bool {
+		keys := ring.NewestFirst(events.KeyOfPayloads)
+		return len(keys) > 0 && d.Home.ReplaceKey(events.KeyOfPayloads, rec.projected.Keys, site.Now().Wall, func() []byte { return keyring.FormatPayloadKeys(keys) }) == nil
+	}
+	for _, backup := range []string{rec.backupDir, d.Config.Backup} {
+		if !hasKey() {
+			_, _ = site.KeySources{Options: d.Options, Ledger: d.Home.LedgerID(), Backup: backup}.Find(ctx, install)
+		}
+	}
+}
+
+// findMissingKey returns the file of the payload key if the ledger needs it and it cannot be read.
+func (rec *recovery) findMissingKey() string {
+	h, state := rec.node.dir.Home, rec.audit.State()
+	if _, err := site.LoadPayloadKey(h); err == nil {
+		return ""
+	}
+	if state.Protects("") || site.NeedsPayloadKey(state) {
+		return h.PayloadKeyFile()
+	}
+	return ""
+}

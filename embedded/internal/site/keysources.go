@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/keyring"
@@ -153,3 +155,13 @@ func OpenFirstKeys(o Options, sealed string) (ring *keyring.Keyring, byRootKey b
 
 // KeyringTimeout limits how long a start or a reload waits for the keyring.
 const KeyringTimeout = 5 * time.Second
+
+// NeedsPayloadKey reports whether an operation cannot do its work without the payload key.
+func NeedsPayloadKey(s *aggregate.State) bool {
+	for _, o := range s.Operations() {
+		if c := o.Contract; !o.Retired && (c.Payload == operation.PayloadProtected || c.ReturnResponse || c.Wrapped != nil) {
+			return true
+		}
+	}
+	return false
+}

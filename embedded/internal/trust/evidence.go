@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/effectd/effectd/embedded/internal/fork"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -41,6 +42,9 @@ type Evidence struct {
 	HasDiverged    bool // the log has continued with other entries than a mark's history
 	HasReadArchive bool // the ledger's own archive is in use, and could be read
 
+	// Fork is set if the log is intact, and another copy of the ledger has taken the backup.
+	Fork *fork.Fork
+
 	IsStreamMissing bool
 	IsRestoring     bool // a restore of the shared log has begun, and is not yet recorded
 	HasTrustedPeer  bool
@@ -69,6 +73,17 @@ type Unread struct {
 // AllConflicts returns the conflicts, including any that is not recorded.
 func (e *Evidence) AllConflicts() []marks.Conflict {
 	return slices.Concat(e.Conflicts, e.LostDecisions)
+}
+
+// agreesWithAnchor reports whether the log is undamaged, and has the entry in this node's anchor.
+func (e *Evidence) agreesWithAnchor() bool {
+	return e.Fault == nil && slices.Contains(e.Contained, e.Anchor)
+}
+
+// mayHaveForked reports whether the only conflicts are with marks that another copy can write.
+func (e *Evidence) mayHaveForked() bool {
+	isOwn := func(c marks.Conflict) bool { return c.Kind != marks.Backup && c.Kind != marks.Archive }
+	return len(e.Conflicts) > 0 && e.agreesWithAnchor() && !slices.ContainsFunc(e.Conflicts, isOwn)
 }
 
 // isBackupAhead reports whether the backup ends in an entry that the log does not have.

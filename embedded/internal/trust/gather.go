@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/fork"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
@@ -34,6 +35,7 @@ type Sources struct {
 
 	Archive  *ArchiveMarkReader
 	Withheld *OwnershipCheck // saves reading the original's backup again
+	Forks    *fork.Finder    // saves reading both sides of a fork again
 	Known    []marks.Mark    // further marks
 	// Unanchored stands in for an anchor that has been lost or rolled back. If it has the projection's
 	// mark, Projected is required.
@@ -44,7 +46,7 @@ type Sources struct {
 // SourcesOf returns the sources that a data directory has without its log.
 func SourcesOf(d *site.Directory, memory marks.Memory) Sources {
 	return Sources{Facts: Facts{IsShared: d.Options.NATSURL != ""}, Ledger: d.Home.LedgerID(), Dir: d, Memory: memory,
-		Archive: NewArchiveMarkReader(d), Withheld: &OwnershipCheck{Entry: d.Config.RestoredEntry()}}
+		Forks: &fork.Finder{}, Archive: NewArchiveMarkReader(d), Withheld: &OwnershipCheck{Entry: d.Config.RestoredEntry()}}
 }
 
 // StandIns returns the marks for [Sources.Unanchored]. On an embedded server, [ReadPlace] checks the
@@ -76,6 +78,9 @@ func Gather(ctx context.Context, s Sources) (*Evidence, error) {
 	}
 	if g.found.Fault != nil || len(g.found.AllConflicts()) > 0 {
 		g.assessBackup(ctx)
+	}
+	if g.Forks != nil && g.found.mayHaveForked() {
+		g.found.Fork = g.Forks.Find(ctx, g.Log, g.found.Conflicts)
 	}
 	return g.found, nil
 }

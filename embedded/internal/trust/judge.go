@@ -39,6 +39,8 @@ func Judge(e *Evidence) Verdict {
 		return Verdict{Cause: wire.CauseNewer, Reason: e.AnchorErr.Error()}
 	case errors.Is(e.Fault, leadership.ErrTwin):
 		return Verdict{Cause: wire.CauseTwin, Reason: e.Fault.Error()}
+	case e.Fork != nil:
+		return e.forked()
 	case len(e.AllConflicts()) > 0:
 		return e.behind()
 	case errors.Is(e.Fault, ErrStreamRecreated) && e.IsShared:
@@ -76,6 +78,12 @@ const (
 	adviceAcceptLoss = "if a backup or an export has the missing entries, pass it to recover with --export FILE; otherwise, run"
 )
 
+// forked names two remedies, because only a person knows which copy is the real ledger.
+func (e *Evidence) forked() Verdict {
+	return advise(wire.CauseFork, e.Fork, "if the other copy is the real ledger, retire this one: "+e.Commands.Recover("--fork", "retire")+
+		"; if this copy is, first stop the other one, and then keep this one", e.Commands.Recover("--fork", "keep"))
+}
+
 func (e *Evidence) behind() Verdict {
 	conflicts := e.AllConflicts()
 	problem := NewConflictError("log", conflicts).Error()
@@ -86,8 +94,9 @@ func (e *Evidence) behind() Verdict {
 		problem += "; the anchor cannot be read either, so if its disk is not mounted, first mount it at " + e.AnchorDir + " and see ledger status"
 	}
 	isRefilled := !slices.ContainsFunc(conflicts, marks.Conflict.IsMissing)
-	// An external stream that has diverged cannot be completed from a copy.
-	isStuck := e.IsShared && e.HasDiverged
+	// An external stream that has diverged cannot be completed from a copy, and an intact log is never replaced.
+	isIrreplaceable := e.IsShared || e.agreesWithAnchor()
+	isStuck := isIrreplaceable && e.HasDiverged
 	switch {
 	case e.IsJoining:
 		return advise(wire.CauseBehind, problem, "a new node cannot repair that, so run effectd recover with --nats on an existing one", "")

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -28,6 +29,7 @@ func TestChartPods(t *testing.T) {
 	}
 	image, store := buildContainerImage(t), startMinIO(t)
 	t.Run("embedded", func(t *testing.T) { checkChartWithEmbeddedServer(t, newChartLedger(t, image, store)) })
+	t.Run("rollback", func(t *testing.T) { checkChartWithRolledBackVolume(t, newChartLedger(t, image, store)) })
 	t.Run("external", func(t *testing.T) { checkChartWithNATSCluster(t, newChartLedger(t, image, store)) })
 }
 
@@ -212,6 +214,53 @@ func checkChartWithEmbeddedServer(t *testing.T, l *chartLedger) {
 	l.awaitBackup(p)
 	awaitHealthy(p)
 	p.mustExec("verify")
+}
+
+// The printed commands run beside serve, which is never stopped.
+func checkChartWithRolledBackVolume(t *testing.T, l *chartLedger) {
+	l.setSecretFromFiles("effectd-keys", l.sourceFile("keys/operator.nk"), l.sourceFile("keys/auditor.nk"))
+	l.install()
+	connect := func(p *runningPod) *client.Client {
+		return l.openProducer(client.Config{URL: "nats://" + p.awaitReady().forwardPort("nats")})
+	}
+	p := l.createPod(0, newPersistentVolume(t)).awaitReady()
+	openWorkTask(p)
+	p.terminate()
+	snapshot := filepath.Join(t.TempDir(), "volume")
+	check(t, exec.Command("cp", "-a", p.volume, snapshot).Run())
+	l.upgrade("--set", "createLedger=false")
+	p = l.createPod(0, p.volume)
+	paid := l.mustPay(connect(p), "card-payment", "first")
+	l.awaitBackup(p)
+	p.terminate()
+
+	p = l.createPod(0, snapshot).awaitLive()
+	for _, cause := range []wire.Cause{wire.CauseBehind, wire.CauseGap} {
+		s := readPodStatus(p)
+		if s.Cause != cause {
+			t.Fatalf("cause = %q (%s), want %s", s.Cause, s.Reason, cause)
+		}
+		p.mustExec(strings.Fields(s.Remedy)[1:]...)
+	}
+	p.mustExec("ledger", "confirm-place", "--allow", "card-payment")
+	producer := connect(p)
+	if again := l.mustPay(producer, "card-payment", "first"); again != paid {
+		t.Errorf("a repeat returned effect %s, want %s", again, paid)
+	}
+	l.mustPay(producer, "card-payment", "second")
+	awaitHealthy(p)
+	p.terminate()
+
+	l.upgrade("--set", "maintenance=true,settings.archive.dir="+l.backup+"-archive")
+	p = l.createPod(0, snapshot)
+	p.await("to be in maintenance", func() bool { return p.hasLogged("in maintenance") })
+	p.mustExec("archive", "enable", "--config", "/etc/effectd")
+	p.terminate()
+	l.upgrade("--set", "maintenance=false")
+	l.mustPay(connect(l.createPod(0, snapshot)), "card-payment", "third")
+	if writes, _ := l.service.counts(); writes != 3 {
+		t.Errorf("the service received %d requests, want 3", writes)
+	}
 }
 
 // A paymentLoad pays new steps until it is stopped.

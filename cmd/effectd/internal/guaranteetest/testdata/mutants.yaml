@@ -795,6 +795,13 @@ lost reply counts as unreachable:
 
 # Storage and clock
 
+fork replaces an intact log:
+  guarantee: An intact log is never replaced
+  file: embedded/internal/offline/recover_fork.go
+  old: if diverges && rec.isIntactToAnchor(ctx, old) {
+  new: if diverges && false {
+  test: embedded.TestKeptForkRepeatsNeitherSidesSends
+
 restored ledger derives another key:
   guarantee: A copy of a ledger writes and sends nothing
   file: aggregate/idempotencykey.go
