@@ -21,7 +21,7 @@ func (s *State) UserWithEmail(address string) (events.User, bool) {
 	if address == "" || i < 0 {
 		return events.User{}, false
 	}
-	return s.Users()[i], true
+	return s.User(events.ActorOf(s.Users()[i].Tenant, s.Users()[i].Principal))
 }
 
 // PinnedAccount returns the account with which a user first signed in, or the zero value.

@@ -68,7 +68,7 @@ func (s *State) forecastRefusal(e *Effect, at events.Instant) *wire.AdmitError {
 	}
 	for _, x := range s.findLimitViolations(e, chain, at) {
 		if !x.IsSoft() || !s.canRequestApproval(e) {
-			return view(x.toError(at))
+			return view(x.toError(at, s.head.Clock))
 		}
 	}
 	return nil

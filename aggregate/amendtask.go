@@ -119,7 +119,7 @@ func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, cha
 	if len(holders) > 0 && (!slices.Equal(holders, task.Holders) || !slices.Equal(holders, t.s.activeHolders(task))) {
 		d.Holders = holders
 	}
-	expires := c.ExpiresAt
+	expires := t.s.head.Clock.LedgerTime(c.ExpiresAt)
 	if len(chain) > 1 {
 		expires = min(expires, chain[1].ExpiresAt)
 	}
@@ -129,7 +129,7 @@ func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, cha
 		d.ExpiresAt = expires
 	}
 	if c.Location != nil && (r.Timezone != "" || d.ExpiresAt != 0) {
-		if zone := buildZone(c.Location, t.in.At, expires); !isSameZone(zone, task.Zone, t.in.At) {
+		if zone := buildZone(c.Location, t.s.wallNow(t.in.At), expires); !isSameZone(zone, task.Zone, t.s.wallNow(t.in.At)) {
 			d.Zone = zone
 		}
 	}

@@ -130,7 +130,7 @@ const maxApprovers = 16
 // It returns at most maxApprovers users.
 func (s *State) eligibleApprovers(e *Effect, b ballot, at events.Instant) (out []events.Actor) {
 	for _, u := range s.Users() {
-		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(at) && !e.isOwnedBy(u) && len(out) < maxApprovers &&
+		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(s.wallNow(at)) && !e.isOwnedBy(u) && len(out) < maxApprovers &&
 			b.isEligible(u) && !b.isWaitingForOthers(u) {
 			out = append(out, events.ActorOf(u.Tenant, u.Principal))
 		}
@@ -146,7 +146,7 @@ func (s *State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.Use
 	}
 	b := s.ballot(e, at)
 	for _, u := range s.Users() {
-		if u.Role != events.RoleApprover || u.Tenant != e.Tenant || u.Expired(at) || e.isOwnedBy(u) || !b.isEligible(u) {
+		if u.Role != events.RoleApprover || u.Tenant != e.Tenant || u.Expired(s.wallNow(at)) || e.isOwnedBy(u) || !b.isEligible(u) {
 			continue
 		}
 		isNeededBy := func(q policy.Quorum) bool { return q.Includes(u) && b.count(q) < q.Count }

@@ -118,7 +118,7 @@ const maxConfirmDelay = 5 * time.Second
 // does not follow if the dispatcher has restarted, because it may simply have failed to delete the
 // spooled copy.
 func (t *draft) wasStoredLate(e *Effect, r Result) bool {
-	return t.s.Format() >= 3 && !t.s.hasIncarnationEnded(e.Claim.Dispatcher) && t.in.At.Sub(r.Evidence.At) >= maxConfirmDelay
+	return t.s.Format() >= 3 && !t.s.hasIncarnationEnded(e.Claim.Dispatcher) && t.s.wallNow(t.in.At).Sub(r.Evidence.At) >= maxConfirmDelay
 }
 
 // markSpooled records that an effect's result had to be stored in the local spool before it reached

@@ -69,7 +69,7 @@ func (c Correct) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.RevisionMismatch, "statement", fmt.Sprintf("the statement is for correction %d, but the effect's next "+
 			"correction is number %d; read the effect again, and sign a new statement if you still need the correction", statement.Number, n+1))
 	}
-	if refusal := cmp.Or(t.s.CheckUnchanged(e.ID, c.UnchangedSince), t.s.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)); refusal != nil {
+	if refusal := cmp.Or(t.s.CheckUnchanged(e.ID, c.UnchangedSince), t.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)); refusal != nil {
 		return refusal
 	}
 	if refusal := c.checkCost(e); refusal != nil {

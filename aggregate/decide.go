@@ -201,7 +201,7 @@ func (t *draft) requireUser(c Caller, roles ...events.Role) (events.User, *wire.
 		return u, wire.NotInTable()
 	}
 	if u.Expired(t.in.At) {
-		return u, wire.UserExpired(u.ExpiresAt)
+		return u, wire.UserExpired(t.s.head.Clock.WallTime(u.ExpiresAt))
 	}
 	for _, r := range roles {
 		if u.Role == r {

@@ -69,4 +69,6 @@
 //	A22 An effect with a key that the owner has recorded as already sent is not permitted,
 //	    admitted, claimed or resubmitted, and has neither the advice retry nor new_step.
 //	    Recording a key never changes a claimed effect. (Since log format 5.)
+//	A23 An effect that was sent before a confirmation of the clock is not resubmitted, and
+//	    "not found" does not settle it. (Since log format 5.)
 package aggregate

@@ -70,6 +70,9 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.Archived:
 		s.head.Archived = d
 	case events.MarkForgotten: // only the node that it names acts on it
+	case events.ClockConfirmed:
+		s.head.Clock = append(slices.Clip(s.head.Clock), ClockConfirmation{Position: pos, At: ev.Time, OffsetMS: d.OffsetMS})
+		s.head.Retractions++ // triggers a sweep that ends the running resubmissions
 	case events.AlreadySent:
 		s.applyAlreadySent(ev.Operation, d)
 	case events.LedgerRecovered:
@@ -97,7 +100,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.AccountPinned:
 		s.setRules(s.rules.withAccount(d))
 	case events.TokenAdded:
-		s.setRules(s.rules.withToken(d.Token, ev.Time))
+		s.setRules(s.rules.withToken(d.Token, s.wallNow(ev.Time)))
 	case events.TokenRemoved:
 		s.setRules(s.rules.withoutTokens(func(t events.Token) bool { return t.ID == d.ID }))
 	case events.TaskOpened:

@@ -194,7 +194,8 @@ func (s *State) deduplicatedUntil(g *Gap, c *operation.Contract, requested event
 	for ; g != nil && (requested < g.Since || !slices.Contains(g.Allowed, c.Name)); g = g.Before {
 		known := g.From
 		usesLostRecords := s.keyContract(c).Unique != nil || c.ReliesOnReferences()
-		if i := c.Idempotency; !usesLostRecords && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
+		hasKnownAge := g.From > s.head.Clock.Latest().At // otherwise it may have begun under a wrong clock
+		if i := c.Idempotency; hasKnownAge && !usesLostRecords && !g.OtherKeys && i != nil && i.Concurrent && i.MismatchHarmless() {
 			// Allow for the duration of a send and for clock skew.
 			known = known.Add(max(i.Retention-c.Timeout-time.Minute, 0))
 		}

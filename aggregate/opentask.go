@@ -22,6 +22,11 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if user.Role == events.RoleProducer && r.Parent == "" {
 		return wire.FieldError(wire.Forbidden, "parent", "a producer can open a task only as a subtask of a task that it holds")
 	}
+	known, clock := t.s.Task(c.Tenant, r.TaskID), t.s.head.Clock
+	if known != nil { // a repeat must give the same terms as the first request
+		clock = clock.before(known.Opened)
+	}
+	c.ExpiresAt = clock.LedgerTime(c.ExpiresAt)
 	if r.ExpiresInMS > 0 {
 		c.ExpiresAt = t.in.At.Add(time.Duration(r.ExpiresInMS) * time.Millisecond)
 	}
@@ -42,14 +47,13 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if refusal := checkHolderTenants(c.Tenant, opened.Holders); refusal != nil {
 		return refusal
 	}
-	known := t.s.Task(c.Tenant, r.TaskID)
 	caps := capsFromParent(t.s.Task(c.Tenant, r.Parent), known)
 	if _, named := opened.Budgets[UnitEffects]; !named {
 		opened.Budgets[UnitEffects] = min(DefaultEffects, caps.Effects)
 	}
 	opened.ExpiresAt = min(opened.ExpiresAt, caps.ExpiresAt)
 	if c.Location != nil && c.Location != time.UTC {
-		opened.Zone = buildZone(c.Location, t.in.At, opened.ExpiresAt)
+		opened.Zone = buildZone(c.Location, t.s.wallNow(t.in.At), opened.ExpiresAt)
 	}
 	if len(opened.Limits) > 0 || opened.Zone != nil {
 		if refusal := t.requireFormat(3, "limits"); refusal != nil {

@@ -170,13 +170,13 @@ func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect,
 	if err != nil {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
-	return t.s.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)
+	return t.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)
 }
 
 // checkReviewedAfterGap refuses a reviewed statement that is older than the latest restore. Its
 // position refers to the lost history, so it cannot be compared with the positions of this log.
-func (s *State) checkReviewedAfterGap(reviewed events.Position, issued events.Instant) *wire.Error {
-	if !reviewed.IsZero() && s.head.Gap != nil && issued < s.head.Gap.Since {
+func (t *draft) checkReviewedAfterGap(reviewed events.Position, issued events.Instant) *wire.Error {
+	if h := &t.s.head; !reviewed.IsZero() && h.Gap != nil && h.Clock.PastLedgerTime(issued, t.in.At) < h.Gap.Since {
 		return wire.StaleReview()
 	}
 	return nil

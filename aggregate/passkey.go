@@ -29,7 +29,7 @@ func (t *draft) signingKeys(u events.User, s policy.Signed) policy.Keys {
 func (s *State) HolderOf(passkey string) (events.User, bool) {
 	for _, u := range s.Users() {
 		if slices.ContainsFunc(s.rules.passkeys[u.Identity()], func(p events.Passkey) bool { return p.ID == passkey }) {
-			return u, true
+			return s.User(events.ActorOf(u.Tenant, u.Principal))
 		}
 	}
 	return events.User{}, false

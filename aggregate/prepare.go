@@ -19,6 +19,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
+	c.Queued, c.ExpiresAt = t.s.head.Clock.PastLedgerTime(c.Queued, t.in.At), t.s.head.Clock.LedgerTime(c.ExpiresAt)
 	if c.Queued != 0 && !t.s.IsRequester(c.Actor(), c.Queued) {
 		return wire.NewError(wire.Forbidden, "the request was queued by a different user who previously had this name")
 	}

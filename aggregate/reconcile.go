@@ -189,6 +189,9 @@ func (t *draft) isNotFoundConclusive(e *Effect) bool {
 	if op == nil || op.Contract.Reconcile == nil || !op.Contract.Reconcile.NotFoundIsConclusive {
 		return false
 	}
+	if t.s.HasUncertainSendTime(e) {
+		return false
+	}
 	over, known := t.s.sendCutoffTime(e)
 	return known && e.Running().StartedAt >= over.Add(op.Contract.Reconcile.SettlingWindow)
 }

@@ -20,6 +20,10 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmitting this effect; the policy must explicitly permit Action::"resubmit", because a resubmission can cause the action to happen if the original request never reached the service`)
 	}
 	const instead = "; reconcile the effect with the \"query\" method, or settle it with evidence"
+	if s.hasUncertainKeyAge(e) {
+		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the clock may have been wrong when the effect was sent, so the "+
+			"service may have forgotten its idempotency key"+instead)
+	}
 	switch reason := s.sendRefusal(e, byResubmission, at); reason {
 	case "":
 		return pausedError(s.PauseOf(e))
@@ -50,7 +54,7 @@ func (s *State) isResubmittable(e *Effect, at events.Instant) bool {
 	op := s.contract(&e.Prepared.Binding)
 	return e.State == wire.StateUnknown && e.Claim != nil && op != nil && e.Running() == nil && e.countedAttempts() < MaxAttempts &&
 		checkResubmittable(e, op.Contract, at.Add(DefaultAttemptDeadline), e.Claim.CredentialSHA256) == nil &&
-		s.sendRefusal(e, byResubmission, at) == "" && s.PauseOf(e) == nil
+		s.sendRefusal(e, byResubmission, at) == "" && s.PauseOf(e) == nil && !s.hasUncertainKeyAge(e)
 }
 
 // checkResubmittable checks that the effect's contract and original claim allow it to be
@@ -80,7 +84,7 @@ func (s *State) checkNoResubmissionUnderway(e *Effect, at events.Instant) *wire.
 		isCutShort := a.Result == events.AttemptSuperseded ||
 			a.Result == events.AttemptInconclusive && (a.Evidence == nil || a.Evidence.Source == "ledger")
 		if a.Method == events.MethodResubmitSameKey && (a.Result == "" || isCutShort && at < a.Deadline && !s.hasIncarnationEnded(a.Dispatcher)) {
-			return wire.NewError(wire.AttemptInProgress, "a resubmission may be on its way to the service until "+a.Deadline.String()+
+			return wire.NewError(wire.AttemptInProgress, "a resubmission may be on its way to the service until "+s.head.Clock.WallTime(a.Deadline).String()+
 				", and can still perform the action; check the service's records again once it has ended")
 		}
 	}

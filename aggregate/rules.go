@@ -40,13 +40,14 @@ type Operation struct {
 	Retired  bool
 }
 
-// User returns a principal's entry in the logged user list.
+// User returns a principal's entry in the logged user list, with its expiries in ledger time.
 func (s *State) User(a events.Actor) (events.User, bool) {
 	u, ok := s.rules.users[a]
+	u.ExpiresAt, u.FormerUntil = s.head.Clock.ledgerExpiry(u.ExpiresAt), s.head.Clock.ledgerExpiry(u.FormerUntil)
 	return u, ok
 }
 
-// Users returns the logged user list. The caller must not modify it.
+// Users returns the logged user list, whose expiries are wall-clock times. The caller must not modify it.
 func (s *State) Users() []events.User { return s.rules.access.Users }
 
 // AccessRevision returns the revision of the user list.

@@ -81,6 +81,8 @@ type Head struct {
 	Format5From events.Position `json:"format5_from,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
+	// Clock relates ledger time to the wall clock.
+	Clock Clock `json:"clock,omitempty"`
 	// AlreadySent lists the operations for which the owner has ever recorded keys as already sent.
 	AlreadySent []events.OperationName `json:"already_sent,omitempty"`
 	// Archived is the newest segment of the archive. It is zero if nothing is archived.

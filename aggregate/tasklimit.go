@@ -31,7 +31,7 @@ func (s *State) findLimitViolations(e *Effect, chain []*Task, at events.Instant)
 				continue
 			}
 			if c := s.counter(counterKey(task, l, e.limitScope())); c.used(at)+want > l.Max {
-				all = append(all, limitViolation{newLimitStatus(task, l, &c, at), want, c.usageDropTime(l.Max-want, at)})
+				all = append(all, limitViolation{s.newLimitStatus(task, l, &c, at), want, c.usageDropTime(l.Max-want, at)})
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 		return nil
 	}
 	worst := slices.MaxFunc(all, func(a, b limitViolation) int { return cmp.Compare(cmp.Or(a.fitsAt, Never), cmp.Or(b.fitsAt, Never)) })
-	refusal := worst.toError(t.in.At)
+	refusal := worst.toError(t.in.At, t.s.head.Clock)
 	switch {
 	case !worst.IsSoft():
 	case t.s.canRequestApproval(e):
@@ -112,13 +112,13 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	return refusal
 }
 
-func (x *limitViolation) toError(at events.Instant) *wire.Error {
+func (x *limitViolation) toError(at events.Instant, clock Clock) *wire.Error {
 	text := fmt.Sprintf("%s has %d left and the effect may cost %d", formatLimitName(&x.LimitStatus), x.Available, x.want)
 	refusal := &wire.Error{Code: wire.LimitExceeded, Field: string(x.Unit), Limit: &x.LimitStatus}
 	switch {
 	case x.fitsAt != 0:
 		refusal.RetryAfterMS = (x.fitsAt.Sub(at) + time.Millisecond - 1).Milliseconds()
-		text += "; it fits from " + x.fitsAt.Add(time.Second-1).Time().Format(time.RFC3339)
+		text += "; it fits from " + clock.WallTime(x.fitsAt).Add(time.Second-1).Time().Format(time.RFC3339)
 	case x.want > x.Max:
 		text += ", which is more than any window allows"
 	default:
@@ -129,7 +129,7 @@ func (x *limitViolation) toError(at events.Instant) *wire.Error {
 }
 
 // newLimitStatus describes a limit. If c is not nil, the status includes the usage recorded in c.
-func newLimitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.LimitStatus {
+func (s *State) newLimitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.LimitStatus {
 	status := wire.LimitStatus{TaskLimit: l.TaskLimit, TaskID: task.ID}
 	if c == nil {
 		return status
@@ -139,7 +139,7 @@ func newLimitStatus(task *Task, l *Limit, c *counter, at events.Instant) wire.Li
 	if buckets := c.activeBuckets(at); len(buckets) > 0 {
 		status.ResetsAt = buckets[0].Until
 	} else if l.Window.IsCalendar() {
-		status.ResetsAt = usageExpiryTime(l.Window, task.Zone, at)
+		status.ResetsAt = s.windowEnd(l.Window, task.Zone, at)
 	}
 	return status
 }
@@ -151,11 +151,11 @@ func (s *State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all
 	for i := range task.Limits {
 		l := &task.Limits[i]
 		if l.Per != "" && l.counterSubject(of) == "" {
-			all = append(all, newLimitStatus(task, l, nil, at))
+			all = append(all, s.newLimitStatus(task, l, nil, at))
 			continue
 		}
 		c := s.counter(counterKey(task, l, of))
-		all = append(all, newLimitStatus(task, l, &c, at))
+		all = append(all, s.newLimitStatus(task, l, &c, at))
 	}
 	return all
 }

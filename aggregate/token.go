@@ -48,9 +48,9 @@ func (s *State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *w
 	switch {
 	case !known || t.SHA256 != sha256:
 		return events.User{}, wire.NewError(wire.Unauthenticated, "the token is unknown or was revoked")
-	case t.Expired(at):
+	case t.Expired(s.wallNow(at)):
 		return events.User{}, wire.NewError(wire.Unauthenticated, "the token expired at "+t.ExpiresAt.String())
-	case u.Expired(at):
+	case u.Expired(s.wallNow(at)):
 		return events.User{}, wire.NewError(wire.Unauthenticated, "the token belongs to a user whose access expired at "+u.ExpiresAt.String())
 	}
 	return u, nil
@@ -78,14 +78,14 @@ func (c AddToken) decide(t *draft) *wire.Error {
 		return nil
 	case taken:
 		return wire.FieldError(wire.InvalidRequest, "token", "another token already has this ID; create a new token")
-	case c.Token.Expired(t.in.At):
+	case c.Token.Expired(t.s.wallNow(t.in.At)):
 		return wire.FieldError(wire.InvalidRequest, "expires_at", "the token's expiry time is in the past; choose a later time")
 	case u.Expired(t.in.At):
-		return wire.UserExpired(u.ExpiresAt)
+		return wire.UserExpired(t.s.head.Clock.WallTime(u.ExpiresAt))
 	}
 	count := 0
 	for _, other := range t.s.rules.tokens {
-		if other.User == c.Token.User && !other.Expired(t.in.At) {
+		if other.User == c.Token.User && !other.Expired(t.s.wallNow(t.in.At)) {
 			count++
 		}
 	}

@@ -105,7 +105,7 @@ func (s *State) countedCost(old, e *Effect, task *Task, l *Limit) countedCost {
 	if i := slices.IndexFunc(old.Counted, counted.hasSameCounter); i >= 0 {
 		return old.Counted[i]
 	}
-	counted.Until = usageExpiryTime(l.Window, task.Zone, s.usageTime(e))
+	counted.Until = s.windowEnd(l.Window, task.Zone, s.usageTime(e))
 	// Earlier log formats kept no such record. An effect that was settled in one of them is certain to
 	// be in the counter only if the limit and the time zone date from the opening of the task.
 	if s.Format() >= 4 && old.Settled != nil && l.ID < 2*events.MaxTaskLimits && l.Unit != UnitEffects &&

@@ -7,6 +7,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
+// windowEnd is like [usageExpiryTime] in ledger time. A calendar window follows the wall clock.
+func (s *State) windowEnd(w events.Window, zone *events.Zone, from events.Instant) events.Instant {
+	offset := s.head.Clock.Offset()
+	return usageExpiryTime(w, zone, from.Add(-offset)).Add(offset)
+}
+
 // usageExpiryTime returns the time at which an effect's cost stops counting against a limit, given
 // the effect's [State.usageTime]. For a calendar window, this is the end of the calendar
 // period. A rolling window is divided into buckets, and the cost stops counting one window length

@@ -14,6 +14,7 @@ import (
 // still waiting. Effects of paced operations are queued only on the leader.
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	held, ok := d.scheduler.waitReason(id)
+	held.Until = d.ledger.State().Head().Clock.LedgerTime(held.Until)
 	return held, ok && d.isWaiting(id)
 }
 

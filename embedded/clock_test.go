@@ -162,12 +162,23 @@ func TestNodeWithUntrustedClock(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantSettled(t, after, events.OutcomeSucceeded)
-	if !after.CreatedAt.Time().After(time.Now().Add(50 * time.Minute)) {
-		t.Fatalf("ledger time went back: %s", formatEffect(after))
+	offset := time.Duration(r.status().ClockOffsetMS) * time.Millisecond
+	if got := after.Receipt.CommittedAt.Sub(after.CreatedAt); got != offset || offset < 50*time.Minute || after.CreatedAt.Time().After(time.Now().Add(time.Second)) {
+		t.Fatalf("created at %s, %v before its receipt, with an offset of %v; want the wall clock and about an hour", after.CreatedAt, got, offset)
 	}
 	s.checkSends(t, 2)
 	entries := readAll(t, r.attachLog())
 	if opened := entries[before].Events[0].Type; opened != events.TypeLedgerOpened {
 		t.Fatalf("the first new event is %s", opened)
+	}
+	r.stop()
+	r.start()
+	if status := r.status(); !status.ClockTrusted || status.ClockOffsetMS != offset.Milliseconds() {
+		t.Fatalf("status after a restart = %+v, want a trusted clock with an offset of %v", status, offset)
+	}
+	last := r.submit("r", "last")
+	list, err := r.userClient("operator").List(t.Context(), wire.ListRequest{Since: after.CreatedAt.String(), Until: last.CreatedAt.String()})
+	if err != nil || len(list.Items) != 1 || list.Items[0].EffectID != after.EffectID {
+		t.Errorf("list by wall-clock times = %+v, %v; want only %s", list.Items, err, after.EffectID)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -100,6 +101,16 @@ func serveUnsupported(context.Context, endpoint.Request) (any, *wire.Error) {
 	return nil, wire.NewError(wire.Unsupported, "this version of effectd does not support this type of request")
 }
 
+// inWallTime converts the times in a reply that leaves the node. The console does not use it, because
+// it combines replies with the state, and converts a time when it shows it.
+func (rs *requestServer) inWallTime(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := next(ctx, r)
+		clock := rs.ledger.State().Head().Clock
+		return walltime.Convert(clock, reply), walltime.Convert(clock, refusal)
+	}
+}
+
 // observe reports the outcome of each request to the monitor.
 func (rs *requestServer) observe(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
@@ -150,7 +161,7 @@ func (rs *requestServer) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		at, _ := rs.ledger.Now()
 		if u, known := rs.ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); known && u.Expired(at) {
-			return nil, wire.UserExpired(u.ExpiresAt)
+			return nil, wire.UserExpired(rs.ledger.State().Head().Clock.WallTime(u.ExpiresAt))
 		}
 		return next(ctx, r)
 	}
@@ -174,14 +185,20 @@ func (rs *requestServer) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 const takeOverTimeout = 10 * time.Second
 
 // requireTakeOver delays a command until the log has recorded this node's takeover, because the
-// node must not decide any commands before that entry. The command that confirms the clock is
-// exempt, because the takeover may be waiting for that confirmation.
+// node must not decide any commands before that entry. The command that confirms the clock also
+// runs beforehand, because the takeover may be waiting for it, and it is not durable until then.
 func (rs *requestServer) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if r.Verb != wire.LedgerConfirm && !rs.hasTakenOver() {
-			if refusal := rs.awaitTakeOver(ctx); refusal != nil {
+		if rs.hasTakenOver() {
+			return next(ctx, r)
+		}
+		if r.Verb == wire.LedgerConfirm {
+			if _, refusal := next(ctx, r); refusal != nil {
 				return nil, refusal
 			}
+		}
+		if refusal := rs.awaitTakeOver(ctx); refusal != nil {
+			return nil, refusal
 		}
 		return next(ctx, r)
 	}
@@ -216,11 +233,11 @@ func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a handlers,
 	}
 	rs.byVerb = rs.routes(a)
 	for verb, serve := range rs.byVerb {
-		if err := rs.service.Add(verb, serve); err != nil {
+		if err := rs.service.Add(verb, rs.inWallTime(serve)); err != nil {
 			return err
 		}
 	}
-	if err := rs.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, rs.serveAuthority); err != nil {
+	if err := rs.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, rs.inWallTime(rs.serveAuthority)); err != nil {
 		return err
 	}
 	// Flush the subscriptions, so that a client that sees "ready" gets a reply.
@@ -234,11 +251,16 @@ func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a handlers,
 // request. It also checks that the user's role permits the verb, because the request bypassed the
 // NATS server's authorization.
 func (rs *requestServer) serveLocal(r endpoint.Request) (any, *wire.Error) {
-	return rs.serveLocalContext(context.Background(), r)
+	return rs.serveInLedgerTime(context.Background(), r)
 }
 
-// serveLocalContext is like [requestServer.serveLocal], but stops waiting when ctx is canceled.
+// serveLocalContext is like [requestServer.serveLocal], but stops waiting when ctx is canceled, and
+// replies with wall-clock times.
 func (rs *requestServer) serveLocalContext(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	return rs.inWallTime(rs.serveInLedgerTime)(ctx, r)
+}
+
+func (rs *requestServer) serveInLedgerTime(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	u, known := rs.ledger.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
 		return nil, wire.NotInTable()

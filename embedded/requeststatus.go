@@ -63,7 +63,10 @@ func isWaiting(r wire.GetRequest) bool { return r.Wait != "" && r.Wait != wire.W
 // newRequestQuery selects the requests that a producer has published for the step that r names.
 func (n *Node) newRequestQuery(producer aggregate.Caller, r wire.GetRequest) intake.Query {
 	return intake.Query{Caller: producer, RunID: r.RunID, CausalID: r.CausalID,
-		IsOwn: func(queued events.Instant) bool { return n.newestState().IsRequester(producer.Actor(), queued) }}
+		IsOwn: func(queued events.Instant) bool {
+			s := n.newestState()
+			return s.IsRequester(producer.Actor(), s.Head().Clock.PastLedgerTime(queued, n.ledger.Instant()))
+		}}
 }
 
 // findRequest returns the status of a published request. Unless the request is queued, it then
@@ -113,6 +116,7 @@ func (q *requestQueue) deniedStatus(d *wire.Denial) *wire.RequestStatus {
 // isInDoubt reports whether the step of a denied request may have taken effect in history that the
 // log lacks. The denial's code does not matter: the cause may have been removed in that history.
 func (q *requestQueue) isInDoubt(d *wire.Denial) bool {
-	gap := q.projection.State().Head().Gap
-	return q.ledger.Distrusted() != "" || gap != nil && (!gap.Confirmed || min(d.QueuedAt, d.Time) < gap.Since)
+	head := q.projection.State().Head()
+	gap, queued := head.Gap, head.Clock.PastLedgerTime(d.QueuedAt, d.Time)
+	return q.ledger.Distrusted() != "" || gap != nil && (!gap.Confirmed || min(queued, d.Time) < gap.Since)
 }

@@ -217,7 +217,7 @@ func Types() []Data {
 		Paused{}, Resumed{}, Approved{},
 		TaskAmended{},
 		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{}, AccountPinned{},
-		AlreadySent{},
+		AlreadySent{}, ClockConfirmed{},
 	}
 }
 
@@ -275,6 +275,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeMarkForgotten:       newDataDecoder[MarkForgotten](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),
 	TypeAlreadySent:         newDataDecoder[AlreadySent](),
+	TypeClockConfirmed:      newDataDecoder[ClockConfirmed](),
 }
 
 func decodeAs[T Data](b jsontext.Value) (Data, error) {

@@ -67,7 +67,8 @@ const (
 	TypeAccountPinned     Type = "account-pinned"     // added in log format 4
 	TypeStepEnded         Type = "step-ended"         // added in log format 4
 
-	TypeAlreadySent Type = "already-sent" // added in log format 5
+	TypeAlreadySent    Type = "already-sent"    // added in log format 5
+	TypeClockConfirmed Type = "clock-confirmed" // added in log format 5
 )
 
 // Data is the type-specific part of an event.

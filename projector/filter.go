@@ -29,12 +29,12 @@ type filter struct {
 	summaries    summaryDecoder
 }
 
-func newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
-	return newFilterInZone(c, r, time.UTC)
+func (q *Queries) newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
+	return q.newFilterInZone(c, r, time.UTC)
 }
 
-// newFilterInZone is like [newListFilter], but a date means the start of that day in the zone.
-func newFilterInZone(c aggregate.Caller, r wire.ListRequest, zone *time.Location) (filter, *wire.Error) {
+// newFilterInZone is like [Queries.newListFilter], but a date means the start of that day in the zone.
+func (q *Queries) newFilterInZone(c aggregate.Caller, r wire.ListRequest, zone *time.Location) (filter, *wire.Error) {
 	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter,
 		search: aggregate.SearchFor(r.Search)}
 	for _, bound := range []struct {
@@ -48,7 +48,7 @@ func newFilterInZone(c aggregate.Caller, r wire.ListRequest, zone *time.Location
 		if err != nil {
 			return f, wire.FieldError(wire.InvalidRequest, bound.field, err.Error())
 		}
-		*bound.at = at
+		*bound.at = q.projection.State().Head().Clock.LedgerTime(at)
 	}
 	return f, nil
 }

@@ -26,7 +26,7 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	if refusal != nil {
 		return nil, refusal
 	}
-	f, refusal := newListFilter(c, r)
+	f, refusal := q.newListFilter(c, r)
 	if refusal != nil {
 		return nil, refusal
 	}

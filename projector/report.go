@@ -25,7 +25,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 	if err != nil {
 		return nil, wire.FieldError(wire.InvalidRequest, "timezone", err.Error())
 	}
-	period, refusal := newFilterInZone(c, wire.ListRequest{Since: r.Since, Until: r.Until}, zone)
+	period, refusal := q.newFilterInZone(c, wire.ListRequest{Since: r.Since, Until: r.Until}, zone)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -56,6 +56,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 		if refusal != nil {
 			return nil //nolint:nilerr // a refusal is not a failure of the store
 		}
+		table.clock = s.state.Head().Clock
 		x := &reportScan{snapshot: s, caller: c, user: user, root: r.TaskID, table: table,
 			chains: map[events.TaskID][]events.TaskID{}, coverages: map[spendingGroup]policy.Coverage{}}
 		err := x.addPeriod(ctx, period.since, period.until)
@@ -252,6 +253,7 @@ func (rs *reportScan) add(at events.Instant, g spendingGroup, s spendingSums) {
 // A reportTable accumulates one page of a report. It keeps at most twice as many rows as fit on a
 // page.
 type reportTable struct {
+	clock  aggregate.Clock
 	by     []wire.Dimension
 	limit  int
 	digest string // ties a cursor to this query
@@ -297,7 +299,7 @@ func (t *reportTable) addTotals(s spendingSums) {
 
 // dateOf returns the date of a time in the report's zone, such as 2026-01-31.
 func (t *reportTable) dateOf(at events.Instant) string {
-	if at < t.dayStart || at >= t.dayEnd {
+	if at = t.clock.WallTime(at); at < t.dayStart || at >= t.dayEnd {
 		local := at.Time().In(t.zone)
 		year, month, day := local.Date()
 		t.date = local.Format(time.DateOnly)

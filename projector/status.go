@@ -27,6 +27,7 @@ func (q *Queries) getStatus(ctx context.Context, c aggregate.Caller, _ wire.Empt
 		Node: standing.Node, Program: standing.Program, Standby: standing.Standby, Format: state.Format(), PolicyRevision: revision, UsersRevision: state.AccessRevision(), Limits: head.Limits,
 		Usage:   wire.Usage{EffectRecords: int64(state.EffectCount()), LiveBytes: head.LiveBytes, LogBytes: standing.LogBytes},
 		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: splitLines(standing.Troubles), Warnings: splitLines(standing.Warnings), Time: q.projection.now(state),
+		ClockOffsetMS: head.Clock.Latest().OffsetMS,
 	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
 	state.EachTotal(func(t *aggregate.Total) bool {

@@ -29,7 +29,7 @@ const (
 // Survey gives up if there are too many effects to examine. It then returns false, and the effects
 // that it has visited say nothing about the others.
 func (q *Queries) Survey(ctx context.Context, c aggregate.Caller, r wire.ListRequest, visit func(*wire.Effect)) (complete bool, _ *wire.Error) {
-	f, refusal := newListFilter(c, r)
+	f, refusal := q.newListFilter(c, r)
 	if refusal != nil {
 		return false, refusal
 	}

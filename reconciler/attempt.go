@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 // A runningAttempt holds the state of a reconciliation attempt in progress.
 type runningAttempt struct {
+	clock    aggregate.Clock
 	effect   *aggregate.Effect
 	contract *operation.Contract
 	secrets  operation.Held
@@ -34,7 +36,8 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 		return r.newInconclusiveResult(evidence), false, true
 	}
 	now, _ := r.ledger.Now()
-	q := &runningAttempt{effect: e, contract: c, secrets: r.resolveSecrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now)), hasTurn: hasTurn}
+	q := &runningAttempt{effect: e, contract: c, secrets: r.resolveSecrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now)), hasTurn: hasTurn,
+		clock: r.ledger.State().Head().Clock}
 	var found operation.Finding
 	err := r.loadInput(ctx, q)
 	if err == nil && isQuery {
@@ -66,7 +69,7 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 		return aggregate.NotSent(err.Error())
 	}
 	q.input = operation.Input{Shredded: shredded, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
-		EffectID: e.FirstID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: e.SentAt().Time(), Secret: q.secrets.Value}
+		EffectID: e.FirstID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: q.clock.WallTime(e.SentAt()).Time(), Secret: q.secrets.Value}
 	// A response that was cut, or that the rules could not read, might have matched one of them.
 	if u := e.Unknown; u != nil && u.Evidence != nil && u.Evidence.Detail == (operation.Verdict{}).NoMatch() {
 		q.input.SentStatus = u.Evidence.Status
@@ -113,6 +116,9 @@ func (r *Reconciler) awaitTurn(ctx context.Context, q *runningAttempt) error {
 // resubmit resends the original request with the same idempotency key (invariant R4).
 func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found operation.Finding, err error) {
 	e, c := q.effect, q.contract
+	if r.hasUncertainSendTime(e) {
+		return found, aggregate.NotSent("the clock may have been wrong when the effect was claimed, so nothing was sent")
+	}
 	if r.credentialFingerprint(e, c, q.secrets.Value) != e.Claim.CredentialSHA256 {
 		return found, aggregate.NotSent("the operation's secrets have changed since the effect was claimed, so nothing was sent")
 	}
@@ -137,9 +143,9 @@ func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found ope
 func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Finding, evidence events.Evidence, isQuery bool) (result aggregate.Result, notFound, unanswered bool) {
 	response, verdict := found.Response, found.Verdict
 	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)
-	var accountDoubt string
+	var doubt string
 	if isQuery && restsOnAbsence(found) {
-		accountDoubt = r.findAccountDoubt(q.effect, q.contract, q.secrets)
+		doubt = cmp.Or(r.findAccountDoubt(q.effect, q.contract, q.secrets), r.findClockDoubt(q, response))
 	}
 	switch {
 	case !found.Matched && isQuery && isUnanswered(response.Status, verdict):
@@ -150,8 +156,8 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 	case !found.Matched:
 		evidence.Detail = verdict.NoMatch()
 		return r.newInconclusiveResult(evidence), false, false
-	case accountDoubt != "":
-		evidence.Rule, evidence.Detail = verdict.Rule, accountDoubt
+	case doubt != "":
+		evidence.Rule, evidence.Detail = verdict.Rule, doubt
 		return r.newInconclusiveResult(evidence), false, true
 	case verdict.NotFound:
 		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect"

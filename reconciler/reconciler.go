@@ -19,6 +19,10 @@ import (
 
 // Config configures a [Reconciler].
 type Config struct {
+	// WallClock reads the clock that ledger time is based on. If it is nil, the reconciler assumes that
+	// the log has the whole offset between the two.
+	WallClock func() events.Instant
+
 	Self events.Dispatcher // this node and its incarnation
 	Now  func() time.Time
 	// Secret returns the value of a secret. To support secret rotation, it is also called with the

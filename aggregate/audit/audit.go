@@ -158,7 +158,7 @@ func (a *Audit) evictRecords() {
 func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened, events.LedgerRecovered, events.OperationRegistered, events.OperationRetired, events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.KeyChanged, events.PasskeysChanged,
-		events.TokenAdded, events.TokenRemoved, events.ConfigApplied, events.AccountPinned:
+		events.TokenAdded, events.TokenRemoved, events.ConfigApplied, events.AccountPinned, events.ClockConfirmed:
 		a.ruleChanges = append(a.ruleChanges, ruleChange{a.at.Seq, events.CanonicalOf(ev)})
 		a.applyRuleChange(ev)
 	case events.MarkForgotten:

@@ -24,7 +24,8 @@ type head struct {
 	IDsOf uint64                        `json:"ids_of"`
 	Nodes map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
 
-	HasSentKeys bool `json:"has_sent_keys,omitzero"` // the log has an already-sent event
+	Clock       confirmedClock `json:"clock,omitzero"`
+	HasSentKeys bool           `json:"has_sent_keys,omitzero"` // the log has an already-sent event
 
 	Pauses pauseState                         `json:"pauses"`
 	Holds  map[events.OperationName]holdState `json:"holds,omitempty"`

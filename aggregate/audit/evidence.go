@@ -78,6 +78,7 @@ func (a *Audit) checkVerdict(e *effectRecord, v verdict) (rule operation.RuleTer
 	if rule.NotFound {
 		rule.Outcome = events.OutcomeNoEffect
 		require(c.Reconcile.NotFoundIsConclusive && e.Completed == nil && !e.isAccepted(), `but "not found" proves nothing about this effect`)
+		require(!a.wasSentBeforeClockConfirmed(e), "but the effect may have been sent under a wrong clock")
 		asked := a.now
 		if a.head.Format >= 4 {
 			asked = e.Started

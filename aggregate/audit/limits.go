@@ -235,7 +235,7 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 		if amount <= 0 {
 			return
 		}
-		name, until := l.usageName(e), windowEnd(l.Terms.Window, t.Offsets, e.CountsAt)
+		name, until := l.usageName(e), windowEnd(l.Terms.Window, t.Offsets, e.CountsAt.Add(-a.rules.clockOffset)).Add(a.rules.clockOffset)
 		// A change of the time zone does not keep a later charge beyond the effect's original window.
 		if i := slices.IndexFunc(e.Counted, func(c countedCost) bool { return c.Usage == name }); i >= 0 && a.head.Format >= 4 {
 			until = min(until, e.Counted[i].Until)

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
@@ -12,6 +13,8 @@ import (
 // rules contains the contracts, policy, users and limits that are in force when the current event
 // is checked. They are reconstructed from the earlier events in the log.
 type rules struct {
+	clockOffset time.Duration // how far ledger time is ahead of the wall clock
+
 	format         int // the log format, which affects policy evaluation
 	limits         events.Limits
 	limitsRevision int64 // revision of the limits
@@ -65,6 +68,8 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		a.check(ruleChanges, d.Revision == a.rules.limitsRevision+1, RevisionGap, fmt.Sprintf("revision %d of the ledger's limits is out "+
 			"of sequence: the previous revision is %d", d.Revision, a.rules.limitsRevision))
 		a.rules.limits, a.rules.limitsRevision = d.Limits, d.Revision
+	case events.ClockConfirmed:
+		a.checkClockConfirmed(d)
 	case events.ConfigApplied:
 		a.check(ruleChanges, d.Revision > a.rules.configRevision, RevisionGap, fmt.Sprintf("revision %d of the configuration is not "+
 			"higher than the previous revision, which is %d", d.Revision, a.rules.configRevision))
@@ -181,7 +186,7 @@ func (a *Audit) checkAccessChanged(d events.AccessChanged) {
 		_, twice := a.rules.users[actor]
 		a.check(ruleChanges, !twice && u.Tenant != events.SystemTenant && u.Principal != events.SystemPrincipal, RulesInvalid,
 			"a principal is listed twice, or uses a reserved name")
-		a.rules.users[actor] = u
+		a.rules.users[actor] = delayUser(u, a.rules.clockOffset)
 		if u.ID != "" || u.Log != nil || u.ExpiresAt != 0 {
 			a.requireFormat2("a user with a \"user_id\", \"expires_at\" or \"log\" field")
 		}

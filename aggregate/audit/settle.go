@@ -247,6 +247,7 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
 	a.checkResubmittedKey(e)
+	a.checkResubmittedClock(e)
 	a.check(ruleTransitions, a.head.Format < 4 || !a.isStepContradicted(e), RetryUnfounded, "the effect was resubmitted after new evidence "+
 		"had contradicted an earlier attempt of its step")
 	a.check(ruleTransitions, a.head.Format < 4 || e.Gaps == a.head.Gaps, RetryUnfounded, "the effect was resubmitted, although it is "+

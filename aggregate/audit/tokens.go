@@ -10,6 +10,7 @@ import (
 // checkTokenAdded checks and records a new bearer token.
 func (a *Audit) checkTokenAdded(t events.Token) {
 	a.requireFormat3("a token")
+	t.ExpiresAt = delay(t.ExpiresAt, a.rules.clockOffset)
 	u, known := a.rules.users[t.User]
 	a.check(ruleChanges, known && !u.Expired(a.now), RulesInvalid, "the token belongs to an unknown or expired user")
 	a.check(ruleChanges, events.ValidDigest(string(t.SHA256)) && t.ID == events.TokenID(t.SHA256), RulesInvalid,

@@ -48,7 +48,11 @@ func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 		return false
 	}
 	began := l.cfg.Read().Mono
+	l.logClock(t)
 	o := l.decideOne(t, first)
+	if _, opens := first.(aggregate.OpenLedger); opens {
+		l.logClock(t)
+	}
 	preceding := make([]Outcome, 0, len(rest))
 	for _, next := range rest {
 		hasTime := t.deciding+l.cfg.Read().Mono-began <= maxDecideTime

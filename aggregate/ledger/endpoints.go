@@ -333,11 +333,15 @@ func (e *Endpoints) reconcile(ctx context.Context, c aggregate.Caller, r wire.Re
 }
 
 // confirmClock handles an operator's confirmation that the wall clock is correct.
-func (e *Endpoints) confirmClock(_ context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+func (e *Endpoints) confirmClock(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
 	if u, ok := e.ledger.State().User(c.Actor()); !ok || u.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "only an operator can confirm the clock")
 	}
 	e.ledger.ConfirmClock()
+	o, refusal := e.do(ctx, c, aggregate.ReadBarrier{}) // makes the writer log the offset
+	if refusal != nil {
+		return nil, refusal
+	}
 	at, trusted := e.ledger.Now()
-	return wire.ClockReply{Time: at, ClockTrusted: trusted}, nil
+	return wire.ClockReply{Time: at, ClockTrusted: trusted, ClockOffsetMS: o.State.Head().Clock.Latest().OffsetMS}, nil
 }

@@ -91,7 +91,7 @@ func (l *Ledger) Asking() int64 { return l.pendingCount.Load() }
 // New returns a writer that starts from the given state, which must be the result of applying the
 // log's entries in order. If the log has newer entries, [Ledger.Run] applies them.
 func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
-	l := &Ledger{cfg: cfg.withDefaults(), log: log, queue: newQueue(), clock: newClock(cfg.Read, state.Head().Time)}
+	l := &Ledger{cfg: cfg.withDefaults(), log: log, queue: newQueue(), clock: newClock(cfg.Read, state.Head().Time, state.Head().Clock.Offset())}
 	l.state.Store(state)
 	return l
 }
@@ -147,7 +147,7 @@ func (l *Ledger) Adopted() <-chan struct{} {
 func (l *Ledger) Now() (events.Instant, bool) { return l.clock.now() }
 
 // ConfirmClock marks the current wall clock as trusted. Call it after an operator has verified the
-// clock.
+// clock. The offset is logged before the next command is decided.
 func (l *Ledger) ConfirmClock() { l.clock.confirm() }
 
 // Full returns the reason why the node has no space for new effects, or "" if it has space.

@@ -298,6 +298,7 @@ func (l *Ledger) CatchUp(ctx context.Context) error {
 	}
 	state.ClearTouched()
 	l.clock.recordWrite(state.Head().Time)
+	l.clock.adoptOffset(state.Head().Clock)
 	l.publishState(state)
 	return nil
 }

@@ -106,6 +106,8 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 		return joinNonEmpty(string(d.User), Count(len(d.Passkeys), "passkey", "passkeys"))
 	case events.AccountPinned:
 		return joinNonEmpty(string(d.User), d.Account.Issuer)
+	case events.ClockConfirmed:
+		return "offset " + Duration(time.Duration(d.OffsetMS)*time.Millisecond)
 	case events.AlreadySent:
 		keys := Count(len(d.IdempotencyKeys)+len(d.BusinessKeys), "key", "keys")
 		if d.Removed {

@@ -216,7 +216,7 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 			p.field("lifts", control)
 		}
 	}
-	p.field("expires", formatTime(s.ExpiresAt, now))
+	p.field("expires", formatTime(min(s.ExpiresAt, x.ExpiresAt), now)) // the statement has ledger time
 	if s.Decision == policy.DecisionApprove && x.PermitMS > 0 {
 		p.field("once approved", "it expires unless it is sent within "+formatPermitTime(x))
 	}

@@ -145,8 +145,8 @@ func TestNodeToleratesWallClockJumps(t *testing.T) {
 			distrusted()
 			do("ledger", "confirm-clock").want(t, 0)
 			second := decodeJSON[wire.Effect](t, submit("second").want(t, 0))
-			if second.CreatedAt < first.CreatedAt {
-				t.Errorf("ledger time went back from %s to %s", first.CreatedAt, second.CreatedAt)
+			if second.Receipt.CommittedAt < first.Receipt.CommittedAt {
+				t.Errorf("ledger time went back from %s to %s", first.Receipt.CommittedAt, second.Receipt.CommittedAt)
 			}
 			want := wire.StatePermitted
 			if step > 0 {
@@ -166,10 +166,14 @@ func TestNodeToleratesWallClockJumps(t *testing.T) {
 				distrusted()
 				do("ledger", "confirm-clock").want(t, 0)
 			}
-			if e := get(held.EffectID); e.State != want {
-				t.Errorf("held effect = %+v, want %s", e, want)
+			// A clock that was set forward while the node was down looks like a day of downtime.
+			if e := get(held.EffectID); e.State != wire.StateRefused {
+				t.Errorf("held effect = %+v, want refused", e)
 			}
-			submit("third").want(t, 0)
+			began := events.InstantOf(time.Now())
+			if third := decodeJSON[wire.Effect](t, submit("third").want(t, 0)); third.CreatedAt.Sub(began).Abs() > time.Hour {
+				t.Errorf("created at %s, want the wall clock's %s", third.CreatedAt, began)
+			}
 			if all, again := service.Charges(); all != 4 || again != 0 {
 				t.Errorf("%d charges, %d sent more than once", all, again)
 			}

@@ -103,7 +103,7 @@ func printStatus(p *page, s *wire.Status) {
 	}
 	p.field("dispatching", formatYesNo(s.Dispatching))
 	for i, pause := range s.Pauses {
-		printPauses(p, "paused", s.Pauses[i:i+1], s.Time.Time())
+		printPauses(p, "paused", s.Pauses[i:i+1], s.WallTime().Time())
 		p.row("", "→ to lift the pause: "+p.addConnectionFlags(display.ResumeCommand(pause.PauseScope)))
 	}
 	for _, trouble := range s.Troubles {
@@ -113,7 +113,7 @@ func printStatus(p *page, s *wire.Status) {
 		p.field("warning", p.addConnectionFlags(w))
 	}
 	for _, h := range s.Held {
-		p.field("held", formatCount(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+describeHold(h.HeldBy, h.Until, h.Detail, s.Time.Time()))
+		p.field("held", formatCount(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+describeHold(h.HeldBy, h.Until, h.Detail, s.WallTime().Time()))
 	}
 	p.field("intake", display.Intake(&s.Intake))
 	p.field("signed", display.Heads(&s.Heads))
@@ -127,6 +127,7 @@ func printStatus(p *page, s *wire.Status) {
 	}
 	p.field("log format", formatNumber(int64(max(s.Format, 1)))+p.addConnectionFlags(upgradeHint(s.Format)))
 	p.field("ledger time", formatClockTime(s.Time))
+	printClockOffset(p, s.ClockOffsetMS)
 	p.field("node", s.Node+", "+s.Program+standbySuffix(s.Standby))
 	if len(s.Nodes) > 1 {
 		for _, n := range s.Nodes {
@@ -145,6 +146,12 @@ func printStatus(p *page, s *wire.Status) {
 	}
 }
 
+func printClockOffset(p *page, offsetMS int64) {
+	if offsetMS != 0 {
+		p.field("clock offset", "ledger time is "+words.Duration(time.Duration(offsetMS)*time.Millisecond)+" ahead of the wall clock; the log has ledger time, and replies are converted")
+	}
+}
+
 // ledgerConfirmClockCmd resumes writes after the wall clock has jumped.
 type ledgerConfirmClockCmd struct{ target }
 
@@ -157,6 +164,7 @@ func (c *ledgerConfirmClockCmd) Run(e *env) error {
 		}
 		e.show(r, func(p *page) {
 			p.field("ledger time", formatClockTime(r.Time))
+			printClockOffset(p, r.ClockOffsetMS)
 			p.field("clock", map[bool]string{true: "trusted", false: "NOT TRUSTED"}[r.ClockTrusted])
 		})
 		return nil

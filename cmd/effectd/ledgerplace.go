@@ -45,6 +45,7 @@ type confirmPlaceResult struct {
 	KeysPending bool `json:"keys_pending,omitzero"`
 
 	allowed []string // the operations passed to --allow
+	clock   aggregate.Clock
 	removed []string // the values of --not-sent
 	rules   string   // the value of --rules
 }
@@ -77,7 +78,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if err := c.setKeyOptions(&o); err != nil {
 		return err
 	}
-	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, rules: c.Rules}
+	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, clock: now.State.Head().Clock, rules: c.Rules}
 	r.Policy, _, _ = now.State.Policy()
 	now.State.EachTask(func(t *aggregate.Task) bool {
 		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
@@ -159,7 +160,7 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	printBlocked(p, r)
 	p.line("")
 	p.field("place", r.Place)
-	p.field("log ends", r.Position.String()+", "+now.UTC().Format(time.RFC3339))
+	p.field("log ends", r.Position.String()+", "+r.clock.WallTime(events.InstantOf(now)).Time().Format(time.RFC3339))
 	for i, u := range r.Users {
 		p.row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
 	}
@@ -186,6 +187,9 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	}
 	if r.HistoryMissing {
 		p.line("The log has no record of effects after " + formatClockTime(r.Since) + ". Check each service for effects that happened after that time, and pass their keys to --allow OPERATION --already-sent FILE.")
+		if r.SinceIsUncertain {
+			p.line("That time may come from a wrong clock. Check everything after the last action that both the service and the log have.")
+		}
 		p.line(formatCount(r.Unknown, "effect was", "effects were") + " open and may have been sent. When you confirm the location, open effects are marked as unknown, and this ledger will never send them.")
 		queued := "Any requests in the queue"
 		if r.RestoredRequests > 0 {

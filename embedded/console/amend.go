@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -58,7 +59,7 @@ func (v *userRequest) handleAmend() {
 		v.renderRefusal(refusal)
 		return
 	}
-	body := amendPage{Task: t, Budgets: sortedBudgets(t), Form: newAmendForm(t, v.units)}
+	body := amendPage{Task: t, Budgets: sortedBudgets(t), Form: newAmendForm(walltime.Convert(v.clock(), t), v.units)}
 	// Money comes first, so that it is the default unit of a new limit.
 	slices.SortStableFunc(body.Budgets, func(a, b budget) int { return v.unitRank(a.Unit) - v.unitRank(b.Unit) })
 	status := http.StatusOK
@@ -95,7 +96,7 @@ type amendReview struct {
 // reviewOrAmend submits the posted form's changes to task t. If they include an amount, it shows them
 // first, unless the form is the confirmation. It writes a response unless it returns an error.
 func (v *userRequest) reviewOrAmend(t *wire.Task) *wire.Error {
-	r, refusal := parseAmendment(t, v.r.PostForm, v.units)
+	r, refusal := parseAmendment(walltime.Convert(v.clock(), t), v.r.PostForm, v.units)
 	if refusal != nil {
 		return refusal
 	}
@@ -118,13 +119,13 @@ func (v *userRequest) reviewOrAmend(t *wire.Task) *wire.Error {
 
 func (v *userRequest) reviewAmendment(t *wire.Task, r wire.TaskAmendRequest) amendReview {
 	limits := limitsOf(t)
-	terms := taskTerms{events.TaskAmended{Budgets: events.Amounts{}, Exposure: t.Exposure, Limits: &limits, Holders: t.Holders, ExpiresAt: t.ExpiresAt}, true}
+	terms := taskTerms{events.TaskAmended{Budgets: events.Amounts{}, Exposure: t.Exposure, Limits: &limits, Holders: t.Holders, ExpiresAt: v.clock().WallTime(t.ExpiresAt)}, true}
 	for u, b := range t.Budgets {
 		terms.Budgets[u] = b.Max
 	}
 	expires, _ := events.ParseTime(r.ExpiresAt) // zero if the expiry does not change
 	if chain := v.taskAndAncestors(t.Parent); len(chain) > 0 {
-		expires = min(expires, chain[0].ExpiresAt)
+		expires = min(expires, v.clock().WallTime(chain[0].ExpiresAt))
 	}
 	p := amendReview{Task: t, Fields: listFields(v.r.PostForm),
 		Changes: terms.amend(v.units, events.TaskAmended{Budgets: r.Budgets, Exposure: r.Exposure, Limits: r.Limits, Holders: r.Holders, ExpiresAt: expires})}

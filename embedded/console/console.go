@@ -109,7 +109,7 @@ func New(c Config) (*Console, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.history = &history{node: c.Node, now: c.Now, ctx: s.ctx}
 	var err error
-	if s.pages, err = parsePages(c.Units); err != nil {
+	if s.pages, err = parsePages(c.Units, func() *aggregate.State { return c.Node.State() }); err != nil {
 		return nil, err
 	}
 	mux := http.NewServeMux()

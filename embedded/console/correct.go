@@ -34,7 +34,7 @@ func (v *userRequest) reviewCorrection(x *wire.Effect, r wire.CorrectRequest) re
 	p := v.newReview(x, "correct", words.ForecastCorrection(x, r.Cost, r.ReleaseKey))
 	p.Statement = policy.Correction{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest,
 		Cost: r.Cost, EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey,
-		Operator: v.caller().Actor(), IssuedAt: v.node.Now(), Nonce: newNonce()}.Text()
+		Operator: v.caller().Actor(), IssuedAt: v.wallNow(), Nonce: newNonce()}.Text()
 	p.Command = "effectd correct " + string(x.EffectID) + v.formatCostFlags(r.Cost)
 	if r.ReleaseKey {
 		p.Command += " --release-key"

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/sheet"
+	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -28,7 +29,9 @@ func (v *userRequest) exportEffects() {
 		export.Zone, _ = parseZone(q) // parseFilter has checked it
 	}
 	out := &download{w: v.w, name: []string{"effects", q.Get("task"), q.Get("since"), q.Get("until")}}
-	err := export.Write(out, func(add func(*wire.Effect) error) error { return v.forEachEffect(r, add) })
+	err := export.Write(out, func(add func(*wire.Effect) error) error {
+		return v.forEachEffect(r, func(x *wire.Effect) error { return add(walltime.Convert(v.clock(), x)) })
+	})
 	switch {
 	case err == nil:
 	case !out.hasBegun:

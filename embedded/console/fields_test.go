@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -39,7 +40,7 @@ func TestFlatteningJSONPreservesEveryValue(t *testing.T) {
 // failure.
 func TestPreviewShowsGuaranteesOrFailure(t *testing.T) {
 	t.Parallel()
-	pages, err := parsePages(nil)
+	pages, err := parsePages(nil, aggregate.New)
 	if err != nil {
 		t.Fatal(err)
 	}

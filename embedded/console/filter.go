@@ -35,7 +35,7 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 		text *string
 	}{{"since", &r.Since}, {"until", &r.Until}} {
 		var err error
-		if *end.text, err = absoluteTime(get(end.name), v.now(), zone); err != nil {
+		if *end.text, err = absoluteTime(get(end.name), v.clock().WallTime(v.now()), zone); err != nil {
 			return r, wire.FieldError(wire.InvalidRequest, filterLabels[end.name], err.Error())
 		}
 	}
@@ -81,7 +81,7 @@ func (v *userRequest) explainEmptyList(r wire.ListRequest) (causes []string) {
 	switch {
 	case until != 0 && until <= since:
 		causes = append(causes, "The period is empty, because it does not include the time in “Requested before”. For one whole day, enter the next day there.")
-	case since > v.now():
+	case since > v.clock().WallTime(v.now()):
 		causes = append(causes, "The period begins in the future.")
 	}
 	if t := v.state().Task(v.who.Tenant, r.TaskID); r.TaskID != "" && v.canUseVerb(wire.TaskGet) && (t == nil || !v.canSeeTask(t)) {

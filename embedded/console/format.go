@@ -25,29 +25,25 @@ const effectCountUnit = aggregate.UnitEffects
 
 // templateFuncs are the functions available to templates.
 var templateFuncs = template.FuncMap{
-	"clock":    func(at events.Instant) template.HTML { return timeElement(at, at.Time().Format("15:04:05 UTC")) },
-	"badge":    newStateBadge,
-	"marked":   markLookalikes,
-	"about":    words.ApproxDuration,
-	"state":    describeState,
-	"plain":    escapeForDisplay,
-	"rows":     flattenJSON,
-	"count":    func(n int, one, many string) string { return words.Count(n, one, many) },
-	"excerpt":  func(s string) string { return escapeKeepingNewlines(truncate(s, 400)) },
-	"short":    func(s any) string { return truncate(escapeForDisplay(s), 120) },
-	"pretty":   prettyJSON,
-	"lines":    escapeKeepingNewlines,
-	"evidence": func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
-	"why":      explainUnknown,
-	"refusal":  explainRefusal,
-	"detail":   refusalDetail,
-	"heldBy":   explainHold,
-	"length":   func(d time.Duration) string { return words.Duration(d) },
-	"holds":    displayCost,
-	"notDone":  describeNotDone,
-	"moment": func(at events.Instant) template.HTML {
-		return timeElement(at, at.Time().Format("2006-01-02 15:04:05 UTC"))
-	},
+	"badge":           newStateBadge,
+	"marked":          markLookalikes,
+	"about":           words.ApproxDuration,
+	"state":           describeState,
+	"plain":           escapeForDisplay,
+	"rows":            flattenJSON,
+	"count":           func(n int, one, many string) string { return words.Count(n, one, many) },
+	"excerpt":         func(s string) string { return escapeKeepingNewlines(truncate(s, 400)) },
+	"short":           func(s any) string { return truncate(escapeForDisplay(s), 120) },
+	"pretty":          prettyJSON,
+	"lines":           escapeKeepingNewlines,
+	"evidence":        func(e *events.Evidence) string { return policy.Legible(words.Evidence(e)) },
+	"why":             explainUnknown,
+	"refusal":         explainRefusal,
+	"detail":          refusalDetail,
+	"heldBy":          explainHold,
+	"length":          func(d time.Duration) string { return words.Duration(d) },
+	"holds":           displayCost,
+	"notDone":         describeNotDone,
 	"window":          words.LimitWindow,
 	"used":            limitPercent,
 	"scope":           formatScopeParam,
@@ -65,6 +61,15 @@ var templateFuncs = template.FuncMap{
 	"isAwaitingAgent": isAwaitingAgent,
 	"actor":           actorLabel,
 	"words":           underscoresToSpaces,
+}
+
+// timeFuncs returns the template functions that show a ledger time on the wall clock.
+func timeFuncs(state func() *aggregate.State) template.FuncMap {
+	wall := func(at events.Instant) events.Instant { return state().Head().Clock.WallTime(at) }
+	inLayout := func(layout string) func(events.Instant) template.HTML {
+		return func(at events.Instant) template.HTML { return timeElement(wall(at), wall(at).Time().Format(layout)) }
+	}
+	return template.FuncMap{"wall": wall, "clock": inLayout("15:04:05 UTC"), "moment": inLayout("2006-01-02 15:04:05 UTC")}
 }
 
 // amountFuncs returns the template functions that format amounts.

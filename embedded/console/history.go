@@ -204,7 +204,7 @@ func (v *userRequest) loadPastState() bool {
 		v.renderRefusal(newLogForbiddenError())
 		return false
 	}
-	exact, err := absoluteTime(at, v.node.Now(), time.UTC)
+	exact, err := absoluteTime(at, v.wallNow(), time.UTC)
 	if err != nil {
 		v.renderRefusal(wire.FieldError(wire.InvalidRequest, "at", err.Error()))
 		return false
@@ -220,6 +220,9 @@ func (v *userRequest) loadPastState() bool {
 		q.Set("at", exact)
 		v.redirect(samePageURL(v.r, q.Encode()))
 		return false
+	}
+	if wall, err := events.ParseTime(exact); err == nil {
+		point = replay.AsOf(v.clock().LedgerTime(wall))
 	}
 	m := v.history.getOrCreatePastState(at, func(m *pastState) { m.point = point })
 	select {

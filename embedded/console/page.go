@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -39,8 +40,8 @@ type notice struct {
 }
 
 // parsePages parses each page template together with the shared frame.
-func parsePages(units words.Units) (map[string]*template.Template, error) {
-	frame, err := template.New("").Funcs(templateFuncs).Funcs(amountFuncs(units)).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html", "pages/decision.html", "pages/toolcall.html")
+func parsePages(units words.Units, state func() *aggregate.State) (map[string]*template.Template, error) {
+	frame, err := template.New("").Funcs(templateFuncs).Funcs(amountFuncs(units)).Funcs(timeFuncs(state)).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html", "pages/decision.html", "pages/toolcall.html")
 	if err != nil {
 		return nil, fmt.Errorf("parse console frame template: %w", err)
 	}
@@ -252,7 +253,8 @@ func (p *page) Ago(at events.Instant) template.HTML {
 	if at.IsZero() {
 		return ""
 	}
-	d := p.now().Sub(at)
+	at = p.clock().WallTime(at)
+	d := p.clock().WallTime(p.now()).Sub(at)
 	text := words.ApproxDuration(d) + " ago"
 	switch {
 	case d < 0:

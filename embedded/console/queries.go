@@ -30,6 +30,12 @@ func (v *userRequest) now() events.Instant {
 	return v.node.Now()
 }
 
+// clock converts between the times in the state and in replies, and those that the user reads and enters.
+func (v *userRequest) clock() aggregate.Clock { return v.node.State().Head().Clock }
+
+// wallNow returns the current time on the wall clock.
+func (v *userRequest) wallNow() events.Instant { return v.clock().WallTime(v.node.Now()) }
+
 // canSee reports whether the user may see an effect.
 func (v *userRequest) canSee(e *aggregate.Effect) bool {
 	if v.past != nil {
@@ -59,7 +65,7 @@ func (v *userRequest) pastPart(r wire.ListRequest) replay.Part {
 	since, _ := events.ParseTime(r.Since) // zero if the request has no such bound
 	until, _ := events.ParseTime(r.Until)
 	return replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter,
-		Search: aggregate.SearchFor(r.Search), Since: since, Until: until}
+		Search: aggregate.SearchFor(r.Search), Since: v.clock().LedgerTime(since), Until: v.clock().LedgerTime(until)}
 }
 
 // surveyEffects calls visit for every effect that matches r, and reports whether it could examine

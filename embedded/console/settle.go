@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -87,12 +88,12 @@ func (p settlePage) ChargesFullFailure() bool {
 }
 
 func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) settlePage {
-	p := settlePage{review: v.newReview(x, "settle", words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(v.state().Format())), Request: r}
+	p := settlePage{review: v.newReview(x, "settle", words.ForecastSettlement(walltime.Convert(v.clock(), x), r.Outcome, r.Cost).InFormat(v.state().Format())), Request: r}
 	if !p.Forecast.NeedsSignature {
 		return p
 	}
 	s := policy.Settlement{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
-		ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: v.caller().Actor(), IssuedAt: v.node.Now(), Nonce: newNonce()}
+		ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: v.caller().Actor(), IssuedAt: v.wallNow(), Nonce: newNonce()}
 	if r.Cost != nil {
 		s.Cost = &r.Cost
 	}

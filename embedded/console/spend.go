@@ -100,7 +100,7 @@ type taskSpending struct {
 func (v *userRequest) parseSpendQuery() *spendPage {
 	q := v.r.URL.Query()
 	zone, refusal := parseZone(q)
-	p := &spendPage{Presets: dateRangePresets(v.node.Now().Time().In(zone)), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit")),
+	p := &spendPage{Presets: dateRangePresets(v.wallNow().Time().In(zone)), Task: events.TaskID(q.Get("task")), Unit: events.Unit(q.Get("unit")),
 		Zone: strings.TrimSpace(q.Get("timezone"))}
 	p.dateRange, p.Refusal = parseRange(q, p.Presets[0].dateRange)
 	p.Refusal = cmp.Or(refusal, p.Refusal)

@@ -36,9 +36,11 @@ func (v *userRequest) loadTaskHistory(t *wire.Task) (h taskHistory) {
 			if len(d.Limits) > 0 {
 				opened.Limits = &d.Limits
 			}
+			opened.ExpiresAt = v.clock().WallTime(opened.ExpiresAt)
 			e.Did, e.Changes = "Opened", terms.amend(v.units, opened)
 			terms.isComplete = true
 		case events.TaskAmended:
+			d.ExpiresAt = v.clock().WallTime(d.ExpiresAt)
 			e.Did, e.Changes = "Amended", terms.amend(v.units, d)
 		case events.TaskClosed:
 			e.Did, e.Reason = "Closed", d.Reason

@@ -603,8 +603,13 @@ type Status struct {
 	// Warnings lists problems that need attention before they cause a failure, such as an expiring
 	// certificate.
 	Warnings []string       `json:"warnings,omitzero"`
-	Time     events.Instant `json:"time"`
+	Time     events.Instant `json:"time"` // ledger time
+	// ClockOffsetMS is how far ledger time is ahead of the wall clock.
+	ClockOffsetMS int64 `json:"clock_offset_ms,omitzero"`
 }
+
+// WallTime returns the time of the status on the wall clock, which the other times in replies use.
+func (s *Status) WallTime() events.Instant { return s.Time - events.Instant(s.ClockOffsetMS)*1e6 }
 
 // Usage reports how much of each of the ledger's storage limits is currently in use.
 type Usage struct {
@@ -672,6 +677,7 @@ type UpgradeReply struct {
 // ClockReply is the reply to ledger.confirm-clock. It reports the current ledger time and whether
 // the clock is trusted.
 type ClockReply struct {
-	Time         events.Instant `json:"time"`
-	ClockTrusted bool           `json:"clock_trusted"`
+	Time          events.Instant `json:"time"`
+	ClockTrusted  bool           `json:"clock_trusted"`
+	ClockOffsetMS int64          `json:"clock_offset_ms,omitzero"` // see [Status.ClockOffsetMS]
 }

@@ -83,7 +83,7 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	s.orphans.startTidyPass()
 	for ref, over := range refs {
 		m, err := at.read(ctx, ref)
-		if errors.Is(err, ErrGone) || err == nil && !over && events.InstantOf(m.Time).Add(minOrphanAge) > instant {
+		if errors.Is(err, ErrGone) || err == nil && !over && events.InstantOf(m.Time).Add(minOrphanAge) > state.Head().Clock.WallTime(instant) {
 			continue
 		}
 		if err != nil {

@@ -157,7 +157,9 @@ func (a *Authority) Now() (at events.Instant, trusted bool) {
 	if a.remote.Load() == nil { // the node has no role yet
 		return a.read().Wall, true
 	}
-	return standbyTime(a.origin, a.read(), a.State().Head().Time), true
+	head := a.State().Head()
+	offset := head.Clock.Offset()
+	return standbyTime(a.origin, a.read(), head.Time.Add(-offset)).Add(offset), true
 }
 
 // standbyTime returns the ledger time on a standby, which is never earlier than the last entry's

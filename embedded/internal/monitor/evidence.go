@@ -44,7 +44,7 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 			cause = "its payload had been shredded"
 		}
 		add(warning, u.Tenant, "evidence for effect %[1]s (%[2]s) arrived at %[3]s and could not be applied, because %[4]s; compare the effect "+
-			"with the service's records, then run effectd acknowledge %[1]s --reason TEXT", u.EffectID, u.Operation, formatTime(u.Since.Time()), cause)
+			"with the service's records, then run effectd acknowledge %[1]s --reason TEXT", u.EffectID, u.Operation, formatTime(v.wallTime(u.Since)), cause)
 		return true
 	})
 	alarm.Listed, warning.Listed = false, false // the console lists only effects that the user may read

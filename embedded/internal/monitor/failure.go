@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
@@ -48,13 +49,13 @@ func (v *View) failures(r Reader) (all []Failure) {
 	return all
 }
 
-func (f Failure) toFinding(r Reader) Finding {
+func (f Failure) toFinding(r Reader, began time.Time) Finding {
 	found := Finding{Alert: "EffectdOperationFails", Tenant: r.user.Tenant, Listed: true, Failure: &f,
 		Message: fmt.Sprintf("%s: the latest sends did not receive a usable response; %s", f.Operation, words.AfterFailingSends)}
 	if f.Sends == 0 {
 		return found
 	}
-	since, when := formatTime(f.Since.Time()), f.Since.Time().Format("2006-01-02 15:04 UTC")
+	since, when := formatTime(began), began.Format("2006-01-02 15:04 UTC")
 	sends, text := fmt.Sprintf("the last %d sends (since %s)", f.Sends, since), fmt.Sprintf("The last %d sends of %s (since %s)", f.Sends, f.Operation, when)
 	if f.Sends == 1 {
 		sends, text = "the last send, at "+since+",", fmt.Sprintf("The last send of %s, at %s,", f.Operation, when)

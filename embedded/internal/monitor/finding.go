@@ -156,7 +156,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	}
 	all = append(all, v.blockedFindings()...)
 	for _, f := range v.failures(r) {
-		all = append(all, f.toFinding(r))
+		all = append(all, f.toFinding(r, v.wallTime(f.Since)))
 	}
 	pauses := v.State.AllPauses()
 	if !r.isOwner {
@@ -164,7 +164,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	}
 	for _, p := range pauses {
 		all = append(all, Finding{Tenant: p.Tenant, Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
-			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run effectd resume", p.Describe(), formatTime(p.Since.Time()), p.Reason)})
+			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run effectd resume", p.Describe(), formatTime(v.wallTime(p.Since)), p.Reason)})
 	}
 	return all
 }
@@ -229,7 +229,7 @@ func (v *View) nodeFindings() (all []Finding) {
 	if v.BackupLate > 0 {
 		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "the backup has been failing for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
 	}
-	if left := v.Certificate.Sub(v.Now.Time()); !v.Certificate.IsZero() && left < certRenewalWindow {
+	if left := v.Certificate.Sub(v.wallTime(v.Now)); !v.Certificate.IsZero() && left < certRenewalWindow {
 		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Message: "this node's certificate expires at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
 		if left <= 0 {
 			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Message: "this node's certificate expired at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}

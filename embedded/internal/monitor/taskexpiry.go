@@ -42,7 +42,7 @@ func (v *View) expiryFindings(r Reader) (all []Finding) {
 		if t.Parent != "" || !isSoon || !r.maySeeTask(v.State, t) || !v.isInUse(t) {
 			return true
 		}
-		name, when := string(t.Tenant)+"/"+string(t.ID), formatTime(t.ExpiresAt.Time())
+		name, when := string(t.Tenant)+"/"+string(t.ID), formatTime(v.wallTime(t.ExpiresAt))
 		all = append(all, Finding{Tenant: t.Tenant, Alert: alertTaskExpires, Warning: true,
 			Message: fmt.Sprintf("task %s expires in %s, at %s; its requests are then refused, and it can no longer be extended; "+
 				"close it if its work is done, or run effectd task amend %s --expires %s", t.ID, formatDuration(left), when, quoteArgument(t.ID), suggestTerm(t)),

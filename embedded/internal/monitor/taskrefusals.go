@@ -242,7 +242,7 @@ func (v *View) isStillRefused(x TaskRefusal) bool {
 }
 
 func (v *View) describeRefusal(x TaskRefusal, t *aggregate.Task) Finding {
-	cause := "it expired at " + formatTime(t.ExpiresAt.Time())
+	cause := "it expired at " + formatTime(v.wallTime(t.ExpiresAt))
 	remedy := "an expired task cannot be extended, so open a new one with effectd task open, and have the producer submit the refused " +
 		"requests under it; to dismiss this warning and give up the task's dropped steps, run effectd task close " + quoteArgument(t.ID)
 	if x.Unit != "" {
@@ -255,7 +255,7 @@ func (v *View) describeRefusal(x TaskRefusal, t *aggregate.Task) Finding {
 			quoteArgument(t.ID), unit, v.Units.Decimal(x.Unit, total))
 	}
 	f := Finding{Tenant: t.Tenant, Alert: alertTaskRefuses, Warning: true,
-		Message: fmt.Sprintf("requests for task %s are being refused, most recently at %s, because %s; %s", t.ID, formatTime(x.At.Time()), cause, remedy)}
+		Message: fmt.Sprintf("requests for task %s are being refused, most recently at %s, because %s; %s", t.ID, formatTime(v.wallTime(x.At)), cause, remedy)}
 	if name := string(t.Tenant) + "/" + string(t.ID); x.IsRoot {
 		f.Notice = &Notice{On: home.NotifyBudget, Subject: name + " refuses " + string(x.Unit), Title: "A task is refusing requests", Path: "/tasks",
 			Text: "Requests for task " + name + " are being refused, because " + cause + "."}

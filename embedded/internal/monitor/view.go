@@ -202,7 +202,7 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(descPaused, n, labels[:]...)
 	}
 	if !v.Certificate.IsZero() {
-		gauge(descCertificateExpiry, v.Certificate.Sub(v.Now.Time()).Seconds())
+		gauge(descCertificateExpiry, v.Certificate.Sub(v.wallTime(v.Now)).Seconds())
 	}
 }
 
@@ -271,3 +271,5 @@ func (v *View) collectBudgetUsage() (all []budgetUsage) {
 	}
 	return all
 }
+
+func (v *View) wallTime(at events.Instant) time.Time { return v.State.Head().Clock.WallTime(at).Time() }

@@ -134,7 +134,7 @@ func (n *subscriber) describeWaiting(s *aggregate.State, e *aggregate.Effect, wh
 	if p := s.View(e, n.Now()).Permit; p != nil && p.Approvals != nil && len(*p.Approvals) > 0 {
 		notice.Title, needs = "An effect is awaiting another approval", fmt.Sprintf("has %d of %d approvals, and needs the rest", len(*p.Approvals), p.Needed)
 	}
-	notice.Text = fmt.Sprintf("%s %s by %s: %s", what, needs, e.ExpiresAt().Time().Format(timeLayout), e.ID)
+	notice.Text = fmt.Sprintf("%s %s by %s: %s", what, needs, s.Head().Clock.WallTime(e.ExpiresAt()).Time().Format(timeLayout), e.ID)
 	return notice
 }
 
@@ -145,10 +145,10 @@ func describeUnsent(s *aggregate.State, e *aggregate.Effect, event events.Type) 
 	case e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval:
 	case event == events.TypePermitted && e.State == wire.StateAdmitted && s.PauseOf(e) != nil:
 		return fmt.Sprintf("has not been sent (paused). The approval expires at %s, unless an operator resumes sending before then",
-			e.ExpiresAt().Time().Format(timeLayout))
+			s.Head().Clock.WallTime(e.ExpiresAt()).Time().Format(timeLayout))
 	case event == events.TypeAdmissionRefused && e.State == wire.StatePermitted && e.NotAdmitted != nil:
 		return fmt.Sprintf("has not been sent (%s). The approval expires at %s, unless the cause is removed and the producer repeats its request before then",
-			e.NotAdmitted.Code, e.ExpiresAt().Time().Format(timeLayout))
+			e.NotAdmitted.Code, s.Head().Clock.WallTime(e.ExpiresAt()).Time().Format(timeLayout))
 	case event == events.TypeRefused && e.State == wire.StateRefused:
 		return fmt.Sprintf("ended without being sent (%s)", e.Refused.Reason)
 	case event == events.TypeSettled && e.Settled != nil && e.Claim == nil:

@@ -248,7 +248,9 @@ func (n *subscriber) followFeed(ctx context.Context, subjects []string, out *out
 
 // post delivers a notice, and raises a problem if the receiver keeps failing.
 func (n *subscriber) post(ctx context.Context, notice *Notice) error {
-	err := n.to.post(ctx, notice)
+	converted := *notice // the caller may post the notice again
+	converted.At = n.State().Head().Clock.WallTime(notice.At)
+	err := n.to.post(ctx, &converted)
 	if err != nil && !errors.Is(err, errBackoff) {
 		n.Logger.Warn("cannot deliver a notification; retrying later", "on", notice.On, "error", err)
 	}

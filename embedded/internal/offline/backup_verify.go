@@ -58,7 +58,7 @@ func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *
 		return r, err
 	}
 	head := end.Head()
-	r.Seq, r.Time = head.Seq, head.Time
+	r.Seq, r.Time = head.Seq, head.Clock.WallTime(head.Time)
 	if r.Keyring, err = checkKeyring(ctx, store, root, end); err != nil {
 		return r, fmt.Errorf("check the keyring in %s: %w", location, err)
 	}

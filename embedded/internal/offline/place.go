@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/sentkeys"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/anchor"
@@ -48,6 +49,8 @@ type ConfirmedPlace struct {
 	Reason         string         `json:"reason,omitzero"` // why a confirmation was needed
 	HistoryMissing bool           `json:"history_missing"`
 	Since          events.Instant `json:"since,omitzero"`
+	// SinceIsUncertain is set if Since may come from a wrong clock, so that the gap may begin earlier.
+	SinceIsUncertain bool `json:"since_is_uncertain,omitzero"`
 	// Unknown is the number of effects that become unknown because they may have been sent.
 	Unknown int `json:"unknown"`
 	// RestoredRequests is the number of requests from a backup's queue that will be decided again.
@@ -103,6 +106,9 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 		return r, err
 	}
 	head := end.Head()
+	if recorded.Lost != 0 {
+		mismatch = trust.DescribeLoss(head, recorded.Lost)
+	}
 	isRolledBack := !o.External && hasUnrecordedRollback(h, head)
 	if isRolledBack {
 		recorded.Lost, mismatch = min(head.Time, cmp.Or(recorded.Lost, head.Time)), "an older copy was restored over this directory"
@@ -192,11 +198,12 @@ func hasUnrecordedRollback(h *home.Home, head aggregate.Head) bool {
 }
 
 func describeConfirmation(current home.Place, mismatch string, confirmation home.Confirmation, end *aggregate.State) ConfirmedPlace {
-	r := ConfirmedPlace{Place: current.String(), Reason: mismatch, HistoryMissing: confirmation.HistoryMissing, Since: confirmation.Since}
+	r := ConfirmedPlace{Place: current.String(), Reason: mismatch, HistoryMissing: confirmation.HistoryMissing, Since: end.Head().Clock.WallTime(confirmation.Since)}
 	r.listBlocked(confirmation, end)
 	if !confirmation.HistoryMissing {
 		return r
 	}
+	r.SinceIsUncertain = confirmation.Since < end.Head().Clock.Latest().At || r.Since > site.Now().Wall
 	end.EachEffect(func(e *aggregate.Effect) bool {
 		if !e.State.Terminal() && e.State != wire.StateUnknown {
 			r.Unknown++
@@ -220,6 +227,7 @@ func (r *ConfirmedPlace) listBlocked(confirmation home.Confirmation, end *aggreg
 		r.Until[name] = min(cmp.Or(r.Until[name], until), until)
 	}
 	for name, until := range r.Until {
+		r.Until[name] = end.Head().Clock.WallTime(until)
 		if until <= ledgerTime(end.Head()) {
 			r.Refused = append(r.Refused, name)
 			delete(r.Until, name)
@@ -229,4 +237,6 @@ func (r *ConfirmedPlace) listBlocked(confirmation home.Confirmation, end *aggreg
 }
 
 // ledgerTime returns the time that the next entry would have.
-func ledgerTime(head aggregate.Head) events.Instant { return max(head.Time, site.Now().Wall) }
+func ledgerTime(head aggregate.Head) events.Instant {
+	return max(head.Time, site.Now().Wall.Add(head.Clock.Offset()))
+}

@@ -413,7 +413,7 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 		if rec.historyMissing {
 			newest = max(newest, rec.time)
 		}
-		ahead := max(0, (newest + 1).Sub(site.Now().Wall))
+		ahead := max(0, (newest+1).Sub(site.Now().Wall)-state.Head().Clock.Offset())
 		read := func() ledger.Reading { r := site.Now(); r.Wall = r.Wall.Add(ahead); return r }
 		l := ledger.New(ledger.Config{Writer: writer, Read: read, Entropy: rand.Reader}, rec.log, state)
 		defer runWriter(context.WithoutCancel(ctx), l)()

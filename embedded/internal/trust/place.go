@@ -2,6 +2,7 @@ package trust
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
@@ -52,11 +53,16 @@ func ReadPlace(d *site.Directory, head aggregate.Head) (p Place, err error) {
 		p.Gap = fmt.Sprintf("an older copy was restored over this directory: the log previously reached entry %d, but the "+
 			"restored log ends at entry %d", reached, head.Seq)
 	case recorded.Lost != 0 && !p.IsLossConfirmed:
-		p.Gap = difference
+		p.Gap = DescribeLoss(head, recorded.Lost)
 	case head.Gap != nil && !head.Gap.Confirmed && current.Confirmed == nil:
 		p.Gap = UnconfirmedGap
 	}
 	return p, nil
+}
+
+// DescribeLoss describes a gap by its start on the wall clock, which a service's records use.
+func DescribeLoss(head aggregate.Head, lost events.Instant) string {
+	return "the ledger's history since " + head.Clock.WallTime(lost).Time().Format(time.RFC3339) + " is missing"
 }
 
 // confirmsLoss reports whether the log has a confirmed gap that includes the given time.

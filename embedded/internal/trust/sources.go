@@ -225,7 +225,7 @@ func (r *ArchiveMarkReader) ReadEnd(head aggregate.Head, minLast uint64) (Archiv
 				continue
 			}
 		}
-		at, damage := r.date(dir, m)
+		at, damage := r.date(head.Clock, dir, m)
 		if errors.Is(damage, objectstore.ErrUnavailable) { // a guessed time could cause distrust
 			return end, damage
 		}
@@ -298,7 +298,7 @@ func (r *ArchiveMarkReader) signingKeys(head aggregate.Head) (keys []checkpoint.
 
 // date returns the time of a segment's last entry. If the segment is damaged, it returns the time
 // at which the manifest was written, which is later.
-func (r *ArchiveMarkReader) date(dir string, m *archive.Manifest) (at events.Instant, damage error) {
+func (r *ArchiveMarkReader) date(clock aggregate.Clock, dir string, m *archive.Manifest) (at events.Instant, damage error) {
 	if known := r.dated.Load(); known != nil && known.SHA256 == m.LastSHA256 {
 		return known.Time, nil
 	}
@@ -307,7 +307,7 @@ func (r *ArchiveMarkReader) date(dir string, m *archive.Manifest) (at events.Ins
 		return 0, err
 	}
 	if err != nil || events.DigestBytes(bodies[0]) != m.LastSHA256 {
-		return cmp.Or(m.Written(dir), site.Now().Wall), cmp.Or(err, archive.ErrAltered)
+		return clock.LedgerTime(cmp.Or(m.Written(dir), site.Now().Wall)), cmp.Or(err, archive.ErrAltered)
 	}
 	at = archive.HeaderOf(bodies[0]).Time
 	r.dated.Store(&marks.Mark{SHA256: m.LastSHA256, Time: at})

@@ -75,6 +75,7 @@ var longWaitActions = []action{
 // repairActions are added to the runs in which the owner repairs the results of an accident.
 var repairActions = []action{
 	{(*world).reportSend, 20, everyTheme},
+	{(*world).correctClock, 15, everyTheme},
 }
 
 // newActionPicker draws the weights of a run, and returns a function that picks the next action.

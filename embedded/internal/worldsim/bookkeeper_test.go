@@ -50,7 +50,7 @@ func (w *world) settleTruthfully(e *effect) {
 func (w *world) settle(e *effect, r wire.SettleRequest) {
 	p, s := w.operator(), e.step
 	statement := policy.Settlement{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: w.view(e).BindingDigest,
-		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(dashboard), Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}
+		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(dashboard), Operator: p.actor(), IssuedAt: w.wall()}
 	if r.Cost != nil {
 		statement.Cost = &r.Cost
 	}
@@ -111,7 +111,7 @@ func (w *world) correct(e *effect, cost int64, releaseKey bool) {
 	r.JobFinished = v.LateJob && !e.step.hasPendingCharge()
 	r.Statement = policy.Correction{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: v.BindingDigest, Cost: r.Cost,
 		EvidenceSHA256: events.DigestBytes(dashboard), Number: len(v.Corrections) + 1, ReleaseKey: releaseKey, JobFinished: r.JobFinished,
-		Operator: p.actor(), IssuedAt: events.InstantOf(w.now())}.Text()
+		Operator: p.actor(), IssuedAt: w.wall()}.Text()
 	r.Signature = p.sign(r.Statement)
 	w.tell("%s corrects %v to %d, releasing the key: %v", p.name, e, cost, releaseKey)
 	if !w.succeeds(p, wire.EffectCorrect, r) {

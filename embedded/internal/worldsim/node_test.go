@@ -60,14 +60,14 @@ func (w *world) startNode(state *aggregate.State, first func()) {
 	w.node = n
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.ledger = ledger.New(ledger.Config{Writer: n.self.Incarnation, Entropy: w.entropy, Read: func() ledger.Reading {
-		return ledger.Reading{Wall: events.InstantOf(w.now()), Mono: time.Since(w.began)}
+		return ledger.Reading{Wall: w.wall(), Mono: time.Since(w.began)}
 	}}, w.site.log, state)
 	n.running.Go(func() { _ = n.ledger.Run(n.ctx) })
 	first()
 
 	gated, credentialKey := gatedLedger{n.ledger, n}, []byte("credential key")
 	r := reconciler.New(reconciler.Config{Self: n.self, Now: w.now, Secret: w.site.secret, CredentialKey: credentialKey,
-		Asker: n, Payload: w.site.Open}, gated, slowAnchor{n})
+		WallClock: w.wall, Asker: n, Payload: w.site.Open}, gated, slowAnchor{n})
 	n.endpoints = ledger.NewEndpoints(directLedger{n.ledger, w}, nil, r, w.site, n.self)
 	n.direct = n.endpoints.Serve()
 	n.gated = ledger.NewEndpoints(gated, nil, r, w.site, n.self).Serve()

@@ -2,6 +2,7 @@ package worldsim
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -69,6 +70,9 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.outcome, e.isUnfinishedJob, e.isInterrupted = d.Outcome, d.Means == events.MeansAccepted, e.isInterrupted || d.Retry
 		e.isProvenUnsent = d.Outcome == events.OutcomeNoEffect && d.Reason != events.ReasonOperatorEstablished
 		w.checkOutcome(e)
+		if e.hadWrongClock && d.Evidence.Status == http.StatusNotFound {
+			w.violate("X17", "%v was concluded to be absent, want it to stay unknown", e)
+		}
 		if e.isInFlight {
 			w.noteResult(e, e.isInterrupted)
 		}

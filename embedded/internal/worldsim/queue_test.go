@@ -66,7 +66,7 @@ func (w *world) enqueue(r published) {
 	if len(q.waiting) == 0 {
 		w.serveLater(q)
 	}
-	r.Since = events.InstantOf(w.now())
+	r.Since = w.wall()
 	w.tell("%s queues %v, as a retry of %q", p.name, r.step, r.Request.RetryOf)
 	q.waiting, q.published = append(q.waiting, &r), append(q.published, &r)
 }
@@ -149,7 +149,7 @@ var waitingCodes = []wire.Code{wire.Paused, wire.QuotaExceeded, wire.CapacityExh
 
 // isStuck reports, as a violation, a request that still has to wait long after the faults have stopped.
 func (w *world) isStuck(r *published) bool {
-	isStuck := w.isCalm && w.now().Sub(r.Since.Time()) > time.Hour
+	isStuck := w.isCalm && w.wall().Sub(r.Since) > time.Hour
 	if isStuck {
 		w.violate("X15", "the request for %v is still queued after an hour, want it decided", r.step)
 	}

@@ -96,6 +96,7 @@ type effect struct {
 	releasedIn                          int // the log format at that moment
 
 	wasPermitted        bool
+	hadWrongClock       bool // it was claimed before the clock was corrected
 	wasClaimed          bool
 	hasOutwaitedService bool // it was admitted and unsent when a long outage ended
 	isInFlight          bool // claimed, and without a result
@@ -196,6 +197,9 @@ func (w *world) depart(e *effect, key events.IdempotencyKey, isResubmission bool
 	}
 	if e.step.wasSentElsewhere() {
 		w.violate("X16", "%v leaves, want it stopped because the owner has reported it as sent", d)
+	}
+	if isResubmission && e.hadWrongClock {
+		w.violate("X17", "%v leaves, want it stopped because the age of its key is not known", d)
 	}
 	w.checkAuthority(d)
 	w.noteWait(d)

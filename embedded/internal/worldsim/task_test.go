@@ -213,7 +213,7 @@ func (w *world) extendForJob() {
 }
 
 func (w *world) setExpiry(t *task, at time.Time) {
-	if reply := w.amend(t, wire.TaskAmendRequest{ExpiresAt: events.InstantOf(at).String()}); reply != nil {
+	if reply := w.amend(t, wire.TaskAmendRequest{ExpiresAt: w.toWall(at).String()}); reply != nil {
 		t.expires = reply.ExpiresAt.Time()
 		for _, e := range w.effects {
 			e.noteTaskExpiry()

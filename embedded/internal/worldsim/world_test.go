@@ -32,6 +32,7 @@
 //	X15 Queued requests are decided in order. However often one is delivered, it creates only its
 //	    step's first attempt, or the one after the attempt that its `retry_of` names.
 //	X16 No request leaves with a key that the owner has recorded as already sent.
+//	X17 A payment that was claimed under a wrong clock is not resubmitted, or concluded to be absent.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -44,6 +45,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,7 +60,8 @@ type world struct {
 	entropy  *rand.ChaCha8 // for the writer's IDs
 	traits   traits
 	began    time.Time
-	recalled time.Time // after the run, the time of the listing that is being checked
+	recalled time.Time    // after the run, the time of the listing that is being checked
+	setBack  atomic.Int64 // the total duration by which the clock was corrected
 	agenda   []appointment
 	isCalm   bool // the faults have stopped
 

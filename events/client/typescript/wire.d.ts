@@ -153,6 +153,7 @@ export interface Cleanup {
 export interface ClockReply {
   time: string;
   clock_trusted: boolean;
+  clock_offset_ms?: number;
 }
 
 export type Code = "approval_invalid" | "attempt_in_progress" | "binding_mismatch" | "budget_exceeded" | "capacity_exhausted" | "clock_untrusted" | "commit_unknown" | "condition_unmet" | "cost_unbounded" | "duplicate_effect" | "effect_context_mismatch" | "expired" | "exposure_exceeded" | "forbidden" | "idempotency_window_expired" | "illegal_transition" | "input_schema_violation" | "invalid_payload" | "invalid_request" | "ledger_unavailable" | "ledger_untrusted" | "limit_exceeded" | "method_not_allowed" | "no_response" | "not_dispatching" | "operation_retired" | "outcome_mismatch" | "paused" | "permit_required" | "policy_denied" | "precondition_required" | "precondition_unsupported" | "quota_exceeded" | "reconciliation_unsupported" | "record_too_large" | "request_timeout" | "revision_mismatch" | "revoked" | "run_cancelled" | "run_finished" | "run_unresolved" | "self_approval" | "task_closed" | "task_exists" | "token_invalidated" | "too_late" | "unauthenticated" | "unknown_effect" | "unknown_operation" | "unknown_run" | "unknown_task" | "unknown_verb" | "unsupported" | "wait_timeout";
@@ -1099,6 +1100,7 @@ export interface Status {
   troubles?: string[];
   warnings?: string[];
   time: string;
+  clock_offset_ms?: number;
 }
 
 export interface StepEnded {

@@ -59,7 +59,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	}
 	answered := newOKDiagnosis("node", "replied on "+who.URL+" in "+words.Duration(doc.Now().Sub(began)))
 	s = preferOwnStatus(ctx, h, s, l.Status)
-	found := []Diagnosis{answered, checkClock(s.Time, doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted, s.Standby), checkHeads(&s), checkFeed(&s.Feed)}
+	found := []Diagnosis{answered, checkClock(s.WallTime(), doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted, s.Standby), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
 	if len(s.Nodes) > 1 {
 		var nodes []string
@@ -80,8 +80,8 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	for _, o := range list.Items {
 		registered[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 	}
-	found = append(found, doc.checkSoftLimits(ctx, h, tenants, list.Items, s.Time)...)
-	return append(found, append(checkHistoryGap(list.Items, s.Time), checkVersions(h, contracts, registered))...)
+	found = append(found, doc.checkSoftLimits(ctx, h, tenants, list.Items, s.WallTime())...)
+	return append(found, append(checkHistoryGap(list.Items, s.WallTime()), checkVersions(h, contracts, registered))...)
 }
 
 // maxStatusRequests makes it very unlikely that one of a few nodes is never chosen to reply.

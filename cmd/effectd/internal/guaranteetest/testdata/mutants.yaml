@@ -57,6 +57,34 @@ already sent keys from the wrong column:
   new: "summary.Known < 0 &&"
   test: embedded/internal/sentkeys.TestFileMustReachBackOnceTheLogHasASend
 
+wrong clock allows a resubmission:
+  guarantee: An effect that was claimed before the clock
+  file: aggregate/resubmit.go
+  old: "if s.hasUncertainKeyAge(e) {"
+  new: "if false {"
+  test: aggregate.TestWrongClockPreventsResubmissionAndAbsence
+
+wrong clock proves not found:
+  guarantee: An effect that was claimed before the clock
+  file: aggregate/reconcile.go
+  old: "if t.s.HasUncertainSendTime(e) {"
+  new: "if false {"
+  test: aggregate.TestWrongClockPreventsResubmissionAndAbsence
+
+wrong clock proves an empty list:
+  guarantee: An effect that was claimed before the clock
+  file: reconciler/clock.go
+  old: "if r.hasUncertainSendTime(q.effect) {"
+  new: "if false {"
+  test: reconciler.TestQueryUnderWrongClockProvesNoAbsence
+
+wrong clock reaches the service:
+  guarantee: An effect that was claimed before the clock
+  file: reconciler/attempt.go
+  old: "q.clock.WallTime(e.SentAt())"
+  new: "e.SentAt()"
+  test: reconciler.TestQueryUnderWrongClockProvesNoAbsence
+
 hint expands the run ID:
   guarantee: A hint names the same run
   file: cmd/effectd/hints.go
@@ -475,8 +503,8 @@ returned payment is repaid after its repayment was released:
 returned payment is repaid across a gap:
   guarantee: A returned payment has the advice
   file: aggregate/undone.go
-  old: 'case s.precedesGap(e):'
-  new: 'case false:'
+  old: 'case s.precedesGap(e), '
+  new: 'case '
   test: aggregate.TestAdviceAfterReleasedKey
 
 step is retried after another one has paid:

@@ -1,0 +1,60 @@
+package audit
+
+import (
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+// confirmedClock is the audit's record of the latest confirmation of the wall clock.
+type confirmedClock struct {
+	In events.Position `json:"in"`
+	At events.Instant  `json:"at"`
+}
+
+// checkClockConfirmed applies a new offset. The audit keeps the expiries of users and tokens in ledger
+// time, so they move with it.
+func (a *Audit) checkClockConfirmed(d events.ClockConfirmed) {
+	a.check(ruleLedger, a.head.Format >= 5, UnknownVersion, "a clock offset is not allowed before log format 5")
+	if !a.check(ruleTime, d.OffsetMS >= 0 && d.OffsetMS <= a.now.Time().UnixMilli(), TimeReversed, "the clock offset is out of range") {
+		return
+	}
+	change := time.Duration(d.OffsetMS)*time.Millisecond - a.rules.clockOffset
+	for name, u := range a.rules.users {
+		a.rules.users[name] = delayUser(u, change)
+	}
+	for id, t := range a.rules.tokens {
+		t.ExpiresAt = delay(t.ExpiresAt, change)
+		a.rules.tokens[id] = t
+	}
+	a.rules.clockOffset += change
+	a.head.Clock = confirmedClock{In: a.at, At: a.now}
+}
+
+func delayUser(u events.User, by time.Duration) events.User {
+	u.ExpiresAt, u.FormerUntil = delay(u.ExpiresAt, by), delay(u.FormerUntil, by)
+	return u
+}
+
+func delay(expiry events.Instant, by time.Duration) events.Instant {
+	if expiry.IsZero() {
+		return 0
+	}
+	return expiry.Add(by)
+}
+
+// wasSentBeforeClockConfirmed reports whether e's request may have left under a wrong clock.
+func (a *Audit) wasSentBeforeClockConfirmed(e *effectRecord) bool {
+	if e.Claim == nil {
+		return e.At.Less(a.head.Clock.In)
+	}
+	return e.ClaimedIn.Less(a.head.Clock.In)
+}
+
+// checkResubmittedClock checks that the age of a resubmitted idempotency key is known.
+func (a *Audit) checkResubmittedClock(e *effectRecord) {
+	r := e.Prepared.Binding.Retry
+	hasOlderKey := r != nil && r.FirstClaimAt != 0 && r.FirstClaimAt <= a.head.Clock.At
+	a.check(ruleTransitions, !hasOlderKey && !a.wasSentBeforeClockConfirmed(e), RetryUnfounded, "the effect was resubmitted, although "+
+		"its idempotency key was first sent before the clock was confirmed")
+}
