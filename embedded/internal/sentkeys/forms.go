@@ -49,7 +49,7 @@ func (f forms) describe() string {
 type key struct{ idempotency, business string }
 
 var (
-	ledgerKeyStart = regexp.MustCompile(`\bek_[0-9a-f]{4}`)
+	ledgerKeyStart = regexp.MustCompile(`\bek_[0-9a-f]{4}|ek_[0-9a-f]{16}`)
 	hexRun         = regexp.MustCompile(`[0-9a-f]{16}|[0-9a-f]{8}\W[0-9a-f]{4}\W[48]`)
 	roundedNumber  = regexp.MustCompile(`\d[.,]\d+e\+\d\d$`)
 

@@ -74,6 +74,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"account/old\nnew":                 `line 2 ("new") is not`,
 		"account/old\naccount/new,12.00":   "several columns",
 		"7,account/new\naccount/old":       "line 1",
+		"\x1b[31m" + old:                   "other text beside it",
 		old + ",paid":                      "other text beside it",
 		"account/old\naccount/1.23457E+15": "rounded",
 		"account/old\naccount/n\u200bew":   "invisible",
