@@ -273,6 +273,9 @@ type Recovered = offline.Recovered
 // records. If it does not, Recover fails without changing anything. If Recover is interrupted,
 // the next call starts over.
 //
+// A running node that is not writing stops with [ErrConfirmed], and Recover waits for [Node.Stop].
+// [Start] then blocks until Recover has returned.
+//
 // If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
 // [Adopt].
 func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {

@@ -68,7 +68,7 @@ type cli struct {
 	Join       joinCmd       `cmd:"" group:"node" users:"owner" help:"Create a data directory for a new node, so that it can join a ledger on an external NATS server."`
 	NATSConfig natsConfigCmd `cmd:"" name:"nats-config" group:"node" users:"owner" help:"Print the configuration for an external NATS server."`
 	Move       moveCmd       `cmd:"" group:"node" users:"owner" help:"Move a ledger to another directory or machine, and disable the original directory."`
-	Recover    recoverCmd    `cmd:"" group:"node" users:"owner" help:"Restore a damaged store from a copy of the log, or a whole ledger from a backup. The node must be stopped."`
+	Recover    recoverCmd    `cmd:"" group:"node" users:"owner" help:"Restore a damaged store from a copy of the log, or a whole ledger from a backup. Works beside a node that is not writing."`
 	Rebuild    rebuildCmd    `cmd:"" group:"node" users:"owner" help:"Rebuild the projection from the log. The node must be stopped."`
 	Archive    archiveCmd    `cmd:"" group:"node" help:"Move old entries from the log's stream to compressed, signed segments."`
 	Wrap       wrapCmd       `cmd:"" group:"node" users:"owner" help:"Move an agent's MCP servers and their credentials into the node. To leave them in place, use guard."`
@@ -102,9 +102,9 @@ func helpGroups() []kong.Group {
 // newParser returns a parser that stores the parsed arguments in c. In help output,
 // command-specific flags are listed before shared flags.
 func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
-	parser, err := kong.New(c, append(options,
+	parser, err := kong.New(c, append([]kong.Option{
 		kong.Name("effectd"),
-		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most "+
+		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most " +
 			"once, and records its outcome. An outcome that cannot be proven is recorded as unknown."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
 		kong.ExplicitGroups(helpGroups()),
@@ -115,7 +115,7 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 		kong.KindMapper(reflect.Int64, intMapper{}),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), durationMapper{}),
 		kong.Help(printHelp),
-	)...)
+	}, options...)...)
 	if err != nil {
 		return nil, fmt.Errorf("cannot build the command-line parser: %w", err)
 	}

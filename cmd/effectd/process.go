@@ -14,6 +14,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // A process abstracts the operating-system process that a command runs in. Commands access
@@ -92,7 +93,7 @@ func (e *env) parserOptions() []kong.Option {
 		mappers.RegisterName(name, mapper)
 		options = append(options, kong.NamedMapper(name, mapper))
 	}
-	return options
+	return append(options, kong.NamedMapper("location", e.pathMapper(locationMapper{})))
 }
 
 // resolveFlag looks up the value of a flag that was not given on the command line in the command's
@@ -120,7 +121,7 @@ func (e *env) pathMapper(next kong.Mapper) kong.MapperFunc {
 	return func(ctx *kong.DecodeContext, target reflect.Value) error {
 		token := ctx.Scan.Peek()
 		name, _ := token.Value.(string)
-		isSpecial := name == "" || name == "-" || strings.HasPrefix(name, "~/")
+		isSpecial := name == "" || name == "-" || strings.HasPrefix(name, "~/") || objectstore.IsURL(name)
 		if target.Kind() == reflect.String && token.IsValue() && !isSpecial {
 			ctx.Scan.Pop()
 			ctx.Scan.PushTyped(e.resolvePath(name), kong.FlagValueToken)

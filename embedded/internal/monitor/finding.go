@@ -279,11 +279,11 @@ func (v *View) waitFindings(r Reader) (all []Finding) {
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdNothingSent", Message: "an effect was admitted at least " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
 	}
 	if age, tenant := v.oldestAge(r, wire.StateUnknown); age > maxUnknownAge {
-		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true,
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true, Remedy: "effectd list --state unknown",
 			Message: "the outcome of an effect has been unknown for " + formatDuration(age) + ", and its budget is still reserved; run effectd list --state unknown, then effectd reconcile"})
 	}
 	if age, tenant := v.oldestAge(r, wire.StatePrepared); age > maxApprovalWait {
-		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Remedy: "effectd pending", Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
 	}
 	for _, held := range v.Backlog {
 		if held.HeldBy == wire.HeldByUnreachable { // no alert, because EffectdNothingSent fires if the wait lasts

@@ -17,9 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first checks the
-// backup's payloads and queued requests, and returns an error if they are damaged or if an object
-// is known to be missing. The caller must close the reader.
+// OpenBackup implements embedded.OpenBackup.
 func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	store, err := backupstore.Open(location)
 	if err != nil {
@@ -49,9 +47,7 @@ type BackupReport struct {
 	Archived uint64 `json:"archived,omitzero"`
 }
 
-// CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
-// an error if the keyring is damaged or lacks a key, if the root key does not decrypt it, or if the
-// payload of an unfinished effect is missing.
+// CheckBackup implements embedded.CheckBackup.
 func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
 	store, err := backupstore.Open(location)
 	if err != nil {

@@ -52,12 +52,7 @@ type InitResult struct {
 	NKeyFile string `json:"nkey,omitzero"`
 }
 
-// Init creates a new ledger, including its data directory, keys, streams, first entries and anchor.
-// A running node never creates the log (invariant M2). Init fails if the directory already
-// contains a ledger, or if the server has a stream that belongs to another ledger.
-//
-// If Init is interrupted, calling it again resumes the work. This lets you configure an external
-// server between two calls: Init returns [ErrServer] until the server has been configured.
+// Init implements embedded.Init.
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 	opts := site.WithDefaults(site.Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger})
 	h, err := home.Init(o.Data, newLedgerFiles(o.Data, o.Profile, o.NATSURL != ""), func(h *home.Home) (err error) {
@@ -87,8 +82,7 @@ func newLedgerFiles(data, profile string, isExternal bool) home.InitOptions {
 	return o
 }
 
-// PrepareKeys creates the keys and files of a ledger that does not exist yet, from which an external
-// server can be configured. [Init] later creates the ledger with them.
+// PrepareKeys implements embedded.PrepareKeys.
 func PrepareKeys(data, config string) (*home.Home, error) {
 	return home.Prepare(data, home.SetupOptions{InitOptions: newLedgerFiles(data, home.ProfileService, true), Config: config, Unattended: true})
 }

@@ -50,10 +50,7 @@ type JoinResult struct {
 	Checked events.Position `json:"checked"`
 }
 
-// Join creates a data directory for an additional node of a ledger that is stored on an external
-// server. It verifies the whole log and records the log's last entry in the new node's anchor. It
-// returns an error if verification fails. If Join is interrupted, calling it again resumes the
-// work.
+// Join implements embedded.Join.
 func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	opts := site.WithDefaults(site.Options{Data: o.Data, NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger, Progress: o.Progress})
 	conns, err := site.DialExternal(ctx, opts, home.TLSConfig{CA: o.CA})

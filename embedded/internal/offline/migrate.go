@@ -27,12 +27,7 @@ type Migration struct {
 	Former string `json:"former,omitzero"`
 }
 
-// EnableArchive creates the archive directory, replaces the log's stream with a copy that allows
-// purges, and records the fingerprints of the old and new streams in the log. If the stream already
-// allows purges, EnableArchive only creates the directory.
-//
-// All nodes must be stopped. If EnableArchive is interrupted, call it again to finish the migration
-// (invariant M13).
+// EnableArchive implements embedded.EnableArchive.
 func EnableArchive(ctx context.Context, opts site.Options) (m Migration, err error) {
 	n, err := openOffline(opts)
 	if err != nil {

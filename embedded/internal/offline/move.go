@@ -27,12 +27,7 @@ type MoveResult struct {
 	Copied   bool   `json:"copied"` // the ledger was copied to the destination
 }
 
-// Move retires the data directory of a stopped node by writing a tombstone to it, so that no node
-// can start there again.
-//
-// If dir is set, Move also copies the ledger to dir. Otherwise the owner must copy the ledger
-// manually, and the tombstone proves that the copy contains the whole history. If Move is
-// interrupted, calling it again resumes the move.
+// Move implements embedded.Move.
 func Move(ctx context.Context, opts site.Options, to, dir string) (r MoveResult, err error) {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {

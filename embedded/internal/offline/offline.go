@@ -61,12 +61,7 @@ func RestartWaiting(ctx context.Context, data string) error {
 	return n.dir.Release(ctx)
 }
 
-// OpenLog opens the log of a stopped node for reading. It either connects to the external server or
-// starts a private server on a copy of the store. The caller must call `release` to close the log
-// and unlock the directory.
-//
-// If the log is damaged, reading it returns the entries that survived, followed by an error of type
-// [*eventlog.Distrust].
+// OpenLog implements embedded.OpenLog.
 func OpenLog(ctx context.Context, opts site.Options) (log eventlog.Log, release func(), err error) {
 	n, err := openOffline(opts)
 	if err != nil {
@@ -190,8 +185,7 @@ func (w feedHidingFS) ReadLink(name string) (string, error) { return fs.ReadLink
 // Lstat implements [fs.ReadLinkFS].
 func (w feedHidingFS) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(w.FS, name) }
 
-// Rebuild deletes the projection of a stopped node and rebuilds it from the log. It first verifies
-// the log against the anchor, so that a damaged log cannot replace a good projection.
+// Rebuild implements embedded.Rebuild.
 func Rebuild(ctx context.Context, opts site.Options) (err error) {
 	n, err := openOffline(opts)
 	if err != nil {
@@ -219,8 +213,7 @@ func Rebuild(ctx context.Context, opts site.Options) (err error) {
 	return errors.Join(err, p.Close())
 }
 
-// CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It is intended for
-// read-only callers, since the anchor may be stored elsewhere.
+// CheckSeen implements embedded.CheckSeen.
 func CheckSeen(ctx context.Context, opts site.Options, log eventlog.Log) error {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {
@@ -232,8 +225,7 @@ func CheckSeen(ctx context.Context, opts site.Options, log eventlog.Log) error {
 	return CheckAnchor(ctx, opts, log)
 }
 
-// CheckAnchor verifies a log against the anchor of a data directory, whether or not a node is
-// running there. It returns a *eventlog.Distrust error that describes any mismatch.
+// CheckAnchor implements embedded.CheckAnchor.
 func CheckAnchor(ctx context.Context, opts site.Options, log eventlog.Log) error {
 	opts = site.WithDefaults(opts)
 	h, err := home.Open(opts.Data, opts.Config)

@@ -37,12 +37,7 @@ type PermissionReport struct {
 	Failed  []string // errors that prevented a user's checks from running
 }
 
-// CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
-// each user whose key is in the directory, and checks that the user is denied access to a sample of
-// forbidden subjects and does not belong to the ledger's NATS account.
-//
-// The probe messages are harmless even if they are delivered. Each denied probe appears in the
-// server's log.
+// CheckPermissions implements embedded.CheckPermissions.
 func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, err error) {
 	o = site.WithDefaults(o)
 	h, err := home.Open(o.Data, o.Config)

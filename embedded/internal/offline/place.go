@@ -72,9 +72,7 @@ type ConfirmedPlace struct {
 	Differences []RuleDifference `json:"differences,omitzero"`
 }
 
-// ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
-// The running node, or the next node to start, writes the confirmation to the log before any other
-// entry. The `end` argument must be the state after the last entry in the log.
+// ConfirmPlace implements embedded.ConfirmPlace.
 func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
 	h, err := home.Open(o.Data, o.Config)
 	if err != nil {

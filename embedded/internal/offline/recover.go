@@ -77,15 +77,7 @@ type Recovered struct {
 	MissingKey string `json:"missing_key,omitzero"`
 }
 
-// Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
-// the log, and then adds any later entries that the damaged store still has.
-//
-// The rebuilt log must contain an identical copy of every entry that a mark or the projection
-// records. If it does not, Recover fails without changing anything. If Recover is interrupted,
-// the next call starts over.
-//
-// If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
-// [Adopt].
+// Recover implements embedded.Recover.
 func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.AcceptLoss {
 		if err := restoreHome(ctx, o); err != nil {

@@ -53,12 +53,7 @@ type Restored struct {
 // configuration files. Calling Restore again resumes the work.
 var ErrRestoreUnfinished = errors.New("the keys and configuration files were restored, but the log was not")
 
-// Restore fills a data directory that has no ledger from the backup at a location. The keys and
-// effectd.yaml come from the backup's keyring, and the users, policy and operations from its log.
-// Files that the directory already has are kept, and if it has keys, no keyring is needed.
-//
-// Nothing proves that the backup is complete, so the ledger waits for [ConfirmPlace]. It does not
-// write to the original's backup or archive without [PlaceOptions.TakeBackup].
+// Restore implements embedded.Restore.
 func Restore(ctx context.Context, opts site.Options, location string) (r Restored, err error) {
 	opts = site.WithDefaults(opts)
 	h, rules, err := r.restoreFiles(ctx, opts, location, opts.NATSURL != "")
@@ -81,8 +76,7 @@ func Restore(ctx context.Context, opts site.Options, location string) (r Restore
 	return r, nil
 }
 
-// RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from
-// which external servers can be configured before Restore copies the log to them.
+// RestoreFiles implements embedded.RestoreFiles.
 func RestoreFiles(ctx context.Context, opts site.Options, location string) error {
 	if h, err := home.Open(opts.Data, opts.Config); err == nil && home.CheckRestorable(h.Dir(), true) == nil {
 		if end, err := trust.ReadBackupMark(ctx, location, h.LedgerID()); err == nil && end.Seq > 0 {
@@ -395,10 +389,7 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 // A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.
 type LogSnapshot struct{ eventlog.Log }
 
-// OpenLogAsOwner opens the log for reading without any user's key, which a restored data directory
-// does not have. It connects to the external server as the ledger, or reads a copy of the embedded
-// server's store. Unlike [OpenLog], it works while a node is running, and returns the copy as a
-// [LogSnapshot]. The caller must call `release`.
+// OpenLogAsOwner implements embedded.OpenLogAsOwner.
 func OpenLogAsOwner(ctx context.Context, opts site.Options) (log eventlog.Log, release func(), err error) {
 	opts = site.WithDefaults(opts)
 	opts.Listen = "127.0.0.1:0"

@@ -22,8 +22,7 @@ type ServerReport struct {
 // small, because that downloads the log once from each server, and the nodes do it regularly anyway.
 const maxFullCheckBytes = 256 << 10
 
-// CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
-// the entries of a large log only if `contents` is true.
+// CheckServers implements embedded.CheckServers.
 func CheckServers(ctx context.Context, o site.Options, contents bool) (r ServerReport, err error) {
 	o = site.WithDefaults(o)
 	h, err := home.Open(o.Data, o.Config)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -65,12 +66,15 @@ func newFaultDiagnosis(check, message, next string) Diagnosis {
 // Examine runs every check that applies to the directory, in order.
 func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all := doc.runChecks(ctx)
+	verdict := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Cause != "" })
+	store := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Check == "store" && d.Verdict == Fault })
+	if verdict < 0 || store < 0 {
+		return all
+	}
 	// The verdict has more evidence than the check of the store's files, so only its remedy is shown.
-	hasVerdict := slices.ContainsFunc(all, func(d Diagnosis) bool { return d.Cause != "" })
-	for i := range all {
-		if hasVerdict && all[i].Check == "store" && all[i].Verdict == Fault {
-			all[i].Do = "see the fault of the ledger below"
-		}
+	all[store].Do = "see the fault of the ledger below"
+	if home.Unlocked(doc.Data) == nil { // scripts know a stopped node's missing files as an ordinary fault
+		all[verdict].Unavailable = false
 	}
 	return all
 }
