@@ -27,6 +27,14 @@ func UseSkippingClock(o *Options) (skip func(time.Duration)) {
 	return func(d time.Duration) { skipped.Add(int64(d)) }
 }
 
+// UseWrongClock sets the ledger's wall clock ahead, from the next start on.
+func UseWrongClock(o *Options, ahead time.Duration) {
+	site.PrivateOf(o).Clock = func() ledger.Reading {
+		r := site.Now()
+		return ledger.Reading{Wall: r.Wall.Add(ahead), Mono: r.Mono}
+	}
+}
+
 // UseClockOf gives the ledger the same clock as another node's.
 func UseClockOf(o *Options, other Options) { site.PrivateOf(o).Clock = site.PrivateOf(&other).Clock }
 

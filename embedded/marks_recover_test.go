@@ -341,3 +341,16 @@ func TestJoinedNodeFollowsAnotherNodesConfirmation(t *testing.T) {
 	o.start(first)
 	o.awaitRestart(joined)
 }
+
+// No node leads while all of them wait for the clock. One confirmation resumes them all.
+func TestClockIsConfirmedWithoutALeader(t *testing.T) {
+	tiertest.System(t)
+	o := newScriptedWorld(t, simLayout{isExternal: true})
+	o.startWithWrongClock()
+	for _, n := range o.nodes {
+		n.start()
+	}
+	o.confirmClock(o.nodes[0])
+	eventually(t, "the other node resumes", func() bool { return o.nodes[1].node.Standing().Dispatching })
+	o.sendNew()
+}

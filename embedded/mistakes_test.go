@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
@@ -23,8 +24,8 @@ import (
 var mistakeSeeds = flag.Int("mistakes", 0, "how many seeds TestOperatorsMistakes runs, instead of its tier's number")
 
 // Operators roll back, lose and unmount each part of a deployment separately, start stale nodes,
-// copies and clones that share the backup, and then do what the messages tell them. Some cannot stop
-// their nodes, and all check the service only from the printed time on.
+// copies and clones that share the backup, set a wrong clock, and then do what the messages tell them.
+// Some cannot stop their nodes, and all check the service only from the printed time on.
 //
 // Producers keep repeating their requests, and the
 // service does not deduplicate. A request is never sent again while a reachable mark has evidence of
@@ -52,6 +53,9 @@ func TestOperatorsMistakes(t *testing.T) {
 					if o.isWithheld && o.chance(2) {
 						o.takeBackup()
 					}
+					if o.chance(5) {
+						o.startWithWrongClock()
+					}
 					o.work()
 					o.repair(o.makeMistakes())
 				}
@@ -65,7 +69,7 @@ func TestOperatorsMistakes(t *testing.T) {
 	for _, situation := range []string{"roll back", "copy back", "lose", "lose a node", "unmount", "omit --anchor", "join", "join is refused",
 		"recover", "accept the loss", "confirm-place", "forget-mark", "mount", "nothing harmful", "undetectable rollback",
 		"restore", "take the backup", "roll back the archive", "lost send in a gap", "bootstrap", "bootstrap is refused",
-		"clone", "keep this copy", "repeat after --allow", "recover beside the node"} {
+		"clone", "keep this copy", "repeat after --allow", "recover beside the node", "wrong clock", "confirm-clock"} {
 		if seeds >= 300 && seen.count[situation] == 0 {
 			t.Errorf("the situation %q never occurred, want every situation at least once", situation)
 		}
@@ -77,7 +81,8 @@ type simOperator struct {
 	*simWorld
 	lostAnchors  []*disk // of the nodes that were lost
 	isStreamLost bool
-	cannotStop   bool // the nodes run in pods, so recover runs beside them
+	cannotStop   bool          // the nodes run in pods, so recover runs beside them
+	clockError   time.Duration // of the last wrong clock
 	hadGap       bool
 	isWithheld   bool // the ledger was restored, and the operator has not run --take-backup
 	// isArchiveLost is set once one node has given up the archive, until the others have too.
@@ -128,6 +133,16 @@ func (o *simOperator) work() {
 			o.archive.snapshot(o, o.requested)
 		}
 	})
+}
+
+// startWithWrongClock runs one node for a request while its clock is hours ahead.
+func (o *simOperator) startWithWrongClock() {
+	n := o.anyNode()
+	o.note("wrong clock", n.data.name)
+	o.clockError += 4 * time.Hour
+	embedded.UseWrongClock(&n.opts, o.clockError)
+	o.sendOn(n, false)
+	embedded.UseWrongClock(&n.opts, 0)
 }
 
 // replaceByRestore restores a new node from the backup. The original may keep working for a while,
@@ -580,8 +595,9 @@ func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
 // forget that send's idempotency key before the ledger stops relying on it.
 func (o *simOperator) checkGapStart(log []events.Stored, since events.Instant) {
 	// An earlier gap still applies until the operation is allowed.
-	for g := foldAndCheck(o, log).Head().Gap; g != nil && len(g.Allowed) == 0; g = g.Before {
-		since = min(since, g.From)
+	head := foldAndCheck(o, log).Head()
+	for g := head.Gap; g != nil && len(g.Allowed) == 0; g = g.Before {
+		since = min(since, head.Clock.WallTime(g.From))
 	}
 	o.since = since
 	for _, r := range o.requests {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -270,9 +271,25 @@ func (w *simWorld) start(n *deployedNode) {
 		w.failf("%s does not start: %v", n.data.name, err)
 	}
 	w.story = append(w.story, "start "+n.data.name+": "+n.node.Ready().Reason)
+	w.confirmClock(n)
 	if ready := n.node.Ready(); ready.Trusted && ready.Standby {
 		eventually(w, "the standby is recorded", func() bool { s := n.node.Standing(); return s.Dispatching || !s.Trusted })
 	}
+}
+
+// confirmClock follows the advice of a node that does not trust its clock.
+func (w *simWorld) confirmClock(n *deployedNode) {
+	if s := n.node.Standing(); s.ClockTrusted || !s.Trusted {
+		return
+	}
+	operator := dial(w, n.node.Ready().NATSURL, w.keys, "operator")
+	defer operator.Close()
+	eventually(w, "the clock is confirmed", func() bool {
+		_, err := client.Call[wire.EmptyRequest, wire.ClockReply](w.Context(), operator, wire.LedgerConfirm, wire.EmptyRequest{})
+		return err == nil || !n.node.Ready().Trusted
+	})
+	w.note("confirm-clock", n.data.name)
+	eventually(w, "the node resumes", func() bool { s := n.node.Standing(); return s.Dispatching || !s.Trusted })
 }
 
 // stop stops a node, and records what its disks now prove.

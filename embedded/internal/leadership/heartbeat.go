@@ -163,8 +163,17 @@ type router struct {
 	isRead func(wire.Verb) bool
 }
 
+// needsLeader exempts the confirmation of the clock while this node's takeover waits for it, because
+// there is no leader until then.
+func (r router) needsLeader(verb wire.Verb) bool {
+	if l := r.member.ledger; verb == wire.LedgerConfirm && l.HasWriter() && r.member.isTrusted() {
+		return l.HasTakenOver()
+	}
+	return !r.isRead(verb)
+}
+
 func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
-	r.member.roster.Receive(roster.Request{ID: roster.IDOf(reply), Command: !r.isRead(verb),
+	r.member.roster.Receive(roster.Request{ID: roster.IDOf(reply), Command: r.needsLeader(verb),
 		Act: func(d roster.Duty) {
 			if d != roster.Refuse || !r.member.vacant.Load() {
 				act(refusalForDuty(d, r.member.ledger))

@@ -133,10 +133,14 @@ func (m *Member) takeOverAtStartup(ctx context.Context) error {
 }
 
 // completeTakeOver retries a takeover that was postponed because the clock was not trusted. It
-// returns false if ctx is canceled or the log is distrusted first.
+// returns false if ctx is canceled, the log is distrusted or another node takes over first.
 func (m *Member) completeTakeOver(ctx context.Context) bool {
+	replaced := m.ledger.State().Head().Writer()
 	for !m.ledger.HasTakenOver() {
 		if !m.cfg.Clock.Sleep(ctx, time.Second) || !m.isTrusted() {
+			return false
+		}
+		if leader := m.cfg.Projection.State().Head().Writer(); leader.Follows(replaced) && leader.Incarnation != m.cfg.Self.Incarnation {
 			return false
 		}
 		if _, trusted := m.ledger.Now(); !trusted {
