@@ -20,6 +20,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
@@ -29,16 +30,16 @@ import (
 // A Fork describes two histories of one ledger.
 type Fork struct {
 	Backup string
-	// Shared is the last entry that both histories have, and At is its time.
+	// Shared is the last entry that both histories have, and At is its ledger time.
 	Shared     uint64
 	At         events.Instant
 	Own, Other Side
 }
 
-// String describes the fork in one sentence.
-func (f *Fork) String() string {
+// Describe describes the fork in one sentence, with the time that the ledger's clock gives it.
+func (f *Fork) Describe(clock aggregate.Clock) string {
 	return fmt.Sprintf("the ledger has forked: another copy has taken the backup in %s (or this directory was rolled back), and their histories part after entry %d (%s); since then, "+
-		"this copy has made %s, and the other copy %s up to its last backup", f.Backup, f.Shared, f.At.Time().UTC().Format(time.RFC3339), &f.Own, &f.Other)
+		"this copy has made %s, and the other copy %s up to its last backup", f.Backup, f.Shared, clock.WallTime(f.At).Time().UTC().Format(time.RFC3339), &f.Own, &f.Other)
 }
 
 // Find returns the fork that explains a conflict between a log and a backup, or nil. It skips the

@@ -106,9 +106,9 @@ func (rec *recovery) listAlreadySent() (all []aggregate.Command) {
 
 // RetiredFork describes a copy of a ledger that has been given up.
 type RetiredFork struct {
-	// Since is the time at which the histories part, and Sends counts this copy's sends after it.
-	Since events.Instant `json:"since"`
-	Sends int            `json:"sends"`
+	// Shared is the last entry that both histories have, and Sends counts this copy's sends after it.
+	Shared uint64 `json:"shared"`
+	Sends  int    `json:"sends"`
 	// Lists has the keys of those sends, which the other copy must record as already sent.
 	Lists []SentKeyList `json:"lists,omitzero"`
 }
@@ -134,7 +134,7 @@ func RetireFork(ctx context.Context, opts site.Options) (r RetiredFork, err erro
 		return r, cmp.Or(err, errNoFork)
 	}
 	h := n.dir.Home
-	r.Since, r.Sends = f.At, f.Own.Sends()
+	r.Shared, r.Sends = f.Shared, f.Own.Sends()
 	if r.Lists, err = listOwnKeys(ctx, f, h.Dir()); err != nil {
 		return r, err
 	}

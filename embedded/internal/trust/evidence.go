@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/fork"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events/eventlog"
@@ -43,7 +44,8 @@ type Evidence struct {
 	HasReadArchive bool // the ledger's own archive is in use, and could be read
 
 	// Fork is set if the log is intact, and another copy of the ledger has taken the backup.
-	Fork *fork.Fork
+	Fork  *fork.Fork
+	Clock aggregate.Clock // converts the time of the fork
 
 	IsStreamMissing bool
 	IsRestoring     bool // a restore of the shared log has begun, and is not yet recorded

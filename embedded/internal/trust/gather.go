@@ -80,7 +80,7 @@ func Gather(ctx context.Context, s Sources) (*Evidence, error) {
 		g.assessBackup(ctx)
 	}
 	if g.Forks != nil && g.found.mayHaveForked() {
-		g.found.Fork = g.Forks.Find(ctx, g.Log, g.found.Conflicts)
+		g.found.Fork, g.found.Clock = g.Forks.Find(ctx, g.Log, g.found.Conflicts), g.Head.Clock
 	}
 	return g.found, nil
 }

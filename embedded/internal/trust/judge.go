@@ -80,7 +80,7 @@ const (
 
 // forked names two remedies, because only a person knows which copy is the real ledger.
 func (e *Evidence) forked() Verdict {
-	return advise(wire.CauseFork, e.Fork, "if the other copy is the real ledger, retire this one: "+e.Commands.Recover("--fork", "retire")+
+	return advise(wire.CauseFork, e.Fork.Describe(e.Clock), "if the other copy is the real ledger, retire this one: "+e.Commands.Recover("--fork", "retire")+
 		"; if this copy is, first stop the other one, and then keep this one", e.Commands.Recover("--fork", "keep"))
 }
 

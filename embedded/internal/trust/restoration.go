@@ -49,9 +49,13 @@ func FollowRestoration(ctx context.Context, d *site.Directory, js jetstream.JetS
 	return nil
 }
 
-// checkNotDrill recognizes a directory that is younger than the server's stream, and has continued in
-// another store. Its anchor does not show that this log has lost anything.
+// checkNotDrill recognizes a restored directory that is younger than the server's stream, and has
+// continued in another store. Its anchor does not show that this log has lost anything. That of any
+// other directory does, because the server may have been rolled back to an earlier store.
 func checkNotDrill(ctx context.Context, d *site.Directory, log eventlog.Log) error {
+	if !d.Config.IsRestored() {
+		return nil
+	}
 	status, err := log.Status(ctx)
 	if err != nil {
 		return err
