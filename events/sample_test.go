@@ -147,10 +147,10 @@ var sampleDataAfterFormat1 = []Data{
 	StepEnded{By: "main/operator", Detail: "paid by hand", Reason: ReasonRevoked},
 	MarkForgotten{Location: "/mnt/backup", Mark: "backup", Node: "node-1"},
 	ConfigApplied{Revision: 7},
-	ClockConfirmed{OffsetMS: 28_800_000},
+	AccountPinned{Account: Account{Issuer: "https://id.example.org", Subject: "248289761001"}, User: "main/approver"},
 	AlreadySent{BusinessKeys: []string{"invoice/9931"}, IdempotencyKeys: []string{"0f8fad5b-d9cb-869f-a165-70867728950e"}, Removed: true,
 		Until: mustParseInstant("2026-04-13T09:26:53Z")},
-	AccountPinned{Account: Account{Issuer: "https://id.example.org", Subject: "248289761001"}, User: "main/approver"},
+	ClockConfirmed{OffsetMS: 28_800_000},
 }
 
 var (
