@@ -246,7 +246,7 @@ func (n *Node) markIncompleteIfUntrusted(changes endpoint.Serve) endpoint.Serve 
 }
 
 // newDecisionObserver returns the observer that records metrics and spans for the local writer.
-func newDecisionObserver(opts Options, m *monitor.Monitor) leadership.Observer {
+func newDecisionObserver(opts site.Options, m *monitor.Monitor) leadership.Observer {
 	spans := newDecisionTracer(opts)
 	observe := func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
 		if !opts.NoMetrics && isAdmission(c) {

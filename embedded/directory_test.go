@@ -19,7 +19,7 @@ func TestReleaseRunsAllClosersAndUnlocksDirectory(t *testing.T) {
 	if _, err := Init(t.Context(), InitOptions{Data: data}); err != nil {
 		t.Fatal(err)
 	}
-	opts := site.WithDefaults(Options{Data: data})
+	opts := site.WithDefaults(site.Options{Data: data})
 	d, err := site.OpenDirectory(opts)
 	if err != nil {
 		t.Fatal(err)

@@ -14,13 +14,13 @@ import (
 
 // OnStep registers f to be called after each step of archiving, migration or creation. If f returns an error,
 // the operation stops.
-func OnStep(o *Options, f func(step string) error) { site.PrivateOf(o).Step = f }
+func OnStep(o *Options, f func(step string) error) { privateOf(o).Step = f }
 
 // UseSkippingClock gives the ledger a clock that `skip` advances, as if the machine had slept.
 // It takes effect at the next start. Sends and queries still time out by the real clock.
 func UseSkippingClock(o *Options) (skip func(time.Duration)) {
 	var skipped atomic.Int64
-	site.PrivateOf(o).Clock = func() ledger.Reading {
+	privateOf(o).Clock = func() ledger.Reading {
 		r, d := site.Now(), time.Duration(skipped.Load())
 		return ledger.Reading{Wall: r.Wall.Add(d), Mono: r.Mono + d}
 	}
@@ -29,17 +29,17 @@ func UseSkippingClock(o *Options) (skip func(time.Duration)) {
 
 // UseWrongClock sets the ledger's wall clock ahead, from the next start on.
 func UseWrongClock(o *Options, ahead time.Duration) {
-	site.PrivateOf(o).Clock = func() ledger.Reading {
+	privateOf(o).Clock = func() ledger.Reading {
 		r := site.Now()
 		return ledger.Reading{Wall: r.Wall.Add(ahead), Mono: r.Mono}
 	}
 }
 
 // UseClockOf gives the ledger the same clock as another node's.
-func UseClockOf(o *Options, other Options) { site.PrivateOf(o).Clock = site.PrivateOf(&other).Clock }
+func UseClockOf(o *Options, other Options) { privateOf(o).Clock = privateOf(&other).Clock }
 
 // SetFinalBackupTimeout sets how long a stopping node may take to update its backup.
-func SetFinalBackupTimeout(o *Options, d time.Duration) { site.PrivateOf(o).FinalBackupTimeout = d }
+func SetFinalBackupTimeout(o *Options, d time.Duration) { privateOf(o).FinalBackupTimeout = d }
 
 // ConnectAsDispatcher opens a connection that may send requests to executors.
 func (n *Node) ConnectAsDispatcher(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
@@ -49,7 +49,7 @@ func (n *Node) ConnectAsDispatcher(ctx context.Context, opts ...nats.Option) (*n
 // CountDuringAssembly returns the value of `count` once a node has compared its log with its marks.
 // The node is never run, so that no background task changes the count.
 func CountDuringAssembly(ctx context.Context, opts Options, count func() int) (int, error) {
-	d, err := site.OpenDirectory(site.WithDefaults(opts))
+	d, err := site.OpenDirectory(site.WithDefaults(site.Options(opts)))
 	if err != nil {
 		return 0, err
 	}
@@ -64,3 +64,5 @@ func (n *Node) BackUp(ctx context.Context) error {
 	}
 	return n.backup.update(ctx)
 }
+
+func privateOf(o *Options) *site.Private { return site.PrivateOf((*site.Options)(o)) }

@@ -81,11 +81,11 @@ type Node struct {
 // An untrusted log does not cause Start to fail, unless the log is completely unreadable. Instead,
 // the node serves only reads, and [Node.Ready] reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
-	opts = site.WithDefaults(opts)
-	if err := awaitDirectory(ctx, opts); err != nil {
+	o := site.WithDefaults(site.Options(opts))
+	if err := awaitDirectory(ctx, o); err != nil {
 		return nil, err
 	}
-	d, err := site.OpenDirectory(opts)
+	d, err := site.OpenDirectory(o)
 	if errors.Is(err, home.ErrNotLedger) {
 		return nil, fmt.Errorf("%w: run effectd init --data %s", err, words.ShellWord(opts.Data))
 	}

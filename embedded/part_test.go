@@ -34,7 +34,7 @@ func initLedgerDir(t *testing.T) string {
 // is called or the test ends.
 func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	t.Helper()
-	d, err := site.OpenDirectory(site.WithDefaults(Options{Data: data, Listen: "127.0.0.1:0"}))
+	d, err := site.OpenDirectory(site.WithDefaults(site.Options{Data: data, Listen: "127.0.0.1:0"}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file exports the options and the tools that work without a running node.
+// This file exports the tools that work without a running node.
 
 // Adopt makes a stopped node trust a log that has been restored on an external server. This is
 // necessary because a restored log has a new store fingerprint.
@@ -23,20 +23,22 @@ import (
 //
 // Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
 // were not restored, and the last one records the recovery. No node writes before then.
-func Adopt(ctx context.Context, opts Options) (r Recovered, err error) {
-	return offline.Adopt(ctx, opts)
+func Adopt(ctx context.Context, opts Options) (Recovered, error) {
+	r, err := offline.Adopt(ctx, site.Options(opts))
+	return Recovered(r), err
 }
 
 // AdoptWithLoss is like [Adopt], but accepts a log that is missing entries that the ledger has
 // seen. Nothing is written until the owner confirms the loss, and all open effects then become
 // unknown.
-func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error) {
-	return offline.AdoptWithLoss(ctx, opts)
+func AdoptWithLoss(ctx context.Context, opts Options) (Recovered, error) {
+	r, err := offline.AdoptWithLoss(ctx, site.Options(opts))
+	return Recovered(r), err
 }
 
 // ArchiveStatus returns the status of the archive of a node that is not running.
 func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error) {
-	return offline.ArchiveStatus(ctx, opts)
+	return offline.ArchiveStatus(ctx, site.Options(opts))
 }
 
 // OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first checks the
@@ -46,18 +48,13 @@ func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	return offline.OpenBackup(ctx, location)
 }
 
-// A BackupReport describes a backup that [CheckBackup] has accepted.
-type BackupReport = offline.BackupReport
-
 // CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
 // an error if the keyring is damaged or lacks a key, if the root key does not decrypt it, or if the
 // payload of an unfinished effect is missing.
-func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
-	return offline.CheckBackup(ctx, location, root, end)
+func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (BackupReport, error) {
+	r, err := offline.CheckBackup(ctx, location, root, end)
+	return BackupReport(r), err
 }
-
-// BootstrapOptions configures [Bootstrap].
-type BootstrapOptions = offline.BootstrapOptions
 
 // Bootstrap prepares an empty data directory for [Start], and does nothing to a prepared one. It
 // joins the ledger on the external server, or else restores the ledger in the backup, or else creates
@@ -67,7 +64,7 @@ type BootstrapOptions = offline.BootstrapOptions
 // node's own settings can cause, such as a wrong root key. It can be interrupted at any point, and
 // can run on several nodes at once.
 func Bootstrap(ctx context.Context, o BootstrapOptions) error {
-	return offline.Bootstrap(ctx, o)
+	return offline.Bootstrap(ctx, o.toOffline())
 }
 
 // ErrServer is returned when the external server is unreachable, rejects the ledger's key, or does
@@ -80,7 +77,7 @@ var ErrPayload = site.ErrPayload
 // LetsIn checks that the ledger's NATS server accepts the key in o. It returns [ErrServer] if the
 // server does not.
 func LetsIn(ctx context.Context, o Options) error {
-	return site.LetsIn(ctx, o)
+	return site.LetsIn(ctx, site.Options(o))
 }
 
 // Exposed reports whether other machines can connect to natsURL without TLS, so that requests and
@@ -89,25 +86,20 @@ func Exposed(natsURL string) bool {
 	return site.Exposed(natsURL)
 }
 
-// An Existing describes the ledger that an earlier [Init] or [Join] has left in a data directory.
-type Existing = offline.Existing
-
 // FindExisting returns the ledger in o.Data, or nil if there is none. It returns an error if that
 // ledger's log is not on the server that o specifies. It changes nothing, and works while a node is
 // running.
 func FindExisting(ctx context.Context, o InitOptions) (*Existing, error) {
-	return offline.FindExisting(ctx, o)
+	r, err := offline.FindExisting(ctx, offline.InitOptions(o))
+	if r == nil {
+		return nil, err
+	}
+	return &Existing{InitResult(r.InitResult), r.Anchored}, err
 }
 
 // ErrReplicas is returned when the external server cannot provide the configured number of
 // replicas.
 var ErrReplicas = offline.ErrReplicas
-
-// InitOptions configures [Init].
-type InitOptions = offline.InitOptions
-
-// InitResult describes the ledger that [Init] created.
-type InitResult = offline.InitResult
 
 // Init creates a new ledger, including its data directory, keys, streams, first entries and anchor.
 // A running node never creates the log (invariant M2). Init fails if the directory already
@@ -116,7 +108,8 @@ type InitResult = offline.InitResult
 // If Init is interrupted, calling it again resumes the work. This lets you configure an external
 // server between two calls: Init returns [ErrServer] until the server has been configured.
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
-	return offline.Init(ctx, o)
+	r, err := offline.Init(ctx, offline.InitOptions(o))
+	return InitResult(r), err
 }
 
 // PrepareKeys creates the keys and files of a ledger that does not exist yet, from which an external
@@ -125,18 +118,13 @@ func PrepareKeys(data, config string) (*home.Home, error) {
 	return offline.PrepareKeys(data, config)
 }
 
-// JoinOptions configures [Join].
-type JoinOptions = offline.JoinOptions
-
-// JoinResult describes the ledger that [Join] joined.
-type JoinResult = offline.JoinResult
-
 // Join creates a data directory for an additional node of a ledger that is stored on an external
 // server. It verifies the whole log and records the log's last entry in the new node's anchor. It
 // returns an error if verification fails. If Join is interrupted, calling it again resumes the
 // work.
-func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
-	return offline.Join(ctx, o)
+func Join(ctx context.Context, o JoinOptions) (JoinResult, error) {
+	r, err := offline.Join(ctx, offline.JoinOptions(o))
+	return JoinResult(r), err
 }
 
 // ForgetMark asks the node of a data directory to stop requiring its "backup" or its "archive". A
@@ -148,24 +136,19 @@ func ForgetMark(data, mark string) (isPending func() bool, err error) {
 	return trust.ForgetMark(data, mark)
 }
 
-// Migration describes the result of [EnableArchive].
-type Migration = offline.Migration
-
 // EnableArchive creates the archive directory, replaces the log's stream with a copy that allows
 // purges, and records the fingerprints of the old and new streams in the log. If the stream already
 // allows purges, EnableArchive only creates the directory.
 //
 // All nodes must be stopped. If EnableArchive is interrupted, call it again to finish the migration
 // (invariant M13).
-func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) {
-	return offline.EnableArchive(ctx, opts)
+func EnableArchive(ctx context.Context, opts Options) (Migration, error) {
+	r, err := offline.EnableArchive(ctx, site.Options(opts))
+	return Migration(r), err
 }
 
 // ErrMigrating is returned when [EnableArchive] was interrupted on an external server.
 var ErrMigrating = offline.ErrMigrating
-
-// MoveResult describes a completed [Move].
-type MoveResult = offline.MoveResult
 
 // Move retires the data directory of a stopped node by writing a tombstone to it, so that no node
 // can start there again.
@@ -173,8 +156,9 @@ type MoveResult = offline.MoveResult
 // If dir is set, Move also copies the ledger to dir. Otherwise the owner must copy the ledger
 // manually, and the tombstone proves that the copy contains the whole history. If Move is
 // interrupted, calling it again resumes the move.
-func Move(ctx context.Context, opts Options, to, dir string) (r MoveResult, err error) {
-	return offline.Move(ctx, opts, to, dir)
+func Move(ctx context.Context, opts Options, to, dir string) (MoveResult, error) {
+	r, err := offline.Move(ctx, site.Options(opts), to, dir)
+	return MoveResult(r), err
 }
 
 // Version is the semantic version of the program.
@@ -190,39 +174,33 @@ const Program = site.Program
 // If the log is damaged, reading it returns the entries that survived, followed by an error of type
 // [*eventlog.Distrust].
 func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
-	return offline.OpenLog(ctx, opts)
+	return offline.OpenLog(ctx, site.Options(opts))
 }
 
 // Rebuild deletes the projection of a stopped node and rebuilds it from the log. It first verifies
 // the log against the anchor, so that a damaged log cannot replace a good projection.
 func Rebuild(ctx context.Context, opts Options) (err error) {
-	return offline.Rebuild(ctx, opts)
+	return offline.Rebuild(ctx, site.Options(opts))
 }
 
 // CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It is intended for
 // read-only callers, since the anchor may be stored elsewhere.
 func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error {
-	return offline.CheckSeen(ctx, opts, log)
+	return offline.CheckSeen(ctx, site.Options(opts), log)
 }
 
 // CheckAnchor verifies a log against the anchor of a data directory, whether or not a node is
 // running there. It returns a *eventlog.Distrust error that describes any mismatch.
 func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
-	return offline.CheckAnchor(ctx, opts, log)
+	return offline.CheckAnchor(ctx, site.Options(opts), log)
 }
 
 // CheckMarks compares a log with the backup and the archive of a data directory, and with the marks
 // that have conflicted with it before. It returns a conflict as a *eventlog.Distrust that includes
 // the next step. It skips marks that it cannot read, and works whether or not a node is running.
 func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error) {
-	return offline.CheckMarks(ctx, opts, log)
+	return offline.CheckMarks(ctx, site.Options(opts), log)
 }
-
-// Options configures a node. Zero values select the defaults.
-type Options = site.Options
-
-// A PermissionReport is the result of [CheckPermissions].
-type PermissionReport = offline.PermissionReport
 
 // CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
 // each user whose key is in the directory, and checks that the user is denied access to a sample of
@@ -230,21 +208,17 @@ type PermissionReport = offline.PermissionReport
 //
 // The probe messages are harmless even if they are delivered. Each denied probe appears in the
 // server's log.
-func CheckPermissions(ctx context.Context, o Options) (r PermissionReport, err error) {
-	return offline.CheckPermissions(ctx, o)
+func CheckPermissions(ctx context.Context, o Options) (PermissionReport, error) {
+	r, err := offline.CheckPermissions(ctx, site.Options(o))
+	return PermissionReport(r), err
 }
-
-// PlaceOptions configures [ConfirmPlace].
-type PlaceOptions = offline.PlaceOptions
-
-// ConfirmedPlace is the result of [ConfirmPlace].
-type ConfirmedPlace = offline.ConfirmedPlace
 
 // ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
 // The running node, or the next node to start, writes the confirmation to the log before any other
 // entry. The `end` argument must be the state after the last entry in the log.
-func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
-	return offline.ConfirmPlace(o, end)
+func ConfirmPlace(o PlaceOptions, end *aggregate.State) (ConfirmedPlace, error) {
+	r, err := offline.ConfirmPlace(offline.PlaceOptions(o), end)
+	return newConfirmedPlace(r), err
 }
 
 // The values of [PlaceOptions.Rules].
@@ -256,15 +230,6 @@ const (
 // ErrRulesDiffer is returned by [ConfirmPlace] if a configuration file may be newer than the
 // recovered log, and [PlaceOptions.Rules] does not specify which of the two holds.
 var ErrRulesDiffer = offline.ErrRulesDiffer
-
-// A RuleDifference describes a configuration file that differs from a recovered log.
-type RuleDifference = offline.RuleDifference
-
-// RecoverOptions configures [Recover].
-type RecoverOptions = offline.RecoverOptions
-
-// Recovered describes a completed recovery.
-type Recovered = offline.Recovered
 
 // Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
 // the log, and then adds any later entries that the damaged store still has.
@@ -278,8 +243,9 @@ type Recovered = offline.Recovered
 //
 // If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
 // [Adopt].
-func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
-	return offline.Recover(ctx, o)
+func Recover(ctx context.Context, o RecoverOptions) (Recovered, error) {
+	r, err := offline.Recover(ctx, o.toOffline())
+	return Recovered(r), err
 }
 
 // ErrOutdatedAnchor is returned, together with [ErrIncomplete], when a node whose anchor is behind
@@ -305,13 +271,11 @@ var ErrIncomplete = offline.ErrIncomplete
 // ErrLeaderRunning is returned when a recovery would write to a log that a running node trusts.
 var ErrLeaderRunning = offline.ErrLeaderRunning
 
-// A ServerReport is the result of [CheckServers].
-type ServerReport = offline.ServerReport
-
 // CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
 // the entries of a large log only if `contents` is true.
-func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport, err error) {
-	return offline.CheckServers(ctx, o, contents)
+func CheckServers(ctx context.Context, o Options, contents bool) (ServerReport, error) {
+	r, err := offline.CheckServers(ctx, site.Options(o), contents)
+	return ServerReport(r), err
 }
 
 // ErrServerVersion is returned when an external server is older than effectd supports.
@@ -323,9 +287,6 @@ var ErrAccountLimits = offline.ErrAccountLimits
 // AccountRemedy is the hint that is shown with [ErrAccountLimits].
 const AccountRemedy = offline.AccountRemedy
 
-// Restored describes a ledger that [Restore] has restored.
-type Restored = offline.Restored
-
 // ErrRestoreUnfinished is returned when [Restore] fails after it has written the keys and the
 // configuration files. Calling Restore again resumes the work.
 var ErrRestoreUnfinished = offline.ErrRestoreUnfinished
@@ -336,30 +297,33 @@ var ErrRestoreUnfinished = offline.ErrRestoreUnfinished
 //
 // Nothing proves that the backup is complete, so the ledger waits for [ConfirmPlace]. It does not
 // write to the original's backup or archive without [PlaceOptions.TakeBackup].
-func Restore(ctx context.Context, opts Options, location string) (r Restored, err error) {
-	return offline.Restore(ctx, opts, location)
+func Restore(ctx context.Context, opts Options, location string) (Restored, error) {
+	r, err := offline.Restore(ctx, site.Options(opts), location)
+	return newRestored(r), err
 }
 
 // RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from
 // which external servers can be configured before Restore copies the log to them.
 func RestoreFiles(ctx context.Context, opts Options, location string) error {
-	return offline.RestoreFiles(ctx, opts, location)
+	return offline.RestoreFiles(ctx, site.Options(opts), location)
 }
 
 // RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
-func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (r Recovered, err error) {
-	return offline.RecoverFromBackup(ctx, o, location)
+func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (Recovered, error) {
+	r, err := offline.RecoverFromBackup(ctx, o.toOffline(), location)
+	return Recovered(r), err
 }
-
-// A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.
-type LogSnapshot = offline.LogSnapshot
 
 // OpenLogAsOwner opens the log for reading without any user's key, which a restored data directory
 // does not have. It connects to the external server as the ledger, or reads a copy of the embedded
 // server's store. Unlike [OpenLog], it works while a node is running, and returns the copy as a
 // [LogSnapshot]. The caller must call `release`.
 func OpenLogAsOwner(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
-	return offline.OpenLogAsOwner(ctx, opts)
+	log, release, err = offline.OpenLogAsOwner(ctx, site.Options(opts))
+	if copied, ok := log.(offline.LogSnapshot); ok {
+		log = LogSnapshot(copied)
+	}
+	return log, release, err
 }
 
 // A Verdict explains why a node must not write or send: a Cause, a Reason, and a command as the
@@ -372,7 +336,7 @@ type Verdict = trust.Verdict
 // Inspect does not read every entry. A caller that has the log open passes it, together with any
 // damage that it has found. Both may be nil.
 func Inspect(ctx context.Context, opts Options, log eventlog.Log, damage error) (Verdict, error) {
-	return offline.Inspect(ctx, opts, log, damage)
+	return offline.Inspect(ctx, site.Options(opts), log, damage)
 }
 
 // RestartWaiting makes a running node that is not writing stop with [ErrConfirmed].
@@ -384,13 +348,14 @@ var ErrForked = offline.ErrForked
 // KeepFork continues with this directory's log after another copy of the ledger has taken its backup.
 // It records that copy's sends as already sent, and a gap, which needs [ConfirmPlace].
 func KeepFork(ctx context.Context, opts Options) (Recovered, error) {
-	return offline.KeepFork(ctx, opts)
+	r, err := offline.KeepFork(ctx, site.Options(opts))
+	return Recovered(r), err
 }
 
 // RetireFork gives up this directory after another copy of the ledger has taken its backup. Its node
 // never starts again.
 func RetireFork(ctx context.Context, opts Options) (RetiredFork, error) {
-	return offline.RetireFork(ctx, opts)
+	return offline.RetireFork(ctx, site.Options(opts))
 }
 
 // RetiredFork is the result of [RetireFork].

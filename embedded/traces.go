@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tracecontext"
 	"github.com/effectd/effectd/events/wire"
@@ -68,7 +69,7 @@ func annotateSpan(span trace.Span, reply any, refusal *wire.Error) {
 // after the decision is in the log.
 type decisionTracer struct{ trace.Tracer }
 
-func newDecisionTracer(o Options) *decisionTracer {
+func newDecisionTracer(o site.Options) *decisionTracer {
 	if o.Traces == nil {
 		return nil
 	}
@@ -119,7 +120,7 @@ func (n *Node) effectTraceparent(id events.EffectID) string {
 }
 
 // tracer returns the tracer for the node's spans.
-func tracer(o Options) trace.Tracer {
+func tracer(o site.Options) trace.Tracer {
 	if o.Traces == nil {
 		return noop.Tracer{}
 	}

@@ -28,7 +28,7 @@ func (n *Node) yieldOnRequest(ctx context.Context) {
 
 // awaitDirectory blocks while a command has requested the data directory. Meanwhile it answers
 // health checks, because a kubelet would otherwise kill the container, and the command with it.
-func awaitDirectory(ctx context.Context, o Options) error {
+func awaitDirectory(ctx context.Context, o site.Options) error {
 	if !site.IsRequested(o.Data) {
 		return nil
 	}
@@ -55,7 +55,7 @@ func awaitDirectory(ctx context.Context, o Options) error {
 }
 
 // startHealthServer listens on one of a node's addresses, with TLS if the node would use it there.
-func startHealthServer(o Options, address string) (*web.Server, error) {
+func startHealthServer(o site.Options, address string) (*web.Server, error) {
 	d, err := site.ReadDirectory(o)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ func (l *harmedLedger) fork(work func(dir string)) *harmedLedger {
 	for path, text := range readFilesBelow(l.T, filepath.Join(l.dir, "keys")) {
 		writeFileInDir(l.T, clone.dir, "keys/"+filepath.Base(path), text)
 	}
-	writeFileInDir(l.T, clone.dir, "effectd.yaml", string(readFile(l.T, filepath.Join(l.dir, "effectd.yaml"))))
+	writeFileInDir(l.T, clone.dir, "effectd.yaml", readFile(l.T, filepath.Join(l.dir, "effectd.yaml")))
 	l.before("recover", "--data", clone.dir, "--from", l.backup, "--accept-loss")
 	supplyChargeSecret(l.T, clone.dir)
 	node := l.serveBefore()

@@ -220,6 +220,12 @@ func (l *harmedLedger) askVerify(code int) (v embedded.Verdict) {
 // wantAgreement checks that the running node refuses a payment, and that every report has the same
 // verdict, which it returns.
 func (l *harmedLedger) wantAgreement(cause wire.Cause, verifyCode int) embedded.Verdict {
+	// After an upgrade, the projection is rebuilt from the log. If that is lost, no user can connect.
+	if node, err := nodefile.Read(l.dir); err == nil && l.program != "" && node.UsersRevision == 0 {
+		v := l.askDoctor()
+		l.wantSame("doctor", v, embedded.Verdict{Cause: cause, Remedy: node.Remedy})
+		return v
+	}
 	s := l.status()
 	v := embedded.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy}
 	if l.Log(v.Reason); s.Trusted || s.Cause != cause {

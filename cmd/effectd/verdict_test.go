@@ -79,7 +79,7 @@ func TestEveryCauseHasAState(t *testing.T) {
 	for _, s := range ledgerStates {
 		covered = append(covered, s.causes...)
 	}
-	declared := regexp.MustCompile(`Cause = "(\w+)"`).FindAllStringSubmatch(string(readFile(t, "../../events/wire/verdict.go")), -1)
+	declared := regexp.MustCompile(`Cause = "(\w+)"`).FindAllStringSubmatch(readFile(t, "../../events/wire/verdict.go"), -1)
 	if len(declared) == 0 {
 		t.Fatal("found no causes, want those of package wire")
 	}
@@ -88,7 +88,7 @@ func TestEveryCauseHasAState(t *testing.T) {
 			t.Errorf("no row of ledgerStates has the cause %s, want one", m[1])
 		}
 		for _, page := range []string{"operations/recovery.md", "specification/storage.md"} {
-			if !strings.Contains(string(readFile(t, "../../docs/"+page)), "| `"+m[1]+"` |") {
+			if !strings.Contains(readFile(t, "../../docs/"+page), "| `"+m[1]+"` |") {
 				t.Errorf("%s has no row for the cause %s, want one", page, m[1])
 			}
 		}

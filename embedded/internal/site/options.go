@@ -69,15 +69,15 @@ type Options struct {
 	// context is propagated unchanged.
 	Traces trace.TracerProvider
 
-	private private
+	private Private
 }
 
-// PrivateOf returns the private options. Options is public as embedded.Options, so it has functions
-// like this one instead of methods.
-func PrivateOf(o *Options) *private { return &o.private }
+// PrivateOf returns the private options. They are not an exported field, because embedded.Options
+// has the same fields as Options.
+func PrivateOf(o *Options) *Private { return &o.private }
 
-// private has the options that only this module can set.
-type private struct {
+// Private has the options that only this module can set.
+type Private struct {
 	Step StepHook
 	// Tests replace the ledger's clock and the timeout of the last backup before a shutdown.
 	Clock              func() ledger.Reading
