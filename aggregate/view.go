@@ -32,7 +32,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 		v.Receipt = &receipt
 	}
 	if e.Claim != nil {
-		v.IdempotencyUntil = e.Claim.IdempotencyUntil
+		v.SentAt, v.IdempotencyUntil = e.Claim.At, e.Claim.IdempotencyUntil
 	}
 	if e.Unknown != nil && e.State == wire.StateUnknown {
 		v.Evidence = e.Unknown.Evidence

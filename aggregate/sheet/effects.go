@@ -48,7 +48,7 @@ func (e Effects) Write(w io.Writer, list func(add func(*wire.Effect) error) erro
 	if err := list(func(x *wire.Effect) error {
 		row := e.newRow(x)
 		l.include(row)
-		if size += len(row.cells) + len(row.lastCells) + rowOverhead; size <= maxKeptBytes {
+		if size += len(row.cells) + len(row.lastCells) + len(row.sending) + rowOverhead; size <= maxKeptBytes {
 			kept = append(kept, row)
 		}
 		return nil
@@ -86,6 +86,7 @@ type effectRow struct {
 	cells       string // the cells that precede the amounts, already encoded as CSV
 	lastCells   string // the cells that follow them
 	notDone     string // the cells about a step that is not done
+	sending     string // the cells of sendingColumns
 	spent, held events.Amounts
 	requested   events.Amounts // the maximum cost
 	units       []events.Unit  // the units that the effect uses, sorted
@@ -98,12 +99,15 @@ var effectColumns = []string{"created_at", "effect_id", "state", "outcome", "com
 // lastEffectColumns follow the amounts, so that the columns of earlier releases keep their positions.
 var lastEffectColumns = []string{"contradicted", "contradictions_open", "corrections", "token_id", "approvers", "evidence_reference"}
 
+// sendingColumns follow all other columns, for the same reason.
+var sendingColumns = []string{"key_sent", "sent_at", "settled_at", "corrected_at"}
+
 func (e Effects) newRow(x *wire.Effect) effectRow {
 	var completion wire.Completion
 	if x.Completion != nil {
 		completion = *x.Completion
 	}
-	row := effectRow{spent: words.Charged(x), requested: x.MaxCost}
+	row := effectRow{spent: words.Charged(x), requested: x.MaxCost, sending: encodeSending(x)}
 	reason := x.Reason
 	if x.Unknown != nil {
 		reason = x.Unknown.Reason
@@ -150,6 +154,37 @@ func (e Effects) newRow(x *wire.Effect) effectRow {
 	return row
 }
 
+// encodeSending returns the cells of sendingColumns.
+func encodeSending(x *wire.Effect) string {
+	var f csvWriter
+	// After a restore, an effect can have been sent although the log has no claim for it.
+	mayBeSent := x.State == wire.StateDispatched || x.State == wire.StateUnknown || x.State == wire.StateSettled
+	if mayBeSent {
+		f.addText(cmp.Or(x.KeySent, string(x.IdempotencyKey)))
+	} else {
+		f.addText("")
+	}
+	var settled, corrected events.Instant
+	switch {
+	case x.Completion != nil:
+		settled = x.Completion.At
+	case x.State == wire.StateSettled && x.Evidence != nil:
+		settled = x.Evidence.At
+	}
+	if n := len(x.Corrections); n > 0 {
+		corrected = x.Corrections[n-1].At
+	}
+	f.addUnquoted(formatTime(x.SentAt), formatTime(settled), formatTime(corrected))
+	return string(f.bytes)
+}
+
+func formatTime(at events.Instant) string {
+	if at.IsZero() {
+		return ""
+	}
+	return at.Time().Format(time.RFC3339)
+}
+
 // latestReference returns the reference that an operator cited most recently for an effect's cost.
 func latestReference(x *wire.Effect) string {
 	switch {
@@ -177,7 +212,7 @@ func (l *layout) include(row effectRow) {
 		}
 	}
 	l.currencies = max(l.currencies, len(row.money))
-	l.hasNonASCII = l.hasNonASCII || !isASCII(row.cells) || !isASCII(row.lastCells)
+	l.hasNonASCII = l.hasNonASCII || !isASCII(row.cells) || !isASCII(row.lastCells) || !isASCII(row.sending)
 }
 
 // currencyGroups returns the number of groups of decimal columns. The first group always exists.
@@ -214,6 +249,7 @@ func (e Effects) newHeader(l layout) *csvWriter {
 			f.addText("requested_" + string(u))
 		}
 	}
+	f.addUnquoted(sendingColumns...)
 	f.endRow()
 	return f
 }
@@ -238,5 +274,6 @@ func (e Effects) addRow(f *csvWriter, l layout, row effectRow) {
 			f.addUnquoted(words.Number(row.requested[u]))
 		}
 	}
+	f.addUnquoted(row.sending)
 	f.endRow()
 }

@@ -159,6 +159,7 @@ type Effect struct {
 	Unapplied        *Unapplied      `json:"unapplied,omitzero"`
 	AdmitError       *AdmitError     `json:"admit_error,omitzero"`
 	CreatedAt        events.Instant  `json:"created_at,omitzero"`
+	SentAt           events.Instant  `json:"sent_at,omitzero"` // the time of the claim; versions before 0.5.0 omit it
 	UpdatedAt        events.Instant  `json:"updated_at,omitzero"`
 	ExpiresAt        events.Instant  `json:"expires_at,omitzero"`
 	IdempotencyUntil events.Instant  `json:"idempotency_until,omitzero"`

@@ -307,6 +307,7 @@ export interface Decided {
   unapplied?: Unapplied;
   admit_error?: AdmitError;
   created_at?: string;
+  sent_at?: string;
   updated_at?: string;
   expires_at?: string;
   idempotency_until?: string;
@@ -448,6 +449,7 @@ export interface Effect {
   unapplied?: Unapplied;
   admit_error?: AdmitError;
   created_at?: string;
+  sent_at?: string;
   updated_at?: string;
   expires_at?: string;
   idempotency_until?: string;
