@@ -24,6 +24,12 @@ func IsFree(cost events.Amounts) bool {
 	return !slices.ContainsFunc(slices.Collect(maps.Values(cost)), func(n int64) bool { return n != 0 })
 }
 
+// IsSameCost reports whether two costs are equal. A missing unit counts as zero.
+func IsSameCost(a, b events.Amounts) bool {
+	units := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	return !slices.ContainsFunc(units, func(u events.Unit) bool { return a[u] != b[u] })
+}
+
 // A Forecast describes what an operator's settlement or correction does if the ledger accepts it.
 type Forecast struct {
 	// Before and After are the effect's total cost, as [Charged] reports it.
@@ -34,6 +40,24 @@ type Forecast struct {
 	NeedsSignature bool
 	// Caution names a later request that the operator's evidence must cover, or is empty.
 	Caution string
+}
+
+// OverrunWarnings returns a warning for each new cost that is above the effect's maximum.
+// `unitsFor` returns the currencies with which to format a unit.
+func (f Forecast) OverrunWarnings(x *wire.Effect, unitsFor func(events.Unit) Units) (all []string) {
+	for _, u := range slices.Sorted(maps.Keys(f.After)) {
+		if f.After[u] > max(x.MaxCost[u], f.Before[u]) {
+			all = append(all, "the new cost is above the effect's maximum, and may overdraw its budget: "+unitsFor(u).FormatChange(u, x.MaxCost[u], f.After[u]))
+		}
+	}
+	return all
+}
+
+// ChargesFailureInFull reports whether r records a failure or a partial result at a cost that the
+// operator has not stated.
+func (f Forecast) ChargesFailureInFull(r wire.SettleRequest) bool {
+	isFailure := r.Outcome == events.OutcomeFailed || r.Outcome == events.OutcomePartial
+	return isFailure && len(r.Cost) == 0 && !IsFree(f.After)
 }
 
 const keyReleased = "is released, unless another effect also holds it"

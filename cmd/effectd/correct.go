@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -68,7 +67,7 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 	}
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished,
-		Evidence: events.CanonicalOf(newEvidenceDocument(cmp.Or(c.Who, string(operator)), c.Source, c.Reference))}
+		Evidence: wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()}
 	if len(r.Cost) == 0 { // the other flags alone confirm the current cost
 		r.Cost = events.Amounts{}
 		for unit := range x.MaxCost {
@@ -76,12 +75,15 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		}
 		delete(r.Cost, aggregate.UnitEffects)
 	}
-	if x.Repeat, err = checkCorrection(&x, &r); err != nil || x.Repeat {
-		return e.showEffect(&x, err, false)
+	var refusal *wire.Error
+	if x.Repeat, refusal = words.CheckCorrection(&x, r); refusal != nil {
+		return e.showEffect(&x, explainUncorrectable(refusal, &x), false)
 	}
-	s := policy.Correction{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Cost: r.Cost,
-		EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey, JobFinished: r.JobFinished, Operator: operator}
-	if err := e.confirm(c.Yes, func(p *page) { printCorrection(p, &s, &x, r.Evidence) }); err != nil {
+	if x.Repeat {
+		return e.showEffect(&x, nil, false)
+	}
+	s := policy.NewCorrection(status.LedgerID, operator, 0, &x, r) // issued after the prompt
+	if err := e.confirm(c.Yes, func(p *page) { printCorrection(p, &s, &x, r) }); err != nil {
 		return err
 	}
 	if !c.Yes {
@@ -97,45 +99,17 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 	return e.showEffect(&x, explainCorrection(markOutcomeUnknown(err), r.EffectID), false)
 }
 
-// checkCorrection reports whether r is already recorded for x, and returns an error if r must not be
-// signed. Each run of the command signs a new statement with the next number, so the ledger cannot
-// recognize a repeated command. Without this check, one could undo a later correction.
-func checkCorrection(x *wire.Effect, r *wire.CorrectRequest) (repeat bool, err error) {
+// explainUncorrectable adds the next step to an error of [words.CheckCorrection].
+func explainUncorrectable(refusal *wire.Error, x *wire.Effect) error {
 	switch {
 	case x.Operation == "":
-		return false, clierr.Hint(wire.NewError(wire.IllegalTransition, "the effect has been collected, so its cost can no longer be corrected"),
-			"to see what was recorded, run: effectd history %s", x.EffectID)
+		return clierr.Hint(refusal, "to see what was recorded, run: effectd history %s", x.EffectID)
 	case x.State == wire.StateUnknown:
-		return false, clierr.Hint(wire.NewError(wire.IllegalTransition, "the effect's outcome is unknown, and only a settled effect can be corrected"),
-			"record the proven outcome and its cost: effectd settle %s --outcome OUTCOME --cost UNIT=N --source TEXT --reference TEXT", x.EffectID)
-	case x.State != wire.StateSettled:
-		return false, wire.NewError(wire.IllegalTransition, "the effect is "+string(x.State)+", and only a settled effect can be corrected")
+		return clierr.Hint(refusal, "record the proven outcome and its cost: effectd settle %s --outcome OUTCOME --cost UNIT=N --source TEXT --reference TEXT", x.EffectID)
+	case refusal.Code == wire.RevisionMismatch:
+		return clierr.Hint(refusal, "review the effect with effectd get %s; to record this cost again, pass a new --reference", x.EffectID)
 	}
-	i := slices.IndexFunc(x.Corrections, func(c wire.Correction) bool {
-		return maps.Equal(c.Cost, r.Cost) && c.ReleaseKey == r.ReleaseKey && c.JobFinished == r.JobFinished &&
-			c.Evidence.SHA256 == events.DigestBytes(r.Evidence)
-	})
-	if i < 0 {
-		return false, nil
-	}
-	// Later evidence can take a released key back, and closing its alarm does not release the key.
-	mayHoldKey := r.ReleaseKey && x.UpdatedAt != x.Corrections[i].At
-	if f := words.ForecastCorrection(x, r.Cost, r.ReleaseKey); isSameCost(f.Before, f.After) && x.ContradictionsOpen == 0 &&
-		!mayHoldKey && !(x.LateJob && r.JobFinished) && i == len(x.Corrections)-1 {
-		return true, nil
-	}
-	return false, clierr.Hint(wire.NewError(wire.RevisionMismatch, fmt.Sprintf("this is already recorded as correction %d, and the effect has changed since", i+1)),
-		"review the effect with effectd get %s; to record this cost again, pass a new --reference", x.EffectID)
-}
-
-// isSameCost reports whether two costs are equal. A missing unit counts as zero.
-func isSameCost(a, b events.Amounts) bool {
-	for _, u := range slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)) {
-		if a[u] != b[u] {
-			return false
-		}
-	}
-	return true
+	return refusal
 }
 
 // explainCorrection adds the next step to the errors whose usual hint does not fit a correction.
@@ -157,10 +131,8 @@ func explainCorrection(err error, id events.EffectID) error {
 }
 
 // printCorrection prints the statement to sign, and what it changes.
-func printCorrection(p *page, s *policy.Correction, x *wire.Effect, evidence events.Raw) {
-	after := *x
-	after.LateJob = x.LateJob && !s.JobFinished
-	f := words.ForecastCorrection(&after, s.Cost, s.ReleaseKey)
+func printCorrection(p *page, s *policy.Correction, x *wire.Effect, r wire.CorrectRequest) {
+	f := words.ForecastCorrectRequest(x, r)
 	p.field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
 	p.field("state", describeState(x))
 	p.field("old cost", p.cost(f.Before))
@@ -178,7 +150,7 @@ func printCorrection(p *page, s *policy.Correction, x *wire.Effect, evidence eve
 	for i := len(x.Contradicted) - x.ContradictionsOpen; i < len(x.Contradicted); i++ {
 		p.field("closes", p.describeContradiction(&x.Contradicted[i]))
 	}
-	p.field("evidence", display.Fields(evidence))
+	p.field("evidence", display.Fields(r.Evidence))
 	p.field("effect", string(s.EffectID))
 	p.field("binding", string(s.BindingDigest))
 	p.field("ledger", string(s.LedgerID))

@@ -136,7 +136,7 @@ func describePreview(shown events.Raw, read *events.Previewed) string {
 // the reserved amount instead.
 func printCost(p *page, x *wire.Effect) {
 	switch charged := words.Charged(x); {
-	case (x.Completion != nil || len(x.Contradicted)+len(x.Corrections) > 0) && !isSameCost(charged, x.Cost):
+	case (x.Completion != nil || len(x.Contradicted)+len(x.Corrections) > 0) && !words.IsSameCost(charged, x.Cost):
 		p.field("cost", p.cost(charged)+" (first settled at "+p.cost(x.Cost)+")")
 		return // the settlement's overrun is outdated too
 	case x.State == wire.StateSettled && x.CostInvalid:

@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"errors"
-	"maps"
-	"slices"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
@@ -62,7 +60,7 @@ func (c *settleCmd) Run(e *env) error {
 // releases reserved budget. Any other settlement asks for confirmation only on a terminal.
 func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error {
 	operator := events.ActorOf(who.Tenant, who.Principal)
-	evidence := c.evidenceFromFlags(operator)
+	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference, Audit: c.Audit, Cleanup: c.Cleanup}.Document()
 	if c.Evidence != "" {
 		var err error
 		if evidence, err = e.readJSON("evidence", c.Evidence); err != nil {
@@ -92,7 +90,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 		wasReviewed = !c.Yes
 	case unseen == nil && !e.json:
 		e.notePage(func(p *page) { printSettlementForecast(p, &x, request.Outcome, request.Cost, f) })
-		if isOpen(&x) {
+		if x.IsSettleable() {
 			if err := (yesFlag{c.Yes}).ask(e, "Record this outcome?", func(*page) {}); err != nil {
 				return err
 			}
@@ -138,39 +136,13 @@ func (c *settleCmd) warnAboutDefaultCost(e *env, x *wire.Effect) {
 		"--source TEXT --reference TEXT", e.units().FormatAll(words.Charged(x)), key, x.EffectID, flag)
 }
 
-// newEvidenceDocument returns the fields that every operator's evidence has.
-func newEvidenceDocument(who, source, reference string) map[string]any {
-	return map[string]any{"who": who, "source": source, "reference": reference}
-}
-
-// evidenceFromFlags builds the evidence document from the flags.
-func (c *settleCmd) evidenceFromFlags(operator events.Actor) events.Raw {
-	doc := newEvidenceDocument(cmp.Or(c.Who, string(operator)), c.Source, c.Reference)
-	if len(c.Audit) > 0 {
-		doc["audit"] = c.Audit
-	}
-	cleaned := map[string]bool{}
-	for _, name := range c.Cleanup {
-		cleaned[name] = true
-	}
-	if len(cleaned) > 0 {
-		doc["cleanup"] = cleaned
-	}
-	return events.CanonicalOf(doc)
-}
-
 // sign shows the statement, prompts for confirmation, and adds the signature to r.
 func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire.Effect, r *wire.SettleRequest) error {
 	status, err := l.Status(e.ctx)
 	if err != nil {
 		return err
 	}
-	s := policy.Settlement{V: events.Format, LedgerID: status.LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
-		EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: events.ActorOf(who.Tenant, who.Principal), IssuedAt: events.InstantOf(e.now()),
-		ProviderRef: r.ProviderRef}
-	if len(r.Cost) > 0 {
-		s.Cost = &r.Cost
-	}
+	s := policy.NewSettlement(status.LedgerID, events.ActorOf(who.Tenant, who.Principal), events.InstantOf(e.now()), x, *r)
 	f := words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(status.Format)
 	if err := e.confirm(c.Yes, func(p *page) { printSettlement(p, &s, x, r.Evidence, f) }); err != nil {
 		return err
@@ -209,13 +181,13 @@ func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, st
 		return
 	case outcome == events.OutcomeNoEffect:
 		p.field("frees", p.amounts(x.MaxCost))
-	case isSameCost(f.After, x.MaxCost) && !words.IsFree(f.After):
+	case words.IsSameCost(f.After, x.MaxCost) && !words.IsFree(f.After):
 		p.field("charges", p.amounts(f.After)+" (the maximum cost)")
 	default:
 		p.field("charges", p.cost(f.After))
 		p.field("maximum cost", p.amounts(x.MaxCost))
 	}
-	if outcome == events.OutcomeFailed && len(stated) == 0 && !words.IsFree(f.After) {
+	if f.ChargesFailureInFull(wire.SettleRequest{Outcome: outcome, Cost: stated}) {
 		p.field("WARNING", "the failure is charged in full; if it cost nothing, pass --cost UNIT=0, and if nothing happened at all, use --outcome no_effect")
 	}
 	p.field("WARNING", f.Caution)
@@ -223,17 +195,10 @@ func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, st
 	printKeyForecast(p, x, f)
 }
 
-// isOpen reports whether a settlement can still decide the outcome of x or of its job.
-func isOpen(x *wire.Effect) bool {
-	return x.State == wire.StateUnknown || x.Means == events.MeansAccepted && x.Completion == nil
-}
-
 // printOverrunWarnings warns about each new cost that is above the effect's maximum.
 func printOverrunWarnings(p *page, x *wire.Effect, f words.Forecast) {
-	for _, u := range slices.Sorted(maps.Keys(f.After)) {
-		if f.After[u] > max(x.MaxCost[u], f.Before[u]) {
-			p.field("WARNING", "the new cost is above the effect's maximum, and may overdraw its budget: "+p.unitsFor(u).FormatChange(u, x.MaxCost[u], f.After[u]))
-		}
+	for _, warning := range f.OverrunWarnings(x, func(u events.Unit) words.Units { return p.unitsFor(u) }) {
+		p.field("WARNING", warning)
 	}
 }
 
