@@ -27,7 +27,7 @@ func (w *csvWriter) addUnquoted(cells ...string) {
 // addText adds cells that contain untrusted text, quoting and escaping each one.
 func (w *csvWriter) addText(cells ...string) {
 	for _, c := range cells {
-		w.addUnquoted(quote(c))
+		w.addUnquoted(Quote(c))
 	}
 }
 
@@ -48,7 +48,8 @@ func isASCII(text string) bool {
 	return !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 
-func quote(text string) string {
+// Quote returns untrusted text as a CSV cell that no spreadsheet evaluates (invariant S1).
+func Quote(text string) string {
 	if text == "" {
 		return ""
 	}

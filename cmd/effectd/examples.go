@@ -29,6 +29,8 @@ var helpExamples = []helpExample{
 	{"Publish a note, and wait for the outcome. Repeating the command publishes nothing.",
 		`effectd submit -t press -o note --run-id r1 --step hello --wait terminal '{"name":"hello","text":"Hi"}'`},
 	{"Request a payment without waiting for it.", `effectd submit -t bills -o pay --run-id march --step rent --wait none '{"invoice":"R-3","amount":140000}'`},
+	{"Check a spreadsheet of invoices. Without --dry-run, the command asks and then pays them.",
+		`effectd submit --from invoices.csv -t bills -o pay --run-id suppliers --step-column invoice --money amount=USD --dry-run`},
 	{"Show an effect by its run and step. An effect ID works too.", `effectd get --run-id r1 --step hello`},
 	{"See what happened to an effect, and when.", `effectd history --run-id r1 --step hello`},
 	{"See what is waiting for Ann's approval.", `effectd pending --as ann`},

@@ -22,7 +22,8 @@ func TestHelpExamplesRun(t *testing.T) {
 	}
 	// These create the files and effects that an example refers to.
 	before := map[string]func(){
-		"serve": func() { b.addService("", producersMayAsk) },
+		"serve":  func() { b.addService("", producersMayAsk) },
+		"submit": func() { writeFileInDir(t, here.dir, "invoices.csv", "invoice,amount\nR-4,12.50\n") },
 		"guard": func() {
 			here.env = map[string]string{"HOME": here.dir}
 			os.WriteFile(filepath.Join(here.dir, ".mcp.json"), []byte(`{"mcpServers": {"files": {"command": "files"}}}`), 0o600)

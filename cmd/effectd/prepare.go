@@ -8,11 +8,14 @@ import (
 )
 
 // prepareCmd prepares an effect without admitting it.
-type prepareCmd struct{ effectFlags }
+type prepareCmd struct {
+	effectFlags
+	Payload string `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
+}
 
 // Run implements the command.
 func (c *prepareCmd) Run(e *env) error {
-	r, err := c.buildRequest(e)
+	r, err := c.buildRequest(e, c.Payload)
 	if err != nil {
 		return err
 	}

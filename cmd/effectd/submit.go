@@ -37,7 +37,7 @@ func (p *provenance) sealedContext() wire.SealedContext {
 	return wire.SealedContext{RunID: &run, CausalID: &causal, Service: p.Service, Session: p.Session, Process: p.Process, HostBinding: p.HostBinding, Subject: p.Subject}
 }
 
-// effectFlags holds the flags and arguments that are common to the `submit` and `prepare` commands.
+// effectFlags holds the flags that are common to the `submit` and `prepare` commands.
 type effectFlags struct {
 	target
 	Task      string `required:"" short:"t" placeholder:"ID" help:"Task whose budget pays for the effect."`
@@ -48,20 +48,17 @@ type effectFlags struct {
 	MaxCost      amountsFlag `name:"max-cost" sep:"none" placeholder:"UNIT=N" help:"Refuse the request if the operation's maximum cost exceeds this amount."`
 	Expires      string      `placeholder:"TIME|10m" help:"Time or duration after which the effect expires if it has not been sent."`
 	Require      []string    `placeholder:"GUARANTEE" help:"Refuse the request unless the operation provides this guarantee. Run \"effectd operation list\" to see each operation's guarantees."`
-	Payload      string      `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
 }
 
 // buildRequest builds the request to prepare an effect. If the user did not specify a run ID or
 // step, buildRequest generates the missing IDs and prints them before anything is sent, because the
 // user will need them to retry if the reply is lost.
-func (f *effectFlags) buildRequest(e *env) (wire.PrepareRequest, error) {
-	r := wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version,
-		Require: toGuarantees(f.Require)}
-	var err error
-	if r.MaxCost, err = f.MaxCost.resolve(e, "max-cost"); err != nil {
+func (f *effectFlags) buildRequest(e *env, payload string) (wire.PrepareRequest, error) {
+	r, err := f.buildTerms(e)
+	if err != nil {
 		return r, err
 	}
-	if r.Payload, err = e.readJSON("payload", f.Payload); err != nil {
+	if r.Payload, err = e.readJSON("payload", payload); err != nil {
 		return r, err
 	}
 	if f.Precondition != "" {
@@ -69,15 +66,23 @@ func (f *effectFlags) buildRequest(e *env) (wire.PrepareRequest, error) {
 			return r, err
 		}
 	}
-	if r.ExpiresAt, r.ExpiresInMS, err = parseExpiry(f.Expires, e.now()); err != nil {
-		return r, err
-	}
 	if f.RunID == "" || f.CausalID == "" {
 		f.RunID, f.CausalID = cmp.Or(f.RunID, newID(e.now())), cmp.Or(f.CausalID, newID(e.now()))
 		e.note("to repeat this request, pass %s", formatStepFlags(f.RunID, f.CausalID))
 	}
 	r.SealedContext = f.sealedContext()
 	return r, nil
+}
+
+// buildTerms builds the part of a request that does not depend on the action.
+func (f *effectFlags) buildTerms(e *env) (r wire.PrepareRequest, err error) {
+	r = wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version,
+		Require: toGuarantees(f.Require), SealedContext: f.sealedContext()}
+	if r.MaxCost, err = f.MaxCost.resolve(e, "max-cost"); err != nil {
+		return r, err
+	}
+	r.ExpiresAt, r.ExpiresInMS, err = parseExpiry(f.Expires, e.now())
+	return r, err
 }
 
 func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
@@ -135,8 +140,10 @@ type submitCmd struct {
 	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"What to wait for: \"none\" returns immediately, \"admitted\" waits until the effect is admitted, and \"terminal\" waits until it has a result."`
 	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
 	Queue   bool          `help:"Add the request to the durable queue, and return without waiting for a decision. If the queue is full, wait for up to --timeout."`
-	Retry   bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step."`
+	Retry   bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step, or --from."`
 	RetryOf string        `name:"retry-of" placeholder:"EFFECT" help:"Like --retry, but only while this effect is the step's latest attempt, so that repeating the command starts nothing. With --queue, use it instead of --retry."`
+	rowFlags
+	Payload string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
 }
 
 // Validate checks that a retry names its step, and that a queued retry names its attempt. It is
@@ -145,6 +152,10 @@ func (c *submitCmd) Validate() error {
 	const needsStep = " requires --run-id and --step to identify the step; without them, the request would create a new step"
 	hasStep := c.RunID != "" && c.CausalID != ""
 	switch {
+	case c.From != "":
+		return c.validateFrom()
+	case c.hasOptions():
+		return clierr.Usage("--step-column, --column, --money, --decimal, --again, --dry-run, --yes and --out require --from", "")
 	case c.Retry && c.Queue && c.RetryOf == "":
 		return clierr.Usage("--retry cannot be used with --queue, because the queue can deliver a request twice; "+
 			"use --retry-of with the effect ID of the step's latest attempt", "")
@@ -172,7 +183,13 @@ func waitTimeoutMillis(wait string, timeout time.Duration) int64 {
 
 // Run implements the command.
 func (c *submitCmd) Run(e *env) error {
-	r, err := c.buildRequest(e)
+	if c.From != "" {
+		return c.submitFile(e)
+	}
+	if c.Payload == "" {
+		return clierr.Usage(`expected "<payload>" or --from FILE`, "effectd submit --help")
+	}
+	r, err := c.buildRequest(e, c.Payload)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,90 @@
+package batch
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const pageSize = 500
+
+// An attempt has the members of an effect that a row is compared with. A collected effect has no
+// task, operation or cost.
+type attempt struct {
+	id        events.EffectID
+	producer  events.Principal
+	run       events.RunID
+	step      string
+	number    int
+	task      events.TaskID
+	operation events.OperationName
+	version   int64
+	advice    wire.Advice
+	cost      cost
+}
+
+func (a *attempt) isCollected() bool { return a.operation == "" }
+
+func (t *terms) newAttempt(x *wire.Effect) *attempt {
+	a := &attempt{id: x.EffectID, producer: x.Principal, run: x.RunID, step: string(x.CausalID), number: x.RetryNumber,
+		task: x.TaskID, operation: x.Operation, version: x.Version, advice: x.AdviceOrFallback()}
+	if a.number > 0 {
+		a.step = strings.TrimSuffix(a.step, "#"+strconv.Itoa(a.number))
+	}
+	if t.hasCost && !a.isCollected() {
+		a.cost = t.costOf(x.MaxCost)
+	}
+	return a
+}
+
+// scanOwn visits the producer's effects of the operation, and possibly others, at least once. It uses
+// `effect.changes`, because `effect.list` omits collected effects.
+func (p *Plan) scanOwn(ctx context.Context, visit func(*wire.Effect)) error {
+	r := wire.ChangesRequest{Limit: pageSize, TimeoutMS: 1}
+	var start events.Position
+	for {
+		page, err := client.Call[wire.ChangesRequest, wire.Changes](ctx, p.ledger, wire.EffectChanges, r)
+		if err != nil {
+			return err
+		}
+		if r.After == "" {
+			start = page.Position
+		}
+		for _, x := range page.Items {
+			// The changes of a busy producer never end. The remaining effects are live, so they are listed.
+			if x.Operation != "" && start.Less(x.Position) {
+				return p.scanLive(ctx, p.ledger, visit)
+			}
+			visit(x)
+		}
+		// A page is also empty if the node runs out of time while it skips superseded changes.
+		switch {
+		case len(page.Items) > 0:
+			r.TimeoutMS = 1
+		case page.Cursor == r.After:
+			return nil
+		case r.TimeoutMS > 1000: // other producers keep moving the cursor
+			return p.scanLive(ctx, p.ledger, visit)
+		default:
+			r.TimeoutMS *= 4
+		}
+		r.After = page.Cursor
+	}
+}
+
+// scanLive visits the operation's effects that a user can see, except for the collected ones.
+func (p *Plan) scanLive(ctx context.Context, l *client.Client, visit func(*wire.Effect)) error {
+	for r := (wire.ListRequest{Operation: p.terms.Name, Limit: pageSize}); ; {
+		page, err := l.List(ctx, r)
+		for i := range page.Items {
+			visit(&page.Items[i])
+		}
+		if r.Cursor = page.Cursor; err != nil || r.Cursor == "" {
+			return err
+		}
+	}
+}

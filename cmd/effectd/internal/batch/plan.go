@@ -1,0 +1,180 @@
+// Package batch submits the rows of a table as the steps of one run. It is a client of the ledger's
+// verbs and keeps no state, so running it again is the only recovery.
+//
+// Invariants:
+//
+//	B1  A step is named by its cell, never by its position.
+//	B2  [Check] changes nothing, and returns a plan only if every row is valid.
+//	B3  Without Again, nothing is sent for a row that the ledger shows in another run or spelling.
+//	B4  A retry names the attempt that Check saw, so a plan creates at most one attempt for a row.
+package batch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/table"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Options describe how a file becomes requests.
+type Options struct {
+	Request      wire.PrepareRequest // the request of every row, without its step and payload
+	StepColumn   string
+	Columns      map[string]string // column by payload field
+	Money        map[string]string // currency by payload field
+	Decimal      string
+	Retry, Again bool
+	Units        words.Units
+	// Observer finds the steps of other producers. It may be nil.
+	Observer *client.Client
+}
+
+// A Plan is a checked file, together with the state of each row.
+type Plan struct {
+	Summary Summary
+
+	options  Options
+	ledger   *client.Client
+	file     *table.File
+	terms    *terms
+	fields   []field
+	rows     []*row
+	byStep   map[string]*row
+	problems problems
+}
+
+// A Summary is what a person reviews before the rows are submitted.
+type Summary struct {
+	Digest   string `json:"digest"`
+	Rows     int    `json:"rows"`
+	New      int    `json:"new"`
+	Existing int    `json:"existing"`
+	// Resumed counts the existing rows that may be retried or admitted now.
+	Resumed  int            `json:"resumed"`
+	Total    events.Amounts `json:"total"` // the maximum cost of the new and resumed rows
+	Free     events.Amounts `json:"free"`
+	Readings []string       `json:"readings,omitempty"` // how the first row's amounts were understood
+	Unused   []string       `json:"unused_columns,omitempty"`
+	Warnings []string       `json:"warnings,omitempty"`
+}
+
+type row struct {
+	line      int
+	step      string
+	payload   events.Raw
+	cost      cost
+	found     *attempt // the step's latest attempt at the time of the check
+	lookalike *attempt // another step that may be the same action
+	result    result
+}
+
+// Check compares every row with the operation's schema and with the steps that the ledger has.
+func Check(ctx context.Context, l *client.Client, f *table.File, o Options) (*Plan, error) {
+	p := &Plan{options: o, ledger: l, file: f, byStep: map[string]*row{}}
+	var err error
+	if p.terms, err = fetchTerms(ctx, l, o.Request); err != nil {
+		return nil, err
+	}
+	task, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: o.Request.TaskID})
+	if err != nil {
+		return nil, err
+	}
+	if err := p.readRows(); err != nil {
+		return nil, err
+	}
+	if err := p.compareWithLedger(ctx); err != nil {
+		return nil, err
+	}
+	p.summarize(task)
+	return p, nil
+}
+
+func (p *Plan) summarize(task wire.Task) {
+	s := &p.Summary
+	s.Digest, s.Rows, s.Total, s.Free = p.file.Digest, len(p.rows), events.Amounts{}, events.Amounts{}
+	for _, r := range p.rows {
+		if r.found == nil {
+			s.New++
+		} else if p.maySend(r) {
+			s.Resumed++
+		}
+		if p.maySend(r) {
+			p.terms.addTo(s.Total, r.cost)
+		}
+	}
+	s.Existing = s.Rows - s.New
+	for unit, budget := range task.Budgets {
+		s.Free[unit] = budget.Available
+	}
+	if slices.ContainsFunc(p.rows, func(r *row) bool { return r.cost == nil }) {
+		p.warn("the total is incomplete, because only the ledger can compute this operation's cost")
+	}
+	if p.exceedsBudget() {
+		p.warn("the total exceeds the free budget, so some rows may not be sent; an operator can raise it with effectd task amend")
+	}
+	if p.options.Observer == nil && p.terms.Unique == nil {
+		p.warn("the rows were compared only with this user's steps, and the operation has no business key")
+	}
+	if p.terms.Until != 0 {
+		p.warn("part of the ledger's history is missing, so a new row may have been sent before; keep its original run and step")
+	}
+}
+
+func (p *Plan) exceedsBudget() bool {
+	return slices.ContainsFunc(p.terms.Units, func(u events.Unit) bool { return p.Summary.Total[u] > p.Summary.Free[u] })
+}
+
+func (p *Plan) warn(format string, args ...any) {
+	p.Summary.Warnings = append(p.Summary.Warnings, fmt.Sprintf(format, args...))
+}
+
+// maySend reports whether submitting a row can lead to a send that would not happen otherwise.
+func (p *Plan) maySend(r *row) bool {
+	if r.found == nil || p.isRetry(r) {
+		return true
+	}
+	return r.found.advice == wire.AdviceRepeat && !p.isInOtherTask(r.found)
+}
+
+func (p *Plan) isRetry(r *row) bool {
+	if !p.options.Retry {
+		return false
+	}
+	if r.found.advice == wire.AdviceNewStep { // also the advice for a retryable step whose task has ended
+		return p.isInOtherTask(r.found)
+	}
+	return r.found.advice == wire.AdviceRetry
+}
+
+func (p *Plan) isInOtherTask(a *attempt) bool {
+	return !a.isCollected() && a.task != p.options.Request.TaskID
+}
+
+// problems collects the first faults of a file, and counts the others.
+type problems struct {
+	first []error
+	more  int
+}
+
+func (p *problems) add(err error) {
+	switch {
+	case err == nil:
+	case len(p.first) < 20:
+		p.first = append(p.first, err)
+	default:
+		p.more++
+	}
+}
+
+func (p *problems) err() error {
+	if p.more > 0 {
+		return fmt.Errorf("%w\nand %d more", errors.Join(p.first...), p.more)
+	}
+	return errors.Join(p.first...)
+}

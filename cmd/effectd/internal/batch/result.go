@@ -1,0 +1,93 @@
+package batch
+
+import (
+	"cmp"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// These take the place of the advice for a row for which the ledger has returned no effect.
+const (
+	Refused      wire.Advice = "refused"
+	NoReply      wire.Advice = "no_reply"
+	NotSubmitted wire.Advice = "not_submitted"
+)
+
+type result struct {
+	id              events.EffectID
+	state           wire.State
+	outcome         events.Outcome
+	advice          wire.Advice
+	reason          events.Reason
+	code            wire.Code
+	reference, note string
+}
+
+// A Result is the state of a row.
+type Result struct {
+	Line        int             `json:"line"`
+	Step        string          `json:"step"`
+	Existing    bool            `json:"existing"`
+	Advice      wire.Advice     `json:"advice"`
+	EffectID    events.EffectID `json:"effect_id,omitzero"`
+	State       wire.State      `json:"state,omitzero"`
+	Outcome     events.Outcome  `json:"outcome,omitzero"`
+	ProviderRef string          `json:"provider_ref,omitzero"`
+	MaxCost     events.Amounts  `json:"max_cost,omitempty"`
+	Reason      string          `json:"reason,omitzero"` // an error code, or the effect's reason
+	Message     string          `json:"message,omitzero"`
+}
+
+// NeedsAttention reports whether the row is neither done nor on its way.
+func (r Result) NeedsAttention() bool {
+	return r.Advice != wire.AdviceDone && r.Advice != wire.AdviceAccepted && r.Advice != wire.AdviceWait
+}
+
+// Results yields the rows in the file's order.
+func (p *Plan) Results(yield func(Result) bool) {
+	for _, r := range p.rows {
+		x := r.result
+		if x.advice == "" && r.found != nil { // an existing step must not look as if it had never been sent
+			x.advice = r.found.advice
+		}
+		if x.id == "" && r.found != nil {
+			x.id = r.found.id
+		}
+		if !yield(Result{Line: r.line, Step: r.step, Existing: r.found != nil, Advice: cmp.Or(x.advice, NotSubmitted), EffectID: x.id,
+			State: x.state, Outcome: x.outcome, ProviderRef: x.reference, MaxCost: p.terms.amounts(r.cost),
+			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note}) {
+			return
+		}
+	}
+}
+
+// A Tally has the number of rows and the sum of their maximum costs for each advice.
+type Tally struct {
+	Summary
+	Counts map[wire.Advice]int            `json:"counts"`
+	Sums   map[wire.Advice]events.Amounts `json:"sums"`
+
+	NeedApproval, NeedAttention, Unknown int `json:"-"`
+}
+
+// Tally sums up the results.
+func (p *Plan) Tally() Tally {
+	t := Tally{Summary: p.Summary, Counts: map[wire.Advice]int{}, Sums: map[wire.Advice]events.Amounts{}}
+	for r := range p.Results {
+		if t.Counts[r.Advice]++; t.Sums[r.Advice] == nil {
+			t.Sums[r.Advice] = events.Amounts{}
+		}
+		p.terms.addTo(t.Sums[r.Advice], p.terms.costOf(r.MaxCost))
+		if r.NeedsAttention() {
+			t.NeedAttention++
+		}
+		switch r.State {
+		case wire.StatePrepared:
+			t.NeedApproval++
+		case wire.StateUnknown:
+			t.Unknown++
+		}
+	}
+	return t
+}

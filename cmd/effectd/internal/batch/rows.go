@@ -1,0 +1,143 @@
+package batch
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/table"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// readRows makes the checks that need only the file and the operation.
+func (p *Plan) readRows() error {
+	stepColumn, err := p.file.Column(p.options.StepColumn)
+	if err != nil {
+		return err
+	}
+	if err := p.mapColumns(stepColumn); err != nil {
+		return err
+	}
+	for cells, err := range p.file.Rows() {
+		if err == nil {
+			err = p.addRow(cells, stepColumn)
+		}
+		if err == nil && cells.Unterminated {
+			err = p.checkEnd(cells, stepColumn)
+		}
+		p.problems.add(err)
+	}
+	if err := p.problems.err(); err != nil {
+		return err
+	}
+	if len(p.rows) == 0 {
+		return p.file.Errorf(p.file.HeaderLine, "there are no rows below the header; check whether this is the right file")
+	}
+	if p.file.HeaderLine > 1 {
+		p.warn("the header is on line %d, and the lines above it are ignored", p.file.HeaderLine)
+	}
+	return p.checkForTotal()
+}
+
+func (p *Plan) addRow(cells table.Row, stepColumn int) error {
+	step, err := p.file.Text(cells, stepColumn)
+	switch {
+	case err != nil:
+		return err
+	case step == "":
+		return p.file.Errorf(cells.Line, "the step in column %q is empty; name the step, or remove the row if it is a total", p.file.Columns[stepColumn])
+	case table.IsTotal(step):
+		return p.file.CellErrorf(cells, stepColumn, "marks a total row; remove the row")
+	case p.byStep[step] != nil:
+		return p.file.Errorf(cells.Line, "the step %q is repeated from line %d; remove one of the rows", step, p.byStep[step].line)
+	}
+	if invalid := wire.CheckID("step", step); invalid != nil {
+		return p.file.CellErrorf(cells, stepColumn, "cannot name a step: it %s", invalid.Message)
+	}
+	r := &row{line: cells.Line, step: strings.Clone(step)}
+	p.byStep[r.step] = r
+	if r.payload, err = p.buildPayload(cells); err != nil {
+		return err
+	}
+	if r.cost, err = p.terms.evaluate(r.payload); err != nil {
+		return p.file.Errorf(r.line, "%w; correct the row", err)
+	}
+	for i, n := range r.cost {
+		if limit := p.options.Request.MaxCost; limit != nil && n > limit[p.terms.Units[i]] {
+			return p.file.Errorf(r.line, "the cost of %s exceeds --max-cost; correct the row or the flag", p.formatCost(r.cost))
+		}
+	}
+	if p.rows = append(p.rows, r); len(p.rows) == 1 {
+		p.explainAmounts(cells, r.cost)
+	}
+	return nil
+}
+
+func (p *Plan) formatCost(c cost) string { return p.options.Units.FormatCost(p.terms.amounts(c)) }
+
+func (p *Plan) explainAmounts(cells table.Row, c cost) {
+	for _, f := range p.fields {
+		if c != nil && p.terms.isCostField(f.name) {
+			p.Summary.Readings = append(p.Summary.Readings,
+				fmt.Sprintf("line %d, with %s %.40q, costs %s", cells.Line, p.file.Columns[f.column], cells.Cells[f.column], p.formatCost(c)))
+		}
+	}
+}
+
+// checkForTotal finds a total with an unusual label, wherever sorting has put it.
+func (p *Plan) checkForTotal() error {
+	sum := events.Amounts{}
+	for _, r := range p.rows {
+		p.terms.addTo(sum, r.cost)
+	}
+	for _, r := range p.rows {
+		for i, n := range r.cost {
+			if n > 0 && 2*n == sum[p.terms.Units[i]] && len(p.rows) > 2 && p.hasLabel(r) {
+				return p.file.Errorf(r.line, "%q seems to be a total row, because it costs as much as all other rows; remove the row, or submit "+
+					"it in a file of its own", r.step)
+			}
+		}
+	}
+	return nil
+}
+
+// hasLabel reports whether a row has a word for a total, or is the only one whose step has no digit.
+func (p *Plan) hasLabel(r *row) bool {
+	isWord := func(r *row) bool { return !strings.ContainsFunc(r.step, unicode.IsDigit) }
+	if isWord(r) && !slices.ContainsFunc(p.rows, func(other *row) bool { return other != r && isWord(other) }) {
+		return true
+	}
+	for cells := range p.file.Rows() {
+		if cells.Line == r.line {
+			return slices.ContainsFunc(strings.Fields(strings.Join(cells.Cells, " ")), table.IsTotal)
+		}
+	}
+	return false
+}
+
+var twoDecimals = regexp.MustCompile(`[.,]\d\d\D*$`)
+
+// checkEnd examines the last cell of a file without a final line break. Some programs save files that
+// way, so it is refused only if it is shorter than the rest of its column suggests.
+func (p *Plan) checkEnd(last table.Row, stepColumn int) error {
+	column := len(last.Cells) - 1
+	if column != stepColumn && p.fieldAt(column) == nil {
+		return nil
+	}
+	cell := last.Cells[column]
+	isShortStep, lacksDecimals := column == stepColumn, p.isNumeric(column) && !twoDecimals.MatchString(cell)
+	for r := range p.file.Rows() {
+		if other := r.Cells[column]; r.Line != last.Line {
+			isShortStep = isShortStep && len(cell) < len(other)
+			lacksDecimals = lacksDecimals && twoDecimals.MatchString(other)
+		}
+	}
+	if isShort := isShortStep || lacksDecimals; isShort && len(p.rows) > 1 {
+		return p.file.CellErrorf(last, column, "seems to be cut off; save the file again, or end it with a line break if the value is complete")
+	}
+	p.warn("the file ends without a line break; check that %.80q on line %d is not cut off", cell, last.Line)
+	return nil
+}

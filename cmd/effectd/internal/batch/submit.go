@@ -1,0 +1,172 @@
+package batch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// concurrency is the number of requests in flight.
+const concurrency = 64
+
+// Progress receives the number of finished rows. It is called concurrently.
+type Progress func(done, total int)
+
+// rowFaults are the refusals without an effect that say nothing about the other rows.
+var rowFaults = []wire.Code{wire.BindingMismatch, wire.InvalidPayload, wire.RecordTooLarge, wire.CostUnbounded, wire.ConditionUnmet,
+	wire.BudgetExceeded, wire.LimitExceeded, wire.ExposureExceeded, wire.DuplicateEffect, wire.UnknownEffect, wire.InvalidRequest}
+
+// Submit requests every row. It stops at an error that would also affect the remaining rows.
+func (p *Plan) Submit(ctx context.Context, progress Progress) error {
+	workers := concurrency
+	if p.exceedsBudget() { // the budget goes to the rows in the file's order
+		workers = 1
+	}
+	return forEach(ctx, p.rows, workers, progress, func(r *row) error {
+		x, err := p.request(ctx, r)
+		return p.record(r, &x, err)
+	})
+}
+
+// request submits a row. An existing step is repeated, so that the ledger compares the payloads.
+func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
+	request := wire.SubmitRequest{PrepareRequest: p.options.Request, Wait: wire.WaitNone}
+	request.CausalID, request.Payload = new(events.CausalID(r.step)), r.payload
+	a := r.found
+	switch {
+	case a == nil:
+		return p.ledger.Submit(ctx, request)
+	case p.isRetry(r):
+		request.RetryOf = a.id
+	case p.isInOtherTask(a):
+		r.result.note = "exists under the task " + string(a.task)
+		if a.advice == wire.AdviceRepeat { // a repeat would spend a budget that nobody has reviewed
+			return p.ledger.Get(ctx, wire.GetRequest{EffectID: a.id})
+		}
+		request.TaskID = a.task
+	}
+	x, err := p.ledger.Submit(ctx, request)
+	switch {
+	case !hasCode(err, wire.BindingMismatch):
+	case a.isCollected():
+		r.result.note = "exists with another task or other values, which cannot be compared because the effect was collected"
+		return p.ledger.Get(ctx, wire.GetRequest{EffectID: a.id})
+	case a.advice == wire.AdviceDone:
+		// A success is never retried, and with `retry_of` the ledger ignores flags such as --expires.
+		request.RetryOf = a.id
+		if same, err := p.ledger.Submit(ctx, request); err == nil {
+			return same, nil
+		}
+	}
+	return x, err
+}
+
+// record stores a reply, and returns err if the other rows should not be submitted.
+func (p *Plan) record(r *row, x *wire.Effect, err error) error {
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	switch {
+	case err == nil:
+		p.recordEffect(r, x)
+	case !isRefusal, refusal.Code == wire.CommitUnknown, refusal.Code == wire.TokenInvalidated, refusal.Code == wire.LedgerUnavailable:
+		r.result = result{advice: NoReply}
+		return err
+	case refusal.Code == wire.BindingMismatch:
+		r.result = result{advice: Refused, code: refusal.Code,
+			note: "the step exists, and may have been sent, but this row or the flags do not match it; restore them, and keep the run and step"}
+	case refusal.Effect != nil:
+		p.recordEffect(r, refusal.Effect)
+		r.result.code, r.result.note = refusal.Code, refusal.Message
+	case slices.Contains(rowFaults, refusal.Code):
+		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message}
+	default:
+		r.result = result{code: refusal.Code, note: refusal.Message}
+		return err
+	}
+	return nil
+}
+
+func (p *Plan) recordEffect(r *row, x *wire.Effect) {
+	r.result = result{id: x.EffectID, state: x.State, outcome: x.Outcome, advice: x.AdviceOrFallback(), reason: x.Reason, reference: x.ProviderRef,
+		note: r.result.note}
+	if x.Completion != nil {
+		r.result.outcome = x.Completion.Outcome
+	}
+	if x.AdmitError != nil {
+		r.result.code, r.result.note = x.AdmitError.Code, cmp.Or(r.result.note, x.AdmitError.Message)
+	}
+	if x.MaxCost != nil {
+		r.cost = p.terms.costOf(x.MaxCost)
+	}
+}
+
+// Wait follows the rows until each has reached the awaited state, or none has done so for the duration
+// of patience. It reports whether all have.
+func (p *Plan) Wait(ctx context.Context, awaited string, patience time.Duration, progress Progress) (bool, error) {
+	isOver := func(r *row) bool {
+		return r.result.advice != wire.AdviceWait || wire.Awaited(awaited)(&wire.Effect{State: r.result.state})
+	}
+	open := slices.DeleteFunc(slices.Clone(p.rows), isOver)
+	// Rows that need approval come last, so that they do not occupy every worker.
+	open = append(slices.DeleteFunc(slices.Clone(open), (*row).needsApproval), slices.DeleteFunc(open, func(r *row) bool { return !r.needsApproval() })...)
+	var deadline atomic.Pointer[time.Time]
+	deadline.Store(new(time.Now().Add(patience)))
+	err := forEach(ctx, open, concurrency, progress, func(r *row) error {
+		for {
+			request := wire.GetRequest{EffectID: r.result.id}
+			if left := time.Until(*deadline.Load()).Milliseconds(); left > 0 {
+				request.Wait, request.TimeoutMS = awaited, min(left, wire.MaxWait.Milliseconds())
+			}
+			x, err := p.ledger.Get(ctx, request)
+			if hasCode(err, wire.WaitTimeout) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			if p.recordEffect(r, &x); isOver(r) {
+				deadline.Store(new(time.Now().Add(patience)))
+			}
+			return nil
+		}
+	})
+	return len(slices.DeleteFunc(open, isOver)) == 0, err
+}
+
+func (r *row) needsApproval() bool { return r.result.state == wire.StatePrepared }
+
+// forEach starts no row after the first error, but lets the requests in flight finish.
+func forEach(ctx context.Context, rows []*row, workers int, progress Progress, do func(*row) error) error {
+	group, running := errgroup.WithContext(ctx)
+	var started, done atomic.Int64
+	for range workers {
+		group.Go(func() error {
+			for running.Err() == nil {
+				i := int(started.Add(1)) - 1
+				if i >= len(rows) {
+					return nil
+				}
+				if err := do(rows[i]); err != nil {
+					return err
+				}
+				if n := int(done.Add(1)); n%max(1, len(rows)/200) == 0 || n == len(rows) {
+					progress(n, len(rows))
+				}
+			}
+			return ctx.Err()
+		})
+	}
+	return group.Wait()
+}
+
+func hasCode(err error, code wire.Code) bool {
+	refusal, ok := errors.AsType[*wire.Error](err)
+	return ok && refusal.Code == code
+}

@@ -1,0 +1,124 @@
+package batch
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// terms are the parts of an operation's contract that a producer can read.
+type terms struct {
+	wire.Operation
+	contract *operation.Contract
+	hasCost  bool
+}
+
+// A cost has one amount for each unit of the operation, and is nil if it is unknown. A map for each
+// row would double the memory.
+type cost []int64
+
+func fetchTerms(ctx context.Context, l *client.Client, r wire.PrepareRequest) (*terms, error) {
+	list, err := l.Operations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t := &terms{}
+	for _, o := range list.Items {
+		isWanted := r.Version == 0 || r.Version == o.Version
+		if o.Name == r.Operation && isWanted && isPreferred(o, t.Operation) {
+			t.Operation = o
+		}
+	}
+	if t.Name == "" {
+		return nil, wire.FieldError(wire.UnknownOperation, "operation", "no such operation or version is registered")
+	}
+	t.contract, err = t.compile(t.Cost)
+	if t.hasCost = err == nil; !t.hasCost { // the cost reads more than the payload
+		t.contract, err = t.compile(nil)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot check rows against the schema of %s: %w", t.Name, err)
+	}
+	return t, nil
+}
+
+func isPreferred(o, other wire.Operation) bool {
+	if other.Name != "" && o.Retired != other.Retired {
+		return other.Retired
+	}
+	return o.Version > other.Version
+}
+
+// compile wraps the schema and the cost in a contract, so that the ledger's own code evaluates them.
+func (t *terms) compile(costs map[events.Unit]string) (*operation.Contract, error) {
+	document := map[string]any{"name": t.Name, "version": 1, "input": jsontext.Value(t.Input), "resource": "row",
+		"exposes": t.Exposes, "adapter": map[string]string{"kind": "nats"}}
+	if len(costs) > 0 {
+		document["cost"] = costs
+	}
+	source, err := json.Marshal(document, jsontext.WithIndent(" "))
+	if err != nil {
+		return nil, err
+	}
+	return operation.Compile(string(t.Name), source)
+}
+
+// evaluate validates a payload and returns its maximum cost.
+func (t *terms) evaluate(raw events.Raw) (cost, error) {
+	payload, err := operation.ParsePayload(raw)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.contract.Validate(payload); err != nil || !t.hasCost {
+		return nil, err
+	}
+	bound, err := t.contract.Bound(payload)
+	return t.costOf(bound), err
+}
+
+func (t *terms) costOf(a events.Amounts) cost {
+	c := make(cost, len(t.Units))
+	for i, unit := range t.Units {
+		c[i] = a[unit]
+	}
+	return c
+}
+
+func (t *terms) addTo(sum events.Amounts, c cost) {
+	for i, n := range c {
+		sum[t.Units[i]] = min(sum[t.Units[i]]+n, events.MaxAmount)
+	}
+}
+
+func (t *terms) amounts(c cost) events.Amounts {
+	a := events.Amounts{}
+	t.addTo(a, c)
+	return a
+}
+
+// unitOf returns the unit whose cost is exactly a field, or "".
+func (t *terms) unitOf(field string) events.Unit {
+	for _, unit := range t.Units {
+		if text := t.Cost[unit]; text == "payload."+field || text == "int(payload."+field+")" {
+			return unit
+		}
+	}
+	return ""
+}
+
+func (t *terms) isCostField(field string) bool {
+	for _, text := range t.Cost {
+		if strings.Contains(text, "payload."+field) {
+			return true
+		}
+	}
+	return false
+}

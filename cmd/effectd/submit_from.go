@@ -1,0 +1,176 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/batch"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/table"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// rowFlags holds the flags of `submit --from`.
+type rowFlags struct {
+	From       string            `placeholder:"FILE" help:"Submit each row of a CSV, TSV or JSON Lines file as one step, after checking all rows. Requires --run-id and --step-column. Running the command again continues."`
+	StepColumn string            `placeholder:"COLUMN" help:"With --from: column that names each row's step, such as the invoice number."`
+	Column     map[string]string `mapsep:"none" placeholder:"FIELD=COLUMN" help:"With --from: fill a payload field from a column with another name."`
+	Money      map[string]string `mapsep:"none" placeholder:"FIELD=CURRENCY" help:"With --from: read a field's column in this currency, and fill the field in minor units."`
+	Decimal    string            `placeholder:".|," help:"With --from: decimal separator (default: decided by each column)."`
+	Again      bool              `help:"With --from: also submit rows that exist in another run or under a similar name, so that their action happens once more."`
+	DryRun     bool              `help:"With --from: check the rows and show the summary, but submit nothing."`
+	Yes        bool              `short:"y" help:"With --from: do not ask for confirmation. Required without a terminal."`
+	Out        string            `placeholder:"FILE" type:"path" help:"With --from: write each row's result to this CSV file."`
+}
+
+func (f *rowFlags) hasOptions() bool {
+	return f.StepColumn != "" || len(f.Column) > 0 || len(f.Money) > 0 || f.Decimal != "" || f.Again || f.DryRun || f.Yes || f.Out != ""
+}
+
+func (c *submitCmd) validateFrom() error {
+	switch {
+	case c.RunID == "":
+		return clierr.Usage("--from requires --run-id; use the same run whenever you submit these rows, so that none is sent twice", "")
+	case c.StepColumn == "":
+		return clierr.Usage("--from requires --step-column with the column that identifies a row, such as the invoice number", "")
+	case c.Payload != "", c.CausalID != "", c.RetryOf != "", c.Precondition != "", c.Queue:
+		return clierr.Usage("--from cannot be used with a payload, --step, --retry-of, --precondition or --queue", "")
+	}
+	return nil
+}
+
+// submitFile checks the rows of a file, asks, and submits them.
+func (c *submitCmd) submitFile(e *env) error {
+	file, err := c.openTable(e)
+	if err != nil {
+		return noteNothingSubmitted(err)
+	}
+	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		plan, err := c.checkRows(ctx, e, l, file)
+		if err != nil {
+			return noteNothingSubmitted(err)
+		}
+		if e.json {
+			e.printJSON(plan.Summary)
+		}
+		if err := c.confirmRows(e, plan.Summary); err != nil || c.DryRun {
+			return err
+		}
+		return c.submitRows(ctx, e, plan)
+	})
+}
+
+func noteNothingSubmitted(err error) error { return fmt.Errorf("%w\nnothing was submitted", err) }
+
+func (c *submitCmd) openTable(e *env) (*table.File, error) {
+	wanted := append(slices.Sorted(maps.Values(c.Column)), c.StepColumn)
+	if c.From == "-" {
+		return table.Read("standard input", e.in, wanted...)
+	}
+	in, _ := os.Stat(e.resolvePath(c.From))
+	if out, _ := os.Stat(c.Out); os.SameFile(in, out) {
+		return nil, clierr.Usage("--out would overwrite the file of --from", "choose another file for the results")
+	}
+	return table.Open(e.resolvePath(c.From), wanted...)
+}
+
+func (c *submitCmd) checkRows(ctx context.Context, e *env, l *client.Client, file *table.File) (_ *batch.Plan, err error) {
+	o := batch.Options{StepColumn: c.StepColumn, Columns: c.Column, Money: c.Money, Decimal: c.Decimal, Retry: c.Retry, Again: c.Again}
+	if o.Request, err = c.buildTerms(e); err != nil {
+		return nil, err
+	}
+	if o.Units, err = e.loadUnits(); err != nil {
+		return nil, err
+	}
+	if o.Observer = c.dialObserver(); o.Observer != nil {
+		defer o.Observer.Close()
+	}
+	return batch.Check(ctx, l, file, o)
+}
+
+// dialObserver connects as the data directory's operator, who sees the steps of other producers. It
+// returns nil if the user does not have that key.
+func (c *submitCmd) dialObserver() *client.Client {
+	t := c.resolver()
+	if t.IsRemote() || t.NKey != "" {
+		return nil
+	}
+	t.As = string(t.Tenant()) + "/" + string(events.RoleOperator)
+	who, err := t.Identity(events.RoleOperator)
+	if err != nil {
+		return nil
+	}
+	observer, _ := who.Dial() // the summary warns if there is no observer
+	return observer
+}
+
+func (c *submitCmd) confirmRows(e *env, s batch.Summary) error {
+	show := func(p *page) { printRowSummary(p, s) }
+	if asking := (yesFlag{Yes: c.Yes || c.DryRun}); asking.asks(e) {
+		return asking.ask(e, "Submit "+words.Count(s.New+s.Resumed, "row", "rows")+"?", show)
+	}
+	if !e.json {
+		e.printPage(show)
+	}
+	switch {
+	case c.DryRun:
+		e.note("nothing was submitted, because of --dry-run")
+	case !c.Yes:
+		return clierr.Usage("nothing was submitted, because the command cannot ask for confirmation", "review the summary, then pass --yes")
+	}
+	return nil
+}
+
+func (c *submitCmd) submitRows(ctx context.Context, e *env, plan *batch.Plan) (err error) {
+	var out *os.File
+	if c.Out != "" {
+		if out, err = os.OpenFile(c.Out, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+			return noteNothingSubmitted(err)
+		}
+	}
+	isComplete, err := c.submitAndFollow(ctx, e, plan)
+	if out != nil {
+		err = errors.Join(err, plan.WriteCSV(out), out.Close())
+	}
+	tally := plan.Tally()
+	e.showRowResults(plan, tally)
+	switch {
+	case err != nil:
+		e.note("the command stopped early; to continue, run it again with the same --run-id and --as")
+		if tally.Counts[batch.NoReply] > 0 {
+			return fmt.Errorf("%w: %w", errOutcomeUnknown, err)
+		}
+		return err
+	case tally.Unknown > 0:
+		return exitUnknown
+	case tally.NeedAttention > 0:
+		return exitRefused
+	case !isComplete:
+		return exitUnknown
+	}
+	return nil
+}
+
+// submitAndFollow reports whether every row has reached the state that was waited for.
+func (c *submitCmd) submitAndFollow(ctx context.Context, e *env, plan *batch.Plan) (bool, error) {
+	bars := newProgress(e.err)
+	defer bars.close()
+	show := func(label string) batch.Progress {
+		return func(done, total int) { bars.updateBar(label, uint64(done), uint64(total)) }
+	}
+	if err := plan.Submit(ctx, show("submitting")); err != nil {
+		return false, err
+	}
+	if c.Wait != wire.WaitTerminal && c.Timeout == 0 { // only approvals remain, and they take longer than a default
+		return true, nil
+	}
+	return plan.Wait(ctx, c.Wait, cmp.Or(c.Timeout, terminalWaitTimeout), show("waiting"))
+}

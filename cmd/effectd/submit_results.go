@@ -1,0 +1,87 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/batch"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// maxRowsShown limits the rows that `submit --from` describes one by one.
+const maxRowsShown = 20
+
+var nextStepByRowAdvice = map[wire.Advice]string{
+	wire.AdviceAccepted:    "the service has the job, which can still fail",
+	wire.AdviceWait:        "in progress; run the command again to see the outcome",
+	wire.AdviceRepeat:      "not sent yet; remove the cause, then run the command again",
+	wire.AdviceRetry:       "did not happen; run the command again with --retry",
+	wire.AdviceNewStep:     "a corrected row needs a new step",
+	wire.AdviceStop:        "do not try another way",
+	wire.AdviceAskOperator: "may have happened; an operator must resolve it",
+	wire.AdviceCheckFirst:  "check what the tool did",
+	batch.Refused:          "remove the cause, then run the command again",
+	batch.NoReply:          "may have been submitted; run the command again",
+	batch.NotSubmitted:     "run the command again",
+}
+
+func printRowSummary(p *page, s batch.Summary) {
+	p.field("rows", fmt.Sprintf("%d: %d new, %d existing", s.Rows, s.New, s.Existing))
+	if s.Resumed > 0 {
+		p.field("resumed", fmt.Sprintf("%d of the existing rows may be sent now", s.Resumed))
+	}
+	p.field("total to send", p.cost(s.Total))
+	p.field("free budget", p.amounts(s.Free))
+	p.field("amounts", strings.Join(s.Readings, "; "))
+	p.field("unused columns", strings.Join(s.Unused, ", "))
+	for _, warning := range s.Warnings {
+		p.field("warning", warning)
+	}
+}
+
+func (e *env) showRowResults(plan *batch.Plan, t batch.Tally) {
+	if e.json {
+		for r := range plan.Results {
+			e.printJSON(r)
+		}
+	}
+	e.show(t, func(p *page) {
+		printNotableRows(p, plan)
+		p.line("")
+		p.row("ADVICE", "ROWS", "SUM", "NEXT")
+		for _, advice := range slices.Sorted(maps.Keys(t.Counts)) {
+			p.row(string(advice), strconv.Itoa(t.Counts[advice]), p.cost(t.Sums[advice]), nextStepByRowAdvice[advice])
+		}
+	})
+	if t.NeedApproval > 0 {
+		e.note("%s waiting for approval; an approver can run: effectd pending", words.Count(t.NeedApproval, "row is", "rows are"))
+	}
+}
+
+// printNotableRows describes the first rows that need attention, and counts the remarks on the others.
+func printNotableRows(p *page, plan *batch.Plan) {
+	n, remarks := 0, map[string]int{}
+	for r := range plan.Results {
+		switch {
+		case r.Advice == batch.NotSubmitted, r.Advice == batch.NoReply:
+		case r.NeedsAttention():
+			if n++; n <= maxRowsShown {
+				cause := cmp.Or(r.Reason, string(r.Outcome), string(r.State), "existing")
+				p.line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, p.restate(r.Message)), ": "))
+			}
+		case r.Message != "":
+			remarks[r.Message]++
+		}
+	}
+	if n > maxRowsShown {
+		p.line(fmt.Sprintf("and %d more; --out FILE lists every row", n-maxRowsShown))
+	}
+	for _, remark := range slices.Sorted(maps.Keys(remarks)) {
+		p.line(words.Count(remarks[remark], "row", "rows") + ": " + remark)
+	}
+}
