@@ -1,0 +1,161 @@
+package match
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// movements sorts the rows of one key by what they did.
+type movements struct {
+	payments, returns, void, unclear []*Row
+	net                              int64
+}
+
+func (r *Result) sortRows(rows []*Row) (m movements) {
+	for _, row := range rows {
+		m.net = addAmounts(m.net, r.netOf(row))
+		switch {
+		case row.status == void:
+			m.void = append(m.void, row)
+		case row.status == unclear:
+			m.unclear = append(m.unclear, row)
+		case row.amount*r.Sign < 0:
+			m.returns = append(m.returns, row)
+		case row.refunded > 0:
+			m.payments, m.returns = append(m.payments, row), append(m.returns, row)
+		default:
+			m.payments = append(m.payments, row)
+		}
+	}
+	return m
+}
+
+// netOf returns the amount that a row paid, which is negative for a return.
+func (r *Result) netOf(row *Row) int64 {
+	if row.status != booked {
+		return 0
+	}
+	return row.amount*r.Sign - row.refunded
+}
+
+// addAmounts saturates far above any valid amount, so that no sum overflows.
+func addAmounts(a, b int64) int64 {
+	const limit = 64 * events.MaxAmount
+	return max(-limit, min(a+b, limit))
+}
+
+// classify compares the rows and the effects of a key that is on the statement.
+func (r *Result) classify(g *group) Finding {
+	m := r.sortRows(g.rows)
+	candidates := slices.DeleteFunc(slices.Clone(g.entries), func(e *Entry) bool { return e.standing == notPerformed })
+	f := Finding{Entries: candidates, Rows: g.rows}
+	if len(candidates) == 0 {
+		f.Entries = g.entries
+	}
+	switch {
+	case g.isShared:
+		f.Class, f.Detail = Ambiguous, "another row names this key together with other keys"
+	case len(candidates) > 1 && isRepayment(candidates, m):
+		f.Class, f.Detail = Agrees, "returned and paid again"
+	case len(candidates) > 1:
+		f.Class, f.Detail = Ambiguous, fmt.Sprintf("%d effects with this key were or may have been performed", len(candidates))
+	case len(m.unclear) > 0:
+		f.Class, f.Detail = Differs, m.unclear[0].remark
+	case len(candidates) == 0 && len(m.void) == len(g.rows):
+		f.Class, f.Detail = Agrees, "not paid according to both"
+	case len(candidates) == 0:
+		f.Class, f.Detail = Differs, "on the statement, but recorded as not having happened"
+	case len(m.payments) > 1:
+		f.Class, f.Detail = Duplicated, fmt.Sprintf("on the statement %d times", len(m.payments))
+	default:
+		f.Class, f.Detail = r.classifyOne(candidates[0], m)
+	}
+	if f.Class == Resolvable {
+		f.Rows = append(m.payments, m.void...)
+		f.Class, f.Detail = r.checkProof(candidates[0], m, len(g.entries)-1)
+	}
+	return f
+}
+
+// isRepayment reports whether both sides show that every payment but one was returned.
+func isRepayment(candidates []*Entry, m movements) bool {
+	standing := slices.DeleteFunc(slices.Clone(candidates), func(e *Entry) bool { return e.standing == reversed })
+	return len(standing) == 1 && standing[0].standing == charged && m.net == standing[0].Amount &&
+		len(m.payments) == len(candidates) && len(m.returns) == len(candidates)-1 && len(m.unclear) == 0
+}
+
+// classifyOne compares an effect with rows that contain at most one payment.
+func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
+	isReturned, isPaid := len(m.returns) > 0, len(m.payments) > 0
+	switch {
+	case e.isForeign:
+		return Differs, "the effect is in another currency"
+	case e.standing == inFlight:
+		return Differs, "the effect has no outcome yet"
+	case !isPaid && isReturned:
+		return Differs, "a return, whose payment is not on this statement"
+	case !isPaid && e.standing == reversed:
+		return Agrees, "not paid according to both"
+	case !isPaid:
+		return Differs, m.void[0].remark
+	case isReturned && e.standing == unknown:
+		return Differs, "paid and returned, while the outcome is unknown"
+	case isReturned && m.net != e.Amount:
+		return Differs, "a return that the ledger does not reflect"
+	case isReturned:
+		return Agrees, "returned according to both"
+	case e.standing == reversed:
+		return Differs, "on the statement without a return, but not charged"
+	case e.standing == failedInFull:
+		return Differs, "on the statement, but recorded as failed"
+	case m.net != e.Amount:
+		return Differs, "another amount"
+	case m.payments[0].isBefore(e.At):
+		return Differs, "the row is dated before the effect"
+	case e.standing == unknown:
+		return Resolvable, ""
+	}
+	return Agrees, ""
+}
+
+// checkProof looks for a reason why a payment with the key and amount of an unknown effect may not be
+// its success (invariant T1). Each of the key's other effects can account for one failed row.
+func (r *Result) checkProof(e *Entry, m movements, others int) (Class, string) {
+	row := m.payments[0]
+	switch word := r.findReturnWord(e, row); {
+	case len(m.void) > others:
+		return Differs, m.void[0].remark
+	case word != "":
+		return Differs, fmt.Sprintf("the row may be a return, because it contains %q", word)
+	case !r.isInPeriod(e.At):
+		return Differs, "the effect is outside the period of --since and --until"
+	case row.mayBeCut:
+		return Ambiguous, "the file may be cut off in this row; if it is complete, add a line break at its end"
+	case r.IsSignInDoubt:
+		return Ambiguous, "the row may be a payment or a return; pass --sign"
+	case r.unkeyed[e.requested]:
+		return Ambiguous, "an effect with this amount is older than the operation's current business key"
+	}
+	return Resolvable, ""
+}
+
+// returnStems are the beginnings of the words with which statements describe a return.
+var returnStems = []string{"return", "refund", "revers", "reject", "chargeback", "dispute", "failure",
+	"retour", "storn", "rücküberw", "rueckueberw", "rücklast", "ruecklast", "rückbuch", "rueckbuch", "rückgabe", "rueckgabe", "rückzahl"}
+
+// findReturnWord returns a word of the row that suggests a return. A word in the operation's name or
+// in the key describes the action itself, which can be a refund.
+func (r *Result) findReturnWord(e *Entry, row *Row) string {
+	own := normalize(string(r.Operation) + " " + e.Key)
+	for word := range strings.FieldsFuncSeq(normalize(row.Text+" "+row.kind), func(c rune) bool { return !isWordRune(c) }) {
+		for _, stem := range returnStems {
+			if strings.HasPrefix(word, stem) && !strings.Contains(own, stem) {
+				return word
+			}
+		}
+	}
+	return ""
+}

@@ -1,0 +1,139 @@
+package match
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A standing is the ledger's record of whether an action happened.
+type standing uint8
+
+const (
+	notPerformed standing = iota // never sent, without effect, or declined at no cost
+	inFlight
+	unknown
+	charged
+	failedInFull // failed, and charged as much as a success
+	reversed     // was or may have been performed, and is not charged
+)
+
+// An Entry is the part of an effect that a comparison needs.
+type Entry struct {
+	Review
+	Key     string // the identifier to look for, or "" if the effect has none
+	KeySent string // set only for an unknown effect
+	Run     events.RunID
+	Step    string
+	// Amount is the current charge, or the maximum cost while there is no outcome.
+	Amount int64
+	At     events.Instant
+
+	alias           string // the whole business key, of which Key is the variable part
+	requested       int64
+	standing        standing
+	isForeign       bool // costs money only in other currencies than the statement's
+	lacksCurrentKey bool
+}
+
+// NewEntry summarizes an effect.
+func NewEntry(x *wire.Effect, o *Options) *Entry {
+	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
+		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit]}
+	if x.RetryNumber > 0 {
+		e.Step = strings.TrimSuffix(e.Step, "#"+strconv.Itoa(x.RetryNumber))
+	}
+	keySent := cmp.Or(x.KeySent, string(x.IdempotencyKey))
+	if e.standing == unknown || e.standing == inFlight {
+		e.Amount, e.KeySent = e.requested, keySent
+	}
+	if o.Unit != "" && e.requested == 0 && e.Amount == 0 {
+		for unit, n := range x.MaxCost {
+			if n > 0 && IsMoney(o.Units, unit) {
+				e.isForeign = true
+			}
+		}
+	}
+	switch o.By {
+	case ByKey:
+		e.Key = keySent
+	case ByStep:
+		e.Key = e.Step
+	case ByProviderRef:
+		if e.Key = x.ProviderRef; x.Completion != nil {
+			e.Key, e.alias = cmp.Or(x.Completion.ProviderRef, x.ProviderRef), x.ProviderRef
+		}
+	case ByBusinessKey:
+		key, fits := variablePart(x.BusinessKey, o.KeyTemplate)
+		e.Key, e.alias, e.lacksCurrentKey = key, x.BusinessKey, !fits
+	}
+	return e
+}
+
+// IsMoney reports whether a unit has a currency, or is named like one.
+func IsMoney(units words.Units, unit events.Unit) bool {
+	_, hasCurrency := units.Currency(unit)
+	return hasCurrency || strings.HasSuffix(string(unit), "cents")
+}
+
+// SentAt returns the time of an effect's send, or the earliest possible time if the log has none.
+func SentAt(x *wire.Effect) events.Instant { return cmp.Or(x.SentAt, admittedAt(x)) }
+
+// admittedAt returns the time under which reports count an effect.
+func admittedAt(x *wire.Effect) events.Instant {
+	if x.Receipt != nil {
+		return x.Receipt.CommittedAt
+	}
+	return x.CreatedAt
+}
+
+// variablePart removes a template's constant beginning and end from a business key, because the
+// service receives INV-1 rather than invoice/inv-1. A key from another template stays whole.
+func variablePart(key, template string) (part string, fits bool) {
+	prefix, _, _ := strings.Cut(template, "${")
+	suffix := template[strings.LastIndexByte(template, '}')+1:]
+	part, hasPrefix := strings.CutPrefix(key, normalize(prefix))
+	part, hasSuffix := strings.CutSuffix(part, normalize(suffix))
+	if !hasPrefix || !hasSuffix || part == "" {
+		return key, false
+	}
+	return part, true
+}
+
+func standingOf(x *wire.Effect, unit events.Unit) standing {
+	switch x.State {
+	case wire.StateUnknown:
+		return unknown
+	case wire.StateDispatched:
+		return inFlight
+	case wire.StateSettled:
+		return settledStanding(x, unit)
+	}
+	return notPerformed
+}
+
+func settledStanding(x *wire.Effect, unit events.Unit) standing {
+	outcome := x.Outcome
+	if x.Completion != nil {
+		outcome = x.Completion.Outcome
+	}
+	hasCost, isFree := x.HasCost(), words.IsFree(x.MaxCost)
+	if x.MaxCost[unit] > 0 {
+		hasCost = x.CurrentCost()[unit] > 0
+	}
+	isRevised := len(x.Contradicted)+len(x.Corrections) > 0
+	hasHappened := outcome == events.OutcomeSucceeded || outcome == events.OutcomePartial
+	switch {
+	case hasCost && outcome == events.OutcomeFailed && !isRevised && x.CurrentCost()[unit] == x.MaxCost[unit]:
+		return failedInFull
+	case hasCost, hasHappened && isFree && !x.Undone:
+		return charged
+	case hasHappened, isRevised, x.Completion != nil, x.Unapplied != nil, x.LateJob:
+		return reversed
+	}
+	return notPerformed
+}
