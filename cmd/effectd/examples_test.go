@@ -32,6 +32,7 @@ func TestHelpExamplesRun(t *testing.T) {
 			b.do("task", "open", "other", "-b", "USD=100", "--approve-above", "USD=50/day", "--holder", "producer").want(t, 0)
 			request("sofa", "none", "6000", http.StatusCreated).want(t, 0)
 		},
+		"match": func() { writeFileInDir(t, here.dir, "statement.csv", "Reference,Amount\nrent,-1400.00\n") },
 		"reconcile": func() {
 			editFile(t, filepath.Join(b.dir, "policy.cedar"), func(text string) string { return text + operatorsMayResubmit })
 			b.do("policy", "apply").want(t, 0)

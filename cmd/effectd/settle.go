@@ -19,6 +19,7 @@ import (
 type settleCmd struct {
 	target
 	effectRef
+	From        string            `type:"path" placeholder:"FILE" help:"Settle the effects in a file from \"effectd match --write-unknown\", except those that have changed since. Each settlement is signed."`
 	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves. \"succeeded\", \"partial\" and \"failed\" all charge the maximum cost, unless you pass --cost. \"no_effect\" means that nothing happened, and charges nothing. Do not settle an effect if you are unsure of its outcome."`
 	Cost        amountsFlag       `sep:"none" placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\". Money can be written in its currency, as in USD=12.50."`
 	ProviderRef string            `name:"provider-ref" placeholder:"REF" help:"The service's ID for the action, such as a charge ID. Later evidence is compared with it."`
@@ -35,19 +36,51 @@ type settleCmd struct {
 // Validate checks that the evidence is provided either with `--evidence` or with individual flags
 // such as `--source` and `--reference`, but not both. It is called by the kong parser.
 func (c *settleCmd) Validate() error {
-	if err := c.effectRef.Validate(); err != nil {
+	if err := c.validateSelection(); err != nil {
 		return err
 	}
-	parts := c.Source != "" && c.Reference != ""
-	if none := c.Source == "" && c.Reference == "" && c.Who == "" && len(c.Audit)+len(c.Cleanup) == 0; c.Evidence == "" && !parts || c.Evidence != "" && !none {
+	hasParts := c.Source+c.Reference+c.Who != "" || len(c.Audit)+len(c.Cleanup) > 0
+	isMixed, isMissing := c.Evidence != "" && hasParts, c.From == "" && !c.hasEvidence()
+	if isMixed || isMissing {
 		return clierr.Usage("provide the evidence with both --source and --reference, or use --evidence without any other evidence flags", "")
 	}
 	return nil
 }
 
+func (c *settleCmd) validateSelection() error {
+	if c.From == "" {
+		return c.effectRef.Validate()
+	}
+	if c.effectRef != (effectRef{}) || c.ProviderRef != "" {
+		return clierr.Usage("--from cannot be combined with an effect ID, --run-id, --step or --provider-ref", "")
+	}
+	return nil
+}
+
+func (c *settleCmd) hasEvidence() bool {
+	hasBothParts := c.Source != "" && c.Reference != ""
+	return hasBothParts || c.Evidence != ""
+}
+
+// buildRequest returns the request that the flags describe, without its effect.
+func (c *settleCmd) buildRequest(e *env, operator events.Actor) (r wire.SettleRequest, err error) {
+	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference, Audit: c.Audit, Cleanup: c.Cleanup}
+	r = wire.SettleRequest{Outcome: events.Outcome(c.Outcome), Evidence: evidence.Document(), ProviderRef: c.ProviderRef}
+	if c.Evidence != "" {
+		if r.Evidence, err = e.readJSON("evidence", c.Evidence); err != nil {
+			return r, err
+		}
+	}
+	r.Cost, err = c.Cost.resolve(e, "cost")
+	return r, err
+}
+
 // Run implements the command.
 func (c *settleCmd) Run(e *env) error {
 	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error {
+		if c.From != "" {
+			return c.settleFrom(e, who, l)
+		}
 		err := c.settle(e, who, l)
 		if refusal := (*wire.Error)(nil); errors.As(err, &refusal) && refusal.Code == wire.RevisionMismatch {
 			return clierr.Hint(err, "%s", e.collectPlaceholders(refusal.Effect).expand("before you decide again, see what has changed: effectd history EFFECT"))
@@ -59,25 +92,15 @@ func (c *settleCmd) Run(e *env) error {
 // settle sends the settlement request to the ledger. The operator must sign a settlement that
 // releases reserved budget. Any other settlement asks for confirmation only on a terminal.
 func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error {
-	operator := events.ActorOf(who.Tenant, who.Principal)
-	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference, Audit: c.Audit, Cleanup: c.Cleanup}.Document()
-	if c.Evidence != "" {
-		var err error
-		if evidence, err = e.readJSON("evidence", c.Evidence); err != nil {
-			return err
-		}
-	}
-	cost, err := c.Cost.resolve(e, "cost")
+	request, err := c.buildRequest(e, events.ActorOf(who.Tenant, who.Principal))
 	if err != nil {
 		return err
 	}
-	id, err := c.resolveOnly(e.ctx, l)
-	if err != nil {
+	if request.EffectID, err = c.resolveOnly(e.ctx, l); err != nil {
 		return err
 	}
-	request := wire.SettleRequest{EffectID: id, Outcome: events.Outcome(c.Outcome), Evidence: evidence, Cost: cost, ProviderRef: c.ProviderRef}
 	// An operator who may settle but not observe can still send an unsigned settlement.
-	x, unseen := l.Get(e.ctx, wire.GetRequest{EffectID: id})
+	x, unseen := l.Get(e.ctx, wire.GetRequest{EffectID: request.EffectID})
 	var wasReviewed bool
 	switch f := words.ForecastSettlement(&x, request.Outcome, request.Cost); {
 	case c.Sign || f.NeedsSignature:

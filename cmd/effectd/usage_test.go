@@ -89,6 +89,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	arguments := map[string]string{
 		"submit": "-t x -o x {}", "prepare": "-t x -o x {}", "admit": "x", "withdraw": "x", "get": "x", "history": "x", "receipt": "x", "response": "x",
 		"approve": "x", "deny": "x", "revoke": "x --reason x", "reconcile": "x", "settle": "x --outcome failed --source x --reference x", "acknowledge": "x --reason x",
+		"match":   "x -o x --by key --key-column x",
 		"correct": "x --cost usd_cents=0 --source x --reference x",
 		"run get": "x", "run cancel": "x", "run finish": "x succeeded", "mcp": "--task x", "diff": "1", "payload shred": "x",
 		"task open": "x", "task get": "x", "task close": "x", "operation retire": "x 1", "policy test": "usage_test.go",

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/match"
+)
+
+// maxShownFindings is the number of findings of each class that the table shows.
+const maxShownFindings = 20
+
+func (c *matchCmd) printWarnings(e *env, result *match.Result, ledger *match.Books) {
+	if result.MatchedRows == 0 {
+		e.note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
+	}
+	if result.IsSignInDoubt {
+		e.note("warning: the file does not show whether payments are negative or positive; pass --sign negative or --sign positive")
+	}
+	if c.AmountColumn == "" {
+		e.note("warning: without --amount-column, amounts are not compared, and a return counts as a payment")
+	}
+	if ledger.Foreign > 0 {
+		e.note("warning: the comparison leaves out %s in other currencies", formatCount(ledger.Foreign, "effect", "effects"))
+	}
+}
+
+func (c *matchCmd) writeFiles(result *match.Result) error {
+	if c.Out != "" {
+		if err := os.WriteFile(c.Out, result.FindingsCSV(), 0o600); err != nil {
+			return fmt.Errorf("--out: %w", err)
+		}
+	}
+	if c.WriteUnknown != "" {
+		if err := os.WriteFile(c.WriteUnknown, result.UnknownCSV(), 0o600); err != nil {
+			return fmt.Errorf("--write-unknown: %w", err)
+		}
+	}
+	return nil
+}
+
+// report prints the findings that do not agree, and then the summary. It fails if there are any.
+func (c *matchCmd) report(e *env, result *match.Result, settled int) error {
+	summary := result.Summarize()
+	summary.Settled = settled
+	allAgree := summary.Counts[match.Agrees] == len(result.Findings)
+	if e.json {
+		for _, f := range result.Findings {
+			if f.Class != match.Agrees {
+				e.printJSON(result.Describe(f))
+			}
+		}
+	} else if !allAgree {
+		e.printPage(func(p *page) { printMatchFindings(p, result) })
+	}
+	e.show(summary, func(p *page) { printMatchSummary(p, summary) })
+	if allAgree {
+		return nil
+	}
+	if !e.json {
+		c.printHints(e, summary.Counts)
+	}
+	return exitRefused
+}
+
+func printMatchFindings(p *page, result *match.Result) {
+	figure := func(n *int64) string {
+		if n == nil {
+			return "-"
+		}
+		return p.figure(result.Unit, *n)
+	}
+	p.row("CLASS", "KEY", "LINE", "LEDGER", "STATEMENT", "EFFECT", "DETAIL")
+	omitted := 0
+	for _, class := range match.Classes {
+		shown := 0
+		for _, f := range result.Findings {
+			if f.Class != class || class == match.Agrees {
+				continue
+			}
+			if shown++; shown > maxShownFindings {
+				omitted++
+				continue
+			}
+			l := result.Describe(f)
+			p.row(string(class), l.Key, l.JoinLines(), figure(l.Ledger), figure(l.Statement), cmp.Or(l.JoinEffects(), "-"), l.Detail)
+		}
+	}
+	if omitted > 0 {
+		p.line(fmt.Sprintf("and %d more, which --out FILE lists", omitted))
+	}
+	p.line("")
+}
+
+func printMatchSummary(p *page, s match.Summary) {
+	header := []string{"CLASS", "COUNT"}
+	if s.Unit != "" {
+		header = append(header, "LEDGER", "STATEMENT")
+	}
+	p.row(header...)
+	for _, class := range match.Classes {
+		if s.Counts[class] == 0 && class != match.Agrees {
+			continue
+		}
+		cells := []string{string(class), strconv.Itoa(s.Counts[class]), p.figure(s.Unit, s.Sums[class].Ledger), p.figure(s.Unit, s.Sums[class].Statement)}
+		p.row(cells[:len(header)]...)
+	}
+	if s.Settled > 0 {
+		p.line("settled " + formatCount(s.Settled, "effect", "effects") + " as succeeded")
+	}
+}
+
+func (c *matchCmd) printHints(e *env, counts map[match.Class]int) {
+	if counts[match.Resolvable] > 0 && !c.Settle {
+		e.note("  → to record the resolvable effects as succeeded, add --settle")
+	}
+	if counts[match.StillUnknown] > 0 {
+		if c.WriteUnknown == "" {
+			e.note("  → to list the effects that are still unknown for the service, add --write-unknown FILE")
+		}
+		e.note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: effectd settle --from %s "+
+			"--outcome no_effect --source TEXT --reference TEXT", shellQuote(cmp.Or(c.WriteUnknown, "FILE")))
+	}
+	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
+		e.note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
+	}
+	if counts[match.OnlyInLedger] > 0 && c.Since+c.Until == "" {
+		e.note("  → to expect only the effects of the statement's period, add --since and --until")
+	}
+}
