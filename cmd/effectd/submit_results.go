@@ -17,6 +17,7 @@ import (
 const maxRowsShown = 20
 
 var nextStepByRowAdvice = map[wire.Advice]string{
+	wire.AdviceDone:        "-",
 	wire.AdviceAccepted:    "the service has the job, which can still fail",
 	wire.AdviceWait:        "in progress; run the command again to see the outcome",
 	wire.AdviceRepeat:      "not sent yet; remove the cause, then run the command again",

@@ -111,6 +111,7 @@ func TestRetryAndBudget(t *testing.T) {
 	f.submit(head+"A;1\nB;2\n", "retry:2")
 	f.submit(head+"B;2\n", "done:1", inRun("other"), again)
 	f.wantRefusal(head+"B;2\n", `exists in the run "other"`, retry)
+	f.wantRefusal(head+"A;1\nA-new;1\n", `replaced by "A-new"`, retry)
 	f.submit(head+"A;1\n", "done:1", retry)
 	f.submit(head+"A;1\n", "done:1", retry)
 	f.openTask("small", 300, time.Hour)

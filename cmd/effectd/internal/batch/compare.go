@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"unicode"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -44,6 +45,7 @@ func (p *Plan) compareWithLedger(ctx context.Context) error {
 func (p *Plan) newComparison() *comparison {
 	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}}
 	for _, r := range p.rows {
+		c.noteSuccessor(r.step)
 		key := fold(r.step)
 		c.byFold[key] = append(c.byFold[key], r)
 		for _, t := range tracesOf(r.step) {
@@ -81,6 +83,7 @@ func (c *comparison) add(a *attempt) {
 	if a.advice == wire.AdviceNewStep {
 		return
 	}
+	c.noteSuccessor(a.step)
 	if isInRun && a.cost != nil {
 		c.rememberAbsent(a)
 	}
@@ -90,6 +93,19 @@ func (c *comparison) add(a *attempt) {
 		// Of two forms, at least one differs from that of any row.
 		if isWanted && len(seen) < 2 && !slices.ContainsFunc(seen, func(s tracedStep) bool { return s.form == t.form }) {
 			c.byTrace[key] = append(seen, tracedStep{t.form, a})
+		}
+	}
+}
+
+// noteSuccessor marks the rows whose step another step extends, as INV-1b extends INV-1. People name a
+// replacement that way.
+func (c *comparison) noteSuccessor(step string) {
+	if !c.options.Retry {
+		return
+	}
+	for i, next := range step {
+		if r := c.byStep[step[:i]]; r != nil && !unicode.IsDigit(next) {
+			r.successor = step
 		}
 	}
 }
@@ -161,6 +177,9 @@ func (c *comparison) describeDoubt(r *row) string {
 		return "already exists in " + a.describePlace() + "; use that --run-id, remove the row"
 	} else if a != nil {
 		return fmt.Sprintf("seems to be the existing step %q in %s; restore that name, check --step-column", a.step, a.describePlace())
+	}
+	if r.successor != "" && r.found != nil && c.isRetry(r) {
+		return fmt.Sprintf("may have been replaced by %q; remove the row", r.successor)
 	}
 	for _, other := range c.byFold[fold(r.step)] {
 		if other != r {

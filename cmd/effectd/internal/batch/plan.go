@@ -13,8 +13,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
@@ -71,6 +73,7 @@ type row struct {
 	cost      cost
 	found     *attempt // the step's latest attempt at the time of the check
 	lookalike *attempt // another step that may be the same action
+	successor string   // a step that may have replaced this one
 	result    result
 }
 
@@ -115,8 +118,8 @@ func (p *Plan) summarize(task wire.Task) {
 	if slices.ContainsFunc(p.rows, func(r *row) bool { return r.cost == nil }) {
 		p.warn("the total is incomplete, because only the ledger can compute this operation's cost")
 	}
-	if p.exceedsBudget() {
-		p.warn("the total exceeds the free budget, so some rows may not be sent; an operator can raise it with effectd task amend")
+	if missing := p.missingBudget(); len(missing) > 0 {
+		p.warn("the free budget lacks %s, so some rows may not be sent; an operator can raise it with effectd task amend", p.options.Units.FormatAll(missing))
 	}
 	if p.options.Observer == nil && p.terms.Unique == nil {
 		p.warn("the rows were compared only with this user's steps, and the operation has no business key")
@@ -126,8 +129,16 @@ func (p *Plan) summarize(task wire.Task) {
 	}
 }
 
-func (p *Plan) exceedsBudget() bool {
-	return slices.ContainsFunc(p.terms.Units, func(u events.Unit) bool { return p.Summary.Total[u] > p.Summary.Free[u] })
+func (p *Plan) missingBudget() events.Amounts {
+	s := p.Summary
+	missing := maps.Clone(s.Total)
+	missing[operation.EffectsUnit] = int64(s.New + s.Resumed)
+	for unit := range missing {
+		if missing[unit] -= s.Free[unit]; missing[unit] <= 0 {
+			delete(missing, unit)
+		}
+	}
+	return missing
 }
 
 func (p *Plan) warn(format string, args ...any) {

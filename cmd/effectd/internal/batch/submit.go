@@ -27,7 +27,7 @@ var rowFaults = []wire.Code{wire.BindingMismatch, wire.InvalidPayload, wire.Reco
 // Submit requests every row. It stops at an error that would also affect the remaining rows.
 func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 	workers := concurrency
-	if p.exceedsBudget() { // the budget goes to the rows in the file's order
+	if len(p.missingBudget()) > 0 { // the budget goes to the rows in the file's order
 		workers = 1
 	}
 	return forEach(ctx, p.rows, workers, progress, func(r *row) error {
