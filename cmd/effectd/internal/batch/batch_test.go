@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -120,6 +121,31 @@ func TestRetryAndBudget(t *testing.T) {
 	f.wantPaidOnce(3)
 }
 
+func TestBacklogLargerThanTheLedger(t *testing.T) {
+	t.Parallel()
+	f := start(t, "limits: {profile: local, live_bytes: 1MiB}\n")
+	f.submit(head+strings.Join(invoices("INV", 100), ""), "done:100")
+	f.wantPaidOnce(100)
+}
+
+func TestExampleContractsCanBeChecked(t *testing.T) {
+	files, _ := filepath.Glob("../../contracts/*.yaml")
+	if len(files) == 0 {
+		t.Fatal("got no files, want the example contracts")
+	}
+	for _, file := range files {
+		source, _ := os.ReadFile(file)
+		contract, err := operation.Compile(file, source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		visible := terms{Operation: wire.Operation{Name: contract.Name, Input: contract.Input, Cost: contract.BoundText(), Exposes: contract.Exposes}}
+		if _, err := visible.compile(visible.Cost); err != nil {
+			t.Errorf("%s: got %v, want its schema and cost to compile", file, err)
+		}
+	}
+}
+
 func TestCollectedStepIsRecognized(t *testing.T) {
 	tiertest.Soak(t) // collection takes a minute
 	t.Parallel()
@@ -201,7 +227,7 @@ func BenchmarkRate(b *testing.B) {
 	const rows = 5000
 	text := head + strings.Join(invoices("INV", rows), "")
 	measure := func(isDirect bool) time.Duration {
-		f, began := start(b, ""), time.Now()
+		f, began := start(b, "limits: {profile: service}\n"), time.Now()
 		p, err := f.check(text, func(o *Options) { o.Observer = f.operator })
 		f.must(err)
 		if isDirect {

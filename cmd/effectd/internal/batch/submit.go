@@ -17,6 +17,9 @@ import (
 // concurrency is the number of requests in flight.
 const concurrency = 64
 
+// backlogPatience is how long a full ledger may finish no row before [Plan.Submit] gives up.
+const backlogPatience = 20 * time.Second
+
 // Progress receives the number of finished rows. It is called concurrently.
 type Progress func(done, total int)
 
@@ -30,10 +33,22 @@ func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 	if len(p.missingBudget()) > 0 { // the budget goes to the rows in the file's order
 		workers = 1
 	}
-	return forEach(ctx, p.rows, workers, progress, func(r *row) error {
-		x, err := p.request(ctx, r)
-		return p.record(r, &x, err)
-	})
+	for left := slices.Clone(p.rows); ; {
+		before := len(left)
+		err := forEach(ctx, left, workers, func(done, _ int) { progress(len(p.rows)-before+done, len(p.rows)) }, func(r *row) error {
+			r.result = result{}
+			x, err := p.request(ctx, r)
+			return p.record(r, &x, err)
+		})
+		left = slices.DeleteFunc(left, func(r *row) bool { return r.result.advice != "" })
+		if !hasCode(err, wire.CapacityExhausted) || len(left) == before {
+			return err
+		}
+		// An open effect reserves space, so a small ledger has room again when the backlog has been sent.
+		if _, err := p.Wait(ctx, wire.WaitTerminal, backlogPatience, func(int, int) {}); err != nil {
+			return err
+		}
+	}
 }
 
 // request submits a row. An existing step is repeated, so that the ledger compares the payloads.
