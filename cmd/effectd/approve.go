@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -79,6 +80,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 			}
 		}
 		var guarded []wire.Effect // shown last, so that their waits overlap
+		unadmitted := 0
 		for i, o := range offers {
 			// Before log format 4, the ledger accepts a statement that names only the first holder.
 			if lifts := o.statement.Lifts.OrZero(); lifts.DuplicateOf != "" && len(lifts.Holders) == 0 && slices.ContainsFunc(offers[:i], o.sharesKey) {
@@ -95,9 +97,15 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 				guarded = append(guarded, x)
 				continue
 			}
+			if x.AdmitError != nil {
+				unadmitted++
+			}
 			if err := e.showEffect(&x, o.explainOutdated(e, l, markOutcomeUnknown(err)), false); err != nil {
 				errs = append(errs, err)
 			}
+		}
+		if unadmitted > 0 && len(offers) > 1 {
+			e.note("warning: the ledger did not admit %d of these %d effects, for the reasons above; to list them, run: effectd list --state permitted", unadmitted, len(offers))
 		}
 		return e.reportErrors(append(errs, e.showApprovedCalls(l, guarded)...))
 	})
@@ -185,6 +193,15 @@ func printOffers(p *page, all []approvalOffer, now time.Time) {
 	if len(all) > 1 {
 		p.line("")
 		p.field("effects", strconv.Itoa(len(all)))
+		total := events.Amounts{}
+		for _, o := range all {
+			for unit, amount := range o.statement.MaxCost {
+				total[unit] += min(amount, math.MaxInt64-total[unit])
+			}
+		}
+		if len(total) > 0 {
+			p.field("total", "at most "+p.amounts(total))
+		}
 	}
 }
 

@@ -148,6 +148,9 @@ func (c *submitCmd) submitRows(ctx context.Context, e *env, plan *batch.Plan) (e
 		if tally.Counts[batch.NoReply] > 0 {
 			return fmt.Errorf("%w: %w", errOutcomeUnknown, err)
 		}
+		if ctx.Err() != nil { // the user has interrupted the command, and the ledger has not failed
+			return exitRefused
+		}
 		return err
 	case tally.Unknown > 0:
 		return exitUnknown
