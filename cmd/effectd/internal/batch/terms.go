@@ -59,7 +59,7 @@ func isPreferred(o, other wire.Operation) bool {
 
 // compile wraps the schema and the cost in a contract, so that the ledger's own code evaluates them.
 func (t *terms) compile(costs map[events.Unit]string) (*operation.Contract, error) {
-	document := map[string]any{"name": t.Name, "version": 1, "input": jsontext.Value(t.Input), "resource": "row",
+	document := map[string]any{"name": t.Name, "version": 1, "input": t.Input, "resource": "row",
 		"exposes": t.Exposes, "adapter": map[string]string{"kind": "nats"}}
 	if len(costs) > 0 {
 		document["cost"] = costs
