@@ -67,8 +67,8 @@ func TestSessionIsCheckedHourly(t *testing.T) {
 		p.Set(as)
 		page := get("/policy?a=1", "document").Body.String()
 		to := refreshPattern.FindStringSubmatch(page)
-		if to == nil || !strings.Contains(to[1], "prompt=none") {
-			t.Fatalf("want a silent visit to the provider, got:\n%s", page)
+		if to == nil || !strings.Contains(to[1], "prompt=none") || !strings.Contains(to[1], "login_hint=ana%40example.org") {
+			t.Fatalf("want a silent visit to the provider that names the account, got:\n%s", page)
 		}
 		return get(p.Authorize(t, html.UnescapeString(to[1])), "document")
 	}
@@ -90,6 +90,16 @@ func TestSessionIsCheckedHourly(t *testing.T) {
 	wantStatus("after the outage", "document", http.StatusOK)
 	now = now.Add(sessionTTL - time.Hour)
 	wantStatus("after twelve hours", "document", http.StatusUnauthorized)
+
+	// A person who keeps working visits the provider before its idle timeout, even after an outage.
+	signIn()
+	now = now.Add(7 * time.Minute)
+	p.Set(ssotest.Behavior{IsOffline: true})
+	wantStatus("in a short outage", "document", http.StatusOK)
+	p.Set(ana)
+	wantStatus("just after a failed check", "document", http.StatusOK)
+	now = now.Add(7 * time.Minute)
+	check(ana)
 
 	for what, as := range map[string]ssotest.Behavior{"disabled": {}, "another account": ana.With("sub", "2"), "another address": ana.With("email", "a@example.org")} {
 		signIn()

@@ -56,7 +56,7 @@ type session struct {
 	ID      events.Digest `json:"id"`      // digest of the cookie's value
 	Checked time.Time     `json:"checked"` // when the user's identity was last confirmed
 
-	hasTriedCheck atomic.Bool // whether the provider has been asked since Checked
+	triedCheck atomic.Pointer[time.Time] // when the latest early check began
 
 	mu     sync.Mutex
 	notice *notice // flash message for the next page
@@ -230,7 +230,6 @@ func (s *sessionStore) confirm(x *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	x.Checked = s.now()
-	x.hasTriedCheck.Store(false)
 	s.save()
 }
 

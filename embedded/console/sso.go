@@ -25,8 +25,9 @@ const (
 	attemptTTL = 10 * time.Minute // how long a person may take at the provider
 	// A session from single sign-on is suspended once the provider has not confirmed it for
 	// maxUnchecked (invariant C14). The check begins at the first navigation after recheckAfter, so
-	// that a form which has just been opened can still be submitted.
-	recheckAfter = 30 * time.Minute
+	// that a form which has just been opened can still be submitted. Only a check renews the provider's
+	// own session, so recheckAfter is well below the usual idle timeouts of 15 or 30 minutes.
+	recheckAfter = 5 * time.Minute
 	maxUnchecked = time.Hour
 	// maxReturnPathBytes limits the memory that a visitor who is not signed in can occupy.
 	maxReturnPathBytes = 4 << 10
@@ -100,8 +101,9 @@ func (c *Console) ssoURL(r *http.Request, next string) string {
 }
 
 // beginAttempt returns the provider's URL for a sign-in or a check that ends at the path `next`.
-func (c *Console) beginAttempt(w http.ResponseWriter, r *http.Request, next string, isRecheck bool) (string, error) {
-	begun, at, err := c.provider.Begin(r.Context(), c.origin(r)+callbackPath, isRecheck)
+// For a check, `signedIn` is the email address of the session's user.
+func (c *Console) beginAttempt(w http.ResponseWriter, r *http.Request, next, signedIn string) (string, error) {
+	begun, at, err := c.provider.Begin(r.Context(), c.origin(r)+callbackPath, signedIn)
 	if err != nil {
 		c.logger.Warn("single sign-on is unavailable", "issuer", c.provider.Config().Issuer, "error", err)
 		return "", err
@@ -114,7 +116,7 @@ func (c *Console) beginAttempt(w http.ResponseWriter, r *http.Request, next stri
 	if len(next) > maxReturnPathBytes {
 		next = "/"
 	}
-	c.attempts.put(attempt{Attempt: begun, browser: browser, session: c.sessionID(r), isRecheck: isRecheck,
+	c.attempts.put(attempt{Attempt: begun, browser: browser, session: c.sessionID(r), isRecheck: signedIn != "",
 		next: strings.Clone(sanitizeLocalPath(next)), until: c.sessions.now().Add(attemptTTL)})
 	// The provider's redirect is a cross-site request, which would omit a strict cookie.
 	http.SetCookie(w, &http.Cookie{Name: c.attemptCookieName(r), Value: browser, Path: "/", HttpOnly: true, Secure: c.isHTTPS(r),
@@ -130,7 +132,7 @@ func (c *Console) renderProviderUnavailable(w http.ResponseWriter, r *http.Reque
 // beginSSO sends the browser to the provider.
 func (c *Console) beginSSO(w http.ResponseWriter, r *http.Request) {
 	next := sanitizeLocalPath(r.URL.Query().Get("next"))
-	at, err := c.beginAttempt(w, r, next, false)
+	at, err := c.beginAttempt(w, r, next, "")
 	if err != nil {
 		c.renderProviderUnavailable(w, r, next)
 		return
@@ -150,12 +152,15 @@ func (c *Console) recheckIfDue(w http.ResponseWriter, r *http.Request) bool {
 	if c.provider == nil || x == nil || !x.isFromSSO() || !isPageRequest(r) || c.sessions.sinceCheck(x) < recheckAfter {
 		return false
 	}
-	// An early check is tried once, so that an outage does not delay every page.
-	if !c.isOverdue(x) && x.hasTriedCheck.Swap(true) {
+	user, _ := c.node.State().User(x.name())
+	if user.Email == "" { // the session has ended
+		return false
+	}
+	if !c.isOverdue(x) && !c.claimEarlyCheck(x, r) {
 		return false
 	}
 	next := samePageURL(r, r.URL.RawQuery)
-	switch at, err := c.beginAttempt(w, r, next, true); {
+	switch at, err := c.beginAttempt(w, r, next, user.Email); {
 	case err == nil:
 		// The Content-Security-Policy would block a redirect to the provider after a form.
 		c.render(w, http.StatusOK, "reload", &page{Title: "One moment", Body: at})
@@ -165,6 +170,20 @@ func (c *Console) recheckIfDue(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	return true
+}
+
+// claimEarlyCheck reports whether r should check a session that is still valid. One request in each
+// recheckAfter does, so that an outage does not delay every page. A download never does, because the
+// browser would stay on the page that leads to the provider.
+func (c *Console) claimEarlyCheck(x *session, r *http.Request) bool {
+	if strings.HasSuffix(r.URL.Path, ".csv") || strings.HasSuffix(r.URL.Path, "/proof") {
+		return false
+	}
+	now, last := c.sessions.now(), x.triedCheck.Load()
+	if last != nil && now.Sub(*last) < recheckAfter {
+		return false
+	}
+	return x.triedCheck.CompareAndSwap(last, &now)
 }
 
 // finishSSO handles the provider's response, and either starts a session or confirms one.

@@ -98,17 +98,18 @@ func (p *Provider) oauth(found *oidc.Provider, a Attempt) *oauth2.Config {
 		Scopes: []string{oidc.ScopeOpenID, oidc.ScopeEmail}}
 }
 
-// Begin returns a new attempt, and the provider's URL to send the browser to. If isSilent is set,
-// the provider responds without showing a page, and fails unless the person is still signed in.
-func (p *Provider) Begin(ctx context.Context, callback string, isSilent bool) (Attempt, string, error) {
+// Begin returns a new attempt, and the provider's URL to send the browser to. If `signedIn` is an
+// email address, the provider responds without showing a page, and fails unless that person is still
+// signed in. The address is only a hint, so the caller must compare the identity that is returned.
+func (p *Provider) Begin(ctx context.Context, callback, signedIn string) (Attempt, string, error) {
 	found, err := p.discover(ctx)
 	if err != nil {
 		return Attempt{}, "", err
 	}
 	a := Attempt{State: rand.Text(), nonce: rand.Text(), verifier: oauth2.GenerateVerifier(), callback: callback}
 	options := []oauth2.AuthCodeOption{oidc.Nonce(a.nonce), oauth2.S256ChallengeOption(a.verifier)}
-	if isSilent {
-		options = append(options, oauth2.SetAuthURLParam("prompt", "none"))
+	if signedIn != "" {
+		options = append(options, oauth2.SetAuthURLParam("prompt", "none"), oauth2.SetAuthURLParam("login_hint", signedIn))
 	}
 	return a, p.oauth(found, a).AuthCodeURL(a.State, options...), nil
 }
