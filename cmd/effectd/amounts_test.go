@@ -133,9 +133,21 @@ func TestExportNamesSpendingThatItLacks(t *testing.T) {
 	id := b.ask("a", "a")
 	b.do("approve", id, "--yes").want(t, 0)
 	b.do("get", id, "--wait", "terminal", "--timeout", "1m").want(t, 0)
-	b.do("list", "--csv", "--since", b.get(id).Receipt.CommittedAt.String()).want(t, 0).wantStderr(t, "this file lacks USD 50.00")
-	if r := b.do("list", "--csv").want(t, 0); r.err != "" {
-		t.Errorf("a complete export has the note %q, want none", r.err)
+	since := b.get(id).Receipt.CommittedAt.String()
+	for _, filter := range []string{"", "--task shop", "--task shop --subtasks", "--operation pay", "--task shop --user producer"} {
+		args := strings.Fields("list --csv " + filter)
+		b.do(append(args, "--since", since)...).want(t, 0).wantStderr(t, "this file lacks USD 50.00")
+		if r := b.do(args...).want(t, 0); r.err != "" {
+			t.Errorf("the complete export %v has the note %q, want none", args, r.err)
+		}
+	}
+	b.do("task", "open", "top", "-b", "usd_cents=9000", "--holder", "producer").want(t, 0)
+	b.do("task", "open", "part", "--parent", "top", "-b", "usd_cents=9000", "--holder", "producer").want(t, 0)
+	b.do("submit", "-t", "part", "-o", "pay", "--run-id", "other", "--causal-id", "b", "--wait", "terminal", `{"invoice":"b","amount":5000}`).want(t, 0)
+	for _, filter := range []string{"--task top", "--task part", "--user operator"} {
+		if r := b.do(strings.Fields("list --csv "+filter)...).want(t, 0); strings.Contains(r.err, "lacks") {
+			t.Errorf("the complete export %s has the note %q, want no gap", filter, r.err)
+		}
 	}
 }
 

@@ -291,6 +291,7 @@ func (c *policyApplyCmd) Run(e *env) error {
 		switch {
 		case !known:
 			p.field("status", "the policy is valid, and takes effect the next time the node starts")
+			p.field("collection", describeConfiguredCollection(h))
 		case node.PolicyRevision == before.PolicyRevision:
 			p.field("revision", formatNumber(node.PolicyRevision)+", unchanged")
 		default:
@@ -303,6 +304,19 @@ func (c *policyApplyCmd) Run(e *env) error {
 		}
 	})
 	return nil
+}
+
+// describeConfiguredCollection returns "" unless effectd.yaml turns garbage collection on.
+func describeConfiguredCollection(h *home.Home) string {
+	settings, err := h.LoadConfig()
+	if err != nil {
+		return ""
+	}
+	limits := settings.WithDefaults().Limits
+	if limits.EffectRecords == 0 && limits.LiveBytes == 0 {
+		return ""
+	}
+	return "on, because effectd.yaml limits the records (profile " + limits.Profile + "); collected effects can no longer be listed or corrected"
 }
 
 // checkOutdated reports any configuration files that are based on an older revision than the one in

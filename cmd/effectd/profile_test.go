@@ -65,5 +65,18 @@ func TestPolicyApplyReportsLimitAndUserChanges(t *testing.T) {
 		t.Errorf("nothing changed: %s", out)
 	}
 	says("profile +service", "ledger", "status")
+
+	for _, c := range []struct{ limits, want string }{
+		{"{}", "garbage collection is now on"},
+		{"{effect_records: 5000}", "garbage collection now starts sooner"},
+		{"{effect_records: 6000}", ""},
+	} {
+		writeFileInDir(t, dir, "effectd.yaml", "limits: "+c.limits+"\n")
+		if got := regexp.MustCompile("garbage collection[^,]*").FindString(do("policy", "apply").err); got != c.want {
+			t.Errorf("warning for the limits %s = %q, want %q", c.limits, got, c.want)
+		}
+	}
+	do("list", "--csv", "--run-id", "r").wantStderr(t, "omits any that have been collected")
 	stopNode(t, node)
+	says("collection +on, .*", "policy", "apply")
 }

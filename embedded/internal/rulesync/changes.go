@@ -9,9 +9,10 @@ import (
 
 // changes collects what a load has recorded in the log.
 type changes struct {
-	loaded    []string              // one description for each change
-	kinds     []string              // "limits" and "users"
-	contracts []*operation.Contract // the versions that were registered
+	loaded     []string              // one description for each change
+	kinds      []string              // "limits" and "users"
+	contracts  []*operation.Contract // the versions that were registered
+	collection string                // see [warnAboutCollection]
 }
 
 func (c *changes) add(format string, args ...any) {
@@ -26,6 +27,27 @@ func (c *changes) warnings() (all []string) {
 		}
 	}
 	return all
+}
+
+// warnAboutCollection returns a warning if new limits make the ledger collect effects sooner, or "".
+func warnAboutCollection(before, after events.Limits) string {
+	if !isLowered(before.EffectRecords, after.EffectRecords) && !isLowered(before.LiveBytes, after.LiveBytes) {
+		return ""
+	}
+	change := "garbage collection now starts sooner"
+	if before.EffectRecords == 0 && before.LiveBytes == 0 {
+		change = "garbage collection is now on"
+	}
+	return change + ", with the profile " + after.Profile + ": at 75% of limits.effect_records or limits.live_bytes, old effects are collected, " +
+		"and can no longer be listed or corrected; to keep all effects, set limits.profile to service in effectd.yaml, without those two limits"
+}
+
+// isLowered compares two limits, of which zero is unlimited.
+func isLowered(before, after int64) bool {
+	if after == 0 {
+		return false
+	}
+	return before == 0 || after < before
 }
 
 func describeUserChanges(before, after []events.User) (lines []string) {

@@ -156,7 +156,7 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) er
 // loadLimits applies the limits in effectd.yaml. If the log uses format 1, only the leader can
 // change the limits.
 func (s *Syncer) loadLimits(ctx context.Context, p proposal, file source) error {
-	limits := p.limits
+	before, limits := s.cfg.Ledger.State().Head().Limits, p.limits
 	switch {
 	case s.cfg.Ledger.State().Format() >= 2:
 		if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision, ConfigRevision: p.revision}); err != nil {
@@ -173,6 +173,9 @@ func (s *Syncer) loadLimits(ctx context.Context, p proposal, file source) error 
 	}
 	s.changes.kinds = append(s.changes.kinds, "limits")
 	s.changes.add("limits revision %d", max(s.cfg.Ledger.State().Head().LimitsRevision, 1))
+	if s.changes.collection = warnAboutCollection(before, limits); s.changes.collection != "" {
+		s.cfg.Logger.Warn(s.changes.collection, "file", file.file)
+	}
 	s.cfg.GrowLog(ctx, limits.LogBytes)
 	return nil
 }

@@ -112,6 +112,9 @@ func (s *Syncer) Reload(ctx context.Context) error {
 		err = errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx), s.loadAll(ctx, false), s.addTokens(ctx))
 	}
 	s.result.Loaded, s.result.AlsoChanged, s.result.Warnings = s.changes.loaded, s.changes.kinds, s.changes.warnings()
+	if s.changes.collection != "" {
+		s.result.Warnings = append(s.result.Warnings, s.changes.collection)
+	}
 	s.result.Reloads++
 	s.result.Refused = ""
 	if err != nil {
