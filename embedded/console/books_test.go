@@ -328,9 +328,9 @@ func TestCompletionShowsReleasedCost(t *testing.T) {
 	b := w.newSignedInBrowser("operator")
 	b.assertPage(pathOf(x), wire.AdviceAccepted.Meaning())
 	w.postWebhook("payout", fmt.Sprintf(`{"type":"returned","key":%q}`, x.IdempotencyKey))
-	w.assertText(b.mustGetPage(pathOf(x)), "", "USD 0.00 charged")
+	w.assertText(b.mustGetPage(pathOf(x)), "", "USD 40.00 requested, not charged")
 	b.assertPage(pathOf(x), "The end of the job released USD 40.00.")
-	b.assertPage("/effects", "USD 0.00", "USD 40.00 was released")
+	b.assertPage("/effects", "not charged", "USD 40.00 was released")
 }
 
 func TestUnappliedEvidenceIsShownUntilCleared(t *testing.T) {

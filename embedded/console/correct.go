@@ -3,7 +3,6 @@ package console
 import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -15,14 +14,19 @@ func (v *userRequest) handleCorrect() {
 		return
 	}
 	form := v.r.PostForm
-	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: addAmounts(nil, cost), ReleaseKey: form.Has("release_key"), Evidence: parseEvidence(form)}
-	switch {
+	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: addAmounts(nil, cost), ReleaseKey: form.Has("release_key"),
+		JobFinished: form.Has("job_finished"), Evidence: parseEvidence(form).Document()}
+	switch isRepeat, refusal := words.CheckCorrection(x, r); {
 	case form.Has("sure"):
 		assertion := parseWebAuthn(v.r)
 		r.Statement, r.WebAuthn, r.UnchangedSince = form.Get("statement"), &assertion, form.Get(reviewedField)
 		v.submitReviewed(x.EffectID, wire.EffectCorrect, r)
-	case !isCorrectable(x):
-		v.rejectForm(x.EffectID, "only a settled effect that has not been collected can be corrected")
+	case isRepeat:
+		v.returnToEffect(x.EffectID, false, alreadyRecorded+describeCharge(v.units, x))
+	case refusal != nil && refusal.Code == wire.RevisionMismatch:
+		v.rejectForm(x.EffectID, refusal.Message+"; to record this cost again, enter a new reference")
+	case refusal != nil:
+		v.rejectForm(x.EffectID, refusal.Message)
 	case len(r.Cost) == 0 && len(costUnits(x)) > 0:
 		v.rejectForm(x.EffectID, "enter the new cost")
 	default:
@@ -31,16 +35,16 @@ func (v *userRequest) handleCorrect() {
 }
 
 func (v *userRequest) reviewCorrection(x *wire.Effect, r wire.CorrectRequest) review {
-	p := v.newReview(x, "correct", words.ForecastCorrection(x, r.Cost, r.ReleaseKey))
-	p.Statement = policy.Correction{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest,
-		Cost: r.Cost, EvidenceSHA256: events.DigestBytes(r.Evidence), Number: len(x.Corrections) + 1, ReleaseKey: r.ReleaseKey,
-		Operator: v.caller().Actor(), IssuedAt: v.wallNow(), Nonce: newNonce()}.Text()
+	p := v.newReview(x, "correct", words.ForecastCorrectRequest(x, r))
+	s := policy.NewCorrection(v.state().Head().LedgerID, v.caller().Actor(), v.wallNow(), x, r)
+	s.Nonce = newNonce()
+	p.Statement, p.FinishesJob = s.Text(), r.JobFinished
 	p.Command = "effectd correct " + string(x.EffectID) + v.formatCostFlags(r.Cost)
 	if r.ReleaseKey {
 		p.Command += " --release-key"
 	}
+	if r.JobFinished {
+		p.Command += " --job-finished"
+	}
 	return p
 }
-
-// isCorrectable reports whether an effect is settled and has not been collected.
-func isCorrectable(x *wire.Effect) bool { return x.State == wire.StateSettled && !isCollected(x) }

@@ -18,7 +18,7 @@
 //	C5  User input is rendered as text and never affects a page's layout or behavior.
 //	C6  Pages can be read without JavaScript. The cost of rendering a page grows with the number
 //	    of open effects and tasks, and not with the length of the ledger's history. Counting or
-//	    sorting a filtered list examines a bounded number of effects.
+//	    sorting a filtered list, or summing a run, examines a bounded number of effects.
 //	C7  A passkey signing page shows everything that the signature covers, without truncation.
 //	C8  A page is as fresh as a NATS read: it includes every write acknowledged before the request.
 //	C9  A live page is notified of changes even if they happened while it was disconnected.

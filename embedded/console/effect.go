@@ -17,20 +17,21 @@ import (
 // effectPage shows the details and history of one effect.
 type effectPage struct {
 	*wire.Effect
-	Purpose       string // the operation's description
-	Steps         []timelineStep
-	Request       *events.Prepared      // nil if the effect's events cannot be read
-	Allowed       *events.Authorization // nil until the effect is permitted
-	AllowedAt     events.Instant
-	RefusedBy     events.Actor // the user who denied, revoked or withdrew the effect
-	IsHistoryOpen bool
-	Redacted      bool            // the user may not see payloads
-	Missing       *wire.Error     // the error from reading the history
-	Supports      map[string]bool // the contract's guarantees
-	Fields        []fieldRow      // the part of the payload that the user may see
-	Call          *toolCall       // nil unless the effect is a tool call
-	Response      *wire.Response  // nil if none was stored or the user may not read it
-	Pending       *wire.Pending   // set if this user can approve or deny the effect
+	Purpose        string   // the operation's description
+	Audit, Cleanup []string // the evidence that the contract requires for a success
+	Steps          []timelineStep
+	Request        *events.Prepared      // nil if the effect's events cannot be read
+	Allowed        *events.Authorization // nil until the effect is permitted
+	AllowedAt      events.Instant
+	RefusedBy      events.Actor // the user who denied, revoked or withdrew the effect
+	IsHistoryOpen  bool
+	Redacted       bool            // the user may not see payloads
+	Missing        *wire.Error     // the error from reading the history
+	Supports       map[string]bool // the contract's guarantees
+	Fields         []fieldRow      // the part of the payload that the user may see
+	Call           *toolCall       // nil unless the effect is a tool call
+	Response       *wire.Response  // nil if none was stored or the user may not read it
+	Pending        *wire.Pending   // set if this user can approve or deny the effect
 }
 
 // A timelineStep is one event in the timeline.
@@ -72,7 +73,7 @@ func (v *userRequest) serveEffect() {
 	body := effectPage{Effect: x, Supports: v.contractGuarantees(x), Pending: pending, IsHistoryOpen: v.r.URL.Query().Has("history")}
 	body.Missing = v.loadTimeline(&body)
 	if o := v.state().Operation(x.Operation, x.Version); o != nil {
-		body.Purpose = o.Contract.Description
+		body.Purpose, body.Audit, body.Cleanup = o.Contract.Description, o.Contract.Audit, o.Contract.Cleanup
 	}
 	body.Fields, body.Call = v.payloadRows(x, body.Payload()), v.newToolCall(x, body.Payload())
 	if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
@@ -257,10 +258,10 @@ func (a effectActions) IsPaused() bool {
 
 // Settles reports whether the user may settle the effect manually.
 func (a effectActions) Settles() bool {
-	return a.May(wire.EffectSettle) && isSettleable(a.Effect.Effect)
+	return a.May(wire.EffectSettle) && a.Effect.IsSettleable()
 }
 
 // Corrects reports whether the user may correct the effect's cost.
 func (a effectActions) Corrects() bool {
-	return a.May(wire.EffectCorrect) && isCorrectable(a.Effect.Effect)
+	return a.May(wire.EffectCorrect) && a.Effect.IsCorrectable()
 }

@@ -19,16 +19,19 @@ const effectsPerPage = 50
 
 // effectsPage is one page of the effect list.
 type effectsPage struct {
-	Query      url.Values // the filter parameters that are set, as they were typed
-	Filter     wire.ListRequest
-	Zone       *time.Location
-	Operations []events.OperationName
-	Units      []events.Unit
-	Task       events.TaskID        // the task whose name is the search text, if any
-	Operation  events.OperationName // the operation whose name is the search text, if any
-	Refusal    *wire.Error
-	Warnings   []string // how a doubtful value of the filter was read
-	Causes     []string // the likely reasons for an empty list
+	Query        url.Values // the filter parameters that are set, as they were typed
+	Filter       wire.ListRequest
+	Zone         *time.Location
+	Operations   []events.OperationName
+	Units        []events.Unit
+	Task         events.TaskID        // the task whose name is the search text, if any
+	Operation    events.OperationName // the operation whose name is the search text, if any
+	NamedRun     events.RunID         // the run whose name is the search text, if any
+	Run          *runProgress         // set if the filter selects a run
+	IsCollecting bool                 // garbage collection is on
+	Refusal      *wire.Error
+	Warnings     []string // how a doubtful value of the filter was read
+	Causes       []string // the likely reasons for an empty list
 
 	Items []*wire.Effect
 	// Count is the number of matches on all pages. If it is not known, IsCounted is false, and the
@@ -106,6 +109,14 @@ func (v *userRequest) serveEffectList() {
 	if name := events.OperationName(body.Filter.Search); slices.Contains(body.Operations, name) {
 		body.Operation = name
 	}
+	if name := events.RunID(body.Filter.Search); slices.ContainsFunc(body.Items, func(x *wire.Effect) bool { return x.RunID == name }) {
+		body.NamedRun = name
+	}
+	if body.Refusal == nil && body.Filter.RunID != "" {
+		body.Run = v.loadRunProgress(body.Filter.RunID)
+	}
+	limits := v.state().Head().Limits
+	body.IsCollecting = limits.EffectRecords > 0 || limits.LiveBytes > 0
 	v.showPage("effects", page{Title: "Effects", Here: "/effects", Live: body.First == "" && body.Filter.Search == "", Body: body})
 }
 

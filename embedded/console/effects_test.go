@@ -128,7 +128,7 @@ func TestEffectPageBeginsWithSummary(t *testing.T) {
 	x = w.awaitTerminal(x)
 	_, page, _ := strings.Cut(b.mustGetPage(pathOf(x)), "<main")
 	visible, _, _ := strings.Cut(page, "<details")
-	want := regexp.MustCompile(fmt.Sprintf(`What was asked.*alice.*Requested byproducer, for task shop .*Approved bymain/approver, main/second, .*`+
+	want := regexp.MustCompile(fmt.Sprintf(`What was asked.*alice.*Requested byproducer, for task shop, in run r .*Approved bymain/approver, main/second, .*`+
 		`What happenedIt succeeded. The service's reference is %s. CostUSD 60.00 charged.`, x.ProviderRef))
 	if text := extractPageText(visible); !want.MatchString(text) || regexp.MustCompile(`settled|dispatched|admitted|[0-9a-f]{32}`).MatchString(text) {
 		t.Errorf("the page begins with:\n%s\nwant it to match %s, without the ledger's terms", text, want)

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -316,8 +317,11 @@ func (b *browser) send(method, path string, form url.Values, headers ...string) 
 			b.cookies = append(b.cookies, got)
 		}
 	}
-	return answer.StatusCode, string(body)
+	return answer.StatusCode, unbrokenPattern.ReplaceAllString(string(body), "$1")
 }
+
+// unbrokenPattern matches the markup around an amount, which would interrupt the phrases in tests.
+var unbrokenPattern = regexp.MustCompile(`<span class="unbroken">([^<]*)</span>`)
 
 func (b *browser) get(path string) (int, string) {
 	b.Helper()

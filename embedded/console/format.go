@@ -56,6 +56,9 @@ var templateFuncs = template.FuncMap{
 	"stateName":       func(s wire.State) string { return cmp.Or(stateNames[s], string(s)) },
 	"name":            nameEffect,
 	"code":            renderLines,
+	"prose":           keepAmountsWhole,
+	"shown":           shownAmount,
+	"isUncharged":     isUncharged,
 	"hasAmount":       hasAmount,
 	"isToolError":     isToolError,
 	"isAwaitingAgent": isAwaitingAgent,
@@ -75,15 +78,16 @@ func timeFuncs(state func() *aggregate.State) template.FuncMap {
 // amountFuncs returns the template functions that format amounts.
 func amountFuncs(units words.Units) template.FuncMap {
 	return template.FuncMap{
-		"money":     units.FormatCost,
-		"amount":    units.Format,
-		"decimal":   units.Decimal,
-		"inputUnit": func(u events.Unit) string { return inputUnit(units, u) },
-		"outcomes":  func(x *wire.Effect) []outcomeChoice { return listOutcomeChoices(units, x) },
-		"sentence":  func(e *wire.Error) string { return formatRefusalSentence(units, e) },
-		"refused":   func(e *wire.Error) string { return describeRefusal(units, e) },
-		"obstacle":  func(e *wire.AdmitError) string { return explainAdmitError(units, e) },
-		"remarks":   func(x *wire.Effect) []remark { return listRemarks(units, x) },
+		"money":      func(a events.Amounts) template.HTML { return keepAmountsWhole(units.FormatCost(a)) },
+		"amount":     func(u events.Unit, n int64) template.HTML { return keepAmountsWhole(units.Format(u, n)) },
+		"amountText": units.Format,
+		"decimal":    units.Decimal,
+		"inputUnit":  func(u events.Unit) string { return inputUnit(units, u) },
+		"outcomes":   func(x *wire.Effect) []outcomeChoice { return listOutcomeChoices(units, x) },
+		"sentence":   func(e *wire.Error) template.HTML { return keepAmountsWhole(formatRefusalSentence(units, e)) },
+		"refused":    func(e *wire.Error) template.HTML { return keepAmountsWhole(describeRefusal(units, e)) },
+		"obstacle":   func(e *wire.AdmitError) template.HTML { return keepAmountsWhole(explainAdmitError(units, e)) },
+		"remarks":    func(x *wire.Effect) []remark { return listRemarks(units, x) },
 	}
 }
 
@@ -158,6 +162,10 @@ func outcomeBadge(x *wire.Effect) badge {
 	switch {
 	case x.ContradictionsOpen > 0:
 		return contradictedBadge
+	case x.Undone:
+		return badge{"over", "←", "undone"}
+	case isCorrectedToZero(x):
+		return badge{"over", "←", "corrected to zero"}
 	case len(x.Contradicted) > 0:
 		return closedContradictionBadge
 	}

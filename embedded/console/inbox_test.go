@@ -98,7 +98,7 @@ func TestApprovedEffectOverBudgetIsReportedAsNotSent(t *testing.T) {
 	}
 	page := a.getSigningPage(all...)
 	w.assertText(page, "", "1 of these 3 effects (USD 70.00) would not be sent")
-	w.assertText(page, "", "account/c This effect exceeds the budget")
+	w.assertText(page, "", "approved again. USD 70.00 charge account/c step c account c 2 without a warning")
 	// On a slow machine, the page may time out waiting for the sends, so also accept a result that
 	// shows them as still in progress.
 	if text := extractPageText(a.sign(page)); !regexp.MustCompile(`Approve: (2 sent, 1 not|.*be(ing)? sent.*, 1 not( sent)?): budget`).MatchString(text) {
@@ -197,7 +197,7 @@ func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	}
 	w.assertText(a.mustGetPage("/approvals"), "", "duplicate of an unsettled effect")
 	page := a.getSigningPage(second)
-	w.assertText(page, "", "JPY 15,000 invoice invoice/a-7 An earlier effect for the same business is unsettled")
+	w.assertText(page, "", "JPY 15,000 invoice invoice/a-7 key a-7 An earlier effect for the same business is unsettled")
 	w.assertText(page, "", "numbera-7supplier<b>Sato</b>yenJPY 15,000")
 	if !strings.Contains(page, "/effects/"+string(first.EffectID)) {
 		t.Error("the page does not link to the first effect")

@@ -92,7 +92,7 @@ func TestFailureDetailsRequireAccessToAllEffects(t *testing.T) {
 	}
 	operator, approver := w.newSignedInBrowser("operator"), w.newSignedInBrowser("approver")
 	for _, path := range []string{"/", "/operations/charge"} {
-		operator.assertPage(path, "The last 3 sends</b> got no usable response: ")
+		operator.assertPage(path, "The last 3 sends</b> got no usable response, which does not prove that nothing happened.", "The latest failure: ")
 		approver.assertPage(path, "The latest sends got no usable response.", "!3 sends", "!This began")
 	}
 	operator.assertPage("/operations", "no usable response")

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"strings"
+
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -46,10 +48,21 @@ func describeState(x *wire.Effect) string {
 	case x.Outcome == events.OutcomeNoEffect:
 		text += explainEnd(x.Reason)
 	}
-	if len(x.Contradicted) > 0 {
-		return text + ", according to the first evidence. Later evidence contradicts that record."
+	// The latest fact comes first, because a reader may stop there.
+	first := strings.ToLower(text[:1]) + text[1:]
+	switch {
+	case isCorrectedToZero(x):
+		return "An operator corrected its cost to zero. According to the first evidence, " + first + "."
+	case len(x.Contradicted) > 0:
+		return "Later evidence contradicts the record. According to the first evidence, " + first + "."
 	}
 	return text + "."
+}
+
+// isCorrectedToZero reports whether an operator has taken back the whole charge of a success, as for a
+// returned payment whose business key was not released.
+func isCorrectedToZero(x *wire.Effect) bool {
+	return x.FinalOutcome() == events.OutcomeSucceeded && len(x.Corrections) > 0 && x.ContradictionsOpen == 0 && isUncharged(x)
 }
 
 // explainEnd returns a clause for the reasons to end an unsent effect that need no further details.
@@ -66,7 +79,7 @@ func explainEnd(reason events.Reason) string {
 // describeCharge returns a sentence that states what a settled effect costs now, after a space. It
 // returns "" for any other effect.
 func describeCharge(units words.Units, x *wire.Effect) string {
-	if !isCorrectable(x) {
+	if !x.IsCorrectable() {
 		return ""
 	}
 	return " Charged now: " + units.FormatCost(displayCost(x)) + "."

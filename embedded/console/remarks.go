@@ -41,6 +41,9 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 		}
 		add(false, text)
 	}
+	if x.LateJob {
+		add(false, "The service reported a job after the outcome was recorded, and that job has no result yet")
+	}
 	if end := x.StepEnded; end != nil {
 		add(false, "The step was "+string(end.Reason)+" by "+string(end.By)+", so it cannot be retried")
 	}

@@ -19,13 +19,15 @@ import (
 // The form is posted twice: first to get the review, and then with the "sure" field set.
 type review struct {
 	*wire.Effect
-	Action    string // the path that the confirmation is posted to
-	Forecast  words.Forecast
-	Changes   changes
-	Fields    []queryParam // the operator's input, which the confirmation posts again
-	Evidence  events.Raw
-	Statement string // the statement to sign, or "" if no signature is needed
-	Command   string // the equivalent command, for an operator who has no passkey
+	Action      string // the path that the confirmation is posted to
+	Forecast    words.Forecast
+	Changes     changes
+	Fields      []queryParam // the operator's input, which the confirmation posts again
+	Evidence    wire.OperatorEvidence
+	Warnings    []string
+	FinishesJob bool
+	Statement   string // the statement to sign, or "" if no signature is needed
+	Command     string // the equivalent command, for an operator who has no passkey
 }
 
 func (v *userRequest) newReview(x *wire.Effect, action string, forecast words.Forecast) review {
@@ -33,6 +35,7 @@ func (v *userRequest) newReview(x *wire.Effect, action string, forecast words.Fo
 	reviewed := cmp.Or(v.r.PostForm.Get(reviewedField), x.Position.String())
 	r := review{Effect: x, Action: "/effects/" + url.PathEscape(string(x.EffectID)) + "/" + action, Forecast: forecast,
 		Fields: append(listFields(v.r.PostForm), queryParam{reviewedField, reviewed}), Evidence: parseEvidence(v.r.PostForm)}
+	r.Warnings = forecast.OverrunWarnings(x, func(events.Unit) words.Units { return v.units })
 	label, before := "Reserved → charged", displayCost(x)
 	if x.State == wire.StateSettled {
 		label = "Charged"
@@ -107,9 +110,19 @@ func parseReviewForm(x *wire.Effect, form url.Values, units words.Units) (cost e
 	return cost, nil
 }
 
-// parseEvidence builds the evidence document from a form.
-func parseEvidence(form url.Values) events.Raw {
-	return events.CanonicalOf(map[string]string{"source": strings.TrimSpace(form.Get("source")), "reference": strings.TrimSpace(form.Get("reference")), "who": form.Get("who")})
+// parseEvidence reads the evidence from a form. An empty audit field states nothing.
+func parseEvidence(form url.Values) wire.OperatorEvidence {
+	get := func(field string) string { return strings.TrimSpace(form.Get(field)) }
+	e := wire.OperatorEvidence{Who: form.Get("who"), Source: get("source"), Reference: get("reference"), Audit: map[string]string{}}
+	for _, field := range slices.Sorted(maps.Keys(form)) {
+		if name, is := strings.CutPrefix(field, "audit."); is && get(field) != "" {
+			e.Audit[name] = get(field)
+		}
+		if name, is := strings.CutPrefix(field, "cleanup."); is {
+			e.Cleanup = append(e.Cleanup, name)
+		}
+	}
+	return e
 }
 
 // formatCostFlags returns the command-line flags that state a cost.
@@ -163,6 +176,8 @@ func (v *userRequest) returnToEffect(id events.EffectID, isGood bool, text strin
 	v.redirect("/effects/" + url.PathEscape(string(id)))
 }
 
+const alreadyRecorded = "Nothing was changed, because this was already recorded."
+
 // submitReviewed sends a confirmed settlement or correction, and reports the cost that the ledger
 // has charged.
 func (v *userRequest) submitReviewed(id events.EffectID, verb wire.Verb, request any) {
@@ -174,7 +189,7 @@ func (v *userRequest) submitReviewed(id events.EffectID, verb wire.Verb, request
 	text := "The outcome is recorded. " + describeState(x)
 	switch {
 	case x.Repeat:
-		text = "Nothing was changed, because this was already recorded."
+		text = alreadyRecorded
 	case verb == wire.EffectCorrect:
 		text = "The cost is corrected."
 	}

@@ -27,8 +27,8 @@ func (v *userRequest) handleSettle() {
 	}
 	form := v.r.PostForm
 	r := wire.SettleRequest{EffectID: x.EffectID, Outcome: events.Outcome(form.Get("outcome")), Cost: cost,
-		ProviderRef: strings.TrimSpace(form.Get("provider_ref")), Evidence: parseEvidence(form)}
-	switch {
+		ProviderRef: strings.TrimSpace(form.Get("provider_ref")), Evidence: parseEvidence(form).Document()}
+	switch lacking := v.lackingEvidence(x, r); {
 	case form.Has("sure"):
 		if assertion := parseWebAuthn(v.r); assertion.Signature != "" {
 			r.Statement, r.WebAuthn = form.Get("statement"), &assertion
@@ -39,7 +39,7 @@ func (v *userRequest) handleSettle() {
 			return
 		}
 		v.submitReviewed(x.EffectID, wire.EffectSettle, r)
-	case !isSettleable(x):
+	case !x.IsSettleable():
 		v.rejectForm(x.EffectID, "the effect is not waiting for an outcome")
 	case !slices.Contains(outcomes, r.Outcome):
 		v.rejectForm(x.EffectID, "choose an outcome")
@@ -47,6 +47,8 @@ func (v *userRequest) handleSettle() {
 		v.rejectForm(x.EffectID, "a cost or a reference requires log format 4; leave them empty, or ask the owner to run effectd ledger upgrade")
 	case r.Outcome == events.OutcomeNoEffect && !words.IsFree(cost):
 		v.rejectForm(x.EffectID, "leave the cost empty if nothing happened")
+	case lacking != "":
+		v.rejectForm(x.EffectID, "for a success, the operation's contract requires the evidence "+lacking)
 	default:
 		v.showPage("settle", page{Title: "Record the outcome", Here: "/effects", Body: v.reviewSettlement(x, r)})
 	}
@@ -83,8 +85,7 @@ func (v *userRequest) handleNoEffect() {
 // ChargesFullFailure reports whether the effect is recorded as not having succeeded, at a cost that
 // the operator has not stated.
 func (p settlePage) ChargesFullFailure() bool {
-	isFailure := p.Request.Outcome == events.OutcomeFailed || p.Request.Outcome == events.OutcomePartial
-	return isFailure && p.Request.Cost == nil && !words.IsFree(p.Forecast.After)
+	return p.Forecast.ChargesFailureInFull(p.Request)
 }
 
 func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) settlePage {
@@ -92,20 +93,27 @@ func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) set
 	if !p.Forecast.NeedsSignature {
 		return p
 	}
-	s := policy.Settlement{V: events.Format, LedgerID: v.state().Head().LedgerID, EffectID: x.EffectID, BindingDigest: x.BindingDigest, Outcome: r.Outcome,
-		ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(r.Evidence), Operator: v.caller().Actor(), IssuedAt: v.wallNow(), Nonce: newNonce()}
-	if r.Cost != nil {
-		s.Cost = &r.Cost
-	}
+	s := policy.NewSettlement(v.state().Head().LedgerID, v.caller().Actor(), v.wallNow(), x, r)
+	s.Nonce = newNonce()
 	p.Statement = s.Text()
 	p.Command = "effectd settle " + string(x.EffectID) + " --outcome " + string(r.Outcome) + v.formatCostFlags(r.Cost)
 	if r.ProviderRef != "" {
 		p.Command += " --provider-ref …"
 	}
+	for _, name := range slices.Sorted(maps.Keys(p.Evidence.Audit)) {
+		p.Command += " --audit " + name + "=…"
+	}
+	for _, name := range p.Evidence.Cleanup {
+		p.Command += " --cleanup " + name
+	}
 	return p
 }
 
-// isSettleable reports whether an effect's outcome, or the outcome of its job, is still missing.
-func isSettleable(x *wire.Effect) bool {
-	return isUnknown(x) || !isCollected(x) && x.Means == events.MeansAccepted && x.Completion == nil
+// lackingEvidence returns the first item that x's contract requires and that r lacks, or "".
+func (v *userRequest) lackingEvidence(x *wire.Effect, r wire.SettleRequest) string {
+	o := v.state().Operation(x.Operation, x.Version)
+	if o == nil || r.Outcome != events.OutcomeSucceeded {
+		return ""
+	}
+	return o.Contract.Lacking("", r.Evidence)
 }

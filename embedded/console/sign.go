@@ -19,6 +19,7 @@ import (
 // with a passkey.
 type signPage struct {
 	Items     []*approval
+	Batch     *batch // nil for a single effect
 	Deny      bool
 	Stated    []wire.Stated // one statement per effect
 	Statement string        // the statement to be signed
@@ -84,6 +85,9 @@ func (v *userRequest) loadSignPage(ids []string, isDenial bool) (*signPage, *wir
 	v.addDetails(body.Items)
 	if !body.Deny {
 		v.forecastShortfalls(body.Items, v.stalledOperations())
+	}
+	if len(body.Items) > 1 {
+		body.Batch = v.newBatch(body.Items)
 	}
 	return body, nil
 }
@@ -246,14 +250,14 @@ func (p signPage) Deceptive() (n int) {
 	return n
 }
 
-// IsUniform reports whether there are several effects that all have the same requester and reason.
-// In that case the page shows the requester and the reason only once.
-func (p signPage) IsUniform() bool {
-	return len(p.Items) > 1 && !slices.ContainsFunc(p.Items, func(a *approval) bool {
-		first := p.Items[0]
-		return a.Principal != first.Principal || a.Subject != first.Subject || a.PolicyReason() != first.PolicyReason()
-	})
+// A signCard is one effect that has a card of its own on the signing page.
+type signCard struct {
+	Item *approval
+	Page signPage
 }
+
+// Card returns the data of a's card.
+func (p signPage) Card(a *approval) signCard { return signCard{a, p} }
 
 // Opposite returns the URL of the page that makes the opposite decision on the same effects.
 func (p signPage) Opposite() string {

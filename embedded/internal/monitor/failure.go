@@ -60,7 +60,7 @@ func (f Failure) toFinding(r Reader, began time.Time) Finding {
 	if f.Sends == 1 {
 		sends, text = "the last send, at "+since+",", fmt.Sprintf("The last send of %s, at %s,", f.Operation, when)
 	}
-	found.Message = fmt.Sprintf("%s: %s did not receive a usable response: %s; %s", f.Operation, sends, f.Detail, words.AfterFailingSends)
+	found.Message = fmt.Sprintf("%s: %s did not receive a usable response, which does not prove that nothing happened; the latest failure: %s; %s", f.Operation, sends, f.Detail, words.AfterFailingSends)
 	found.Notice = &Notice{On: NotifyFailing, Subject: fmt.Sprint(f.Operation, " ", f.Since.Time().UnixMilli()), Title: "An operation is failing", Operation: f.Operation,
 		Path: "/", Text: text + ` did not receive a usable response. To see the cause, run "effectd ledger status".`}
 	return found
