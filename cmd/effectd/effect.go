@@ -244,6 +244,10 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.TokenID != "" }) {
 		columns = append(columns, "TOKEN")
 	}
+	beforeKey := len(columns)
+	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.BusinessKey != "" }) {
+		columns = append(columns, "KEY")
+	}
 	p.row(columns...)
 	for i := range items {
 		x := &items[i]
@@ -260,6 +264,7 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 			state += ", expired"
 		}
 		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), p.amounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
+		cells = append(cells[:beforeKey], x.BusinessKey)
 		p.row(cells[:len(columns)]...)
 	}
 }

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"net/http"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/events/wire"
 )
@@ -41,4 +43,15 @@ func TestListFiltersAgreeOnNodeAndReplay(t *testing.T) {
 	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Fatalf("exit code %d\n%s", code, node.errs)
 	}
+}
+
+func TestListShowsKeysAndTimeOfSending(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "unique: {key: \"no-${payload.invoice}\"}\n", "")
+	x := b.get(b.pay("a", "7", http.StatusCreated))
+	if x.SentAt < x.CreatedAt || x.SentAt > x.UpdatedAt {
+		t.Errorf("sent_at = %v, want it between %v and %v", x.SentAt, x.CreatedAt, x.UpdatedAt)
+	}
+	b.do("list").want(t, 0).wantStdout(t, "KEY\n", "no-7\n")
+	b.do("list", "--csv").want(t, 0).wantStdout(t, `"`+string(x.IdempotencyKey)+`",`+x.SentAt.Time().Format(time.RFC3339))
 }
