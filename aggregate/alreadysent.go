@@ -13,14 +13,15 @@ import (
 
 // A sentKey marks a key as already sent.
 type sentKey struct {
+	Since events.Instant `json:"since,omitzero"`
 	Until events.Instant `json:"until,omitzero"` // zero if the key never lapses
 }
 
-func (k *sentKey) isActive(at events.Instant) bool {
+func (k *sentKey) isActive(c Clock, at events.Instant) bool {
 	if k == nil {
 		return false
 	}
-	return k.Until == 0 || at < k.Until
+	return k.Until == 0 || at < c.periodEnd(k.Since, k.Until)
 }
 
 func sentBusinessKeyID(o events.OperationName, key string) string { return keyRecordID("", o, key) }
@@ -120,7 +121,7 @@ func (c RecordAlreadySent) isRedundant(k *sentKey) bool {
 	if c.Remove {
 		return k == nil
 	}
-	return k.isActive(Never)
+	return k != nil && k.Until == 0
 }
 
 // sentKeyLapse returns the time at which a business key that is recorded now lapses, or zero. The
@@ -138,8 +139,8 @@ func (s *State) sentKeyLapse(o events.OperationName, at events.Instant) (until e
 	return until
 }
 
-func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent) {
-	forever, lapsing := &sentKey{}, &sentKey{Until: d.Until}
+func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, at events.Instant) {
+	forever, lapsing := &sentKey{}, &sentKey{Since: at, Until: d.Until}
 	if d.Removed {
 		forever, lapsing = nil, nil
 	}
@@ -167,7 +168,7 @@ func (s *State) sentKey(id string) *sentKey {
 }
 
 func (s *State) isAnySent(ids []string, at events.Instant) bool {
-	return slices.ContainsFunc(ids, func(id string) bool { return s.sentKey(id).isActive(at) })
+	return slices.ContainsFunc(ids, func(id string) bool { return s.sentKey(id).isActive(s.head.Clock, at) })
 }
 
 // isAlreadySent reports whether the owner has recorded one of e's keys as already sent. A key that

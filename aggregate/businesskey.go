@@ -45,14 +45,24 @@ type keyHolder struct {
 	Contradicted events.Position  `json:"contradicted,omitzero"`
 	EffectID     events.EffectID  `json:"effect_id"`
 	Principal    events.Principal `json:"principal"`
+	// Since is the time from which `within` runs. It is recorded since log format 5.
+	Since events.Instant `json:"since,omitzero"`
 	// Taken is the position of the effect's admission. It is recorded since log format 5.
 	Taken events.Position `json:"taken,omitzero"`
-	// Until is the time at which the key is released. It is zero if no release is scheduled.
+	// Until is the time at which the key is released, unless [keyHolder.end] is later. It is zero if no
+	// release is scheduled.
 	Until  events.Instant `json:"until,omitzero"`
 	UserID string         `json:"user_id"`
 }
 
-func (h keyHolder) isActive(at events.Instant) bool { return h.Until == 0 || at < h.Until }
+func (h keyHolder) end(c Clock) events.Instant { return c.periodEnd(h.Since, h.Until) }
+
+func (h keyHolder) isActive(c Clock, at events.Instant) bool { return h.Until == 0 || at < h.end(c) }
+
+// wasOverlookedBy reports whether e was admitted because h seemed to have lapsed.
+func (h keyHolder) wasOverlookedBy(e *Effect) bool {
+	return e.Admission != nil && h.Until != 0 && h.Until <= e.admissionTime() && !e.liftedControls().Names(h.EffectID)
+}
 
 // BusinessKey returns the effect's normalized business key, or "" if its contract declares none.
 func (e *Effect) BusinessKey() string { return e.Prepared.Binding.BusinessKey }
@@ -87,7 +97,7 @@ func (s *State) keyHolders(e *Effect, key string) []keyHolder {
 // holdersOf returns the effects other than e that hold a business key at the given time.
 func (s *State) holdersOf(e *Effect, key string, at events.Instant) (others []keyHolder) {
 	for _, h := range s.keyHolders(e, key) {
-		if h.EffectID != e.ID && h.isActive(at) {
+		if h.EffectID != e.ID && h.isActive(s.head.Clock, at) {
 			others = append(others, h)
 		}
 	}
@@ -101,7 +111,7 @@ func (s *State) otherHolders(e *Effect, at events.Instant) (others []keyHolder) 
 	hasWaited := e.Admission == nil && !e.PreparedIn.IsZero()
 	for _, h := range s.keyHolders(e, e.BusinessKey()) {
 		hasOvertaken := hasWaited && e.PreparedIn.Less(h.Taken)
-		isCounted := h.isActive(at) || hasOvertaken
+		isCounted := h.isActive(s.head.Clock, at) || hasOvertaken
 		if h.EffectID != e.ID && isCounted {
 			others = append(others, h)
 		}
@@ -110,10 +120,10 @@ func (s *State) otherHolders(e *Effect, at events.Instant) (others []keyHolder) 
 }
 
 // isKeyReacquired reports whether another effect has reacquired e's business key since e was
-// prepared, because new evidence contradicted that effect's outcome. If so, e was requested and
-// approved without knowledge of that evidence.
+// prepared, because new evidence contradicted that effect's outcome or showed that the clock was
+// wrong. If so, e was requested and approved without knowledge of that evidence.
 func (s *State) isKeyReacquired(e *Effect, at events.Instant) bool {
-	return slices.ContainsFunc(s.otherHolders(e, at), func(h keyHolder) bool { return e.PreparedIn.Less(h.Contradicted) })
+	return slices.ContainsFunc(s.otherHolders(e, at), func(h keyHolder) bool { return e.PreparedIn.Less(h.Contradicted) || h.wasOverlookedBy(e) })
 }
 
 // updateKeyRecord applies f to a copy of the record of a business key, and stores the copy.
@@ -134,7 +144,7 @@ func (s *State) updateKeyRecord(id string, f func(*businessKey)) {
 func (s *State) dropLapsedHolders(k *businessKey, own events.EffectID, at events.Instant) {
 	k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool {
 		isKept := s.Format() >= 5 && h.EffectID != own
-		return !h.isActive(at) && !isKept
+		return !h.isActive(s.head.Clock, at) && !isKept
 	})
 }
 
@@ -144,10 +154,10 @@ func (s *State) takeKey(e *Effect, at events.Instant, pos events.Position) {
 		holder, lastLapse := e.newHolder(), events.Instant(0)
 		if s.Format() >= 5 {
 			k.LastTaker, holder.Taken = &keyTaker{EffectID: e.ID, Position: pos}, pos
-			lastLapse = k.lastLapse(at)
+			lastLapse = k.lastLapse(s.head.Clock, at)
 		}
 		k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool {
-			isDropped := !h.isActive(at) && h.Until != lastLapse
+			isDropped := !h.isActive(s.head.Clock, at) && h.end(s.head.Clock) != lastLapse
 			if isDropped && k.LastDropped.Less(h.Taken) {
 				k.LastDropped = h.Taken
 			}
@@ -158,10 +168,10 @@ func (s *State) takeKey(e *Effect, at events.Instant, pos events.Position) {
 }
 
 // lastLapse returns the latest time at which a holder's key lapsed, or zero.
-func (k *businessKey) lastLapse(at events.Instant) (last events.Instant) {
+func (k *businessKey) lastLapse(c Clock, at events.Instant) (last events.Instant) {
 	for _, h := range k.Holders {
-		if !h.isActive(at) {
-			last = max(last, h.Until)
+		if !h.isActive(c, at) {
+			last = max(last, h.end(c))
 		}
 	}
 	return last
@@ -187,11 +197,14 @@ func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.P
 		if h.Contradicted.Less(contradicted) {
 			h.Contradicted = contradicted
 		}
-		h.Until = 0
+		h.Since, h.Until = 0, 0
 		if within := s.keyRetention(e); e.releasesKey() {
 			k.Holders = slices.Delete(k.Holders, i, i+1)
 		} else if within > 0 && e.hasSucceeded() {
 			h.Until = at.Add(within)
+			if s.Format() >= 5 {
+				h.Since = at
+			}
 		}
 	})
 }

@@ -17,6 +17,8 @@ type ClockConfirmation struct {
 	Position events.Position `json:"position"`
 	At       events.Instant  `json:"at"`
 	OffsetMS int64           `json:"offset_ms"`
+	// SkippedMS is the most that ledger time can have advanced without any time passing.
+	SkippedMS int64 `json:"skipped_ms,omitzero"`
 }
 
 func (c ClockConfirmation) offset() time.Duration {
@@ -80,6 +82,22 @@ func (c Clock) PastLedgerTime(stamp, now events.Instant) events.Instant {
 	return stamp
 }
 
+// adjust returns the time from which the age of something that was logged at `at` is measured, so that
+// no time counts that a wrong clock may have skipped. It never moves a time past a confirmation.
+func (c Clock) adjust(at events.Instant) events.Instant {
+	for _, x := range c {
+		if at < x.At {
+			at = min(at.Add(time.Duration(x.SkippedMS)*time.Millisecond), x.At)
+		}
+	}
+	return at
+}
+
+// periodEnd returns the end of a period that was logged as lasting from `since` to `until`.
+func (c Clock) periodEnd(since, until events.Instant) events.Instant {
+	return until.Add(c.adjust(since).Sub(since))
+}
+
 // ledgerExpiry converts the expiry of a user, key or token, which the log keeps as the owner wrote it.
 func (c Clock) ledgerExpiry(wall events.Instant) events.Instant {
 	if wall == 0 {
@@ -104,6 +122,15 @@ func (c ConfirmClock) decide(t *draft) *wire.Error {
 	}
 	t.emit(systemSubject, events.ClockConfirmed{OffsetMS: c.Offset.Milliseconds()})
 	return nil
+}
+
+func (s *State) applyClockConfirmed(d events.ClockConfirmed, at events.Instant, pos events.Position) {
+	skipped := d.OffsetMS - s.head.Clock.Latest().OffsetMS
+	if d.OffsetMS == 0 { // ledger time has just followed the wall clock forward
+		skipped = at.Sub(s.head.Time).Milliseconds()
+	}
+	s.head.Clock = append(slices.Clip(s.head.Clock), ClockConfirmation{Position: pos, At: at, OffsetMS: d.OffsetMS, SkippedMS: max(skipped, 0)})
+	s.head.Retractions++ // triggers a sweep that ends the running resubmissions and the unclaimed duplicates
 }
 
 // HasUncertainSendTime reports whether e may have been sent under a wrong clock (invariant A23). The

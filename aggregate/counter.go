@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -56,6 +57,8 @@ type bucket struct {
 	// Exact means that Amount is the true sum although it has reached [events.MaxAmount]. Log formats
 	// before 4 cap the sum there instead.
 	Exact bool `json:"exact,omitzero"`
+	// Last is the latest [State.usageTime] of the costs. It is zero in a bucket from before log format 5.
+	Last events.Instant `json:"last,omitzero"`
 }
 
 // isCapped reports whether the bucket's true sum is not known.
@@ -104,24 +107,41 @@ func (c *counter) usageDropTime(amount int64, at events.Instant) events.Instant 
 	return at
 }
 
-// add adds a settled cost to the counter, and drops the buckets that are no longer within the
-// limit's window.
-func (c *counter) add(cost bucket, at events.Instant, format int) {
-	c.Buckets = slices.Clone(c.activeBuckets(at))
-	if cost.Amount <= 0 || cost.Until <= at {
+// keptBuckets is the number of buckets that a counter keeps even if their windows have ended, since log
+// format 5. They count again if a confirmation shows that the clock was ahead.
+const keptBuckets = 64
+
+// addUsage adds a settled cost to a limit's counter, and drops the buckets that are no longer needed.
+func (s *State) addUsage(c *counter, task *Task, l *Limit, cost bucket, at events.Instant) {
+	kept := keptBuckets
+	if s.Format() < 5 {
+		kept, cost.Last = 0, 0
+	}
+	c.add(cost, s.Format())
+	for len(c.Buckets) > kept && s.bucketEnd(task, l, c.Buckets[0]) <= at {
+		c.Buckets = c.Buckets[1:]
+	}
+}
+
+func (c *counter) add(cost bucket, format int) {
+	if cost.Amount <= 0 {
 		return
 	}
+	c.Buckets = slices.Clone(c.Buckets)
 	i := len(c.Buckets)
 	for i > 0 && c.Buckets[i-1].Until >= cost.Until {
 		i--
 	}
 	if i == len(c.Buckets) || c.Buckets[i].Until != cost.Until {
-		c.Buckets = slices.Insert(c.Buckets, i, bucket{Until: cost.Until})
+		c.Buckets = slices.Insert(c.Buckets, i, bucket{Until: cost.Until, Last: cost.Last})
+	}
+	if b := &c.Buckets[i]; b.Last != 0 {
+		b.Last = max(b.Last, cost.Last)
 	}
 	c.Buckets[i].grow(cost.Amount, format)
 }
 
-// subtract takes an amount out of the bucket that it was added to, if that bucket still counts. A
+// subtract takes an amount out of the bucket that it was added to, if that bucket is still kept. A
 // capped bucket is left alone.
 func (c *counter) subtract(cost bucket) {
 	i := slices.IndexFunc(c.Buckets, func(b bucket) bool { return b.Until == cost.Until })
@@ -146,6 +166,30 @@ func (s *State) counter(key string) counter {
 		return *c
 	}
 	return counter{}
+}
+
+// adjustedCounter returns a copy of a limit's counter in which each bucket lasts until [State.bucketEnd].
+func (s *State) adjustedCounter(task *Task, l *Limit, of LimitScope) counter {
+	c := s.counter(counterKey(task, l, of))
+	if len(s.head.Clock) == 0 {
+		return c
+	}
+	c.Buckets = slices.Clone(c.Buckets)
+	for i, b := range c.Buckets {
+		c.Buckets[i].Until = s.bucketEnd(task, l, b)
+	}
+	slices.SortFunc(c.Buckets, func(a, b bucket) int { return cmp.Compare(a.Until, b.Until) })
+	return c
+}
+
+// bucketEnd returns the time at which a bucket stops counting. A confirmation of the clock can delay it.
+func (s *State) bucketEnd(task *Task, l *Limit, b bucket) events.Instant {
+	clock := s.head.Clock
+	if len(clock) == 0 || b.Last > clock.Latest().At {
+		return b.Until
+	}
+	last := cmp.Or(b.Last, min(b.Until-1, clock[0].At))
+	return max(b.Until, s.windowEnd(l.Window, task.Zone, clock.adjust(last)))
 }
 
 // updateCounter replaces a counter with a copy modified by f.

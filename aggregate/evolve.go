@@ -71,10 +71,9 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.head.Archived = d
 	case events.MarkForgotten: // only the node that it names acts on it
 	case events.ClockConfirmed:
-		s.head.Clock = append(slices.Clip(s.head.Clock), ClockConfirmation{Position: pos, At: ev.Time, OffsetMS: d.OffsetMS})
-		s.head.Retractions++ // triggers a sweep that ends the running resubmissions
+		s.applyClockConfirmed(d, ev.Time, pos)
 	case events.AlreadySent:
-		s.applyAlreadySent(ev.Operation, d)
+		s.applyAlreadySent(ev.Operation, d, ev.Time)
 	case events.LedgerRecovered:
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:

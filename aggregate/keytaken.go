@@ -20,7 +20,7 @@ func (s *State) isTakenSince(e *Effect, key string) bool {
 	if k == nil {
 		return false
 	}
-	return k.hasLaterTaker(e) || k.hasOtherHolderSince(e)
+	return k.hasLaterTaker(e) || k.hasOtherHolderSince(s.head.Clock, e)
 }
 
 // hasLaterTaker reports whether another effect took the key last, after e was prepared. For an effect
@@ -31,8 +31,8 @@ func (k *businessKey) hasLaterTaker(e *Effect) bool {
 }
 
 // hasOtherHolderSince reports whether another recorded holder had the key after e was prepared.
-func (k *businessKey) hasOtherHolderSince(e *Effect) bool {
-	return slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.EffectID != e.ID && h.isActive(e.CreatedAt) })
+func (k *businessKey) hasOtherHolderSince(c Clock, e *Effect) bool {
+	return slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.EffectID != e.ID && h.isActive(c, e.CreatedAt) })
 }
 
 // hasDroppedHolderSince reports whether an effect that is no longer listed took the key after e was
@@ -55,7 +55,7 @@ func (s *State) isOvertaken(e *Effect) bool {
 		if k == nil {
 			return false
 		}
-		return k.hasOtherHolderSince(e) || k.hasDroppedHolderSince(e) || k.isDeniedAfter(e.endedAt())
+		return k.hasOtherHolderSince(s.head.Clock, e) || k.hasDroppedHolderSince(e) || k.isDeniedAfter(e.endedAt())
 	})
 }
 

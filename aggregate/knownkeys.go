@@ -87,7 +87,7 @@ func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at event
 	}
 	isPerformed := func(h keyHolder) bool {
 		e := s.Effect(h.EffectID)
-		return e != nil && e.hasSucceeded() && h.isActive(at)
+		return e != nil && e.hasSucceeded() && h.isActive(s.head.Clock, at)
 	}
 	for id, k := range scanMergedRecords(s, s.keys, KindBusinessKey, "") {
 		tenant, rest, _ := strings.Cut(id, "\x00")
@@ -97,7 +97,7 @@ func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at event
 		case !isOfOperation:
 		case k.Sent != nil && isIdempotencyKey:
 			known.Idempotency[fingerprint] = KeyRecorded
-		case k.Sent.isActive(at):
+		case k.Sent.isActive(s.head.Clock, at):
 			known.Business[key] = KeyRecorded
 		case tenant == "":
 		case slices.ContainsFunc(k.Holders, isPerformed) && !hasOtherTenant(events.Tenant(tenant)):

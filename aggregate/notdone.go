@@ -146,8 +146,11 @@ func (n *NotDone) Records() []Key {
 }
 
 // HasSameKeyRules reports whether every effect of an earlier state still has the same
-// [NotDone.NewestKey].
+// [NotDone.NewestKey], and keys still lapse by the same clock.
 func (s *State) HasSameKeyRules(earlier *State) bool {
+	if len(s.head.Clock) != len(earlier.head.Clock) {
+		return false
+	}
 	if s.rules == earlier.rules && s.Format() == earlier.Format() {
 		return true
 	}

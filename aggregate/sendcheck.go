@@ -100,7 +100,7 @@ func (s *State) isReplaced(e *Effect, at events.Instant) (replaced bool) {
 	if own < 0 {
 		return false
 	}
-	if slices.ContainsFunc(holders[own+1:], func(h keyHolder) bool { return h.isActive(at) }) {
+	if slices.ContainsFunc(holders[own+1:], func(h keyHolder) bool { return h.isActive(s.head.Clock, at) }) {
 		return true
 	}
 	s.Longest(wire.StatePermitted, func(other *Effect, _ events.Instant) bool {

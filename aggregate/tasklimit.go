@@ -30,7 +30,7 @@ func (s *State) findLimitViolations(e *Effect, chain []*Task, at events.Instant)
 			if want == 0 {
 				continue
 			}
-			if c := s.counter(counterKey(task, l, e.limitScope())); c.used(at)+want > l.Max {
+			if c := s.adjustedCounter(task, l, e.limitScope()); c.used(at)+want > l.Max {
 				all = append(all, limitViolation{s.newLimitStatus(task, l, &c, at), want, c.usageDropTime(l.Max-want, at)})
 			}
 		}
@@ -154,7 +154,7 @@ func (s *State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all
 			all = append(all, s.newLimitStatus(task, l, nil, at))
 			continue
 		}
-		c := s.counter(counterKey(task, l, of))
+		c := s.adjustedCounter(task, l, of)
 		all = append(all, s.newLimitStatus(task, l, &c, at))
 	}
 	return all

@@ -82,7 +82,7 @@ func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
 				}
 				counted := s.countedCost(old, e, task, l)
 				returned := min(released[l.Unit], counted.Amount)
-				c.add(bucket{Until: counted.Until, Amount: spent}, e.UpdatedAt, s.Format())
+				s.addUsage(c, task, l, bucket{Until: counted.Until, Amount: spent, Last: s.usageTime(e)}, e.UpdatedAt)
 				if returned > 0 {
 					c.subtract(bucket{Until: counted.Until, Amount: returned})
 				}

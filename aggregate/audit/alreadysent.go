@@ -26,7 +26,7 @@ func (a *Audit) checkAlreadySent(ev *events.Event, d events.AlreadySent) {
 	record := func(name string, until events.Instant) {
 		k := &keyRecord{}
 		if !d.Removed {
-			k.Sent = &keyHold{Until: until}
+			k.Sent = &keyHold{Since: a.now, Until: until}
 		}
 		a.keys.set(name, k)
 		a.keys.markChanged(name, k)
@@ -70,7 +70,7 @@ func (a *Audit) isAlreadySent(e *effectRecord) bool {
 		if k == nil || k.Sent == nil {
 			return false
 		}
-		return k.Sent.Until == 0 || e.Since < k.Sent.Until
+		return e.Since < a.holdEnd(*k.Sent)
 	}
 	if isRecorded(sentIdempotencyKeys, operation.KeyFingerprint(string(b.IdempotencyKey))) || isRecorded(sentBusinessKeys, b.BusinessKey) {
 		return true

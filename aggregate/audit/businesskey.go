@@ -4,6 +4,7 @@ import (
 	"iter"
 	"reflect"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -22,12 +23,21 @@ type keyRecord struct {
 
 // A keyHold records that an effect holds a business key, and for how long.
 type keyHold struct {
+	Since events.Instant `json:"since,omitzero"` // when `within` began; zero before log format 5
 	Until events.Instant `json:"until,omitzero"` // zero if the hold never expires
 	// Admitted is the log position of the effect's admission. It is zero if the log contains none.
 	Admitted events.Position `json:"admitted,omitzero"`
 	// Contradicted is the log position of the most recent evidence that contradicted the effect's
 	// outcome.
 	Contradicted events.Position `json:"contradicted,omitzero"`
+}
+
+// holdEnd returns the time at which a hold expires, given the confirmations of the clock so far.
+func (a *Audit) holdEnd(h keyHold) events.Instant {
+	if h.Until == 0 {
+		return aggregate.Never
+	}
+	return h.Until.Add(a.skippedSince(h.Since))
 }
 
 func (e *effectRecord) qualifiedBusinessKey() string {
@@ -105,7 +115,7 @@ func (a *Audit) otherHolds(e *effectRecord) iter.Seq2[events.EffectID, keyHold] 
 			return
 		}
 		for id, h := range k.Holds {
-			if id != e.ID && (h.Until == 0 || a.now < h.Until) && !yield(id, h) {
+			if id != e.ID && a.now < a.holdEnd(h) && !yield(id, h) {
 				return
 			}
 		}
@@ -115,7 +125,8 @@ func (a *Audit) otherHolds(e *effectRecord) iter.Seq2[events.EffectID, keyHold] 
 // businessKeyStatus describes the other effects that currently hold e's business key:
 //   - `unapproved` is true if there is such an effect, and e's permit does not name every one of
 //     them. Before log format 4, naming one is enough.
-//   - `retaken` is true if the outcome of any of them was contradicted after e was prepared.
+//   - `retaken` is true if the outcome of any of them was contradicted after e was prepared, or if
+//     a wrong clock made its hold seem expired when e was admitted.
 func (a *Audit) businessKeyStatus(e *effectRecord) (unapproved, retaken bool) {
 	var lifts events.Lifts
 	if e.Permit != nil && e.Permit.Authorization.Kind == events.AuthorizationApproval && a.businessKeySpec(e).Approval {
@@ -124,7 +135,9 @@ func (a *Audit) businessKeyStatus(e *effectRecord) (unapproved, retaken bool) {
 	namesOne := false
 	for id, h := range a.otherHolds(e) {
 		unapproved, namesOne = unapproved || !lifts.Names(id), namesOne || lifts.Names(id)
-		retaken = retaken || e.PreparedIn.Less(h.Contradicted)
+		seemedExpired := h.Until != 0 && h.Until <= e.Receipt.CommittedAt
+		wasOverlooked := seemedExpired && e.Permit != nil && !e.Permit.Authorization.Lifts.OrZero().Names(id)
+		retaken = retaken || wasOverlooked || e.PreparedIn.Less(h.Contradicted)
 	}
 	return unapproved && (a.head.Format >= 4 || !namesOne), retaken
 }
@@ -194,7 +207,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	a.moveKey(e, a.classifyForKey(ev, e, isNewDoubt))
 }
 
-// loadKey returns the record of a business key without its expired holds, and creates it if needed.
+// loadKey returns the record of a business key, and creates it if needed. Before log format 5, it
+// removes the expired holds.
 func (a *Audit) loadKey(name string) *keyRecord {
 	k := a.keys.get(name)
 	if k == nil {
@@ -204,15 +218,45 @@ func (a *Audit) loadKey(name string) *keyRecord {
 	if k.Holds == nil {
 		k.Holds = map[events.EffectID]keyHold{}
 	}
-	for id, h := range k.Holds {
-		if h.Until == 0 || a.now < h.Until {
-			continue
-		}
-		if delete(k.Holds, id); k.LastLapsed.Less(h.Admitted) {
-			k.LastLapsed = h.Admitted
-		}
+	if a.head.Format < 5 {
+		a.dropHolds(k, a.now)
 	}
 	return k
+}
+
+// dropHolds removes the holds that had expired by the given time.
+func (a *Audit) dropHolds(k *keyRecord, by events.Instant) {
+	for id, h := range k.Holds {
+		if a.holdEnd(h) <= by {
+			k.dropExpired(id)
+		}
+	}
+}
+
+func (k *keyRecord) dropExpired(id events.EffectID) {
+	if admitted := k.Holds[id].Admitted; k.LastLapsed.Less(admitted) {
+		k.LastLapsed = admitted
+	}
+	delete(k.Holds, id)
+}
+
+// pruneHolds removes expired holds before e's hold is updated. Those of other effects go only when e
+// first takes the key. The last to expire stays even then, because the clock may be wrong.
+func (a *Audit) pruneHolds(k *keyRecord, e *effectRecord) {
+	own, isHolder := k.Holds[e.ID]
+	if a.holdEnd(own) <= a.now {
+		k.dropExpired(e.ID)
+	}
+	if isHolder || e.Settled != nil {
+		return
+	}
+	var last events.Instant
+	for _, h := range k.Holds {
+		if end := a.holdEnd(h); end <= a.now {
+			last = max(last, end)
+		}
+	}
+	a.dropHolds(k, last-1)
 }
 
 // isOvertaken reports whether an effect was admitted with e's business key while e waited, and has
@@ -223,6 +267,11 @@ func (a *Audit) isOvertaken(e *effectRecord) bool {
 	}
 	k := a.loadKey(e.qualifiedBusinessKey())
 	a.keys.markChanged(e.qualifiedBusinessKey(), k)
+	for _, h := range k.Holds {
+		if a.holdEnd(h) <= a.now && e.PreparedIn.Less(h.Admitted) {
+			return true
+		}
+	}
 	return e.PreparedIn.Less(k.LastLapsed)
 }
 
@@ -232,6 +281,7 @@ func (a *Audit) isOvertaken(e *effectRecord) bool {
 func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 	name := e.qualifiedBusinessKey()
 	k := a.loadKey(name)
+	a.pruneHolds(k, e)
 	h := keyHold{Admitted: e.Receipt.DurablePosition, Contradicted: k.Holds[e.ID].Contradicted}
 	if retakes {
 		h.Contradicted = a.at
@@ -239,6 +289,9 @@ func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 	outcome, _ := e.finalOutcome()
 	if within := a.businessKeySpec(e).Within; within > 0 && outcome != events.OutcomeUnknown && !e.HoldsForJob && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
 		h.Until = a.now.Add(within)
+		if a.head.Format >= 5 {
+			h.Since = a.now
+		}
 	}
 	if k.Holds[e.ID] = h; e.Key == keyReleased {
 		delete(k.Holds, e.ID)

@@ -10,6 +10,23 @@ import (
 type confirmedClock struct {
 	In events.Position `json:"in"`
 	At events.Instant  `json:"at"`
+	// Skips has an element for this confirmation and each earlier one, oldest first.
+	Skips []clockSkip `json:"skips,omitempty"`
+}
+
+// A clockSkip is the most that ledger time can have jumped before a confirmation.
+type clockSkip struct {
+	Before events.Instant `json:"before"`
+	MS     int64          `json:"ms"`
+}
+
+// skippedSince returns how much of the ledger time since `from` may not have passed.
+func (a *Audit) skippedSince(from events.Instant) (total time.Duration) {
+	for _, s := range a.head.Clock.Skips {
+		age := s.Before.Sub(from) - total
+		total += max(0, min(age, time.Duration(s.MS)*time.Millisecond))
+	}
+	return total
 }
 
 // checkClockConfirmed applies a new offset. The audit keeps the expiries of users and tokens in ledger
@@ -28,7 +45,11 @@ func (a *Audit) checkClockConfirmed(d events.ClockConfirmed) {
 		a.rules.tokens[id] = t
 	}
 	a.rules.clockOffset += change
-	a.head.Clock = confirmedClock{In: a.at, At: a.now}
+	skip := clockSkip{Before: a.now, MS: change.Milliseconds()}
+	if d.OffsetMS == 0 { // the clock was set forward at some time since the previous entry
+		skip.MS = a.now.Sub(a.state.Head().Time).Milliseconds()
+	}
+	a.head.Clock = confirmedClock{In: a.at, At: a.now, Skips: append(a.head.Clock.Skips, skip)}
 }
 
 func delayUser(u events.User, by time.Duration) events.User {

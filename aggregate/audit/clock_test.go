@@ -4,9 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 func TestAuditDetectsIgnoredWrongClock(t *testing.T) {
@@ -28,6 +30,35 @@ func TestAuditDetectsIgnoredWrongClock(t *testing.T) {
 		d.appendEvent(entry, events.Event{V: events.Format, Type: events.TypeClockConfirmed, Tenant: events.SystemTenant, Actor: events.SystemActor, Data: events.ClockConfirmed{}})
 		if got := runAudit(d.rebuildHashChain()).First; got == nil || got.Code != code {
 			t.Errorf("%s: first finding = %+v, want %s", method, got, code)
+		}
+	}
+}
+
+func TestAuditDetectsPeriodShortenedByWrongClock(t *testing.T) {
+	limits := []events.TaskLimit{{Unit: "effects", Max: 1, Window: "60s"}}
+	for name, code := range map[events.OperationName]audit.Code{"charge": audit.LimitOverdrawn, "bill": audit.DuplicateBusinessKey} {
+		s := &sampleLog{World: rehearsal.New()}
+		if name == "bill" {
+			s.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)})
+			s.Do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+		} else {
+			s.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &limits}))
+		}
+		id := s.Do(rehearsal.Submit(rehearsal.Producer, name, `{"account":"a","amount":5}`, "run", "first")).EffectID
+		s.Do(s.Claim(id))
+		s.Do(s.Report(id, events.OutcomeSucceeded, nil))
+		s.Tick(time.Hour)
+		s.Do(aggregate.ConfirmClock{Offset: time.Minute})
+		entry := len(s.Entries) - 1
+		s.Do(rehearsal.Submit(rehearsal.Producer, name, `{"account":"a","amount":5}`, "run", "second"))
+		if r := runAudit(s.Entries); r.First != nil {
+			t.Fatalf("first finding = %+v, want none", *r.First)
+		}
+		d := newTamperedLogFromStory(s)
+		d.appendEvent(entry, events.Event{V: events.Format, Type: events.TypeClockConfirmed, Tenant: events.SystemTenant, Actor: events.SystemActor,
+			Data: events.ClockConfirmed{OffsetMS: time.Hour.Milliseconds()}})
+		if got := runAudit(d.rebuildHashChain()).First; got == nil || got.Code != code {
+			t.Errorf("%s: first finding = %+v, want %s", name, got, code)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +14,9 @@ import (
 
 // maxFormerLimits is the number of removed limits whose usage a task keeps counting.
 const maxFormerLimits = 16
+
+// keptCosts is the number of costs that a usage keeps even if their windows have ended.
+const keptCosts = 64
 
 // A limit is the audit's record of one task limit. Since and Index identify its usage. Since is the
 // log position at which the counting began.
@@ -34,6 +38,7 @@ type usage struct {
 type expiringAmount struct {
 	Amount int64          `json:"amount"`
 	Until  events.Instant `json:"until"`
+	Last   events.Instant `json:"last,omitzero"` // the latest CountsAt; zero before log format 5
 }
 
 // A countedCost is the amount that one effect has added to a limit's usage.
@@ -164,7 +169,6 @@ func (a *Audit) getOrCreateUsage(name string) *usage {
 		a.usages.set(name, u)
 		a.usages.markChanged(name, u)
 	}
-	u.Costs = slices.DeleteFunc(u.Costs, func(c expiringAmount) bool { return c.Until <= a.now })
 	return u
 }
 
@@ -190,7 +194,7 @@ func (a *Audit) eachUsage(e *effectRecord, f func(events.TaskID, *task, limit)) 
 }
 
 // wouldExceedLimit reports whether admitting an effect now would exceed a limit.
-func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
+func (a *Audit) wouldExceedLimit(e *effectRecord, t *task, l limit) bool {
 	want := e.Prepared.Binding.MaxCost[l.Terms.Unit]
 	if l.Terms.Unit == aggregate.UnitEffects {
 		want = 1
@@ -201,7 +205,9 @@ func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
 	u := a.getOrCreateUsage(l.usageName(e))
 	left := l.Terms.Max - u.Held - want
 	for _, c := range u.Costs {
-		left = max(left-c.Amount, -1)
+		if a.isCounted(c, t, l) {
+			left = max(left-c.Amount, -1)
+		}
 	}
 	return left < 0
 }
@@ -209,9 +215,9 @@ func (a *Audit) wouldExceedLimit(e *effectRecord, l limit) bool {
 // checkLimits checks that an admission does not exceed any limit, other than the soft limits that
 // the effect's signed approval overrides.
 func (a *Audit) checkLimits(e *effectRecord) {
-	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
+	a.eachLimit(e, func(id events.TaskID, t *task, l limit) {
 		lifted := e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
-		a.checkLazy(ruleBudget, lifted || !a.wouldExceedLimit(e, l), LimitOverdrawn,
+		a.checkLazy(ruleBudget, lifted || !a.wouldExceedLimit(e, t, l), LimitOverdrawn,
 			func() string {
 				return fmt.Sprintf("the effect was admitted even though it exceeded the limit %s on task %s", l.Terms, id)
 			})
@@ -221,9 +227,12 @@ func (a *Audit) checkLimits(e *effectRecord) {
 // adjustLimitReservations adds an effect's reservation to the usage of each applicable limit. If
 // `sign` is -1, it subtracts the reservation instead.
 func (a *Audit) adjustLimitReservations(e *effectRecord, sign int64) {
-	a.eachUsage(e, func(id events.TaskID, _ *task, l limit) {
+	a.eachUsage(e, func(id events.TaskID, t *task, l limit) {
 		if amount := reservedAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
-			a.getOrCreateUsage(l.usageName(e)).Held += sign * amount
+			u := a.getOrCreateUsage(l.usageName(e))
+			if u.Held += sign * amount; sign < 0 {
+				a.dropEndedCosts(u, t, l)
+			}
 		}
 	})
 }
@@ -235,23 +244,76 @@ func (a *Audit) chargeLimits(e *effectRecord, cost events.Amounts) {
 		if amount <= 0 {
 			return
 		}
-		name, until := l.usageName(e), windowEnd(l.Terms.Window, t.Offsets, e.CountsAt.Add(-a.rules.clockOffset)).Add(a.rules.clockOffset)
+		name, until := l.usageName(e), a.limitWindowEnd(t, l, e.CountsAt)
 		// A change of the time zone does not keep a later charge beyond the effect's original window.
 		if i := slices.IndexFunc(e.Counted, func(c countedCost) bool { return c.Usage == name }); i >= 0 && a.head.Format >= 4 {
 			until = min(until, e.Counted[i].Until)
+			if e.CountsAt <= a.head.Clock.At { // a new offset does not move it either
+				until = e.Counted[i].Until
+			}
 		}
 		u := a.getOrCreateUsage(name)
 		e.Counted = append(e.Counted, countedCost{name, l.Terms.Unit, amount, until})
-		if i := slices.IndexFunc(u.Costs, func(c expiringAmount) bool { return c.Until == until }); i >= 0 {
-			u.Costs[i].Amount = min(u.Costs[i].Amount+amount, 2*events.MaxAmount)
-		} else {
-			u.Costs = append(u.Costs, expiringAmount{amount, until})
-		}
+		a.addCost(u, expiringAmount{amount, until, e.CountsAt})
+		a.dropEndedCosts(u, t, l)
 	})
+}
+
+// addCost adds a cost to a usage, whose costs are in ascending order of Until.
+func (a *Audit) addCost(u *usage, cost expiringAmount) {
+	if a.head.Format < 5 {
+		cost.Last = 0
+	}
+	i, isFound := slices.BinarySearchFunc(u.Costs, cost, func(x, y expiringAmount) int { return cmp.Compare(x.Until, y.Until) })
+	if !isFound {
+		u.Costs = slices.Insert(u.Costs, i, cost)
+		return
+	}
+	c := &u.Costs[i]
+	c.Amount = min(c.Amount+cost.Amount, 2*events.MaxAmount)
+	if c.Last != 0 {
+		c.Last = max(c.Last, cost.Last)
+	}
+}
+
+// dropEndedCosts removes the oldest costs that no longer count. Since log format 5, some stay, because
+// the clock may be wrong.
+func (a *Audit) dropEndedCosts(u *usage, t *task, l limit) {
+	kept := 0
+	if a.head.Format >= 5 {
+		kept = keptCosts
+	}
+	for len(u.Costs) > kept && !a.isCounted(u.Costs[0], t, l) {
+		u.Costs = u.Costs[1:]
+	}
+}
+
+// isCounted reports whether a cost is within a limit's window, either as it was logged or by a clock
+// that has been confirmed since.
+func (a *Audit) isCounted(c expiringAmount, t *task, l limit) bool {
+	if a.now < c.Until {
+		return true
+	}
+	skips := a.head.Clock.Skips
+	if len(skips) == 0 || a.head.Clock.At < c.Last {
+		return false
+	}
+	last := cmp.Or(c.Last, min(c.Until-1, skips[0].Before))
+	return a.now < a.limitWindowEnd(t, l, last.Add(a.skippedSince(last)))
+}
+
+// limitWindowEnd is like [windowEnd] in ledger time.
+func (a *Audit) limitWindowEnd(t *task, l limit, from events.Instant) events.Instant {
+	return windowEnd(l.Terms.Window, t.Offsets, from.Add(-a.rules.clockOffset)).Add(a.rules.clockOffset)
 }
 
 // releaseLimits subtracts released amounts from each usage, but never more than the effect added.
 func (a *Audit) releaseLimits(e *effectRecord, released events.Amounts) {
+	a.eachUsage(e, func(_ events.TaskID, t *task, l limit) {
+		if released[l.Terms.Unit] > 0 {
+			a.dropEndedCosts(a.getOrCreateUsage(l.usageName(e)), t, l)
+		}
+	})
 	done := map[string]int64{}
 	for i := range slices.Backward(e.Counted) {
 		c := &e.Counted[i]
@@ -264,6 +326,7 @@ func (a *Audit) releaseLimits(e *effectRecord, released events.Amounts) {
 		if j := slices.IndexFunc(u.Costs, func(x expiringAmount) bool { return x.Until == c.Until }); j >= 0 {
 			u.Costs[j].Amount = max(u.Costs[j].Amount-amount, 0)
 		}
+		u.Costs = slices.DeleteFunc(u.Costs, func(x expiringAmount) bool { return x.Amount == 0 })
 	}
 }
 
