@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
@@ -68,6 +69,9 @@ func TestValidLogsPassAudit(t *testing.T) {
 		w.Calm = w.Pick(4) > 0
 		for range 20 + w.Pick(250) {
 			w.Step()
+			if w.Pick(100) == 0 {
+				w.Do(aggregate.ConfirmClock{Offset: time.Duration(w.Pick(4)) * 50 * time.Minute})
+			}
 		}
 		r := runAudit(w.Entries)
 		for _, rule := range r.Rules {
