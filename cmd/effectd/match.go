@@ -29,7 +29,7 @@ type matchCmd struct {
 	Unit         string   `placeholder:"EUR|UNIT" help:"Currency of the amounts, as in EUR for 12.50, or a unit, as in eur_cents for 1250 (default: the operation's only currency)."`
 	Decimal      string   `placeholder:".|," help:"Decimal separator of the amounts, if the column does not reveal it."`
 	Sign         string   `enum:",negative,positive" default:"" placeholder:"SIGN" help:"Whether payments are negative or positive. The other sign is a return (default: inferred from the file)."`
-	DateColumn   string   `placeholder:"NAME" help:"Column that contains the booking date. A row that is older than its effect then differs."`
+	DateColumn   string   `placeholder:"NAME" help:"Column that contains the booking date. A row that is older than its effect then differs (default: inferred, and used only to settle by step or business key)."`
 	PaidStatus   []string `sep:"none" placeholder:"TEXT" help:"A further value of the column Status that means a completed payment."`
 	Since        string   `placeholder:"TIME|30d" help:"Expect only effects that were sent at or after this time."`
 	Until        string   `placeholder:"TIME|1h" help:"Expect only effects that were sent before this time."`
@@ -76,7 +76,7 @@ func (c *matchCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		rows, source, err := c.readStatement(options)
+		rows, source, err := c.readStatement(e, options)
 		if err != nil {
 			return err
 		}
@@ -167,13 +167,13 @@ func (c *matchCmd) selectUnit(units words.Units, used []events.Unit) (unit event
 }
 
 // readStatement returns the rows, and the name under which evidence cites the file.
-func (c *matchCmd) readStatement(o *match.Options) (_ []*match.Row, source string, _ error) {
+func (c *matchCmd) readStatement(e *env, o *match.Options) (_ []*match.Row, source string, _ error) {
 	file, err := table.Open(c.File, c.KeyColumn, c.AmountColumn, c.DateColumn)
 	if err != nil {
 		return nil, "", err
 	}
 	layout := match.Layout{KeyColumn: c.KeyColumn, AmountColumn: c.AmountColumn, DateColumn: c.DateColumn, Decimal: c.Decimal,
-		PaidStatuses: c.PaidStatus, By: c.By}
+		PaidStatuses: c.PaidStatus, By: c.By, Now: e.now()}
 	if layout.Currency, _ = o.Units.Currency(o.Unit); c.Unit == string(o.Unit) {
 		layout.Currency.Exponent = 0
 	}
@@ -218,8 +218,8 @@ func (c *matchCmd) settleResolvable(e *env, s *batchSettler, result *match.Resul
 	if err := s.confirm(c.Yes, func(p *page) {
 		totals.print(p, events.OutcomeSucceeded)
 		p.field("evidence", source)
-		if c.By.CanRecur() && c.DateColumn == "" {
-			p.field("WARNING", "without --date-column, an earlier payment with the same key and amount that was made outside this ledger matches too")
+		if c.By.CanRecur() && !findings[0].Rows[0].HasDate() {
+			p.field("WARNING", "no column of dates was found, so another payment with the same key and amount matches too; if there is one, pass --date-column")
 		}
 	}); err != nil {
 		return 0, err

@@ -54,17 +54,29 @@ func (c *submitCmd) submitFile(e *env) error {
 		return noteNothingSubmitted(err)
 	}
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		plan, err := c.checkRows(ctx, e, l, file)
+		observer := c.dialObserver()
+		if observer != nil {
+			defer observer.Close()
+		}
+		turn := &batch.Turn{OnWait: func() { e.note("waiting for another submit --from that uses this data directory") }}
+		if t := c.resolver(); !t.IsRemote() && !c.DryRun {
+			turn.Dir = t.Data
+		}
+		defer turn.End()
+		if err := turn.Take(ctx); err != nil {
+			return noteNothingSubmitted(err)
+		}
+		plan, err := c.checkRows(ctx, e, l, observer, file)
 		if err != nil {
 			return noteNothingSubmitted(err)
 		}
 		if e.json {
 			e.printJSON(plan.Summary)
 		}
-		if err := c.confirmRows(e, plan.Summary); err != nil || c.DryRun {
+		if err := c.confirmRows(ctx, e, plan, turn); err != nil || c.DryRun {
 			return err
 		}
-		return c.submitRows(ctx, e, plan)
+		return c.submitRows(ctx, e, plan, turn)
 	})
 }
 
@@ -82,7 +94,7 @@ func (c *submitCmd) openTable(e *env) (*table.File, error) {
 	return table.Open(e.resolvePath(c.From), wanted...)
 }
 
-func (c *submitCmd) checkRows(ctx context.Context, e *env, l *client.Client, file *table.File) (_ *batch.Plan, err error) {
+func (c *submitCmd) checkRows(ctx context.Context, e *env, l, observer *client.Client, file *table.File) (_ *batch.Plan, err error) {
 	o := batch.Options{StepColumn: c.StepColumn, Columns: c.Column, Money: c.Money, Decimal: c.Decimal, Retry: c.Retry, Again: c.Again}
 	if o.Request, err = c.buildTerms(e); err != nil {
 		return nil, err
@@ -90,9 +102,7 @@ func (c *submitCmd) checkRows(ctx context.Context, e *env, l *client.Client, fil
 	if o.Units, err = e.loadUnits(); err != nil {
 		return nil, err
 	}
-	if o.Observer = c.dialObserver(); o.Observer != nil {
-		defer o.Observer.Close()
-	}
+	o.Observer = observer
 	return batch.Check(ctx, l, file, o)
 }
 
@@ -112,10 +122,21 @@ func (c *submitCmd) dialObserver() *client.Client {
 	return observer
 }
 
-func (c *submitCmd) confirmRows(e *env, s batch.Summary) error {
+func (c *submitCmd) confirmRows(ctx context.Context, e *env, plan *batch.Plan, turn *batch.Turn) error {
+	s := plan.Summary
 	show := func(p *page) { printRowSummary(p, s) }
 	if asking := (yesFlag{Yes: c.Yes || c.DryRun}); asking.asks(e) {
-		return asking.ask(e, "Submit "+words.Count(s.New+s.Resumed, "row", "rows")+"?", show)
+		turn.End() // an open question must not hold up other commands
+		if err := asking.ask(e, "Submit "+words.Count(s.New+s.Resumed, "row", "rows")+"?", show); err != nil {
+			return err
+		}
+		if err := turn.Take(ctx); err != nil {
+			return noteNothingSubmitted(err)
+		}
+		if err := plan.Recheck(ctx); err != nil {
+			return noteNothingSubmitted(err)
+		}
+		return nil
 	}
 	if !e.json {
 		e.printPage(show)
@@ -129,14 +150,14 @@ func (c *submitCmd) confirmRows(e *env, s batch.Summary) error {
 	return nil
 }
 
-func (c *submitCmd) submitRows(ctx context.Context, e *env, plan *batch.Plan) (err error) {
+func (c *submitCmd) submitRows(ctx context.Context, e *env, plan *batch.Plan, turn *batch.Turn) (err error) {
 	var out *os.File
 	if c.Out != "" {
 		if out, err = os.OpenFile(c.Out, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
 			return noteNothingSubmitted(err)
 		}
 	}
-	isComplete, err := c.submitAndFollow(ctx, e, plan)
+	isComplete, err := c.submitAndFollow(ctx, e, plan, turn)
 	if out != nil {
 		err = errors.Join(err, plan.WriteCSV(out), out.Close())
 	}
@@ -163,7 +184,7 @@ func (c *submitCmd) submitRows(ctx context.Context, e *env, plan *batch.Plan) (e
 }
 
 // submitAndFollow reports whether every row has reached the state that was waited for.
-func (c *submitCmd) submitAndFollow(ctx context.Context, e *env, plan *batch.Plan) (bool, error) {
+func (c *submitCmd) submitAndFollow(ctx context.Context, e *env, plan *batch.Plan, turn *batch.Turn) (bool, error) {
 	bars := newProgress(e.err)
 	defer bars.close()
 	show := func(label string) batch.Progress {
@@ -172,6 +193,7 @@ func (c *submitCmd) submitAndFollow(ctx context.Context, e *env, plan *batch.Pla
 	if err := plan.Submit(ctx, show("submitting")); err != nil {
 		return false, err
 	}
+	turn.End()
 	if c.Wait != wire.WaitTerminal && c.Timeout == 0 { // only approvals remain, and they take longer than a default
 		return true, nil
 	}

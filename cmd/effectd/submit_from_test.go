@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/effectd/effectd/events/tiertest"
@@ -51,6 +52,20 @@ func TestSubmitFrom(t *testing.T) {
 	}
 	if got := b.requests.Load(); got != 3 {
 		t.Errorf("the service received %d requests, want 3", got)
+	}
+}
+
+func TestSubmitFromInSeveralRunsAtOnce(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	args := b.saveInvoices("A1;1,00;Ann\n", "--yes", "--wait", "terminal", "--timeout", waitTimeout.String())
+	var commands sync.WaitGroup
+	for i := range 4 {
+		commands.Go(func() { b.do(append(slices.Clone(args), "--run-id", fmt.Sprint("r", i))...) })
+	}
+	commands.Wait()
+	if got := b.requests.Load(); got != 1 {
+		t.Errorf("the service received %d requests, want 1", got)
 	}
 }
 

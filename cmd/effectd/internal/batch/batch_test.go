@@ -37,6 +37,8 @@ func TestRowsAreCheckedAndTyped(t *testing.T) {
 		"amount;invoice\n1;A10\n2;A11\n5;A1":  "cut off",
 		head + "A1;1,234\n":                   "ambiguous",
 		"invoice;Betrag\nA1;1\n":              "--column amount=",
+		"invoice;amount;Currency\nA1;1;$\n":   "differs from --money",
+		"invoice;amount;ccy\nA1;1;USD\n":      "differs from --money",
 		"invoice;amount;currency\nA1;1;USD\n": "differs from --money",
 	} {
 		f.wantRefusal(text, want)
@@ -119,6 +121,19 @@ func TestRetryAndBudget(t *testing.T) {
 	f.submit(head+"C;3\nD;1\nE;1\n", "done:1 repeat:2", inTask("small"))
 	f.submit(head+"C;3\nD;1\nE;1\n", "done:1 repeat:2")
 	f.wantPaidOnce(3)
+}
+
+func TestRowPaidDuringTheReviewIsFound(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	p, err := f.check(head + "A;1\nB;2\n")
+	f.must(err)
+	f.submit(head+"A;1\n", "done:1")
+	f.must(p.Recheck(t.Context()))
+	f.submit(head+"B;2\n", "done:1", inRun("other"))
+	if err := p.Recheck(t.Context()); !strings.Contains(fmt.Sprint(err), `exists in the run "other"`) {
+		t.Errorf("got %v, want an error that names the other run", err)
+	}
 }
 
 func TestBacklogLargerThanTheLedger(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -221,8 +222,8 @@ func (p *Plan) readMoney(f field, r table.Row) (any, error) {
 	if n < 0 {
 		return nil, p.file.CellErrorf(r, f.column, "is negative, which can mean a debit or a credit note; remove the sign or the row")
 	}
-	for i, name := range p.file.Columns {
-		if code := r.Cells[i]; p.isCurrencyColumn(name) && isOtherCurrency(code, f.money.Code) {
+	for i, code := range r.Cells {
+		if p.isCurrencyColumn(i) && table.IsOtherCurrency(code, f.money.Code) {
 			return nil, p.file.CellErrorf(r, i, "differs from --money %s=%s; use one file for each currency", f.name, f.money.Code)
 		}
 	}
@@ -232,11 +233,12 @@ func (p *Plan) readMoney(f field, r table.Row) (any, error) {
 	return n, nil
 }
 
-func (p *Plan) isCurrencyColumn(name string) bool {
-	return strings.EqualFold(name, cmp.Or(p.options.Columns["currency"], "currency")) || strings.EqualFold(name, "Währung")
-}
+var currencyColumn = regexp.MustCompile(`(?i)^((payment|invoice|amount)?[ _-]?currency[ _-]?(code)?|ccy|curr?\.?|w(ä|ae)hrung|devise|moneda|valuta)$`)
 
-func isOtherCurrency(text, code string) bool {
-	iso, err := currency.ParseISO(text)
-	return err == nil && iso.String() != code
+func (p *Plan) isCurrencyColumn(column int) bool {
+	if p.options.Columns["currency"] == "" {
+		return currencyColumn.MatchString(p.file.Columns[column])
+	}
+	f := p.fieldAt(column)
+	return f != nil && f.name == "currency"
 }

@@ -98,6 +98,12 @@ func Check(ctx context.Context, l *client.Client, f *table.File, o Options) (*Pl
 	return p, nil
 }
 
+// Recheck repeats the checks, because another run may have taken a row while a person reviewed the plan.
+func (p *Plan) Recheck(ctx context.Context) error {
+	_, err := Check(ctx, p.ledger, p.file, p.options)
+	return err
+}
+
 func (p *Plan) summarize(task wire.Task) {
 	s := &p.Summary
 	s.Digest, s.Rows, s.Total, s.Free = p.file.Digest, len(p.rows), events.Amounts{}, events.Amounts{}

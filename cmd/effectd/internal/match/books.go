@@ -44,25 +44,40 @@ func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*
 			b.Unlisted = row.Count
 		}
 	}
-	request := wire.ListRequest{Operation: o.Operation, Limit: pageSize, MinPosition: report.Position.String()}
+	seen := &restores{firstUse: map[events.Digest]events.Instant{}}
+	if err := scan(ctx, l, o.Operation, report.Position, func(x *wire.Effect) {
+		seen.note(x)
+		if admittedAt(x) < now && isCounted(x, report.Position) {
+			b.Unlisted = max(0, b.Unlisted-1)
+		}
+		e := NewEntry(x, o)
+		if b.Entries = append(b.Entries, e); e.isForeign && e.standing != notPerformed && o.isInPeriod(e.At) {
+			b.Foreign++
+		}
+	}); err != nil {
+		return nil, err
+	}
+	slices.Reverse(b.Entries)
+	if err := findRivals(ctx, l, o, report, b.Entries, seen); err != nil {
+		return nil, err
+	}
+	seen.mark(b.Entries)
+	return b, nil
+}
+
+// scan visits the effects of an operation, newest first.
+func scan(ctx context.Context, l Ledger, operation events.OperationName, from events.Position, visit func(*wire.Effect)) error {
+	request := wire.ListRequest{Operation: operation, Limit: pageSize, MinPosition: from.String()}
 	for {
 		page, err := l.List(ctx, request)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for i := range page.Items {
-			x := &page.Items[i]
-			if admittedAt(x) < now && isCounted(x, report.Position) {
-				b.Unlisted = max(0, b.Unlisted-1)
-			}
-			e := NewEntry(x, o)
-			if b.Entries = append(b.Entries, e); e.isForeign && e.standing != notPerformed && o.isInPeriod(e.At) {
-				b.Foreign++
-			}
+			visit(&page.Items[i])
 		}
 		if request.Cursor = page.Cursor; page.Cursor == "" {
-			slices.Reverse(b.Entries)
-			return b, nil
+			return nil
 		}
 	}
 }

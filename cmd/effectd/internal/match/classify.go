@@ -66,6 +66,8 @@ func (r *Result) classify(g *group) Finding {
 		f.Class, f.Detail = Differs, m.unclear[0].remark
 	case len(candidates) == 0 && len(m.void) == len(g.rows):
 		f.Class, f.Detail = Agrees, "not paid according to both"
+	case len(candidates) == 0 && wasSentInGap(g.entries):
+		f.Class, f.Detail = Differs, "recorded with --already-sent, so the ledger has no charge for it"
 	case len(candidates) == 0:
 		f.Class, f.Detail = Differs, "on the statement, but recorded as not having happened"
 	case len(m.payments) > 1:
@@ -76,6 +78,9 @@ func (r *Result) classify(g *group) Finding {
 	if f.Class == Resolvable {
 		f.Rows = append(m.payments, m.void...)
 		f.Class, f.Detail = r.checkProof(candidates[0], m, len(g.entries)-1)
+	}
+	if f.Class == Resolvable && r.By.CanRecur() {
+		f.Class, f.Detail = checkOwner(candidates[0], m.payments[0], g.entries)
 	}
 	return f
 }
@@ -113,7 +118,7 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 		return Differs, "on the statement, but recorded as failed"
 	case m.net != e.Amount:
 		return Differs, "another amount"
-	case m.payments[0].isBefore(e.At):
+	case m.payments[0].isDateNamed && m.payments[0].isBefore(e.At):
 		return Differs, "the row is dated before the effect"
 	case e.standing == unknown:
 		return Resolvable, ""
@@ -132,6 +137,8 @@ func (r *Result) checkProof(e *Entry, m movements, others int) (Class, string) {
 		return Differs, fmt.Sprintf("the row may be a return, because it contains %q", word)
 	case !r.isInPeriod(e.At):
 		return Differs, "the effect is outside the period of --since and --until"
+	case row.doubt != "":
+		return Ambiguous, row.doubt
 	case row.mayBeCut:
 		return Ambiguous, "the file may be cut off in this row; if it is complete, add a line break at its end"
 	case r.IsSignInDoubt:

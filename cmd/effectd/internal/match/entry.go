@@ -38,12 +38,15 @@ type Entry struct {
 	standing        standing
 	isForeign       bool // costs money only in other currencies than the statement's
 	lacksCurrentKey bool
+	isAlreadySent   bool                 // refused, because its key was sent during a gap
+	rival           events.OperationName // another operation that has an effect with this key and amount
+	restoredAt      events.Instant       // the last known restore before the send, or zero
 }
 
 // NewEntry summarizes an effect.
 func NewEntry(x *wire.Effect, o *Options) *Entry {
 	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
-		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit]}
+		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit], isAlreadySent: x.AlreadySent}
 	if x.RetryNumber > 0 {
 		e.Step = strings.TrimSuffix(e.Step, "#"+strconv.Itoa(x.RetryNumber))
 	}

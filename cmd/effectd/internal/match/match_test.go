@@ -84,11 +84,11 @@ func compare(effects []wire.Effect, statement string, o Options, l Layout) (*Res
 	if err != nil {
 		return nil, err
 	}
-	var entries []*Entry
-	for i := range effects {
-		entries = append(entries, NewEntry(&effects[i], &o))
+	books, err := ReadBooks(context.Background(), fixedLedger(effects), &o, sent+1)
+	if err != nil {
+		return nil, err
 	}
-	return Compare(entries, rows, o), nil
+	return Compare(books.Entries, rows, o), nil
 }
 
 func TestClasses(t *testing.T) {
@@ -308,7 +308,7 @@ func BenchmarkMatch(b *testing.B) {
 			o := Options{By: ByStep, Unit: "eur_cents"}
 			for b.Loop() {
 				f, _ := table.Read("statement.csv", strings.NewReader(text.String()), "Text")
-				rows, _ := ReadRows(f, Layout{KeyColumn: "Text", AmountColumn: "Amount", Currency: words.Currency{Code: "EUR", Exponent: 2}})
+				rows, _ := ReadRows(f, Layout{KeyColumn: "Text", AmountColumn: "Amount", By: ByStep, Currency: words.Currency{Code: "EUR", Exponent: 2}})
 				books, _ := ReadBooks(b.Context(), pagedLedger{listed: n}, &o, sent+1)
 				r := Compare(books.Entries, rows, o)
 				r.FindingsCSV()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
@@ -25,15 +26,20 @@ type Row struct {
 	Text string // the cell of the key column
 
 	amount, refunded int64
-	kind             string         // the service's name for the type of transaction
-	remark           string         // why the row is not booked
-	latest           events.Instant // the latest time that its date can mean, or zero
+	kind             string // the service's name for the type of transaction
+	remark           string // why the row is not booked
+	doubt            string // why the row proves nothing, although it counts as booked
+	date             span
+	isDateNamed      bool // the user has named the date's column
 	status           status
 	mayBeCut         bool
 	isDebit          bool // according to a column other than the amount
 }
 
-func (r *Row) isBefore(at events.Instant) bool { return r.latest != 0 && r.latest < at }
+func (r *Row) isBefore(at events.Instant) bool { return r.HasDate() && r.date.latest < at }
+
+// HasDate reports whether the row's booking date is known.
+func (r *Row) HasDate() bool { return r.date.latest != 0 }
 
 // A Layout describes a statement. Only KeyColumn is required.
 type Layout struct {
@@ -44,19 +50,22 @@ type Layout struct {
 	// PaidStatuses adds to the values of a status column that mean a completed payment.
 	PaidStatuses []string
 	By           By
+	Now          time.Time
 }
 
 // The names of the columns that qualify a row, and their values.
 var (
 	statusColumns    = []string{"status", "transaction status", "payment status", "payout status"}
-	currencyColumns  = []string{"currency", "currency code", "währung", "waehrung"}
+	currencyColumns  = []string{"currency", "currency code", "währung", "waehrung", "ccy"}
 	directionColumns = []string{"balance impact", "debit/credit", "credit/debit", "dr/cr", "d/c", "soll/haben", "s/h", "type"}
 	kindColumns      = []string{"type", "transaction type", "reporting category", "typ", "buchungstext", "umsatzart"}
 
 	paidStatuses = []string{"paid", "succeeded", "success", "successful", "completed", "complete", "booked", "posted", "settled",
 		"cleared", "executed", "processed", "available", "ok", "gebucht", "abgeschlossen", "ausgeführt"}
 	voidStatuses = []string{"failed", "denied", "declined", "rejected", "canceled", "cancelled", "voided", "abgelehnt", "fehlgeschlagen"}
-	signByWord   = map[string]int64{"debit": -1, "dr": -1, "d": -1, "soll": -1, "s": -1, "credit": 1, "cr": 1, "c": 1, "haben": 1, "h": 1}
+	unpaidMarks  = slices.Concat(voidStatuses, []string{"pending", "scheduled", "unpaid", "returned", "reversed", "reverted", "bounced",
+		"vorgemerkt", "umsatz vorgemerkt", "ausstehend", "storniert"})
+	signByWord = map[string]int64{"debit": -1, "dr": -1, "d": -1, "soll": -1, "s": -1, "credit": 1, "cr": 1, "c": 1, "haben": 1, "h": 1}
 )
 
 // A rowReader holds the indexes of a statement's columns. An absent column has the index -1.
@@ -67,7 +76,7 @@ type rowReader struct {
 	status, currency, direction, kind, refunded int
 	captured, dispute                           int
 	amounts, refunds                            *table.Amounts
-	dates                                       dateOrder
+	dates                                       dateReader
 }
 
 // ReadRows reads a statement. It fails at the first row that is incomplete or unreadable, because that
@@ -134,8 +143,11 @@ func newRowReader(f *table.File, l Layout) (_ *rowReader, err error) {
 	if r.key == r.amount {
 		return nil, f.Errorf(f.HeaderLine, "the column %q cannot hold both the key and the amount", l.KeyColumn)
 	}
+	if r.date < 0 && l.By.CanRecur() {
+		r.date = findDateColumn(f, r.key)
+	}
 	if r.date >= 0 {
-		r.dates = findDateOrder(f, r.date)
+		r.dates = newDateReader(f, r.date, l.Now)
 	}
 	if r.amount < 0 {
 		return r, nil
@@ -165,10 +177,9 @@ func (r *rowReader) read(cells table.Row) (*Row, error) {
 		row.status, row.remark = status, fmt.Sprintf("the row's %s is %q", r.file.Columns[column], cells.Cells[column])
 		return row, nil
 	}
-	if r.date >= 0 {
-		if row.latest, err = r.dates.latest(cells.Cells[r.date]); err != nil {
-			return nil, r.file.CellErrorf(cells, r.date, "%v", err)
-		}
+	row.doubt = r.findUnpaidMark(cells)
+	if err := r.readDate(cells, row); err != nil {
+		return nil, err
 	}
 	if r.amounts == nil {
 		return row, nil
@@ -182,6 +193,33 @@ func (r *rowReader) read(cells table.Row) (*Row, error) {
 		row.refunded = max(row.refunded, -row.refunded)
 	}
 	return row, err
+}
+
+// readDate fails for an unreadable date only if the user has named the column.
+func (r *rowReader) readDate(cells table.Row, row *Row) (err error) {
+	if r.date < 0 {
+		return nil
+	}
+	row.isDateNamed = r.DateColumn != ""
+	if row.date, err = r.dates.read(cells.Cells[r.date]); err == nil {
+		return nil
+	}
+	if row.isDateNamed {
+		return r.file.CellErrorf(cells, r.date, "%v", err)
+	}
+	row.doubt = fmt.Sprintf("the row's %s %v", r.file.Columns[r.date], err)
+	return nil
+}
+
+// findUnpaidMark finds a status in a column whose name, such as State or Info, can mean something else.
+func (r *rowReader) findUnpaidMark(cells table.Row) string {
+	for i, cell := range cells.Cells {
+		isCell := func(s string) bool { return strings.EqualFold(s, cell) }
+		if i != r.key && slices.ContainsFunc(unpaidMarks, isCell) && !slices.ContainsFunc(r.PaidStatuses, isCell) {
+			return fmt.Sprintf("the row may not be a payment, because its %s is %q", r.file.Columns[i], cell)
+		}
+	}
+	return ""
 }
 
 func (r *rowReader) hasRefund(cells table.Row) bool {
@@ -235,8 +273,10 @@ func (r *rowReader) mayBeCut(cells table.Row) bool {
 		return separator < 0 || len(cell)-separator-1 != r.Currency.Exponent
 	case r.direction:
 		return signByWord[word(cells, last)] == 0
-	case r.kind, r.refunded, r.captured, r.dispute, r.date:
+	case r.kind, r.refunded, r.captured, r.dispute:
 		return true
+	case r.date:
+		return r.DateColumn != ""
 	}
 	return false
 }

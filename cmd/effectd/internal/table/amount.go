@@ -186,6 +186,9 @@ func isCurrency(label string) bool {
 	return err == nil
 }
 
+// IsOtherCurrency reports whether a text is the code or the symbol of a currency other than code.
+func IsOtherCurrency(text, code string) bool { return isCurrency(text) && !canDenote(text, code) }
+
 func canDenote(label, code string) bool {
 	return label == "" || code == "" || strings.EqualFold(label, code) || slices.Contains(strings.Fields(symbols[label]), strings.ToUpper(code))
 }
