@@ -6,6 +6,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -13,6 +14,15 @@ import (
 type Ledger interface {
 	List(context.Context, wire.ListRequest) (wire.List[wire.Effect], error)
 	Report(context.Context, wire.ReportRequest) (wire.Report, error)
+	History(context.Context, wire.HistoryRequest) (wire.History, error)
+}
+
+// A Client is the [Ledger] behind a connection.
+type Client struct{ *client.Client }
+
+// History returns a page of an effect's events.
+func (c Client) History(ctx context.Context, r wire.HistoryRequest) (wire.History, error) {
+	return client.Call[wire.HistoryRequest, wire.History](ctx, c.Client, wire.EffectHistory, r)
 }
 
 // Books holds the effects of an operation that the user can see, oldest first.
@@ -58,10 +68,17 @@ func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*
 		return nil, err
 	}
 	slices.Reverse(b.Entries)
-	if err := findRivals(ctx, l, o, report, b.Entries, seen); err != nil {
+	open := slices.DeleteFunc(slices.Clone(b.Entries), func(e *Entry) bool { return e.standing != unknown })
+	if !o.By.CanRecur() || len(open) == 0 {
+		return b, nil
+	}
+	if err := findRivals(ctx, l, o, report, open, seen); err != nil {
 		return nil, err
 	}
-	seen.mark(b.Entries)
+	if err := seen.readHistories(ctx, l); err != nil {
+		return nil, err
+	}
+	seen.mark(open)
 	return b, nil
 }
 

@@ -27,7 +27,7 @@ var sent = events.InstantOf(time.Date(2026, 3, 17, 9, 0, 0, 0, time.UTC))
 func newEffect(fate, invoice string, cents int64) wire.Effect {
 	cost := events.Amounts{"eur_cents": cents}
 	x := wire.Effect{EffectID: events.EffectID(fate + ":" + invoice), CausalID: events.CausalID(invoice), BusinessKey: "invoice/" + strings.ToLower(invoice),
-		IdempotencyKey: "ek_0a", MaxCost: cost, CreatedAt: sent, UpdatedAt: sent, State: wire.StateUnknown, Advice: wire.AdviceCheckFirst,
+		IdempotencyKey: "ek_0a", MaxCost: cost, CreatedAt: sent, SentAt: sent, UpdatedAt: sent, State: wire.StateUnknown, Advice: wire.AdviceCheckFirst,
 		Reservation: make([]events.ReservationLine, 1)}
 	settle := func(o events.Outcome, charged events.Amounts) {
 		x.State, x.Outcome, x.Charged = wire.StateSettled, o, charged
@@ -282,6 +282,10 @@ func (l pagedLedger) List(_ context.Context, r wire.ListRequest) (page wire.List
 		page.Cursor = fmt.Sprint(next)
 	}
 	return page, nil
+}
+
+func (pagedLedger) History(context.Context, wire.HistoryRequest) (wire.History, error) {
+	return wire.History{}, nil
 }
 
 func TestCollectedEffectsAreCounted(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -43,11 +45,19 @@ func wasSentInGap(entries []*Entry) bool {
 type restores struct {
 	times    []events.Instant
 	firstUse map[events.Digest]events.Instant // by store
+	// unclaimed holds the effects that were settled without a claim. Only their histories show why.
+	unclaimed []events.EffectID
+	hasClaims bool // an older node reports no claims at all
 }
 
 func (r *restores) note(x *wire.Effect) {
 	if x.Unknown != nil && x.Unknown.Reason == events.ReasonHistoryMissing {
 		r.times = append(r.times, x.Unknown.Since)
+	}
+	if x.SentAt != 0 {
+		r.hasClaims = true
+	} else if x.State == wire.StateSettled {
+		r.unclaimed = append(r.unclaimed, x.EffectID)
 	}
 	if x.Receipt == nil {
 		return
@@ -55,6 +65,33 @@ func (r *restores) note(x *wire.Effect) {
 	if first, isKnown := r.firstUse[x.Receipt.StoreFingerprint]; !isKnown || x.Receipt.CommittedAt < first {
 		r.firstUse[x.Receipt.StoreFingerprint] = x.Receipt.CommittedAt
 	}
+}
+
+// readHistories finds the gaps whose effects have all been settled. Without a claim, only a gap makes an
+// effect unknown.
+func (r *restores) readHistories(ctx context.Context, l Ledger) error {
+	if !r.hasClaims {
+		return nil
+	}
+	for _, id := range r.unclaimed {
+		history, err := l.History(ctx, wire.HistoryRequest{EffectID: id})
+		if err != nil {
+			return err
+		}
+		for _, item := range history.Items {
+			var event struct {
+				Type events.Type    `json:"type"`
+				Time events.Instant `json:"time"`
+			}
+			if err := json.Unmarshal(item.Event, &event); err != nil {
+				return err
+			}
+			if event.Type == events.TypeUnknown {
+				r.times = append(r.times, event.Time)
+			}
+		}
+	}
+	return nil
 }
 
 // mark gives each entry the time of the last restore before its send.
@@ -71,11 +108,7 @@ func (r *restores) mark(entries []*Entry) {
 
 // findRivals marks the unknown entries whose key and amount an effect of another operation has too,
 // because one account can serve several operations.
-func findRivals(ctx context.Context, l Ledger, o *Options, report wire.Report, entries []*Entry, seen *restores) error {
-	open := slices.DeleteFunc(slices.Clone(entries), func(e *Entry) bool { return e.standing != unknown })
-	if !o.By.CanRecur() || len(open) == 0 {
-		return nil
-	}
+func findRivals(ctx context.Context, l Ledger, o *Options, report wire.Report, open []*Entry, seen *restores) error {
 	ix, _ := (&Result{Options: *o, unkeyed: map[int64]bool{}}).groupEntries(open)
 	visit := func(x *wire.Effect) {
 		seen.note(x)

@@ -46,6 +46,10 @@ func (l fixedLedger) List(_ context.Context, r wire.ListRequest) (wire.List[wire
 	})}, nil
 }
 
+func (fixedLedger) History(context.Context, wire.HistoryRequest) (wire.History, error) {
+	return wire.History{Items: []wire.HistoryItem{{Event: events.Raw(`{"type":"unknown","time":"` + (sent - 1).String() + `"}`)}}}, nil
+}
+
 func TestRowOfAnotherPaymentResolvesNothing(t *testing.T) {
 	express := func(fate string, cents int64) wire.Effect {
 		x := newEffect(fate, "INV-1", cents)
@@ -61,6 +65,8 @@ func TestRowOfAnotherPaymentResolvesNothing(t *testing.T) {
 		x.Receipt = &events.Receipt{StoreFingerprint: store, CommittedAt: at}
 		return x
 	}
+	unclaimed := newEffect("none", "INV-2", 1)
+	unclaimed.SentAt = 0
 	stopped := newEffect("refused", "INV-1", 1250)
 	stopped.AlreadySent = true
 	for name, c := range map[string]struct {
@@ -73,6 +79,7 @@ func TestRowOfAnotherPaymentResolvesNothing(t *testing.T) {
 		"gap on that day":           {lost(time.Hour), Ambiguous},
 		"gap days before":           {lost(72 * time.Hour), Resolvable},
 		"gap after the send":        {lost(-time.Hour), Resolvable},
+		"gap of a settled effect":   {unclaimed, Ambiguous},
 		"new store":                 {stored(newEffect("paid", "INV-2", 1), "old", sent-1), Ambiguous},
 		"same store":                {stored(newEffect("paid", "INV-2", 1), "new", sent-1), Resolvable},
 		"already sent":              {stopped, Ambiguous},
