@@ -13,6 +13,8 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/dispatcher/spool"
+	"github.com/effectd/effectd/embedded/internal/checkpointer"
+	"github.com/effectd/effectd/embedded/internal/holdreason"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/offline"
@@ -69,9 +71,9 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	log, projection := n.store.log, n.store.projection
 	n.capacity = &capacityMonitor{home: d.Home, config: d.Config, noFeed: d.Options.NoFeed, logger: n.logger, server: n.connections.Server,
 		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results, problems: &n.monitor.Problems}
-	n.checkpoints = &checkpointer{home: d.Home, config: d.Config, logger: n.logger, incarnation: n.self.Incarnation,
-		ledger: n.ledger, log: log, projection: projection, mark: n.store.Mark, js: n.js, keyring: n.keyring}
-	n.checkpoints.open(d, replicas)
+	n.checkpoints = &checkpointer.Checkpointer{Home: d.Home, Settings: d.Config, Logger: n.logger, Incarnation: n.self.Incarnation,
+		Ledger: n.ledger, Log: log, Projection: projection, Mark: n.store.Mark, JetStream: n.js, WithheldKeys: n.keyring.withheldKeys}
+	n.checkpoints.Open(d, replicas)
 	if n.marks.isIntact {
 		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
 		n.capacity.growLog(ctx, int64(d.Config.Limits.LogBytes))
@@ -83,8 +85,8 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
-	n.held = &holdReasonAnnotator{dispatcher: n.sending.effects, state: n.newestState, hasWriter: n.ledger.HasWriter, conn: n.connections.Ledger,
-		subject: wire.NodeSubject(d.Home.LedgerID(), verbHeldEffects), logger: n.logger}
+	n.held = &holdreason.Annotator{Dispatcher: n.sending.effects, State: n.newestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,
+		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger}
 	if n.connections.IsShared() {
 		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
 			self: n.self.Incarnation, own: n.buildReport, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
@@ -193,17 +195,17 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.Config.DisplayUnits())
 	reads[wire.LedgerUsage] = n.withProjectionCatchUp(n.capacity.serveUsage)
 	proofs := map[wire.Verb]endpoint.Serve{
-		wire.ProofInclusion:   n.checkpoints.newInclusionProofHandler(n.queries),
-		wire.ProofConsistency: n.checkpoints.proveConsistency,
-		wire.ArchiveRun:       n.archiver.serveRun,
-		wire.ArchiveStatus:    n.archiver.serveStatus,
+		wire.ProofInclusion:   n.checkpoints.NewInclusionProofHandler(n.queries),
+		wire.ProofConsistency: n.checkpoints.ProveConsistency,
+		wire.ArchiveRun:       n.archiver.ServeRun,
+		wire.ArchiveStatus:    n.archiver.ServeStatus,
 	}
 	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
 	reads[wire.EffectGet] = chain(reads[wire.EffectGet], n.addRequestToEffect, n.addRequestStatus)
 	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {
 		for verb, serve := range handlers {
-			handlers[verb] = chain(serve, n.held.annotate, n.addApprovalURL, reader.OpenResults)
+			handlers[verb] = chain(serve, n.held.Annotate, n.addApprovalURL, reader.OpenResults)
 		}
 	}
 	reads[wire.LedgerStatus] = withDeclaredUnits(n.withFindings(reads[wire.LedgerStatus]), n.dir.Config.DisplayUnits())

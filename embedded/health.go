@@ -3,7 +3,6 @@ package embedded
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -61,10 +60,10 @@ func (n *Node) watchHealth(ctx context.Context) {
 // signing key was rotated on this standby and the leader still uses the previous key.
 func (n *Node) checkHeadSigning() {
 	problem := monitor.Problem{Check: "heads", Warning: true}
-	switch reason := n.checkpoints.cannotSignReason(); {
+	switch reason := n.checkpoints.CannotSignReason(); {
 	case n.Writes() && reason != "":
 		problem.Message, problem.After = "log heads are not being signed: "+reason, headSigningGrace
-	case !n.ledger.HasWriter() && n.checkpoints.hasUnusedKey():
+	case !n.ledger.HasWriter() && n.checkpoints.HasUnusedKey():
 		problem.Message = "the signing key was rotated on this standby, but the leader still signs with the previous key; " +
 			"stop the other nodes, and keep them stopped until this node has become the leader"
 	default:
@@ -72,16 +71,6 @@ func (n *Node) checkHeadSigning() {
 		return
 	}
 	n.monitor.Raise(problem)
-}
-
-// hasUnusedKey reports whether this node has a new head-signing key that the log has not recorded.
-func (c *checkpointer) hasUnusedKey() bool {
-	recorded := c.ledger.State().Head().Keys
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.pendingKeys, func(k events.KeyChanged) bool {
-		return k.Key == events.KeyOfHeads && !slices.Contains(recorded, k)
-	})
 }
 
 // problems returns the node's current problems. To avoid duplicates, it leaves out failed appends

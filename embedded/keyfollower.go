@@ -144,7 +144,7 @@ func (n *Node) followKeys(ctx context.Context) {
 		}
 		logged := len(f.state().Head().Keys)
 		f.fetch(ctx)
-		f.report(n.checkpoints.reloadKeys, n.payloads.Renew)
+		f.report(n.checkpoints.ReloadKeys, n.payloads.Renew)
 		changes, checked = logged, time.Now()
 	}
 }

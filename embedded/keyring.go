@@ -43,7 +43,7 @@ type keyringKeeper struct {
 
 func (n *Node) newKeyringKeeper() *keyringKeeper {
 	k := &keyringKeeper{dir: n.dir, problems: &n.monitor.Problems, state: func() *aggregate.State { return n.store.projection.State() },
-		useNewKeys: func() { n.checkpoints.reloadKeys(); n.payloads.Renew() },
+		useNewKeys: func() { n.checkpoints.ReloadKeys(); n.payloads.Renew() },
 		mayWrite:   func() bool { return n.backup != nil && (n.backup.objects == nil || n.backup.objects.isWriter()) }}
 	stored := keyring.ReadStored(n.dir.Home)
 	if k.stored.Store(&stored); !k.isEnabled() {

@@ -76,3 +76,15 @@ func (n *Node) followForgetRequests(ctx context.Context) {
 		n.logger.Error("cannot record that a mark was forgotten", "error", err)
 	}
 }
+
+// forgottenArchive returns the last entry of the part of the archive that an operator has given up,
+// or 0. If the archive, which ends at entry `last`, is intact again, nothing is given up any more.
+func (g *markGuard) forgottenArchive(isIntact bool, last uint64) uint64 {
+	if forgotten := g.remembered.Load().ArchiveForgotten; !isIntact || forgotten == 0 || forgotten != last {
+		return forgotten
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.remember(func(next *marks.Memory) { next.ArchiveForgotten = 0 })
+	return 0
+}

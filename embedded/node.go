@@ -17,6 +17,9 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/archiver"
+	"github.com/effectd/effectd/embedded/internal/checkpointer"
+	"github.com/effectd/effectd/embedded/internal/holdreason"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/notify"
@@ -30,6 +33,10 @@ import (
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/feed"
 )
+
+// finalWriteTimeout limits how long a node spends signing its final head or writing its final
+// backup during shutdown.
+const finalWriteTimeout = 3 * time.Second
 
 // A Node is a running effectd node. It wires its components together, and starts and stops them in
 // order. Each component owns its own state.
@@ -51,16 +58,16 @@ type Node struct {
 	announcer   *announcer
 	secret      func(name string) (string, bool) // reads the secrets of operations
 	sending     *sender
-	held        *holdReasonAnnotator
+	held        *holdreason.Annotator
 	peers       *peerHealth // nil if the server is embedded
 	requests    *requestServer
 	queue       *requestQueue
-	checkpoints *checkpointer
+	checkpoints *checkpointer.Checkpointer
 	feed        *feed.Feed
 	backup      *backup // nil if no backup is configured
 	keyring     *keyringKeeper
 	keys        *keyFollower
-	archiver    *archiver
+	archiver    *archiver.Archiver
 	queries     *projector.Queries
 	handlers    handlers
 	notifier    *notify.Notifier // nil if no notifications are configured
@@ -117,7 +124,7 @@ func (n *Node) run(ctx context.Context) error {
 		n.err = n.group.Wait()
 		n.store.anchorLastEntry(ctx) // advance the anchor to the last entry (invariant M7)
 		if n.connections.Ledger.IsConnected() {
-			n.checkpoints.signFinalHead(ctx)
+			n.checkpoints.SignFinalHead(ctx, finalWriteTimeout)
 		}
 		close(n.done)
 	}()
@@ -178,8 +185,8 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places := watchedPaths(n.dir, !n.connections.IsShared())
-	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.run, n.followKeys,
-		func(ctx context.Context) { n.archiver.scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
+	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys,
+		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.Config; c.Backup != "" {
@@ -235,8 +242,8 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	if !n.dir.Options.NoFeed {
 		tasks = append(tasks, n.feed.Run)
 	}
-	if n.archiver.config.Dir != "" || n.store.isPurgeable {
-		tasks = append(tasks, n.archiver.run)
+	if n.archiver.Settings.Dir != "" || n.store.isPurgeable {
+		tasks = append(tasks, n.archiver.Run)
 	}
 	if n.backup != nil && n.backup.objects != nil && n.keyring.isEnabled() {
 		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
@@ -248,7 +255,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.IsShared() {
-		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.serveStandbys, n.sending.dispatchUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
+		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.ServeStandbys, n.sending.dispatchUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
 	}
 	return tasks
 }
@@ -344,7 +351,7 @@ func (n *Node) restartIfConfirmed() (restarts bool, err error) {
 func (n *Node) refresh(ctx context.Context) error {
 	n.takeOverToRotate(ctx)
 	n.keyring.saveNewKeys(ctx, n.backup)
-	n.checkpoints.reloadKeys()
+	n.checkpoints.ReloadKeys()
 	n.payloads.Renew()
 	if err := n.takeOverForSentKeys(ctx); err != nil {
 		return err

@@ -24,10 +24,10 @@ func TestHeadSigningResumesAfterRestart(t *testing.T) {
 		if err := s.store.projection.AwaitPosition(t.Context(), upTo); err != nil {
 			t.Fatal(err)
 		}
-		if !c.update(t.Context(), true) {
-			t.Fatal(c.status(t.Context(), true).Reason)
+		if !c.Update(t.Context(), true) {
+			t.Fatal(c.Status(t.Context(), true).Reason)
 		}
-		now := c.status(t.Context(), true)
+		now := c.Status(t.Context(), true)
 		if !now.Signing || now.Position != upTo || uint64(now.Size) != s.ledger.State().Head().Events {
 			t.Fatalf("signed %+v, but the log ends at %s", now, upTo)
 		}
@@ -38,16 +38,16 @@ func TestHeadSigningResumesAfterRestart(t *testing.T) {
 	if second := signs(); second.Size <= first.Size || second.Key != first.Key {
 		t.Errorf("head %+v is followed by %+v", first, second)
 	}
-	_, refusal := c.proveConsistency(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: "producer"}})
+	_, refusal := c.ProveConsistency(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: "producer"}})
 	if refusal == nil || refusal.Code != wire.Forbidden {
 		t.Errorf("a producer's consistency request returned %v", refusal)
 	}
-	last := c.status(t.Context(), true)
+	last := c.Status(t.Context(), true)
 	end()
 
 	s, end = startLeader(t, data)
 	c = s.checkpoints
-	if now := c.status(t.Context(), true); now.Size != last.Size || now.Key != last.Key {
+	if now := c.Status(t.Context(), true); now.Size != last.Size || now.Key != last.Key {
 		t.Errorf("the next incarnation starts with %+v, want %+v", now, last)
 	}
 	last = signs()
@@ -59,11 +59,12 @@ func TestHeadSigningResumesAfterRestart(t *testing.T) {
 	}
 	s, _ = startLeader(t, data)
 	c = s.checkpoints
-	if now := c.status(t.Context(), true); now.Signing || !strings.Contains(now.Reason, "restore "+key) || now.Size != last.Size || now.Position != last.Position {
+	if now := c.Status(t.Context(), true); now.Signing || !strings.Contains(now.Reason, "restore "+key) || now.Size != last.Size || now.Position != last.Position {
 		t.Errorf("status without the key = %+v", now)
 	}
-	if refusal := c.requireSigner(); refusal == nil || refusal.Code != wire.Unsupported {
-		t.Errorf("requireSigner without the key = %v", refusal)
+	request := endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: "operator"}, Body: []byte(`{"size":1}`)}
+	if _, refusal := c.ProveConsistency(t.Context(), request); refusal == nil || refusal.Code != wire.Unsupported {
+		t.Errorf("refusal without the key = %v, want unsupported", refusal)
 	}
 }
 
@@ -74,23 +75,23 @@ func TestKeyChainStaysCompleteDuringRotation(t *testing.T) {
 	t.Parallel()
 	s, _ := startLeader(t, initLedgerDir(t))
 	c := s.checkpoints
-	first := c.signer.Load().Verifier()
-	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.update(t.Context(), true) {
-		t.Fatal(err, c.cannotSignReason())
+	first := c.Signer().Verifier()
+	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.Update(t.Context(), true) {
+		t.Fatal(err, c.CannotSignReason())
 	}
 	for _, step := range []struct {
 		name string
 		do   func(context.Context) error
-	}{{"signs before recording the change", c.sign}, {"has recorded the change but not signed", c.recordKeyChanges}} {
+	}{{"signs before recording the change", c.Sign}, {"has recorded the change but not signed", c.RecordKeyChanges}} {
 		if _, err := s.dir.Home.RotateHeads(); err != nil {
 			t.Fatal(err)
 		}
-		c.reloadKeys()
+		c.ReloadKeys()
 		if err := step.do(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		head := c.signer.Load().Last().Note
-		keys := first.Follow(c.collectRotationStatements(head))
+		head := c.Signer().Last().Note
+		keys := first.Follow(c.CollectRotationStatements(head))
 		if _, err := keys[len(keys)-1].Open(head); err != nil || len(keys) != 2 {
 			t.Errorf("a node that %s serves a chain of %d keys: %v", step.name, len(keys), err)
 		}

@@ -58,7 +58,7 @@ func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 // the findings of all tenants.
 func (n *Node) Standing() projector.Standing {
 	s := sharedStanding{n}.Standing()
-	found := n.describeFindings(monitor.Owner(), n.held.backlog(context.Background(), monitor.Owner()))
+	found := n.describeFindings(monitor.Owner(), n.held.Backlog(context.Background(), monitor.Owner()))
 	s.Troubles, s.Warnings = strings.Join(found.Troubles, "\n"), strings.Join(found.Warnings, "\n")
 	return s
 }
@@ -76,7 +76,7 @@ func (n sharedStanding) Standing() projector.Standing {
 		v.FeedLate = 0
 	}
 	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: v.ClockTrusted, Standby: !n.ledger.HasWriter(), Dispatching: v.Dispatching,
-		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
+		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.Status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
 	s.Feed.Reason = v.FeedReason()
 	if n.peers != nil && slices.ContainsFunc(n.peers.refreshReports(context.Background()), func(r nodeReport) bool { return r.ClockStepped }) {
 		s.ClockTrusted = false
@@ -131,7 +131,7 @@ func (n *Node) serveFindings(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 	defer cancel()
 	_ = n.queries.Fresh(ctx) // a log that does not respond is itself a finding
-	reply.findingList = n.describeFindings(monitor.Owner(), n.held.backlog(r.Context(), monitor.Owner()))
+	reply.findingList = n.describeFindings(monitor.Owner(), n.held.Backlog(r.Context(), monitor.Owner()))
 	reply.Pauses = n.newestState().AllPauses()
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(events.CanonicalOf(reply)) // Write fails only if the client has gone.
@@ -160,7 +160,7 @@ func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 		reply, refusal := next(ctx, r)
 		if status, ok := reply.(*wire.Status); ok {
 			reader := monitor.ReaderOf(n.newestState(), aggregate.Caller(r.Caller))
-			status.Held = n.held.backlog(ctx, reader)
+			status.Held = n.held.Backlog(ctx, reader)
 			found, v := n.describeFindings(reader, status.Held), n.verdict()
 			status.Troubles, status.Warnings, status.Findings = found.Troubles, found.Warnings, found.Findings
 			status.Trusted, status.Cause, status.Reason, status.Remedy = v.MayWrite(), v.Cause, v.Reason, v.Remedy

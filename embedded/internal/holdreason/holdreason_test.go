@@ -1,10 +1,14 @@
-package embedded
+package holdreason
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
@@ -27,26 +31,25 @@ func (w fakeBacklogDispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 // waiting. It does so without modifying the effect views, which are shared between requests.
 func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 	t.Parallel()
-	n, _ := startLeader(t, initLedgerDir(t))
 	unreachable := wire.Held{Operation: "charge", HeldBy: wire.HeldByUnreachable, Effects: 1, Until: rehearsal.Start, Detail: "connection refused"}
 	w := rehearsal.New()
 	farID := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "r", "far")).EffectID
 	nearID := w.Do(rehearsal.Submit(rehearsal.Other, "note", "{}", "o", "near")).EffectID
-	leader := *n.held
-	leader.state = func() *aggregate.State { return w.State }
+	leader := Annotator{HasWriter: func() bool { return true }, Conn: connect(t), Subject: "held", Logger: slog.Default()}
+	leader.State = func() *aggregate.State { return w.State }
 	standby := leader
-	leader.dispatcher = fakeBacklogDispatcher{farID: unreachable}
-	standby.dispatcher = fakeBacklogDispatcher{nearID: {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
-	standby.hasWriter = func() bool { return false }
+	leader.Dispatcher = fakeBacklogDispatcher{farID: unreachable}
+	standby.Dispatcher = fakeBacklogDispatcher{nearID: {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
+	standby.HasWriter = func() bool { return false }
 	annotated := func(reply any, refusal *wire.Error) (any, *wire.Error) {
-		return standby.annotate(func(context.Context, endpoint.Request) (any, *wire.Error) { return reply, refusal })(t.Context(), endpoint.Request{})
+		return standby.Annotate(func(context.Context, endpoint.Request) (any, *wire.Error) { return reply, refusal })(t.Context(), endpoint.Request{})
 	}
 	far, near := &wire.Effect{EffectID: farID, State: wire.StateAdmitted}, &wire.Effect{EffectID: nearID, State: wire.StateAdmitted}
 	if reply, _ := annotated(near, nil); reply.(*wire.Effect).HeldBy != wire.HeldByConcurrency {
 		t.Errorf("without a leader, the standby's own reason is missing: %+v", reply)
 	}
 
-	n.spawn(t.Context(), leader.serveStandbys)
+	go leader.ServeStandbys(t.Context())
 	for name, hasReason := range map[string]func() bool{
 		"effect": func() bool {
 			reply, _ := annotated(far, nil)
@@ -63,7 +66,7 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 			return refusal == nil && list.Items[0].HeldBy == unreachable.HeldBy && list.Items[1].HeldBy == wire.HeldByConcurrency
 		},
 		"status": func() bool {
-			return len(standby.backlog(t.Context(), monitor.Owner())) == 2
+			return len(standby.Backlog(t.Context(), monitor.Owner())) == 2
 		},
 	} {
 		// Poll for the reason, because the leader subscribes in the background and only provides
@@ -88,4 +91,24 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 	if far.HeldBy != "" || near.HeldBy != "" {
 		t.Error("a shared view was modified")
 	}
+}
+
+// connect starts a NATS server and returns a connection to it.
+func connect(t *testing.T) *nats.Conn {
+	t.Helper()
+	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	t.Cleanup(s.Shutdown)
+	if !s.ReadyForConnections(time.Minute) {
+		t.Fatal("the server does not start")
+	}
+	conn, err := nats.Connect(s.ClientURL(), nats.CustomInboxPrefix(wire.InboxPrefix+"node"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(conn.Close)
+	return conn
 }

@@ -1,4 +1,6 @@
-package embedded
+// Package holdreason explains why admitted effects are still waiting to be sent, on the leader and
+// on standbys.
+package holdreason
 
 import (
 	"cmp"
@@ -19,8 +21,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// verbHeldEffects is the verb that a standby uses to ask the leader why effects are waiting.
-const verbHeldEffects wire.NodeVerb = "held"
+// Verb is the verb that a standby uses to ask the leader why effects are waiting.
+const Verb wire.NodeVerb = "held"
 
 // heldQueryTimeout limits how long a standby delays its reply while it asks the leader why effects
 // are waiting.
@@ -39,23 +41,23 @@ type heldEffectsReply struct {
 	Backlog []wire.Held                   `json:"backlog,omitempty"`
 }
 
-// holdReasonAnnotator annotates replies with the reasons why admitted effects are still waiting to
+// Annotator annotates replies with the reasons why admitted effects are still waiting to
 // be sent. These reasons are not recorded in the log. A standby must ask the leader for them,
 // because only the leader queues the effects of rate-limited operations.
-type holdReasonAnnotator struct {
-	dispatcher interface {
+type Annotator struct {
+	Dispatcher interface {
 		HeldBy(events.EffectID) (wire.Held, bool)
 	}
-	state     func() *aggregate.State
-	hasWriter func() bool
-	conn      *nats.Conn
-	subject   string
-	logger    *slog.Logger
+	State     func() *aggregate.State
+	HasWriter func() bool
+	Conn      *nats.Conn
+	Subject   string
+	Logger    *slog.Logger
 }
 
-// annotate is middleware that adds the reasons why effects are waiting to any reply that contains
+// Annotate is middleware that adds the reasons why effects are waiting to any reply that contains
 // an effect or a list of effects.
-func (h *holdReasonAnnotator) annotate(next endpoint.Serve) endpoint.Serve {
+func (h *Annotator) Annotate(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		switch v := reply.(type) {
@@ -75,7 +77,7 @@ func (h *holdReasonAnnotator) annotate(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-func (h *holdReasonAnnotator) withReason(ctx context.Context, view *wire.Effect) *wire.Effect {
+func (h *Annotator) withReason(ctx context.Context, view *wire.Effect) *wire.Effect {
 	one := []*wire.Effect{view}
 	h.addReasons(ctx, one)
 	return one[0]
@@ -83,7 +85,7 @@ func (h *holdReasonAnnotator) withReason(ctx context.Context, view *wire.Effect)
 
 // addReasons annotates each waiting effect in views with the reason why it is waiting. It replaces
 // the slice element with a modified copy, because the original may be shared with other callers.
-func (h *holdReasonAnnotator) addReasons(ctx context.Context, views []*wire.Effect) {
+func (h *Annotator) addReasons(ctx context.Context, views []*wire.Effect) {
 	var request heldEffectsQuery
 	for _, v := range views {
 		if v != nil && v.State == wire.StateAdmitted {
@@ -103,11 +105,11 @@ func (h *holdReasonAnnotator) addReasons(ctx context.Context, views []*wire.Effe
 	}
 }
 
-// backlog counts the reader's admitted effects that are waiting to be sent, grouped by operation
+// Backlog counts the reader's admitted effects that are waiting to be sent, grouped by operation
 // and reason.
-func (h *holdReasonAnnotator) backlog(ctx context.Context, r monitor.Reader) (all []wire.Held) {
+func (h *Annotator) Backlog(ctx context.Context, r monitor.Reader) (all []wire.Held) {
 	isQueued := false
-	eachAdmitted(h.state(), r, func(e *aggregate.Effect, isPaused bool) {
+	eachAdmitted(h.State(), r, func(e *aggregate.Effect, isPaused bool) {
 		if isPaused {
 			all = addHeld(all, wire.Held{Operation: e.Operation(), HeldBy: wire.HeldByPause, Effects: 1})
 		}
@@ -143,15 +145,15 @@ func addHeld(groups []wire.Held, held wire.Held) []wire.Held {
 // lookUpReasons asks both this node's dispatcher and the leader why the requested effects are
 // waiting. If the leader does not reply in time, the result contains only the reasons known to this
 // node.
-func (h *holdReasonAnnotator) lookUpReasons(ctx context.Context, request heldEffectsQuery) heldEffectsReply {
+func (h *Annotator) lookUpReasons(ctx context.Context, request heldEffectsQuery) heldEffectsReply {
 	reply := h.localReasons(request)
-	if h.hasWriter() {
+	if h.HasWriter() {
 		return reply
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), heldQueryTimeout)
 	defer cancel()
 	var leader heldEffectsReply
-	msg, err := h.conn.RequestWithContext(ctx, h.subject, events.CanonicalOf(request))
+	msg, err := h.Conn.RequestWithContext(ctx, h.Subject, events.CanonicalOf(request))
 	if err != nil || json.Unmarshal(msg.Data, &leader) != nil {
 		return reply
 	}
@@ -162,20 +164,20 @@ func (h *holdReasonAnnotator) lookUpReasons(ctx context.Context, request heldEff
 	return reply
 }
 
-func (h *holdReasonAnnotator) localReasons(request heldEffectsQuery) heldEffectsReply {
+func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}}
 	for _, id := range request.Effects {
-		if held, ok := h.dispatcher.HeldBy(id); ok {
+		if held, ok := h.Dispatcher.HeldBy(id); ok {
 			reply.Effects[id] = held
 		}
 	}
 	if request.Backlog || request.BacklogOf != nil {
-		s, r := h.state(), monitor.Owner()
+		s, r := h.State(), monitor.Owner()
 		if request.BacklogOf != nil {
 			r = monitor.ReaderOf(s, *request.BacklogOf)
 		}
 		eachAdmitted(s, r, func(e *aggregate.Effect, _ bool) {
-			if held, ok := h.dispatcher.HeldBy(e.ID); ok {
+			if held, ok := h.Dispatcher.HeldBy(e.ID); ok {
 				reply.Backlog = addHeld(reply.Backlog, held)
 			}
 		})
@@ -183,9 +185,9 @@ func (h *holdReasonAnnotator) localReasons(request heldEffectsQuery) heldEffects
 	return reply
 }
 
-// serveStandbys replies to queries from standbys until ctx is canceled. It runs only on the leader.
-func (h *holdReasonAnnotator) serveStandbys(ctx context.Context) {
-	sub, err := h.conn.Subscribe(h.subject, func(msg *nats.Msg) {
+// ServeStandbys replies to queries from standbys until ctx is canceled. It runs only on the leader.
+func (h *Annotator) ServeStandbys(ctx context.Context) {
+	sub, err := h.Conn.Subscribe(h.Subject, func(msg *nats.Msg) {
 		var request heldEffectsQuery
 		if strings.HasPrefix(msg.Reply, wire.InboxPrefix) && json.Unmarshal(msg.Data, &request) == nil {
 			// The error can be ignored: without a reply, the standby reports only the reasons that
@@ -194,7 +196,7 @@ func (h *holdReasonAnnotator) serveStandbys(ctx context.Context) {
 		}
 	})
 	if err != nil {
-		h.logger.Warn("cannot report the status of waiting effects to standbys", "error", err)
+		h.Logger.Warn("cannot report the status of waiting effects to standbys", "error", err)
 		return
 	}
 	<-ctx.Done()

@@ -1,4 +1,6 @@
-package embedded
+// Package archiver moves old log entries to the archive, verifies and repairs the archive, and
+// serves the `archive` verbs. The invariants that it cites are listed in package embedded.
+package archiver
 
 import (
 	"context"
@@ -25,7 +27,7 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// An archiver moves old entries from the log's stream to the archive while this node is the leader
+// An Archiver moves old entries from the log's stream to the archive while this node is the leader
 // (invariant M11). Each segment goes through the steps below. If the node crashes after any step,
 // the next archiving pass resumes the work.
 //
@@ -40,41 +42,55 @@ import (
 //     segment and purges its entries.
 //   - anchored: The anchor and the projection have advanced to include that event.
 //   - purged: The entries have been removed from the stream.
-type archiver struct {
-	home       *home.Home
-	config     home.ArchiveConfig
-	logger     *slog.Logger
-	ledger     *leadership.Authority
-	log        *eventlog.Stream
-	segments   *archive.Segments
-	projection *projector.Projection
-	problems   *monitor.Problems
-	marks      *markGuard
-	step       site.StepHook
-
-	// mark records the sequence number and digest of a log entry in the anchor file.
-	mark func(ctx context.Context, seq uint64, sha events.Digest) error
-	// signer returns the ledger's current signing key and its chain of rotation statements.
-	signer func(context.Context) (*checkpoint.Key, []string, error)
-	// awaitFeedAndBackup blocks until the feed and the backup contain every entry up to the given
-	// head.
-	awaitFeedAndBackup func(context.Context, aggregate.Head) error
-	// awaitPeerBackups blocks until the backups of the other running nodes contain the given entry.
-	awaitPeerBackups func(ctx context.Context, seq uint64) error
-	// redispatch requeues all admitted effects. It is called after a purge, because the
-	// dispatcher's consumer may have missed some of the purged entries.
-	redispatch func()
+type Archiver struct {
+	Config
 
 	requests chan archiveRequest
 	failure  atomic.Pointer[error] // why the last pass failed, or nil
 	damage   atomic.Pointer[error] // why the last scrub failed, or nil
 
-	// oldest caches the timestamp of the oldest entry that follows a segment. Only the `run`
+	// oldest caches the timestamp of the oldest entry that follows a segment. Only the `Run`
 	// goroutine uses this field.
 	oldest struct {
 		after uint64
 		time  events.Instant
 	}
+}
+
+// Config contains the dependencies of an [Archiver].
+type Config struct {
+	Home       *home.Home
+	Settings   home.ArchiveConfig
+	Logger     *slog.Logger
+	Ledger     *leadership.Authority
+	Log        *eventlog.Stream
+	Segments   *archive.Segments
+	Projection *projector.Projection
+	Problems   *monitor.Problems
+	Step       site.StepHook
+
+	// Mark records the sequence number and digest of a log entry in the anchor file.
+	Mark func(ctx context.Context, seq uint64, sha events.Digest) error
+	// Signer returns the ledger's current signing key and its chain of rotation statements.
+	Signer func(context.Context) (*checkpoint.Key, []string, error)
+	// AwaitFeedAndBackup blocks until the feed and the backup contain every entry up to the given
+	// head.
+	AwaitFeedAndBackup func(context.Context, aggregate.Head) error
+	// AwaitPeerBackups blocks until the backups of the other running nodes contain the given entry.
+	AwaitPeerBackups func(ctx context.Context, seq uint64) error
+	// Redispatch requeues all admitted effects. It is called after a purge, because the
+	// dispatcher's consumer may have missed some of the purged entries.
+	Redispatch func()
+	// CheckMarks compares the log with its marks.
+	CheckMarks func(context.Context) error
+	// ForgottenArchive returns the last entry of the part of the archive that an operator has given
+	// up, or 0. Passing isIntact withdraws that decision for an archive that ends at entry `last`.
+	ForgottenArchive func(isIntact bool, last uint64) uint64
+}
+
+// New returns an archiver that is not running yet.
+func New(cfg Config) *Archiver {
+	return &Archiver{Config: cfg, requests: make(chan archiveRequest)}
 }
 
 // An archiveRequest requests one archiving pass. Its `done` channel must be buffered.
@@ -93,15 +109,15 @@ const (
 
 // batchingDelay returns how long the archiver waits, after an entry becomes old enough to be
 // archived, before it starts a pass. Waiting lets it batch entries into fewer segments.
-func (a *archiver) batchingDelay() time.Duration {
-	return min(max(time.Duration(a.config.Keep)/30, 2*time.Second), time.Hour)
+func (a *Archiver) batchingDelay() time.Duration {
+	return min(max(time.Duration(a.Settings.Keep)/30, 2*time.Second), time.Hour)
 }
 
-// run archives entries when they are due or when an operator requests it, until ctx is canceled.
-func (a *archiver) run(ctx context.Context) {
+// Run archives entries when they are due or when an operator requests it, until ctx is canceled.
+func (a *Archiver) Run(ctx context.Context) {
 	defer a.reportResult(nil)
 	interval := min(a.batchingDelay()/4, time.Second)
-	if objectstore.IsURL(a.config.Dir) { // each pass sends requests, which are billed
+	if objectstore.IsURL(a.Settings.Dir) { // each pass sends requests, which are billed
 		interval = min(a.batchingDelay()/4, 30*time.Second)
 	}
 	timer := time.NewTimer(0)
@@ -118,7 +134,7 @@ func (a *archiver) run(ctx context.Context) {
 			err, done = a.runPass(ctx, r.cutoff, r.cutoff), r.done
 		case <-timer.C:
 			began = time.Now()
-			cutoff := a.ledger.Instant().Add(-time.Duration(a.config.Keep))
+			cutoff := a.Ledger.Instant().Add(-time.Duration(a.Settings.Keep))
 			err = a.runPass(ctx, cutoff.Add(-a.batchingDelay()), cutoff)
 		}
 		if ctx.Err() == nil {
@@ -135,35 +151,35 @@ func (a *archiver) run(ctx context.Context) {
 
 // reportResult publishes the result of a pass. Only the first of several consecutive failures is
 // logged.
-func (a *archiver) reportResult(err error) {
+func (a *Archiver) reportResult(err error) {
 	if err == nil {
 		a.failure.Store(nil)
-		a.problems.Clear(archiveProblem)
+		a.Problems.Clear(archiveProblem)
 		return
 	}
 	if a.failure.Swap(&err) == nil {
-		a.logger.Warn("cannot archive the log; entries will stay in the stream", "error", err)
+		a.Logger.Warn("cannot archive the log; entries will stay in the stream", "error", err)
 	}
-	a.problems.Raise(monitor.Problem{Check: archiveProblem, Warning: true, Message: "log entries are not being archived: " + err.Error()})
+	a.Problems.Raise(monitor.Problem{Check: archiveProblem, Warning: true, Message: "log entries are not being archived: " + err.Error()})
 }
 
 // runPass finishes any interrupted work. Then, if any entry was written at or before `due`, it
 // archives all entries written at or before `cutoff`.
-func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) error {
-	if reason := a.ledger.Distrusted(); reason != "" {
+func (a *Archiver) runPass(ctx context.Context, due, cutoff events.Instant) error {
+	if reason := a.Ledger.Distrusted(); reason != "" {
 		return eventlog.Refusal(reason)
 	}
-	status, err := a.log.Status(ctx)
+	status, err := a.Log.Status(ctx)
 	if err != nil {
 		return err
 	}
-	state := a.ledger.State()
+	state := a.Ledger.State()
 	head := state.Head()
 	if err := a.checkOrRepair(ctx, state.Format(), status, head.Archived); err != nil {
 		return err
 	}
 	if status.FirstSeq <= head.Archived.Last {
-		err := a.awaitFeedAndBackup(ctx, head)
+		err := a.AwaitFeedAndBackup(ctx, head)
 		if err == nil {
 			err = a.verifyBeforePurge(ctx, head.Archived, status.FirstSeq)
 		}
@@ -179,31 +195,31 @@ func (a *archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 		if m == nil || err != nil {
 			return err
 		}
-		newest = m.Event(a.config.Dir)
-		if !objectstore.IsURL(a.config.Dir) {
-			if err := atomicfile.Sync(a.config.Dir); err != nil { // makes the manifest durable
+		newest = m.Event(a.Settings.Dir)
+		if !objectstore.IsURL(a.Settings.Dir) {
+			if err := atomicfile.Sync(a.Settings.Dir); err != nil { // makes the manifest durable
 				return err
 			}
 		}
-		if err = a.ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest}); err == nil {
-			err = archive.RemoveAttempts(a.config.Dir, m)
+		if err = a.Ledger.DoSystem(ctx, aggregate.RecordArchived{Segment: newest}); err == nil {
+			err = archive.RemoveAttempts(a.Settings.Dir, m)
 		}
-		if err := a.step.CallAfter("recorded", err); err != nil {
+		if err := a.Step.CallAfter("recorded", err); err != nil {
 			return err
 		}
 		if err := a.purge(ctx, m.Last); err != nil {
 			return err
 		}
-		a.logger.Debug("archived entries", "first", m.First, "last", m.Last, "bytes", m.Bytes())
+		a.Logger.Debug("archived entries", "first", m.First, "last", m.Last, "bytes", m.Bytes())
 	}
 }
 
 // nextSegment returns the manifest of the segment that follows `newest`, or nil if no entries are
 // due for archiving. The returned segment has been verified, it ends at or before `head`, and its
 // entries have been copied to the feed and the backup.
-func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest events.Archived, due, cutoff events.Instant) (*archive.Manifest, error) {
-	m, err := archive.ReadManifest(a.config.Dir, newest.Last+1)
-	if err == nil && objectstore.IsURL(a.config.Dir) && m.Generation() < head.Generation() {
+func (a *Archiver) nextSegment(ctx context.Context, head aggregate.Head, newest events.Archived, due, cutoff events.Instant) (*archive.Manifest, error) {
+	m, err := archive.ReadManifest(a.Settings.Dir, newest.Last+1)
+	if err == nil && objectstore.IsURL(a.Settings.Dir) && m.Generation() < head.Generation() {
 		m, err = nil, os.ErrNotExist // the older generation is kept, and this one has its own names
 	}
 	if err == nil {
@@ -220,17 +236,17 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 			return nil, fmt.Errorf("the archive segment after entry %d is not recorded in the log and cannot be used: %w; "+
 				"if the archive directory belongs to this ledger, move the segment's files out of the directory", newest.Last, err)
 		}
-		return m, a.awaitFeedAndBackup(ctx, a.ledger.State().Head())
+		return m, a.AwaitFeedAndBackup(ctx, a.Ledger.State().Head())
 	}
 	if oldest, err := a.findOldestEntryTime(ctx, newest.Last, head.Seq); err != nil || oldest > due {
 		return nil, err
 	}
-	if err := a.step.CallAfter("copied", a.awaitFeedAndBackup(ctx, head)); err != nil {
+	if err := a.Step.CallAfter("copied", a.AwaitFeedAndBackup(ctx, head)); err != nil {
 		return nil, err
 	}
 	// Advance the anchor before writing the segment, because recovery considers an anchor outdated
 	// if it is older than the archive.
-	if err := a.mark(ctx, head.Seq, head.SHA256); err != nil {
+	if err := a.Mark(ctx, head.Seq, head.SHA256); err != nil {
 		return nil, err
 	}
 	return a.writeSegment(ctx, head, newest, cutoff)
@@ -238,10 +254,10 @@ func (a *archiver) nextSegment(ctx context.Context, head aggregate.Head, newest 
 
 // checkUnrecordedSegment verifies a segment that an interrupted pass published but did not record
 // in the log.
-func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manifest, newest events.Archived) error {
-	keys, err := a.home.HeadKeys()
+func (a *Archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manifest, newest events.Archived) error {
+	keys, err := a.Home.HeadKeys()
 	switch {
-	case m.LedgerID != a.home.LedgerID():
+	case m.LedgerID != a.Home.LedgerID():
 		return errors.New("the segment belongs to another ledger")
 	case err != nil:
 		return err
@@ -249,10 +265,10 @@ func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manife
 		return errors.New("the segment's manifest is not signed with this ledger's key")
 	}
 	// The start may have missed the segment, if the directory was unreadable (invariant M12).
-	if _, err := a.marks.check(ctx, false); err != nil {
+	if err := a.CheckMarks(ctx); err != nil {
 		return err
 	}
-	r, err := marks.Compare(ctx, marks.Stream{Log: a.log}, marks.Mark{Kind: marks.Archive, Seq: m.Last, SHA256: m.LastSHA256, Time: aggregate.Never})
+	r, err := marks.Compare(ctx, marks.Stream{Log: a.Log}, marks.Mark{Kind: marks.Archive, Seq: m.Last, SHA256: m.LastSHA256, Time: aggregate.Never})
 	if err != nil {
 		return err
 	}
@@ -262,18 +278,18 @@ func (a *archiver) checkUnrecordedSegment(ctx context.Context, m *archive.Manife
 	if !m.Follows(newest) {
 		return errors.New("the segment's manifest does not continue from the previous segment")
 	}
-	return archive.VerifySegment(ctx, a.config.Dir, m)
+	return archive.VerifySegment(ctx, a.Settings.Dir, m)
 }
 
 // findOldestEntryTime returns the timestamp of the oldest entry whose sequence number is in the
 // range (last, end], or [aggregate.Never] if there is no such entry. It skips `archived` events,
 // because an idle ledger would otherwise keep archiving its own `archived` events forever.
-func (a *archiver) findOldestEntryTime(ctx context.Context, last, end uint64) (events.Instant, error) {
+func (a *Archiver) findOldestEntryTime(ctx context.Context, last, end uint64) (events.Instant, error) {
 	if a.oldest.after == last && a.oldest.time != 0 {
 		return a.oldest.time, nil
 	}
 	for seq := last + 1; seq <= end; seq++ {
-		e, err := eventlog.Seen(ctx, a.log, seq)
+		e, err := eventlog.Seen(ctx, a.Log, seq)
 		if err != nil {
 			return 0, err
 		}
@@ -287,12 +303,12 @@ func (a *archiver) findOldestEntryTime(ctx context.Context, last, end uint64) (e
 
 // writeSegment stores and publishes the segment that follows `newest`. The segment contains entries
 // written at or before `cutoff`.
-func (a *archiver) writeSegment(ctx context.Context, head aggregate.Head, newest events.Archived, cutoff events.Instant) (*archive.Manifest, error) {
-	key, successors, err := a.signer(ctx)
+func (a *Archiver) writeSegment(ctx context.Context, head aggregate.Head, newest events.Archived, cutoff events.Instant) (*archive.Manifest, error) {
+	key, successors, err := a.Signer(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w, err := archive.NewSegment(a.config.Dir, head.LedgerID, newest)
+	w, err := archive.NewSegment(a.Settings.Dir, head.LedgerID, newest)
 	if err != nil {
 		return nil, fmt.Errorf("write to the archive directory: %w", err)
 	}
@@ -302,21 +318,21 @@ func (a *archiver) writeSegment(ctx context.Context, head aggregate.Head, newest
 	if err == nil {
 		err = a.checkLastEntry(ctx, w, head)
 	}
-	if err = a.step.CallAfter("written", err); err == nil {
-		err = a.step.CallAfter("stored", w.Store(ctx))
+	if err = a.Step.CallAfter("written", err); err == nil {
+		err = a.Step.CallAfter("stored", w.Store(ctx))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write the segment after entry %d: %w", newest.Last, err)
 	}
 	m, err := w.Publish(key, successors)
-	return m, a.step.CallAfter("published", err)
+	return m, a.Step.CallAfter("published", err)
 }
 
 // fillSegment appends entries to a segment until it reaches sequence `end` or the `wants` callback
 // returns false.
-func (a *archiver) fillSegment(ctx context.Context, w *archive.SegmentWriter, end uint64, wants func(body []byte) bool) error {
+func (a *Archiver) fillSegment(ctx context.Context, w *archive.SegmentWriter, end uint64, wants func(body []byte) bool) error {
 	for last, _ := w.Last(); last < end; {
-		bodies, err := a.log.Bodies(ctx, last+1)
+		bodies, err := a.Log.Bodies(ctx, last+1)
 		if err != nil {
 			return err
 		}
@@ -335,11 +351,11 @@ func (a *archiver) fillSegment(ctx context.Context, w *archive.SegmentWriter, en
 
 // checkLastEntry verifies the last entry of a segment, because the segment's own hash chain does
 // not cover that entry.
-func (a *archiver) checkLastEntry(ctx context.Context, w *archive.SegmentWriter, head aggregate.Head) error {
+func (a *Archiver) checkLastEntry(ctx context.Context, w *archive.SegmentWriter, head aggregate.Head) error {
 	last, sha := w.Last()
 	want := head.SHA256
 	if last < head.Seq {
-		next, err := eventlog.Seen(ctx, a.log, last+1)
+		next, err := eventlog.Seen(ctx, a.Log, last+1)
 		if err != nil {
 			return err
 		}
@@ -355,14 +371,14 @@ func (a *archiver) checkLastEntry(ctx context.Context, w *archive.SegmentWriter,
 // The `first` argument is the sequence number of the stream's first entry. If a segment is damaged
 // but all of its entries are still in the stream, as is the case after a restore, the segment is
 // rewritten.
-func (a *archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Archived, first uint64) error {
-	dir := a.config.Dir
+func (a *Archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Archived, first uint64) error {
+	dir := a.Settings.Dir
 	return archive.Walk(dir, newest, first, func(m *archive.Manifest) error {
 		damage := archive.VerifySegment(ctx, dir, m)
 		if m.First < first || !errors.Is(damage, archive.ErrAltered) && !errors.Is(damage, os.ErrNotExist) {
 			return damage
 		}
-		e, err := eventlog.Seen(ctx, a.log, m.First)
+		e, err := eventlog.Seen(ctx, a.Log, m.First)
 		if err != nil {
 			return err
 		}
@@ -378,7 +394,7 @@ func (a *archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Ar
 		if err != nil {
 			return errors.Join(damage, err)
 		}
-		a.logger.Warn("rewrote a damaged archive segment using the entries in the log stream", "damage", damage)
+		a.Logger.Warn("rewrote a damaged archive segment using the entries in the log stream", "damage", damage)
 		return archive.VerifySegment(ctx, dir, m)
 	})
 }
@@ -386,35 +402,35 @@ func (a *archiver) verifyOrRewriteSegments(ctx context.Context, newest events.Ar
 // purge removes entries from the stream once their segments have been verified and recorded in the
 // log. It first advances the anchor and the projection past those entries, so that the node does
 // not need to read a segment at its next startup.
-func (a *archiver) purge(ctx context.Context, last uint64) error {
-	if err := a.awaitPeerBackups(ctx, last); err != nil {
+func (a *Archiver) purge(ctx context.Context, last uint64) error {
+	if err := a.AwaitPeerBackups(ctx, last); err != nil {
 		return err
 	}
-	head := a.ledger.State().Head()
-	err := a.mark(ctx, head.Seq, head.SHA256)
+	head := a.Ledger.State().Head()
+	err := a.Mark(ctx, head.Seq, head.SHA256)
 	if err == nil {
-		err = a.projection.AwaitPosition(ctx, events.Position{Seq: head.Seq})
+		err = a.Projection.AwaitPosition(ctx, events.Position{Seq: head.Seq})
 	}
 	if err == nil {
-		err = a.projection.Sync()
+		err = a.Projection.Sync()
 	}
-	if err := a.step.CallAfter("anchored", err); err != nil {
+	if err := a.Step.CallAfter("anchored", err); err != nil {
 		return err
 	}
-	defer a.redispatch() // the purge may take effect even if its reply is lost
-	return a.step.CallAfter("purged", a.log.Purge(ctx, last))
+	defer a.Redispatch() // the purge may take effect even if its reply is lost
+	return a.Step.CallAfter("purged", a.Log.Purge(ctx, last))
 }
 
 // maxFirstScrubDelay is the maximum delay before a node's first archive scrub. It also limits the
 // interval between scrubs while the archive is damaged.
 const maxFirstScrubDelay = 10 * time.Minute
 
-// scrub periodically verifies every segment. It reports any damage that it finds but does not stop
+// Scrub periodically verifies every segment. It reports any damage that it finds but does not stop
 // the ledger, because the ledger does not need segments to process commands.
-func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
+func (a *Archiver) Scrub(ctx context.Context, interval time.Duration) {
 	for next := min(interval, maxFirstScrubDelay); wait.For(ctx, next); {
-		newest := a.ledger.State().Head().Archived
-		dir := archive.NewSegments(a.config.Dir).Dir(newest)
+		newest := a.Ledger.State().Head().Archived
+		dir := archive.NewSegments(a.Settings.Dir).Dir(newest)
 		err := archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
 			began := time.Now()
 			// Pause to leave most of the CPU time for requests.
@@ -428,11 +444,11 @@ func (a *archiver) scrub(ctx context.Context, interval time.Duration) {
 		case err == nil:
 			next = interval
 			a.damage.Store(nil)
-			a.problems.Clear(archiveDamageProblem)
+			a.Problems.Clear(archiveDamageProblem)
 		default:
 			next = min(interval, maxFirstScrubDelay)
 			a.damage.Store(&err)
-			a.problems.Raise(monitor.Problem{Check: archiveDamageProblem, Message: "the archive is damaged: " + err.Error()})
+			a.Problems.Raise(monitor.Problem{Check: archiveDamageProblem, Message: "the archive is damaged: " + err.Error()})
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package embedded
+package archiver
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -15,29 +14,29 @@ import (
 
 // checkOrRepair returns an error if archiving is currently not possible. It rebuilds lost manifests.
 // If an operator has given up the archive, the next segment no longer needs the earlier ones.
-func (a *archiver) checkOrRepair(ctx context.Context, format int, stream eventlog.Status, newest events.Archived) error {
+func (a *Archiver) checkOrRepair(ctx context.Context, format int, stream eventlog.Status, newest events.Archived) error {
 	check := func() error {
-		if err := offline.CheckArchivable(a.config, format, stream, newest); err != nil {
+		if err := offline.CheckArchivable(a.Settings, format, stream, newest); err != nil {
 			return err
 		}
 		// A restore leaves archived entries in the stream if their files are missing.
-		if err := archive.Walk(a.config.Dir, newest, stream.FirstSeq, func(*archive.Manifest) error { return nil }); err != nil {
+		if err := archive.Walk(a.Settings.Dir, newest, stream.FirstSeq, func(*archive.Manifest) error { return nil }); err != nil {
 			return err
 		}
-		return a.segments.Recheck(newest)
+		return a.Segments.Recheck(newest)
 	}
 	err := check()
 	if errors.Is(err, os.ErrNotExist) && a.rebuildManifests(ctx, newest) {
 		err = check()
 	}
-	forgotten := a.marks.forgottenArchive(err == nil, newest.Last)
+	forgotten := a.ForgottenArchive(err == nil, newest.Last)
 	switch {
 	case !errors.Is(err, os.ErrNotExist) || newest.Last == 0:
 		return err
 	case forgotten == newest.Last:
-		return offline.CheckArchivable(a.config, format, stream, events.Archived{})
+		return offline.CheckArchivable(a.Settings, format, stream, events.Archived{})
 	case forgotten > 0: // the entries before the new chain stay unreadable
-		return offline.CheckArchivable(a.config, format, stream, newest)
+		return offline.CheckArchivable(a.Settings, format, stream, newest)
 	}
 	return adviseIfLost(err)
 }
@@ -53,9 +52,9 @@ func adviseIfLost(err error) error {
 // verifyBeforePurge verifies the recorded segments whose entries are still in the stream. If an
 // operator has given up the archive, it first writes the lost ones again. It fails if it cannot,
 // because a purge would then make readable entries unreadable (invariant M11).
-func (a *archiver) verifyBeforePurge(ctx context.Context, newest events.Archived, first uint64) error {
+func (a *Archiver) verifyBeforePurge(ctx context.Context, newest events.Archived, first uint64) error {
 	err := a.verifyOrRewriteSegments(ctx, newest, first)
-	if forgotten := a.marks.remembered.Load().ArchiveForgotten; errors.Is(err, os.ErrNotExist) && forgotten >= first {
+	if forgotten := a.ForgottenArchive(false, newest.Last); errors.Is(err, os.ErrNotExist) && forgotten >= first {
 		if first, err = a.reproduceSegments(ctx, newest, first); err != nil {
 			return err
 		}
@@ -66,11 +65,11 @@ func (a *archiver) verifyBeforePurge(ctx context.Context, newest events.Archived
 
 // reproduceSegments writes the lost segments whose entries are all in the stream, which begins at
 // entry `first`. It returns the first entry after any segment that has been purged in part.
-func (a *archiver) reproduceSegments(ctx context.Context, newest events.Archived, first uint64) (uint64, error) {
+func (a *Archiver) reproduceSegments(ctx context.Context, newest events.Archived, first uint64) (uint64, error) {
 	// An `archived` event follows its segment, so the stream has the event of the previous segment.
 	var previous events.Archived
 	for seq := first; previous.Last < newest.Last; {
-		bodies, err := a.log.Bodies(ctx, seq)
+		bodies, err := a.Log.Bodies(ctx, seq)
 		if err != nil {
 			return 0, err
 		}
@@ -92,71 +91,59 @@ func (a *archiver) reproduceSegments(ctx context.Context, newest events.Archived
 }
 
 // reproduceIfLost writes a segment and its manifest from the stream if the manifest is missing.
-func (a *archiver) reproduceIfLost(ctx context.Context, previous, segment events.Archived) error {
-	err := archive.Walk(a.config.Dir, segment, segment.Last, func(*archive.Manifest) error { return nil })
+func (a *Archiver) reproduceIfLost(ctx context.Context, previous, segment events.Archived) error {
+	err := archive.Walk(a.Settings.Dir, segment, segment.Last, func(*archive.Manifest) error { return nil })
 	if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	key, successors, err := a.signer(ctx)
+	key, successors, err := a.Signer(ctx)
 	if err != nil {
 		return err
 	}
-	w, err := archive.NewSegment(a.config.Dir, a.home.LedgerID(), previous)
+	w, err := archive.NewSegment(a.Settings.Dir, a.Home.LedgerID(), previous)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	w.SetGeneration(a.ledger.State().Head().Generation())
+	w.SetGeneration(a.Ledger.State().Head().Generation())
 	if err := a.fillSegment(ctx, w, segment.Last, func([]byte) bool { return true }); err != nil {
 		return err
 	}
-	err = w.Reproduce(ctx, segment, append(a.home.FormerHeadKeys(), key), successors)
+	err = w.Reproduce(ctx, segment, append(a.Home.FormerHeadKeys(), key), successors)
 	if errors.Is(err, archive.ErrNotReproducible) {
 		return fmt.Errorf("%w; restore the files from a copy of the archive, or make a node that has their signing key the leader", err)
 	}
 	if err == nil {
-		a.logger.Warn("rewrote a lost archive segment using the entries in the log stream", "first", segment.First, "last", segment.Last)
+		a.Logger.Warn("rewrote a lost archive segment using the entries in the log stream", "first", segment.First, "last", segment.Last)
 	}
 	return err
 }
 
 // rebuildManifests reports whether it has rebuilt any manifest. The caller reports those that are
 // still missing.
-func (a *archiver) rebuildManifests(ctx context.Context, newest events.Archived) bool {
-	if a.config.Dir == "" || !a.ledger.IsLeader() {
+func (a *Archiver) rebuildManifests(ctx context.Context, newest events.Archived) bool {
+	if a.Settings.Dir == "" || !a.Ledger.IsLeader() {
 		return false
 	}
-	key, successors, err := a.signer(ctx)
+	key, successors, err := a.Signer(ctx)
 	if err != nil {
 		return false
 	}
-	rebuilt, err := archive.RebuildManifests(a.config.Dir, newest, key, successors)
+	rebuilt, err := archive.RebuildManifests(a.Settings.Dir, newest, key, successors)
 	// A manifest has the recorded digest only with the key and the statements that it had.
-	keys := append(a.home.FormerHeadKeys(), key)
+	keys := append(a.Home.FormerHeadKeys(), key)
 	for before := -1; errors.Is(err, os.ErrNotExist) && rebuilt > before; {
 		before = rebuilt
 		for _, key := range keys {
 			for n := 0; n <= len(successors) && err != nil; n++ {
 				var more int
-				more, err = archive.RebuildManifests(a.config.Dir, newest, key, successors[:n])
+				more, err = archive.RebuildManifests(a.Settings.Dir, newest, key, successors[:n])
 				rebuilt += more
 			}
 		}
 	}
 	if rebuilt > 0 {
-		a.logger.Warn("rebuilt lost manifests of the archive from their segments", "manifests", rebuilt)
+		a.Logger.Warn("rebuilt lost manifests of the archive from their segments", "manifests", rebuilt)
 	}
 	return rebuilt > 0
-}
-
-// forgottenArchive returns the last entry of the part of the archive that an operator has given up,
-// or 0. If the archive, which ends at entry `last`, is intact again, nothing is given up any more.
-func (g *markGuard) forgottenArchive(isIntact bool, last uint64) uint64 {
-	if forgotten := g.remembered.Load().ArchiveForgotten; !isIntact || forgotten == 0 || forgotten != last {
-		return forgotten
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.remember(func(next *marks.Memory) { next.ArchiveForgotten = 0 })
-	return 0
 }
