@@ -45,10 +45,15 @@ func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (list
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, name := range o.Allow {
+	names := slices.Compact(slices.Sorted(slices.Values(o.Allow)))
+	for _, name := range names {
 		list, summary, err := sentkeys.Read(saved, end, name, at)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", o.AlreadySent, err)
+		}
+		if len(names) > 1 && len(list.BusinessKeys) > 0 {
+			return nil, nil, fmt.Errorf("%s has business keys, which do not show the operation that they belong to; "+
+				"run the command once for each operation, with one --allow and that operation's own file", o.AlreadySent)
 		}
 		lists, summaries = append(lists, list), append(summaries, summary)
 	}

@@ -1,6 +1,7 @@
 package sentkeys
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"slices"
@@ -15,8 +16,6 @@ import (
 type forms struct {
 	versions []*operation.Contract
 	patterns []*regexp.Regexp // of business keys
-	// hasOwnFormat is set if a version sends idempotency keys in another form than the ledger's.
-	hasOwnFormat bool
 }
 
 var sampleKey = events.IdempotencyKey("ek_" + events.DigestBytes(nil))
@@ -27,7 +26,7 @@ func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
 		if c.Name != o {
 			continue
 		}
-		f.versions, f.hasOwnFormat = append(f.versions, c), f.hasOwnFormat || c.KeySent(sampleKey) != sampleKey
+		f.versions = append(f.versions, c)
 		if c.Unique != nil {
 			f.patterns = append(f.patterns, c.Unique.Pattern())
 		}
@@ -51,6 +50,7 @@ type key struct{ idempotency, business string }
 var (
 	ledgerKeyStart = regexp.MustCompile(`\bek_[0-9a-f]{4}|ek_[0-9a-f]{16}`)
 	hexRun         = regexp.MustCompile(`[0-9a-f]{16}|[0-9a-f]{8}\W[0-9a-f]{4}\W[48]`)
+	standardKey    = regexp.MustCompile(`^([0-9a-f]{32}|[0-9a-f]{40}|[0-9a-f]{8}-[0-9a-f]{4}-[48][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12})$`)
 	roundedNumber  = regexp.MustCompile(`\d[.,]\d+e\+\d\d$`)
 
 	errDamaged = errors.New("contains only a part of a key, or other text beside it; keep one whole key on each line")
@@ -77,7 +77,13 @@ func (f forms) parse(l line) (k key, err error) {
 	return k, nil
 }
 
+// idempotencyKey also accepts every format without a prefix or suffix, because the missing history
+// may have registered another version.
 func (f forms) idempotencyKey(text string) string {
+	return cmp.Or(f.registeredKey(text), standardKey.FindString(text))
+}
+
+func (f forms) registeredKey(text string) string {
 	for _, c := range f.versions {
 		if key := c.ParseKeySent(text); key != "" {
 			return key
@@ -104,8 +110,28 @@ func (f forms) businessKey(text string, isQuoted bool) (string, error) {
 }
 
 func (f forms) resemblesKey(text string) bool {
-	if f.hasOwnFormat && hexRun.MatchString(text) {
+	if hexRun.MatchString(text) {
 		return true
 	}
 	return slices.ContainsFunc(f.patterns, func(p *regexp.Regexp) bool { return p.MatchString(text) })
+}
+
+const headingWords = "already business external id ids idempotency identifier key keys name no number paid payment ref reference " +
+	"request sent transaction unique value"
+
+var word = regexp.MustCompile(`[\pL\pN]+`)
+
+// isHeading reports whether a line consists of words that name a column of keys. Any other text could
+// be a value that lacks the rest of its business key.
+func (f forms) isHeading(l line) bool {
+	names := headingWords
+	for _, c := range f.versions {
+		if c.Unique != nil {
+			names += " " + operation.NormalizeKey(c.Unique.Key)
+		}
+	}
+	known := word.FindAllString(names, -1)
+	return !slices.ContainsFunc(word.FindAllString(operation.NormalizeKey(l.text), -1), func(w string) bool {
+		return !slices.Contains(known, w) || strings.ContainsAny(w, "0123456789")
+	})
 }

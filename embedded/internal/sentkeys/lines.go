@@ -56,3 +56,17 @@ func unquote(text string) (_ string, isQuoted bool) {
 	}
 	return strings.TrimSpace(strings.ReplaceAll(inner, `""`, `"`)), true
 }
+
+// Lines returns the lines of a file from which [Read] reads the given keys, in the forms that a log has.
+func Lines(idempotencyKeys, businessKeys []string) (lines []string) {
+	for _, key := range idempotencyKeys {
+		lines = append(lines, "ek_"+strings.TrimPrefix(key, "ek_"))
+	}
+	for _, key := range businessKeys {
+		if strings.ContainsAny(key, delimiters+`"`) {
+			key = `"` + strings.ReplaceAll(key, `"`, `""`) + `"`
+		}
+		lines = append(lines, key)
+	}
+	return lines
+}

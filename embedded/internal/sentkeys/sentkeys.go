@@ -7,6 +7,7 @@ package sentkeys
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
@@ -48,7 +49,8 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.In
 		if status != aggregate.KeyAbsent {
 			summary.Known++
 		}
-		if status <= aggregate.KeySeen {
+		// Whatever holds a business key now, the gap may have an approved duplicate, or a release and a new send.
+		if k.business != "" || status <= aggregate.KeySeen {
 			summary.Recorded++
 			k.addTo(&record)
 		}
@@ -78,24 +80,38 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []key, err error) 
 	if len(lines) == 0 {
 		return nil, errors.New("the file is empty; each line must have " + f.describe())
 	}
-	isListed, hasBusinessKeys := map[key]bool{}, false
+	isListed := map[key]bool{}
+	// Either kind of line may be a value that lacks the rest of its business key.
+	var unexplained, inOtherFormat []line
 	for _, l := range lines {
 		k, err := f.parse(l)
-		switch isKey := k != (key{}); {
-		case err != nil:
+		if err != nil {
 			return nil, fmt.Errorf("%s %w", l, err)
-		case !isKey && hasBusinessKeys: // it may be a value that lacks the rest of its key
-			return nil, fmt.Errorf("%s is not %s; correct or remove the line", l, f.describe())
-		case !isKey: // a heading, or the idempotency key of another client of the service
+		}
+		if k == (key{}) {
 			if summary.Skipped++; summary.Skipped == 1 {
 				summary.FirstSkipped = l.String()
 			}
-		case !isListed[k]:
-			keys, isListed[k], hasBusinessKeys = append(keys, k), true, hasBusinessKeys || k.business != ""
+			if len(keys) > 0 || !f.isHeading(l) {
+				unexplained = append(unexplained, l)
+			}
+			continue
+		}
+		if k.business == "" && f.registeredKey(l.text) == "" {
+			inOtherFormat = append(inOtherFormat, l)
+		}
+		if !isListed[k] {
+			keys, isListed[k] = append(keys, k), true
 		}
 	}
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("the file has no usable key, so it is probably the wrong column: %s is not %s", lines[len(lines)-1], f.describe())
+	}
+	if slices.ContainsFunc(keys, func(k key) bool { return k.business != "" }) {
+		unexplained = append(unexplained, inOtherFormat...)
+	}
+	if len(f.patterns) > 0 && len(unexplained) > 0 {
+		return nil, fmt.Errorf("%s is not %s; correct or remove the line", unexplained[0], f.describe())
 	}
 	return keys, nil
 }

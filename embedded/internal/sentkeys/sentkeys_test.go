@@ -14,6 +14,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+const uuid = "fb49be9c-d4ed-8f9c-938b-b1e58fa9fe03"
+
 func bill(account string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"`+account+`","amount":5}`, "run", events.CausalID(account))
 }
@@ -39,8 +41,8 @@ func TestEveryFormatOfKeyStopsItsRequest(t *testing.T) {
 	for _, format := range []string{"${key}", "${hex32}", "${hex40}", "${uuid}", "${uuid4}", "Cafe${hex32}-01", "pay_${key}"} {
 		w := newWorld(format)
 		old, lost := send(w, "old", events.OutcomeSucceeded), send(newWorld(format), "lost", events.OutcomeSucceeded)
-		list, got, err := Read([]byte("Key\n"+old+"\nanother client\n"+strings.ToUpper(lost)+"\n"+lost), w.State, "bill", w.At)
-		want := Summary{Operation: "bill", Known: 1, New: 1, Recorded: 1, Skipped: 2, FirstSkipped: `line 1 ("Key")`, LacksBusinessKeys: true}
+		list, got, err := Read([]byte("Key\n"+old+"\n"+strings.ToUpper(lost)+"\n"+lost), w.State, "bill", w.At)
+		want := Summary{Operation: "bill", Known: 1, New: 1, Recorded: 1, Skipped: 1, FirstSkipped: `line 1 ("Key")`, LacksBusinessKeys: true}
 		if err != nil || got != want || seen[lost] {
 			t.Fatalf("%s: summary for %s = %+v, %v; want %+v for a new form", format, lost, got, err, want)
 		}
@@ -58,13 +60,14 @@ func TestEveryFormatOfKeyStopsItsRequest(t *testing.T) {
 func TestFilesAsPeopleSaveThem(t *testing.T) {
 	w := newWorld("${key}")
 	old := send(w, "old", events.OutcomeSucceeded)
+	isOld := func(key string) bool { return key == "account/old" }
 	utf16, _ := unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewEncoder().String("account/old\r\naccount/né\r\n")
 	for _, file := range []string{
 		"account/old\naccount/né", "\ufeffaccount/old\r\n\r\nACCOUNT/NE\u0301\r\n", "account/old\raccount/né\r", utf16,
-		"Export, March\n\"key\"\n\"account/old\"\n\"account/né\"\n", ";account/old;;\n;;;\n;account/né\u00a0;;\n", old + "\n\ufeffaccount/né\n",
+		"Account no.\n\"business_key\"\n\"account/old\"\n\"account/né\"\n", ";account/old;;\n;;;\n;account/né\u00a0;;\n", old + "\n\ufeffaccount/né\n",
 	} {
-		if got, _, err := Read([]byte(file), w.State, "bill", w.At); err != nil || !slices.Equal(got.BusinessKeys, []string{"account/né"}) {
-			t.Errorf("keys of %q = %q, %v; want only account/né", file, got.BusinessKeys, err)
+		if got, _, err := Read([]byte(file), w.State, "bill", w.At); err != nil || !slices.Equal(slices.DeleteFunc(got.BusinessKeys, isOld), []string{"account/né"}) {
+			t.Errorf("keys of %q = %q, %v; want account/né as the only new key", file, got.BusinessKeys, err)
 		}
 	}
 	for file, want := range map[string]string{
@@ -79,6 +82,12 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"account/old\naccount/1.23457E+15": "rounded",
 		"account/old\naccount/n\u200bew":   "invisible",
 		"account/old\naccount/n\xe9":       "line 2: found a character that is not valid UTF-8",
+		"4\n5\naccount/old":                `line 1 ("4") is not`,
+		"key\nacme\naccount/old":           `line 2 ("acme") is not`,
+		"account-acme\naccount/old":        "line 1",
+		old + "\n4":                        `line 2 ("4") is not`,
+		old + "\npay-" + uuid:              "other text beside it",
+		uuid + "\naccount/old":             "line 1",
 		"PK\x03\x04":                       "workbook",
 	} {
 		if _, _, err := Read([]byte(file), w.State, "bill", w.At); err == nil || !strings.Contains(err.Error(), want) {
@@ -87,25 +96,58 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-// The missing history may have paid under a key that the log has, unless an effect has held it throughout.
+// The missing history may have paid under any key that the log has, except that of a successful step.
 func TestKnownKeyIsRecordedUnlessItIsTaken(t *testing.T) {
-	for name, c := range map[string]struct {
-		outcome  events.Outcome
-		then     func(*rehearsal.World)
-		recorded int
-	}{
-		"paid":           {events.OutcomeSucceeded, func(*rehearsal.World) {}, 0},
-		"declined":       {events.OutcomeNoEffect, func(*rehearsal.World) {}, 1},
-		"unknown":        {events.OutcomeUnknown, func(*rehearsal.World) {}, 1},
-		"lapsed":         {events.OutcomeSucceeded, func(w *rehearsal.World) { w.Tick(rehearsal.BillWithin) }, 1},
-		"another tenant": {events.OutcomeSucceeded, func(w *rehearsal.World) { w.Do(aggregate.ChangeAccess{Users: rehearsal.Users()}) }, 1},
-	} {
+	for outcome, want := range map[events.Outcome]int{events.OutcomeSucceeded: 1, events.OutcomeNoEffect: 2, events.OutcomeUnknown: 2} {
 		w := newWorld("${key}")
-		send(w, "old", c.outcome)
-		c.then(w)
-		if _, got, err := Read([]byte("account/old"), w.State, "bill", w.At); err != nil || got.Known != 1 || got.Recorded != c.recorded {
-			t.Errorf("%s: summary = %+v, %v; want 1 known and %d recorded", name, got, err, c.recorded)
+		file := send(w, "old", outcome) + "\naccount/old"
+		if _, got, err := Read([]byte(file), w.State, "bill", w.At); err != nil || got.Known != 2 || got.Recorded != want {
+			t.Errorf("%s: summary = %+v, %v; want 2 known and %d recorded", outcome, got, err, want)
 		}
+	}
+}
+
+func record(t *testing.T, w *rehearsal.World, file string) {
+	t.Helper()
+	list, _, err := Read([]byte(file), w.State, "bill", w.At)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Do(aggregate.RecordAlreadySent(list))
+}
+
+func TestListedKeyOutlastsItsHolderAndAnEarlierList(t *testing.T) {
+	w := newWorld("${key}")
+	send(w, "old", events.OutcomeSucceeded)
+	for range 2 {
+		w.Tick(rehearsal.BillWithin * 2 / 3)
+		record(t, w, "account/old")
+	}
+	if d := w.Do(bill("old")); d.Refusal != nil || !d.Repeat {
+		t.Errorf("the holder's step: refusal = %v, repeat = %v; want its result", d.Refusal, d.Repeat)
+	}
+	w.Tick(rehearsal.BillWithin * 2 / 3)
+	again := rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"old","amount":5}`, "run", "again")
+	if d := w.Do(again); d.Refusal == nil || d.Refusal.Code != wire.DuplicateEffect {
+		t.Errorf("another step: refusal = %v, want duplicate_effect", d.Refusal)
+	}
+}
+
+func TestFormatThatChangedDuringTheGap(t *testing.T) {
+	for _, format := range []string{"${hex32}", "${hex40}", "${uuid}", "${uuid4}"} {
+		w := newWorld("${key}")
+		record(t, w, send(w, "old", events.OutcomeSucceeded)+"\n"+send(newWorld(format), "lost", events.OutcomeSucceeded))
+		if d := w.Do(bill("lost")); d.Refusal == nil || d.Refusal.Code != wire.DuplicateEffect {
+			t.Errorf("%s: refusal = %v, want duplicate_effect", format, d.Refusal)
+		}
+	}
+}
+
+func TestWrittenKeysAreReadBack(t *testing.T) {
+	w, want := newWorld("${key}"), []string{"account/acme, inc 7", `account/"a"`, "account/a;", "account/a|b", "account/3"}
+	got, _, err := Read([]byte(strings.Join(Lines([]string{string(sampleKey), uuid}, want), "\n")), w.State, "bill", w.At)
+	if err != nil || len(got.IdempotencyKeys) != 2 || !slices.Equal(got.BusinessKeys, want) {
+		t.Errorf("keys = %+v, %v; want 2 idempotency keys and %q", got, err, want)
 	}
 }
 
