@@ -37,18 +37,31 @@ func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(contract, string(text)+"unique: {key: \"note/${payload.name}\"}\n")
+	write(filepath.Join(dir, "operations", "memo.yaml"), strings.Replace(readFile(t, contract), "name: note", "name: memo", 1))
 	node := serve(t, dir)
 	do("task", "open", "t", "--holder", "main/producer", "-b", "notes=1000").want(t, 0)
 	submit("1", "old", "succeeded")
 	stopNode(t, node)
 	do("recover", "--accept-loss").want(t, 0)
-	confirm("Still blocked: note.")
+	write(file, "note/old\nnote/early\n")
+	do("ledger", "confirm-place", "--allow", "note", "--allow", "memo", "--already-sent", file).want(t, 1).wantStderr(t, "once for each operation")
+
+	// Keys that are not logged yet survive a recovery and a change of location, but their allowance does not.
+	confirm("Still blocked: memo.", "--allow", "note", "--already-sent", file)
+	do("move", "--to", dir+"-new").want(t, 1).wantStderr(t, "not in the log yet")
+	do("recover", "--accept-loss").want(t, 0)
+	confirm("Still blocked: memo, note.")
+	dir = copyDirWithCp(t, dir)
+	write(filepath.Join(dir, "effectd.yaml"), "backup: "+t.TempDir()+"\n")
+	do("verify").wantStdout(t, "stops the original")
+	do("ledger", "confirm-place", "--show").want(t, 0).wantStdout(t, "stops the original")
+	confirm("Still blocked: note.", "--allow", "memo")
 	serve(t, dir)
 
 	write(file, "note/old\nnote/lost\n")
 	for _, flags := range [][]string{
 		{"--already-sent", file}, {"--allow", "note", "--already-sent", ""}, {"--allow", "note", "--already-sent", file + ".missing"},
-		{"--allow", "note", "--already-sent", file, "--already-sent", file}, {"--allow", "note", "--not-sent", "note=note/old"},
+		{"--allow", "note", "--already-sent", file, "--already-sent", file}, {"--allow", "note", "--not-sent", "note=note/never"},
 	} {
 		if r := do(append([]string{"ledger", "confirm-place"}, flags...)...); r.code == 0 {
 			t.Errorf("confirm-place %q succeeded, want a failure", flags)
@@ -57,6 +70,8 @@ func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
 	confirm("No operation would be blocked", "--allow", "note", "--already-sent", file, "--show")
 	confirm("Still blocked: note.")
 	confirm("No operation is blocked", "--allow", "note", "--already-sent", file)
+	submit("1", "old", "succeeded")
+	submit("early", "early", "already_sent")
 	submit("2", "lost", "already_sent")
 	submit("3", "new", "succeeded")
 
@@ -65,4 +80,13 @@ func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
 	submit("4", "later", "duplicate_effect")
 	submit("5", "lost", "succeeded")
 	do("verify").want(t, 0)
+}
+
+func TestLedgerMovedTwiceRunsOnlyInTheLastPlace(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	effectd(t, "init", "--data", dir).want(t, 0)
+	effectd(t, "move", "--data", dir, "--to", dir+"2").want(t, 0)
+	effectd(t, "move", "--data", dir+"2", "--to", dir+"3").want(t, 0)
+	effectd(t, "doctor", "--data", dir+"2").want(t, 1).wantStdout(t, "was moved to "+dir+"3")
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events/tiertest"
@@ -49,7 +50,13 @@ func TestRetiredCopyHandsOverItsSends(t *testing.T) {
 		effectd(t, "recover", "--data", clone.dir, "--fork", choice).want(t, 1).wantStderr(t, "has not forked")
 	}
 	l.runPrinted(regexp.MustCompile(`effectd recover .*?--fork retire`).FindString(l.askDoctor().Reason))
-	effectd(t, serveArgs(l.dir, nil)...).want(t, 1).wantStderr(t, "the copy that took the backup")
+	effectd(t, serveArgs(l.dir, nil)...).want(t, 1).wantStderr(t, "the copy that writes to the backup")
+	for _, flag := range []string{"--fork=keep", "--accept-loss"} {
+		effectd(t, "recover", "--data", l.dir, flag).want(t, 1).wantStderr(t, "was moved to")
+	}
+	if got := effectd(t, "verify", "--data", l.dir).wantStdout(t, "was moved to").out; strings.Contains(got, "effectd recover") {
+		t.Errorf("verify printed %s, want no advice to recover", got)
+	}
 	out := effectd(t, "recover", "--data", l.dir, "--fork", "retire").want(t, 0).wantStdout(t, "1 send").out
 	serve(t, clone.dir)
 	l.runPrinted(regexp.MustCompile(`effectd ledger confirm-place .*`).FindString(out) + " --data " + clone.dir)

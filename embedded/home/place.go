@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -205,13 +206,13 @@ func (h *Home) SettleBeside(c Config, name string, confirmed *Confirmation) erro
 }
 
 // Lose records that the ledger's history after the given time is missing. The node then stays
-// read-only until the owner confirms the loss.
+// read-only until the owner confirms the loss. Only [Home.UnloggedKeys] remains of an earlier confirmation.
 func (h *Home) Lose(c Config, since events.Instant) error {
 	is, err := h.currentPlace(c)
 	if err != nil {
 		return fmt.Errorf("determine data directory location: %w", err)
 	}
-	is.Lost = since
+	is.Lost, is.Confirmed = since, h.UnloggedKeys()
 	return h.writePlace(is)
 }
 
@@ -257,6 +258,20 @@ func (h *Home) Unsaid() bool { return h.unloggedConfirmation() != nil }
 func (h *Home) HasUnloggedKeys() bool {
 	c := h.unloggedConfirmation()
 	return c != nil && len(c.AlreadySent) > 0
+}
+
+// UnloggedKeys returns the part of such a confirmation that stays true after another gap or in another
+// location, which is the keys that it adds. It returns nil if there are none.
+func (h *Home) UnloggedKeys() *Confirmation {
+	c := h.unloggedConfirmation()
+	if c == nil {
+		return nil
+	}
+	added := slices.DeleteFunc(c.AlreadySent, func(k SentKeys) bool { return k.Remove })
+	if len(added) == 0 {
+		return nil
+	}
+	return &Confirmation{AlreadySent: added}
 }
 
 func (h *Home) unloggedConfirmation() *Confirmation {

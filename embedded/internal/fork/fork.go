@@ -38,7 +38,7 @@ type Fork struct {
 
 // Describe describes the fork in one sentence, with the time that the ledger's clock gives it.
 func (f *Fork) Describe(clock aggregate.Clock) string {
-	return fmt.Sprintf("the ledger has forked: another copy has taken the backup in %s (or this directory was rolled back), and their histories part after entry %d (%s); since then, "+
+	return fmt.Sprintf("the ledger has forked: another copy has written to the backup in %s (or this directory was rolled back), and their histories part after entry %d (%s); since then, "+
 		"this copy has made %s, and the other copy %s up to its last backup", f.Backup, f.Shared, clock.WallTime(f.At).Time().UTC().Format(time.RFC3339), &f.Own, &f.Other)
 }
 

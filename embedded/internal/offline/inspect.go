@@ -89,7 +89,9 @@ func CheckMarks(ctx context.Context, opts site.Options, log eventlog.Log) error 
 		return e.Fault
 	}
 	conflict := trust.NewConflictError("log", e.Conflicts)
-	if d.Home.Elsewhere() && !e.IsShared {
+	if left := trust.CheckNotLeft(d); left != nil {
+		conflict.Reason += "; " + left.Error()
+	} else if d.Home.Elsewhere() && !e.IsShared {
 		conflict.Reason += "; run effectd recover with --nats"
 	} else if remedy := trust.Judge(e).Remedy; remedy != "" {
 		conflict.Reason += "; unless you have a newer copy of the log, run: " + remedy

@@ -63,6 +63,9 @@ func Move(ctx context.Context, opts site.Options, to, dir string) (r MoveResult,
 	if dir != "" && isInside(n.dir.Home.Dir(), dir) {
 		return r, fmt.Errorf("move: %s is inside the data directory that is being moved; specify a destination outside that directory", dir)
 	}
+	if err := n.withdrawConfirmation(); err != nil {
+		return r, fmt.Errorf("move: %w", err)
+	}
 	if err := n.dir.Home.Leave(m); err != nil {
 		return r, fmt.Errorf("move: %w", err)
 	}
@@ -136,6 +139,22 @@ func (n *offlineNode) requireConfirmedPlace() error {
 		return nil
 	}
 	return n.dir.Home.Settle(n.dir.Config, current.Confirmed)
+}
+
+// withdrawConfirmation removes a confirmation that is not logged yet, because it would override the
+// tombstone. It fails if the confirmation records more than the location.
+func (n *offlineNode) withdrawConfirmation() error {
+	h := n.dir.Home
+	_, current, _, err := h.Place(n.dir.Config)
+	c := current.Confirmed
+	if err != nil || c == nil {
+		return err
+	}
+	if c.HistoryMissing || len(c.AlreadySent) > 0 || len(c.Allowed) > 0 {
+		return fmt.Errorf("%s: the last confirm-place is not in the log yet, and a move would lose it; run this directory's node until "+
+			"it is the leader, stop it, and repeat the move", h.Dir())
+	}
+	return h.Settle(n.dir.Config, nil)
 }
 
 // copyToStagingDir copies the data directory to the staging directory `next`. It records the final

@@ -68,6 +68,8 @@ type ConfirmedPlace struct {
 	HeadKey string `json:"head_key,omitzero"`
 	// BackupWithheld is true if a restored ledger still leaves the backup and archive to the original.
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
+	// TakesBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
+	TakesBackup string `json:"takes_backup,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
 	Differences []RuleDifference `json:"differences,omitzero"`
 }
@@ -136,7 +138,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	if err != nil {
 		return r, fmt.Errorf("nothing was confirmed or allowed: %w", err)
 	}
-	confirmation := home.Confirmation{}
+	confirmation := *cmp.Or(h.UnloggedKeys(), &home.Confirmation{})
 	if current.Confirmed != nil && mismatch == "" {
 		confirmation = *current.Confirmed
 	}
@@ -158,6 +160,9 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	}
 	r = describeConfirmation(current, mismatch, confirmation, end)
 	r.AlreadySent = summaries
+	if confirmation.HistoryMissing && !o.External {
+		r.TakesBackup = c.Backup
+	}
 	r.RestoredRequests = countRestoredRequests(h.Dir())
 	if recorded.Lost != 0 || gap != nil && !gap.Confirmed && (current.Confirmed == nil || mismatch != "") {
 		if r.Differences, err = reviewRules(o, end); err != nil {

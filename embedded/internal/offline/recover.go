@@ -130,6 +130,9 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 // stored in the anchor.
 func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss bool) (*recovery, anchor.Mark, error) {
 	_, _, mismatch, err := n.dir.Home.Place(n.dir.Config)
+	if err == nil {
+		err = trust.CheckNotLeft(n.dir)
+	}
 	if err != nil {
 		return nil, anchor.Mark{}, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/fork"
 	"github.com/effectd/effectd/embedded/internal/marks"
+	"github.com/effectd/effectd/embedded/internal/sentkeys"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
@@ -111,14 +112,16 @@ type RetiredFork struct {
 	Sends  int    `json:"sends"`
 	// Lists has the keys of those sends, which the other copy must record as already sent.
 	Lists []SentKeyList `json:"lists,omitzero"`
+	// KeysDiscarded is set if this copy was given keys that it never logged. Lists does not have them.
+	KeysDiscarded bool `json:"keys_discarded,omitzero"`
 }
 
-// A SentKeyList is a file of one operation's idempotency keys or business keys. It begins with a key
+// A SentKeyList is a file of one operation's idempotency keys and business keys. It begins with a key
 // that the other copy has, if there is one, because that copy would otherwise refuse the file.
 type SentKeyList struct {
 	Operation events.OperationName `json:"operation"`
 	File      string               `json:"file"`
-	Keys      []string             `json:"keys"`
+	Keys      []string             `json:"keys"` // the lines of the file
 }
 
 // RetireFork ends a fork in favor of the other copy. The directory can still be read, but its node
@@ -134,7 +137,7 @@ func RetireFork(ctx context.Context, opts site.Options) (r RetiredFork, err erro
 		return r, cmp.Or(err, errNoFork)
 	}
 	h := n.dir.Home
-	r.Shared, r.Sends = f.Shared, f.Own.Sends()
+	r.Shared, r.Sends, r.KeysDiscarded = f.Shared, f.Own.Sends(), h.UnloggedKeys() != nil
 	if r.Lists, err = listOwnKeys(ctx, f, h.Dir()); err != nil {
 		return r, err
 	}
@@ -143,7 +146,7 @@ func RetireFork(ctx context.Context, opts site.Options) (r RetiredFork, err erro
 			return r, err
 		}
 	}
-	if err := h.Leave(home.Moved{LedgerID: h.LedgerID(), To: "the copy that took the backup in " + f.Backup, At: site.Now().Wall}); err != nil {
+	if err := h.Leave(home.Moved{LedgerID: h.LedgerID(), To: "the copy that writes to the backup in " + f.Backup, At: site.Now().Wall}); err != nil {
 		return r, err
 	}
 	// A confirmation that is still pending would count as the ledger's return to this directory.
@@ -178,13 +181,8 @@ func listOwnKeys(ctx context.Context, f *fork.Fork, dir string) (all []SentKeyLi
 		return nil, err
 	}
 	for _, o := range slices.Sorted(maps.Keys(own)) {
-		add := func(kind string, known, own []string) {
-			if len(own) > 0 {
-				all = append(all, SentKeyList{Operation: o, File: filepath.Join(dir, fmt.Sprintf("sent-%s-%s-keys.txt", o, kind)), Keys: slices.Concat(known, own)})
-			}
-		}
-		add("idempotency", known[o].Idempotency, own[o].Idempotency)
-		add("business", known[o].Business, own[o].Business)
+		lines := sentkeys.Lines(slices.Concat(known[o].Idempotency, own[o].Idempotency), own[o].Business)
+		all = append(all, SentKeyList{Operation: o, File: filepath.Join(dir, fmt.Sprintf("sent-%s-keys.txt", o)), Keys: lines})
 	}
 	return all, nil
 }

@@ -157,6 +157,10 @@ func (e *Evidence) MarkUnreadable(u Unread) Verdict {
 }
 
 func (e *Evidence) unconfirmed(cause wire.Cause, problem string) Verdict {
+	if backup := e.Place.Backup; backup != "" {
+		problem += "; if this is a copy whose original uses the backup in " + backup + ", continuing takes the backup and stops the original, " +
+			"so a separate ledger needs its own backup"
+	}
 	if file := e.Place.NameIn; file != "" {
 		problem += "; if this directory is not a copy (for example, if you only recreated the container), set \"place: NAME\" in " + file + " and restart the node"
 	}

@@ -17,6 +17,8 @@ type Place struct {
 	Mismatch string // why the directory appears to be moved or copied, if it does
 	// NameIn is the settings file, if setting `place` there would resolve the mismatch.
 	NameIn string
+	// Backup is the backup that a confirmation could take from another copy, if any.
+	Backup string
 
 	isRolledBack    bool // an older copy was restored over the directory
 	IsLossConfirmed bool // another node has confirmed the loss that place.json records
@@ -57,6 +59,9 @@ func ReadPlace(d *site.Directory, head aggregate.Head) (p Place, err error) {
 	case head.Gap != nil && !head.Gap.Confirmed && current.Confirmed == nil:
 		p.Gap = UnconfirmedGap
 	}
+	if p.NeedsConfirmation() && !isShared {
+		p.Backup = d.Config.Backup
+	}
 	return p, nil
 }
 
@@ -88,27 +93,34 @@ func (p Place) Record(d *site.Directory, head aggregate.Head) error {
 		if err := d.Home.UpdateRestoration(func(r *home.Restoration) { r.Confirmed = true }); err != nil {
 			return err
 		}
-		return d.Home.Settle(d.Config, nil)
+		return d.Home.Settle(d.Config, d.Home.UnloggedKeys())
 	}
 	return nil
 }
 
-// CheckNotMoved returns an error if the ledger or its log has moved out of this directory.
-func CheckNotMoved(d *site.Directory) error {
+// CheckNotLeft returns an error if the ledger has moved out of this directory, or this copy is retired.
+func CheckNotLeft(d *site.Directory) error {
 	_, current, mismatch, err := d.Home.Place(d.Config)
 	if err != nil {
 		return err
 	}
 	moved, err := d.Home.Moved()
-	switch {
-	case err != nil || mismatch != "":
+	if moved == nil || mismatch != "" || current.Confirmed != nil {
 		return err
-	case moved != nil && current.Confirmed == nil:
-		return fmt.Errorf("%s: %w", d.Home.Dir(), moved)
-	case d.Options.NATSURL != "":
-		return nil
 	}
-	if moved, err = d.Home.StoreMoved(); err != nil || moved == nil {
+	return fmt.Errorf("%s: %w", d.Home.Dir(), moved)
+}
+
+// CheckNotMoved returns an error if the ledger or its log has moved out of this directory.
+func CheckNotMoved(d *site.Directory) error {
+	if err := CheckNotLeft(d); err != nil || d.Options.NATSURL != "" {
+		return err
+	}
+	if _, _, mismatch, err := d.Home.Place(d.Config); err != nil || mismatch != "" {
+		return err
+	}
+	moved, err := d.Home.StoreMoved()
+	if err != nil || moved == nil {
 		return err
 	}
 	return fmt.Errorf("%s: this ledger's log was moved to %s; specify that server with --nats and a key with --nkey or --creds", d.Home.Dir(), moved.To)
