@@ -177,10 +177,10 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	}
 	recognized := t.s.Recognized(op.Contract)
 	if recognized <= t.in.At && t.s.keyContract(op.Contract).Unique != nil {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "cannot check for duplicate business keys, because part of the ledger's history is missing; to accept the risk of duplicates, the owner can run effectd ledger confirm-place --allow "+string(op.Contract.Name))
+		return nil, wire.FieldError(wire.Unsupported, "operation", "cannot check for duplicate business keys, because part of the ledger's history is missing; the owner can run "+HowToUnblock(op.Contract.Name))
 	}
 	if recognized <= t.in.At {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could duplicate an effect that was sent during the missing period; to accept this risk, the owner can run effectd ledger confirm-place --allow "+string(op.Contract.Name))
+		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could duplicate an effect that was sent during the missing period; the owner can run "+HowToUnblock(op.Contract.Name))
 	}
 	if c.Queued != 0 && t.s.deduplicatedUntil(t.s.head.Gap, op.Contract, c.Queued) <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was already in the queue when part of the "+

@@ -68,25 +68,26 @@ type backupFailure struct {
 
 // run updates the backup periodically until ctx is canceled, and then one last time.
 func (b *backup) run(ctx context.Context) {
-	write := func(ctx context.Context) {
-		err, before := b.update(ctx), b.failure.Load()
-		switch {
-		case err == nil:
-			b.failure.Store(nil)
-		case ctx.Err() != nil: // the node is stopping
-		case before == nil:
-			b.logger.Error("cannot update the backup", "directory", b.dir, "error", err)
-			b.failure.Store(&backupFailure{err, time.Now()})
-		default:
-			b.failure.Store(&backupFailure{err, before.since})
-		}
-	}
 	for b.awaitNextWrite(ctx) {
-		write(ctx)
+		b.updateAndReport(ctx)
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.finalTimeout)
 	defer cancel()
-	write(last)
+	b.updateAndReport(last)
+}
+
+func (b *backup) updateAndReport(ctx context.Context) {
+	err, before := b.update(ctx), b.failure.Load()
+	switch {
+	case err == nil:
+		b.failure.Store(nil)
+	case ctx.Err() != nil: // the node is stopping
+	case before == nil:
+		b.logger.Error("cannot update the backup", "directory", b.dir, "error", err)
+		b.failure.Store(&backupFailure{err, time.Now()})
+	default:
+		b.failure.Store(&backupFailure{err, before.since})
+	}
 }
 
 // update brings the backup up to date. It is safe for concurrent use.

@@ -70,11 +70,15 @@ const minFreeToReopen = 32 << 20
 // measureLoop periodically refreshes the values returned by [capacityMonitor.fullReason] and
 // [capacityMonitor.logCapacity], and reopens a failed store once the disk is writable again. It
 // also marks the ledger as untrusted if one of the watched paths has been removed or replaced.
-func (c *capacityMonitor) measureLoop(ctx context.Context, places []watchedPath) {
+func (c *capacityMonitor) measureLoop(ctx context.Context, places, lock []watchedPath) {
 	for wait.For(ctx, wait.UntilTick(measureInterval)) {
 		c.measureOnce(ctx)
 		if path := firstRemovedPath(places); path != "" {
-			c.ledger.Fail(fmt.Errorf("%s was removed or replaced while the node was running, so the data that was written to it is lost, and %w", path, trust.ErrRestartNeeded))
+			consequence := trust.ErrRestartNeeded
+			if firstRemovedPath(lock) != "" {
+				consequence = trust.ErrLockLost
+			}
+			c.ledger.Fail(fmt.Errorf("%s was removed or replaced while the node was running, so the data that was written to it is lost, and %w", path, consequence))
 		}
 		c.reopenStore(ctx)
 	}

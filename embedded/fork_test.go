@@ -205,3 +205,18 @@ func TestReplacedNodeIsNotAwaitedAndItsBackupIsMissed(t *testing.T) {
 		t.Errorf("the second recovery = %+v, %v; want a complete log", r, err)
 	}
 }
+
+// The other copy must not be trusted while the backup waits for its next interval.
+func TestKeptForkTakesTheBackupBeforeItSends(t *testing.T) {
+	o, clone := newForkedWorld(t, simLayout{}, 0)
+	n := o.nodes[0]
+	o.follow(n, o.wantDistrust(n, "--fork keep"))
+	o.confirm(n, "charge")
+	n.writeFile("effectd.yaml", "backup: "+n.backup.dir+"\nbackup_every: 24h\n")
+	o.start(n)
+	o.sendNew()
+	if o.start(clone); clone.node.Ready().Cause != wire.CauseFork {
+		t.Errorf("the other copy starts with %+v, want the cause fork", clone.node.Ready())
+	}
+	o.stop(clone)
+}

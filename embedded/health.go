@@ -35,6 +35,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 	if v := n.healthSnapshot(); v.OpenContradictions() > 0 {
 		n.logger.Error("the ledger has open contradictions; run effectd list --contradicted", "count", v.OpenContradictions())
 	}
+	n.logUnfinishedRestore()
 	for before := read(); wait.For(ctx, wait.UntilTick(site.HealthInterval)); {
 		if now := read(); now != before {
 			before = now

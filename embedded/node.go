@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -130,7 +131,7 @@ func (n *Node) run(ctx context.Context) error {
 	}()
 	err := n.beginServing(ctx)
 	if err == nil {
-		go func() { defer close(dispatching); n.sending.dispatch(ctx) }()
+		go func() { defer close(dispatching); n.sending.dispatch(ctx, n.backup.startGeneration) }()
 		go func() { defer close(n.leadingDone); n.member.Run(leading, n.leaderTasks()) }()
 		err = n.rules.Announce()
 	} else {
@@ -160,6 +161,7 @@ func (n *Node) beginServing(ctx context.Context) error {
 		return err
 	}
 	if n.ledger.Distrusted() == "" {
+		n.awaitBackupGeneration(ctx)
 		n.spawn(ctx, n.rules.Run)
 	}
 	if n.ledger.Distrusted() == "" && !n.ledger.HasWriter() {
@@ -184,10 +186,10 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 // startFollowers starts the components that tail the log.
 func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
-	places := watchedPaths(n.dir, !n.connections.IsShared())
+	places, lock := watchedPaths(n.dir, !n.connections.IsShared()), watchPaths(filepath.Join(n.dir.Home.Dir(), "lock"))
 	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys,
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
-		func(ctx context.Context) { n.capacity.measureLoop(ctx, places) },
+		func(ctx context.Context) { n.capacity.measureLoop(ctx, places, lock) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.Config; c.Backup != "" {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow,

@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events/archive"
 )
 
@@ -40,18 +41,34 @@ func (q *requestQueue) submitRestoredRequests(ctx context.Context) {
 
 // restoredProblems returns a warning if a restored ledger has no backup.
 func restoredProblems(d *site.Directory) []monitor.Problem {
-	var reason string
+	var reason, remedy string
 	switch {
 	case d.Config.Backup != "":
 		return nil
 	case d.Config.IsRestored():
-		reason = "it does not write to the original's; once the original can no longer run, run effectd ledger confirm-place --take-backup; " + home.TakeBackupWarning
+		remedy = trust.NewCommands(d).Ledger("confirm-place", "--take-backup")
+		reason = "it does not write to the original's; once the original can no longer run, run " + remedy + "; " + home.TakeBackupWarning
 	case site.PathExists(site.NeedsBackupFile(d.Home)):
 		reason = fmt.Sprintf("its settings name none; set \"backup\" in %s and restart the node, or delete %s to run without one", d.Home.ConfigFile(), site.NeedsBackupFile(d.Home))
 	default:
 		return nil
 	}
-	return []monitor.Problem{{Check: "restored", Warning: true, Message: "this restored ledger has no backup, because " + reason}}
+	return []monitor.Problem{{Check: "restored", Warning: true, Remedy: remedy, Message: "this restored ledger has no backup, because " + reason}}
+}
+
+// logUnfinishedRestore logs the steps that remain after a confirmed restore.
+func (n *Node) logUnfinishedRestore() {
+	v := n.healthSnapshot()
+	if v.Distrusted != "" {
+		return
+	}
+	v.State = n.newestState() // the projection may not have the confirmation yet
+	for _, f := range v.BlockedFindings() {
+		n.logger.Warn("an operation refuses new effects", "reason", f.Message)
+	}
+	for _, p := range restoredProblems(n.dir) {
+		n.logger.Warn("the ledger is not backed up", "reason", p.Message)
+	}
 }
 
 // hasTakenBackup reports whether the owner has handed the original's backup over to this restored

@@ -113,14 +113,15 @@ func (s *sender) dispatchUnclaimed(ctx context.Context) {
 	}
 }
 
-// dispatch waits until [sender.Enable] has been called, and then runs the dispatcher (invariant
-// M5).
-func (s *sender) dispatch(ctx context.Context) {
+// dispatch waits until [sender.Enable] has been called, and then runs `prepare` and the dispatcher
+// (invariant M5).
+func (s *sender) dispatch(ctx context.Context, prepare func(context.Context)) {
 	select {
 	case <-s.enabled:
 	case <-ctx.Done():
 		return
 	}
+	prepare(ctx)
 	deliveries, err := s.openDeliveries(ctx)
 	if err != nil {
 		if ctx.Err() == nil {

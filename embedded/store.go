@@ -342,13 +342,17 @@ type watchedPath struct {
 // watchedPaths returns the files and directories that the node writes to. They need to be watched
 // because writes to an open file still succeed after the file has been removed, but the data is
 // lost when the process exits.
-func watchedPaths(d *site.Directory, withLog bool) (all []watchedPath) {
+func watchedPaths(d *site.Directory, withLog bool) []watchedPath {
 	paths := []string{site.AnchorDir(d.Options, d.Home), d.Home.SpoolDir(), filepath.Join(d.Home.SpoolDir(), spool.FileName)}
 	if withLog {
 		// Glob cannot fail, because the pattern is valid.
 		log, _ := filepath.Glob(filepath.Join(d.Home.NATSDir(), "jetstream", "*", "streams", wire.LogStream, "msgs"))
 		paths = append(paths, log...)
 	}
+	return watchPaths(paths...)
+}
+
+func watchPaths(paths ...string) (all []watchedPath) {
 	for _, path := range paths {
 		if found, err := os.Stat(path); err == nil {
 			all = append(all, watchedPath{path, found})

@@ -50,8 +50,8 @@ func (c *doctorCmd) Run(e *env) error {
 			d.Check = "rules"
 		}
 		found.row(string(d.Verdict), d.Check, strings.ReplaceAll(d.Says, "\n", "; "))
-		if d.Do != "" {
-			found.row("", "", "→ "+d.Do)
+		for choice := range strings.Lines(d.Do) {
+			found.row("", "", "→ "+strings.TrimSpace(choice))
 		}
 	}
 	found.flush()

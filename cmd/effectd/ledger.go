@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -97,7 +98,7 @@ func printStatus(p *page, s *wire.Status) {
 	}
 	p.field("trusted", trusted)
 	p.field("cause", string(s.Cause))
-	p.field("remedy", s.Remedy)
+	printChoices(p, embedded.Verdict{Cause: s.Cause, Remedy: s.Remedy})
 	if !s.ClockTrusted {
 		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms that the system time is correct")
 	}

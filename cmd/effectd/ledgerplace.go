@@ -186,7 +186,8 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 		p.line("Confirmation is required because " + r.Reason + ".")
 	}
 	if r.HistoryMissing {
-		p.line("The log has no record of effects after " + formatClockTime(r.Since) + ". Check each service for effects that happened after that time, and pass their keys to --allow OPERATION --already-sent FILE.")
+		p.line("The log may be missing effects after " + formatClockTime(r.Since) + ". Check each service, export its keys, and pass them to --allow OPERATION --already-sent FILE. " +
+			"Start the export before that time, so that it includes an action that the log has.")
 		if r.SinceIsUncertain {
 			p.line("That time may come from a wrong clock. Check everything after the last action that both the service and the log have.")
 		}
@@ -209,7 +210,14 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	}
 	printSentKeys(p, r)
 	if len(r.allowed) > 0 {
-		p.line("These operations accept new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
+		verb := "would accept"
+		if r.Confirmed {
+			verb = "accept"
+		}
+		p.line("These operations " + verb + " new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
+	}
+	if r.BackupTaken {
+		p.line("This ledger has taken the original's backup and archive. The original can still send until it notices this node's first write to the backup, so stop it yourself.")
 	}
 	if r.BackupWithheld {
 		p.line("This ledger does not write to the original's backup or archive. Once the original can no longer run, repeat this command with --take-backup.")
@@ -229,7 +237,7 @@ func printBlocked(p *page, r *confirmPlaceResult) {
 		p.line("No operation would be blocked after this confirmation.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
-		p.line("Operation " + string(name) + " accepts new effects only until " + formatClockTime(r.Until[name]) + ". It is then blocked, because its service may forget the idempotency keys of effects that are missing from the log. To prevent that, pass --allow " + string(name) + " --already-sent FILE.")
+		p.line("Operation " + string(name) + " accepts new effects only until " + formatClockTime(r.Until[name]) + ". It is then blocked, because its service may forget the idempotency keys of effects that are missing from the log. To prevent that, pass --allow " + string(name) + " --already-sent FILE. " + aggregate.SentKeysFile + ".")
 	}
 	if len(r.Refused) == 0 {
 		return
@@ -239,7 +247,7 @@ func printBlocked(p *page, r *confirmPlaceResult) {
 		names[i] = string(n)
 	}
 	p.line("Still blocked: " + strings.Join(names, ", ") + ". These operations do not accept new effects, because a new effect could duplicate one that is missing from the log. " +
-		"Pass --allow NAME --already-sent FILE with the service's keys, or --allow NAME alone to accept that risk.")
+		"Pass --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
 }
 
 // printSentKeys shows the result of --already-sent and --not-sent.

@@ -57,6 +57,12 @@ func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
 	do("ledger", "confirm-place", "--show").want(t, 0).wantStdout(t, "stops the original")
 	confirm("Still blocked: note.", "--allow", "memo")
 	serve(t, dir)
+	const unblock = "--allow note --already-sent FILE"
+	submit("blocked", "lost", unblock+"; FILE lists")
+	for _, command := range [][]string{{"doctor"}, {"ledger", "status"}, {"operation", "list"}} {
+		do(command...).wantStdout(t, unblock, "reach back before the gap")
+	}
+	do("ledger", "status", "--json").wantStdout(t, `"remedy":"effectd ledger confirm-place `+unblock+" --data "+dir+`"`)
 
 	write(file, "note/old\nnote/lost\n")
 	for _, flags := range [][]string{

@@ -260,7 +260,7 @@ func TestLiveCopyRestoredInPlaceRequiresConfirmation(t *testing.T) {
 		t.Errorf("ready line = %+v, want an untrusted ledger and confirm-place", r)
 	}
 	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "The log has no record of effects after")
+	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0).wantStdout(t, "The log may be missing effects after")
 	stopNode(t, node)
 	wantAliceCharged(t, service, 1)
 }

@@ -24,7 +24,8 @@ func (c *ledgerRestartCmd) Run(e *env) error {
 		return err
 	}
 	if !isNodeRunning(h.Dir()) {
-		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: effectd serve --data %s", shellQuote(h.Dir()))
+		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: effectd serve --data %s; "+
+			"if the directory was replaced while a node was running, first stop that process", shellQuote(h.Dir()))
 	}
 	if err := embedded.RestartWaiting(e.ctx, c.Data); err != nil {
 		return err
@@ -61,6 +62,12 @@ func printVerdict(p *page, v embedded.Verdict) {
 	if !v.MayWrite() {
 		p.field("trusted", "NO: "+v.Reason)
 		p.field("cause", string(v.Cause))
-		p.field("remedy", v.Remedy)
+		printChoices(p, v)
+	}
+}
+
+func printChoices(p *page, v embedded.Verdict) {
+	for _, choice := range v.Choices() {
+		p.field("remedy", choice)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
@@ -71,7 +72,7 @@ func printOperations(p *page, items []wire.Operation, now time.Time) {
 			if o.Until.Time().After(now) {
 				state = " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history has been lost, so after that time"
 			}
-			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + state + " a new effect could duplicate one that is missing from the log. To accept that risk, run: effectd ledger confirm-place --allow " + string(o.Name)))
+			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + state + " a new effect could duplicate one that is missing from the log. To allow new effects, run: " + aggregate.HowToUnblock(o.Name)))
 		}
 	}
 }

@@ -202,7 +202,11 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 	p.field("ledger", r.LedgerID)
 	p.field("last good", r.LastGood.String())
 	p.field("new store", string(r.Store))
-	p.field("damaged store", r.Damaged)
+	if by.Fork != "" {
+		p.field("previous store", r.Damaged)
+	} else {
+		p.field("damaged store", r.Damaged)
+	}
 	if r.AlreadySent > 0 {
 		p.line("Recorded " + formatCount(r.AlreadySent, "send", "sends") + " of the other copy as already sent. Its history stays in the backup as an older generation.")
 	}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
@@ -137,6 +138,6 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 	}
 	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data + " --take-backup")
 	step("Start the node, with the root key in its environment: " + serve)
-	step("confirm-place lists the operations that refuse new effects. Check each one's service for effects after the backup, and then repeat confirm-place with --allow NAME --already-sent FILE, where FILE lists the service's keys.")
+	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
 	p.line(takeBackupWarning)
 }

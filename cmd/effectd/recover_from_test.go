@@ -172,7 +172,7 @@ func TestRestoreFromBackupAlone(t *testing.T) {
 	}
 
 	node = withRootKey(testRootKey).serve(t, dir)
-	effectd(t, "ledger", "confirm-place", "--data", dir, "--take-backup").want(t, 0)
+	effectd(t, "ledger", "confirm-place", "--data", dir, "--take-backup").want(t, 0).wantStdout(t, "has taken the original")
 	effectd(t, "archive", "run", "--keep", "0s", "--data", dir).want(t, 0)
 	if r := effectd(t, "ledger", "status", "--data", dir).want(t, 0); strings.Contains(r.out, "has no backup") {
 		t.Errorf("the status still warns, want no warning after --take-backup:\n%s", r.out)

@@ -149,6 +149,8 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 					"configure \"tls\" in effectd.yaml")
 			}
 			e.printReady(node.Ready())
+		} else if node.Ready().Trusted {
+			log.Info("the node has restarted and trusts its log, so writes can resume")
 		}
 		manager.notifyReady(node)
 		o.KeepRules = node.Ready().Trusted // It has loaded its files, so a restart must not load drafts.

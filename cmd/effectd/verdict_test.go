@@ -219,3 +219,39 @@ func TestOneConfirmationHoldsForTheLedger(t *testing.T) {
 	awaitLeader(t, "--data", l.dir)
 	l.wantPayments(s)
 }
+
+// No command can restart a node whose directory has been replaced, because the lock is another file.
+func TestReplacedDirectoryNeedsANewProcess(t *testing.T) {
+	l := newHarmedLedger(t, ledgerState{hasNoBackup: true}, "")
+	older := copyDirWithCp(t, l.dir)
+	node := serve(t, l.dir)
+	for _, name := range []string{"lock", "spool"} {
+		l.remove(l.dir, name)
+		l.must(os.Rename(filepath.Join(older, name), filepath.Join(l.dir, name)))
+	}
+	if got := awaitCause(t, l.dir, wire.CauseRestartNeeded).Remedy; got != "" {
+		t.Errorf("remedy = %q, want none", got)
+	}
+	effectd(t, "doctor", "--data", l.dir).wantStdout(t, "→ stop the effectd serve process")
+	stopNode(t, node)
+	serve(t, l.dir)
+	l.wantPayments(ledgerState{})
+}
+
+func TestRiskyRemedyFollowsItsAlternative(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string][]string{
+		"backup taken": {"is the real ledger: effectd recover", "--fork retire\n", "if this copy is", "--fork keep\n"},
+		"backup lost":  {"continues by itself\n", "only if it is lost", "forget-mark backup"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newHarmedLedger(t, ledgerStates[name], "")
+			ledgerStates[name].harm(l)
+			for _, command := range []string{"doctor", "verify"} {
+				if got := effectd(t, command, "--data", l.dir).out; !containsInOrder(got, want...) {
+					t.Errorf("%s printed\n%s\nwant %q", command, got, want)
+				}
+			}
+		})
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -154,7 +155,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	for _, message := range v.State.DescribeUnenforcedRules() {
 		all = append(all, Problem{Check: "rules", Warning: true, Message: message}.toFinding())
 	}
-	all = append(all, v.blockedFindings()...)
+	all = append(all, v.BlockedFindings()...)
 	for _, f := range v.failures(r) {
 		all = append(all, f.toFinding(r, v.wallTime(f.Since)))
 	}
@@ -169,9 +170,9 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	return all
 }
 
-// blockedFindings reports the operations that refuse new effects because part of the history is
+// BlockedFindings reports the operations that refuse new effects because part of the history is
 // missing. Before the gap is confirmed, the ledger as a whole is reported as not trusted instead.
-func (v *View) blockedFindings() (all []Finding) {
+func (v *View) BlockedFindings() (all []Finding) {
 	if gap := v.State.Head().Gap; gap == nil || !gap.Confirmed {
 		return nil
 	}
@@ -182,8 +183,9 @@ func (v *View) blockedFindings() (all []Finding) {
 			continue
 		}
 		reported = name
-		all = append(all, Problem{Check: "blocked", Message: fmt.Sprintf("operation %s is blocked, because a new effect could duplicate "+
-			"one that is missing from the log; check what its service did, then run effectd ledger confirm-place --allow %s, and pass the service's keys with --already-sent FILE", name, name)}.toFinding())
+		remedy := aggregate.UnblockCommand(name) + " --data " + words.ShellWord(v.DataDir)
+		all = append(all, Problem{Check: "blocked", Remedy: remedy, Message: fmt.Sprintf("operation %s is blocked, because a new effect could duplicate "+
+			"one that is missing from the log; check what its service did, then run %s; %s", name, remedy, aggregate.SentKeysFile)}.toFinding())
 	}
 	return all
 }

@@ -22,6 +22,7 @@ type View struct {
 	Distrusted   string      // why the log is not trusted; empty if it is trusted
 	Cause        wire.Cause  // identifies that reason
 	Remedy       string      // the command that ends it, if any
+	DataDir      string      // for the commands that the findings advise
 	ClockTrusted bool
 	Leads        bool
 	Leaderless   bool // true if this node is not aware of any leader

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
@@ -15,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
 )
@@ -93,8 +95,10 @@ func CheckMarks(ctx context.Context, opts site.Options, log eventlog.Log) error 
 		conflict.Reason += "; " + left.Error()
 	} else if d.Home.Elsewhere() && !e.IsShared {
 		conflict.Reason += "; run effectd recover with --nats"
-	} else if remedy := trust.Judge(e).Remedy; remedy != "" {
-		conflict.Reason += "; unless you have a newer copy of the log, run: " + remedy
+	} else if v := trust.Judge(e); v.Cause == wire.CauseFork {
+		conflict.Reason += "; " + strings.Join(v.Choices(), "; ")
+	} else if v.Remedy != "" {
+		conflict.Reason += "; unless you have a newer copy of the log, run: " + v.Remedy
 	}
 	return conflict
 }

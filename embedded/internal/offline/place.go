@@ -68,6 +68,8 @@ type ConfirmedPlace struct {
 	HeadKey string `json:"head_key,omitzero"`
 	// BackupWithheld is true if a restored ledger still leaves the backup and archive to the original.
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
+	// BackupTaken is true if this confirmation has handed them over.
+	BackupTaken bool `json:"backup_taken,omitzero"`
 	// TakesBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
 	TakesBackup string `json:"takes_backup,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
@@ -93,6 +95,7 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	if r.BackupWithheld = restored != nil && !o.TakeBackup; restored == nil || o.Show || !o.TakeBackup {
 		return r, nil
 	}
+	r.BackupTaken = true
 	return r, h.TakeBackup()
 }
 

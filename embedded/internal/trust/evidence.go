@@ -14,6 +14,9 @@ import (
 // ErrRestartNeeded is wrapped by the fault of a running node that is no evidence against its log.
 var ErrRestartNeeded = errors.New("the node must restart")
 
+// ErrLockLost is like [ErrRestartNeeded], but no command can ask the node to restart.
+var ErrLockLost = errors.New("the node no longer holds its data directory")
+
 // Evidence is everything that [Judge] considers.
 type Evidence struct {
 	Facts

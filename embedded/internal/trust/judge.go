@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
@@ -30,6 +31,24 @@ func (v Verdict) MayWrite() bool { return v.Cause == "" }
 // IsConflict reports whether a mark has recorded an entry that the log does not have.
 func (v Verdict) IsConflict() bool { return v.Cause == wire.CauseBehind || v.Cause == wire.CauseFork }
 
+// Choices returns the next steps to show to a person. A remedy that is right only under a condition
+// is given with that condition, and after its alternative.
+func (v Verdict) Choices() []string {
+	switch {
+	case v.Cause == wire.CauseFork:
+		return []string{"if the other copy is the real ledger: " + strings.TrimSuffix(v.Remedy, "keep") + "retire",
+			"if this copy is, stop the other one, and then: " + v.Remedy}
+	case strings.HasPrefix(v.Remedy, "effectd ledger forget-mark "):
+		return []string{"make it available again; a waiting node then continues by itself",
+			"only if it is lost or you cannot wait, at the risk of sending effects twice: " + v.Remedy}
+	case v.Remedy != "":
+		return []string{v.Remedy}
+	case v.Cause == wire.CauseRestartNeeded:
+		return []string{adviceNewProcess}
+	}
+	return nil
+}
+
 // Judge returns the verdict on the evidence. The first state that applies decides.
 func Judge(e *Evidence) Verdict {
 	switch {
@@ -39,6 +58,8 @@ func Judge(e *Evidence) Verdict {
 		return Verdict{Cause: wire.CauseNewer, Reason: e.AnchorErr.Error()}
 	case errors.Is(e.Fault, leadership.ErrTwin):
 		return Verdict{Cause: wire.CauseTwin, Reason: e.Fault.Error()}
+	case errors.Is(e.Fault, ErrLockLost): // the remedies below need the node to give up its directory
+		return advise(wire.CauseRestartNeeded, e.Fault, adviceNewProcess, "")
 	case e.Fork != nil:
 		return e.forked()
 	case len(e.AllConflicts()) > 0:
@@ -74,6 +95,7 @@ func advise(cause wire.Cause, problem any, advice, remedy string) Verdict {
 }
 
 const (
+	adviceNewProcess = "stop the effectd serve process, and start it again"
 	adviceRestore    = "restore the log from the backup by running"
 	adviceAcceptLoss = "if a backup or an export has the missing entries, pass it to recover with --export FILE; otherwise, run"
 )
@@ -164,6 +186,10 @@ func (e *Evidence) unconfirmed(cause wire.Cause, problem string) Verdict {
 	if file := e.Place.NameIn; file != "" {
 		problem += "; if this directory is not a copy (for example, if you only recreated the container), set \"place: NAME\" in " + file + " and restart the node"
 	}
+	condition := "has been used"
+	if cause == wire.CauseGap { // the gap covers what another copy has done so far
+		condition = "will run again"
+	}
 	return advise(cause, problem, "another copy of the ledger may have been used in the meantime. If you are sure that no other copy "+
-		"has been used, continue with this copy by running", e.Commands.Ledger("confirm-place"))
+		condition+", continue with this copy by running", e.Commands.Ledger("confirm-place"))
 }

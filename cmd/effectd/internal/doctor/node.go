@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -115,7 +116,7 @@ func preferOwnStatus(ctx context.Context, h *home.Home, s wire.Status, ask func(
 func checkHistoryGap(all []wire.Operation, now events.Instant) (found []Diagnosis) {
 	for _, o := range all {
 		if o.Until > now && !o.Retired {
-			found = append(found, newWarningDiagnosis("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+". Some earlier effects may be missing from the log, and after that time the service might perform them a second time if they are resubmitted", "to accept the risk of duplicates, run: effectd ledger confirm-place --allow "+string(o.Name)))
+			found = append(found, newWarningDiagnosis("history", string(o.Name)+" v"+words.Number(o.Version)+" accepts new effects only until "+display.Time(o.Until)+". Some earlier effects may be missing from the log, and after that time the service might perform them a second time if they are resubmitted", aggregate.HowToUnblock(o.Name)))
 		}
 	}
 	return found
@@ -206,7 +207,7 @@ func inspect(ctx context.Context, o embedded.Options, log eventlog.Log, damage e
 
 // diagnoseVerdict reports why a node does not write. A node of an earlier release gives only a reason.
 func diagnoseVerdict(v embedded.Verdict) Diagnosis {
-	d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+v.Reason, cmp.Or(v.Remedy, "the node will not write or send anything; see docs/operations/recovery.md"))
+	d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+v.Reason, cmp.Or(strings.Join(v.Choices(), "\n"), "the node will not write or send anything; see docs/operations/recovery.md"))
 	if v.Cause == wire.CauseNewer {
 		d.Says, d.Do = "read only: "+v.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer
 	} else if v.Cause != "" {
