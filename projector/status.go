@@ -29,6 +29,9 @@ func (q *Queries) getStatus(ctx context.Context, c aggregate.Caller, _ wire.Empt
 		Effects: map[wire.State]int64{}, Intake: standing.Intake, Heads: standing.Heads, Feed: standing.Feed, Troubles: splitLines(standing.Troubles), Warnings: splitLines(standing.Warnings), Time: q.projection.now(state),
 		ClockOffsetMS: head.Clock.Latest().OffsetMS,
 	}
+	for g := head.Gap; g != nil; g = g.Before {
+		out.Gaps = append(out.Gaps, wire.Gap{From: g.From, ConfirmedAt: g.Since})
+	}
 	out.Pauses, out.Held = state.PausesSeenBy(c), state.PausedBacklog(c.Tenant)
 	state.EachTotal(func(t *aggregate.Total) bool {
 		for _, s := range wire.States() {

@@ -80,6 +80,7 @@ func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
 	submit("early", "early", "already_sent")
 	submit("2", "lost", "already_sent")
 	submit("3", "new", "succeeded")
+	do("ledger", "status", "--json").wantStdout(t, `"gaps":[{"from":"2`, `"confirmed_at":"2`)
 
 	write(file, "note/old\nnote/later\n")
 	confirm("No operation is blocked", "--allow", "note", "--already-sent", file, "--not-sent", "note=Note/Lost")

@@ -80,7 +80,8 @@ func (c *matchCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		ledger, err := match.ReadBooks(e.ctx, match.Client{Client: l}, options, status.Time)
+		options.Gaps = status.Gaps
+		ledger, err := match.ReadBooks(e.ctx, l, options, status.Time)
 		if err != nil {
 			return err
 		}

@@ -607,6 +607,15 @@ type Status struct {
 	Time     events.Instant `json:"time"` // ledger time
 	// ClockOffsetMS is how far ledger time is ahead of the wall clock.
 	ClockOffsetMS int64 `json:"clock_offset_ms,omitzero"`
+	// Gaps lists the periods whose history is missing, newest first.
+	Gaps []Gap `json:"gaps,omitempty"`
+}
+
+// A Gap is a period in which effects may have been sent that the log does not have.
+type Gap struct {
+	From events.Instant `json:"from"`
+	// ConfirmedAt is when the owner let the ledger continue. It is absent until then.
+	ConfirmedAt events.Instant `json:"confirmed_at,omitzero"`
 }
 
 // WallTime returns the time of the status on the wall clock, which the other times in replies use.

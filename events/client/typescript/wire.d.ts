@@ -533,6 +533,11 @@ export interface Finding {
   node?: string;
 }
 
+export interface Gap {
+  from: string;
+  confirmed_at?: string;
+}
+
 export interface GetRequest {
   effect_id?: string;
   run_id?: string;
@@ -1103,6 +1108,7 @@ export interface Status {
   warnings?: string[];
   time: string;
   clock_offset_ms?: number;
+  gaps?: Gap[];
 }
 
 export interface StepEnded {

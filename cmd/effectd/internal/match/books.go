@@ -6,7 +6,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -14,15 +13,6 @@ import (
 type Ledger interface {
 	List(context.Context, wire.ListRequest) (wire.List[wire.Effect], error)
 	Report(context.Context, wire.ReportRequest) (wire.Report, error)
-	History(context.Context, wire.HistoryRequest) (wire.History, error)
-}
-
-// A Client is the [Ledger] behind a connection.
-type Client struct{ *client.Client }
-
-// History returns a page of an effect's events.
-func (c Client) History(ctx context.Context, r wire.HistoryRequest) (wire.History, error) {
-	return client.Call[wire.HistoryRequest, wire.History](ctx, c.Client, wire.EffectHistory, r)
 }
 
 // Books holds the effects of an operation that the user can see, oldest first.
@@ -54,9 +44,7 @@ func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*
 			b.Unlisted = row.Count
 		}
 	}
-	seen := &restores{firstUse: map[events.Digest]events.Instant{}}
 	if err := scan(ctx, l, o.Operation, report.Position, func(x *wire.Effect) {
-		seen.note(x)
 		if admittedAt(x) < now && isCounted(x, report.Position) {
 			b.Unlisted = max(0, b.Unlisted-1)
 		}
@@ -72,14 +60,7 @@ func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*
 	if !o.By.CanRecur() || len(open) == 0 {
 		return b, nil
 	}
-	if err := findRivals(ctx, l, o, report, open, seen); err != nil {
-		return nil, err
-	}
-	if err := seen.readHistories(ctx, l); err != nil {
-		return nil, err
-	}
-	seen.mark(open)
-	return b, nil
+	return b, findRivals(ctx, l, o, report, open)
 }
 
 // scan visits the effects of an operation, newest first.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A Class is the result of comparing one key.
@@ -39,6 +40,7 @@ type Options struct {
 	Since, Until events.Instant
 	// Sign is the sign of a payment on the statement: 1, -1, or 0 to infer it.
 	Sign int64
+	Gaps []wire.Gap
 }
 
 func (o *Options) isInPeriod(at events.Instant) bool {

@@ -47,6 +47,7 @@ type Entry struct {
 func NewEntry(x *wire.Effect, o *Options) *Entry {
 	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
 		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit], isAlreadySent: x.AlreadySent}
+	e.restoredAt = o.lastRestore(e.At)
 	if x.RetryNumber > 0 {
 		e.Step = strings.TrimSuffix(e.Step, "#"+strconv.Itoa(x.RetryNumber))
 	}

@@ -284,10 +284,6 @@ func (l pagedLedger) List(_ context.Context, r wire.ListRequest) (page wire.List
 	return page, nil
 }
 
-func (pagedLedger) History(context.Context, wire.HistoryRequest) (wire.History, error) {
-	return wire.History{}, nil
-}
-
 func TestCollectedEffectsAreCounted(t *testing.T) {
 	for want := range 2 {
 		b, err := ReadBooks(t.Context(), pagedLedger{1200, want}, &Options{By: ByStep}, sent+1)

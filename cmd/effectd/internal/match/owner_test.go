@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -46,27 +45,12 @@ func (l fixedLedger) List(_ context.Context, r wire.ListRequest) (wire.List[wire
 	})}, nil
 }
 
-func (fixedLedger) History(context.Context, wire.HistoryRequest) (wire.History, error) {
-	return wire.History{Items: []wire.HistoryItem{{Event: events.Raw(`{"type":"unknown","time":"` + (sent - 1).String() + `"}`)}}}, nil
-}
-
 func TestRowOfAnotherPaymentResolvesNothing(t *testing.T) {
 	express := func(fate string, cents int64) wire.Effect {
 		x := newEffect(fate, "INV-1", cents)
 		x.Operation = "express"
 		return x
 	}
-	lost := func(age time.Duration) wire.Effect {
-		x := newEffect("unknown", "INV-2", 1)
-		x.Unknown = &wire.Unknown{Reason: events.ReasonHistoryMissing, Since: sent.Add(-age)}
-		return x
-	}
-	stored := func(x wire.Effect, store events.Digest, at events.Instant) wire.Effect {
-		x.Receipt = &events.Receipt{StoreFingerprint: store, CommittedAt: at}
-		return x
-	}
-	unclaimed := newEffect("none", "INV-2", 1)
-	unclaimed.SentAt = 0
 	stopped := newEffect("refused", "INV-1", 1250)
 	stopped.AlreadySent = true
 	for name, c := range map[string]struct {
@@ -76,21 +60,28 @@ func TestRowOfAnotherPaymentResolvesNothing(t *testing.T) {
 		"other operation":           {express("paid", 1250), Ambiguous},
 		"other operation's amount":  {express("paid", 1), Resolvable},
 		"other operation, not paid": {express("none", 1250), Resolvable},
-		"gap on that day":           {lost(time.Hour), Ambiguous},
-		"gap days before":           {lost(72 * time.Hour), Resolvable},
-		"gap after the send":        {lost(-time.Hour), Resolvable},
-		"gap of a settled effect":   {unclaimed, Ambiguous},
-		"new store":                 {stored(newEffect("paid", "INV-2", 1), "old", sent-1), Ambiguous},
-		"same store":                {stored(newEffect("paid", "INV-2", 1), "new", sent-1), Resolvable},
 		"already sent":              {stopped, Ambiguous},
 	} {
-		r, err := compare([]wire.Effect{stored(newEffect("unknown", "INV-1", 1250), "new", sent), c.other},
+		r, err := compare([]wire.Effect{newEffect("unknown", "INV-1", 1250), c.other},
 			"Date,Text,Amount\n2026-03-17,INV-1,-12.50\n", Options{}, Layout{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := r.Findings[0]; got.Class != c.want {
 			t.Errorf("%s: class = %s (%s), want %s", name, got.Class, got.Detail, c.want)
+		}
+	}
+}
+
+func TestRowThatARestoreMayHaveLostResolvesNothing(t *testing.T) {
+	for age, want := range map[time.Duration]Class{time.Hour: Ambiguous, 72 * time.Hour: Resolvable, -time.Hour: Resolvable} {
+		r, err := compare([]wire.Effect{newEffect("unknown", "INV-1", 1250)}, "Date,Text,Amount\n2026-03-17,INV-1,-12.50\n",
+			Options{Gaps: []wire.Gap{{ConfirmedAt: sent.Add(-age)}}}, Layout{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Findings[0]; got.Class != want {
+			t.Errorf("a restore %v before the send: class = %s (%s), want %s", age, got.Class, got.Detail, want)
 		}
 	}
 }
