@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -17,7 +16,7 @@ const (
 	KeyAbsent KeyStatus = iota
 	// KeySeen means that the log has the key, but a request could have been sent under it since.
 	KeySeen
-	// KeyTaken means that a successful effect stops every other request with the key.
+	// KeyTaken means that a successful effect stops every other request with the idempotency key.
 	KeyTaken
 	// KeyRecorded means that the key is recorded as already sent, and has not lapsed.
 	KeyRecorded
@@ -80,15 +79,6 @@ func (s *State) addCollectedKeys(known *KnownKeys, o events.OperationName) {
 }
 
 func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at events.Instant) {
-	users := s.Users()
-	// A holder stops only its own tenant, and the service's list does not say which tenant sent the key.
-	hasOtherTenant := func(t events.Tenant) bool {
-		return slices.ContainsFunc(users, func(u events.User) bool { return u.Role == events.RoleProducer && u.Tenant != t })
-	}
-	isPerformed := func(h keyHolder) bool {
-		e := s.Effect(h.EffectID)
-		return e != nil && e.hasSucceeded() && h.isActive(s.head.Clock, at)
-	}
 	for id, k := range scanMergedRecords(s, s.keys, KindBusinessKey, "") {
 		tenant, rest, _ := strings.Cut(id, "\x00")
 		key, isOfOperation := strings.CutPrefix(rest, string(o)+"\x00")
@@ -100,8 +90,6 @@ func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at event
 		case k.Sent.isActive(s.head.Clock, at):
 			known.Business[key] = KeyRecorded
 		case tenant == "":
-		case slices.ContainsFunc(k.Holders, isPerformed) && !hasOtherTenant(events.Tenant(tenant)):
-			known.Business[key] = max(known.Business[key], KeyTaken)
 		default:
 			known.Business[key] = max(known.Business[key], KeySeen)
 		}
