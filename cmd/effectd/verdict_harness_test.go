@@ -236,7 +236,13 @@ func (l *harmedLedger) wantAgreement(cause wire.Cause, verifyCode int) embedded.
 	}) {
 		l.Errorf("findings = %+v, want the fault not_trusted with the remedy %q", s.Findings, v.Remedy)
 	}
-	effectd(l.T, "submit", "--data", l.dir, "-t", "shop", "-o", "charge", "--timeout", "1s", `{"account":"alice","amount":1}`).want(l.T, 4)
+	payment := effectd(l.T, "submit", "--data", l.dir, "-t", "shop", "-o", "charge", "--timeout", "1s", `{"account":"alice","amount":1}`)
+	// The log names the twin as the leader, which may have the request until a probe finds it gone.
+	if cause == wire.CauseTwin && payment.code == int(exitUnknown) {
+		payment.wantStderr(l.T, "the leader has not replied")
+	} else {
+		payment.want(l.T, 4)
+	}
 	l.wantSame("doctor", l.askDoctor(), v)
 	l.wantSame("verify", l.askVerify(verifyCode), v)
 	browser, console := followSignInLink(l.T, decodeJSON[consoleLink](l.T, effectd(l.T, "console", "--as", "operator", "--json", "--data", l.dir).want(l.T, 0)).URL)
