@@ -189,6 +189,7 @@ func TestGuardSurvivesKillsAtEveryStage(t *testing.T) {
 					s = p.start(t, "--allow", "put,slow")
 				}
 				replies := first + s.call(tool, step, step, `"result"`)
+				s.call("put", "after "+step, "after "+step, "Done")
 				s.end()
 				if victim != "node" && step == "running" {
 					p.awaitState(t, step, wire.StateUnknown)

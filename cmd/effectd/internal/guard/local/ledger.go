@@ -77,8 +77,11 @@ func (l *Ledger) connect(ctx context.Context) (link, error) {
 			l.link.task = task
 		}
 	}
-	if err != nil { // not wrapped, because a refusal during the set-up is not one of the caller's request
-		return link{}, errors.New("the ledger in " + l.Dir + " is unavailable: " + err.Error())
+	if codeOf(err) != "" { // a refusal during the set-up is not one of the caller's request
+		err = errors.New(err.Error())
+	}
+	if err != nil {
+		return link{}, fmt.Errorf("the ledger in %s is unavailable: %w", l.Dir, err)
 	}
 	return l.link, nil
 }
@@ -111,11 +114,11 @@ func isInterrupted(err error) bool {
 // request sends a request that is safe to repeat.
 func (l *Ledger) request(ctx context.Context, send func(context.Context, link) (wire.Effect, error)) (wire.Effect, error) {
 	for n := 1; ; n++ {
-		k, err := l.connect(ctx)
-		if err != nil {
-			return wire.Effect{}, err
+		var x wire.Effect
+		k, err := l.connect(ctx) // it can meet a node that is just ending
+		if err == nil {
+			x, err = send(context.WithoutCancel(ctx), k)
 		}
-		x, err := send(context.WithoutCancel(ctx), k)
 		if !isInterrupted(err) || n == maxRequests || !wait.For(ctx, requestPause) {
 			return x, err
 		}
