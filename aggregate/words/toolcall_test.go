@@ -42,7 +42,7 @@ func TestToolCallLayout(t *testing.T) {
 	}
 }
 
-// Both texts can be rebuilt from a diff, also if the search reaches its depth limit.
+// Both texts can be rebuilt from a diff, even if the search reaches its depth limit.
 func TestDiffHidesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		draw := func(name string) string {

@@ -82,7 +82,7 @@ func (c *guardCmd) choices() guard.Choices {
 
 // relay guards the server until the session ends. For a remote server, origin is its scheme and host.
 func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
-	// The guard withdraws its writes also if the terminal closes, or the client stops reading.
+	// The guard withdraws its writes even if the terminal closes, or the client stops reading.
 	ctx, stop := signal.NotifyContext(e.ctx, syscall.SIGHUP)
 	defer stop()
 	brokenPipe := make(chan os.Signal, 1)

@@ -40,7 +40,7 @@ type recoverCmd struct {
 	natsFlags
 	MirrorServer natsFlags `embed:"" prefix:"mirror-"`
 
-	isBesideNode bool // a node was running, and restarts by itself
+	isBesideNode bool // a node was running, and restarts automatically
 }
 
 // Run implements the command.
@@ -244,7 +244,7 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 		confirm += " --take-backup"
 	}
 	if by.isBesideNode {
-		p.line("The node restarts by itself; see effectd ledger status --data " + shellQuote(r.Data))
+		p.line("The node restarts automatically; see effectd ledger status --data " + shellQuote(r.Data))
 		if r.Unconfirmed {
 			p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
 		}

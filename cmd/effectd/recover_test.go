@@ -251,7 +251,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 	runVerify(t, 0, "--data", broken)
 
 	node := serve(t, torn)
-	effectd(t, "recover", "--data", torn, "--export", writeTempFile(t, "log", all)).want(t, 0).wantStdout(t, "restarts by itself")
+	effectd(t, "recover", "--data", torn, "--export", writeTempFile(t, "log", all)).want(t, 0).wantStdout(t, "restarts automatically")
 	node.signalAndWait(t, syscall.SIGTERM)
 }
 

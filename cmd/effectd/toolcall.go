@@ -87,7 +87,7 @@ func (e *env) showApprovedCalls(l *client.Client, calls []wire.Effect) (errs []e
 		if latest, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: left}); err == nil {
 			x = latest
 		}
-		// The approval has succeeded, also if the tool has already returned an error.
+		// The approval has succeeded, even if the tool has already returned an error.
 		if err := e.showEffect(&x, nil, false); err != nil && !errors.As(err, new(exitStatus)) {
 			errs = append(errs, err)
 		}

@@ -49,7 +49,7 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// A File is a table. It keeps the text in memory, and parses the rows anew in each pass.
+// A File is a table. It keeps the text in memory, and parses the rows again in each pass.
 type File struct {
 	Name       string
 	Digest     string // "sha256:" and the hash of the file as it was saved

@@ -200,7 +200,7 @@ func (s *Server) deliver(text []byte, in *session) {
 	}
 }
 
-// deliverRequest passes on a request or notification. Each session numbers its requests anew, so it
+// deliverRequest passes on a request or notification. Each session restarts the request IDs, so it
 // refuses a request that could get the client's response to an earlier session.
 func (s *Server) deliverRequest(m *message, in *session) {
 	if m.Method == methodCancel {
