@@ -178,6 +178,11 @@ func (o *simOperator) shareBackupWithClone() {
 		o.sendNew()
 		o.stopAll()
 	}
+	// A rollback can undo --take-backup. The node then warns that it has no backup, and names that flag.
+	restored, err := production[0].openHome().Restoration()
+	if must(o, err); restored != nil {
+		o.takeBackup()
+	}
 	o.note("clone")
 	sendOnProduction()
 	clone := o.restoreNode(production[0])
@@ -185,7 +190,7 @@ func (o *simOperator) shareBackupWithClone() {
 		sendOnProduction()
 	}
 	o.nodes = []*deployedNode{clone}
-	_, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: clone.dir, Allow: []events.OperationName{"charge"}}, foldAndCheck(o, o.readLog(clone)))
+	_, err = embedded.ConfirmPlace(embedded.PlaceOptions{Data: clone.dir, Allow: []events.OperationName{"charge"}}, foldAndCheck(o, o.readLog(clone)))
 	must(o, err)
 	o.start(clone)
 	o.stop(clone)
