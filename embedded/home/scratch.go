@@ -51,7 +51,12 @@ func (s *Scratch) Dir() string { return filepath.Join(s.dir, "store") }
 // Remove deletes the directory and its contents. The lock file is deleted last, because that file
 // identifies the directory as a scratch directory.
 func (s *Scratch) Remove() error {
-	return errors.Join(os.RemoveAll(s.Dir()), os.RemoveAll(s.dir), s.lock.Release())
+	err := os.RemoveAll(s.Dir())
+	// Once the lock file is gone, another process can create its own, and then removes the directory.
+	if outer := os.RemoveAll(s.dir); !errors.Is(outer, syscall.ENOTEMPTY) {
+		err = errors.Join(err, outer)
+	}
+	return errors.Join(err, s.lock.Release())
 }
 
 // removeAbandonedScratchDirs removes the scratch directories of processes that have exited. It
