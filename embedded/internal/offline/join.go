@@ -158,11 +158,20 @@ func auditLog(ctx context.Context, log *eventlog.Stream, store events.Digest, st
 var errUncheckedLog = errors.New("the log was restored or copied to this server, and not every node has checked it yet; run effectd " +
 	"recover with --nats on each existing node first, or with --accept-loss if a node's data directory is lost")
 
+// readsPerElection is the number of timed-out reads that outlast the election of a stream's leader.
+const readsPerElection = 4
+
 // checkMarksForJoin compares the log with the marks that a node without a data directory can reach.
 // [Bootstrap] omits the backup, because its node inherits that mark, and can then run recover.
 func checkMarksForJoin(ctx context.Context, js jetstream.JetStream, peers marks.Peers, log marks.Stream, archiveDir string, withBackup bool) error {
-	e, err := trust.Gather(ctx, trust.Sources{Facts: trust.Facts{IsShared: true}, Ledger: peers.Ledger, JS: js, Log: log.Log, Head: log.Known,
-		Archive: &trust.ArchiveMarkReader{Ledger: peers.Ledger, Dir: archiveDir}, UsesNotedBackup: withBackup})
+	sources := trust.Sources{Facts: trust.Facts{IsShared: true}, Ledger: peers.Ledger, JS: js, Log: log.Log, Head: log.Known,
+		Archive: &trust.ArchiveMarkReader{Ledger: peers.Ledger, Dir: archiveDir}, UsesNotedBackup: withBackup}
+	e, err := trust.Gather(ctx, sources)
+	// The first node may just have created the feed. Until its replicas have elected a leader, the
+	// servers describe the stream, but drop a read without a reply.
+	for n := 1; n < readsPerElection && err == nil && errors.Is(e.StreamsErr, context.DeadlineExceeded); n++ {
+		e, err = trust.Gather(ctx, sources)
+	}
 	if err != nil {
 		return err
 	}
