@@ -46,7 +46,7 @@ type cli struct {
 	Resume      resumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation, also end a hold (hold_after)."`
 	Revoke      revokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent, or stop its step from being retried."`
 	Reconcile   reconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
-	Match       matchCmd       `cmd:"" group:"people" users:"operator, auditor" help:"Compare an operation's effects with the service's statement, and settle the unknown ones that it proves."`
+	Match       matchCmd       `cmd:"" group:"people" users:"without --settle: auditor" help:"Compare an operation's effects with the service's statement, and settle the unknown ones that it proves."`
 	Settle      settleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect or of a job, with evidence."`
 	Correct     correctCmd     `cmd:"" group:"people" help:"Correct the cost of a settled effect with your signature. Its outcome does not change."`
 	Acknowledge acknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect, or close the alarms of a settled one. Its outcome does not change."`

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
@@ -10,10 +11,10 @@ import (
 // A helpExample is a command line, with a sentence that states what it does.
 type helpExample struct{ comment, command string }
 
-// helpExamples holds the examples in the help of the most used commands. TestHelpExamplesRun runs them
+// walkthroughExamples holds the help examples that build on each other. TestHelpExamplesRun runs them
 // in this order on one ledger, which has the operation "note" of `init --example`, and an operation
 // "pay" that costs money.
-var helpExamples = []helpExample{
+var walkthroughExamples = []helpExample{
 	{"Create a ledger with an example operation that publishes notes.", `effectd init --example`},
 	{"Run the node until you press Ctrl-C.", `effectd serve`},
 	{"Check the files and the running node.", `effectd doctor`},
@@ -28,6 +29,13 @@ var helpExamples = []helpExample{
 	{"Raise the total budget. The change is shown before it is made.", `effectd task amend bills --budget USD=7500`},
 	{"Publish a note, and wait for the outcome. Repeating the command publishes nothing.",
 		`effectd submit -t press -o note --run-id r1 --step hello --wait terminal '{"name":"hello","text":"Hi"}'`},
+	{"Prepare a note without publishing it.", `effectd prepare -t press -o note --run-id r2 --step news '{"name":"news","text":"Soon"}'`},
+	{"Let a prepared effect be sent.", `effectd admit --run-id r2 --step news`},
+	{"Cancel your own request before it is sent.", `effectd withdraw --run-id r3 --step draft --reason "wrong text"`},
+	{"Cancel another user's request before it is sent.", `effectd revoke --run-id r3 --step rumor --reason "not confirmed"`},
+	{"Cancel a run and its unsent effects.", `effectd run cancel r3 --reason "the launch is postponed"`},
+	{"Record that a run has succeeded.", `effectd run finish r1 succeeded`},
+	{"Save the proof that an effect was admitted.", `effectd receipt --run-id r1 --step hello --out receipt.json`},
 	{"Request a payment without waiting for it.", `effectd submit -t bills -o pay --run-id march --step rent --wait none '{"invoice":"R-3","amount":140000}'`},
 	{"Check a spreadsheet of invoices. Without --dry-run, the command asks and then pays them.",
 		`effectd submit --from invoices.csv -t bills -o pay --run-id suppliers --step-column invoice --money amount=USD --dry-run`},
@@ -40,6 +48,8 @@ var helpExamples = []helpExample{
 	{"Find the work that was accepted and not done.", `effectd list --not-done`},
 	{"Export the payments of USD 1,000 or more that Ann approved in the last 30 days.", `effectd list --approved-by ann --min-cost USD=1000 --since 30d --csv`},
 	{"Send an unknown effect again with the same idempotency key.", `effectd reconcile --run-id march --step water --method resubmit_same_key`},
+	{"Accept that an outcome is unknown. You can still settle it later.",
+		`effectd acknowledge --run-id march --step power --reason "the bank is investigating"`},
 	{"Record that an unknown payment failed and cost nothing.",
 		`effectd settle --run-id march --step power --outcome failed --cost USD=0 --source bank --reference 2026-03/18`},
 	{"Record that a payment was returned.", `effectd correct --run-id march --step water --cost USD=0 --source bank --reference 2026-03/21`},
@@ -56,15 +66,66 @@ var helpExamples = []helpExample{
 	{"Lift that pause.", `effectd resume --operation pay`},
 	{"Print a link that signs you in, instead of opening a browser.", `effectd console --no-open`},
 	{"Close a task, and cancel its unsent effects.", `effectd task close bills --reason "the month has ended"`},
+	{"Refuse all further requests for version 1 of an operation. This cannot be undone.", `effectd operation retire note 1`},
+	{"Replace Ann's key, and accept the previous key for another day.", `effectd user rotate ann --grace 24h`},
+	{"Create a token that expires in 30 days.", `effectd user token producer --expires 30d`},
+	{"List the IDs of a user's tokens.", `effectd user remove-token producer`},
+	{"List the IDs of Ann's passkeys.", `effectd user remove-passkey ann`},
 	{"End all access of a user.", `effectd user remove ann`},
+	{"Update the local files after another node has changed the policy.", `effectd policy fetch`},
+	{"Replace the key that signs the log's heads.", `effectd keys rotate heads`},
+	{"Switch to the newest log format after you have upgraded every node.", `effectd ledger upgrade`},
+	{"Export the log to a compressed file. Repeating the command appends the new entries.", `effectd export --out log.jsonl.zst`},
+	{"Write the alert rules and the dashboard to a directory.", `effectd monitoring --out monitoring`},
 	{"Check the whole log.", `effectd verify`},
 	{"Preview a configuration in which reads pass and writes need approval. --write saves it.", `effectd guard .mcp.json --trust-hints`},
 	{"Preview one in which the edits of the server files need no approval.", `effectd guard .mcp.json --allow 'files/edit_*'`},
 	{"Remove the guards.", `effectd guard .mcp.json --undo`},
 }
 
+// standaloneExamples holds the help examples that need their own setup, such as a stopped node, a
+// backup or another server. The tests parse them, but do not run them.
+var standaloneExamples = []helpExample{
+	{"Explore the web console with sample data.", `effectd demo --console`},
+	{"Stop the background node of guard or wrap.", `effectd stop`},
+	{"Offer an agent the operations that the strict profile allows, on standard input and output.", `effectd mcp --task bills`},
+	{"Offer every operation, including those whose outcome may stay unknown.", `effectd mcp --task press --profile ordinary`},
+	{"Review a moved or restored ledger. Nothing is changed.", `effectd ledger confirm-place --show`},
+	{"After a restore that lost entries, allow payments again, except those that the service has made.",
+		`effectd ledger confirm-place --allow pay --already-sent sent.txt`},
+	{"Start without a lost backup. If the disk was rolled back, effects can then be sent twice.", `effectd ledger forget-mark backup`},
+	{"Restart the node after you have fixed the problem that stopped its writes.", `effectd ledger restart`},
+	{"Resume writes after you have checked that the system time is correct.", `effectd ledger confirm-clock`},
+	{"Generate an operation file for one endpoint of an API.",
+		`effectd operation import --openapi openapi.json --only PostRefunds --out drafts`},
+	{"Send real requests to test an operation file, which must point to the service's sandbox.",
+		`effectd operation probe pay.yaml --payload @one.json --other-payload @two.json --yes`},
+	{"Create a link with which Ann registers a passkey.", `effectd user invite ann`},
+	{"Remove one of them by a prefix of its ID.", `effectd user remove-passkey ann dGhlIGlk`},
+	{"Revoke a token that is stored in a file.", `effectd user remove-token producer "$(cat producer.token)"`},
+	{"Erase a finished effect's protected payload and responses. This cannot be undone.",
+		`effectd payload shred --run-id march --step rent --reason "erasure request"`},
+	{"Inject faults into payments to a built-in service, and save the report.", `effectd chaos --out report.json`},
+	{"Check that the log extends the last head that this witness accepted.",
+		`effectd witness --key "$(cat ledger.pub)" --state witness.json --once`},
+	{"Create the data directory of a second node.", `effectd join --data second --nats tls://nats.example.com:4222 --nkey ledger.nk`},
+	{"Print the configuration of a server that stores its streams in /var/lib/nats.", `effectd nats-config --store /var/lib/nats`},
+	{"Move a ledger whose node is stopped.", `effectd move --to /srv/effectd`},
+	{"Restore a damaged store from an export.", `effectd recover --export log.jsonl.zst`},
+	{"Restore a lost ledger into an empty directory. Set EFFECTD_ROOT_KEY_FILE first.",
+		`effectd recover --data restored --from s3://backups/effectd --accept-loss`},
+	{"Rebuild the projection of a stopped node.", `effectd rebuild`},
+	{"Prepare the log for archiving, after you have stopped every node.", `effectd archive enable`},
+	{"Archive the entries that are older than 30 days.", `effectd archive run --keep 30d`},
+	{"Move the servers into the node, and update the client's configuration.", `effectd wrap .mcp.json --write`},
+	{"Put the original servers back into the client's configuration.", `effectd unwrap .mcp.json`},
+	{"Measure sends to a local HTTPS service, with 64 effects in flight.", `effectd bench --service https --in-flight 64`},
+}
+
+func helpExamples() []helpExample { return slices.Concat(walkthroughExamples, standaloneExamples) }
+
 func examplesOf(command *kong.Node) (found []helpExample) {
-	for _, x := range helpExamples {
+	for _, x := range helpExamples() {
 		if strings.HasPrefix(x.command+" ", command.FullPath()+" ") {
 			found = append(found, x)
 		}

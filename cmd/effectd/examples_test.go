@@ -5,11 +5,72 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
 var shellWordPattern = regexp.MustCompile(`'[^']*'|"[^"]*"|[^ ]+`)
+
+// arguments returns the words that follow "effectd", without their quotes.
+func (x helpExample) arguments() []string {
+	args := shellWordPattern.FindAllString(x.command, -1)[1:]
+	for i, word := range args {
+		if word[0] == '\'' || word[0] == '"' {
+			args[i] = word[1 : len(word)-1]
+		}
+	}
+	return args
+}
+
+// readOnlyCommands change no ledger, file or service, so they need no example.
+var readOnlyCommands = []string{
+	"response", "run get", "denials", "ledger usage", "operation render", "policy show", "policy check", "policy test",
+	"user list", "watch", "replay", "diff", "keys show", "archive status", "schema", "completion", "man", "version",
+}
+
+func TestCommandsThatChangeSomethingHaveExamples(t *testing.T) {
+	t.Parallel()
+	parser, err := newParser(&cli{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range parser.Model.Leaves(true) {
+		if len(examplesOf(command)) == 0 && !slices.Contains(readOnlyCommands, command.Path()) {
+			t.Errorf("%s has no example, want one in examples.go or an entry in readOnlyCommands", command.Path())
+		}
+	}
+	for _, name := range readOnlyCommands {
+		if command, _ := parseCommand("effectd " + name); command == nil {
+			t.Errorf("readOnlyCommands has %q, want only commands that exist", name)
+		}
+	}
+}
+
+func TestHelpExamplesParseAndAreShown(t *testing.T) {
+	t.Parallel()
+	e := &env{process: testProcess(nil), dir: t.TempDir()}
+	// The parser checks that some files exist.
+	for _, name := range []string{".mcp.json", "effectd-data/operations/note.yaml", "ledger.nk", "log.jsonl.zst", "openapi.json", "pay.yaml", "sent.txt"} {
+		if err := os.MkdirAll(filepath.Join(e.dir, filepath.Dir(name)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		writeFileInDir(t, e.dir, name, "")
+	}
+	for _, x := range helpExamples() {
+		args := x.arguments()
+		parser, err := newParser(&cli{}, append(e.parserOptions(), restrictToCommand(args[0])...)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		parsed, err := parser.Parse(args)
+		if err != nil {
+			t.Errorf("%s: error = %v, want none", x.command, err)
+			continue
+		}
+		effectd(t, append(strings.Fields(parsed.Selected().Path()), "--help")...).want(t, 0).wantStdout(t, "Examples:", "  "+x.command+"\n")
+	}
+}
 
 func TestHelpExamplesRun(t *testing.T) {
 	t.Parallel()
@@ -20,6 +81,9 @@ func TestHelpExamplesRun(t *testing.T) {
 		defer b.status.Store(http.StatusCreated)
 		return b.do("submit", "-t", "other", "-o", "pay", "--run-id", "march", "--step", step, "--wait", wait, `{"invoice":"`+step+`","amount":`+amount+`}`)
 	}
+	prepareNote := func(step string) {
+		b.do("prepare", "-t", "press", "-o", "note", "--run-id", "r3", "--step", step, `{"name":"`+step+`","text":"x"}`).want(t, 0)
+	}
 	// These create the files and effects that an example refers to.
 	before := map[string]func(){
 		"serve":  func() { b.addService("", producersMayAsk) },
@@ -28,6 +92,8 @@ func TestHelpExamplesRun(t *testing.T) {
 			here.env = map[string]string{"HOME": here.dir}
 			os.WriteFile(filepath.Join(here.dir, ".mcp.json"), []byte(`{"mcpServers": {"files": {"command": "files"}}}`), 0o600)
 		},
+		"withdraw": func() { prepareNote("draft") },
+		"revoke":   func() { prepareNote("rumor") },
 		"deny": func() {
 			b.do("task", "open", "other", "-b", "USD=100", "--approve-above", "USD=50/day", "--holder", "producer").want(t, 0)
 			request("sofa", "none", "6000", http.StatusCreated).want(t, 0)
@@ -42,31 +108,20 @@ func TestHelpExamplesRun(t *testing.T) {
 			request("power", "terminal", "100", http.StatusBadGateway).want(t, 3)
 		},
 	}
-	commands := map[string]bool{}
-	for _, x := range helpExamples {
+	for _, x := range walkthroughExamples {
 		command, _ := parseCommand(x.command)
 		if command == nil {
 			t.Fatalf("%s: no such command", x.command)
 		}
-		commands[command.Path()] = true
-		effectd(t, append(strings.Fields(command.Path()), "--help")...).want(t, 0).wantStdout(t, "Examples:", "  "+x.command+"\n")
 		if prepare := before[command.Path()]; prepare != nil {
 			prepare()
 		}
-		args := shellWordPattern.FindAllString(x.command, -1)[1:]
-		for i, word := range args {
-			if word[0] == '\'' || word[0] == '"' {
-				args[i] = word[1 : len(word)-1]
-			}
-		}
+		args := x.arguments()
 		if command.Path() == "serve" {
 			here.start(t, args...)
 		} else if r := here.run(t, args...); r.code != 0 {
 			t.Fatalf("%s: exit code %d, want 0\n%s%s", x.command, r.code, r.out, r.err)
 		}
-	}
-	if len(commands) < 20 {
-		t.Errorf("%d commands have an example, want at least 20", len(commands))
 	}
 	if _, err := os.Stat(filepath.Join(b.dir, "notes", "hello.txt")); err != nil || b.paid.Load() != 2 {
 		t.Errorf("the examples made %d payments and the note %v, want 2 payments and the note", b.paid.Load(), err)

@@ -56,18 +56,18 @@ type env struct {
 
 // run parses the arguments, runs the command and returns the exit code.
 func run(ctx context.Context, args []string, e *env) (code int) {
-	var cli cli
-	exited, help := -1, e.out
-	bare := len(args) == 0
-	if bare { // without arguments, print the help
-		args, help = []string{"--help"}, e.err
+	if len(args) == 0 {
+		fmt.Fprint(e.err, overview)
+		return e.reportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 	}
+	var cli cli
+	exited := -1
 	args = normalizeArgs(args)
 	// set before parsing, so that usage errors are also printed as JSON
 	e.json = slices.Contains(args, "--json")
 	options := append(e.parserOptions(), restrictToCommand(args[0])...)
 	parser, err := newParser(&cli, append(options,
-		kong.Writers(help, e.err),
+		kong.Writers(e.out, e.err),
 		// called by kong after it prints --help
 		kong.Exit(func(n int) { exited = n; panic(exitStatus(n)) }),
 	)...)
@@ -79,9 +79,6 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 			panic(p)
 		} else if p != nil {
 			code = exited
-		}
-		if bare {
-			code = e.reportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 		}
 	}()
 	chosen, err := parser.Parse(args)

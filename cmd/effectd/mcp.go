@@ -18,7 +18,7 @@ type mcpCmd struct {
 	target
 	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task to charge the agent's effects to."`
 	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which lets the server continue the same run after a restart."`
-	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if its contract provides a way to resolve an unknown outcome. \"ordinary\" exposes every operation (default: ${default})."`
+	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if it is read_only, or has all of these: a finite cost, outcome rules, an idempotency key that the service enforces, and a reconcile query. \"ordinary\" exposes every operation (default: ${default})."`
 	Server  string      `placeholder:"NAME" help:"Expose only the tools of this wrapped MCP server, with their own names, arguments and results. This implies --profile ordinary, and adds -NAME to the default run."`
 	Entry   string      `placeholder:"ID" help:"With --start: refuse to start unless effectd wrap has recorded this entry in the data directory."`
 	Start   bool        `help:"Start the data directory's node in the background whenever the agent needs it and none is running. With --api-token-file, connect to that node's HTTP API."`

@@ -377,7 +377,7 @@ func TestQuickStartShowsExampleOperation(t *testing.T) {
 func TestDocsHaveNoBrokenLinks(t *testing.T) {
 	t.Parallel()
 	files := listDocPages(t)
-	for _, file := range append(files, "../../README.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
+	for _, file := range append(files, "../../README.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md", "../../.github/SECURITY.md", "../../.github/RELEASING.md") {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

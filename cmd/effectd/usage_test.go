@@ -4,9 +4,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 
@@ -64,6 +66,39 @@ func TestOutputWriteErrorFailsCommand(t *testing.T) {
 	defer full.Close()
 	if code := (invocation{}).execute(t.Context(), nil, full, io.Discard, []string{"version"}); code != 1 {
 		t.Errorf("exit code %d", code)
+	}
+}
+
+func TestOverviewFitsOneScreen(t *testing.T) {
+	t.Parallel()
+	screen := effectd(t).want(t, 2).wantStderr(t, "effectd --help").err
+	lines := strings.Split(screen, "\n") // the last line is left for the shell's prompt
+	if len(lines) > 24 {
+		t.Errorf("the overview needs %d lines, want at most 24", len(lines))
+	}
+	for _, line := range lines {
+		if width := utf8.RuneCountInString(line); width > 80 {
+			t.Errorf("%q has %d columns, want at most 80", line, width)
+		}
+	}
+	rows := regexp.MustCompile(`(?m)^  ([a-z].*?)  `).FindAllStringSubmatch(screen, -1)
+	if len(rows) != 12 {
+		t.Errorf("the overview has %d commands, want 12", len(rows))
+	}
+	for _, row := range rows {
+		effectd(t, append(strings.Fields(row[1]), "--help")...).want(t, 0).wantStdout(t, "Usage: effectd "+row[1], "Examples:")
+	}
+}
+
+func TestHelpListsEveryCommand(t *testing.T) {
+	t.Parallel()
+	parser, err := newParser(&cli{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	help := effectd(t, "--help").want(t, 0)
+	for _, command := range parser.Model.Leaves(true) {
+		help.wantStdout(t, "\n  "+command.Path()+" ")
 	}
 }
 
