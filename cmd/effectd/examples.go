@@ -115,7 +115,7 @@ var standaloneExamples = []helpExample{
 	{"Restore a lost ledger into an empty directory. Set EFFECTD_ROOT_KEY_FILE first.",
 		`effectd recover --data restored --from s3://backups/effectd --accept-loss`},
 	{"Rebuild the projection of a stopped node.", `effectd rebuild`},
-	{"Prepare the log for archiving, after you have stopped every node.", `effectd archive enable`},
+	{"Prepare the log for archiving. First set archive.dir in effectd.yaml, and stop every node.", `effectd archive enable`},
 	{"Archive the entries that are older than 30 days.", `effectd archive run --keep 30d`},
 	{"Move the servers into the node, and update the client's configuration.", `effectd wrap .mcp.json --write`},
 	{"Put the original servers back into the client's configuration.", `effectd unwrap .mcp.json`},

@@ -57,7 +57,7 @@ type env struct {
 // run parses the arguments, runs the command and returns the exit code.
 func run(ctx context.Context, args []string, e *env) (code int) {
 	if len(args) == 0 {
-		fmt.Fprint(e.err, overview)
+		_, _ = io.WriteString(e.err, overview)
 		return e.reportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 	}
 	var cli cli
