@@ -156,7 +156,10 @@ func (v *userRequest) awaitResults(results []actionResult, timeout time.Duration
 			if !isWaiting(*x) {
 				continue
 			}
-			if e := s.Effect((*x).EffectID); e != nil && e.Admission != nil && v.canSee(e) {
+			if e := s.Effect((*x).EffectID); e != nil && e.Admission != nil {
+				if !v.canSee(e) {
+					continue // the user may not see the outcome, so waiting would not change the result
+				}
 				*x = s.View(e, v.node.Now())
 			}
 			hasWaiting = hasWaiting || isWaiting(*x)
