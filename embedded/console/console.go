@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"embed"
-	"html/template"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -84,7 +83,7 @@ type Console struct {
 	history    *history
 	followers  liveTracker
 	inboxes    inboxTabs
-	pages      map[string]*template.Template
+	pages      pageSet
 	handler    http.Handler
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
@@ -109,7 +108,7 @@ func New(c Config) (*Console, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.history = &history{node: c.Node, now: c.Now, ctx: s.ctx}
 	var err error
-	if s.pages, err = parsePages(c.Units, func() *aggregate.State { return c.Node.State() }); err != nil {
+	if s.pages, err = newPageSet(c.Units, func() *aggregate.State { return c.Node.State() }); err != nil {
 		return nil, err
 	}
 	mux := http.NewServeMux()

@@ -40,7 +40,7 @@ func TestFlatteningJSONPreservesEveryValue(t *testing.T) {
 // failure.
 func TestPreviewShowsGuaranteesOrFailure(t *testing.T) {
 	t.Parallel()
-	pages, err := parsePages(nil, aggregate.New)
+	pages, err := newPageSet(nil, aggregate.New)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,8 +49,21 @@ func TestPreviewShowsGuaranteesOrFailure(t *testing.T) {
 		"Guarantees: &lt;nothing&gt;":    &wire.Effect{Preview: events.Raw(`{"a":1}`), Previewed: &events.Previewed{At: 1, Guarantees: "<nothing>"}},
 	} {
 		var page strings.Builder
-		if err := pages["sign"].ExecuteTemplate(&page, "preview", data); err != nil || !strings.Contains(page.String(), want) {
+		if err := pages.execute(&page, "sign", "preview", data); err != nil || !strings.Contains(page.String(), want) {
 			t.Errorf("want %q in %q: %v", want, page.String(), err)
+		}
+	}
+}
+
+func TestEveryPageParses(t *testing.T) {
+	t.Parallel()
+	pages, err := newPageSet(nil, aggregate.New)
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("got %d pages and error %v, want pages", len(pages), err)
+	}
+	for name, parse := range pages {
+		if _, err := parse(); err != nil {
+			t.Errorf("page %s: %v, want no error", name, err)
 		}
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
+	"io"
 	"io/fs"
 	"net/http"
 	"net/url"
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -39,35 +41,38 @@ type notice struct {
 	Next *nextApprovalLink
 }
 
-// parsePages parses each page template together with the shared frame.
-func parsePages(units words.Units, state func() *aggregate.State) (map[string]*template.Template, error) {
-	frame, err := template.New("").Funcs(templateFuncs).Funcs(amountFuncs(units)).Funcs(timeFuncs(state)).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html", "pages/decision.html", "pages/toolcall.html")
-	if err != nil {
-		return nil, fmt.Errorf("parse console frame template: %w", err)
-	}
+// A pageSet has the template of each page, by name. A page is parsed when it is first shown, because
+// parsing them all would take more than half of a node's startup time.
+type pageSet map[string]func() (*template.Template, error)
+
+func newPageSet(units words.Units, state func() *aggregate.State) (pageSet, error) {
 	files, err := fs.Glob(pageFiles, "pages/*.html")
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]*template.Template{}
+	pages := pageSet{}
 	for _, file := range files {
-		name := strings.TrimSuffix(path.Base(file), ".html")
-		one, err := frame.Clone()
-		if err == nil {
-			one, err = one.ParseFS(pageFiles, file)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("parse console page %s: %w", name, err)
-		}
-		all[name] = one
+		pages[strings.TrimSuffix(path.Base(file), ".html")] = sync.OnceValues(func() (*template.Template, error) {
+			return template.New("").Funcs(templateFuncs).Funcs(amountFuncs(units)).Funcs(timeFuncs(state)).
+				ParseFS(pageFiles, "pages/frame.html", "pages/parts.html", "pages/decision.html", "pages/toolcall.html", file)
+		})
 	}
-	return all, nil
+	return pages, nil
+}
+
+// execute writes one part of the named page. The part "frame" is the whole page.
+func (s pageSet) execute(w io.Writer, name, part string, data any) error {
+	parsed, err := s[name]()
+	if err != nil {
+		return err
+	}
+	return parsed.ExecuteTemplate(w, part, data)
 }
 
 // render buffers a page and then writes it, so that a failure never sends a partial page.
 func (c *Console) render(w http.ResponseWriter, status int, name string, p *page) {
 	var text bytes.Buffer
-	if err := c.pages[name].ExecuteTemplate(&text, "frame", p); err != nil {
+	if err := c.pages.execute(&text, name, "frame", p); err != nil {
 		c.logger.Error("cannot render console page", "page", name, "error", err)
 		http.Error(w, "cannot render this page; see the node's log for the cause", http.StatusInternalServerError)
 		return
