@@ -1,6 +1,8 @@
 package operation
 
 import (
+	"strings"
+
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/token"
 
@@ -11,6 +13,10 @@ import (
 // the position at which the limit is first exceeded. Call Nested before parsing, because the
 // parser's time and memory usage grow quadratically with the nesting depth.
 func Nested(source string, levels int) (line, column int, deeper bool) {
+	// Tokenizing is slow, and each level begins with one of these characters.
+	if strings.Count(source, "[")+strings.Count(source, "{")+strings.Count(source, "-") <= levels {
+		return 0, 0, false
+	}
 	return findExcessNesting(lexer.Tokenize(source), levels)
 }
 
@@ -19,6 +25,9 @@ func Nested(source string, levels int) (line, column int, deeper bool) {
 // returns the line number and a description of the character, or 0 and "" if there is no such
 // comment.
 func Comments(source string) (line int, by string) {
+	if events.Swallowed(source) == "" {
+		return 0, "" // no such character anywhere, so there is no need to tokenize
+	}
 	return findFalseLineBreakInYAML(lexer.Tokenize(source))
 }
 

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -19,6 +20,9 @@ var formatKeyPattern = regexp.MustCompile(`(?m)^format:[ \t]*([0-9]+)`)
 // parseFormatVersion returns the format version that a file declares, or 0 if it does not declare
 // one.
 func parseFormatVersion(text []byte) int {
+	if !bytes.Contains(text, []byte("format:")) {
+		return 0 // much faster than the pattern
+	}
 	m := formatKeyPattern.FindSubmatch(text)
 	if m == nil {
 		return 0

@@ -22,8 +22,8 @@ func checkExpansion(file string, text []byte) error {
 	if line, column, deeper := operation.Nested(string(text), maxNesting); deeper {
 		return fmt.Errorf("%s:%d:%d: the YAML is nested more than %d levels deep", file, line, column, maxNesting)
 	}
-	if !bytes.ContainsRune(text, '*') {
-		return nil // no aliases
+	if !bytes.ContainsRune(text, '*') || !bytes.ContainsRune(text, '&') {
+		return nil // no alias refers to an anchor
 	}
 	doc, _ := parser.ParseBytes(text, 0)
 	if doc == nil {

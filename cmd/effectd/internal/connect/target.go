@@ -111,7 +111,10 @@ func (t Target) resolveLocalIdentity(role events.Role) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	file, err := h.KeyFile(u.Tenant, u.Principal)
+	file := h.SeedFile(u)
+	if file == "" { // KeyFile gives the reason, but parses the user list again
+		file, err = h.KeyFile(u.Tenant, u.Principal)
+	}
 	if errors.Is(err, home.ErrNoKeyFile) {
 		return Identity{}, clierr.Hint(err, "copy the user's key there, or connect with --nats URL --nkey FILE; if the key is lost, replace it: "+
 			"effectd user rotate %s --tenant %s --data %s", u.Principal, u.Tenant, display.ShellWord(h.Dir()))
