@@ -1,5 +1,13 @@
 package projector
 
-import "github.com/effectd/effectd/events/tiertest"
+import (
+	"testing"
 
-func init() { tiertest.Rapid(tiertest.Pick(10, 30, 100)) }
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func TestMain(m *testing.M) {
+	tiertest.Rapid(tiertest.Pick(10, 30, 100))
+	defer tiertest.TuneUnlessBenchmarking()()
+	m.Run()
+}

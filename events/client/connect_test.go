@@ -22,6 +22,7 @@ func (s *stallingDialer) Dial(network, address string) (net.Conn, error) {
 
 // Dial retries after a handshake timeout.
 func TestDialRetriesHandshakeTimeout(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -71,6 +71,7 @@ func TestDoReportsLostResponseAsUnknown(t *testing.T) {
 
 // Do returns promptly when an approval is needed, and the effect continues once it is approved.
 func TestDoReturnsWaitingUntilApproved(t *testing.T) {
+	t.Parallel()
 	c, approver, ctx := openClient(t, "producer"), openClient(t, "approver"), testContext(t)
 	r, err := c.Do(ctx, newPaymentRequest("large", 2_000_000))
 	w := requireResultType[client.Waiting](t, r, err)

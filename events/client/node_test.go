@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -29,7 +30,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	cleanup := tiertest.Tune()
 	code, err := withNode(m.Run)
+	cleanup()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1

@@ -135,6 +135,7 @@ func TestDoReturnsErrDeniedForUnauthorizedUser(t *testing.T) {
 // If the node has stopped, Do returns an error that explains the cause and correctly reports that
 // the call had no effect.
 func TestDoReportsNoEffectWhenNodeIsStopped(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	if err := createLedger(t.Context(), dir, paymentService); err != nil {
 		t.Fatal(err)

@@ -110,6 +110,7 @@ func TestUndecodablePayloadSettlesAsNoEffect(t *testing.T) {
 
 // An executor keeps serving after the node restarts.
 func TestExecutorReconnectsAfterNodeRestart(t *testing.T) {
+	t.Parallel()
 	options := embedded.Options{Data: filepath.Join(t.TempDir(), "data"), Listen: fmt.Sprintf("127.0.0.1:%d", porttest.Free(t))}
 	if err := createLedger(t.Context(), options.Data, paymentService); err != nil {
 		t.Fatal(err)

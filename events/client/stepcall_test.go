@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -187,6 +188,8 @@ func TestConcurrentCallsAreLimited(t *testing.T) {
 // If a client's key is revoked while the client is connected, its call fails with ErrDenied instead
 // of waiting for the deadline.
 func TestRevokedKeyFailsCallWithErrDenied(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
 	port, mine, other := porttest.Free(t), newKey(t), newKey(t)
 	serve := func(known string) *server.Server {
 		srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: port, NoLog: true, NoSigs: true, AuthTimeout: 60, Nkeys: []*server.NkeyUser{{Nkey: known}}})

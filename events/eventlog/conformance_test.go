@@ -55,6 +55,7 @@ func newStreamFixtureFactory(cfg Config) func(t *testing.T) fixture {
 
 // All log implementations and configurations satisfy the same contract.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	for name, open := range map[string]func(*testing.T) fixture{
 		"memory": newMemoryFixture, "stream": newStreamFixtureFactory(Config{}), "polling": newStreamFixtureFactory(Config{Poll: time.Millisecond}),
 		"alone": newStreamFixtureFactory(Config{Alone: true}),

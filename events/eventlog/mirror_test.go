@@ -32,6 +32,7 @@ func startEmptyMirror(t *testing.T, js jetstream.JetStream) {
 // An empty reply from a server that may be lagging is inconclusive, because only the stream leader
 // can prove that an entry is missing (invariants L3 and L5).
 func TestLaggingMirrorIsNotMistakenForDataLoss(t *testing.T) {
+	t.Parallel()
 	srv := startServer(t, t.TempDir())
 	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
 	list := newTestEntries(60, "a", 0)

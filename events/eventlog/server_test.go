@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/goleak"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -30,7 +31,11 @@ func TestMain(m *testing.M) {
 	if store := os.Getenv(envStore); store != "" {
 		serveUntilKilled(store, os.Getenv(envPort))
 	}
-	goleak.VerifyTestMain(m)
+	cleanup := tiertest.TuneUnlessBenchmarking()
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		cleanup()
+		os.Exit(code)
+	}))
 }
 
 // serveUntilKilled runs a NATS server until the process is killed. It is called in a child process,

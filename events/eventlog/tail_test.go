@@ -12,6 +12,7 @@ import (
 // If an entry is missing from the stream, a consumer silently skips it, so Tail must detect the gap
 // itself (invariant L5).
 func TestTailDetectsSkippedEntry(t *testing.T) {
+	t.Parallel()
 	r := newStreamFixtureFactory(Config{})(t)
 	list := newTestEntries(1+3*prefetchMessages, "a", 0)
 	var delivered []events.Stored
@@ -67,6 +68,7 @@ func TestLocalTailDetectsOverflow(t *testing.T) {
 // acknowledgement was lost, an entry from another writer, and the entries that follow them
 // (invariants L2 and L5).
 func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
+	t.Parallel()
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond, Alone: true})
 	list := newTestEntries(6, "a", 0)
 	got, done := make(chan events.Stored, len(list)), make(chan error, 1)

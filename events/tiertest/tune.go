@@ -5,7 +5,9 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
+	"strings"
 )
 
 // Tune configures the process for tests that start many nodes. Call it in TestMain before m.Run,
@@ -37,4 +39,13 @@ func Tune() (cleanup func()) {
 		panic(err)
 	}
 	return func() { _ = os.RemoveAll(dir) }
+}
+
+// TuneUnlessBenchmarking is like [Tune], but does nothing if -bench is set, so that benchmarks measure
+// the real disk and the default garbage collector.
+func TuneUnlessBenchmarking() (cleanup func()) {
+	if slices.ContainsFunc(os.Args, func(arg string) bool { return strings.HasPrefix(arg, "-test.bench") }) {
+		return func() {}
+	}
+	return Tune()
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 const (
@@ -169,7 +170,7 @@ func wantBackup(t *testing.T, b *s3test.Bucket, want *model) {
 // One update appends, shreds and compacts. It is interrupted at each of its requests in turn.
 func TestInterruptedUpdateLosesNothing(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
+	for i, c := range []struct {
 		name       string
 		fault      s3test.Fault
 		kill       bool
@@ -185,7 +186,8 @@ func TestInterruptedUpdateLosesNothing(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			deletes := map[string]bool{}
-			for step := 1; ; step++ {
+			stride := tiertest.Pick(5, 1, 1)
+			for step := 1 + i%stride; ; step += stride {
 				b, m, w := newBackup(t, 3)
 				before := m.clone()
 				m.grow("second")

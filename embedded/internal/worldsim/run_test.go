@@ -10,15 +10,15 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// sampleSize is the number of seeds in the fixed sample, which begins with the seed 1.
-const sampleSize = 100
+// coveringSize is the number of seeds that it takes for the rarest commands and situations to occur.
+const coveringSize = 100
 
 // TestTheBooksMatchTheWorld runs consecutive seeds, and stops at the first that violates an invariant.
 // To see that run again, set EFFECTD_TEST_SEED to its seed.
 func TestTheBooksMatchTheWorld(t *testing.T) {
 	// A run's heap is tiny, so by default the collector would take a fifth of the time.
 	defer debug.SetGCPercent(debug.SetGCPercent(600))
-	first, size := tiertest.Seed(t), tiertest.Pick[uint64](sampleSize, 3*sampleSize, 2000)
+	first, size := tiertest.Seed(t), tiertest.Pick[uint64](25, 3*coveringSize, 2000)
 	counts, commands := map[situation]int{}, map[string]bool{}
 	for i := range size {
 		r := simulate(t, first+i)
@@ -29,6 +29,9 @@ func TestTheBooksMatchTheWorld(t *testing.T) {
 		for s, n := range r.counts {
 			counts[s] += n
 		}
+	}
+	if size < coveringSize {
+		return
 	}
 	for _, name := range commandTypes(t) {
 		if !commands[name] {
@@ -44,7 +47,7 @@ func TestTheBooksMatchTheWorld(t *testing.T) {
 
 func TestASeedReproducesItsRun(t *testing.T) {
 	first := tiertest.Seed(t)
-	for i := range tiertest.Pick[uint64](5, 20, 100) {
+	for i := range tiertest.Pick[uint64](2, 20, 100) {
 		a, b := simulate(t, first+i), simulate(t, first+i)
 		if a.head != b.head || !slices.Equal(a.story, b.story) {
 			t.Fatalf("two runs of seed %d end with the entries %s and %s, want the same log and the same story:\n%s\n\n%s",

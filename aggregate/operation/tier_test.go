@@ -1,0 +1,12 @@
+package operation
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func TestMain(m *testing.M) {
+	defer tiertest.TuneUnlessBenchmarking()()
+	m.Run()
+}
