@@ -49,7 +49,7 @@ func TestEnvironmentConfiguresOnlyServe(t *testing.T) {
 
 // The nodes of demo, chaos, bench and wrap must not use the server or the backup of a real ledger.
 func TestChildNodesIgnoreTheVariablesOfServe(t *testing.T) {
-	parser, err := newParser(&cli{}, restrictToCommand("serve")...)
+	parser, err := newParser(restrictToCommand("serve"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,7 +102,7 @@ func helpGroups() []kong.Group {
 
 // newParser returns a parser that stores the parsed arguments in c. In help output,
 // command-specific flags are listed before shared flags.
-func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
+func newParser(c any, options ...kong.Option) (*kong.Kong, error) {
 	parser, err := kong.New(c, append([]kong.Option{
 		kong.Name("effectd"),
 		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most " +
@@ -130,24 +130,17 @@ func newParser(c *cli, options ...kong.Option) (*kong.Kong, error) {
 	return parser, nil
 }
 
-// restrictToCommand returns options that restrict a parser to the named top-level command, if it
-// exists. This speeds up startup, because building kong's model of every command takes longer than
-// running most commands.
-func restrictToCommand(name string) []kong.Option {
-	var others []string
-	found := false
+// restrictToCommand returns a pointer to a struct like [cli] that has only the named top-level
+// command, or all commands if none has that name. This speeds up startup, because even reading the
+// tags of every command takes kong longer than running most commands.
+func restrictToCommand(name string) any {
+	var flags []reflect.StructField // these precede the commands
 	for field := range reflect.TypeFor[cli]().Fields() {
 		if _, isCommand := field.Tag.Lookup("cmd"); !isCommand {
-			continue
-		}
-		if name == cmp.Or(field.Tag.Get("name"), strings.ToLower(field.Name)) {
-			found = true
-		} else {
-			others = append(others, field.Name)
+			flags = append(flags, field)
+		} else if name == cmp.Or(field.Tag.Get("name"), strings.ToLower(field.Name)) {
+			return reflect.New(reflect.StructOf(append(flags, field))).Interface()
 		}
 	}
-	if !found {
-		return nil
-	}
-	return []kong.Option{kong.IgnoreFields(`^cli\.(` + strings.Join(others, "|") + `)$`)}
+	return &cli{}
 }

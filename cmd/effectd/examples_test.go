@@ -59,7 +59,7 @@ func TestHelpExamplesParseAndAreShown(t *testing.T) {
 	}
 	for _, x := range helpExamples() {
 		args := x.arguments()
-		parser, err := newParser(&cli{}, append(e.parserOptions(), restrictToCommand(args[0])...)...)
+		parser, err := newParser(restrictToCommand(args[0]), e.parserOptions()...)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -234,7 +234,7 @@ func (e *env) addInheritedFlags(text string) string {
 // if text does not start with a command.
 func parseCommand(text string) (*kong.Node, int) {
 	words := strings.Split(text, " ")
-	parser, err := newParser(&cli{}, restrictToCommand(words[1])...)
+	parser, err := newParser(restrictToCommand(words[1]))
 	if err != nil {
 		return nil, 0
 	}

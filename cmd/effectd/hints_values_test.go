@@ -28,7 +28,7 @@ func splitLikeShell(t *testing.T, text string) []string {
 // printedHint returns what `effectd submit --data /d` prints after err.
 func printedHint(t *testing.T, err error) string {
 	t.Helper()
-	parser, parseErr := newParser(&cli{}, restrictToCommand("submit")...)
+	parser, parseErr := newParser(restrictToCommand("submit"))
 	if parseErr != nil {
 		t.Fatal(parseErr)
 	}
@@ -46,7 +46,7 @@ func printedHint(t *testing.T, err error) string {
 // The hint to retry a step names that step. Any other name would start a second payment.
 func TestRetryHintNamesSameStep(t *testing.T) {
 	t.Parallel()
-	parser, err := newParser(&cli{}, restrictToCommand("submit")...)
+	parser, err := newParser(restrictToCommand("submit"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,13 +60,11 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 		_, _ = io.WriteString(e.err, overview)
 		return e.reportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 	}
-	var cli cli
 	exited := -1
 	args = normalizeArgs(args)
 	// set before parsing, so that usage errors are also printed as JSON
 	e.json = slices.Contains(args, "--json")
-	options := append(e.parserOptions(), restrictToCommand(args[0])...)
-	parser, err := newParser(&cli, append(options,
+	parser, err := newParser(restrictToCommand(args[0]), append(e.parserOptions(),
 		kong.Writers(e.out, e.err),
 		// called by kong after it prints --help
 		kong.Exit(func(n int) { exited = n; panic(exitStatus(n)) }),
@@ -86,7 +84,8 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 		return e.reportError(cmp.Or(explainUnknownCommand(args), toUsageError(err)))
 	}
 	out := &errorRecordingWriter{w: e.out}
-	e.ctx, e.json, e.out, e.command, e.connectionFlags = ctx, cli.JSON, out, chosen.Selected(), inheritedFlags(chosen.Path)
+	e.json = parser.Model.Target.FieldByName("JSON").Bool()
+	e.ctx, e.out, e.command, e.connectionFlags = ctx, out, chosen.Selected(), inheritedFlags(chosen.Path)
 	if t, ok := e.command.Target.Addr().Interface().(interface{ readEnvironment(*env) }); ok {
 		t.readEnvironment(e)
 	}

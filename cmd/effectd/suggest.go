@@ -3,11 +3,15 @@ package main
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 )
+
+// allCommands returns a shared parser for looking up commands. It must not be used for parsing.
+var allCommands = sync.OnceValues(func() (*kong.Kong, error) { return newParser(&cli{}) })
 
 // synonyms lists, for a word that people type, the words that effectd may use instead, best first.
 var synonyms = map[string][]string{
@@ -50,7 +54,7 @@ func explainUnknownCommand(args []string) error {
 	if i := slices.IndexFunc(args, func(a string) bool { return strings.HasPrefix(a, "-") }); i >= 0 {
 		args = args[:i]
 	}
-	parser, err := newParser(&cli{})
+	parser, err := allCommands()
 	if err != nil || len(args) == 0 {
 		return nil //nolint:nilerr // the caller reports the original error
 	}

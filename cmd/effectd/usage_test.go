@@ -219,7 +219,7 @@ func TestRestrictToCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, command := range all.Model.Children {
-		one, err := newParser(&cli{}, restrictToCommand(command.Name)...)
+		one, err := newParser(restrictToCommand(command.Name))
 		if err != nil || len(one.Model.Children) != 1 || one.Model.Children[0].Name != command.Name {
 			t.Errorf("%s: %v", command.Name, err)
 		}
