@@ -51,6 +51,7 @@ func startLedgerWithBuckets(t *testing.T) (a *archivingFixture, backup, segments
 }
 
 func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
 	embedded.SetFinalBackupTimeout(&a.opts, waitTimeout)
@@ -147,6 +148,7 @@ func TestFailingObjectStoreCausesNoDistrust(t *testing.T) {
 
 // A node that cannot reach a store at its start waits, and is trusted once the store is back.
 func TestUnreachableObjectStoreDelaysTheStart(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
 	a.archiveAll()
@@ -170,6 +172,7 @@ func TestUnreachableObjectStoreDelaysTheStart(t *testing.T) {
 // After forget-mark, a node pays during an outage. The backup that returns is required again, and is
 // left unchanged if it shows a rollback.
 func TestForgottenBackupReturns(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a, backup, _ := startLedgerWithBuckets(t)
 	a.backUp()

@@ -269,6 +269,7 @@ func TestNodesAreInterchangeable(t *testing.T) {
 
 // Invariant M16.
 func TestNodeWithoutKeysDoesNotLead(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	x, leader, keyless := startLeaderAndStandby(t, s, protectedPayloadEdits...)

@@ -120,6 +120,7 @@ func TestGetReportsPublishedRequest(t *testing.T) {
 // A cursor survives a restart, archiving and a rebuild, and reveals a directory that was rolled
 // back.
 func TestChangesCursorOutlivesNode(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a := startArchivingLedger(t, "")
 	page := readChanges(t, a.userClient("producer"), "")

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -17,6 +18,7 @@ import (
 // ledger is unaffected when the first node later takes over. Open effects do not become unknown,
 // and the head-signing key does not change.
 func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	x, first, second := startLeaderAndStandby(t, newService(t))
 	second.stop()

@@ -24,6 +24,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/ssotest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -164,6 +165,7 @@ func TestStandbyConsoleForwardsCommandsToLeader(t *testing.T) {
 
 // The first sign-in pins an account on every node, even if it happens on a standby.
 func TestAccountIsPinnedOnEveryNode(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	_, writer, standby := startLeaderAndStandby(t, newService(t))
 	if _, _, err := writer.openHome().AddUser(home.NewUser{Principal: "ana", Role: events.RoleAuditor, Email: "ana@example.org"}); err != nil {

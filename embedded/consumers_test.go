@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -37,6 +38,7 @@ func (es *externalServer) listConsumers(stream string) (names []string) {
 // Each user has a consumer on a stream for as long as that user is allowed to read the stream.
 // Consumers that effectd did not create are left untouched (specification section 12).
 func TestConsumersStayInSyncWithUserList(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := startFixture(t, newService(t))
 	r.stop()

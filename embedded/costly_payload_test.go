@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -96,6 +97,7 @@ func (in costlyInput) submit(ctx context.Context, c *client.Client, step string)
 // Each payload that is expensive to process is accepted or refused as expected, and the ledger
 // continues to serve requests afterward.
 func TestCostlyPayloadsDoNotStallLedger(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := newSearchFixture(t)
 	for _, in := range costlyInputs() {

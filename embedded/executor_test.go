@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -268,6 +269,7 @@ func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
 // If the NATS server's configuration was generated before authority requests were introduced, the
 // server denies those requests, but everything else still works.
 func TestOldServerConfigDeniesOnlyAuthorityRequests(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := newExecutorFixture(t)
 	r.stop()

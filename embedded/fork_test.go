@@ -208,6 +208,7 @@ func TestReplacedNodeIsNotAwaitedAndItsBackupIsMissed(t *testing.T) {
 
 // The other copy must not be trusted while the backup waits for its next interval.
 func TestKeptForkTakesTheBackupBeforeItSends(t *testing.T) {
+	tiertest.System(t)
 	o, clone := newForkedWorld(t, simLayout{}, 0)
 	n := o.nodes[0]
 	o.follow(n, o.wantDistrust(n, "--fork keep"))

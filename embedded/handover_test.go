@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -76,6 +77,7 @@ func TestLateHandOverIsIgnored(t *testing.T) {
 // A leader that has been superseded can take over again before it has even stepped down. In that
 // case, TakeOver must not return until the node really is the leader again.
 func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for name, handed := range map[string]bool{"handed back": true, "taken back": false} {
 		t.Run(name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -43,6 +44,7 @@ func (r *fixture) init() (embedded.InitResult, error) {
 // If Init is interrupted at any point while it is using an external server, the next call resumes
 // with the same ledger, stream, keys and entries.
 func TestInterruptedInitResumesOnExternalServer(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for name, cut := range map[string]func(*fixture, *externalServer, events.LedgerID){
 		"nothing": func(*fixture, *externalServer, events.LedgerID) {},

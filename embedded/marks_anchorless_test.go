@@ -164,6 +164,7 @@ func TestRecoverComparesDirectoryMark(t *testing.T) {
 }
 
 func TestAdviceAllowsForLostAnchor(t *testing.T) {
+	tiertest.System(t)
 	o := newRollbackWorld(t, simLayout{})
 	n := o.nodes[0]
 	o.rollBackStream()

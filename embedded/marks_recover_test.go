@@ -70,6 +70,7 @@ func (o *simOperator) followOnce(n *deployedNode, message string) {
 // A restored ledger that took over the backup and the archive recognizes each of them as its own,
 // even if its directory is rolled back to the time when they were the original's.
 func TestRestoredLedgerRecognizesItsOwnMarks(t *testing.T) {
+	tiertest.System(t)
 	o := newScriptedWorld(t, simLayout{hasArchive: true})
 	n := o.restoreNode(o.nodes[0])
 	o.nodes, o.stream = []*deployedNode{n}, n.data
@@ -142,6 +143,7 @@ func TestRecoveryIgnoresArchiveOfAnotherHistory(t *testing.T) {
 // The gap begins at the fork, whether a mark only dates the other history or contains it. The
 // printed command allows for a log that is both shorter than the backup and different from it.
 func TestGapBeginsAtTheFork(t *testing.T) {
+	tiertest.System(t)
 	o := newScriptedWorld(t, simLayout{hasAnchorDisk: true})
 	n := o.nodes[0]
 	all := []*disk{n.data, n.anchor, n.backup}

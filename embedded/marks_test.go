@@ -81,6 +81,7 @@ func TestBackupAheadOfLogIsDistrusted(t *testing.T) {
 
 // A damaged line at the end of the backup neither hides a rollback nor stops a healthy ledger.
 func TestBackupWithDamagedEndIsStillAMark(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for name, isRolledBack := range map[string]bool{"rolled back": true, "healthy": false} {
 		t.Run(name, func(t *testing.T) {

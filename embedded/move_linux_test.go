@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // withFilePermissions calls f on a thread that obeys file permissions even if the process runs as
@@ -40,6 +41,7 @@ func withFilePermissions(t *testing.T, f func()) {
 // After a failed move, only one of the two directories accepts writes. This test makes the move
 // fail by preventing the sync of the destination's parent directory.
 func TestFailedMoveLeavesOneWriter(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for _, name := range []string{"", "place: prod\n"} {
 		s := newService(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -181,6 +182,7 @@ func TestEffectIsSentOnceAfterDisconnectDuringClaim(t *testing.T) {
 // A request that cannot be sent immediately must not be buffered and sent after a reconnect. In
 // this test, the writer keeps running while the peer's connection breaks and recovers.
 func TestPeerRequestsAreNotBuffered(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	d := newPeerServer(t)
 	// Admit the effect first, because the remote created below does not follow the log.

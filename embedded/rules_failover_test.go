@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -83,6 +84,7 @@ func TestFailoverPreservesRules(t *testing.T) {
 // that includes a diff. You must either fetch the current revision from the log or force the
 // change.
 func TestEditToOutdatedFileIsRefused(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	_, first, second := newNodePairWithConfigFiles(t, newService(t))
 	second.writeFile("policy.cedar", forbidChargesPolicy)
@@ -113,6 +115,7 @@ func TestEditToOutdatedFileIsRefused(t *testing.T) {
 // A data directory from version 0.1.0 does not record which revision each configuration file is
 // based on, so the node looks up those revisions in the log.
 func TestMissingBaseRevisionsAreFoundInLog(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	_, first, second := newNodePairWithConfigFiles(t, newService(t))
 	second.writeFile("policy.cedar", forbidChargesPolicy)
@@ -137,6 +140,7 @@ func TestMissingBaseRevisionsAreFoundInLog(t *testing.T) {
 // The ledger's limits change only when a node loads new limits from its configuration files. They
 // do not change when a node with an older effectd.yaml starts up or takes over as the leader.
 func TestFailoverPreservesLimits(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	x, first, second := newNodePairWithConfigFiles(t, newService(t))
 	records := func(r *fixture) int64 { return r.status().Limits.EffectRecords }
@@ -224,6 +228,7 @@ func TestKeyRotationSurvivesFailover(t *testing.T) {
 // any age. The node therefore ignores a file that matches an earlier revision, and loads a file
 // only if its content is new.
 func TestOldConfigCopyDoesNotRevertPolicy(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := startFixture(t, newService(t))
 	r.stop()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -127,6 +128,7 @@ func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {
 // A report counts a payment when it is admitted, so an export that starts after the request lacks it,
 // like one that has been collected.
 func TestExportNamesSpendingThatItLacks(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	b := openBooks(t, "", producersMayAsk)
 	b.do("task", "amend", "shop", "--approve-above", "USD=1/day").want(t, 0)

@@ -73,6 +73,7 @@ func runVerify(t *testing.T, code int, args ...string) audit.Report {
 // A running node and a stopped node produce identical exports in every format, and an export can be
 // verified without the ledger (specification section 17).
 func TestExportIsSameFromRunningAndStoppedNode(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -168,6 +169,7 @@ func (l *twoTenantLedger) awaitNotifications(on string, want int) {
 // Each problem of a tenant reaches that tenant's status and console, and the owner's doctor, metrics
 // and notifications. None of it reaches another tenant.
 func TestEachFindingReachesEveryDisplay(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	l := newTwoTenantLedger(t, "unknown, budget, pause")
 	declined := l.submit("pay", "declined", 100, 402, "terminal")

@@ -144,6 +144,7 @@ func TestPassportOfLongHistoryVerifies(t *testing.T) {
 
 // Every interface refuses an oversized request with record_too_large and the limit that it exceeds.
 func TestOversizedRequestNamesTheLimit(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, _, node := startEchoLedger(t)
 	url, token := parseReadyLine(t, node).APIURL, issueToken(t, dir, "producer").Token

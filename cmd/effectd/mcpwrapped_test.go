@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client/mcp"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -239,6 +240,7 @@ func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
 		a.callWrapped(t, "auto", `{"step":"huge","text":"huge"}`).want(t, wire.AdviceDone, false, "too large")
 	})
 	t.Run("errors", func(t *testing.T) {
+		tiertest.System(t) // each call that needs approval takes two seconds
 		first := approved(t, "writeNote", `{"step":"bad","text":"error"}`).want(t, wire.AdviceCheckFirst, true, "no such note", "may have changed something")
 		corrected := a.callWrapped(t, "writeNote", `{"step":"corrected","text":"better\n\tindented"}`)
 		link := regexp.MustCompile(`http\S+/sign-in/\S+`).FindString(effectd(t, "console", "--as", "approver", "--data", dir).want(t, 0).out)
@@ -264,6 +266,7 @@ func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
 		a.callWrapped(t, "writeNote", `{"step":"denied"}`).want(t, wire.AdviceStop, false, "do not try another way")
 	})
 	t.Run("an approval that would not send", func(t *testing.T) {
+		tiertest.System(t) // each call that needs approval takes two seconds
 		for cost, want := range map[int]wire.Code{1: "", 21: wire.LimitExceeded, 101: wire.BudgetExceeded} {
 			r := a.callWrapped(t, "priced", fmt.Sprintf(`{"step":"cost-%d","text":%q}`, cost, strings.Repeat("x", cost))).want(t, wire.AdviceWait, false, string(want))
 			if w := r.effect.WaitingFor; w == nil || w.BlockedBy != want || strings.Contains(r.text, "sent automatically") != (want == "") {

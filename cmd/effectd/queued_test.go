@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -132,6 +133,7 @@ func pauseAndFillQueue(t *testing.T, dir string, task events.TaskID) {
 }
 
 func TestSubmitWaitsWhileQueueIsFull(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)

@@ -213,6 +213,7 @@ func TestDrillBesideRunningOriginal(t *testing.T) {
 
 // A keyring that the root key does not decrypt is kept, and a new key is not used until it is stored.
 func TestKeyringIsNeverReplacedOrBypassed(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	l := startBackedUpLedger(t, "")
 	stopNode(t, l.node)

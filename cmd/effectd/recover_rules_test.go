@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 const forbidCommits = "\n@id(\"stop\") forbid (principal, action == Action::\"commit\", resource);\n"
@@ -60,6 +61,7 @@ func TestOutdatedFilesAreNotLoadedAfterRecovery(t *testing.T) {
 
 // Files that match no revision may be newer than the log, so the owner has to choose.
 func TestNewerFilesRequireChoiceAfterRecovery(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, service := newShopLedger(t)
 	export := filepath.Join(t.TempDir(), "log.jsonl")

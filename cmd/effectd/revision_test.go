@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -64,6 +65,7 @@ func TestLowerRevisionIsOutdatedWithoutWatch(t *testing.T) {
 // Confirming a recovery leaves the files of a revision as they are. With --watch the revision
 // decides whether they are loaded, and otherwise --rules does.
 func TestConfirmPlaceKeepsFilesOfRevision(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for _, isWatched := range []bool{true, false} {
 		t.Run(fmt.Sprint("watch=", isWatched), func(t *testing.T) {

@@ -24,36 +24,38 @@ type ledgerState struct {
 	hasNoBackup       bool
 	isExternal        bool
 	hasNoRemedy       bool
+	// isVariant leaves a state to the system tier, because another state has the same cause.
+	isVariant bool
 }
 
 func causes(all ...wire.Cause) []wire.Cause { return all }
 
 var ledgerStates = map[string]ledgerState{
 	"healthy":                 {harm: func(*harmedLedger) {}},
-	"projection lost":         {harm: func(l *harmedLedger) { l.remove(l.dir, "projection") }},
+	"projection lost":         {isVariant: true, harm: func(l *harmedLedger) { l.remove(l.dir, "projection") }},
 	"copied":                  {causes: causes(wire.CauseCopy), harm: func(l *harmedLedger) { l.dir = copyDirWithCp(l.T, l.dir) }},
-	"loss accepted":           {causes: causes(wire.CauseGap), harm: func(l *harmedLedger) { l.before("recover", "--data", l.dir, "--accept-loss") }},
+	"loss accepted":           {causes: causes(wire.CauseGap), isVariant: true, harm: func(l *harmedLedger) { l.before("recover", "--data", l.dir, "--accept-loss") }},
 	"older files copied over": {causes: causes(wire.CauseGap), hasNoBackup: true, harm: func(l *harmedLedger) { l.rollBack("nats", "anchor", "projection", "tree") }},
-	"store rolled back":       {causes: causes(wire.CauseBehind), verifyCode: 4, harm: func(l *harmedLedger) { l.rollBack("nats") }},
+	"store rolled back":       {causes: causes(wire.CauseBehind), verifyCode: 4, isVariant: true, harm: func(l *harmedLedger) { l.rollBack("nats") }},
 	"volume rolled back":      {causes: causes(wire.CauseBehind, wire.CauseGap), verifyCode: 4, harm: func(l *harmedLedger) { l.rollBack(".") }},
-	"behind only the anchor": {causes: causes(wire.CauseBehind, wire.CauseGap), verifyCode: 4, hasNoBackup: true, harm: func(l *harmedLedger) {
+	"behind only the anchor": {causes: causes(wire.CauseBehind, wire.CauseGap), verifyCode: 4, hasNoBackup: true, isVariant: true, harm: func(l *harmedLedger) {
 		l.rollBack("nats", "projection", "tree")
 	}},
-	"behind only the projection": {causes: causes(wire.CauseBehind, wire.CauseGap), verifyCode: 4, hasNoBackup: true, harm: func(l *harmedLedger) { l.rollBack("nats", "anchor") }},
+	"behind only the projection": {causes: causes(wire.CauseBehind, wire.CauseGap), verifyCode: 4, hasNoBackup: true, isVariant: true, harm: func(l *harmedLedger) { l.rollBack("nats", "anchor") }},
 	"bit flipped":                {causes: causes(wire.CauseDamaged), verifyCode: 4, harm: func(l *harmedLedger) { flipBit(l.T, logBlockFile(l.T, l.dir), `"settled"`) }},
-	"bit flipped, no backup": {causes: causes(wire.CauseDamaged, wire.CauseGap), verifyCode: 4, hasNoBackup: true, harm: func(l *harmedLedger) {
+	"bit flipped, no backup": {causes: causes(wire.CauseDamaged, wire.CauseGap), verifyCode: 4, hasNoBackup: true, isVariant: true, harm: func(l *harmedLedger) {
 		flipBit(l.T, logBlockFile(l.T, l.dir), `"prepared"`)
 	}},
-	"store lost":            {causes: causes(wire.CauseDamaged), verifyCode: 4, harm: func(l *harmedLedger) { l.remove(l.dir, "nats") }},
-	"store lost, no backup": {causes: causes(wire.CauseDamaged), verifyCode: 4, hasNoBackup: true, hasNoRemedy: true, harm: func(l *harmedLedger) { l.remove(l.dir, "nats") }},
-	"anchor lost":           {causes: causes(wire.CauseMarkUnreadable, wire.CauseGap), verifyCode: 4, harm: func(l *harmedLedger) { l.remove(l.dir, "anchor") }},
+	"store lost":            {causes: causes(wire.CauseDamaged), verifyCode: 4, isVariant: true, harm: func(l *harmedLedger) { l.remove(l.dir, "nats") }},
+	"store lost, no backup": {causes: causes(wire.CauseDamaged), verifyCode: 4, hasNoBackup: true, hasNoRemedy: true, isVariant: true, harm: func(l *harmedLedger) { l.remove(l.dir, "nats") }},
+	"anchor lost":           {causes: causes(wire.CauseMarkUnreadable, wire.CauseGap), verifyCode: 4, isVariant: true, harm: func(l *harmedLedger) { l.remove(l.dir, "anchor") }},
 	"backup lost":           {causes: causes(wire.CauseMarkUnreadable), harm: func(l *harmedLedger) { l.remove(l.backup) }},
-	"backup and projection of a copy lost": {causes: causes(wire.CauseMarkUnreadable, wire.CauseCopy), harm: func(l *harmedLedger) {
+	"backup and projection of a copy lost": {causes: causes(wire.CauseMarkUnreadable, wire.CauseCopy), isVariant: true, harm: func(l *harmedLedger) {
 		l.dir = copyDirWithCp(l.T, l.dir)
 		l.remove(l.dir, "projection")
 		l.remove(l.backup)
 	}},
-	"archive lost": {causes: causes(wire.CauseMarkUnreadable), harm: func(l *harmedLedger) {
+	"archive lost": {causes: causes(wire.CauseMarkUnreadable), isVariant: true, harm: func(l *harmedLedger) {
 		archive := filepath.Join(l.TempDir(), "archive")
 		appendToFile(l.T, filepath.Join(l.dir, "effectd.yaml"), "archive: {dir: "+archive+"}\n")
 		l.before("archive", "enable", "--data", l.dir)
@@ -114,6 +116,9 @@ func checkLedgerStates(t *testing.T, program string) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
+			if s.isVariant {
+				tiertest.System(t)
+			}
 			l := newHarmedLedger(t, s, program)
 			l.startIn(s)
 			for i, cause := range s.causes {
@@ -222,6 +227,7 @@ func TestOneConfirmationHoldsForTheLedger(t *testing.T) {
 
 // No command can restart a node whose directory has been replaced, because the lock is another file.
 func TestReplacedDirectoryNeedsANewProcess(t *testing.T) {
+	tiertest.System(t)
 	l := newHarmedLedger(t, ledgerState{hasNoBackup: true}, "")
 	older := copyDirWithCp(t, l.dir)
 	node := serve(t, l.dir)
@@ -239,6 +245,7 @@ func TestReplacedDirectoryNeedsANewProcess(t *testing.T) {
 }
 
 func TestRiskyRemedyFollowsItsAlternative(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for name, want := range map[string][]string{
 		"backup taken": {"is the real ledger: effectd recover", "--fork retire\n", "if this copy is", "--fork keep\n"},
