@@ -191,6 +191,7 @@ func TestTokenSurvivesRestartUntilRevoked(t *testing.T) {
 // A standby forwards commands, sees new and revoked tokens immediately, and keeps serving after it
 // takes over.
 func TestStandbyServesHTTPAPI(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	_, leader, standby := startLeaderAndStandby(t, s)

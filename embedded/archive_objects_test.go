@@ -196,6 +196,7 @@ func TestSecondWriterToArchiveIsFound(t *testing.T) {
 
 // Reading the marks takes the same number of requests, however many objects there are.
 func TestStartSendsFewRequestsAtAnyAge(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
 	a.archiveAll()

@@ -142,6 +142,7 @@ func TestRestoreWithArchive(t *testing.T) {
 // A restore brings back the entries of a lost archive. Giving up the archive must not lose them
 // again: they leave the stream only if their segments can be written again (invariant M11).
 func TestRestoredEntriesOutliveLostArchive(t *testing.T) {
+	tiertest.System(t)
 	for _, c := range []struct {
 		name                 string
 		inObjects, isKeyLost bool

@@ -111,6 +111,7 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 // If a migration is interrupted at any step, the next call completes it, and the migration is
 // recorded in the log only once (invariant M13).
 func TestMigrationResumesAtEveryStep(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	runOnEachServerKind(t, tiertest.System, func(t *testing.T, create func() *archivingFixture) {
 		a := create()

@@ -113,6 +113,7 @@ func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 
 // While a store fails, the ledger keeps sending and purges nothing.
 func TestFailingObjectStoreCausesNoDistrust(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
 	for _, bucket := range []*s3test.Bucket{backup, segments} {

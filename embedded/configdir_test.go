@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A configMount is a configuration directory that is updated as the kubelet updates a volume.
@@ -101,6 +103,7 @@ func TestWatchAppliesOnlyHigherRevisions(t *testing.T) {
 
 // Without a revision, a joined node cannot tell whether its policy is newer, so it reports the file.
 func TestJoinedNodeReportsUnappliedPolicy(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	_, leader, standby := startLeaderAndStandby(t, newService(t))
 	mount, files := configMount{t, t.TempDir()}, leader.filesOfRevision(1, "forbid (principal, action, resource);\n")

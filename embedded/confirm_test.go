@@ -56,6 +56,7 @@ func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 
 // Keys that the owner gives to a standby are logged at once, and before their operation is allowed.
 func TestStandbyLogsSentKeysBeforeAllowing(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	x, first, second := startLeaderAndStandby(t, newService(t))
 	log, file := x.attachLog(first.openHome().LedgerID()), filepath.Join(t.TempDir(), "sent")

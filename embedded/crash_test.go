@@ -288,11 +288,12 @@ func TestInvariantsHoldAtEveryCrashPoint(t *testing.T) {
 // All invariants still hold if the node crashes during the scenario, and then crashes again at any
 // step of the recovery that follows.
 func TestInvariantsHoldAfterCrashDuringRecovery(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	points := 0
 	for first := range int64(16) {
 		for _, s := range allSeams {
-			if tiertest.Pick(first != 8, first%5 != 3, false) {
+			if tiertest.Pick(true, first%5 != 3, false) {
 				continue
 			}
 			for n, reached := int64(1), true; reached && n <= 6; n++ {
@@ -310,7 +311,7 @@ func TestInvariantsHoldAfterCrashDuringRecovery(t *testing.T) {
 		}
 	}
 	t.Logf("%d crash points", points)
-	if points < tiertest.Pick(8, 25, 150) {
+	if points < tiertest.Pick(0, 25, 150) {
 		t.Errorf("only %d crash points", points)
 	}
 }
@@ -372,6 +373,7 @@ func runWithRandomCrashes(t *testing.T, crashes int, seed uint64) (crashCount in
 // restored to each earlier entry in turn. After each restore, the producer retries the step and the
 // node crashes once more.
 func TestRetriesKeepIdempotencyKeyAfterRestore(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	scenarioSteps, replays := []userStep{retryStep("e")}, map[bool]int{}
 	for _, confirmed := range []bool{true, false} {

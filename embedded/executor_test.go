@@ -236,6 +236,7 @@ func TestExecutorChecksAuthority(t *testing.T) {
 // When there are several nodes, an executor's authority check is answered by the node that granted
 // the claim, even if a different node sent the effect.
 func TestExecutorChecksAuthorityWithSeveralNodes(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := newExecutorFixture(t)
 	r.stop()

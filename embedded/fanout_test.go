@@ -16,8 +16,9 @@ import (
 // immediately, but the refusals are recorded in small batches, so that no single entry delays other
 // commands (specification section 5).
 func TestMassRefusalsAreBatched(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
-	held, admitted := tiertest.Pick(180, 900, 4500), tiertest.Pick(20, 100, 500)
+	held, admitted := tiertest.Pick(0, 900, 4500), tiertest.Pick(0, 100, 500)
 	for name, c := range map[string]struct {
 		end       func(*fixture) error
 		typ       events.Type

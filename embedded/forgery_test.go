@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -308,6 +309,7 @@ func TestOwnOrForeignEffectCannotBeApproved(t *testing.T) {
 
 // Paging through many pending approvals returns all of them.
 func TestPagingReturnsAllPendingApprovals(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalFixture(t, s, 100_000)

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -33,6 +34,7 @@ func newFormat1Fixture(t *testing.T) (*externalServer, *fixture) {
 // This works because newer nodes write only entries that version 0.1.0 can read when they start,
 // take over or change the limits.
 func TestMultiNodeLedgerStaysInFormat1(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	x, first := newFormat1Fixture(t)
 	first.start()

@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -193,6 +194,7 @@ func streamDir(t *testing.T, dir, stream string) string {
 // Any leader that has the key signs heads, and those heads are consistent with the ones signed by
 // earlier leaders.
 func TestHeadsAreConsistentAcrossLeaders(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	x, first, second := startLeaderAndStandby(t, newService(t))
 	v := first.loadHeadVerifier()

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // Both nodes answer the requests of this test, so either one reports the hold and accepts the resume
 // that ends it. The hold lasts through a failover.
 func TestHoldOnTwoNodes(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	const backlog = 20 // more than the probes of any run that does not time out
 	s := newService(t)

@@ -76,6 +76,7 @@ func (r *fixture) hasLoggedKey(public string) bool {
 }
 
 func TestNewKeysAreStoredBeforeTheyAreUsed(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r, bucket, written := startLedgerWithKeyring(t)
 	if !strings.HasPrefix(written[0], "keyrings/") || written[1] != "keyring.json" {

@@ -192,6 +192,7 @@ func TestRollbackAcrossConfirmation(t *testing.T) {
 
 // A loss that one node accepts stops the others, even if the log was in format 1.
 func TestAcceptedLossInFormat1StopsEveryNode(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	x, first := newFormat1Fixture(t)
 	first.start()

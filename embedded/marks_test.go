@@ -110,6 +110,7 @@ func TestBackupWithDamagedEndIsStillAMark(t *testing.T) {
 
 // After a loss has been accepted, the old backup is kept, and proves nothing any more.
 func TestBackupOfOlderGenerationIsSetAside(t *testing.T) {
+	tiertest.System(t)
 	o := newRollbackWorld(t, simLayout{})
 	n := o.nodes[0]
 	o.rollBackStream()
@@ -139,6 +140,7 @@ func TestDataDirectoryRemembersItsAnchor(t *testing.T) {
 // A node waits for a required mark until the mark appears or is forgotten, and never writes below
 // a mount point.
 func TestNodeWaitsForRequiredMarks(t *testing.T) {
+	tiertest.System(t)
 	o := newRollbackWorld(t, simLayout{hasAnchorDisk: true})
 	n := o.nodes[0]
 	for _, d := range []*disk{n.anchor, n.backup} {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -284,6 +285,7 @@ func TestProtectedPayloadLeavesNoPlaintextInQueue(t *testing.T) {
 // If a standby has a copy of the payload key, then after taking over it can recognize the requests
 // that the previous leader accepted, and can decrypt their payloads.
 func TestNewLeaderDecryptsPayloads(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	x, writer, standby := startLeaderAndStandby(t, s, append([]string{"reconcile:\n", allowResubmitEdit}, protectedPayloadEdits...)...)

@@ -196,6 +196,7 @@ func TestRecoveryKeepsCurrentQueue(t *testing.T) {
 
 // If history is missing, a denial of a request from before the confirmation proves nothing.
 func TestDenialBeforeGapAdvisesAskingOperator(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	q := newQueueRollback(t)
 	q.denySecond()

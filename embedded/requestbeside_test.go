@@ -6,11 +6,13 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // Every node reports a denied request beside the step's effect, until a later request is accepted.
 func TestGetReportsDeniedRequestBesideEffect(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	_, r, standby := startLeaderAndStandby(t, s)

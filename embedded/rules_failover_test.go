@@ -184,6 +184,7 @@ func TestFailoverPreservesLimits(t *testing.T) {
 // A user whose key was rotated on one node keeps their identity, even if a node with older
 // configuration files becomes the leader.
 func TestKeyRotationSurvivesFailover(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	x, first, second := newNodePairWithConfigFiles(t, s)

@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // Only the leader sees a request for an expired task, and logs nothing about it. Every node warns.
 func TestEveryNodeWarnsAboutAnExpiredTask(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	_, writer, standby := startLeaderAndStandby(t, newService(t))
 	standby.opts.API = "127.0.0.1:0"

@@ -29,6 +29,7 @@ func (es *externalServer) openLogStream() (jetstream.JetStream, jetstream.Stream
 // writing and dispatching, continues to serve reads, and spools the result of any send that is in
 // flight (specification section 16).
 func TestDamagedLogMakesRunningNodeUntrusted(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for name, damage := range map[string]func(*testing.T, jetstream.JetStream, jetstream.Stream){
 		"a foreign message": func(t *testing.T, js jetstream.JetStream, _ jetstream.Stream) {

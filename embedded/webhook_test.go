@@ -14,6 +14,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -139,6 +140,7 @@ func TestWebhookRequiresSecretForContractVersion(t *testing.T) {
 }
 
 func TestWebhookArrivesBeforeResponse(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for _, subject := range []string{"key", "provider_ref"} {
 		t.Run(subject, func(t *testing.T) {
@@ -179,6 +181,7 @@ func TestWebhookArrivesBeforeResponse(t *testing.T) {
 }
 
 func TestStandbyAcceptsWebhooks(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s := newService(t)
 	s.setHandler(dropConnection)

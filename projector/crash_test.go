@@ -190,6 +190,7 @@ var faultInjectionStride = tiertest.Pick[int64](23, 5, 5)
 // When a file operation fails, either once or permanently, the projection reports the error and
 // keeps running, and the store still reflects a prefix of the log (invariant P6).
 func TestProjectionSurvivesFileErrors(t *testing.T) {
+	tiertest.System(t)
 	w := newSimulatedLedger(t).growLog(25, 1)
 	for _, window := range testWindowSizes {
 		for _, lasting := range []bool{false, true} {

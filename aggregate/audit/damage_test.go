@@ -155,15 +155,13 @@ func TestAuditDetectsTampering(t *testing.T) {
 // The audit reports tampering at the correct position even if the log contains hundreds of other
 // effects. The test cases share one log, and each of them modifies its own copy.
 func TestAuditDetectsTamperingInLargeLog(t *testing.T) {
+	tiertest.System(t)
 	s := newSampleLogWithEarlierEffects(200)
 	kinds := slices.Concat(entryTamperCases, bindingTamperCases, authorityTamperCases, rulesTamperCases, admissionTamperCases, resultTamperCases, orderTamperCases)
 	if len(kinds) < 40 {
 		t.Errorf("%d kinds", len(kinds))
 	}
-	for i, c := range kinds {
-		if i%tiertest.Pick(8, 1, 1) != 0 {
-			continue
-		}
+	for _, c := range kinds {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			d := newTamperedLogFromStory(s)

@@ -222,6 +222,7 @@ func (r *verbRound) decide(statement func(wire.Pending) string) wire.ApprovalReq
 // verify whichever commands those are, so this test sends every verb concurrently with the others
 // and with a flow of payments.
 func TestLogVerifiesAfterEveryVerbRanBesidePayments(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for _, verb := range wire.Verbs() {
 		if verbRequests[verb] == nil {
@@ -275,7 +276,7 @@ func TestLogVerifiesAfterEveryVerbRanBesidePayments(t *testing.T) {
 	for verb, build := range verbRequests {
 		verbs.Go(func() {
 			t.Run(string(verb), func(t *testing.T) {
-				for n := range tiertest.Pick(1, 10, 30) {
+				for n := range tiertest.Pick(0, 10, 30) {
 					r := &verbRound{t, l, events.TaskID(fmt.Sprint(strings.ReplaceAll(string(verb), ".", "-"), "-", n))}
 					sendVerb[wire.Task](r, "operator", wire.TaskOpen, wire.TaskOpenRequest{TaskID: r.task, Budgets: events.Amounts{"usd_cents": 1000},
 						Holders: []events.Actor{"main/producer"}, ExpiresInMS: (2 * time.Hour).Milliseconds()})

@@ -27,6 +27,7 @@ func addArchive(t *testing.T, dir, keep string) string {
 // Ledgers from versions 0.1.0 and 0.2.0 can be migrated and archived, and every command that reads
 // the log can read both archived and live entries.
 func TestLedgersInOlderFormatsCanBeArchived(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for _, fixture := range []string{"format1.tgz", "format2.tgz"} {
 		t.Run(fixture, func(t *testing.T) {

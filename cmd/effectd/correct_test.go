@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A declined payment is paid again, and a webhook then proves the first one. Every view shows the
@@ -102,6 +104,7 @@ payload: protected
 
 // A job that failed at a cost keeps its key after a correction to zero, and the hints say so.
 func TestHintsNameKeyOfCorrectedJob(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	b := openBooks(t, uniqueInvoice, "")
 	charged, free := b.pay("a1", "a", 202), b.pay("b1", "b", 202)
@@ -118,6 +121,7 @@ func TestHintsNameKeyOfCorrectedJob(t *testing.T) {
 
 // The command that get suggests for a late job ends the job.
 func TestHintFinishesLateJob(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	b := openBooks(t, `    - {when: request.json.type == "queued", outcome: succeeded, means: accepted, provider_ref: request.json.id}`, "")
 	id := b.pay("s", "a", 500)
@@ -180,6 +184,7 @@ func TestSettlementStatesCostAndKey(t *testing.T) {
 // The default policy of an earlier release does not grant the action "correct". The change that the
 // hint describes is enough. Settling needs neither that action nor "observe".
 func TestCorrectionNamesMissingPolicyAction(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	b := openBooks(t, "", "")
 	replace := func(old, with string) {

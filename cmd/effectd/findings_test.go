@@ -222,6 +222,7 @@ func TestEachFindingReachesEveryDisplay(t *testing.T) {
 // Every contradiction is logged and notified, also across a restart and after an earlier one was
 // closed. The node stays ready, and keeps sending.
 func TestContradictionRaisesAlarm(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	l := newTwoTenantLedger(t, "contradicted")
 	x := l.submit("pay", "declined", 100, 402, "terminal")

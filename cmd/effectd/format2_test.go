@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -25,6 +26,7 @@ import (
 // A ledger created by version 0.2.0 can be opened, and its replies still include all of the data
 // that version 0.2.0 returned.
 func TestFormat2LedgerOpensUnchanged(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { checkFormat2Ledger(t, unpackFixture(t, "format2.tgz")) })
 	t.Run("rebuilt", func(t *testing.T) {

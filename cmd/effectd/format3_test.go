@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -37,6 +38,7 @@ import (
 // A ledger created by version 0.3.0 can be opened. Its replies still include all of the data that
 // version 0.3.0 returned, and its controls still apply.
 func TestFormat3LedgerOpensUnchanged(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	t.Run("with its projection", func(t *testing.T) { checkFormat3Ledger(t, unpackFixture(t, "format3.tgz")) })
 	t.Run("rebuilt", func(t *testing.T) {

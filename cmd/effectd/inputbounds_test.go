@@ -72,6 +72,7 @@ func startEchoLedger(t *testing.T) (dir, backup string, node *backgroundCmd) {
 
 // Whatever the ledger accepts can be verified in every form in which it leaves the ledger.
 func TestAcceptedInputCanBeVerified(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, backup, node := startEchoLedger(t)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }

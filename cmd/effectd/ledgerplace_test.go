@@ -149,6 +149,7 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 // A data directory's location must be confirmed after the directory is renamed or restored from a
 // backup, but not when it is accessed through a symbolic link.
 func TestLocationChangeDetection(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, _ := newShopLedger(t)
 	trusted := func(dir string, want bool) {
@@ -226,6 +227,7 @@ cd "$0" && find . -type f | while read -r f; do
 
 // Restoring a backup in place requires confirmation, even if only the changed files are replaced.
 func TestBackupRestoredInPlaceRequiresConfirmation(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, service := newShopLedger(t)
 	backup := copyDirWithCp(t, dir)
@@ -428,6 +430,7 @@ func TestAcceptLossOnExternalServer(t *testing.T) {
 // If no copy of the log is supplied, `recover --accept-loss` resumes from the entries that are
 // still in the store.
 func TestAcceptLossWithoutCopy(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, _ := newShopLedger(t)
 	node := serve(t, dir)

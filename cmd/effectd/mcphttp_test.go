@@ -210,6 +210,7 @@ func TestAgentDocExamplesServeDocumentedTools(t *testing.T) {
 
 // An agent that has an HTTP stream open is notified when new tools become available.
 func TestHTTPAgentIsNotifiedOfNewTools(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, service := startAgentLedger(t)
 	a := connectAgentOverTransport(t, &sdk.StreamableClientTransport{Endpoint: startMCPHTTPServer(t, dir, "--open-loopback")})

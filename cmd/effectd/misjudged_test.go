@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -35,6 +36,7 @@ func TestReleasedLogsWithLateTaskExpiriesVerify(t *testing.T) {
 // Applying a policy enforces the annotations that log format 2 ignored, whether or not the node is
 // running. Until then, the ledger warns about them.
 func TestApplyingFormat2PolicyEnforcesApprovals(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	const warning = "annotations have no effect"
 	for name, isRunning := range map[string]bool{"running": true, "stopped": false} {

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // appendNewerEntry appends an entry in a future format to the log of a stopped node.
@@ -59,6 +60,7 @@ func appendNewerEntry(t *testing.T, dir string) (seq uint64) {
 // node reads the log up to that entry and then becomes read-only, and every command tells the user
 // what to do next.
 func TestNewerLogFormatIsNotReportedAsCorruption(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir := newLedgerWithCharges(t, 2)
 	effectd(t, "export", "--data", dir, "--out", filepath.Join(dir, "before.jsonl")).want(t, 0)

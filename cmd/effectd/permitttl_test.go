@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -61,6 +62,7 @@ func TestUnsetPermitTTLIsTheLedgersOwnDefault(t *testing.T) {
 
 // Each command that checks an operation gives the line that lets its effects wait as long as it says.
 func TestShortPermitTTLIsReportedWithTheLineToAdd(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir := filepath.Join(unpackFixture(t, "format3.tgz"), "ledger")
 	paced := strings.NewReplacer("name: pay", "name: mail", "ADDRESS", newStoppedService(t).address).Replace(patientContract)

@@ -329,6 +329,7 @@ func TestVerifyFindsWhatABackupLacks(t *testing.T) {
 
 // The backups of released versions restore with their keys, and their directories keep working.
 func TestRestoreFromReleasedVersions(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for fixture, request := range map[string][]string{
 		"format2.tgz": {"-o", "sealed", "--causal-id", "sealed", `{"account":"acct-1","amount":700}`},
@@ -446,6 +447,7 @@ func TestOperationCannotNameRootKey(t *testing.T) {
 }
 
 func TestCopyIsRecognizedByItsContent(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	l := startBackedUpLedger(t, "")
 	stopNode(t, l.node)

@@ -206,6 +206,7 @@ func truncateBlockFile(block, text string) error {
 // However, if the entries that the copy lacks can still be read from the damaged store, they are
 // recovered from there.
 func TestRecoverFromIncompleteCopy(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	sound := newLedgerWithCharges(t, 2)
 	all := effectd(t, "export", "--data", sound).want(t, 0).out

@@ -45,6 +45,7 @@ func newLedgerWithMovedArchive(t *testing.T) (dir, recorded, export string) {
 }
 
 func TestAuditorNeedsOnlyURLAndKeyForArchivedLedger(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, recorded, export := newLedgerWithMovedArchive(t)
 	url := parseReadyLine(t, serve(t, dir)).NATSURL

@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -20,6 +21,7 @@ import (
 // Replaying the log up to a given position produces the same results that the node returned when it
 // was at that position. This is true whether or not the node is still running.
 func TestAsOfMatchesLiveReplies(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir := newLedgerDir(t)
 	setUpChargeService(t, dir)

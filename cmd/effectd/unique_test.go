@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -150,6 +151,7 @@ func TestRefusalShowsPolicyReason(t *testing.T) {
 // An agent is told why its request was refused, and is never advised to retry a duplicate under a
 // new step.
 func TestAgentIsToldWhyRequestWasRefused(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, service := startAgentLedger(t)
 	writeFileInDir(t, dir, "operations/charge.yaml", strings.Replace(payments.Contract(service.URL), "version: 1", "version: 2", 1)+`unique: {key: "${payload.account}"}`)

@@ -189,6 +189,7 @@ func TestClusterIsRecoveredBesideItsNodes(t *testing.T) {
 
 // A node gives up its directory only while it is not writing, and gets it back after a failure.
 func TestRecoverBesideANode(t *testing.T) {
+	tiertest.System(t)
 	l := newHarmedLedger(t, ledgerState{hasNoBackup: true}, "")
 	old := filepath.Join(t.TempDir(), "old.jsonl")
 	l.before("export", "--data", l.dir, "--out", old)

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -121,6 +122,7 @@ func TestVerifyRefusesDirWithUnrelatedFiles(t *testing.T) {
 // With --from-head, each run of `verify` checks only the entries that were added since the previous
 // run, but still verifies the log against the signed head.
 func TestVerifyFromHeadChecksOnlyNewEntries(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	headOf := func(dir string) string {
 		t.Helper()

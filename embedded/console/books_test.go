@@ -334,6 +334,7 @@ func TestCompletionShowsReleasedCost(t *testing.T) {
 }
 
 func TestUnappliedEvidenceIsShownUntilCleared(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	w := newPayoutFixture(t, func(w *fixture) { w.policy += hideFromApproversPolicy },
 		"secrets:", "payload: protected\nsecrets:", "request.json.amount", "payload.amount")

@@ -292,8 +292,9 @@ func (f *fixture) checkCountsAndTotals() {
 }
 
 func TestCountsAndTotalsMatchLog(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
-	w := newLargeFixture(t, tiertest.Pick(300, 300, 20_000), 105)
+	w := newLargeFixture(t, tiertest.Pick(0, 300, 20_000), 105)
 	w.checkCountsAndTotals()
 	w.checkOrders()
 }

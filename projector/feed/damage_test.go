@@ -31,6 +31,7 @@ func TestConcurrentFeedsDoNotConflict(t *testing.T) {
 // The feed recovers from any damage to its stream, whether the damage occurs while the feed is
 // running or while it is stopped (invariants F2 and F3).
 func TestRecoversFromStreamDamage(t *testing.T) {
+	tiertest.System(t)
 	purged := func(s *fixture) error {
 		stream, err := s.js.Stream(s.Context(), wire.FeedStream)
 		if err != nil {
