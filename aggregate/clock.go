@@ -130,7 +130,7 @@ func (s *State) applyClockConfirmed(d events.ClockConfirmed, at events.Instant, 
 		skipped = at.Sub(s.head.Time).Milliseconds()
 	}
 	s.head.Clock = append(slices.Clip(s.head.Clock), ClockConfirmation{Position: pos, At: at, OffsetMS: d.OffsetMS, SkippedMS: max(skipped, 0)})
-	s.head.Retractions++ // triggers a sweep that ends the running resubmissions and the unclaimed duplicates
+	s.head.Retractions++ // triggers a sweep that ends what the confirmed clock no longer allows
 }
 
 // HasUncertainSendTime reports whether e may have been sent under a wrong clock (invariant A23). The
@@ -150,4 +150,24 @@ func (s *State) hasUncertainKeyAge(e *Effect) bool {
 		return true
 	}
 	return s.HasUncertainSendTime(e)
+}
+
+// isOverLimitByConfirmedClock reports whether e was admitted before the latest confirmation, and counts
+// toward a limit that is now exceeded and that its permit does not lift (invariant A24).
+func (s *State) isOverLimitByConfirmedClock(e *Effect, at events.Instant) bool {
+	if e.Admission == nil || !e.Admission.Receipt.DurablePosition.Less(s.head.Clock.Latest().Position) {
+		return false
+	}
+	for _, task := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
+		for i := range task.Limits {
+			l := &task.Limits[i]
+			if e.heldAmount(l.Unit) == 0 || e.liftedControls().HasLimit(task.ID, l.TaskLimit) {
+				continue
+			}
+			if c := s.adjustedCounter(task, l, e.limitScope()); c.used(at) > l.Max {
+				return true
+			}
+		}
+	}
+	return false
 }

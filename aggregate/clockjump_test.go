@@ -53,6 +53,36 @@ func TestUsageOutlastsClockThatWasAhead(t *testing.T) {
 	}
 }
 
+func TestConfirmedClockStopsEffectOverLimit(t *testing.T) {
+	w := newNoonFixture(t, 5, "day")
+	w.pay("limited", 7)
+	w.Tick(100 * time.Hour)
+	excess := mustSucceed(t, w.submit(rehearsal.Producer, "limited", "a", 5)).EffectID
+	fits := mustSucceed(t, w.submit(rehearsal.Producer, "limited", "a", 3)).EffectID
+	mustSucceed(t, w.Do(aggregate.ConfirmClock{Offset: 100 * time.Hour}))
+	if w.Do(w.Claim(excess)).Claimed {
+		t.Fatal("an effect was claimed with 15 of 10 used, want it stopped")
+	}
+	if x := (retryFixture{w.World, t}).view(excess); x.Reason != events.ReasonLimitExceeded || x.Advice != wire.AdviceRetry {
+		t.Errorf("reason = %q, advice = %q, want limit_exceeded and retry", x.Reason, x.Advice)
+	}
+	if !w.Do(w.Claim(fits)).Claimed {
+		t.Error("an effect was stopped with 10 of 10 used, want it claimed")
+	}
+	w.checkLimitUsage("limited", 10, 3)
+}
+
+func TestLoweredLimitDoesNotStopEffectAdmittedByConfirmedClock(t *testing.T) {
+	w := newNoonFixture(t, 5, "day")
+	mustSucceed(t, w.Do(aggregate.ConfirmClock{Offset: time.Hour}))
+	id := mustSucceed(t, w.submit(rehearsal.Producer, "limited", "a", 5)).EffectID
+	lower := []events.TaskLimit{{Unit: "usd_cents", Max: 1, Window: "day"}}
+	mustSucceed(t, w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "limited", Limits: &lower})))
+	if !w.Do(w.Claim(id)).Claimed {
+		t.Error("the effect was stopped, want it claimed")
+	}
+}
+
 func TestUsageFromWrongClockEndsWithTheTrueDay(t *testing.T) {
 	w := newNoonFixture(t, 5, "day")
 	w.pay("limited", 7)

@@ -21,6 +21,8 @@ func (s *State) explainEnd(e *Effect, reason events.Reason, at events.Instant) s
 		return ""
 	case reason == events.ReasonPolicyDenied:
 		return s.explainDenial(e, at)
+	case reason == events.ReasonLimitExceeded:
+		return "it was admitted before the clock was confirmed, and one of its limits is now exceeded"
 	case reason == events.ReasonExpired && e.Permit != nil:
 		// A permit expires with its approver.
 		if u, _ := s.User(e.Permit.Authorization.Approver); u.Expired(at) && u.ExpiresAt == e.Permit.ExpiresAt {

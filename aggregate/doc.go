@@ -71,4 +71,6 @@
 //	    Recording a key never changes a claimed effect. (Since log format 5.)
 //	A23 An effect that was sent before a confirmation of the clock is not resubmitted, and
 //	    "not found" does not settle it. (Since log format 5.)
+//	A24 An effect that was admitted before a confirmation of the clock is not claimed while one
+//	    of its limits is exceeded, unless its permit lifts that limit. (Since log format 5.)
 package aggregate

@@ -106,7 +106,7 @@ func (e *Effect) isSettledAsRetryable() bool {
 		return false // A late result for the original send proves nothing about the resubmission.
 	}
 	switch e.Settled.Reason {
-	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged:
+	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded:
 		return true
 	}
 	return e.Settled.Retry

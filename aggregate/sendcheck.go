@@ -23,8 +23,8 @@ const (
 
 // sendRefusal returns the reason why e's request may not go to the service in the given way, or ""
 // if it may (invariant A16). Approvals, admissions, claims, resubmissions, the sweep and the hints
-// in views all call it. It does not check budgets and limits, which admission reserves, or pauses,
-// which only delay an effect.
+// in views all call it. It does not check pauses, which only delay an effect. Admission reserves
+// budgets and limits, so it checks a limit only if a wrong clock may have misled the admission.
 func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.Reason {
 	if kind == byClaim && at >= e.ExpiresAt() {
 		return events.ReasonExpired
@@ -59,7 +59,13 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 	if s.isAlreadySent(e) {
 		return events.ReasonDuplicate
 	}
-	return s.keyRefusal(e, kind, at)
+	if reason := s.keyRefusal(e, kind, at); reason != "" {
+		return reason
+	}
+	if kind == byClaim && s.isOverLimitByConfirmedClock(e, at) {
+		return events.ReasonLimitExceeded
+	}
+	return ""
 }
 
 // endReason returns the reason why an unclaimed effect must end, or "" if it is still authorized.

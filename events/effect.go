@@ -254,6 +254,10 @@ const ReasonKeyOutdated Reason = "business_key_outdated"
 // that has been contradicted or corrected. Added in log format 4.
 const ReasonConditionUnmet Reason = "condition_unmet"
 
+// ReasonLimitExceeded means that an admitted effect was terminated before it was claimed, because
+// one of its limits was exceeded after a confirmation of the clock. Added in log format 5.
+const ReasonLimitExceeded Reason = "limit_exceeded"
+
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"
 

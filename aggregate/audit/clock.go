@@ -79,3 +79,30 @@ func (a *Audit) checkResubmittedClock(e *effectRecord) {
 	a.check(ruleTransitions, !hasOlderKey && !a.wasSentBeforeClockConfirmed(e), RetryUnfounded, "the effect was resubmitted, although "+
 		"its idempotency key was first sent before the clock was confirmed")
 }
+
+// eachDoubtedLimit calls f for every limit that e's admission may have checked with a wrong clock.
+func (a *Audit) eachDoubtedLimit(e *effectRecord, f func(*task, limit)) {
+	if !e.Admitted || !e.Receipt.DurablePosition.Less(a.head.Clock.In) {
+		return
+	}
+	a.eachLimit(e, func(id events.TaskID, t *task, l limit) {
+		if reservedAmount(e.Lines, id, l.Terms.Unit) > 0 && !e.liftsLimit(id, l) {
+			f(t, l)
+		}
+	})
+}
+
+// hasDoubtedLimit reports whether e may end as limit_exceeded. It does not compare the usage, because
+// the ledger may count more than the audit requires.
+func (a *Audit) hasDoubtedLimit(e *effectRecord) (found bool) {
+	a.eachDoubtedLimit(e, func(*task, limit) { found = true })
+	return found
+}
+
+// checkClaimedLimits checks that a claim does not exceed a limit by the confirmed clock.
+func (a *Audit) checkClaimedLimits(e *effectRecord) {
+	a.eachDoubtedLimit(e, func(t *task, l limit) {
+		a.check(ruleBudget, !a.isOverLimit(e, t, l, 0), LimitOverdrawn, "the effect was claimed, although the limit "+l.Terms.String()+
+			" is exceeded by the confirmed clock")
+	})
+}

@@ -62,3 +62,23 @@ func TestAuditDetectsPeriodShortenedByWrongClock(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditDetectsClaimOverLimitByConfirmedClock(t *testing.T) {
+	limits := []events.TaskLimit{{Unit: "effects", Max: 1, Window: "60s"}}
+	s := &sampleLog{World: rehearsal.New()}
+	s.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &limits}))
+	admission := 0
+	for _, step := range []events.CausalID{"first", "second"} {
+		id := s.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", step)).EffectID
+		admission = len(s.Entries) - 1
+		s.Do(s.Claim(id))
+		s.Do(s.Report(id, events.OutcomeSucceeded, nil))
+		s.Tick(time.Hour)
+	}
+	d := newTamperedLogFromStory(s)
+	d.appendEvent(admission, events.Event{V: events.Format, Type: events.TypeClockConfirmed, Tenant: events.SystemTenant, Actor: events.SystemActor,
+		Data: events.ClockConfirmed{OffsetMS: time.Hour.Milliseconds()}})
+	if got := runAudit(d.rebuildHashChain()).First; got == nil || got.Code != audit.LimitOverdrawn {
+		t.Errorf("first finding = %+v, want %s", got, audit.LimitOverdrawn)
+	}
+}

@@ -253,6 +253,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkAdmitted(ev, e, d, s)
 	case events.Dispatched:
 		a.checkDispatched(ev, e, d)
+		a.checkClaimedLimits(e)
 	case events.Unknown:
 		a.checkUnknownReservation(e, d)
 		a.checkUnknownRead(e, d)

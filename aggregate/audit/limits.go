@@ -199,9 +199,11 @@ func (a *Audit) wouldExceedLimit(e *effectRecord, t *task, l limit) bool {
 	if l.Terms.Unit == aggregate.UnitEffects {
 		want = 1
 	}
-	if want <= 0 {
-		return false
-	}
+	return want > 0 && a.isOverLimit(e, t, l, want)
+}
+
+// isOverLimit reports whether the usage that applies to an effect exceeds a limit if `want` is added.
+func (a *Audit) isOverLimit(e *effectRecord, t *task, l limit, want int64) bool {
 	u := a.getOrCreateUsage(l.usageName(e))
 	left := l.Terms.Max - u.Held - want
 	for _, c := range u.Costs {
@@ -216,12 +218,15 @@ func (a *Audit) wouldExceedLimit(e *effectRecord, t *task, l limit) bool {
 // the effect's signed approval overrides.
 func (a *Audit) checkLimits(e *effectRecord) {
 	a.eachLimit(e, func(id events.TaskID, t *task, l limit) {
-		lifted := e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
-		a.checkLazy(ruleBudget, lifted || !a.wouldExceedLimit(e, t, l), LimitOverdrawn,
+		a.checkLazy(ruleBudget, e.liftsLimit(id, l) || !a.wouldExceedLimit(e, t, l), LimitOverdrawn,
 			func() string {
 				return fmt.Sprintf("the effect was admitted even though it exceeded the limit %s on task %s", l.Terms, id)
 			})
 	})
+}
+
+func (e *effectRecord) liftsLimit(id events.TaskID, l limit) bool {
+	return e.Permit != nil && l.Terms.IsSoft() && e.Permit.Authorization.Lifts.OrZero().HasLimit(id, l.Terms)
 }
 
 // adjustLimitReservations adds an effect's reservation to the usage of each applicable limit. If

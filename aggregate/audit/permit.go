@@ -189,6 +189,8 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 		ok = ev.Actor == events.SystemActor && a.isDuplicate(e)
 	case events.ReasonKeyOutdated:
 		ok = ev.Actor == events.SystemActor && a.isKeyOutdated(e)
+	case events.ReasonLimitExceeded:
+		ok = ev.Actor == events.SystemActor && a.hasDoubtedLimit(e)
 	case events.ReasonUnsendable:
 		ok = ev.Actor == events.SystemActor && e.Admitted
 	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled, events.ReasonConditionUnmet:

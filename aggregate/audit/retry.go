@@ -34,7 +34,7 @@ func (e *effectRecord) isRetryable() bool {
 		return false
 	}
 	switch d.Reason {
-	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged:
+	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded:
 		return true
 	}
 	return d.Retry

@@ -168,7 +168,7 @@ func (c *ledgerConfirmClockCmd) Run(e *env) error {
 			printClockOffset(p, r.ClockOffsetMS)
 			p.field("clock", map[bool]string{true: "trusted", false: "NOT TRUSTED"}[r.ClockTrusted])
 			p.line("Warning: if the ledger ran with a clock that was ahead, limits and business keys may have ended early. " +
-				"This command does not undo what was admitted, sent or discarded in that time. Check those effects for duplicates and exceeded limits.")
+				"This command does not undo what was sent or discarded in that time. Check those effects for duplicates and exceeded limits.")
 		})
 		return nil
 	})

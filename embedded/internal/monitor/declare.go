@@ -16,7 +16,8 @@ var (
 	outcomes      = []events.Outcome{events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect}
 	provenReasons = []events.Reason{events.ReasonClassified, events.ReasonReconciled, events.ReasonOperatorEstablished}
 	unsentReasons = []events.Reason{events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonWithdrawn,
-		events.ReasonRevoked, events.ReasonTaskClosed, events.ReasonRunCancelled, events.ReasonOperationRetired, events.ReasonCredentialChanged}
+		events.ReasonRevoked, events.ReasonTaskClosed, events.ReasonRunCancelled, events.ReasonOperationRetired, events.ReasonCredentialChanged,
+		events.ReasonLimitExceeded}
 )
 
 // initCounters initializes every operation's counters to zero. Prometheus cannot compute a rate

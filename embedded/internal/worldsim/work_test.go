@@ -46,6 +46,8 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonCredentialChanged, events.ReasonUnsendable:
 		_, hasSecret := w.site.secret(apiSecret)
 		return !hasSecret || w.rules.secretChanged > e.prepared || s.isShredded
+	case events.ReasonLimitExceeded:
+		return w.setBack.Load() != 0
 	case events.ReasonConditionUnmet:
 		return s.invoice.isRefund() && s.invoice.payment.isRevised
 	case events.ReasonDuplicate, events.ReasonContradicted:
