@@ -89,8 +89,8 @@ type ConfirmedPlace struct {
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
 	// BackupTaken is true if this confirmation has handed them over.
 	BackupTaken bool `json:"backup_taken,omitzero"`
-	// TakesBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
-	TakesBackup string `json:"takes_backup,omitzero"`
+	// SharedBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
+	SharedBackup string `json:"shared_backup,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
 	Differences []RuleDifference `json:"differences,omitzero"`
 }
@@ -103,7 +103,7 @@ func newConfirmedPlace(r offline.ConfirmedPlace) ConfirmedPlace {
 	return ConfirmedPlace{Place: r.Place, Reason: r.Reason, HistoryMissing: r.HistoryMissing, Since: r.Since,
 		SinceIsUncertain: r.SinceIsUncertain, Unknown: r.Unknown, RestoredRequests: r.RestoredRequests, Refused: r.Refused,
 		Until: r.Until, AlreadySent: r.AlreadySent, HeadKey: r.HeadKey, BackupWithheld: r.BackupWithheld,
-		BackupTaken: r.BackupTaken, TakesBackup: r.TakesBackup, Differences: differences}
+		BackupTaken: r.BackupTaken, SharedBackup: r.SharedBackup, Differences: differences}
 }
 
 // A RuleDifference describes a configuration file that differs from a recovered log.

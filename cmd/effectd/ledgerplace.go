@@ -205,8 +205,8 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	if r.HeadKey != "" {
 		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes unless they have the root key, and give this public key to your witnesses and auditors: " + r.HeadKey)
 	}
-	if r.TakesBackup != "" {
-		p.line("If this is a copy whose original uses the backup in " + r.TakesBackup + ", continuing takes the backup and stops the original. A separate ledger needs its own backup.")
+	if r.SharedBackup != "" {
+		p.line("If this is a copy whose original uses the backup in " + r.SharedBackup + ", continuing takes the backup and stops the original. A separate ledger needs its own backup.")
 	}
 	printSentKeys(p, r)
 	if len(r.allowed) > 0 {

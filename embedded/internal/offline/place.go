@@ -70,8 +70,8 @@ type ConfirmedPlace struct {
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
 	// BackupTaken is true if this confirmation has handed them over.
 	BackupTaken bool `json:"backup_taken,omitzero"`
-	// TakesBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
-	TakesBackup string `json:"takes_backup,omitzero"`
+	// SharedBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
+	SharedBackup string `json:"shared_backup,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
 	Differences []RuleDifference `json:"differences,omitzero"`
 }
@@ -164,7 +164,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	r = describeConfirmation(current, mismatch, confirmation, end)
 	r.AlreadySent = summaries
 	if confirmation.HistoryMissing && !o.External {
-		r.TakesBackup = c.Backup
+		r.SharedBackup = c.Backup
 	}
 	r.RestoredRequests = countRestoredRequests(h.Dir())
 	if recorded.Lost != 0 || gap != nil && !gap.Confirmed && (current.Confirmed == nil || mismatch != "") {
