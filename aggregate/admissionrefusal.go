@@ -24,7 +24,11 @@ func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 	if t.s.Format() < 2 || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
 		return why
 	}
-	t.emitEffectEvent(e, events.SystemActor, events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message})
+	refused := events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message}
+	if t.s.Format() >= 5 {
+		refused.Shortfall = why.Shortfall
+	}
+	t.emitEffectEvent(e, events.SystemActor, refused)
 	t.d.Repeat = false
 	return why
 }
@@ -45,7 +49,7 @@ func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
 		return nil
 	}
 	if n := e.NotAdmitted; n != nil {
-		return &wire.AdmitError{Code: wire.Code(n.Code), Message: prefixField(n.Field, n.Message), At: n.At}
+		return &wire.AdmitError{Code: wire.Code(n.Code), Message: prefixField(n.Field, n.Message), At: n.At, Shortfall: n.Shortfall}
 	}
 	return e.AdmitError
 }
@@ -54,7 +58,7 @@ func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
 // admitted if it were approved now, or nil.
 func (s *State) forecastRefusal(e *Effect, at events.Instant) *wire.AdmitError {
 	view := func(refusal *wire.Error) *wire.AdmitError {
-		return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message)}
+		return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message), Shortfall: refusal.Shortfall}
 	}
 	if !s.allowsDuplicates(e) && len(s.otherHolders(e, at)) > 0 {
 		return view(RefusalError(events.ReasonDuplicate))

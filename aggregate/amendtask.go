@@ -159,9 +159,8 @@ func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.Ta
 	}
 	for _, u := range sortedUnits(d.Budgets) {
 		if a := chain[0].Accounts[u]; d.Budgets[u] < a.Spent+a.Reserved {
-			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), fmt.Sprintf(
-				"the budget must be at least %d, because the task has already spent %d and has %d reserved for unsettled effects",
-				a.Spent+a.Reserved, a.Spent, a.Reserved))
+			return shortfallError(wire.BudgetExceeded, "budgets.", events.Shortfall{Kind: events.ShortfallCommitted, TaskID: chain[0].ID, Unit: u,
+				Spent: a.Spent, Held: a.Reserved})
 		}
 	}
 	if len(chain) == 1 {

@@ -27,11 +27,11 @@ func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wi
 				return nil, task.budgetExceededError(u, want, t.s.Format())
 			}
 			if limit, capped := task.Exposure[u]; capped && want+account.Reserved > limit {
-				text := "task " + string(task.ID) + t.refusalText(" would be exposed beyond its cap", " would exceed its cap on unsettled effects")
-				if t.s.Format() >= 5 {
-					text += fmt.Sprintf(", which is %d %s", limit, u)
+				refusal := shortfallError(wire.ExposureExceeded, "", events.Shortfall{Kind: events.ShortfallExposure, TaskID: task.ID, Unit: u, Max: limit})
+				if t.s.Format() < 5 {
+					refusal.Message = "task " + string(task.ID) + t.refusalText(" would be exposed beyond its cap", " would exceed its cap on unsettled effects")
 				}
-				return nil, wire.FieldError(wire.ExposureExceeded, string(u), text)
+				return nil, refusal
 			}
 		}
 	}
@@ -71,15 +71,25 @@ func sortLines(lines []events.ReservationLine) []events.ReservationLine {
 // message is logged, and names the unit from log format 5 on.
 func (t *Task) budgetExceededError(u events.Unit, want int64, format int) *wire.Error {
 	account, budgeted := t.Accounts[u]
-	left, unit := fmt.Sprint(account.available()), "this unit"
-	if format >= 5 {
-		left, unit = left+" "+string(u), string(u)
-	}
-	text := fmt.Sprintf("task %s has %s left and the effect may cost %d", t.ID, left, want)
 	if !budgeted {
-		text = fmt.Sprintf("task %s has no budget in %s, only in %s", t.ID, unit, t.describeUnits())
+		refusal := shortfallError(wire.BudgetExceeded, "", events.Shortfall{Kind: events.ShortfallNoBudget, TaskID: t.ID, Unit: u})
+		if format < 5 {
+			refusal.Message = fmt.Sprintf("task %s has no budget in this unit", t.ID)
+		}
+		refusal.Message += ", only in " + t.describeUnits()
+		return refusal
 	}
-	return wire.FieldError(wire.BudgetExceeded, string(u), text)
+	refusal := shortfallError(wire.BudgetExceeded, "", events.Shortfall{Kind: events.ShortfallBudget, TaskID: t.ID, Unit: u,
+		Available: account.available(), Requested: want})
+	if format < 5 {
+		refusal.Message = fmt.Sprintf("task %s has %d left and the effect may cost %d", t.ID, account.available(), want)
+	}
+	return refusal
+}
+
+// shortfallError returns the refusal for s. Its field is the unit, after the given prefix.
+func shortfallError(code wire.Code, fieldPrefix string, s events.Shortfall) *wire.Error {
+	return &wire.Error{Code: code, Field: fieldPrefix + string(s.Unit), Message: s.Describe(events.StoredAmounts{}), Shortfall: &s}
 }
 
 // describeUnits lists the task's first few budget units, for use in a message.

@@ -112,7 +112,7 @@ func (c OpenTask) checkParent(t *draft, user events.User, opened *events.TaskOpe
 func (t *draft) checkWithinParent(user events.User, parent *Task, budgets events.Amounts, holders []events.Actor) *wire.Error {
 	for _, u := range sortedUnits(budgets) {
 		if budgets[u] > parent.Accounts[u].Max {
-			return wire.FieldError(wire.BudgetExceeded, "budgets."+string(u), "a child task's budget cannot exceed its parent's")
+			return shortfallError(wire.BudgetExceeded, "budgets.", events.Shortfall{Kind: events.ShortfallParent, TaskID: parent.ID, Unit: u})
 		}
 	}
 	for _, h := range holders {

@@ -2,7 +2,6 @@ package aggregate
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -72,21 +71,13 @@ func (s *State) canRequestApproval(e *Effect) bool {
 func formatExceededLimits(p *wire.Pending) string {
 	var reasons []string
 	for _, l := range p.Limits {
-		text := fmt.Sprintf("this effect would exceed %s (%d already used)", formatLimitName(&l), l.Used)
+		text := l.DescribeExcess(l.TaskID, l.Used, events.StoredAmounts{})
 		if !p.Lifts.OrZero().HasLimit(l.TaskID, l.TaskLimit) {
 			text += ", and an approval does not override this limit"
 		}
 		reasons = append(reasons, text)
 	}
 	return strings.Join(reasons, "; ")
-}
-
-func formatLimitName(l *wire.LimitStatus) string {
-	kind := "limit"
-	if l.IsSoft() {
-		kind = "soft limit"
-	}
-	return fmt.Sprintf("the %s %s of task %s", kind, l.TaskLimit, l.TaskID)
 }
 
 // checkLimits refuses an effect that would exceed a limit, unless the effect's permit overrides
@@ -113,18 +104,19 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 }
 
 func (x *limitViolation) toError(at events.Instant, clock Clock) *wire.Error {
-	text := fmt.Sprintf("%s has %d left and the effect may cost %d", formatLimitName(&x.LimitStatus), x.Available, x.want)
-	refusal := &wire.Error{Code: wire.LimitExceeded, Field: string(x.Unit), Limit: &x.LimitStatus}
+	s := events.Shortfall{Kind: events.ShortfallLimit, TaskID: x.TaskID, Unit: x.Unit, Limit: new(x.TaskLimit), Available: x.Available, Requested: x.want}
+	if x.fitsAt == 0 && x.want <= x.Max {
+		s.Held = x.Held
+	}
+	refusal := shortfallError(wire.LimitExceeded, "", s)
+	refusal.Limit = &x.LimitStatus
 	switch {
 	case x.fitsAt != 0:
 		refusal.RetryAfterMS = (x.fitsAt.Sub(at) + time.Millisecond - 1).Milliseconds()
-		text += "; it fits from " + clock.WallTime(x.fitsAt).Add(time.Second-1).Time().Format(time.RFC3339)
+		refusal.Message += "; it fits from " + clock.WallTime(x.fitsAt).Add(time.Second-1).Time().Format(time.RFC3339)
 	case x.want > x.Max:
-		text += ", which is more than any window allows"
-	default:
-		text += fmt.Sprintf("; unsettled effects hold %d", x.Held)
+		refusal.Message += ", which is more than any window allows"
 	}
-	refusal.Message = text
 	return refusal
 }
 

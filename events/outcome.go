@@ -261,6 +261,8 @@ type AdmissionRefused struct {
 	Code    string `json:"code"`           // error code of the reply, such as "budget_exceeded"
 	Field   string `json:"field,omitzero"` // the unit with insufficient budget
 	Message string `json:"message"`
+	// Shortfall is set for a budget, an exposure cap or a limit. Added in log format 5.
+	Shortfall *Shortfall `json:"shortfall,omitzero"`
 }
 
 // Completed records the final result of a job that the service had accepted but not yet finished

@@ -83,6 +83,7 @@ func (a *Audit) checkCompletionCost(e *effectRecord, d events.Completed, terms c
 // than are allowed, and that each refusal differs from the previous one.
 func (a *Audit) checkAdmissionRefused(e *effectRecord, d events.AdmissionRefused) {
 	a.requireFormat2("a refused admission")
+	a.check(ruleLedger, d.Shortfall == nil || a.head.Format >= 5, UnknownVersion, "a shortfall is not allowed before log format 5")
 	e.Refusals++
 	a.check(ruleTransitions, e.Refusals <= aggregate.MaxAdmissionRefusals && (d.Code != e.Refusal.Code || d.Field != e.Refusal.Field), IllegalTransition,
 		"the effect's admission was refused twice in a row for the same reason, or was refused too many times")

@@ -48,7 +48,7 @@ func (u Units) Event(ev *events.Event) string {
 		}
 		return Attempt(&a, string(d.Result))
 	case events.AdmissionRefused:
-		return joinNonEmpty(d.Code, d.Field) + ": " + u.Restate(d.Field, d.Message)
+		return joinNonEmpty(d.Code, d.Field) + ": " + u.Refusal(d.Field, d.Message, d.Shortfall)
 	case events.Completed:
 		return joinNonEmpty(string(d.Outcome)+u.describeCost(d.Cost), u.describeAmounts("released", d.Released), describeStatus(d.Evidence.Status), d.Evidence.Detail) + describeDocument(&d.Evidence)
 	case events.Spooled:

@@ -1,61 +1,39 @@
 package words
 
 import (
-	"regexp"
-	"strconv"
 	"strings"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
-// The ledger's messages state amounts in stored units, because programs read them and some are in
-// the log. These patterns match the phrases that contain an amount.
-var (
-	unitPrefixPattern = regexp.MustCompile(`^(?:[a-z_]+: )??(?:budgets\.)?([a-z0-9_-]+): (?:task |the )`)
-	limitPattern      = regexp.MustCompile(`\blimit ([a-z0-9_-]+)=([0-9]+)/([^ /]+)(?:/(resource|principal))? of task`)
-	amountPhrases     = []*regexp.Regexp{
-		regexp.MustCompile(` has (-?[0-9]+(?: [a-z0-9_-]+)?) left and the effect may cost ([0-9]+)`),
-		regexp.MustCompile(`cap on unsettled effects, which is ([0-9]+ [a-z0-9_-]+)`),
-		regexp.MustCompile(`unsettled effects hold ([0-9]+)`),
-		regexp.MustCompile(` \(([0-9]+) already used\)`),
-		regexp.MustCompile(`must be at least ([0-9]+), because the task has already spent ([0-9]+) and has ([0-9]+) reserved`),
+// Refusal returns a refusal's message with its amounts of money formatted for people. The ledger states
+// them in stored units, because programs read its messages and some are in the log. `field` and s are
+// those of the refusal, and can be empty.
+func (u Units) Refusal(field, message string, s *events.Shortfall) string {
+	if s == nil {
+		return u.Restate(field, message)
 	}
-)
-
-// Restate returns one of the ledger's messages with its amounts of money formatted for people. It
-// handles refusals and the reasons for an approval, and leaves any other text unchanged. `field` is
-// the field that a refusal names. It can be empty if the message starts with the field.
-func (u Units) Restate(field, message string) string {
-	unit := events.Unit(strings.TrimPrefix(field, "budgets."))
-	if m := unitPrefixPattern.FindStringSubmatch(message); m != nil && field == "" {
-		unit = events.Unit(m[1])
+	if _, isMoney := u.Currency(s.Unit); !isMoney {
+		return message
 	}
-	clauses := strings.Split(message, "; ")
-	for i, clause := range clauses {
-		if m := limitPattern.FindStringSubmatch(clause); m != nil {
-			unit = events.Unit(m[1])
-			most, err := strconv.ParseInt(m[2], 10, 64)
-			if _, isMoney := u.Currency(unit); isMoney && err == nil {
-				l := events.TaskLimit{Unit: unit, Max: most, Window: events.Window(m[3]), Per: events.LimitScope(m[4])}
-				clause = strings.Replace(clause, m[0], "limit "+u.FormatLimit(l)+" of task", 1)
-			}
-		}
-		if _, isMoney := u.Currency(unit); isMoney {
-			clauses[i] = u.restateAmounts(unit, clause)
-		}
+	before, after, found := strings.Cut(message, s.Describe(events.StoredAmounts{}))
+	if !found { // the wording of an older log format
+		return u.Restate(string(s.Unit), message)
 	}
-	return strings.Join(clauses, "; ")
+	return before + s.Describe(u) + after
 }
 
-func (u Units) restateAmounts(unit events.Unit, text string) string {
-	for _, phrase := range amountPhrases {
-		at := phrase.FindStringSubmatchIndex(text)
-		for i := len(at) - 2; i >= 2; i -= 2 {
-			number, _, _ := strings.Cut(text[at[i]:at[i+1]], " ") // the stored unit may follow
-			if n, err := strconv.ParseInt(number, 10, 64); err == nil {
-				text = text[:at[i]] + u.Format(unit, n) + text[at[i+1]:]
-			}
+// AdmitError is [Units.Refusal] for a refused admission.
+func (u Units) AdmitError(e *wire.AdmitError) string { return u.Refusal("", e.Message, e.Shortfall) }
+
+// ApprovalReason returns the reason why p needs approval, with its amounts of money formatted for people.
+func (u Units) ApprovalReason(p *wire.Pending) string {
+	reason := p.Reason
+	for _, l := range p.Limits {
+		if _, isMoney := u.Currency(l.Unit); isMoney && l.LimitUse != nil {
+			reason = strings.Replace(reason, l.DescribeExcess(l.TaskID, l.Used, events.StoredAmounts{}), l.DescribeExcess(l.TaskID, l.Used, u), 1)
 		}
 	}
-	return text
+	return reason
 }

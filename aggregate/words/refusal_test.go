@@ -27,6 +27,8 @@ func TestLedgerMessagesAreRestatedInMoney(t *testing.T) {
 		if refusal == nil {
 			t.Fatalf("%T succeeded, want a refusal", c)
 		}
+		check(refusal.Shortfall.Describe(units), want)
+		check(units.Refusal("", refusal.Message, refusal.Shortfall), want)
 		check(units.Restate(refusal.Field, refusal.Message), want)
 		check(units.Restate("", refusal.Field+": "+refusal.Message), want)
 		check(units.Restate("", string(refusal.Code)+": "+refusal.Field+": "+refusal.Message), want)
@@ -43,6 +45,7 @@ func TestLedgerMessagesAreRestatedInMoney(t *testing.T) {
 	refused(submit("charge", "200"), "the limit USD 10.00 in any 24h of task t has USD 1.00 left and the effect may cost USD 2.00; unsettled effects hold USD 9.00")
 	pending := w.State.Pending(rehearsal.Approver, w.State.Effect(w.Do(submit("wire", "300")).EffectID), w.At)
 	check(units.Restate("", pending.Reason), "would exceed the limit USD 10.00 in any 24h of task t (USD 9.00 already used)")
+	check(units.ApprovalReason(pending), "would exceed the limit USD 10.00 in any 24h of task t (USD 9.00 already used)")
 	if pending.BlockedBy == nil || pending.BlockedBy.Code != wire.LimitExceeded || pending.PermitMS <= 0 {
 		t.Errorf("pending effect is blocked by %v with a permit of %d ms, want the limit and a positive time", pending.BlockedBy, pending.PermitMS)
 	}
@@ -52,4 +55,12 @@ func TestLedgerMessagesAreRestatedInMoney(t *testing.T) {
 
 	const count = "task t has 1 emails left and the effect may cost 2"
 	check(units.Restate("emails", count), count)
+}
+
+func TestTaskNameIsNotReadAsAnAmount(t *testing.T) {
+	s := &events.Shortfall{Kind: events.ShortfallBudget, TaskID: "a; unsettled effects hold 3", Unit: "usd_cents", Available: 5, Requested: 7}
+	got := words.Units{}.Refusal("usd_cents", s.Describe(events.StoredAmounts{}), s)
+	if want := "task a; unsettled effects hold 3 has USD 0.05 left and the effect may cost USD 0.07"; got != want {
+		t.Errorf("message = %q, want %q", got, want)
+	}
 }

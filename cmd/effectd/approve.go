@@ -221,7 +221,7 @@ func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time
 		p.field(r.Field, p.describeReference(&r))
 	}
 	printPreview(p, x.Preview, x.Previewed, now)
-	p.field("reason", p.restate(x.Reason))
+	p.field("reason", p.allUnits().ApprovalReason(x))
 	for _, call := range x.Earlier {
 		p.field("earlier call", string(call.Operation)+" "+cmp.Or(display.Fields(call.Exposed), string(call.EffectID))+", "+formatTime(call.At, now))
 	}
@@ -261,7 +261,7 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 		warnings = append(warnings, "effect "+string(d.EffectID)+" has the same business key, and was denied by "+string(d.By))
 	}
 	if b := x.BlockedBy; b != nil {
-		cause := p.restate(b.Message)
+		cause := p.allUnits().AdmitError(b)
 		if unit, rest, _ := strings.Cut(cause, ": "); cause != b.Message && pendingCost(x)[events.Unit(unit)] > 0 {
 			cause = rest // the amounts name their currency
 		}

@@ -44,7 +44,7 @@ func printDenials(p *page, denials []wire.Denial) {
 			message = d.Field + ": " + message
 		}
 		if d.Code == wire.BudgetExceeded || d.Code == wire.LimitExceeded || d.Code == wire.ExposureExceeded {
-			message = p.restate(message)
+			message = p.allUnits().Refusal("", message, d.Shortfall)
 		}
 		if d.Advice != "" {
 			message = "(may have taken effect; check the service's records) " + message

@@ -223,7 +223,7 @@ func printProblems(p *page, x *wire.Effect, now time.Time) {
 	}
 	printLaterEvidence(p, x, now)
 	if x.AdmitError != nil {
-		p.field("not admitted", string(x.AdmitError.Code)+": "+p.restate(x.AdmitError.Message))
+		p.field("not admitted", string(x.AdmitError.Code)+": "+p.allUnits().AdmitError(x.AdmitError))
 		p.field("since", formatTime(x.AdmitError.At, now))
 	}
 	if x.Late {

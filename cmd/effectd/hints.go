@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -113,17 +114,20 @@ func (p placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	n := e.collectPlaceholders(refusal.Effect)
 	detailed := n.addMissingObjectName(refusal)
-	if refusal.Code == wire.BudgetExceeded {
-		n.set("TASK", parseOverBudgetTaskID(refusal.Message))
-		if events.ValidToken(refusal.Field) {
-			n.set("UNIT", refusal.Field)
-		}
+	short := cmp.Or(refusal.Shortfall, &events.Shortfall{}) // an older node sends none
+	if short.Kind == events.ShortfallParent {
+		n.set("PARENT", string(short.TaskID))
+	} else {
+		n.set("TASK", string(short.TaskID))
+	}
+	if refusal.Code == wire.BudgetExceeded && events.ValidToken(refusal.Field) {
+		n.set("UNIT", refusal.Field)
 	}
 	next := n.adviceForError(err, refusal)
 	switch remote := remoteAdviceByCode[refusal.Code]; {
 	case remote != "" && next == n.expand(adviceByCode[refusal.Code]) && e.isRemote():
 		next = remote
-	case refusal.Code == wire.BudgetExceeded && strings.Contains(refusal.Message, "its parent's"):
+	case short.Kind == events.ShortfallParent:
 		next = n.expand("lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N")
 	case refusal.Code == wire.BudgetExceeded && n["COMMAND"] == "task amend":
 		next = "--budget is the new total, which includes the amounts that are already spent and reserved"

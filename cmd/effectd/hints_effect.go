@@ -203,6 +203,6 @@ func (e *env) restateBlocker(x *wire.Effect) *wire.Effect {
 		return x
 	}
 	shown := *x
-	shown.BlockedBy = &wire.AdmitError{Code: x.BlockedBy.Code, Message: e.units().Restate("", x.BlockedBy.Message)}
+	shown.BlockedBy = &wire.AdmitError{Code: x.BlockedBy.Code, Message: e.units().AdmitError(x.BlockedBy)}
 	return &shown
 }

@@ -53,7 +53,7 @@ func printPending(p *page, items []wire.Pending, now time.Time) {
 	p.row("EFFECT", "WHAT", "COST", "PREVIEW", "WHY", "BUDGET", "LEFT")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), p.summarizeRequest(x), p.cost(pendingCost(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(p.restate(pendingReason(x))), p.describeBudget(x.Budget),
+		p.row(string(x.EffectID), p.summarizeRequest(x), p.cost(pendingCost(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(p.pendingReason(x)), p.describeBudget(x.Budget),
 			formatDuration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 	for i := range items {

@@ -69,9 +69,10 @@ func describeLifters(group string, approvals int) string {
 
 // pendingReason explains why an effect is waiting for approval. If the effect needs several
 // approvals, the text starts with the number received so far, as in "1 of 2 approvals".
-func pendingReason(x *wire.Pending) string {
+func (p *page) pendingReason(x *wire.Pending) string {
+	reason := p.allUnits().ApprovalReason(x)
 	if x.Needed <= 1 {
-		return x.Reason
+		return reason
 	}
-	return fmt.Sprintf("%d of %d approvals; %s", len(x.Approvals), x.Needed, x.Reason)
+	return fmt.Sprintf("%d of %d approvals; %s", len(x.Approvals), x.Needed, reason)
 }

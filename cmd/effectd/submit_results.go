@@ -73,7 +73,7 @@ func printNotableRows(p *page, plan *batch.Plan) {
 		case r.NeedsAttention():
 			if n++; n <= maxRowsShown {
 				cause := cmp.Or(r.Reason, string(r.Outcome), string(r.State), "existing")
-				p.line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, p.restate(r.Message)), ": "))
+				p.line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, p.allUnits().Refusal("", r.Message, r.Shortfall)), ": "))
 			}
 		case r.Message != "":
 			remarks[r.Message]++

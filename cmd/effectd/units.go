@@ -139,9 +139,6 @@ func (p *page) limit(l events.TaskLimit) string {
 // event summarizes an event.
 func (p *page) event(ev *events.Event) string { return p.allUnits().Event(ev) }
 
-// restate formats the amounts in one of the ledger's messages.
-func (p *page) restate(message string) string { return p.allUnits().Restate("", message) }
-
 func (p *page) allUnits() words.Units {
 	if p.units == nil {
 		return nil
@@ -154,5 +151,5 @@ func (e *env) restateRefusal(refusal *wire.Error) string {
 	if refusal.Code != wire.BudgetExceeded && refusal.Code != wire.LimitExceeded && refusal.Code != wire.ExposureExceeded {
 		return refusal.Message
 	}
-	return e.units().Restate(refusal.Field, refusal.Message)
+	return e.units().Refusal(refusal.Field, refusal.Message, refusal.Shortfall)
 }

@@ -86,7 +86,7 @@ func newLogEntry(units words.Units, e *events.Stored) logEntry {
 // describeEvent summarizes an event's data for display.
 func describeEvent(units words.Units, ev *events.Event) string {
 	if d, is := ev.Data.(events.AdmissionRefused); is {
-		return formatRefusalSentence(units, wire.FieldError(wire.Code(d.Code), d.Field, d.Message))
+		return formatRefusalSentence(units, &wire.Error{Code: wire.Code(d.Code), Field: d.Field, Message: d.Message, Shortfall: d.Shortfall})
 	}
 	return escapeForDisplay(units.Event(ev))
 }

@@ -36,13 +36,14 @@ func explainAdmitError(units words.Units, e *wire.AdmitError) string {
 	if unit, message, found := strings.Cut(e.Message, ": "); found && isAboutAmount(e.Code) && events.ValidToken(unit) {
 		refusal = wire.FieldError(e.Code, unit, message)
 	}
+	refusal.Shortfall = e.Shortfall
 	return formatRefusalSentence(units, refusal)
 }
 
 // formatRefusalSentence formats the message of e as a sentence, omitting the error code. Amounts are
 // shown as they are everywhere else (invariant C13).
 func formatRefusalSentence(units words.Units, e *wire.Error) string {
-	text, field := strings.TrimSuffix(units.Restate(e.Field, e.Message), "."), e.Field
+	text, field := strings.TrimSuffix(units.Refusal(e.Field, e.Message, e.Shortfall), "."), e.Field
 	if unit := events.Unit(strings.TrimPrefix(field, "budgets.")); isAboutAmount(e.Code) && field != "" {
 		if field = ""; !strings.Contains(text, inputUnit(units, unit)) {
 			text += " (in " + inputUnit(units, unit) + ")"

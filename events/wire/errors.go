@@ -251,6 +251,8 @@ type Error struct {
 	// Request is set on an [UnknownEffect] error if the caller has published a request for the step
 	// that is still queued or was denied. Its absence proves nothing.
 	Request *RequestStatus `json:"request,omitzero"`
+	// Shortfall is set if a task's budget, exposure cap or limit caused the refusal.
+	Shortfall *events.Shortfall `json:"shortfall,omitzero"`
 }
 
 func (e *Error) Error() string {

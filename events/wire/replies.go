@@ -251,6 +251,8 @@ type AdmitError struct {
 	At      events.Instant `json:"at,omitzero"`
 	Code    Code           `json:"code"`
 	Message string         `json:"message"`
+	// Shortfall is as in [Error]. A refusal that was logged before log format 5 has none.
+	Shortfall *events.Shortfall `json:"shortfall,omitzero"`
 }
 
 // Budget is a task's balance in one unit. Unknown is the portion of Reserved that is held by

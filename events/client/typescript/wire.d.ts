@@ -15,6 +15,7 @@ export interface AdmitError {
   at?: string;
   code: Code;
   message: string;
+  shortfall?: Shortfall;
 }
 
 export interface AdmitRequest {
@@ -336,6 +337,7 @@ export interface Denial {
   queued_at?: string;
   retry_of?: string;
   advice?: Advice;
+  shortfall?: Shortfall;
 }
 
 export interface DenialList {
@@ -479,6 +481,7 @@ export interface Error {
   limit?: LimitStatus;
   retry_after_ms?: number;
   request?: RequestStatus;
+  shortfall?: Shortfall;
 }
 
 export interface ErrorReply {
@@ -1055,6 +1058,18 @@ export interface SettleRequest {
   public_key?: string;
   webauthn?: WebAuthn;
   unchanged_since?: string;
+}
+
+export interface Shortfall {
+  kind: string;
+  task_id: string;
+  unit: string;
+  limit?: TaskLimit;
+  max?: number;
+  available?: number;
+  requested?: number;
+  spent?: number;
+  held?: number;
 }
 
 export interface Spending {

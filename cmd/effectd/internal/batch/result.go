@@ -22,21 +22,23 @@ type result struct {
 	reason          events.Reason
 	code            wire.Code
 	reference, note string
+	shortfall       *events.Shortfall
 }
 
 // A Result is the state of a row.
 type Result struct {
-	Line        int             `json:"line"`
-	Step        string          `json:"step"`
-	Existing    bool            `json:"existing"`
-	Advice      wire.Advice     `json:"advice"`
-	EffectID    events.EffectID `json:"effect_id,omitzero"`
-	State       wire.State      `json:"state,omitzero"`
-	Outcome     events.Outcome  `json:"outcome,omitzero"`
-	ProviderRef string          `json:"provider_ref,omitzero"`
-	MaxCost     events.Amounts  `json:"max_cost,omitempty"`
-	Reason      string          `json:"reason,omitzero"` // an error code, or the effect's reason
-	Message     string          `json:"message,omitzero"`
+	Line        int               `json:"line"`
+	Step        string            `json:"step"`
+	Existing    bool              `json:"existing"`
+	Advice      wire.Advice       `json:"advice"`
+	EffectID    events.EffectID   `json:"effect_id,omitzero"`
+	State       wire.State        `json:"state,omitzero"`
+	Outcome     events.Outcome    `json:"outcome,omitzero"`
+	ProviderRef string            `json:"provider_ref,omitzero"`
+	MaxCost     events.Amounts    `json:"max_cost,omitempty"`
+	Reason      string            `json:"reason,omitzero"` // an error code, or the effect's reason
+	Message     string            `json:"message,omitzero"`
+	Shortfall   *events.Shortfall `json:"shortfall,omitzero"`
 }
 
 // NeedsAttention reports whether the row is neither done nor on its way.
@@ -56,7 +58,7 @@ func (p *Plan) Results(yield func(Result) bool) {
 		}
 		if !yield(Result{Line: r.line, Step: r.step, Existing: r.found != nil, Advice: cmp.Or(x.advice, NotSubmitted), EffectID: x.id,
 			State: x.state, Outcome: x.outcome, ProviderRef: x.reference, MaxCost: p.terms.amounts(r.cost),
-			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note}) {
+			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note, Shortfall: x.shortfall}) {
 			return
 		}
 	}

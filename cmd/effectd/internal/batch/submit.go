@@ -98,9 +98,9 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 			note: "the step exists, and may have been sent, but this row or the flags do not match it; restore them, and keep the run and step"}
 	case refusal.Effect != nil:
 		p.recordEffect(r, refusal.Effect)
-		r.result.code, r.result.note = refusal.Code, refusal.Message
+		r.result.code, r.result.note, r.result.shortfall = refusal.Code, refusal.Message, refusal.Shortfall
 	case slices.Contains(rowFaults, refusal.Code):
-		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message}
+		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message, shortfall: refusal.Shortfall}
 	default:
 		r.result = result{code: refusal.Code, note: refusal.Message}
 		return err
@@ -110,12 +110,13 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 
 func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 	r.result = result{id: x.EffectID, state: x.State, outcome: x.Outcome, advice: x.AdviceOrFallback(), reason: x.Reason, reference: x.ProviderRef,
-		note: r.result.note}
+		note: r.result.note, shortfall: r.result.shortfall}
 	if x.Completion != nil {
 		r.result.outcome = x.Completion.Outcome
 	}
 	if x.AdmitError != nil {
 		r.result.code, r.result.note = x.AdmitError.Code, cmp.Or(r.result.note, x.AdmitError.Message)
+		r.result.shortfall = cmp.Or(r.result.shortfall, x.AdmitError.Shortfall)
 	}
 	if x.MaxCost != nil {
 		r.cost = p.terms.costOf(x.MaxCost)
