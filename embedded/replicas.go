@@ -13,7 +13,7 @@ import (
 )
 
 // ReplicaRepair is the hint that is shown when a server's replica of the log is damaged.
-const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/runbook.md`
+const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/cluster.md`
 
 const (
 	replicaContentCheckName = "replica_content"

@@ -20,7 +20,7 @@ import (
 )
 
 // These tests reproduce failures that users of other systems have reported.
-// docs/concepts/guarantees.md lists all scenarios, including those that are tested elsewhere.
+// docs/verification.md lists all scenarios, including those that are tested elsewhere.
 
 // The test deletes the dispatch consumer, which causes every entry to be redelivered both during
 // and after its send, just as late or lost acks would. No effect may be sent twice, and later

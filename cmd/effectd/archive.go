@@ -95,7 +95,7 @@ func (c *archiveRunCmd) Run(e *env) error {
 		}
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.Unsupported {
-			return clierr.Hint(err, "see docs/operations/archiving.md")
+			return clierr.Hint(err, "see docs/operations/capacity.md#archiving")
 		}
 		if err != nil {
 			return err
@@ -137,7 +137,7 @@ func (c *archiveStatusCmd) Run(e *env) error {
 // keep their Go types.
 func archiveAdvice(message string) string {
 	if strings.Contains(message, eventlog.ErrArchive.Error()) || strings.HasPrefix(message, embedded.ArchivingStopped) {
-		return "fix the cause and run the command again; see docs/operations/archiving.md"
+		return "fix the cause and run the command again; see docs/operations/capacity.md#archiving"
 	}
 	return ""
 }

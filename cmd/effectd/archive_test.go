@@ -95,7 +95,7 @@ func TestLedgersInOlderFormatsCanBeArchived(t *testing.T) {
 			effectd(t, "verify", "--archive", segments, "--key", key).want(t, 1).wantStderr(t, files[0])
 			do("archive", "status").want(t, 1).wantStdout(t, filepath.Base(files[0]))
 			for _, command := range []string{"verify", "rebuild", "replay", "export"} {
-				do(command).want(t, 4).wantStderr(t, files[0], "archiving.md")
+				do(command).want(t, 4).wantStderr(t, files[0], "capacity.md")
 			}
 			if do("export", "--out", export+".new").want(t, 4); exists(export + ".new") {
 				t.Error("a failed export has left a file")

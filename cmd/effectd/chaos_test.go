@@ -37,7 +37,7 @@ func wantChaosPassed(t *testing.T, signed chaos.Signed) chaos.Report {
 // A report prints every total that the documentation lists, even if it is zero.
 func TestChaosReportPrintsAllTotals(t *testing.T) {
 	t.Parallel()
-	manual, err := os.ReadFile("../../docs/guides/chaos.md")
+	manual, err := os.ReadFile("../../docs/guides/writing-operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -108,27 +107,13 @@ func TestPythonWheel(t *testing.T) {
 	}
 }
 
-// checkPythonGuidePayment verifies that running the commands in the Python guide resulted in
-// exactly one payment.
-func checkPythonGuidePayment(t *testing.T, dir string) {
+// checkClientGuidePayments verifies that the Go and Python programs in the client guide made each
+// of their payments exactly once.
+func checkClientGuidePayments(t *testing.T, dir string) {
 	t.Helper()
-	out := effectd(t, "task", "get", "payables", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0)
-	if spent := decodeJSON[wire.Task](t, out).Budgets["usd_cents"].Spent; spent != 4200 {
-		t.Errorf("the task has spent %d cents, want 4200", spent)
-	}
-}
-
-// The Python guide shows the exact source of every tested recipe.
-func TestPythonGuideShowsTestedRecipes(t *testing.T) {
-	t.Parallel()
-	recipes, err := filepath.Glob(pythonClientDir + "/recipes/*.py")
-	if err != nil || len(recipes) == 0 {
-		t.Fatalf("no recipes: %v", err)
-	}
-	shown := extractCodeBlocks(readDocPage(t, "agent-frameworks.md"), "python")
-	for _, recipe := range recipes {
-		if !slices.Contains(shown, readFile(t, recipe)) {
-			t.Errorf("docs/guides/agent-frameworks.md does not show %s", recipe)
-		}
+	const want = 250000 + 240000 + 4200
+	out := effectd(t, "task", "get", "march", "--json", "--data", filepath.Join(dir, "effectd-data")).want(t, 0)
+	if spent := decodeJSON[wire.Task](t, out).Budgets["usd_cents"].Spent; spent != want {
+		t.Errorf("the task has spent %d cents, want %d", spent, want)
 	}
 }

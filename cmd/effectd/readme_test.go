@@ -97,8 +97,8 @@ func TestDocumentedCommandsRun(t *testing.T) {
 			if filepath.Base(file) == "quickstart.md" {
 				checkNATSCLIRequest(t, dir, string(text))
 			}
-			if filepath.Base(file) == "python.md" {
-				checkPythonGuidePayment(t, dir)
+			if filepath.Base(file) == "clients.md" {
+				checkClientGuidePayments(t, dir)
 			}
 		})
 	}
@@ -346,22 +346,35 @@ func TestReadmeBeginsWithCommandsThatCIRuns(t *testing.T) {
 	}
 }
 
-// The guides show the same programs that the tests run.
+// The guides show the programs that the tests run, in full or as excerpts.
 func TestGuidesShowTestedPrograms(t *testing.T) {
 	t.Parallel()
+	recipes, err := filepath.Glob(pythonClientDir + "/recipes/*.py")
+	if err != nil || len(recipes) == 0 {
+		t.Fatalf("recipes = %v, %v, want at least one", recipes, err)
+	}
+	const docs = "../../docs/"
+	if !slices.Contains(extractCodeBlocks(readDocPage(t, "clients.md"), "go"), readFile(t, docs+"payroll/main.go")) {
+		t.Error("clients.md does not show the current docs/payroll/main.go in full")
+	}
 	for page, programs := range map[string][]string{
-		"clients.md":    {"payroll/main.go"},
-		"engines.md":    {"engines/payment/payment.go", "engines/dbos/workflow.go", "engines/river/worker.go"},
-		"plain-nats.md": {"nats/follow/main.go", "nats/follow.mjs", "nats/feed/main.go", "nats/feed.mjs"},
+		"engines.md":    append(recipes, docs+"engines/payment/payment.go", docs+"engines/dbos/workflow.go", docs+"engines/river/worker.go"),
+		"plain-nats.md": {docs + "nats/follow/main.go", docs + "nats/follow.mjs", docs + "nats/feed.mjs"},
 	} {
-		text := readDocPage(t, page)
-		shown := append(extractCodeBlocks(text, "go"), extractCodeBlocks(text, "js")...)
+		shown := extractCodeBlocks(readDocPage(t, page), "(?:go|js|python)")
 		for _, program := range programs {
-			if !slices.Contains(shown, readFile(t, "../../docs/"+program)) {
-				t.Errorf("%s does not show the current docs/%s", page, program)
+			source := readFile(t, program)
+			if !slices.ContainsFunc(shown, func(block string) bool { return isExcerptOf(source, block) }) {
+				t.Errorf("%s shows no excerpt of the current %s", page, program)
 			}
 		}
 	}
+}
+
+// isExcerptOf reports whether block is a part of source, apart from indentation.
+func isExcerptOf(source, block string) bool {
+	indentation := regexp.MustCompile(`(?m)^[ \t]+`)
+	return strings.Contains(indentation.ReplaceAllString(source, ""), indentation.ReplaceAllString(block, ""))
 }
 
 // The quick start shows the operation that "init --example" creates.

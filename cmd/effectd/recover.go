@@ -64,7 +64,7 @@ func (c *recoverCmd) Run(e *env) error {
 	}
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
-		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, pass --accept-loss to restore the ledger using its keys, its configuration files and this copy of the log (see \"After a total loss\" in docs/operations/recovery.md)")
+		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, pass --accept-loss to restore the ledger using its keys, its configuration files and this copy of the log (see \"After a total loss\" in docs/operations/backups.md)")
 	}
 	if err != nil && !errors.As(err, &bad) {
 		return clierr.Hint(err, "%s", c.nextStep(err))

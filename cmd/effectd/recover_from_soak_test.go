@@ -86,7 +86,7 @@ func TestRestoreLargeLedger(t *testing.T) {
 	})
 	t.Run("cluster", func(t *testing.T) {
 		port := strconv.Itoa(porttest.Free(t))
-		c := &runbookCluster{T: t, dir: t.TempDir(), url: "nats://127.0.0.1:" + port, blocks: parseShellBlocks(strings.ReplaceAll(readDocPage(t, "runbook.md"), "4222", port))}
+		c := &runbookCluster{T: t, dir: t.TempDir(), url: "nats://127.0.0.1:" + port, blocks: parseShellBlocks(strings.ReplaceAll(readDocPage(t, "cluster.md"), "4222", port))}
 		c.data = filepath.Join(c.dir, "effectd-data")
 		restore := []string{"recover", "--data", c.data, "--from", l.backup, "--accept-loss", "--nats", c.url}
 		owner.runWithoutDeadline(t, restore...).wantStderr(t, "effectd nats-config")

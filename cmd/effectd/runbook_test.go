@@ -20,7 +20,7 @@ func TestMigrateToCluster(t *testing.T) {
 	t.Parallel()
 	requireNATSServer(t)
 	requireNATSCLI(t)
-	page, err := os.ReadFile("../../docs/operations/runbook.md")
+	page, err := os.ReadFile("../../docs/operations/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,11 @@ func TestMigrateToCluster(t *testing.T) {
 	for _, b := range parseShellBlocks(strings.ReplaceAll(string(page), "4222", strconv.Itoa(porttest.Free(t)))) {
 		mark, ours := strings.CutPrefix(b.mark, "skip TestMigrateToCluster runs it")
 		switch {
-		case strings.HasPrefix(b.text, "nats-server -c server-"):
+		case strings.HasPrefix(b.text, "effectd nats-config > "):
+			// The page asks for this setting in its text.
+			b.text = strings.Replace(b.text, "cluster {\n", "cluster {\n  pool_size: -1\n", 1)
+			cluster = append(cluster, b)
+		case strings.HasPrefix(b.text, "openssl req "), strings.HasPrefix(b.text, "nats-server -c server-"):
 			cluster = append(cluster, b)
 		case ours:
 			// Start the cluster first, because this step needs its servers to be running.
@@ -58,8 +62,8 @@ func TestMigrateToCluster(t *testing.T) {
 			docShellBlock{strings.TrimPrefix(mark, ": "), b.text}.run(t, dir)
 		}
 	}
-	if len(cluster) != 3 {
-		t.Fatalf("%d servers of a cluster are on the page", len(cluster))
+	if len(cluster) != 5 {
+		t.Fatalf("the page has %d blocks that set up the servers, want 5", len(cluster))
 	}
 	if again := paid("1"); !again.Repeat || again.EffectID != before.EffectID {
 		t.Errorf("%+v", again)

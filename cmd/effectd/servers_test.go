@@ -38,7 +38,7 @@ func startRunbookCluster(t *testing.T, settings string) *runbookCluster {
 	requireNATSCLI(t)
 	port := strconv.Itoa(porttest.Free(t))
 	c := &runbookCluster{T: t, dir: t.TempDir(), url: "tls://127.0.0.1:" + port,
-		blocks: parseShellBlocks(strings.ReplaceAll(readDocPage(t, "runbook.md"), "4222", port))}
+		blocks: parseShellBlocks(strings.ReplaceAll(readDocPage(t, "cluster.md"), "4222", port))}
 	c.data = filepath.Join(c.dir, "effectd-data")
 	c.runBlock("openssl ")
 	c.runBlock("effectd nats-config > ")

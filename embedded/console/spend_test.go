@@ -196,7 +196,7 @@ func TestSpendPage(t *testing.T) {
 }
 
 // A finance user exports last month's spending for a task. If EFFECTD_SPEND_PICTURES specifies a
-// directory, the test saves screenshots there, including the one in docs/guides/reports.md.
+// directory, the test saves screenshots there, including the one in docs/guides/budgets.md.
 func TestExportSpendingInBrowser(t *testing.T) {
 	tiertest.System(t)
 	w, january := newSpendingFixture(t)

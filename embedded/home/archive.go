@@ -15,7 +15,7 @@ import (
 // stream.
 type ArchiveConfig struct {
 	// Dir is where old entries are archived. Every node must be able to read it. For an existing
-	// ledger, also run `effectd archive enable`. See docs/operations/archiving.md.
+	// ledger, also run `effectd archive enable`. See docs/operations/capacity.md#archiving.
 	// Values: directory or `s3://` URL.
 	Dir string `yaml:"dir"`
 	// Keep is how long entries stay in the stream.

@@ -31,7 +31,7 @@ type Config struct {
 	// Default: the host name.
 	Node string `yaml:"node"`
 	// Place is a name for the directory's location, for containers whose machine ID or path
-	// changes. Give each ledger a unique name. See docs/operations/moving.md.
+	// changes. Give each ledger a unique name. See docs/operations/backups.md#move-a-ledger.
 	// Values: one line, up to 256 bytes.
 	// Default: the machine and path.
 	Place string `yaml:"place"`
@@ -52,7 +52,7 @@ type Config struct {
 	// PermitTTL is the maximum lifetime of a permit. An effect that is not sent within that time
 	// expires, even if its operation's `expires` is longer.
 	// Values: duration, 1s to 8760h.
-	// Default: unlimited; `5m` in a ledger that was created before version 0.5.0.
+	// Default: unlimited in a new ledger.
 	PermitTTL Duration `yaml:"permit_ttl"`
 	// DiskReserve is the free disk space below which new effects are refused.
 	// Values: size, at least 1 MiB.

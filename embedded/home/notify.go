@@ -45,7 +45,7 @@ type NotifyConfig struct {
 	// Format is the message format.
 	// Values: `json`, `ntfy` or `slack`.
 	Format string `yaml:"format"`
-	// On lists the kinds of events to report. See docs/operations/notifications.md.
+	// On lists the kinds of events to report. See docs/operations/monitoring.md#notifications.
 	// Values: list of kinds.
 	// Default: all.
 	On Names `yaml:"on"`
@@ -54,7 +54,7 @@ type NotifyConfig struct {
 	// Default: no delay.
 	MinAge Duration `yaml:"min_age"`
 	// Groups limits the receiver to the approvals of these groups. See
-	// docs/operations/notifications.md#several-receivers.
+	// docs/operations/monitoring.md#several-receivers.
 	// Values: list of `TENANT/GROUP`.
 	Groups Names `yaml:"groups"`
 	// Details adds an effect's amount and resource to the messages.

@@ -11,7 +11,7 @@ import (
 // OIDCConfig configures single sign-on for the console. The zero value disables it.
 type OIDCConfig struct {
 	// Issuer is the OpenID provider for single sign-on, exactly as it names itself. See
-	// docs/guides/single-sign-on.md.
+	// docs/guides/console.md#single-sign-on.
 	// Values: `https` URL, or `http` on loopback.
 	Issuer string `yaml:"issuer"`
 	// ClientID is the client ID that the provider issued for the console.
@@ -20,10 +20,10 @@ type OIDCConfig struct {
 	// secret, the text itself is the client secret.
 	ClientSecret string `yaml:"client_secret"`
 	// Required turns off every other way to sign in, except `effectd console` on the node's
-	// machine. See docs/guides/single-sign-on.md#require-single-sign-on.
+	// machine. See docs/guides/console.md#require-single-sign-on.
 	Required bool `yaml:"required"`
 	// TrustEmail accepts an email address that comes without the claim `email_verified`. See
-	// docs/guides/single-sign-on.md#who-is-accepted.
+	// docs/guides/console.md#who-is-accepted.
 	TrustEmail bool `yaml:"trust_email"`
 }
 

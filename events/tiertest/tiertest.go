@@ -7,7 +7,7 @@
 //	go test -tags soak ./...    soak: long runs and fresh seeds
 //
 // A test that belongs to the system or soak tier must call [System] or [Soak] as its first
-// statement. The check that validates docs/concepts/guarantees.md relies on this to determine each
+// statement. The check that validates docs/verification.md relies on this to determine each
 // test's tier.
 package tiertest
 

@@ -12,7 +12,7 @@ const (
 	// Next step: Correct the request.
 	InvalidRequest Code = "invalid_request"
 	// InvalidPayload means that the JSON is malformed or ambiguous (duplicate names, integers
-	// beyond 2^53−1, invalid text), or is too complex to validate. See docs/reference/limits.md.
+	// beyond 2^53−1, invalid text), or is too complex to validate. See docs/reference/operation-files.md#computation-limits.
 	// Next step: Correct the payload.
 	InvalidPayload Code = "invalid_payload"
 	// InputSchemaViolation means that the payload does not match the operation's schema.
@@ -50,7 +50,7 @@ const (
 	// Next step: See `operation.list`.
 	UnknownOperation Code = "unknown_operation"
 	// NoResponse means that no response is kept for this effect.
-	// Next step: Check in docs/guides/responses.md which responses are kept.
+	// Next step: Check in docs/guides/requests.md#results-and-kept-responses which responses are kept.
 	NoResponse Code = "no_response"
 	// BindingMismatch means that the same run ID and causal ID were used for a different request,
 	// or the causal ID is the name of a retry.
@@ -124,7 +124,7 @@ const (
 	// Next step: Wait, or raise the amount with `task.amend`. Then repeat the request.
 	ExposureExceeded Code = "exposure_exceeded"
 	// LimitExceeded means that the effect would exceed a limit over time, which `limit` describes.
-	// See docs/guides/task-limits.md.
+	// See docs/guides/budgets.md#limits-over-time.
 	// Next step: Wait for `retry_after_ms`, or raise the limit. Then repeat the request.
 	LimitExceeded Code = "limit_exceeded"
 	// CostUnbounded means that the operation cannot compute the maximum cost of this payload.
@@ -169,7 +169,7 @@ const (
 	// Next step: `ledger.status` gives the reason.
 	NotDispatching Code = "not_dispatching"
 	// Paused means that the request is blocked by a pause, and had no effect. See
-	// docs/guides/pausing.md.
+	// docs/guides/outcomes.md#pausing.
 	// Next step: Repeat the same request after an operator has resumed.
 	Paused Code = "paused"
 	// WaitTimeout means that the wait timed out, but the effect is still in progress. Its state is

@@ -1,4 +1,4 @@
-# Prometheus alert rules for effectd. The comments become the table in docs/operations/monitoring.md.
+# Prometheus alert rules for effectd. The comments become the table in docs/reference/metrics.md.
 groups:
   - name: effectd
     rules:
@@ -58,7 +58,7 @@ groups:
           summary: "{{ if gt $value 1.0 }}An effect was admitted {{ $value | humanizeDuration }} ago and has not been sent.{{ else }}{{ $labels.instance }} has stopped sending, because it cannot write to its disk or its anchor.{{ end }}"
       # An operation's most recent requests did not get any of the responses that its contract expects.
       # Action: Run `effectd ledger status` for the cause, such as an outage or a rejected credential. Then resolve
-      # unknown effects. See docs/guides/unknown-effects.md.
+      # unknown effects. See docs/guides/outcomes.md.
       - alert: EffectdOperationFails
         expr: effectd_failing_sends > 0
         for: 1m
@@ -66,14 +66,14 @@ groups:
         annotations:
           summary: "{{ $labels.operation }}: the last {{ $value }} sends got no usable response."
       # Later evidence contradicts a settled effect, which may have been paid twice.
-      # Action: Close the alarm. See docs/operations/runbook.md#closing-a-contradiction.
+      # Action: Close the alarm. See docs/guides/outcomes.md#contradictions-and-corrections.
       - alert: EffectdContradicted
         expr: effectd_contradictions_open > 0
         labels: {severity: page}
         annotations:
           summary: "Later evidence contradicts what the ledger recorded (open contradictions: {{ $value }}). Run: effectd list --contradicted"
       # Steps expired or were not retried, so work that was accepted has not been done.
-      # Action: Request it again, or give it up. See docs/guides/retries.md#work-that-was-not-done.
+      # Action: Request it again, or give it up. See docs/guides/requests.md#work-that-was-not-done.
       - alert: EffectdStepsDropped
         expr: effectd_steps_dropped > 0
         labels: {severity: ticket}
@@ -112,14 +112,14 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} has been used."
       # An operator or `pause_after_unknown` has paused sending.
-      # Action: Run `effectd ledger status` for the reason, then resume. See docs/guides/pausing.md.
+      # Action: Run `effectd ledger status` for the reason, then resume. See docs/guides/outcomes.md#pausing.
       - alert: EffectdPaused
         expr: effectd_paused > 0
         labels: {severity: ticket}
         annotations:
           summary: "Sending is paused in tenant {{ $labels.tenant }} (scope: {{ $labels.scope }}{{ with $labels.operation }} {{ . }}{{ end }})."
       # An effect has been unknown for an hour and still holds budget.
-      # Action: Resolve or acknowledge it. See docs/guides/unknown-effects.md.
+      # Action: Resolve or acknowledge it. See docs/guides/outcomes.md.
       - alert: EffectdUnknownForLong
         expr: effectd_unknown_oldest_seconds > 3600
         labels: {severity: ticket}

@@ -16,7 +16,7 @@ import (
 
 const (
 	root     = "../../../.."
-	pageFile = root + "/docs/concepts/guarantees.md"
+	pageFile = root + "/docs/verification.md"
 )
 
 var (
@@ -59,7 +59,7 @@ func citations(text string) (all []citation) {
 	return all
 }
 
-// Every file and test cited in docs/concepts/guarantees.md exists, and each test is cited with its
+// Every file and test cited in docs/verification.md exists, and each test is cited with its
 // correct tier. Each table row cites a test, and each guarantee cites a file.
 func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
 	page, rows := readFile(t, pageFile), readRows(t)

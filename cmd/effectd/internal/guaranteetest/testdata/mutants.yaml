@@ -1,5 +1,5 @@
 # Each mutant is a small change to the source that violates a guarantee of
-# docs/concepts/guarantees.md. See "Mutants" in CONTRIBUTING.md.
+# docs/verification.md. See "Mutants" in CONTRIBUTING.md.
 #
 #   guarantee  the first words of the guarantee's row
 #   file, old  the text to replace, which must occur exactly once in the file
@@ -153,14 +153,14 @@ pinned schema is ignored:
   test: dispatcher.TestToolMustMatchItsPinnedSchema
 
 deadline is not checked after dialing:
-  guarantee: Nothing is sent after the claim's deadline
+  guarantee: The claim's deadline is checked just before the send
   file: dispatcher/httpcall/connection.go
   old: if !opts.Now().Before(opts.Deadline) {
   new: if false {
   test: dispatcher/httpcall.TestNothingIsSentIfDeadlinePassesAfterDial
 
 deadline starts after the claim:
-  guarantee: Nothing is sent after the claim's deadline
+  guarantee: The claim's deadline is checked just before the send
   file: dispatcher/dispatch.go
   old: d.send(ctx, e, ready, deadline)
   new: d.send(ctx, e, ready, d.cfg.Now().Add(c.Timeout))
