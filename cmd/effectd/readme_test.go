@@ -45,6 +45,18 @@ var continuesMarkPattern = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -
 // tutorialServiceAddr is the address of the tutorial's HTTP service. Tests use a free port instead.
 const tutorialServiceAddr = "127.0.0.1:8099"
 
+// runExampleBank starts that service. It works only in a checkout, so tests build the program instead.
+const runExampleBank = "go run ./docs/bank"
+
+func buildExampleBank(t *testing.T) string {
+	t.Helper()
+	program := filepath.Join(t.TempDir(), "bank")
+	if out, err := exec.Command("go", "build", "-o", program, "../../docs/bank").CombinedOutput(); err != nil {
+		t.Fatalf("build the example bank: %v\n%s", err, out)
+	}
+	return program
+}
+
 // defaultAPIURL is the default URL of the HTTP API. When a test runs the commands on a
 // documentation page, it replaces this URL with that of the node that the page started.
 const defaultAPIURL = "http://127.0.0.1:8222"
@@ -71,6 +83,9 @@ func TestDocumentedCommandsRun(t *testing.T) {
 			t.Parallel()
 			if m := continuesMarkPattern.FindSubmatch(text); m != nil {
 				text = append([]byte(readDocPage(t, string(m[1]))), text...)
+			}
+			if bytes.Contains(text, []byte(runExampleBank)) {
+				text = bytes.ReplaceAll(text, []byte(runExampleBank), []byte(buildExampleBank(t)+" -listen "+tutorialServiceAddr))
 			}
 			if bytes.Contains(text, []byte(tutorialServiceAddr)) {
 				// Replace the port number wherever it appears, not just in the full address,
