@@ -97,8 +97,12 @@ func (n *Node) serveWeb() error {
 		if exposed && listener != nil {
 			c.TLS = listener.Config()
 		} else if exposed {
+			remedy := "configure TLS in effectd.yaml"
+			if n.connections.Server == nil && address != d.Options.Console {
+				remedy += ", and use --console instead of --metrics"
+			}
 			d.Options.Logger.Warn("the health and metrics endpoints are exposed to other machines without TLS, so the metrics "+
-				"token can be intercepted; configure TLS in effectd.yaml", "address", address)
+				"token can be intercepted; "+remedy, "address", address)
 		}
 		s, err := web.Start(c)
 		if err != nil {
