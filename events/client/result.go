@@ -77,8 +77,8 @@ type (
 		// Advice is the ledger's advice for the effect. It is empty if this request has no effect,
 		// unless Request has advice.
 		Advice wire.Advice
-		// Again reports whether the run and step can be reused, either to retry later or for a
-		// corrected request. If it is false, Next explains what to check first.
+		// Again reports whether the run and step can be reused. If an effect exists, the payload
+		// must stay the same. If Again is false, Next explains what to check first.
 		Again  bool
 		Effect *wire.Effect // nil if no effect was created
 		// If Code is "limit_exceeded", Limit describes the limit that was exceeded, and RetryAfter

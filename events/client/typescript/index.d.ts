@@ -247,7 +247,7 @@ export interface Refused {
   message: string;
   /** The JSON name of the request field that caused the refusal. */
   field?: string;
-  /** Whether the run and step can be reused, either to retry later or for a corrected request. */
+  /** Whether the run and step can be reused. If an effect exists, the payload must stay the same. */
   again: boolean;
   /** The ledger's advice for the effect. Absent if this request has no effect, unless `request` has advice. */
   advice?: Advice;
