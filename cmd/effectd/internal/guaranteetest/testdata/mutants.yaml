@@ -64,6 +64,13 @@ wrong clock allows a resubmission:
   new: "if false {"
   test: aggregate.TestWrongClockPreventsResubmissionAndAbsence
 
+wrong clock exceeds a limit:
+  guarantee: An effect that a wrong clock admitted over a limit
+  file: aggregate/sendcheck.go
+  old: "kind == byClaim && s.isOverLimitByConfirmedClock(e, at)"
+  new: "false"
+  test: aggregate.TestConfirmedClockStopsEffectOverLimit
+
 wrong clock proves not found:
   guarantee: An effect that was claimed before the clock
   file: aggregate/reconcile.go
