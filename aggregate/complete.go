@@ -46,6 +46,9 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
 		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
+	if _, _, invalid := chargedCost(e, r); invalid {
+		r.CostInvalid = true
+	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
 	if completed.StatedCost = t.s.statedCost(r); t.s.Format() >= 4 && !e.keepsCostAfter(r) {

@@ -107,6 +107,18 @@ func TestJobThatWasWrittenOffIsChargedIfItSucceeds(t *testing.T) {
 	}
 }
 
+func TestJobWithCostOutOfRangeIsChargedItsMaximum(t *testing.T) {
+	for _, amount := range []int64{-1, events.MaxAmount + 1} {
+		w := newWebhookFixture(t, rehearsal.New())
+		id := w.acceptJob(w.submitAndClaim())
+		w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(0), false))
+		paid := paidJob1
+		paid.Cost = usdCents(amount)
+		w.deliver(id, paid)
+		w.wantCharged(id, 100)
+	}
+}
+
 func TestSecondChargeIsFoundAfterAContradictionInAnOlderFormat(t *testing.T) {
 	w := newWebhookFixture(t, rehearsal.NewInFormat(3))
 	id := w.addRateLimitedAttempt()
