@@ -112,6 +112,7 @@ func (c *initCmd) withSetupHint(err error) error {
       effectd nats-config --data %s%s --store STREAMS-DIR > effectd.conf
       nats-server -c effectd.conf
       %s
+    if a cluster is still starting, wait for it and retry
     if you run a single server, it can store only one copy of the log, so first set %s
     if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, shellQuote(c.Data), key, retry, replicas)
 	case errors.Is(err, embedded.ErrReplicas):

@@ -161,6 +161,9 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	p.line("")
 	p.field("place", r.Place)
 	p.field("log ends", r.Position.String()+", "+r.clock.WallTime(events.InstantOf(now)).Time().Format(time.RFC3339))
+	if r.HistoryMissing {
+		p.field("gap began", formatClockTime(r.Since))
+	}
 	for i, u := range r.Users {
 		p.row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
 	}
@@ -198,14 +201,14 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 		}
 		p.line(queued + " will be decided again. A request that was denied in the missing period may then be sent, which is a duplicate " +
 			"if its producer has since used another step for the same action.")
-		p.line("All other data in the missing entries is also lost, including unique keys, limit usage, pauses, task amendments and " +
-			"token revocations. As a result, the ledger may accept effects that a limit or a unique key would otherwise have blocked. " +
+		p.line("All other data in the missing entries is also lost, including business keys, limit usage, pauses, task amendments and " +
+			"token revocations. As a result, the ledger may accept effects that a limit or a business key would otherwise have blocked. " +
 			"Reapply any pauses, amendments and revocations that you still need.")
 	}
 	if r.HeadKey != "" {
 		p.line("Heads are now signed with a new key. Copy keys/heads.key to the ledger's other nodes unless they have the root key, and give this public key to your witnesses and auditors: " + r.HeadKey)
 	}
-	if r.SharedBackup != "" {
+	if r.SharedBackup != "" && !r.BackupTaken {
 		p.line("If this is a copy whose original uses the backup in " + r.SharedBackup + ", continuing takes the backup and stops the original. A separate ledger needs its own backup.")
 	}
 	printSentKeys(p, r)

@@ -137,7 +137,8 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 		serve += c.formatFlags(c.NATS, c.NKey)
 	}
 	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data + " --take-backup")
-	step("Start the node, with the root key in its environment: " + serve)
 	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
+	step("Start the node, with the root key in its environment: " + serve)
+	step("Resolve the unknown effects before the producers resume: effectd reconcile" + data + " --all")
 	p.line(takeBackupWarning)
 }

@@ -34,7 +34,7 @@ func (b *bank) create(w http.ResponseWriter, r *http.Request) {
 	defer b.mu.Unlock()
 	c.ID, c.Key = fmt.Sprint("ch_", len(b.charges)+1), r.Header.Get("Idempotency-Key")
 	b.charges = append(b.charges, c)
-	fmt.Println(c.ID, "charged", c.Account, c.Cents)
+	fmt.Println(c.ID, "charged", c.Account, c.Cents, "with the key", c.Key)
 	if c.Account == "bob" {
 		panic(http.ErrAbortHandler) // closes the connection without a response
 	}

@@ -28,8 +28,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # revision: 0
 # This node's name in the log; effectd appends a unique ID to it. Default: the host name.
 # node: node
-# A name for this directory's location. Set it in containers, where the machine ID and the path can
-# change. If the location changes, the node writes nothing until you confirm the new location.
+# A name for this directory's location. Set it only if the original directory's machine ID or path
+# changes, and never to start a copy. At a new location, the node writes nothing until you confirm it.
 # place:                           # default: the machine ID and the path
 # Ledger limits, which are recorded in the log.
 # limits:

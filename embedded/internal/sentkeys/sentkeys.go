@@ -78,7 +78,8 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []key, err error) 
 		return nil, err
 	}
 	if len(lines) == 0 {
-		return nil, errors.New("the file is empty; each line must have " + f.describe())
+		return nil, errors.New("the file is empty; each line must have " + f.describe() +
+			"; omit --already-sent only if the service has never performed this operation")
 	}
 	isListed := map[key]bool{}
 	// Either kind of line may be a value that lacks the rest of its business key.

@@ -60,6 +60,9 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	}
 	answered := newOKDiagnosis("node", "replied on "+who.URL+" in "+words.Duration(doc.Now().Sub(began)))
 	s = preferOwnStatus(ctx, h, s, l.Status)
+	if home.Unlocked(h.Dir()) == nil {
+		answered = newWarningDiagnosis("node", "not running in this directory; node "+s.Node+" "+answered.Says, serveCommand(h))
+	}
 	found := []Diagnosis{answered, checkClock(s.WallTime(), doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted, s.Standby), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
 	if len(s.Nodes) > 1 {
@@ -148,11 +151,7 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 	if gone, d := checkMoved(h); gone {
 		return []Diagnosis{d}
 	}
-	serve := "effectd serve --data " + display.ShellWord(h.Dir())
-	if h.Elsewhere() {
-		serve += " --nats URL --nkey FILE"
-	}
-	found := []Diagnosis{newWarningDiagnosis("node", message, serve)}
+	found := []Diagnosis{newWarningDiagnosis("node", message, serveCommand(h))}
 	o := embedded.Options{Data: doc.Data, Config: cmp.Or(doc.Config, h.LoadedConfigDir()), Anchor: doc.Anchor, Backup: doc.Backup}
 	if !h.Elsewhere() {
 		return append(found, checkStoppedLog(ctx, h, o, contracts)...)
@@ -163,6 +162,14 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 	}
 	o.NATSURL, o.NKeyFile, o.NATS = doc.NATS, cmp.Or(doc.NKey, connect.SeedFile(h, doc.Settings)), doc.Settings
 	return append(found, inspect(ctx, o, nil, nil)...)
+}
+
+func serveCommand(h *home.Home) string {
+	serve := "effectd serve --data " + display.ShellWord(h.Dir())
+	if h.Elsewhere() {
+		serve += " --nats URL --nkey FILE"
+	}
+	return serve
 }
 
 // checkStoppedLog reads the whole log in an embedded store. It does not take the operation versions
