@@ -10,11 +10,34 @@ import (
 
 // The owner can record the keys of actions that a service performed during a gap (invariant A22).
 // Each is stored as a [businessKey] record without a tenant, because a service's list names none.
+// An effect with a recorded idempotency key reveals a business key, which is recorded for its tenant.
 
 // A sentKey marks a key as already sent.
 type sentKey struct {
-	Since events.Instant `json:"since,omitzero"`
-	Until events.Instant `json:"until,omitzero"` // zero if the key never lapses
+	Since   events.Instant  `json:"since,omitzero"`
+	Until   events.Instant  `json:"until,omitzero"`    // zero if the key never lapses
+	Tenants []events.Tenant `json:"tenants,omitempty"` // empty if the key applies in every tenant
+}
+
+// appliesTo reports whether k is recorded for a tenant. The tenant "" stands for all of them.
+func (k *sentKey) appliesTo(tenant events.Tenant) bool {
+	if k == nil {
+		return false
+	}
+	return len(k.Tenants) == 0 || slices.Contains(k.Tenants, tenant)
+}
+
+// tenantsWith returns the tenants of k once it has also been recorded for the given one.
+func (k *sentKey) tenantsWith(tenant events.Tenant) []events.Tenant {
+	switch {
+	case tenant == "":
+		return nil
+	case k == nil:
+		return []events.Tenant{tenant}
+	case k.appliesTo(tenant):
+		return k.Tenants
+	}
+	return append(slices.Clip(k.Tenants), tenant)
 }
 
 func (k *sentKey) isActive(c Clock, at events.Instant) bool {
@@ -48,6 +71,7 @@ type RecordAlreadySent struct {
 	// The keys have the forms that [events.AlreadySent] describes.
 	IdempotencyKeys, BusinessKeys []string
 	Remove                        bool
+	Tenant                        events.Tenant // if set, the business keys are recorded only for this tenant
 }
 
 // Split divides c into commands whose events fit in a record of a ledger with the given limits.
@@ -61,7 +85,7 @@ func (c RecordAlreadySent) Split(limits events.Limits) (parts []RecordAlreadySen
 		parts = append(parts, RecordAlreadySent{Operation: c.Operation, IdempotencyKeys: keys, Remove: c.Remove})
 	}
 	for _, keys := range chunkKeys(c.BusinessKeys, room) {
-		parts = append(parts, RecordAlreadySent{Operation: c.Operation, BusinessKeys: keys, Remove: c.Remove})
+		parts = append(parts, RecordAlreadySent{Operation: c.Operation, BusinessKeys: keys, Remove: c.Remove, Tenant: c.Tenant})
 	}
 	return parts
 }
@@ -84,7 +108,7 @@ func (c RecordAlreadySent) decide(t *draft) *wire.Error {
 	if refusal := c.check(t); refusal != nil {
 		return refusal
 	}
-	d := events.AlreadySent{Removed: c.Remove}
+	d := events.AlreadySent{Removed: c.Remove, Tenant: c.Tenant}
 	d.IdempotencyKeys = slices.DeleteFunc(slices.Clone(c.IdempotencyKeys), func(key string) bool {
 		return c.isRedundant(t.s.sentKey(sentIdempotencyKeyID(c.Operation, key)))
 	})
@@ -121,7 +145,7 @@ func (c RecordAlreadySent) isRedundant(k *sentKey) bool {
 	if c.Remove {
 		return k == nil
 	}
-	return k != nil && k.Until == 0
+	return k.appliesTo(c.Tenant) && k.Until == 0
 }
 
 // sentKeyLapse returns the time at which a business key that is recorded now lapses, or zero. The
@@ -140,15 +164,18 @@ func (s *State) sentKeyLapse(o events.OperationName, at events.Instant) (until e
 }
 
 func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, at events.Instant) {
-	forever, lapsing := &sentKey{}, &sentKey{Since: at, Until: d.Until}
-	if d.Removed {
-		forever, lapsing = nil, nil
+	record := func(id string, sent *sentKey) {
+		if d.Removed {
+			sent = nil
+		}
+		s.updateKeyRecord(id, func(k *businessKey) { k.Sent = sent })
 	}
 	for _, key := range d.IdempotencyKeys {
-		s.updateKeyRecord(sentIdempotencyKeyID(o, key), func(k *businessKey) { k.Sent = forever })
+		record(sentIdempotencyKeyID(o, key), &sentKey{})
 	}
 	for _, key := range d.BusinessKeys {
-		s.updateKeyRecord(sentBusinessKeyID(o, key), func(k *businessKey) { k.Sent = lapsing })
+		id := sentBusinessKeyID(o, key)
+		record(id, &sentKey{Since: at, Until: d.Until, Tenants: s.sentKey(id).tenantsWith(d.Tenant)})
 	}
 	if !s.hasSentKeys(o) {
 		s.head.AlreadySent = append(slices.Clip(s.head.AlreadySent), o)
@@ -167,8 +194,29 @@ func (s *State) sentKey(id string) *sentKey {
 	return nil
 }
 
-func (s *State) isAnySent(ids []string, at events.Instant) bool {
-	return slices.ContainsFunc(ids, func(id string) bool { return s.sentKey(id).isActive(s.head.Clock, at) })
+func (s *State) isAnySent(tenant events.Tenant, ids []string, at events.Instant) bool {
+	return slices.ContainsFunc(ids, func(id string) bool {
+		k := s.sentKey(id)
+		return k.appliesTo(tenant) && k.isActive(s.head.Clock, at)
+	})
+}
+
+// recordRevealedKey records the business key of a new effect whose idempotency key was already sent,
+// so that no other step repeats the action.
+func (t *draft) recordRevealedKey(e *Effect) {
+	o, key := e.Operation(), e.BusinessKey()
+	if key == "" || !t.s.hasSentKeys(o) {
+		return
+	}
+	if t.s.sentKey(sentIdempotencyKeyID(o, string(e.Prepared.Binding.IdempotencyKey))) == nil {
+		return
+	}
+	if t.s.isAnySent(e.Tenant, []string{sentBusinessKeyID(o, key)}, t.in.At) {
+		return
+	}
+	about := systemSubject
+	about.operation = o
+	t.emit(about, events.AlreadySent{BusinessKeys: []string{key}, Tenant: e.Tenant, Until: t.s.sentKeyLapse(o, t.in.At)})
 }
 
 // isAlreadySent reports whether the owner has recorded one of e's keys as already sent. A key that
@@ -180,7 +228,7 @@ func (s *State) isAlreadySentAt(e *Effect, at events.Instant) bool {
 	if !s.hasSentKeys(e.Operation()) {
 		return false
 	}
-	return s.isAnySent(sentKeyIDs(e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}, s.possibleKeys(e)), at)
+	return s.isAnySent(e.Tenant, sentKeyIDs(e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}, s.possibleKeys(e)), at)
 }
 
 func (n *NotDone) sentKeyIDs() []string {

@@ -110,6 +110,49 @@ func TestAlreadySentKeyStopsEveryWayToSend(t *testing.T) {
 	}
 }
 
+func TestAlreadySentStepStopsOtherStepsOfItsAction(t *testing.T) {
+	for name, reveal := range map[string]func(*billFixture, aggregate.Prepare){
+		"the step is repeated": func(w *billFixture, request aggregate.Prepare) {
+			backup := len(w.Entries)
+			sent := w.sentStep(w.mustDo(request))
+			w.Restore(backup)
+			w.mustDo(sent)
+			w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
+			waiting := w.mustDo(w.billCommand(rehearsal.Other, 0, 5))
+			w.wantAlreadySent(w.Do(request))
+			w.wantAlreadySent(w.Do(w.Claim(waiting)))
+		},
+		"the log has an earlier attempt": func(w *billFixture, request aggregate.Prepare) {
+			sent := w.sentStep(w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(request))))))
+			for _, c := range w.State.RevealedKeys("bill", sent.IdempotencyKeys) {
+				w.mustDo(c)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newBillFixture(t)
+			reveal(w, w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 5))
+			w.wantAlreadySent(w.Do(w.billCommand(rehearsal.Producer, 0, 5)))
+			w.mustDo(w.OpenTask(rehearsal.Foreman, "t", "", usdCents(5), rehearsal.Stranger))
+			w.mustDo(w.Claim(w.mustDo(w.billCommand(rehearsal.Stranger, 0, 5))))
+			w.wantAuditToPass()
+		})
+	}
+}
+
+func TestAlreadySentKeyNeverLosesATenant(t *testing.T) {
+	for _, tenants := range [][]events.Tenant{{"", "side"}, {"side", ""}, {"main", "side"}, {"side", "main"}} {
+		w := newBillFixture(t)
+		w.govern(billRefusesDuplicates)
+		sent := sentAccount
+		for _, sent.Tenant = range tenants {
+			w.mustDo(sent)
+		}
+		w.wantAlreadySent(w.Do(w.billCommand(rehearsal.Producer, 0, 5)))
+		w.wantAuditToPass()
+	}
+}
+
 func TestAlreadySentBusinessKeyEnds(t *testing.T) {
 	removal := sentAccount
 	removal.Remove = true

@@ -68,7 +68,8 @@
 //	    (Since log format 5.)
 //	A22 An effect with a key that the owner has recorded as already sent is not permitted,
 //	    admitted, claimed or resubmitted, and has neither the advice retry nor new_step.
-//	    Recording a key never changes a claimed effect. (Since log format 5.)
+//	    Recording a key never changes a claimed effect. A new effect with a recorded
+//	    idempotency key has its business key recorded too. (Since log format 5.)
 //	A23 An effect that was sent before a confirmation of the clock is not resubmitted, and
 //	    "not found" does not settle it. (Since log format 5.)
 //	A24 An effect that was admitted before a confirmation of the clock is not claimed while one

@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -94,4 +96,27 @@ func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at event
 			known.Business[key] = max(known.Business[key], KeySeen)
 		}
 	}
+}
+
+// RevealedKeys reads every effect, and returns the commands that record the business keys of those with
+// one of the given idempotency keys. The missing history may have retried and paid such a step.
+func (s *State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
+	isListed, byTenant := map[string]bool{}, map[events.Tenant][]string{}
+	for _, key := range idempotencyKeys {
+		isListed[operation.KeyFingerprint(key)] = true
+	}
+	s.EachEffect(func(e *Effect) bool {
+		if e.Operation() != o || e.BusinessKey() == "" {
+			return true
+		}
+		if isListed[operation.KeyFingerprint(string(e.Prepared.Binding.IdempotencyKey))] {
+			byTenant[e.Tenant] = append(byTenant[e.Tenant], e.BusinessKey())
+		}
+		return true
+	})
+	for _, tenant := range slices.Sorted(maps.Keys(byTenant)) {
+		slices.Sort(byTenant[tenant])
+		all = append(all, RecordAlreadySent{Operation: o, Tenant: tenant, BusinessKeys: slices.Compact(byTenant[tenant])})
+	}
+	return all
 }

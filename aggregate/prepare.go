@@ -334,6 +334,7 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		return nil
 	case permit == nil:
 		t.terminateEffect(e, events.SystemActor, ends)
+		t.recordRevealedKey(e)
 		if c.Admit {
 			return RefusalError(ends)
 		}

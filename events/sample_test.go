@@ -164,6 +164,7 @@ var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30
 // first defined, keyed by golden file name. They are kept separate from sampleData because the
 // golden files for sampleData must never change.
 var sampleDataWithNewerFields = map[string]Data{
+	"already-sent.tenant": AlreadySent{BusinessKeys: []string{"invoice/9931"}, Tenant: "main"},
 	"admission-refused.shortfall": AdmissionRefused{Code: "limit_exceeded", Shortfall: &Shortfall{Kind: ShortfallLimit, TaskID: "invoices-march",
 		Unit: "usd_cents", Limit: &sampleLimits[1], Max: 2000, Available: 7, Requested: 1999, Spent: 993, Held: 1000}},
 	"task-opened.limits": TaskOpened{Budgets: Amounts{"usd_cents": 90_000}, Holders: []Actor{"main/producer"}, ExpiresAt: mustParseInstant("2026-04-13T09:26:53Z"),

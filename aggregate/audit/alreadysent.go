@@ -23,10 +23,16 @@ func (a *Audit) checkAlreadySent(ev *events.Event, d events.AlreadySent) {
 	if len(d.BusinessKeys) > 0 && !d.Removed {
 		a.check(ruleContracts, d.Until == a.expectedLapse(ev.Operation), ContractMismatch, "the business keys do not lapse as \"within\" specifies")
 	}
-	record := func(name string, until events.Instant) {
+	record := func(name string, tenant events.Tenant, until events.Instant) {
 		k := &keyRecord{}
 		if !d.Removed {
 			k.Sent = &keyHold{Since: a.now, Until: until}
+			if old := a.keys.get(name); old != nil {
+				k.SentFor = old.SentFor
+			}
+			if !slices.Contains(k.SentFor, tenant) {
+				k.SentFor = append(k.SentFor, tenant)
+			}
 		}
 		a.keys.set(name, k)
 		a.keys.markChanged(name, k)
@@ -34,11 +40,11 @@ func (a *Audit) checkAlreadySent(ev *events.Event, d events.AlreadySent) {
 	for _, key := range d.IdempotencyKeys {
 		fingerprint := operation.KeyFingerprint(key)
 		a.check(ruleContracts, fingerprint != "", ContractMismatch, "an idempotency key is malformed")
-		record(qualifyKey(sentIdempotencyKeys, ev.Operation, fingerprint), 0)
+		record(qualifyKey(sentIdempotencyKeys, ev.Operation, fingerprint), "", 0)
 	}
 	for _, key := range d.BusinessKeys {
 		a.check(ruleContracts, operation.IsBusinessKey(key), ContractMismatch, "a business key is malformed or not normalized")
-		record(qualifyKey(sentBusinessKeys, ev.Operation, key), d.Until)
+		record(qualifyKey(sentBusinessKeys, ev.Operation, key), d.Tenant, d.Until)
 	}
 	a.head.HasSentKeys = true
 }
@@ -70,7 +76,8 @@ func (a *Audit) isAlreadySent(e *effectRecord) bool {
 		if k == nil || k.Sent == nil {
 			return false
 		}
-		return e.Since < a.holdEnd(*k.Sent)
+		applies := slices.Contains(k.SentFor, "") || slices.Contains(k.SentFor, e.Tenant)
+		return applies && e.Since < a.holdEnd(*k.Sent)
 	}
 	if isRecorded(sentIdempotencyKeys, operation.KeyFingerprint(string(b.IdempotencyKey))) || isRecorded(sentBusinessKeys, b.BusinessKey) {
 		return true

@@ -109,6 +109,6 @@ func (w *Walker) randomAlreadySent() aggregate.Command {
 		c.Operation, c.IdempotencyKeys = e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}
 		return c
 	}
-	c.BusinessKeys = []string{"account/c"}
+	c.BusinessKeys, c.Tenant = []string{"account/c"}, []events.Tenant{"", Producer.Tenant, Stranger.Tenant}[w.Pick(3)]
 	return c
 }

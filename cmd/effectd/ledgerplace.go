@@ -266,11 +266,13 @@ func printSentKeys(p *page, r *confirmPlaceResult) {
 			p.line("Skipped " + formatCount(s.Skipped, "line", "lines") + " without a key of this operation, starting with " + s.FirstSkipped + ".")
 		}
 		if s.LacksBusinessKeys {
-			p.line("An idempotency key stops only a request with the same run and step. To stop the same action under another step, also pass the business keys.")
+			p.line("Warning: before the producers resume, also pass the business keys. Otherwise, a step that was declined or refused " +
+				"during the gap can repeat an action that another step performed.")
 		}
 	}
 	if len(r.removed) > 0 {
-		p.line("Not sent after all: " + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step.")
+		p.line("Not sent after all: " + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
+			"If that is refused too, also remove the action's business key.")
 	}
 	if r.KeysPending {
 		p.line("The keys are not in the log yet. The node of this data directory logs them, and allows their operations, when it next becomes the leader. " +

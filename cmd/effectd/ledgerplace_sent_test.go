@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/effectd/effectd/events/wire"
 )
 
 func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
@@ -86,6 +88,14 @@ func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
 	confirm("No operation is blocked", "--allow", "note", "--already-sent", file, "--not-sent", "note=Note/Lost")
 	submit("4", "later", "duplicate_effect")
 	submit("5", "lost", "succeeded")
+
+	// An idempotency key also stops the other steps of its action.
+	do("task", "open", "empty", "--holder", "main/producer").want(t, 0)
+	do("submit", "-t", "empty", "-o", "note", "--run-id", "r", "--step", "6", `{"name":"elsewhere","text":"x"}`)
+	unsent := decodeJSON[wire.Effect](t, do("get", "--run-id", "r", "--step", "6", "--json"))
+	write(file, string(unsent.IdempotencyKey))
+	confirm("No operation is blocked", "--allow", "note", "--already-sent", file)
+	submit("7", "elsewhere", "already_sent")
 	do("verify").want(t, 0)
 }
 

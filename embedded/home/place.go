@@ -63,6 +63,7 @@ type SentKeys struct {
 	IdempotencyKeys []string             `json:"idempotency_keys,omitzero"`
 	BusinessKeys    []string             `json:"business_keys,omitzero"`
 	Remove          bool                 `json:"remove,omitzero"` // the owner withdraws these keys
+	Tenant          events.Tenant        `json:"tenant,omitzero"`
 }
 
 func (p Place) String() string {

@@ -56,6 +56,9 @@ func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (list
 				"run the command once for each operation, with one --allow and that operation's own file", o.AlreadySent)
 		}
 		lists, summaries = append(lists, list), append(summaries, summary)
+		for _, revealed := range end.RevealedKeys(name, list.IdempotencyKeys) {
+			lists = append(lists, home.SentKeys(revealed))
+		}
 	}
-	return lists, summaries, nil
+	return lists, summaries, end.Unread()
 }

@@ -57,6 +57,13 @@ already sent keys from the wrong column:
   new: "summary.Known < 0 &&"
   test: embedded/internal/sentkeys.TestFileMustReachBackOnceTheLogHasASend
 
+sent step hides its business key:
+  guarantee: A step that was already sent
+  file: aggregate/alreadysent.go
+  old: 'if key == "" || !t.s.hasSentKeys(o) {'
+  new: "if true {"
+  test: aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction
+
 wrong clock allows a resubmission:
   guarantee: An effect that was claimed before the clock
   file: aggregate/resubmit.go
