@@ -27,7 +27,7 @@ func printLaterEvidence(p *page, x *wire.Effect, now time.Time) {
 		if c.JobFinished {
 			text += ", job finished"
 		}
-		if c.ReleaseKey {
+		if c.ReleaseKey && x.BusinessKey != "" {
 			text += ", business key released"
 		}
 		p.field("correction "+strconv.Itoa(c.Number), text+"; "+describeEvidence(&c.Evidence)+", "+formatTime(c.At, now))

@@ -185,12 +185,13 @@ var adviceByCode = map[wire.Code]hintTemplate{
 		"effects: effectd run get RUN",
 	wire.OperationRetired: "list the available operations: effectd operation list",
 	wire.RecordTooLarge:   "reduce the payload's size, for example by referring to a file instead of including its content",
-	wire.BudgetExceeded: "check the remaining budget with effectd task get TASK; an operator can raise the budget: effectd task " +
+	wire.BudgetExceeded: "check the remaining budget with effectd task get OWN; an operator can raise the budget: effectd task " +
 		"amend TASK --budget UNIT=N",
 	wire.LimitExceeded: "to see when the limit resets, run effectd task get TASK; an operator can raise the limit: effectd task " +
 		"amend TASK --limit UNIT=N/WINDOW",
 	wire.RevisionMismatch: "review the task's current terms with effectd task get TASK, then run this command again",
-	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown",
+	wire.ExposureExceeded: "resolve the task's outstanding effects first: effectd list --state unknown; an operator can raise the cap: " +
+		"effectd task amend TASK --exposure UNIT=N",
 	wire.CostUnbounded: "the operation's cost expression does not evaluate to a valid amount for this payload; fix the " +
 		"expression or the payload",
 	wire.ConditionUnmet: "nothing was sent for this request; check the payload, and look up each effect ID in it with effectd get; a " +

@@ -115,6 +115,7 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	n := e.collectPlaceholders(refusal.Effect)
 	detailed := n.addMissingObjectName(refusal)
 	short := cmp.Or(refusal.Shortfall, &events.Shortfall{}) // an older node sends none
+	n["OWN"] = cmp.Or(n["TASK"], "TASK") // its holder may be unable to read the ancestor that lacks the amount
 	if short.Kind == events.ShortfallParent {
 		n.set("PARENT", string(short.TaskID))
 	} else {
@@ -123,6 +124,7 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	if refusal.Code == wire.BudgetExceeded && events.ValidToken(refusal.Field) {
 		n.set("UNIT", refusal.Field)
 	}
+	n.set("UNIT", string(short.Unit))
 	next := n.adviceForError(err, refusal)
 	switch remote := remoteAdviceByCode[refusal.Code]; {
 	case remote != "" && next == n.expand(adviceByCode[refusal.Code]) && e.isRemote():

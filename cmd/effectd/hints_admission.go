@@ -16,6 +16,9 @@ func admissionRemedy(refusal *wire.AdmitError) string {
 	if refusal.Code == wire.BudgetExceeded {
 		return "an operator can raise the budget: " + amend + " --budget " + string(s.Unit) + "=N"
 	}
+	if refusal.Code == wire.ExposureExceeded {
+		return "resolve the task's outstanding effects, or have an operator raise the cap: " + amend + " --exposure " + string(s.Unit) + "=N"
+	}
 	if refusal.Code != wire.LimitExceeded || s.Limit == nil {
 		return "fix the cause of the refusal"
 	}

@@ -37,6 +37,17 @@ func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 	}
 }
 
+// A step whose task has ended can still be retried under another task, which would pay it twice.
+func TestNewStepHintWarnsAgainstARetry(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []events.Reason{events.ReasonExpired, events.ReasonNotSent, events.ReasonClassified} {
+		x := wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Reason: reason, Advice: wire.AdviceNewStep}
+		if got := adviceHint(&x); !strings.Contains(got, "do not also retry") {
+			t.Errorf("hint after %s = %q, want a warning against a retry", reason, got)
+		}
+	}
+}
+
 // A not-found error includes the name of the missing object, and the command in its hint can be run
 // exactly as printed.
 func TestHintsIncludeCommandArguments(t *testing.T) {
@@ -59,6 +70,8 @@ func TestHintsIncludeCommandArguments(t *testing.T) {
 	do("submit", "-t", "shop", "-o", "charge", "--version", "7", payload).want(t, 1).wantStderr(t, "is registered: charge v7")
 	do("task", "open", "child", "--parent", "shpo").want(t, 1).wantStderr(t, "no such task: shpo", "effectd task open shpo")
 	do("submit", "-t", "shop", "-o", "charge", payload).want(t, 1).wantStderr(t, "budget_exceeded", "effectd task get shop")
+	do("task", "open", "capped", "-b", "usd_cents=1000", "--exposure", "usd_cents=5", "--holder", "main/producer").want(t, 0)
+	do("submit", "-t", "capped", "-o", "charge", payload).want(t, 1).wantStderr(t, "effectd task amend capped --exposure usd_cents=N")
 	do("get", "01MACRQ6YRCKG007VVH39X6ZKA").want(t, 1).wantStderr(t, "no such effect: 01MACRQ6YRCKG007VVH39X6ZKA")
 	do("get", "--run-id", "r 1", "--causal-id", "c").want(t, 1).wantStderr(t, "no such effect: --run-id 'r 1' --step c")
 	do("task", "get", "nothing").want(t, 1).wantStderr(t, "no such task: nothing")

@@ -128,7 +128,7 @@ func adviceHint(x *wire.Effect) string {
 		hint = fmt.Sprintf("the step has used all %d attempts, and none of them took effect; %s", events.MaxStepAttempts, newStepHint)
 	case advice == wire.AdviceNewStep:
 		hint = "the step has ended without performing the action; " + newStepHint
-		if x.Reason == events.ReasonExpired {
+		if x.Outcome != events.OutcomeFailed { // it may be retryable apart from its task
 			hint += "; do not also retry this step under another task"
 		}
 		if keepsKeyAfterCorrection(x) {

@@ -169,6 +169,7 @@ func (c *ledgerConfirmClockCmd) Run(e *env) error {
 			p.field("clock", map[bool]string{true: "trusted", false: "NOT TRUSTED"}[r.ClockTrusted])
 			p.line("Warning: if the ledger ran with a clock that was ahead, limits and business keys may have ended early. " +
 				"This command does not undo what was sent or discarded in that time. Check those effects for duplicates and exceeded limits.")
+			p.line("Unsent effects whose limit is now exceeded are stopped. To find them, run: effectd list --not-done")
 		})
 		return nil
 	})

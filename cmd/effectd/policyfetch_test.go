@@ -40,7 +40,7 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 		}
 	}
 	writeFileInDir(t, other, "effectd.yaml", singleReplicaConfig)
-	standby := serve(t, other, "--nats", url, "--nkey", key)
+	standby := serveProcess(t, other, "--nats", url, "--nkey", key)
 	writeFileInDir(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
 	if a := decodeJSON[appliedPolicy](t, second("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || !a.Changed {
 		t.Errorf("applied by a standby: %+v", a)
@@ -86,10 +86,10 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	first("policy", "apply").want(t, 1)
 	first("policy", "apply", "--replace").want(t, 0)
 	denied()
-	for _, node := range []*backgroundCmd{leader, standby} {
-		if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
-			t.Error(node.errs)
-		}
+	standby.signalAndWait(t, syscall.SIGKILL)
+	second("doctor").wantStdout(t, "not running in this directory")
+	if code := leader.signalAndWait(t, syscall.SIGTERM); code != 0 {
+		t.Error(leader.errs)
 	}
 	server.signalAndWait(t, syscall.SIGTERM)
 }

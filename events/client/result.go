@@ -194,7 +194,7 @@ func resultFromEffect(e *wire.Effect) Result {
 		}
 	case wire.StatePermitted:
 		if e.AdmitError != nil {
-			return newRefusedResult(&wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Effect: e})
+			return newRefusedResult(&wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Shortfall: e.AdmitError.Shortfall, Effect: e})
 		}
 	case wire.StateAdmitted, wire.StateDispatched:
 	}

@@ -25,7 +25,7 @@ const (
 	// Next step: Sign the statement from `permit.pending`.
 	ApprovalInvalid Code = "approval_invalid"
 	// PolicyDenied means that the owner's policy does not allow the request.
-	// Next step: Change the request or the policy.
+	// Next step: Do not try another way. Ask the owner to review the policy.
 	PolicyDenied Code = "policy_denied"
 	// EffectContextMismatch means that the effect was prepared by another caller, with different
 	// context fields, or with a key instead of a token or the reverse.

@@ -28,7 +28,7 @@ func (p *Plan) WriteCSV(w io.Writer) error {
 	for r := range p.Results {
 		cells = append(cells[:0], strconv.Itoa(r.Line))
 		for _, text := range []string{r.Step, string(r.Advice), strconv.FormatBool(r.Existing), string(r.EffectID), string(r.State),
-			string(r.Outcome), r.ProviderRef, r.Reason, r.Message} {
+			string(r.Outcome), r.ProviderRef, r.Reason, p.options.Units.Refusal("", r.Message, r.Shortfall)} {
 			cells = append(cells, sheet.Quote(text))
 		}
 		for _, unit := range p.terms.Units {
