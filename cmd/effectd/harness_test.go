@@ -244,7 +244,7 @@ func (c *backgroundCmd) signalAndWait(t *testing.T, sig syscall.Signal) int {
 	case sig == syscall.SIGTERM, sig == syscall.SIGINT:
 		c.interrupt()
 	default:
-		t.Fatalf("cannot send %v to a command that runs in process; use serveProcess", sig)
+		t.Fatalf("cannot send %v to a command that runs in process; use serveInChildProcess", sig)
 	}
 	return c.wait(t)
 }

@@ -40,7 +40,7 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 		}
 	}
 	writeFileInDir(t, other, "effectd.yaml", singleReplicaConfig)
-	standby := serveProcess(t, other, "--nats", url, "--nkey", key)
+	standby := serveInChildProcess(t, other, "--nats", url, "--nkey", key)
 	writeFileInDir(t, other, "policy.cedar", "@id(\"none\")\nforbid (principal, action, resource);\n")
 	if a := decodeJSON[appliedPolicy](t, second("policy", "apply", "--json").want(t, 0)); a.Revision != 2 || !a.Changed {
 		t.Errorf("applied by a standby: %+v", a)
