@@ -14,30 +14,8 @@ import (
 
 // A sentKey marks a key as already sent.
 type sentKey struct {
-	Since   events.Instant  `json:"since,omitzero"`
-	Until   events.Instant  `json:"until,omitzero"`    // zero if the key never lapses
-	Tenants []events.Tenant `json:"tenants,omitempty"` // empty if the key applies in every tenant
-}
-
-// appliesTo reports whether k is recorded for a tenant. The tenant "" stands for all of them.
-func (k *sentKey) appliesTo(tenant events.Tenant) bool {
-	if k == nil {
-		return false
-	}
-	return len(k.Tenants) == 0 || slices.Contains(k.Tenants, tenant)
-}
-
-// tenantsWith returns the tenants of k once it has also been recorded for the given one.
-func (k *sentKey) tenantsWith(tenant events.Tenant) []events.Tenant {
-	switch {
-	case tenant == "":
-		return nil
-	case k == nil:
-		return []events.Tenant{tenant}
-	case k.appliesTo(tenant):
-		return k.Tenants
-	}
-	return append(slices.Clip(k.Tenants), tenant)
+	Since events.Instant `json:"since,omitzero"`
+	Until events.Instant `json:"until,omitzero"` // zero if the key never lapses
 }
 
 func (k *sentKey) isActive(c Clock, at events.Instant) bool {
@@ -47,18 +25,21 @@ func (k *sentKey) isActive(c Clock, at events.Instant) bool {
 	return k.Until == 0 || at < c.periodEnd(k.Since, k.Until)
 }
 
-func sentBusinessKeyID(o events.OperationName, key string) string { return keyRecordID("", o, key) }
+// sentBusinessKeyID names the record for one tenant or, if the tenant is "", for all of them.
+func sentBusinessKeyID(tenant events.Tenant, o events.OperationName, key string) string {
+	return keyRecordID("", o, key+"\x00"+string(tenant))
+}
 
 func sentIdempotencyKeyID(o events.OperationName, key string) string {
 	return keyRecordID("", o, "\x00"+operation.KeyFingerprint(key))
 }
 
-func sentKeyIDs(o events.OperationName, idempotencyKeys, businessKeys []string) (ids []string) {
+func sentKeyIDs(tenant events.Tenant, o events.OperationName, idempotencyKeys, businessKeys []string) (ids []string) {
 	for _, key := range idempotencyKeys {
 		ids = append(ids, sentIdempotencyKeyID(o, key))
 	}
 	for _, key := range businessKeys {
-		ids = append(ids, sentBusinessKeyID(o, key))
+		ids = append(ids, sentBusinessKeyID("", o, key), sentBusinessKeyID(tenant, o, key))
 	}
 	return ids
 }
@@ -71,7 +52,7 @@ type RecordAlreadySent struct {
 	// The keys have the forms that [events.AlreadySent] describes.
 	IdempotencyKeys, BusinessKeys []string
 	Remove                        bool
-	Tenant                        events.Tenant // if set, the business keys are recorded only for this tenant
+	Tenant                        events.Tenant // if set, the business keys are only those of this tenant
 }
 
 // Split divides c into commands whose events fit in a record of a ledger with the given limits.
@@ -113,7 +94,7 @@ func (c RecordAlreadySent) decide(t *draft) *wire.Error {
 		return c.isRedundant(t.s.sentKey(sentIdempotencyKeyID(c.Operation, key)))
 	})
 	d.BusinessKeys = slices.DeleteFunc(slices.Clone(c.BusinessKeys), func(key string) bool {
-		return c.isRedundant(t.s.sentKey(sentBusinessKeyID(c.Operation, key)))
+		return c.isRedundant(t.s.sentKey(sentBusinessKeyID(c.Tenant, c.Operation, key)))
 	})
 	if t.d.Repeat = len(d.IdempotencyKeys)+len(d.BusinessKeys) == 0; t.d.Repeat {
 		return nil
@@ -145,7 +126,7 @@ func (c RecordAlreadySent) isRedundant(k *sentKey) bool {
 	if c.Remove {
 		return k == nil
 	}
-	return k.appliesTo(c.Tenant) && k.Until == 0
+	return k != nil && k.Until == 0
 }
 
 // sentKeyLapse returns the time at which a business key that is recorded now lapses, or zero. The
@@ -164,18 +145,15 @@ func (s *State) sentKeyLapse(o events.OperationName, at events.Instant) (until e
 }
 
 func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, at events.Instant) {
-	record := func(id string, sent *sentKey) {
-		if d.Removed {
-			sent = nil
-		}
-		s.updateKeyRecord(id, func(k *businessKey) { k.Sent = sent })
+	forever, lapsing := &sentKey{}, &sentKey{Since: at, Until: d.Until}
+	if d.Removed {
+		forever, lapsing = nil, nil
 	}
 	for _, key := range d.IdempotencyKeys {
-		record(sentIdempotencyKeyID(o, key), &sentKey{})
+		s.updateKeyRecord(sentIdempotencyKeyID(o, key), func(k *businessKey) { k.Sent = forever })
 	}
 	for _, key := range d.BusinessKeys {
-		id := sentBusinessKeyID(o, key)
-		record(id, &sentKey{Since: at, Until: d.Until, Tenants: s.sentKey(id).tenantsWith(d.Tenant)})
+		s.updateKeyRecord(sentBusinessKeyID(d.Tenant, o, key), func(k *businessKey) { k.Sent = lapsing })
 	}
 	if !s.hasSentKeys(o) {
 		s.head.AlreadySent = append(slices.Clip(s.head.AlreadySent), o)
@@ -194,11 +172,8 @@ func (s *State) sentKey(id string) *sentKey {
 	return nil
 }
 
-func (s *State) isAnySent(tenant events.Tenant, ids []string, at events.Instant) bool {
-	return slices.ContainsFunc(ids, func(id string) bool {
-		k := s.sentKey(id)
-		return k.appliesTo(tenant) && k.isActive(s.head.Clock, at)
-	})
+func (s *State) isAnySent(ids []string, at events.Instant) bool {
+	return slices.ContainsFunc(ids, func(id string) bool { return s.sentKey(id).isActive(s.head.Clock, at) })
 }
 
 // recordRevealedKey records the business key of a new effect whose idempotency key was already sent,
@@ -211,7 +186,7 @@ func (t *draft) recordRevealedKey(e *Effect) {
 	if t.s.sentKey(sentIdempotencyKeyID(o, string(e.Prepared.Binding.IdempotencyKey))) == nil {
 		return
 	}
-	if t.s.isAnySent(e.Tenant, []string{sentBusinessKeyID(o, key)}, t.in.At) {
+	if t.s.isAnySent(sentKeyIDs(e.Tenant, o, nil, []string{key}), t.in.At) {
 		return
 	}
 	about := systemSubject
@@ -228,9 +203,9 @@ func (s *State) isAlreadySentAt(e *Effect, at events.Instant) bool {
 	if !s.hasSentKeys(e.Operation()) {
 		return false
 	}
-	return s.isAnySent(e.Tenant, sentKeyIDs(e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}, s.possibleKeys(e)), at)
+	return s.isAnySent(sentKeyIDs(e.Tenant, e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}, s.possibleKeys(e)), at)
 }
 
 func (n *NotDone) sentKeyIDs() []string {
-	return sentKeyIDs(n.Operation, []string{string(n.IdempotencyKey)}, n.keys())
+	return sentKeyIDs(n.Tenant, n.Operation, []string{string(n.IdempotencyKey)}, n.keys())
 }

@@ -140,17 +140,23 @@ func TestAlreadySentStepStopsOtherStepsOfItsAction(t *testing.T) {
 	}
 }
 
-func TestAlreadySentKeyNeverLosesATenant(t *testing.T) {
-	for _, tenants := range [][]events.Tenant{{"", "side"}, {"side", ""}, {"main", "side"}, {"side", "main"}} {
-		w := newBillFixture(t)
-		w.govern(billRefusesDuplicates)
-		sent := sentAccount
-		for _, sent.Tenant = range tenants {
-			w.mustDo(sent)
-		}
-		w.wantAlreadySent(w.Do(w.billCommand(rehearsal.Producer, 0, 5)))
-		w.wantAuditToPass()
+func TestAlreadySentKeysOfTenantsAreIndependent(t *testing.T) {
+	w := newBillFixture(t)
+	w.govern(billRefusesDuplicates)
+	own, other := sentAccount, sentAccount
+	own.Tenant, other.Tenant = "main", "side"
+	removal := other
+	removal.Remove = true
+	for _, c := range []aggregate.Command{own, other, removal} {
+		w.mustDo(c)
 	}
+	w.wantAlreadySent(w.Do(w.billCommand(rehearsal.Producer, 0, 5)))
+	w.Tick(rehearsal.BillWithin)
+	w.mustDo(other)
+	if w.isKeyHeld() {
+		t.Error("another tenant's record revived the key, want it lapsed")
+	}
+	w.wantAuditToPass()
 }
 
 func TestAlreadySentBusinessKeyEnds(t *testing.T) {

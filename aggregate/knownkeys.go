@@ -28,6 +28,8 @@ const (
 type KnownKeys struct {
 	Idempotency map[string]KeyStatus // by [operation.KeyFingerprint]
 	Business    map[string]KeyStatus
+	// RecordedFor has the tenants for which each business key is recorded. "" stands for all of them.
+	RecordedFor map[string][]events.Tenant
 	// Examples has the keys of one send, as its service would list them. It is empty if the log has
 	// no send of the operation.
 	Examples []string
@@ -35,7 +37,7 @@ type KnownKeys struct {
 
 // KnownKeys reads every record, and returns the keys of an operation as of the given time.
 func (s *State) KnownKeys(o events.OperationName, at events.Instant) KnownKeys {
-	known := KnownKeys{Idempotency: map[string]KeyStatus{}, Business: map[string]KeyStatus{}}
+	known := KnownKeys{Idempotency: map[string]KeyStatus{}, Business: map[string]KeyStatus{}, RecordedFor: map[string][]events.Tenant{}}
 	s.addCollectedKeys(&known, o)
 	s.EachEffect(func(e *Effect) bool {
 		if e.Operation() != o {
@@ -90,7 +92,9 @@ func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at event
 		case k.Sent != nil && isIdempotencyKey:
 			known.Idempotency[fingerprint] = KeyRecorded
 		case k.Sent.isActive(s.head.Clock, at):
-			known.Business[key] = KeyRecorded
+			business, only, _ := strings.Cut(key, "\x00")
+			known.Business[business] = KeyRecorded
+			known.RecordedFor[business] = append(known.RecordedFor[business], events.Tenant(only))
 		case tenant == "":
 		default:
 			known.Business[key] = max(known.Business[key], KeySeen)

@@ -94,7 +94,7 @@ func (s *State) ifStillWanted(n *NotDone) *NotDone {
 // taken the business key, one that n duplicates, or one that the owner has recorded as already sent.
 // Only a change to [NotDone.Records] can change the result.
 func (s *State) IsSuperseded(n *NotDone) bool {
-	if s.hasSentKeys(n.Operation) && s.isAnySent(n.Tenant, n.sentKeyIDs(), n.CreatedAt) {
+	if s.hasSentKeys(n.Operation) && s.isAnySent(n.sentKeyIDs(), n.CreatedAt) {
 		return true
 	}
 	return slices.ContainsFunc(n.keys(), func(key string) bool { return s.isTakenSince(n.identity(), key) })

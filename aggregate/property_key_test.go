@@ -110,7 +110,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	}
 	if d, ok := ev.Data.(events.AlreadySent); ok {
 		for _, key := range slices.Concat(d.IdempotencyKeys, d.BusinessKeys) {
-			k.sent[key] = !d.Removed
+			k.sent[string(d.Tenant)+key] = !d.Removed
 		}
 	}
 	if _, isNew := ev.Data.(events.Prepared); !isNew && b == nil {
@@ -143,7 +143,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			}
 		}
 	case events.Refused:
-		isAlreadySent := slices.ContainsFunc(b.keys, func(key string) bool { return k.sent[key] })
+		isAlreadySent := slices.ContainsFunc(b.keys, func(key string) bool { return k.sent[key] || k.sent[string(ev.Tenant)+key] })
 		if b.waitsUntil = 0; d.Reason == events.ReasonDuplicate && !isAlreadySent {
 			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrSuccessor(b, ev.Time) {
 				t.Fatalf("%s is refused although its key is free", ev.EffectID)

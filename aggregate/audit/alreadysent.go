@@ -9,9 +9,9 @@ import (
 )
 
 // These stand in for the tenant in the name of a key that the owner has recorded as already sent.
-// The name of a real tenant has no spaces.
+// The name of a real tenant has no spaces. If a business key is recorded for one tenant, its name follows.
 const (
-	sentBusinessKeys    events.Tenant = "sent business"
+	sentBusinessKeys    events.Tenant = "sent business "
 	sentIdempotencyKeys events.Tenant = "sent idempotency"
 )
 
@@ -23,16 +23,10 @@ func (a *Audit) checkAlreadySent(ev *events.Event, d events.AlreadySent) {
 	if len(d.BusinessKeys) > 0 && !d.Removed {
 		a.check(ruleContracts, d.Until == a.expectedLapse(ev.Operation), ContractMismatch, "the business keys do not lapse as \"within\" specifies")
 	}
-	record := func(name string, tenant events.Tenant, until events.Instant) {
+	record := func(name string, until events.Instant) {
 		k := &keyRecord{}
 		if !d.Removed {
 			k.Sent = &keyHold{Since: a.now, Until: until}
-			if old := a.keys.get(name); old != nil {
-				k.SentFor = old.SentFor
-			}
-			if !slices.Contains(k.SentFor, tenant) {
-				k.SentFor = append(k.SentFor, tenant)
-			}
 		}
 		a.keys.set(name, k)
 		a.keys.markChanged(name, k)
@@ -40,11 +34,11 @@ func (a *Audit) checkAlreadySent(ev *events.Event, d events.AlreadySent) {
 	for _, key := range d.IdempotencyKeys {
 		fingerprint := operation.KeyFingerprint(key)
 		a.check(ruleContracts, fingerprint != "", ContractMismatch, "an idempotency key is malformed")
-		record(qualifyKey(sentIdempotencyKeys, ev.Operation, fingerprint), "", 0)
+		record(qualifyKey(sentIdempotencyKeys, ev.Operation, fingerprint), 0)
 	}
 	for _, key := range d.BusinessKeys {
 		a.check(ruleContracts, operation.IsBusinessKey(key), ContractMismatch, "a business key is malformed or not normalized")
-		record(qualifyKey(sentBusinessKeys, ev.Operation, key), d.Tenant, d.Until)
+		record(qualifyKey(sentBusinessKeys+d.Tenant, ev.Operation, key), d.Until)
 	}
 	a.head.HasSentKeys = true
 }
@@ -76,16 +70,18 @@ func (a *Audit) isAlreadySent(e *effectRecord) bool {
 		if k == nil || k.Sent == nil {
 			return false
 		}
-		applies := slices.Contains(k.SentFor, "") || slices.Contains(k.SentFor, e.Tenant)
-		return applies && e.Since < a.holdEnd(*k.Sent)
+		return e.Since < a.holdEnd(*k.Sent)
 	}
-	if isRecorded(sentIdempotencyKeys, operation.KeyFingerprint(string(b.IdempotencyKey))) || isRecorded(sentBusinessKeys, b.BusinessKey) {
+	hasBusinessKey := func(key string) bool {
+		return isRecorded(sentBusinessKeys, key) || isRecorded(sentBusinessKeys+e.Tenant, key)
+	}
+	if isRecorded(sentIdempotencyKeys, operation.KeyFingerprint(string(b.IdempotencyKey))) || hasBusinessKey(b.BusinessKey) {
 		return true
 	}
 	own := a.rules.lookupContract(b)
 	return own != nil && slices.ContainsFunc(a.rules.versions[b.Operation], func(v *operation.Contract) bool {
 		key, err := v.BusinessKeyFor(own.Contract, e.exposedFields(own))
-		return err == nil && isRecorded(sentBusinessKeys, key)
+		return err == nil && hasBusinessKey(key)
 	})
 }
 

@@ -19,8 +19,6 @@ type keyRecord struct {
 	Waiting []events.EffectID `json:"waiting,omitempty"`
 	// Sent is set while the owner states that the key was already sent.
 	Sent *keyHold `json:"sent,omitzero"`
-	// SentFor lists the tenant of each such statement, or "" for a statement about all tenants.
-	SentFor []events.Tenant `json:"sent_for,omitempty"`
 }
 
 // A keyHold records that an effect holds a business key, and for how long.

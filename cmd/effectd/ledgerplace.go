@@ -265,8 +265,12 @@ func printSentKeys(p *page, r *confirmPlaceResult) {
 		if s.Skipped > 0 {
 			p.line("Skipped " + formatCount(s.Skipped, "line", "lines") + " without a key of this operation, starting with " + s.FirstSkipped + ".")
 		}
+		if s.KeysLapse {
+			p.line("Warning: business keys lapse after the operation's \"within\", and a repeated step is then sent again. " +
+				"To stop those steps forever, also pass the idempotency keys.")
+		}
 		if s.LacksBusinessKeys {
-			p.line("Warning: before the producers resume, also pass the business keys. Otherwise, a step that was declined or refused " +
+			p.line("Warning: before the producers resume, make sure that you have passed every business key. Otherwise, a step that was declined or refused " +
 				"during the gap can repeat an action that another step performed.")
 		}
 	}

@@ -31,7 +31,7 @@ type PlaceOptions struct {
 	// AlreadySent is the path of a file with the keys under which the services of the operations in
 	// Allow have acted, one on each line. No effect with such a key is sent.
 	AlreadySent string
-	// NotSent lists keys that were recorded as already sent by mistake.
+	// NotSent lists keys that were recorded as already sent by mistake. A name can begin with "TENANT/".
 	NotSent map[events.OperationName][]string
 	// TakeBackup lets a ledger that [Restore] has restored write to the original's backup and archive.
 	TakeBackup bool

@@ -28,11 +28,11 @@ func planSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (chan
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.NotSent)) {
-		removal, err := sentkeys.Removal(o.NotSent[name], end, name, at)
+		removals, err := sentkeys.Removal(o.NotSent[name], end, string(name), at)
 		if err != nil {
 			return nil, nil, err
 		}
-		changes = append(changes, removal)
+		changes = append(changes, removals...)
 	}
 	return changes, summaries, nil
 }

@@ -26,8 +26,11 @@ type Summary struct {
 	// Skipped counts the lines that cannot be a key of the operation, such as a heading.
 	Skipped      int    `json:"skipped,omitzero"`
 	FirstSkipped string `json:"first_skipped,omitzero"`
-	// LacksBusinessKeys is set if the operation has business keys, but the file has idempotency keys.
+	// LacksBusinessKeys is set if the operation has business keys, but the file has fewer of them
+	// than idempotency keys.
 	LacksBusinessKeys bool `json:"lacks_business_keys,omitzero"`
+	// KeysLapse is set if the file has only business keys, and the operation has `within`.
+	KeysLapse bool `json:"keys_lapse,omitzero"`
 }
 
 // Read returns the keys in a file that must be recorded for a registered operation.
@@ -57,6 +60,8 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.In
 	}
 	summary.New = len(keys) - summary.Known
 	summary.LacksBusinessKeys = len(f.patterns) > 0 && len(record.BusinessKeys) < len(record.IdempotencyKeys)
+	summary.KeysLapse = !slices.ContainsFunc(keys, func(k key) bool { return k.idempotency != "" }) &&
+		slices.ContainsFunc(f.versions, func(c *operation.Contract) bool { return c.Unique != nil && c.Unique.Within > 0 })
 	if summary.Known == 0 && len(known.Examples) > 0 {
 		return record, summary, fmt.Errorf("the log knows no key in the file, so it is probably the wrong column; the file must reach "+
 			"back before the gap, and include a send of operation %s that the log has, such as %s", o, strings.Join(known.Examples, " or "))
@@ -128,16 +133,31 @@ func (k key) addTo(list *home.SentKeys) {
 	}
 }
 
-// Removal returns the change that removes keys. It fails unless the log has each as already sent.
-func Removal(texts []string, s *aggregate.State, o events.OperationName, at events.Instant) (home.SentKeys, error) {
-	removal, known, f := home.SentKeys{Operation: o, Remove: true}, s.KnownKeys(o, at), formsOf(s, o)
-	for _, text := range texts {
-		k := key{business: operation.NormalizeKey(text)}
-		k.idempotency = f.idempotencyKey(k.business)
-		if max(known.Idempotency[operation.KeyFingerprint(k.idempotency)], known.Business[k.business]) != aggregate.KeyRecorded {
-			return removal, fmt.Errorf("the log does not have the key %q of operation %s as already sent", text, o)
-		}
-		k.addTo(&removal)
+// Removal returns the changes that remove keys of OPERATION or TENANT/OPERATION. It fails unless the log
+// has each as already sent. It never guesses which tenant's key is meant.
+func Removal(texts []string, s *aggregate.State, name string, at events.Instant) (removals []home.SentKeys, err error) {
+	o, only := events.OperationName(name), events.Tenant("")
+	if tenant, rest, hasTenant := strings.Cut(name, "/"); hasTenant {
+		o, only = events.OperationName(rest), events.Tenant(tenant)
 	}
-	return removal, s.Unread()
+	known, f := s.KnownKeys(o, at), formsOf(s, o)
+	for _, text := range texts {
+		key := operation.NormalizeKey(text)
+		tenants := slices.Sorted(slices.Values(known.RecordedFor[key]))
+		if only != "" {
+			tenants = slices.DeleteFunc(tenants, func(t events.Tenant) bool { return t != only })
+		}
+		if named := slices.DeleteFunc(slices.Clone(tenants), func(t events.Tenant) bool { return t == "" }); len(named) > 1 {
+			return nil, fmt.Errorf("the tenants %q have each sent the key %q; to choose one, pass --not-sent TENANT/%s=KEY", named, text, o)
+		}
+		if sent := f.idempotencyKey(key); known.Idempotency[operation.KeyFingerprint(sent)] == aggregate.KeyRecorded {
+			removals = append(removals, home.SentKeys{Operation: o, Remove: true, IdempotencyKeys: []string{sent}})
+		} else if len(tenants) == 0 {
+			return nil, fmt.Errorf("the log does not have the key %q of operation %s as already sent", text, name)
+		}
+		for _, tenant := range tenants {
+			removals = append(removals, home.SentKeys{Operation: o, Remove: true, BusinessKeys: []string{key}, Tenant: tenant})
+		}
+	}
+	return removals, s.Unread()
 }

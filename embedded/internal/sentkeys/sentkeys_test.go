@@ -167,3 +167,33 @@ func TestFileMustReachBackOnceTheLogHasASend(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovalNeverGuessesTheTenant(t *testing.T) {
+	w, keys := newWorld("${key}"), []string{"account/a"}
+	for _, tenant := range []events.Tenant{"main", "side"} {
+		w.Do(aggregate.RecordAlreadySent{Operation: "bill", BusinessKeys: keys, Tenant: tenant})
+	}
+	if _, err := Removal(keys, w.State, "bill", w.At); err == nil || !strings.Contains(err.Error(), "TENANT/bill=KEY") {
+		t.Errorf("error = %v, want a request for the tenant", err)
+	}
+	for _, c := range []struct {
+		name string
+		want events.Tenant
+	}{{"side/bill", "side"}, {"bill", "main"}} {
+		got, err := Removal(keys, w.State, c.name, w.At)
+		if err != nil || len(got) != 1 || got[0].Tenant != c.want {
+			t.Fatalf("removals of %s = %+v, %v; want one for %s", c.name, got, err, c.want)
+		}
+		w.Do(aggregate.RecordAlreadySent(got[0]))
+	}
+}
+
+func TestBusinessKeysAloneAreReportedToLapse(t *testing.T) {
+	w := newWorld("${key}")
+	old := send(w, "old", events.OutcomeSucceeded)
+	for file, want := range map[string]bool{"account/old": true, "account/old\n" + old: false} {
+		if _, got, err := Read([]byte(file), w.State, "bill", w.At); err != nil || got.KeysLapse != want {
+			t.Errorf("summary of %q = %+v, %v; want keys_lapse = %v", file, got, err, want)
+		}
+	}
+}
