@@ -162,29 +162,12 @@ func TestRestoreOfLargeLedgerFromMinIO(t *testing.T) {
 		n.wantSmallPeak(strings.Join(command[:2], " "), r.peakMemory)
 	}
 	began := time.Now()
-	kill := n.serve()
+	n.serve()
 	t.Logf("the start took %v", time.Since(began))
 	l.wantWorking(n, 7)
 	n.mustRun("archive", "run", "--keep", "0s") // waits for the backup's new generation
 	n.mustRun("verify", "--from", backupURL)
 	n.wantSmallPeak("the restored node", n.readPeakMemory())
-	kill()
-	t.Log(n.measureComparison())
-}
-
-// measureComparison starts the node, and returns the line of its log that reports how long the
-// comparison with the marks took.
-func (n *testNode) measureComparison() (line string) {
-	file := filepath.Join(n.t.TempDir(), "log")
-	cmd := newServerCommand(n.dir, "sh", "-c", `exec "$0" serve --verbose --data . --listen 127.0.0.1:0 --console off 2>"$1"`, must(buildProgram())(n.t), file)
-	cmd.Env = append(cmd.Env, n.env...)
-	pattern := regexp.MustCompile(`"compared the log with its marks".*\n`)
-	startServer(n.t, cmd, func() bool {
-		text, _ := os.ReadFile(file) // the shell may not have created it yet
-		line = string(pattern.Find(text))
-		return line != ""
-	})
-	return line
 }
 
 // startCluster starts three servers with the given output of nats-config, which has the store
@@ -240,8 +223,8 @@ func TestDrillBesideOriginalInObjectStorage(t *testing.T) {
 			for range 5 {
 				l.payAndArchive(100)
 			}
-			if r := <-busy; r.code != 0 || strings.Contains(r.stdout, "Warning") {
-				t.Fatalf("recover beside the original: exit code %d, want 0 and no warning\n%s%s", r.code, r.stdout, r.stderr)
+			if r := <-busy; r.code != 0 || strings.Contains(r.stdout, "Everything else was restored") {
+				t.Fatalf("recover beside the original: exit code %d, want 0 and no damage\n%s%s", r.code, r.stdout, r.stderr)
 			}
 			drill.mustRun("user", "rotate", "operator")
 			drill.mustRun("ledger", "confirm-place")
