@@ -22,6 +22,8 @@ type task struct {
 	limits   []limit
 	expires  time.Time
 	isClosed bool
+	// relisted has the holders that an amendment named, who need not hold the parent.
+	relisted []*person
 }
 
 // A limit is a limit of a task.
@@ -227,7 +229,7 @@ func (w *world) amendHolders(t *task) {
 		holders = []*person{pick(w, holders...)}
 	}
 	if w.amend(t, wire.TaskAmendRequest{Holders: actors(holders)}) != nil {
-		t.holders = holders
+		t.holders, t.relisted = holders, holders
 		for _, s := range w.steps {
 			if slices.Contains(s.task.chain(), t) && !slices.Contains(actors(holders), s.producer.actor()) {
 				s.lostTask = w.moment
@@ -241,6 +243,8 @@ func (w *world) closeTask(t *task) { w.close(t, w.manager(t)) }
 func (w *world) close(t *task, by *person) {
 	if w.succeeds(by, wire.TaskCloseVerb, wire.TaskCloseRequest{TaskID: t.id}) {
 		t.isClosed = true
-		w.checkManager(t, by)
+		if !slices.Contains(t.relisted, by) { // a holder may close its own subtask
+			w.checkManager(t, by)
+		}
 	}
 }
