@@ -182,6 +182,7 @@ func (o *simOperator) shareBackupWithClone() {
 	restored, err := production[0].openHome().Restoration()
 	if must(o, err); restored != nil {
 		o.takeBackup()
+		o.repair(true) // the node reads the archive again, which may have been rolled back too
 	}
 	o.note("clone")
 	sendOnProduction()
@@ -196,6 +197,11 @@ func (o *simOperator) shareBackupWithClone() {
 	o.stop(clone)
 	o.takeBackup()
 	o.start(clone)
+	if ready := clone.node.Ready(); strings.Contains(ready.Remedy, "forget-mark archive") {
+		o.stop(clone)
+		o.follow(clone, ready.Reason)
+		o.start(clone)
+	}
 	o.sendNew()
 	o.stop(clone)
 	o.nodes, o.cloned = production, o.requests[len(o.requests)-1]
@@ -279,6 +285,7 @@ func (o *simOperator) makeMistakes() (isHarmful bool) {
 		switch x := o.rng.IntN(8); {
 		case x < 2 && !slices.Contains(o.unmounted, n.backup):
 			o.rollBack(n.backup, false)
+			isHarmful = isHarmful || o.hasLostHistory
 		case x == 2:
 			o.rollBack(n.anchor, false)
 			isHarmful = true
@@ -592,8 +599,21 @@ func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
 	if r.HistoryMissing {
 		o.protectEverything()
 		o.confirmer = n
+		if r.SinceIsUncertain { // the operator is told to check from the last action that the log has
+			r.Since = o.lastLoggedSend(log)
+		}
 		o.checkGapStart(log, r.Since)
 	}
+}
+
+// lastLoggedSend returns the service's time of the last request that the log has too.
+func (o *simOperator) lastLoggedSend(log []events.Stored) (last events.Instant) {
+	for _, r := range o.requests {
+		if hasRequest(log, r) {
+			last = max(last, events.InstantOf(o.firstSent(r)))
+		}
+	}
+	return last
 }
 
 // checkGapStart fails if a known send is missing from the log and precedes the gap. A service could

@@ -91,6 +91,9 @@ type deployedNode struct {
 // true record of them.
 type simWorld struct {
 	*testing.T
+	// hasLostHistory is set after an undetected rollback. An old backup may then reveal it as a fork.
+	hasLostHistory bool
+
 	rng     *rand.Rand
 	seen    *situations
 	keys    string // a copy of the first data directory, for the users' keys
@@ -435,6 +438,7 @@ func (w *simWorld) repeatRequests() {
 			w.failf("%s was sent twice, want it refused or recognized (a reachable mark has it: %v; a recovery covers it: %v)", r, evidence[r], w.protected[r])
 		default:
 			w.note("undetectable rollback", r)
+			w.hasLostHistory = true
 			w.requests = slices.DeleteFunc(w.requests, func(o string) bool { return o == r })
 		}
 	}
