@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -297,9 +296,9 @@ func (s *Stream) readArchived(ctx context.Context, p purgedPrefix, from uint64, 
 		return nil, ArchiveError(fmt.Errorf("entry %d is archived in %s, but no archive is configured for this reader", from, p.newest.Dir))
 	}
 	bodies, err := s.cfg.Archive.Bodies(p.newest, from, limit)
-	// A restore keeps the entries of missing segments in the stream. The segments before them must
-	// stay readable, although the chain of manifests from the newest one is broken.
-	if errors.Is(err, fs.ErrNotExist) && p.newest.Last >= p.first {
+	// A restore keeps the entries of missing or altered segments in the stream. The segments before them
+	// must stay readable, although the chain of manifests from the newest one is broken.
+	if err != nil && p.newest.Last >= p.first {
 		if covering := s.findCoveringEvent(ctx, p); covering.Last+1 >= p.first {
 			bodies, err = s.cfg.Archive.Bodies(covering, from, limit)
 		}

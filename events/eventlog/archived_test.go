@@ -90,6 +90,38 @@ func TestReadsSucceedDuringPurges(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) { tiertest.Soak(t); test(t, startCluster(t).urls(), 3) })
 }
 
+// alteredArchive is an archive in which every segment after the first has been replaced.
+type alteredArchive struct{ fakeArchive }
+
+func (a *alteredArchive) Bodies(newest events.Archived, from uint64, limit int) ([][]byte, error) {
+	if newest.First > 1 {
+		return nil, errors.New("the manifest was altered")
+	}
+	return a.fakeArchive.Bodies(newest, from, limit)
+}
+
+func TestAlteredSegmentIsNotNeededWhileTheStreamHasItsEntries(t *testing.T) {
+	url, log, ctx := startServer(t, t.TempDir()).ClientURL(), newArchivedLog(22), testContext(t)
+	cfg := Config{Purgeable: true, Archive: &alteredArchive{fakeArchive{log}}}
+	writer := createLog(t, url, cfg)
+	appendAll(t, writer, log)
+	for _, c := range []struct {
+		purged uint64
+		want   error
+	}{{7, nil}, {17, ErrArchive}} {
+		if err := writer.Purge(ctx, c.purged); err != nil {
+			t.Fatal(err)
+		}
+		reader, err := Attach(ctx, connect(t, url), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := readAll(ctx, reader, 0); !errors.Is(err, c.want) {
+			t.Errorf("error with %d entries purged = %v, want %v", c.purged, err, c.want)
+		}
+	}
+}
+
 // A writer that was paused can still determine the outcome of an append whose sequence number has
 // since been archived. If entries are purged without having been archived, the log is reported as
 // damaged.
