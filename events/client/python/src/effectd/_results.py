@@ -158,7 +158,7 @@ class Refused:
     next: str
     """Advice on what to do next. Includes a warning if an earlier request may have taken effect."""
     again: bool
-    """Whether the run and step can be reused. If an effect exists, the payload must stay the same."""
+    """Whether the run and step can be reused. If an effect exists, the payload cannot change."""
     limit: dict[str, Any] | None
     """The limit that was exceeded, if the code is "limit_exceeded"."""
     retry_after: float | None
