@@ -115,7 +115,7 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	n := e.collectPlaceholders(refusal.Effect)
 	detailed := n.addMissingObjectName(refusal)
 	short := cmp.Or(refusal.Shortfall, &events.Shortfall{}) // an older node sends none
-	n["OWN"] = cmp.Or(n["TASK"], "TASK") // its holder may be unable to read the ancestor that lacks the amount
+	n["OWN"] = cmp.Or(n["TASK"], "TASK")                    // its holder may be unable to read the ancestor that lacks the amount
 	if short.Kind == events.ShortfallParent {
 		n.set("PARENT", string(short.TaskID))
 	} else {
