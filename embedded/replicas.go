@@ -12,8 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// ReplicaRepair is the hint that is shown when a server's replica of the log is damaged.
-const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/cluster.md`
+// ReplicaRepairHint returns the hint that is shown when a server's replica of the log is damaged.
+func ReplicaRepairHint() string {
+	return `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/cluster.md`
+}
+
+// ReplicaRepair is the hint as it was released. The value of an exported constant must not change.
+//
+// Deprecated: The section that it names has moved. Use [ReplicaRepairHint].
+const ReplicaRepair = `do not restart any other server; follow "Repairing a damaged replica" in docs/operations/runbook.md`
 
 const (
 	replicaContentCheckName = "replica_content"
@@ -101,5 +108,5 @@ func (w *replicaWatcher) report() {
 		w.problems.Clear(replicaContentCheckName)
 		return
 	}
-	w.problems.Raise(monitor.Problem{Check: replicaContentCheckName, Message: strings.Join(append(all, ReplicaRepair), "; ")})
+	w.problems.Raise(monitor.Problem{Check: replicaContentCheckName, Message: strings.Join(append(all, ReplicaRepairHint()), "; ")})
 }

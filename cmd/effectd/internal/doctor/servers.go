@@ -50,7 +50,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	for _, r := range report.Replicas {
 		switch {
 		case r.Damage != "":
-			found = append(found, newFaultDiagnosis("replicas", "the log replica on NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepair))
+			found = append(found, newFaultDiagnosis("replicas", "the log replica on NATS server "+r.Server+" "+r.Damage, embedded.ReplicaRepairHint()))
 		case !r.Checked:
 			found = append(found, unchecked("replicas", "the log replica on NATS server "+r.Server+" was not compared, because the server is offline, "+
 				"is catching up, or did not respond",
