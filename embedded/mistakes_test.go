@@ -42,26 +42,9 @@ func TestOperatorsMistakes(t *testing.T) {
 		for i := range uint64(seeds) {
 			t.Run(fmt.Sprint(first+i), func(t *testing.T) {
 				t.Parallel()
-				rng := rand.New(rand.NewPCG(first+i, 0))
-				layout := simLayout{isExternal: rng.IntN(2) == 0, hasAnchorDisk: rng.IntN(2) == 0, hasArchive: rng.IntN(2) == 0}
-				o := &simOperator{simWorld: newSimWorld(t, rng, seen, layout), cannotStop: rng.IntN(2) == 0}
-				if !layout.isExternal && rng.IntN(2) == 0 {
-					o.replaceByRestore()
-				}
-				for range 2 {
-					o.work()
-					if o.isWithheld && o.chance(2) {
-						o.takeBackup()
-					}
-					if o.chance(5) {
-						o.startWithWrongClock()
-					}
-					o.work()
-					o.repair(o.makeMistakes())
-				}
-				if !o.isWithheld && o.chance(2) {
-					o.shareBackupWithClone()
-				}
+				// A parallel test's cleanup functions stay reachable until its parent ends, and they refer
+				// to the whole deployment. Those of a serial subtest are freed at once.
+				t.Run("deployment", func(t *testing.T) { simulateOperator(t, first+i, seen) })
 			})
 		}
 	})
@@ -73,6 +56,30 @@ func TestOperatorsMistakes(t *testing.T) {
 		if seeds >= 300 && seen.count[situation] == 0 {
 			t.Errorf("the situation %q never occurred, want every situation at least once", situation)
 		}
+	}
+}
+
+// simulateOperator runs the deployment of one seed.
+func simulateOperator(t *testing.T, seed uint64, seen *situations) {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	layout := simLayout{isExternal: rng.IntN(2) == 0, hasAnchorDisk: rng.IntN(2) == 0, hasArchive: rng.IntN(2) == 0}
+	o := &simOperator{simWorld: newSimWorld(t, rng, seen, layout), cannotStop: rng.IntN(2) == 0}
+	if !layout.isExternal && rng.IntN(2) == 0 {
+		o.replaceByRestore()
+	}
+	for range 2 {
+		o.work()
+		if o.isWithheld && o.chance(2) {
+			o.takeBackup()
+		}
+		if o.chance(5) {
+			o.startWithWrongClock()
+		}
+		o.work()
+		o.repair(o.makeMistakes())
+	}
+	if !o.isWithheld && o.chance(2) {
+		o.shareBackupWithClone()
 	}
 }
 
