@@ -10,12 +10,14 @@ import (
 
 // The owner can record the keys of actions that a service performed during a gap (invariant A22).
 // Each is stored as a [businessKey] record without a tenant, because a service's list names none.
-// An effect with a recorded idempotency key reveals a business key, which is recorded for its tenant.
+// A request with a recorded idempotency key reveals a business key, which is recorded for its tenant.
 
 // A sentKey marks a key as already sent.
 type sentKey struct {
 	Since events.Instant `json:"since,omitzero"`
 	Until events.Instant `json:"until,omitzero"` // zero if the key never lapses
+	// HasRevealed is set for an idempotency key once a request has revealed its business key.
+	HasRevealed bool `json:"has_revealed,omitzero"`
 }
 
 func (k *sentKey) isActive(c Clock, at events.Instant) bool {
@@ -145,7 +147,7 @@ func (s *State) sentKeyLapse(o events.OperationName, at events.Instant) (until e
 }
 
 func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, at events.Instant) {
-	forever, lapsing := &sentKey{}, &sentKey{Since: at, Until: d.Until}
+	forever, lapsing := &sentKey{HasRevealed: d.Tenant != ""}, &sentKey{Since: at, Until: d.Until}
 	if d.Removed {
 		forever, lapsing = nil, nil
 	}
@@ -159,6 +161,15 @@ func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, a
 		s.head.AlreadySent = append(slices.Clip(s.head.AlreadySent), o)
 	}
 	s.head.Retractions++ // triggers a sweep that ends the unclaimed effects with these keys
+}
+
+// AssumeSentKeys returns a branch of s in which c has taken effect, for planning further changes
+// before a node has logged c.
+func (s *State) AssumeSentKeys(c RecordAlreadySent, at events.Instant) *State {
+	next := s.Branch()
+	next.applyAlreadySent(c.Operation, events.AlreadySent{IdempotencyKeys: c.IdempotencyKeys, BusinessKeys: c.BusinessKeys,
+		Removed: c.Remove, Tenant: c.Tenant}, at)
+	return next
 }
 
 func (s *State) hasSentKeys(o events.OperationName) bool {
@@ -176,22 +187,44 @@ func (s *State) isAnySent(ids []string, at events.Instant) bool {
 	return slices.ContainsFunc(ids, func(id string) bool { return s.sentKey(id).isActive(s.head.Clock, at) })
 }
 
-// recordRevealedKey records the business key of a new effect whose idempotency key was already sent,
+// recordRevealedKey records the business key of a request whose idempotency key was already sent,
 // so that no other step repeats the action.
-func (t *draft) recordRevealedKey(e *Effect) {
-	o, key := e.Operation(), e.BusinessKey()
+func (t *draft) recordRevealedKey(tenant events.Tenant, o events.OperationName, step events.IdempotencyKey, key string) {
 	if key == "" || !t.s.hasSentKeys(o) {
 		return
 	}
-	if t.s.sentKey(sentIdempotencyKeyID(o, string(e.Prepared.Binding.IdempotencyKey))) == nil {
+	if t.s.sentKey(sentIdempotencyKeyID(o, string(step))) == nil {
 		return
 	}
-	if t.s.isAnySent(sentKeyIDs(e.Tenant, o, nil, []string{key}), t.in.At) {
+	// A record for all tenants is not enough, because the owner may remove it for another tenant's sake.
+	if t.s.sentKey(sentBusinessKeyID(tenant, o, key)).isActive(t.s.head.Clock, t.in.At) {
 		return
 	}
 	about := systemSubject
 	about.operation = o
-	t.emit(about, events.AlreadySent{BusinessKeys: []string{key}, Tenant: e.Tenant, Until: t.s.sentKeyLapse(o, t.in.At)})
+	t.emit(about, events.AlreadySent{IdempotencyKeys: []string{string(step)}, BusinessKeys: []string{key}, Tenant: tenant,
+		Until: t.s.sentKeyLapse(o, t.in.At)})
+}
+
+// revealWithoutEffect reveals the business key of a request that was refused before it became an
+// effect, for example because its task was lost in the gap. Such a step stays free for any payload,
+// so it can reveal only one key.
+func (c Prepare) revealWithoutEffect(t *draft) {
+	r := &c.Request
+	op := t.s.Operation(r.Operation, r.Version)
+	if op == nil || !t.s.hasSentKeys(r.Operation) || t.checkToken(c.Caller, c.TokenID) != nil {
+		return
+	}
+	step := t.s.idempotencyKey("", "", &events.Context{Tenant: c.Tenant, RunID: *r.RunID, CausalID: *r.CausalID})
+	if sent := t.s.sentKey(sentIdempotencyKeyID(r.Operation, string(step))); sent == nil || sent.HasRevealed {
+		return
+	}
+	if t.exceedsRecordLimit(int64(len(r.Payload))) || c.validate(op.Contract) != nil {
+		return
+	}
+	if key, err := businessKeyOf(t.s.keyContract(op.Contract), op.Contract, c.Payload); err == nil {
+		t.recordRevealedKey(c.Tenant, r.Operation, step, key)
+	}
 }
 
 // isAlreadySent reports whether the owner has recorded one of e's keys as already sent. A key that

@@ -39,6 +39,15 @@ func (w *billFixture) wantAlreadySent(d aggregate.Decision) {
 	w.wantAdvice(d.EffectID, wire.AdviceStop)
 }
 
+// loseSend loses a request's effect in a gap, and then records its idempotency key.
+func (w *billFixture) loseSend(request aggregate.Prepare) {
+	backup := len(w.Entries)
+	sent := w.sentStep(w.mustDo(request))
+	w.Restore(backup)
+	w.mustDo(sent)
+	w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
+}
+
 func TestAlreadySentKeyStopsEveryWayToSend(t *testing.T) {
 	kinds := map[string]func(*billFixture, events.EffectID) aggregate.RecordAlreadySent{
 		"idempotency key": (*billFixture).sentStep,
@@ -113,14 +122,27 @@ func TestAlreadySentKeyStopsEveryWayToSend(t *testing.T) {
 func TestAlreadySentStepStopsOtherStepsOfItsAction(t *testing.T) {
 	for name, reveal := range map[string]func(*billFixture, aggregate.Prepare){
 		"the step is repeated": func(w *billFixture, request aggregate.Prepare) {
-			backup := len(w.Entries)
-			sent := w.sentStep(w.mustDo(request))
-			w.Restore(backup)
-			w.mustDo(sent)
-			w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
+			w.loseSend(request)
 			waiting := w.mustDo(w.billCommand(rehearsal.Other, 0, 5))
 			w.wantAlreadySent(w.Do(request))
 			w.wantAlreadySent(w.Do(w.Claim(waiting)))
+		},
+		"the repeat names a lost task": func(w *billFixture, request aggregate.Prepare) {
+			w.loseSend(request)
+			request.Request.TaskID = "lost"
+			wantRefusal(w.t, w.Do(request), wire.UnknownTask)
+			request.Payload = rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"other","amount":5}`, "run", "other").Payload
+			if d := w.Do(request); len(d.Events) > 0 {
+				w.t.Errorf("events for another payload = %+v, want none", d.Events)
+			}
+		},
+		"the key was also listed": func(w *billFixture, request aggregate.Prepare) {
+			w.loseSend(request)
+			listed := sentAccount
+			w.mustDo(listed)
+			w.wantAlreadySent(w.Do(request))
+			listed.Remove = true
+			w.mustDo(listed)
 		},
 		"the log has an earlier attempt": func(w *billFixture, request aggregate.Prepare) {
 			sent := w.sentStep(w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(request))))))

@@ -35,7 +35,10 @@ func (c Prepare) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.BindingMismatch, "retry_of", "the effect belongs to another run or step; to retry it, use its own "+
 			"\"run_id\" and \"causal_id\"")
 	case known == nil:
-		return c.create(t, user)
+		if refusal = c.create(t, user); refusal != nil && t.d.EffectID == "" {
+			c.revealWithoutEffect(t)
+		}
+		return refusal
 	case known.Principal != c.Principal:
 		return wire.NoSuchRun()
 	case known.Retry != nil:
@@ -334,7 +337,7 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		return nil
 	case permit == nil:
 		t.terminateEffect(e, events.SystemActor, ends)
-		t.recordRevealedKey(e)
+		t.recordRevealedKey(e.Tenant, e.Operation(), p.Binding.IdempotencyKey, e.BusinessKey())
 		if c.Admit {
 			return RefusalError(ends)
 		}

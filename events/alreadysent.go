@@ -9,6 +9,7 @@ type AlreadySent struct {
 	// Removed is set if the owner withdraws an earlier statement about these keys.
 	Removed bool `json:"removed,omitzero"`
 	// Tenant is the tenant of the business keys. If it is empty, they apply in every tenant.
+	// With a tenant, IdempotencyKeys has the key of the request that revealed the business key, if any.
 	Tenant Tenant `json:"tenant,omitzero"`
 	// Until is the time at which the business keys lapse. It is zero if they never do.
 	Until Instant `json:"until,omitzero"`

@@ -28,7 +28,7 @@ type ledgerConfirmPlaceCmd struct {
 	Rules string   `enum:",log,files" default:"" placeholder:"log|files" help:"After a recovery, choose whether the log or the configuration files hold where they differ. Files that match an earlier revision are never loaded."`
 
 	AlreadySent []string `placeholder:"FILE" sep:"none" help:"With --allow, refuse the requests that the service has already carried out. The file has the service's idempotency keys or the business keys, one on each line, and must reach back before the gap."`
-	NotSent     []string `placeholder:"OPERATION=KEY" sep:"none" help:"Remove a key that was recorded as already sent by mistake. You can repeat this flag."`
+	NotSent     []string `placeholder:"OPERATION=KEY" sep:"none" help:"Remove a key that was recorded as already sent by mistake. Write TENANT/OPERATION to remove a business key for one tenant only. You can repeat this flag."`
 
 	TakeBackup bool `help:"After \"effectd recover --from\", let this ledger write to the original's backup and archive. That stops the original. A separate ledger needs its own backup."`
 }
@@ -275,7 +275,11 @@ func printSentKeys(p *page, r *confirmPlaceResult) {
 		}
 	}
 	if len(r.removed) > 0 {
-		p.line("Not sent after all: " + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
+		heading := "Not sent after all: "
+		if !r.Confirmed {
+			heading = "To remove as not sent: "
+		}
+		p.line(heading + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
 			"If that is refused too, also remove the action's business key.")
 	}
 	if r.KeysPending {

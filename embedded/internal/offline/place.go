@@ -137,13 +137,13 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 			return r, fmt.Errorf("operation %s is not registered", name)
 		}
 	}
-	changes, summaries, err := planSentKeys(o, end, ledgerTime(head))
-	if err != nil {
-		return r, fmt.Errorf("nothing was confirmed or allowed: %w", err)
-	}
 	confirmation := *cmp.Or(h.UnloggedKeys(), &home.Confirmation{})
 	if current.Confirmed != nil && mismatch == "" {
 		confirmation = *current.Confirmed
+	}
+	changes, summaries, err := planSentKeys(o, end, confirmation.AlreadySent, ledgerTime(head))
+	if err != nil {
+		return r, fmt.Errorf("nothing was confirmed or allowed: %w", err)
 	}
 	confirmation.Allowed = append(confirmation.Allowed, o.Allow...)
 	confirmation.AlreadySent = append(confirmation.AlreadySent, changes...)

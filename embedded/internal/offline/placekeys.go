@@ -16,16 +16,26 @@ import (
 func (o PlaceOptions) changesKeys() bool { return o.AlreadySent != "" || len(o.NotSent) > 0 }
 
 // planSentKeys returns the changes that the options make to the keys that were already sent.
-func planSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (changes []home.SentKeys, summaries []sentkeys.Summary, err error) {
+// They follow the pending changes, which no node has logged yet.
+func planSentKeys(o PlaceOptions, end *aggregate.State, pending []home.SentKeys, at events.Instant) (
+	changes []home.SentKeys, summaries []sentkeys.Summary, err error,
+) {
 	// A node that does not share its log upgrades it when it starts.
 	if o.changesKeys() && o.External && end.Format() < 5 {
 		return nil, nil, errors.New("recording keys requires log format 5; confirm the location without --allow and --already-sent, " +
 			"run effectd ledger upgrade, and then repeat this command")
 	}
+	assume := func(lists []home.SentKeys) {
+		for _, list := range lists {
+			end = end.AssumeSentKeys(aggregate.RecordAlreadySent(list), at)
+		}
+	}
+	assume(pending)
 	if o.AlreadySent != "" {
 		if changes, summaries, err = readSentKeys(o, end, at); err != nil {
 			return nil, nil, err
 		}
+		assume(changes)
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.NotSent)) {
 		removals, err := sentkeys.Removal(o.NotSent[name], end, string(name), at)
@@ -33,6 +43,7 @@ func planSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (chan
 			return nil, nil, err
 		}
 		changes = append(changes, removals...)
+		assume(removals)
 	}
 	return changes, summaries, nil
 }

@@ -132,32 +132,3 @@ func (k key) addTo(list *home.SentKeys) {
 		list.BusinessKeys = append(list.BusinessKeys, k.business)
 	}
 }
-
-// Removal returns the changes that remove keys of OPERATION or TENANT/OPERATION. It fails unless the log
-// has each as already sent. It never guesses which tenant's key is meant.
-func Removal(texts []string, s *aggregate.State, name string, at events.Instant) (removals []home.SentKeys, err error) {
-	o, only := events.OperationName(name), events.Tenant("")
-	if tenant, rest, hasTenant := strings.Cut(name, "/"); hasTenant {
-		o, only = events.OperationName(rest), events.Tenant(tenant)
-	}
-	known, f := s.KnownKeys(o, at), formsOf(s, o)
-	for _, text := range texts {
-		key := operation.NormalizeKey(text)
-		tenants := slices.Sorted(slices.Values(known.RecordedFor[key]))
-		if only != "" {
-			tenants = slices.DeleteFunc(tenants, func(t events.Tenant) bool { return t != only })
-		}
-		if named := slices.DeleteFunc(slices.Clone(tenants), func(t events.Tenant) bool { return t == "" }); len(named) > 1 {
-			return nil, fmt.Errorf("the tenants %q have each sent the key %q; to choose one, pass --not-sent TENANT/%s=KEY", named, text, o)
-		}
-		if sent := f.idempotencyKey(key); known.Idempotency[operation.KeyFingerprint(sent)] == aggregate.KeyRecorded {
-			removals = append(removals, home.SentKeys{Operation: o, Remove: true, IdempotencyKeys: []string{sent}})
-		} else if len(tenants) == 0 {
-			return nil, fmt.Errorf("the log does not have the key %q of operation %s as already sent", text, name)
-		}
-		for _, tenant := range tenants {
-			removals = append(removals, home.SentKeys{Operation: o, Remove: true, BusinessKeys: []string{key}, Tenant: tenant})
-		}
-	}
-	return removals, s.Unread()
-}

@@ -1,6 +1,7 @@
 package sentkeys
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -169,22 +170,51 @@ func TestFileMustReachBackOnceTheLogHasASend(t *testing.T) {
 }
 
 func TestRemovalNeverGuessesTheTenant(t *testing.T) {
-	w, keys := newWorld("${key}"), []string{"account/a"}
-	for _, tenant := range []events.Tenant{"main", "side"} {
-		w.Do(aggregate.RecordAlreadySent{Operation: "bill", BusinessKeys: keys, Tenant: tenant})
-	}
-	if _, err := Removal(keys, w.State, "bill", w.At); err == nil || !strings.Contains(err.Error(), "TENANT/bill=KEY") {
-		t.Errorf("error = %v, want a request for the tenant", err)
-	}
+	keys := []string{"account/a"}
 	for _, c := range []struct {
-		name string
-		want events.Tenant
-	}{{"side/bill", "side"}, {"bill", "main"}} {
-		got, err := Removal(keys, w.State, c.name, w.At)
-		if err != nil || len(got) != 1 || got[0].Tenant != c.want {
-			t.Fatalf("removals of %s = %+v, %v; want one for %s", c.name, got, err, c.want)
-		}
-		w.Do(aggregate.RecordAlreadySent(got[0]))
+		recordedFor []events.Tenant
+		name        string
+		left        []events.Tenant
+		err         string
+	}{
+		{[]events.Tenant{""}, "bill", nil, ""},
+		{[]events.Tenant{""}, "main/bill", []events.Tenant{"side"}, ""},
+		{[]events.Tenant{"", "main"}, "main/bill", []events.Tenant{"side"}, ""},
+		{[]events.Tenant{"main", "side"}, "side/bill", []events.Tenant{"main"}, ""},
+		{[]events.Tenant{"side"}, "bill", nil, "TENANT/bill=KEY"},
+		{[]events.Tenant{"", "side"}, "bill", nil, "TENANT/bill=KEY"},
+		{[]events.Tenant{"side"}, "main/bill", nil, "does not have the key"},
+		{[]events.Tenant{""}, "absent/bill", nil, "no tenant"},
+		{[]events.Tenant{""}, "/bill", nil, "no tenant"},
+	} {
+		t.Run(fmt.Sprint(c.recordedFor, c.name), func(t *testing.T) {
+			w := newWorld("${key}")
+			w.Do(aggregate.ChangeAccess{Users: rehearsal.Users()})
+			for _, tenant := range c.recordedFor {
+				w.Do(aggregate.RecordAlreadySent{Operation: "bill", BusinessKeys: keys, Tenant: tenant})
+			}
+			changes, err := Removal(keys, w.State, c.name, w.At)
+			if c.err != "" {
+				if err == nil || !strings.Contains(err.Error(), c.err) {
+					t.Errorf("error = %v, want %q", err, c.err)
+				}
+				return
+			}
+			for _, change := range changes {
+				w.Do(aggregate.RecordAlreadySent(change))
+			}
+			if left := w.State.KnownKeys("bill", w.At).RecordedFor[keys[0]]; err != nil || !slices.Equal(left, c.left) {
+				t.Errorf("the key is left for %q, error = %v; want it left for %q", left, err, c.left)
+			}
+		})
+	}
+}
+
+func TestRemovalOfIdempotencyKeyTakesNoTenant(t *testing.T) {
+	w, keys := newWorld("${key}"), []string{string(sampleKey)}
+	w.Do(aggregate.RecordAlreadySent{Operation: "bill", IdempotencyKeys: keys})
+	if _, err := Removal(keys, w.State, "main/bill", w.At); err == nil || !strings.Contains(err.Error(), "without a tenant") {
+		t.Errorf("error = %v, want a refusal of the tenant", err)
 	}
 }
 

@@ -64,6 +64,13 @@ sent step hides its business key:
   new: "if true {"
   test: aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction
 
+sent step of a lost task hides its business key:
+  guarantee: A step that was already sent
+  file: aggregate/alreadysent.go
+  old: "sent == nil || sent.HasRevealed"
+  new: "sent == nil || !sent.HasRevealed"
+  test: aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction
+
 wrong clock allows a resubmission:
   guarantee: An effect that was claimed before the clock
   file: aggregate/resubmit.go

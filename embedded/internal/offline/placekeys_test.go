@@ -1,0 +1,52 @@
+package offline
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// Every sequence of commands has the same result whether or not a node logs the changes in between.
+func TestKeysOfStoppedNodeMatchThoseOfRunningNode(t *testing.T) {
+	step, file := "ek_"+strings.Repeat("ab", 32), filepath.Join(t.TempDir(), "sent.txt")
+	if err := os.WriteFile(file, []byte(step+"\naccount/a\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	commands := []PlaceOptions{
+		{Allow: []events.OperationName{"bill"}, AlreadySent: file},
+		{NotSent: map[events.OperationName][]string{"bill": {step}}},
+		{NotSent: map[events.OperationName][]string{"bill": {"account/a"}}},
+		{NotSent: map[events.OperationName][]string{"main/bill": {"account/a"}}},
+	}
+	run := func(sequence []int, isRunning bool) aggregate.KnownKeys {
+		w := rehearsal.New()
+		w.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)})
+		var pending []home.SentKeys
+		for i, command := range sequence {
+			changes, _, err := planSentKeys(commands[command], w.State, pending, w.At)
+			if err != nil && command == 0 {
+				t.Fatal(err)
+			}
+			if pending = append(pending, changes...); isRunning || i == 0 || i == len(sequence)-1 {
+				for _, change := range pending {
+					w.Do(aggregate.RecordAlreadySent(change))
+				}
+				pending = nil
+			}
+		}
+		return w.State.KnownKeys("bill", w.At)
+	}
+	for n := range 64 {
+		sequence := []int{n / 16, n / 4 % 4, n % 4}
+		if got, want := run(sequence, false), run(sequence, true); !reflect.DeepEqual(got, want) {
+			t.Errorf("keys after the commands %v = %+v, want %+v", sequence, got, want)
+		}
+	}
+}
