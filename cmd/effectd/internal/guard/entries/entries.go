@@ -72,6 +72,9 @@ func Guard(f *clientconfig.File, o Options) ([]byte, []Report, error) {
 		if err := o.guardEntry(e, d); err != nil {
 			return err
 		}
+		if !isGuarded(d) { // a value that was moved to "args" cannot be read back
+			return errors.New("it has text that is not valid Unicode; correct the entry, and save the file as UTF-8")
+		}
 		setFlag(d, "--data", o.NewData)
 		o.applyChoices(e, d)
 		if back := clientconfig.NewDraft(d.Text()); restore(back) != nil || back.Text() != e.Text() {

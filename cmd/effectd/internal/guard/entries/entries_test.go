@@ -125,6 +125,8 @@ func TestEntriesThatAreLeftAlone(t *testing.T) {
 	for text, want := range map[string]string{
 		fileOf(`3`):                                                       "either",
 		fileOf(`{"command":"x","args":null}`):                             "list of strings",
+		fileOf("{\"command\":\"caf\xe9\"}"):                               "as UTF-8",
+		fileOf(`{"command":"\ud800"}`):                                    "not valid Unicode",
 		fileOf(`{"command":"npx -y x"}`):                                  "include arguments",
 		fileOf(`{"command":"x","command":"y"}`):                           "two members",
 		fileOf(`{"command":"x","sandboxEnabled":true}`):                   "sandbox",
