@@ -154,7 +154,7 @@ func (w *world) checkUnpaidInvoices() {
 	var payments []*step
 	for _, inv := range filter(w.invoices, func(inv *invoice) bool { return !inv.isReported }) {
 		if !inv.isRefund() && !slices.ContainsFunc(w.steps, func(s *step) bool {
-			return s.invoice == inv && (s.taken() > 0 || slices.ContainsFunc(s.attempts, w.isCollected))
+			return s.invoice == inv && (s.taken() > 0 || s.isReported || slices.ContainsFunc(s.attempts, w.isCollected))
 		}) {
 			s := w.newStep(t.holders[0], t, inv)
 			*s.request.RunID = "last-run"

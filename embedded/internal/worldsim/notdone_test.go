@@ -105,6 +105,9 @@ func (w *world) isCalledOff(e *effect) bool {
 // duplicates no earlier effect and no later effect has taken its key.
 func (w *world) isResponsible(e *effect) answer {
 	result := yes
+	if slices.ContainsFunc(w.steps, func(s *step) bool { return s.isReported && s.invoice == e.step.invoice }) {
+		result = open // a repeat of that step reveals the invoice as paid
+	}
 	for _, other := range w.rivalsOf(e) {
 		isPaidForGood := other.outcome == events.OutcomeSucceeded && other.released == 0 && w.traits.contract.within == 0
 		switch {

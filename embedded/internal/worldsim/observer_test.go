@@ -93,6 +93,9 @@ var interruptions = []events.Reason{events.ReasonExpired, events.ReasonNotSent, 
 
 func (w *world) noteEnd(e *effect, reason events.Reason, at time.Time) {
 	e.reason, e.ended, e.endedAt, e.isInterrupted = reason, w.nextMoment(), at, slices.Contains(interruptions, reason)
+	if reason == events.ReasonLimitExceeded && e.admitted != 0 { // a corrected clock has stopped it
+		e.isInterrupted = true
+	}
 	w.countIf(reason == events.ReasonDuplicate && e.step.wasSentElsewhere(), alreadySentRefused)
 	w.countIf(reason == events.ReasonConditionUnmet, refundStopped)
 }
