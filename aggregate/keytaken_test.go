@@ -71,14 +71,16 @@ func TestPaymentThatLapsedEarlierOvertakesNothing(t *testing.T) {
 
 // The missing history may have paid the invoice under a new step.
 func TestGapPutsDeclinedStepInDoubt(t *testing.T) {
-	w := newBillFixtureInFormat(t, 4)
-	id := w.report(w.submitAndClaim(billRefusesDuplicates), events.OutcomeFailed, "a", 0).EffectID
-	w.loseHistory()
-	w.upgradeLog()
-	w.wantAdvice(id, wire.AdviceNewStep)
-	w.loseHistory()
-	if w.wantAdvice(id, wire.AdviceAskOperator); w.State.NotDoneAt(id, w.At) != nil {
-		t.Error("the step is listed as not done, want it in doubt instead")
+	for _, format := range []int{3, 4, 5} {
+		w := newBillFixtureInFormat(t, format)
+		id := w.report(w.submitAndClaim(billRefusesDuplicates), events.OutcomeFailed, "a", 0).EffectID
+		w.wantAdvice(id, wire.AdviceNewStep)
+		w.loseHistory()
+		w.wantAdvice(id, wire.AdviceAskOperator)
+		w.upgradeLog()
+		if w.wantAdvice(id, wire.AdviceAskOperator); w.State.NotDoneAt(id, w.At) != nil {
+			t.Errorf("after a gap in format %d, the step is listed as not done, want it in doubt instead", format)
+		}
 	}
 }
 

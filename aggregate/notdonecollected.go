@@ -48,7 +48,7 @@ func (s *State) collectedNotDone(id events.EffectID) *NotDone {
 	if hasUnapplied || isDisputed {
 		return nil
 	}
-	if s.precedesGapOfFormat5(kept.identity()) {
+	if s.mayBeReplacedInGap(kept.identity()) {
 		return nil
 	}
 	n := *kept

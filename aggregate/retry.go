@@ -139,10 +139,12 @@ func (s *State) precedesGap(e *Effect) bool {
 	return s.head.Gap != nil && began.Less(s.head.Gap.Position)
 }
 
-// precedesGapOfFormat5 is like [State.precedesGap] for a gap that was recorded in log format 5 or
-// later. Since then, a gap also puts in doubt the steps that a new step may have replaced.
-func (s *State) precedesGapOfFormat5(e *Effect) bool {
-	return s.Format() >= 5 && s.precedesGap(e) && !s.head.Gap.Position.Less(s.head.Format5From)
+// mayBeReplacedInGap reports whether the missing history may contain a new step for e's action.
+func (s *State) mayBeReplacedInGap(e *Effect) bool {
+	if gap := s.head.Gap; gap != nil && gap.Confirmed && e.CreatedAt > gap.Since {
+		return false // before log format 3, an unclaimed effect has only its time to show that
+	}
+	return s.precedesGap(e)
 }
 
 // isContradicted reports whether later evidence disputes any attempt of step p.
