@@ -84,6 +84,25 @@ func TestGapPutsDeclinedStepInDoubt(t *testing.T) {
 	}
 }
 
+// Log format 2 does not record the position of an unclaimed effect.
+func TestGapInFormat2PutsOnlyEarlierStepsInDoubt(t *testing.T) {
+	w := newBillFixtureInFormat(t, 2)
+	expire := func(step string) events.EffectID {
+		request := submitCharge(step)
+		request.Admit, request.Request.ExpiresInMS = false, 1000
+		id := w.mustDo(request)
+		w.Tick(2 * time.Second)
+		w.mustDo(aggregate.Sweep{Limit: 10})
+		return id
+	}
+	before := expire("before")
+	w.loseHistory()
+	w.Tick(time.Second)
+	after := expire("after")
+	w.wantAdvice(before, wire.AdviceAskOperator)
+	w.wantAdvice(after, wire.AdviceNewStep)
+}
+
 func TestRetryOfUnderAnotherStepCreatesNothing(t *testing.T) {
 	w := newBillFixture(t)
 	id := w.mustDo(w.RateLimited(w.submitAndClaim(billHasNoKey)))
