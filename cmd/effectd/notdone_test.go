@@ -18,11 +18,12 @@ func TestDroppedStepsAreReportedUntilRevoked(t *testing.T) {
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	request := []string{"-t", "shop", "-o", "charge", "--step", "s", `{"account":"alice","amount":70}`}
-	do(append([]string{"submit", "--run-id", "paid", "--wait", "terminal", "--timeout", "60s"}, request...)...).want(t, 0)
 	for _, run := range []string{"r1", "r2", "r3"} {
 		do(append([]string{"prepare", "--run-id", run, "--expires", "50ms"}, request...)...)
 		do("get", "--run-id", run, "--step", "s", "--wait", "terminal", "--timeout", "60s").wantStdout(t, "expired (dropped)")
 	}
+	// A replay up to a position uses the time of that entry, so the log needs one after the last expiry.
+	do(append([]string{"submit", "--run-id", "paid", "--wait", "terminal", "--timeout", "60s"}, request...)...).want(t, 0)
 	warnings := func() []string {
 		return slices.DeleteFunc(decodeJSON[wire.Status](t, do("ledger", "status", "--json")).Warnings, func(w string) bool { return !strings.Contains(w, "dropped") })
 	}
