@@ -77,7 +77,9 @@ func BenchmarkDroppedPages(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	w := newFixture(b, func(w *fixture) { w.config = "limits: {profile: service, log_bytes: 8GiB}\n" })
+	// An expired effect counts as prepared until a sweep has recorded the expiry.
+	config := fmt.Sprintf("limits: {profile: service, log_bytes: 8GiB, prepared_per_principal: %d}\n", size)
+	w := newFixture(b, func(w *fixture) { w.config = config })
 	w.dropPayments(size)
 	user := w.newSignedInBrowser("operator")
 	for _, page := range []struct{ name, path string }{{"needs", "/"}, {"list", "/effects?not_done=1"}} {
