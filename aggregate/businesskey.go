@@ -110,7 +110,7 @@ func (s *State) holdersOf(e *Effect, key string, at events.Instant) (others []ke
 func (s *State) otherHolders(e *Effect, at events.Instant) (others []keyHolder) {
 	hasWaited := e.Admission == nil && !e.PreparedIn.IsZero()
 	for _, h := range s.keyHolders(e, e.BusinessKey()) {
-		hasOvertaken := hasWaited && e.PreparedIn.Less(h.Taken)
+		hasOvertaken := hasWaited && s.mayBeAdmittedSince(h, e)
 		isCounted := h.isActive(s.head.Clock, at) || hasOvertaken
 		if h.EffectID != e.ID && isCounted {
 			others = append(others, h)

@@ -20,7 +20,7 @@ func (s *State) isTakenSince(e *Effect, key string) bool {
 	if k == nil {
 		return false
 	}
-	return k.hasLaterTaker(e) || k.hasOtherHolderSince(s.head.Clock, e)
+	return k.hasLaterTaker(e) || slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.isOtherHolderSince(s.head.Clock, e) })
 }
 
 // hasLaterTaker reports whether another effect took the key last, after e was prepared. For an effect
@@ -30,9 +30,18 @@ func (k *businessKey) hasLaterTaker(e *Effect) bool {
 	return last != nil && last.EffectID != e.ID && e.PreparedIn.Less(last.Position)
 }
 
-// hasOtherHolderSince reports whether another recorded holder had the key after e was prepared.
-func (k *businessKey) hasOtherHolderSince(c Clock, e *Effect) bool {
-	return slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.EffectID != e.ID && h.isActive(c, e.CreatedAt) })
+// isOtherHolderSince reports whether h is another effect, and had the key after e was prepared.
+func (h keyHolder) isOtherHolderSince(c Clock, e *Effect) bool {
+	return h.EffectID != e.ID && h.isActive(c, e.CreatedAt)
+}
+
+// mayBeAdmittedSince reports whether h may have been admitted after e was prepared. It is false until
+// the log is in format 5. A holder that succeeded before then has no position, so its time decides.
+func (s *State) mayBeAdmittedSince(h keyHolder, e *Effect) bool {
+	if s.Format() >= 5 && !s.isPreparedInFormat5(e) && h.Since == 0 {
+		return h.isOtherHolderSince(s.head.Clock, e)
+	}
+	return e.PreparedIn.Less(h.Taken)
 }
 
 // hasDroppedHolderSince reports whether an effect that is no longer listed took the key after e was
@@ -43,20 +52,31 @@ func (k *businessKey) hasDroppedHolderSince(e *Effect) bool {
 
 // isOvertaken reports whether the action of the ended effect e must not be requested again, because
 // another effect with its business key may have performed the action since e was prepared, or has been
-// denied since e ended (invariant A21). Unlike the key itself, that does not lapse. It applies only to
-// an effect that was prepared in log format 5, so that the upgrade changes no advice, or whose key the owner
-// has recorded as already sent.
-func (s *State) isOvertaken(e *Effect) bool {
+// denied since e ended (invariant A21). Unlike the key itself, that does not lapse.
+func (s *State) isOvertaken(e *Effect, at events.Instant) bool {
 	if s.isAlreadySent(e) {
 		return true
 	}
-	return s.isPreparedInFormat5(e) && slices.ContainsFunc(s.possibleKeys(e), func(key string) bool {
+	return slices.ContainsFunc(s.possibleKeys(e), func(key string) bool {
 		k := s.keyRecord(e, key)
 		if k == nil {
 			return false
 		}
-		return k.hasOtherHolderSince(s.head.Clock, e) || k.hasDroppedHolderSince(e) || k.isDeniedAfter(e.endedAt())
+		overtakes := func(h keyHolder) bool {
+			return h.isOtherHolderSince(s.head.Clock, e) && !s.keepsOlderAdvice(e, key, h, at)
+		}
+		return slices.ContainsFunc(k.Holders, overtakes) || k.hasDroppedHolderSince(e) || k.isDeniedAfter(e.endedAt())
 	})
+}
+
+// keepsOlderAdvice reports whether e keeps the advice of an earlier release although h has taken the
+// given key. That is safe for as long as h makes another request a duplicate.
+func (s *State) keepsOlderAdvice(e *Effect, key string, h keyHolder, at events.Instant) bool {
+	if s.isPreparedInFormat5(e) || !h.isActive(s.head.Clock, at) {
+		return false
+	}
+	current, _ := s.currentKey(e)
+	return key == current
 }
 
 // isDeniedSince reports whether an effect with e's business key has been denied after the given time.

@@ -21,6 +21,9 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 	const kind = billRefusesDuplicates
 	lapse := func(w *billFixture) { w.Tick(2 * rehearsal.BillWithin) }
 	decline := func(w *billFixture) { w.report(w.submitAndClaim(kind), events.OutcomeFailed, "b", 0) }
+	deny := func(w *billFixture) {
+		w.mustDo(w.Deny(rehearsal.Approver, w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))))
+	}
 	for name, c := range map[string]struct {
 		format      int
 		other       func(*billFixture)
@@ -32,10 +35,15 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 		"that payment was returned":       {5, func(w *billFixture) { w.release(w.pay(kind)) }, false},
 		"the key changed afterward":       {5, func(w *billFixture) { w.pay(kind); w.changeKey(5, "bill") }, true},
 		"the key changed and came back":   {5, func(w *billFixture) { w.changeKey(5, "bill"); w.pay(kind); w.changeKey(9, "account") }, true},
-		"another step was denied": {5, func(w *billFixture) {
-			w.mustDo(w.Deny(rehearsal.Approver, w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))))
-		}, true},
-		"it ended before the upgrade": {4, func(w *billFixture) { w.pay(kind); lapse(w); w.upgradeLog() }, false},
+		"another step was denied":         {5, deny, true},
+		"declined before the upgrade":     {4, func(w *billFixture) { decline(w); lapse(w); w.upgradeLog() }, false},
+		"lapsed in format 3":              {3, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
+		"lapsed in format 4":              {4, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
+		"lapsed before the upgrade":       {4, func(w *billFixture) { w.pay(kind); lapse(w); w.upgradeLog() }, true},
+		"lapsed after the upgrade":        {4, func(w *billFixture) { w.pay(kind); w.upgradeLog(); lapse(w); decline(w) }, true},
+		"paid after the upgrade":          {4, func(w *billFixture) { w.upgradeLog(); w.pay(kind); lapse(w) }, true},
+		"denied after the upgrade":        {4, func(w *billFixture) { w.upgradeLog(); deny(w) }, true},
+		"the key changed in format 4":     {4, func(w *billFixture) { w.pay(kind); w.changeKey(5, "bill") }, true},
 	} {
 		for _, advice := range []wire.Advice{wire.AdviceRetry, wire.AdviceNewStep} {
 			t.Run(name+"/"+string(advice), func(t *testing.T) {
@@ -59,6 +67,24 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestOlderStepKeepsItsAdviceWhileTheKeyStopsANewStep(t *testing.T) {
+	const kind = billRefusesDuplicates
+	w := newBillFixtureInFormat(t, 4)
+	expired := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))
+	w.At = w.view(expired).ExpiresAt
+	w.mustDo(aggregate.Sweep{Limit: 10})
+	w.pay(kind)
+	w.wantAdvice(expired, wire.AdviceNewStep)
+	w.upgradeLog()
+	w.wantAdvice(expired, wire.AdviceNewStep)
+	wantRefusal(t, w.Do(w.newBillCommand(rehearsal.Producer, kind, 5)), wire.DuplicateEffect)
+
+	w.Tick(2 * rehearsal.BillWithin)
+	w.wantAdvice(expired, wire.AdviceStop)
+	w.submitAndClaim(kind) // this holder may still release the key
+	w.wantAdvice(expired, wire.AdviceStop)
 }
 
 // Last month's payment is no reason to stop this month's.
@@ -132,14 +158,18 @@ func TestCollectedDuplicateIsListedOnceItsOriginalHadNoEffect(t *testing.T) {
 }
 
 func TestEffectThatWaitedWhileAnotherPaidStaysADuplicate(t *testing.T) {
-	for _, isKeyTakenAgain := range []bool{false, true} {
-		w := newBillFixture(t)
+	for _, c := range []struct {
+		format          int
+		isKeyTakenAgain bool
+	}{{5, false}, {5, true}, {4, false}, {4, true}} {
+		w := newBillFixtureInFormat(t, c.format)
 		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, needsApproval))
 		held := w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 6)
 		held.Admit = false
 		permitted := w.mustDo(held)
 		paid := w.pay(billRefusesDuplicates)
-		if w.Tick(2 * rehearsal.BillWithin); isKeyTakenAgain {
+		w.upgradeLog()
+		if w.Tick(2 * rehearsal.BillWithin); c.isKeyTakenAgain {
 			w.report(w.submitAndClaim(billRefusesDuplicates), events.OutcomeFailed, "b", 0)
 		}
 		if d := w.pendingApproval(waiting).Duplicate; d == nil || d.EffectID != paid {
@@ -149,6 +179,18 @@ func TestEffectThatWaitedWhileAnotherPaidStaysADuplicate(t *testing.T) {
 		wantRefusal(t, w.Do(w.Admit(rehearsal.Producer, permitted)), wire.DuplicateEffect)
 		w.pay(billRefusesDuplicates) // a request from after the lapse is a new action
 	}
+}
+
+// The key's record does not show whether the payment came before or after the request.
+func TestDuplicateThatWaitsAcrossTheUpgradeStaysADuplicate(t *testing.T) {
+	w := newBillFixtureInFormat(t, 4)
+	w.pay(billRequiresDuplicateApproval)
+	waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5))
+	w.Tick(2 * rehearsal.BillWithin)
+	later := w.mustDo(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, needsApproval))
+	w.upgradeLog()
+	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
+	w.mustDo(w.Approve(rehearsal.Approver, later))
 }
 
 // The key's record lists only the last holder that lapsed, and here that payment is returned.

@@ -202,7 +202,7 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 		return e // the new attempt is refused as a duplicate
 	}
 	// While another effect holds the key, the new attempt is refused or approved as its duplicate.
-	if key, _ := s.currentKey(e); s.isOvertaken(e) && len(s.holdersOf(e, key, at)) == 0 {
+	if key, _ := s.currentKey(e); s.isOvertaken(e, at) && len(s.holdersOf(e, key, at)) == 0 {
 		return nil
 	}
 	return e

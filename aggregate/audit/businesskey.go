@@ -15,6 +15,8 @@ type keyRecord struct {
 	Holds map[events.EffectID]keyHold `json:"holds,omitempty"`
 	// LastLapsed is the latest admission of an effect whose hold has expired and been removed.
 	LastLapsed events.Position `json:"last_lapsed,omitzero"`
+	// OlderUntil is the latest [keyHold.Until] that was set before log format 5.
+	OlderUntil events.Instant `json:"older_until,omitzero"`
 	// Waiting lists the effects with this key that have neither a permit nor a refusal.
 	Waiting []events.EffectID `json:"waiting,omitempty"`
 	// Sent is set while the owner states that the key was already sent.
@@ -260,7 +262,8 @@ func (a *Audit) pruneHolds(k *keyRecord, e *effectRecord) {
 }
 
 // isOvertaken reports whether an effect was admitted with e's business key while e waited, and has
-// succeeded so long ago that its hold has expired. Since log format 5, that can make e a duplicate.
+// succeeded so long ago that its hold has expired. Since log format 5, that can make e a duplicate. So
+// can any hold from an earlier format that had not expired when e was prepared.
 func (a *Audit) isOvertaken(e *effectRecord) bool {
 	if a.head.Format < 5 || e.Admitted || e.Prepared.Binding.BusinessKey == "" {
 		return false
@@ -272,7 +275,8 @@ func (a *Audit) isOvertaken(e *effectRecord) bool {
 			return true
 		}
 	}
-	return e.PreparedIn.Less(k.LastLapsed)
+	overlapsOlderHold := k.OlderUntil != 0 && e.Since < a.holdEnd(keyHold{Until: k.OlderUntil})
+	return overlapsOlderHold || e.PreparedIn.Less(k.LastLapsed)
 }
 
 // updateBusinessKeyHold acquires or releases the effect's business key, following the rules in
@@ -291,6 +295,8 @@ func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 		h.Until = a.now.Add(within)
 		if a.head.Format >= 5 {
 			h.Since = a.now
+		} else {
+			k.OlderUntil = max(k.OlderUntil, h.Until)
 		}
 	}
 	if k.Holds[e.ID] = h; e.Key == keyReleased {

@@ -201,6 +201,7 @@ func (w *world) checkOutcome(e *effect) {
 // checkAdvice checks that following the advice cannot pay a step twice (invariant X7).
 func (w *world) checkAdvice(s *step, advice wire.Advice) {
 	w.checkAdviceAfterRelease(s.latest(), advice)
+	w.checkAdviceAfterLapse(s.latest(), advice)
 	if e := s.latest(); advice == wire.AdviceRetry && !e.wasPermitted && e.format < 5 {
 		w.violate("X12", "%v expired without an approval in log format %d and is retryable, want its advice kept", e, e.format)
 	}

@@ -531,8 +531,15 @@ returned payment is repaid across a gap:
 step is retried after another one has paid:
   guarantee: A step is neither retried nor replaced
   file: aggregate/retry.go
-  old: s.isOvertaken(e) &&
+  old: s.isOvertaken(e, at) &&
   new: false &&
+  test: aggregate.TestOvertakenStepIsNotRequestedAgain
+
+older step keeps its advice after the key has lapsed:
+  guarantee: A step is neither retried nor replaced
+  file: aggregate/keytaken.go
+  old: s.isPreparedInFormat5(e) || !h.isActive(s.head.Clock, at)
+  new: s.isPreparedInFormat5(e)
   test: aggregate.TestOvertakenStepIsNotRequestedAgain
 
 return with a fee is ignored:
