@@ -24,8 +24,8 @@ type businessKey struct {
 	Holders []keyHolder `json:"holders,omitempty"`
 	// LastTaker is the effect that took the key last. It is recorded since log format 5.
 	LastTaker *keyTaker `json:"last_taker,omitzero"`
-	// LastDropped is the latest [keyHolder.Taken] among the lapsed holders that are no longer listed.
-	LastDropped events.Position `json:"last_dropped,omitzero"`
+	// Dropped is the holder that lapsed last, of those that are no longer listed.
+	Dropped *keyHolder `json:"dropped,omitzero"`
 	// LastDenial is the latest denial of an effect with this key. It is recorded since log format 5.
 	LastDenial *wire.EarlierDenial `json:"last_denial,omitzero"`
 	// Sent is set while the owner states that the key was already sent. Such a record has no tenant.
@@ -47,8 +47,6 @@ type keyHolder struct {
 	Principal    events.Principal `json:"principal"`
 	// Since is the time from which `within` runs. It is recorded since log format 5.
 	Since events.Instant `json:"since,omitzero"`
-	// Taken is the position of the effect's admission. It is recorded since log format 5.
-	Taken events.Position `json:"taken,omitzero"`
 	// Until is the time at which the key is released, unless [keyHolder.end] is later. It is zero if no
 	// release is scheduled.
 	Until  events.Instant `json:"until,omitzero"`
@@ -104,19 +102,14 @@ func (s *State) holdersOf(e *Effect, key string, at events.Instant) (others []ke
 	return others
 }
 
-// otherHolders returns the effects other than e that hold its business key at the given time. For
-// an effect that has not been admitted, a key that was taken while it waited never lapses, because
-// that holder has performed the very action that it requests (invariant A21).
-func (s *State) otherHolders(e *Effect, at events.Instant) (others []keyHolder) {
-	hasWaited := e.Admission == nil && !e.PreparedIn.IsZero()
-	for _, h := range s.keyHolders(e, e.BusinessKey()) {
-		hasOvertaken := hasWaited && s.mayBeAdmittedSince(h, e)
-		isCounted := h.isActive(s.head.Clock, at) || hasOvertaken
-		if h.EffectID != e.ID && isCounted {
-			others = append(others, h)
-		}
+// otherHolders returns the effects other than e that hold its business key at the given time. Since log
+// format 5, no key lapses for an effect while it waits for its admission, because that holder has
+// performed the very action that it requests (invariant A21).
+func (s *State) otherHolders(e *Effect, at events.Instant) []keyHolder {
+	if s.Format() >= 5 && e.Admission == nil && !e.PreparedIn.IsZero() {
+		at = e.CreatedAt
 	}
-	return others
+	return s.holdersOf(e, e.BusinessKey(), at)
 }
 
 // isKeyReacquired reports whether another effect has reacquired e's business key since e was
@@ -142,28 +135,35 @@ func (s *State) updateKeyRecord(id string, f func(*businessKey)) {
 // dropLapsedHolders removes the holders whose time has passed, before the hold of the effect `own`
 // is updated. Since log format 5, the other holders are removed only by [State.takeKey].
 func (s *State) dropLapsedHolders(k *businessKey, own events.EffectID, at events.Instant) {
-	k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool {
-		isKept := s.Format() >= 5 && h.EffectID != own
-		return !h.isActive(s.head.Clock, at) && !isKept
-	})
+	k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == own && !h.isActive(s.head.Clock, at) })
+	if s.Format() < 5 {
+		k.dropLapsedBy(s.head.Clock, at)
+	}
 }
 
 // takeKey makes e a holder of its business key for the first time.
 func (s *State) takeKey(e *Effect, at events.Instant, pos events.Position) {
 	s.updateKeyRecord(e.keyRecordID(e.BusinessKey()), func(k *businessKey) {
-		holder, lastLapse := e.newHolder(), events.Instant(0)
+		lapsedBy := at
 		if s.Format() >= 5 {
-			k.LastTaker, holder.Taken = &keyTaker{EffectID: e.ID, Position: pos}, pos
-			lastLapse = k.lastLapse(s.head.Clock, at)
+			k.LastTaker = &keyTaker{EffectID: e.ID, Position: pos}
+			lapsedBy = k.lastLapse(s.head.Clock, at) - 1
 		}
-		k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool {
-			isDropped := !h.isActive(s.head.Clock, at) && h.end(s.head.Clock) != lastLapse
-			if isDropped && k.LastDropped.Less(h.Taken) {
-				k.LastDropped = h.Taken
-			}
-			return isDropped
-		})
-		k.Holders = append(k.Holders, holder)
+		k.dropLapsedBy(s.head.Clock, lapsedBy)
+		k.Holders = append(k.Holders, e.newHolder())
+	})
+}
+
+// dropLapsedBy removes the holders that had lapsed by the given time, and remembers the last of them.
+func (k *businessKey) dropLapsedBy(c Clock, at events.Instant) {
+	k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool {
+		if h.isActive(c, at) {
+			return false
+		}
+		if k.Dropped == nil || k.Dropped.end(c) < h.end(c) {
+			k.Dropped = &h
+		}
+		return true
 	})
 }
 
@@ -191,9 +191,6 @@ func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.P
 			i, k.Holders = len(k.Holders), append(k.Holders, e.newHolder())
 		}
 		h := &k.Holders[i]
-		if s.Format() >= 5 && e.Admission != nil {
-			h.Taken = e.Admission.Position
-		}
 		if h.Contradicted.Less(contradicted) {
 			h.Contradicted = contradicted
 		}

@@ -20,7 +20,10 @@ func (s *State) isTakenSince(e *Effect, key string) bool {
 	if k == nil {
 		return false
 	}
-	return k.hasLaterTaker(e) || slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.isOtherHolderSince(s.head.Clock, e) })
+	if k.hasLaterTaker(e) || k.hasDroppedHolderSince(s.head.Clock, e) {
+		return true
+	}
+	return slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.isOtherHolderSince(s.head.Clock, e) })
 }
 
 // hasLaterTaker reports whether another effect took the key last, after e was prepared. For an effect
@@ -35,25 +38,21 @@ func (h keyHolder) isOtherHolderSince(c Clock, e *Effect) bool {
 	return h.EffectID != e.ID && h.isActive(c, e.CreatedAt)
 }
 
-// mayBeAdmittedSince reports whether h may have been admitted after e was prepared. It is false until
-// the log is in format 5. A holder that succeeded before then has no position, so its time decides.
-func (s *State) mayBeAdmittedSince(h keyHolder, e *Effect) bool {
-	if s.Format() >= 5 && !s.isPreparedInFormat5(e) && h.Since == 0 {
-		return h.isOtherHolderSince(s.head.Clock, e)
-	}
-	return e.PreparedIn.Less(h.Taken)
-}
-
-// hasDroppedHolderSince reports whether an effect that is no longer listed took the key after e was
-// prepared, and succeeded. k may be nil.
-func (k *businessKey) hasDroppedHolderSince(e *Effect) bool {
-	return k != nil && e.PreparedIn.Less(k.LastDropped)
+// hasDroppedHolderSince reports whether another effect that succeeded, and is no longer listed, had the
+// key after e was prepared. k may be nil.
+func (k *businessKey) hasDroppedHolderSince(c Clock, e *Effect) bool {
+	return k != nil && k.Dropped != nil && k.Dropped.isOtherHolderSince(c, e)
 }
 
 // isOvertaken reports whether the action of the ended effect e must not be requested again, because
 // another effect with its business key may have performed the action since e was prepared, or has been
 // denied since e ended (invariant A21). Unlike the key itself, that does not lapse.
-func (s *State) isOvertaken(e *Effect, at events.Instant) bool {
+func (s *State) isOvertaken(e *Effect) bool {
+	return s.isOvertakenExcept(e, func(key string, h keyHolder) bool { return s.keepsOlderAdvice(e, key, h) })
+}
+
+// isOvertakenExcept is like [State.isOvertaken], but leaves out some holders.
+func (s *State) isOvertakenExcept(e *Effect, isLeftOut func(key string, h keyHolder) bool) bool {
 	if s.isAlreadySent(e) {
 		return true
 	}
@@ -63,20 +62,20 @@ func (s *State) isOvertaken(e *Effect, at events.Instant) bool {
 			return false
 		}
 		overtakes := func(h keyHolder) bool {
-			return h.isOtherHolderSince(s.head.Clock, e) && !s.keepsOlderAdvice(e, key, h, at)
+			return h.isOtherHolderSince(s.head.Clock, e) && !isLeftOut(key, h)
 		}
-		return slices.ContainsFunc(k.Holders, overtakes) || k.hasDroppedHolderSince(e) || k.isDeniedAfter(e.endedAt())
+		return slices.ContainsFunc(k.Holders, overtakes) || k.hasDroppedHolderSince(s.head.Clock, e) || k.isDeniedAfter(e.endedAt())
 	})
 }
 
 // keepsOlderAdvice reports whether e keeps the advice of an earlier release although h has taken the
-// given key. That is safe for as long as h makes another request a duplicate.
-func (s *State) keepsOlderAdvice(e *Effect, key string, h keyHolder, at events.Instant) bool {
-	if s.isPreparedInFormat5(e) || !h.isActive(s.head.Clock, at) {
+// given key. That is safe only if a new step would get that key, and h's hold has no end.
+func (s *State) keepsOlderAdvice(e *Effect, key string, h keyHolder) bool {
+	if s.isPreparedInFormat5(e) || h.Until != 0 {
 		return false
 	}
-	current, _ := s.currentKey(e)
-	return key == current
+	own, newest := s.contract(&e.Prepared.Binding), s.Operation(e.Operation(), 0)
+	return own != nil && newest != nil && newest.Contract.BusinessKeyOfRepeat(own.Contract, e.Prepared) == key
 }
 
 // isDeniedSince reports whether an effect with e's business key has been denied after the given time.
@@ -116,7 +115,7 @@ func (s *State) possibleKeys(e *Effect) (keys []string) {
 			continue
 		}
 		templates = append(templates, u.Key)
-		if key, err := v.Contract.BusinessKeyFor(op.Contract, op.Contract.ExposedOf(e.Prepared)); err == nil && !slices.Contains(keys, key) {
+		if key := v.Contract.BusinessKeyOfRepeat(op.Contract, e.Prepared); key != "" && !slices.Contains(keys, key) {
 			keys = append(keys, key)
 		}
 	}

@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -32,6 +33,7 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 		"another step was declined":       {5, decline, false},
 		"another step paid, and lapsed":   {5, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
 		"a third step has taken that key": {5, func(w *billFixture) { w.pay(kind); lapse(w); decline(w) }, true},
+		"a third step holds that key":     {5, func(w *billFixture) { w.pay(kind); lapse(w); w.submitAndClaim(kind) }, true},
 		"that payment was returned":       {5, func(w *billFixture) { w.release(w.pay(kind)) }, false},
 		"the key changed afterward":       {5, func(w *billFixture) { w.pay(kind); w.changeKey(5, "bill") }, true},
 		"the key changed and came back":   {5, func(w *billFixture) { w.changeKey(5, "bill"); w.pay(kind); w.changeKey(9, "account") }, true},
@@ -41,6 +43,7 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 		"lapsed in format 4":              {4, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
 		"lapsed before the upgrade":       {4, func(w *billFixture) { w.pay(kind); lapse(w); w.upgradeLog() }, true},
 		"lapsed after the upgrade":        {4, func(w *billFixture) { w.pay(kind); w.upgradeLog(); lapse(w); decline(w) }, true},
+		"taken again in format 4":         {4, func(w *billFixture) { w.pay(kind); lapse(w); decline(w); w.upgradeLog() }, true},
 		"paid after the upgrade":          {4, func(w *billFixture) { w.upgradeLog(); w.pay(kind); lapse(w) }, true},
 		"denied after the upgrade":        {4, func(w *billFixture) { w.upgradeLog(); deny(w) }, true},
 		"the key changed in format 4":     {4, func(w *billFixture) { w.pay(kind); w.changeKey(5, "bill") }, true},
@@ -69,22 +72,45 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 	}
 }
 
-func TestOlderStepKeepsItsAdviceWhileTheKeyStopsANewStep(t *testing.T) {
+func TestOlderStepKeepsItsAdviceOnlyWhileTheKeyStopsANewStep(t *testing.T) {
 	const kind = billRefusesDuplicates
-	w := newBillFixtureInFormat(t, 4)
-	expired := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))
-	w.At = w.view(expired).ExpiresAt
-	w.mustDo(aggregate.Sweep{Limit: 10})
-	w.pay(kind)
-	w.wantAdvice(expired, wire.AdviceNewStep)
-	w.upgradeLog()
-	w.wantAdvice(expired, wire.AdviceNewStep)
-	wantRefusal(t, w.Do(w.newBillCommand(rehearsal.Producer, kind, 5)), wire.DuplicateEffect)
+	for name, change := range map[string]func(*billFixture, events.EffectID){
+		"within begins to run":          func(w *billFixture, holder events.EffectID) { w.report(holder, events.OutcomeSucceeded, "a", 5) },
+		"the key changes":               func(w *billFixture, _ events.EffectID) { w.changeKey(5, "bill") },
+		"the newest version has no key": func(w *billFixture, _ events.EffectID) { w.govern(billHasNoKey) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newBillFixtureInFormat(t, 4)
+			expired := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))
+			w.At = w.view(expired).ExpiresAt
+			w.mustDo(aggregate.Sweep{Limit: 10})
+			holder := w.submitAndClaim(kind)
+			w.wantAdvice(expired, wire.AdviceNewStep)
+			w.upgradeLog()
+			w.wantAdvice(expired, wire.AdviceNewStep)
+			wantRefusal(t, w.Do(w.newBillCommand(rehearsal.Producer, kind, 5)), wire.DuplicateEffect)
+			change(w, holder)
+			w.wantAdvice(expired, wire.AdviceStop)
+		})
+	}
+}
 
+func TestKeyOfANewlyExposedFieldOvertakes(t *testing.T) {
+	w := newBillFixture(t)
+	keyless := rehearsal.Bill(rehearsal.BillKinds).Text
+	hiding := regexp.MustCompile(`exposes: .*`).ReplaceAllString(strings.Replace(keyless, "version: 4", "version: 1", 1), "exposes: [amount]")
+	hiding = regexp.MustCompile(`resource: .*`).ReplaceAllString(hiding, "resource: bank")
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(hiding)})
+	id := w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(w.billCommand(rehearsal.Producer, 1, 5))))))
+	w.changeKey(5, "account")
+	if w.wantAdvice(id, wire.AdviceNewStep); w.State.NotDoneAt(id, w.At) == nil {
+		t.Fatal("the unpaid step is not listed, want it listed as not done")
+	}
+	w.pay(billRefusesDuplicates)
 	w.Tick(2 * rehearsal.BillWithin)
-	w.wantAdvice(expired, wire.AdviceStop)
-	w.submitAndClaim(kind) // this holder may still release the key
-	w.wantAdvice(expired, wire.AdviceStop)
+	if w.wantAdvice(id, wire.AdviceStop); w.State.NotDoneAt(id, w.At) != nil {
+		t.Error("the step is listed as not done, want it superseded by the payment")
+	}
 }
 
 // Last month's payment is no reason to stop this month's.
@@ -181,31 +207,66 @@ func TestEffectThatWaitedWhileAnotherPaidStaysADuplicate(t *testing.T) {
 	}
 }
 
-// The key's record does not show whether the payment came before or after the request.
-func TestDuplicateThatWaitsAcrossTheUpgradeStaysADuplicate(t *testing.T) {
-	w := newBillFixtureInFormat(t, 4)
-	w.pay(billRequiresDuplicateApproval)
-	waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5))
-	w.Tick(2 * rehearsal.BillWithin)
-	later := w.mustDo(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, needsApproval))
-	w.upgradeLog()
-	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
-	w.mustDo(w.Approve(rehearsal.Approver, later))
+func TestWaitingDuplicateStaysOneAfterTheKeyHasLapsed(t *testing.T) {
+	for _, format := range []int{4, 5} {
+		w := newBillFixtureInFormat(t, format)
+		paid := w.pay(billRequiresDuplicateApproval)
+		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5))
+		w.Tick(2 * rehearsal.BillWithin)
+		later := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, needsApproval))
+		w.upgradeLog()
+		if d := w.pendingApproval(waiting).Duplicate; d == nil || d.EffectID != paid {
+			t.Errorf("format %d: the approver sees the duplicate %+v, want %s", format, d, paid)
+		}
+		w.govern(billRefusesDuplicates)
+		wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
+		w.mustDo(w.Approve(rehearsal.Approver, later))
+	}
 }
 
 // The key's record lists only the last holder that lapsed, and here that payment is returned.
 func TestPaymentThatIsNoLongerListedStillOvertakes(t *testing.T) {
 	const kind = billRefusesDuplicates
-	w := newBillFixture(t)
+	for _, format := range []int{4, 5} {
+		w := newBillFixtureInFormat(t, format)
+		limited := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
+		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))
+		w.pay(kind)
+		w.Tick(rehearsal.BillWithin)
+		w.upgradeLog()
+		last := w.pay(kind)
+		w.Tick(rehearsal.BillWithin)
+		w.report(w.submitAndClaim(kind), events.OutcomeFailed, "b", 0)
+		w.release(last)
+		w.wantAdvice(limited, wire.AdviceStop)
+		wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
+	}
+}
+
+// Version 0.4.0 keeps no trace of a lapsed holder, and must compute the same digest for the same log.
+func TestDroppedHolderSupersedesWithoutChangingTheDigest(t *testing.T) {
+	const kind = billRefusesDuplicates
+	w := newBillFixtureInFormat(t, 4)
 	limited := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
 	waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))
-	var last events.EffectID
-	for range 2 {
-		last = w.pay(kind)
-		w.Tick(rehearsal.BillWithin)
-	}
+	w.pay(kind)
+	w.Tick(rehearsal.BillWithin)
 	w.report(w.submitAndClaim(kind), events.OutcomeFailed, "b", 0)
-	w.release(last)
-	w.wantAdvice(limited, wire.AdviceStop)
+
+	earlier := aggregate.New()
+	w.State.EachRecord(func(k aggregate.Key, record []byte) {
+		if k.Kind == aggregate.KindBusinessKey {
+			record = []byte("{}")
+		}
+		if err := earlier.Load(k, record); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if got, want := w.State.Digest(), earlier.Digest(); got != want {
+		t.Errorf("digest = %s, want %s as with an empty record", got, want)
+	}
+	if w.upgradeLog(); w.State.NotDoneAt(limited, w.At) != nil {
+		t.Error("the step is listed as not done, want it superseded by the payment")
+	}
 	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
 }

@@ -181,7 +181,10 @@ func (s *State) notDoneOf(e *Effect, at events.Instant) *NotDone {
 	n := &NotDone{EffectID: e.ID, Tenant: e.Tenant, Principal: e.Principal, UserID: c.Auth.UserID, Operation: b.Operation, Version: b.OperationVersion,
 		TaskID: b.TaskID, RunID: c.RunID, CausalID: c.CausalID, Resource: b.Resource, Subject: c.Subject, BusinessKey: b.BusinessKey,
 		IdempotencyKey: b.IdempotencyKey, Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Reason: reason, Since: e.UpdatedAt}
-	if key, _ := s.currentKey(e); key != b.BusinessKey {
+	if key, isComputed := s.currentKey(e); !isComputed {
+		own := s.contract(b).Contract
+		n.NewestKey = s.keyContract(own).BusinessKeyOfRepeat(own, e.Prepared)
+	} else if key != b.BusinessKey {
 		n.NewestKey = key
 	}
 	if e.isBeforeAdmission() {

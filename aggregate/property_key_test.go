@@ -31,7 +31,7 @@ type trackedBill struct {
 	keys        []string // as the owner would record them
 	version     int64
 	preparedAt  int
-	admittedAt  int
+	createdAt   events.Instant
 	maxCost     int64
 	waitsUntil  events.Instant // the effect's expiry while it has neither a permit nor a refusal
 	statement   string
@@ -81,16 +81,16 @@ func (k *keyChecker) otherKeyHolders(b *trackedBill, at events.Instant) map[even
 	return all
 }
 
-// hasTwinOrSuccessor reports whether an effect with b's key and cost waits for approval, or one with
-// b's key was admitted while b waited and may have happened (invariants A20 and A21).
-func (k *keyChecker) hasTwinOrSuccessor(b *trackedBill, at events.Instant) bool {
+// hasTwinOrLapsedHolder reports whether an effect with b's key and cost waits for approval, or one with
+// b's key has held it while b waited and may have happened (invariants A20 and A21).
+func (k *keyChecker) hasTwinOrLapsedHolder(b *trackedBill, at events.Instant) bool {
 	for _, other := range k.bills {
 		if other == b || other.business != b.business {
 			continue
 		}
 		isTwin := other.maxCost == b.maxCost && at < other.waitsUntil
-		isSuccessor := other.possible && other.admittedAt > b.preparedAt
-		if isTwin || isSuccessor {
+		hasLapsedSince := other.possible && b.createdAt < other.until
+		if isTwin || hasLapsedSince {
 			return true
 		}
 	}
@@ -122,7 +122,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		if err := json.Unmarshal(d.Payload, &payload); err != nil || k.blocked && k.kind(d.Binding.OperationVersion) != billHasNoKey {
 			t.Fatalf("%s is prepared; missing history: %v; payload: %v", ev.EffectID, k.blocked, err)
 		}
-		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", normalized(payload.Account)), version: d.Binding.OperationVersion, preparedAt: k.clock,
+		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", normalized(payload.Account)), version: d.Binding.OperationVersion, preparedAt: k.clock, createdAt: ev.Time,
 			maxCost: d.Binding.MaxCost["usd_cents"], waitsUntil: d.Binding.ExpiresAt,
 			keys: []string{string(d.Binding.IdempotencyKey), "account/" + normalized(payload.Account)}}
 		if k.kind(d.Binding.OperationVersion) == billHasNoKey {
@@ -131,7 +131,6 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	case events.Permitted:
 		b.statement, b.waitsUntil = d.Permit.Statement, 0
 	case events.Admitted:
-		b.admittedAt = k.clock
 		k.checkAdmission(t, ev, b)
 	case events.Dispatched:
 		if b.sent = true; b.business == "" && k.kind(b.version) != billHasNoKey {
@@ -145,7 +144,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	case events.Refused:
 		isAlreadySent := slices.ContainsFunc(b.keys, func(key string) bool { return k.sent[key] || k.sent[string(ev.Tenant)+key] })
 		if b.waitsUntil = 0; d.Reason == events.ReasonDuplicate && !isAlreadySent {
-			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrSuccessor(b, ev.Time) {
+			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrLapsedHolder(b, ev.Time) {
 				t.Fatalf("%s is refused although its key is free", ev.EffectID)
 			}
 		}

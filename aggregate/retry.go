@@ -201,8 +201,10 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	if s.isAlreadySentAt(e, at) {
 		return e // the new attempt is refused as a duplicate
 	}
-	// While another effect holds the key, the new attempt is refused or approved as its duplicate.
-	if key, _ := s.currentKey(e); s.isOvertaken(e, at) && len(s.holdersOf(e, key, at)) == 0 {
+	// The new attempt is refused or approved as the duplicate of an effect that still holds its key.
+	current, _ := s.currentKey(e)
+	stillHolds := func(key string, h keyHolder) bool { return key == current && h.isActive(s.head.Clock, at) }
+	if s.isOvertakenExcept(e, stillHolds) {
 		return nil
 	}
 	return e

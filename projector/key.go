@@ -13,7 +13,7 @@ import (
 
 // Format versions of the key space and row encoding. A store with a different version is rebuilt.
 const (
-	storeFormatVersion = "13"
+	storeFormatVersion = "14"
 	// for a [Scratch] store, which contains only records and their indexes
 	scratchFormatVersion = "8"
 )

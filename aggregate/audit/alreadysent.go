@@ -80,8 +80,7 @@ func (a *Audit) isAlreadySent(e *effectRecord) bool {
 	}
 	own := a.rules.lookupContract(b)
 	return own != nil && slices.ContainsFunc(a.rules.versions[b.Operation], func(v *operation.Contract) bool {
-		key, err := v.BusinessKeyFor(own.Contract, e.exposedFields(own))
-		return err == nil && hasBusinessKey(key)
+		return hasBusinessKey(v.BusinessKeyOfRepeat(own.Contract, &e.Prepared))
 	})
 }
 

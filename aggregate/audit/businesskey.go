@@ -13,10 +13,8 @@ import (
 // keyRecord is the audit's record of the effects that currently hold one business key.
 type keyRecord struct {
 	Holds map[events.EffectID]keyHold `json:"holds,omitempty"`
-	// LastLapsed is the latest admission of an effect whose hold has expired and been removed.
-	LastLapsed events.Position `json:"last_lapsed,omitzero"`
-	// OlderUntil is the latest [keyHold.Until] that was set before log format 5.
-	OlderUntil events.Instant `json:"older_until,omitzero"`
+	// LastLapsed is the hold that expired last, of those that have been removed.
+	LastLapsed *keyHold `json:"last_lapsed,omitzero"`
 	// Waiting lists the effects with this key that have neither a permit nor a refusal.
 	Waiting []events.EffectID `json:"waiting,omitempty"`
 	// Sent is set while the owner states that the key was already sent.
@@ -230,14 +228,14 @@ func (a *Audit) loadKey(name string) *keyRecord {
 func (a *Audit) dropHolds(k *keyRecord, by events.Instant) {
 	for id, h := range k.Holds {
 		if a.holdEnd(h) <= by {
-			k.dropExpired(id)
+			a.dropExpired(k, id)
 		}
 	}
 }
 
-func (k *keyRecord) dropExpired(id events.EffectID) {
-	if admitted := k.Holds[id].Admitted; k.LastLapsed.Less(admitted) {
-		k.LastLapsed = admitted
+func (a *Audit) dropExpired(k *keyRecord, id events.EffectID) {
+	if h := k.Holds[id]; k.LastLapsed == nil || a.holdEnd(*k.LastLapsed) < a.holdEnd(h) {
+		k.LastLapsed = &h
 	}
 	delete(k.Holds, id)
 }
@@ -247,7 +245,7 @@ func (k *keyRecord) dropExpired(id events.EffectID) {
 func (a *Audit) pruneHolds(k *keyRecord, e *effectRecord) {
 	own, isHolder := k.Holds[e.ID]
 	if a.holdEnd(own) <= a.now {
-		k.dropExpired(e.ID)
+		a.dropExpired(k, e.ID)
 	}
 	if isHolder || e.Settled != nil {
 		return
@@ -261,9 +259,8 @@ func (a *Audit) pruneHolds(k *keyRecord, e *effectRecord) {
 	a.dropHolds(k, last-1)
 }
 
-// isOvertaken reports whether an effect was admitted with e's business key while e waited, and has
-// succeeded so long ago that its hold has expired. Since log format 5, that can make e a duplicate. So
-// can any hold from an earlier format that had not expired when e was prepared.
+// isOvertaken reports whether another effect's hold on e's business key has expired while e waited.
+// Since log format 5, that can make e a duplicate.
 func (a *Audit) isOvertaken(e *effectRecord) bool {
 	if a.head.Format < 5 || e.Admitted || e.Prepared.Binding.BusinessKey == "" {
 		return false
@@ -271,12 +268,11 @@ func (a *Audit) isOvertaken(e *effectRecord) bool {
 	k := a.loadKey(e.qualifiedBusinessKey())
 	a.keys.markChanged(e.qualifiedBusinessKey(), k)
 	for _, h := range k.Holds {
-		if a.holdEnd(h) <= a.now && e.PreparedIn.Less(h.Admitted) {
+		if a.holdEnd(h) <= a.now && e.Since < a.holdEnd(h) {
 			return true
 		}
 	}
-	overlapsOlderHold := k.OlderUntil != 0 && e.Since < a.holdEnd(keyHold{Until: k.OlderUntil})
-	return overlapsOlderHold || e.PreparedIn.Less(k.LastLapsed)
+	return k.LastLapsed != nil && e.Since < a.holdEnd(*k.LastLapsed)
 }
 
 // updateBusinessKeyHold acquires or releases the effect's business key, following the rules in
@@ -295,8 +291,6 @@ func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 		h.Until = a.now.Add(within)
 		if a.head.Format >= 5 {
 			h.Since = a.now
-		} else {
-			k.OlderUntil = max(k.OlderUntil, h.Until)
 		}
 	}
 	if k.Holds[e.ID] = h; e.Key == keyReleased {

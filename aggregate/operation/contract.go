@@ -205,6 +205,18 @@ func (c *Contract) ExposedOf(p *events.Prepared) map[string]any {
 	return c.Exposed(payload)
 }
 
+// BusinessKeyOfRepeat returns the business key that c would give to a new request with the payload of
+// an effect of the version `own`. It returns "" if there is none, or if the key reads a field that a
+// protected payload hides.
+func (c *Contract) BusinessKeyOfRepeat(own *Contract, p *events.Prepared) string {
+	exposer := c
+	if p.PayloadRef != "" {
+		exposer = own
+	}
+	key, _ := c.BusinessKeyFor(exposer, exposer.ExposedOf(p))
+	return key
+}
+
 // Lifetime returns the maximum lifetime of a binding. Pass true for `conditional` if the request
 // has a precondition. In that case, the lifetime cannot exceed the time for which the precondition
 // is valid.

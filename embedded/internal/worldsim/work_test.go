@@ -204,14 +204,15 @@ func (w *world) checkAdviceAfterRelease(e *effect, advice wire.Advice) {
 // checkAdviceAfterLapse checks that e's producer is not invited to pay an invoice that a later effect has
 // paid, once the business key no longer prevents that (invariant X11).
 func (w *world) checkAdviceAfterLapse(e *effect, advice wire.Advice) {
-	rivals, within := w.rivalsOf(e), w.traits.contract.within
-	if len(rivals) != 1 || within == 0 || advice != wire.AdviceRetry && advice != wire.AdviceNewStep {
+	within := w.traits.contract.within
+	if within == 0 || advice != wire.AdviceRetry && advice != wire.AdviceNewStep {
 		return
 	}
-	other := rivals[0]
-	hasPaid := other.outcome == events.OutcomeSucceeded && !other.isUnfinishedJob && !other.isRevised && !other.hasUnapplied
-	if hasPaid && other.supersedes(e) && w.now().Sub(other.endedAt) > within {
-		w.violate("X11", "the advice for %v is %s although %v has paid and its key has lapsed, want %s", e, advice, other, wire.AdviceStop)
+	for _, other := range w.rivalsOf(e) {
+		hasPaid := other.outcome == events.OutcomeSucceeded && !other.isUnfinishedJob && !other.isRevised && !other.hasUnapplied
+		if hasPaid && other.supersedes(e) && w.now().Sub(other.endedAt) > within {
+			w.violate("X11", "the advice for %v is %s although %v has paid and its key has lapsed, want %s", e, advice, other, wire.AdviceStop)
+		}
 	}
 }
 

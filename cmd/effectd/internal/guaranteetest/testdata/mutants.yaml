@@ -531,14 +531,14 @@ returned payment is repaid across a gap:
 step is retried after another one has paid:
   guarantee: A step is neither retried nor replaced
   file: aggregate/retry.go
-  old: s.isOvertaken(e, at) &&
-  new: false &&
+  old: s.isOvertakenExcept(e, stillHolds)
+  new: false && s.isOvertakenExcept(e, stillHolds)
   test: aggregate.TestOvertakenStepIsNotRequestedAgain
 
 older step keeps its advice after the key has lapsed:
   guarantee: A step is neither retried nor replaced
   file: aggregate/keytaken.go
-  old: s.isPreparedInFormat5(e) || !h.isActive(s.head.Clock, at)
+  old: s.isPreparedInFormat5(e) || h.Until != 0
   new: s.isPreparedInFormat5(e)
   test: aggregate.TestOvertakenStepIsNotRequestedAgain
 
