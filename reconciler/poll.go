@@ -35,16 +35,14 @@ func (a *autoRunner) pollUnlogged(ctx context.Context, e *aggregate.Effect, now 
 
 // logPoll logs a poll that has already been made, and reports whether it succeeded.
 //
-// If the job has been completed in the meantime, no attempt starts. The ledger then compares the
-// result with the completion, as it does with any late result.
+// No attempt starts if the job has been completed in the meantime, or an operator's attempt is running.
+// The ledger then treats the result like any late one.
 func (r *Reconciler) logPoll(ctx context.Context, end aggregate.EndAttempt) bool {
 	o, err := r.ledger.Do(ctx, events.SystemActor, aggregate.AutoAttempt{EffectID: end.EffectID, Dispatcher: r.cfg.Self})
 	if err != nil || o.Refusal != nil {
 		return false
 	}
-	if end.AttemptID = o.AttemptID; o.AttemptID == "" && o.State.Effect(end.EffectID).Accepted() {
-		return false // an operator's attempt is running
-	}
+	end.AttemptID = o.AttemptID
 	_, err = r.ledger.Do(ctx, events.SystemActor, end)
 	return err == nil
 }

@@ -168,7 +168,8 @@ func TestPollThatNamesAnotherJobIsAContradiction(t *testing.T) {
 	})
 }
 
-// An operator's attempt starts while a poll that is not logged waits for its response.
+// An operator's attempt starts while a poll that is not logged waits for its response. The poll's
+// result either completes the job or contradicts its completion.
 func TestUnloggedPollOverlapsOperator(t *testing.T) {
 	for _, completes := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -189,7 +190,7 @@ func TestUnloggedPollOverlapsOperator(t *testing.T) {
 			})
 			j.lead(t, 4)
 			e := j.wantLogged(t, events.AttemptInconclusive)
-			if isContradicted := e.OpenContradictions() == 1; isContradicted != completes || e.Accepted() == completes {
+			if isContradicted := e.OpenContradictions() == 1; isContradicted != completes || e.Accepted() || e.Running() != nil {
 				t.Errorf("the operator completes the job: %t; got %d contradictions, completion %+v", completes, e.OpenContradictions(), e.Completion)
 			}
 		})
