@@ -160,7 +160,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 // recordLateResult records the result of an attempt that was superseded or interrupted. Conclusive
 // evidence is never dropped, even if it arrives after the attempt has ended.
 func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
-	actor, completing := events.SystemActor, c.AttemptID == "" // only a poll can lack an attempt
+	actor, completing := events.SystemActor, c.AttemptID == "" && e.Polling != nil // only a poll can lack an attempt
 	for _, a := range e.Attempts {
 		if a.AttemptID == c.AttemptID {
 			actor, completing = a.AuthorizedBy, a.Completing
