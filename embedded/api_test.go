@@ -257,7 +257,7 @@ func TestHTTPRequestsFailWhenLeaderIsDisconnected(t *testing.T) {
 	token, _ := leader.issueToken("producer")
 	leader.stop()
 	x := leader.switchToExternalServer()
-	link := newTCPProxy(t, x.server.Addr().String())
+	link := newTCPProxy(t, x.server.Addr().String(), 0)
 	leader.opts.NATSURL, leader.opts.API, leader.opts.FailoverTimeout = "nats://"+link.address(), "127.0.0.1:0", 0
 	leader.start()
 	t.Cleanup(leader.stop)

@@ -78,7 +78,8 @@ func runOnEachServerKind(t *testing.T, external func(testing.TB), test func(t *t
 		tiertest.Soak(t)
 		test(t, func() *archivingFixture {
 			s := newService(t)
-			r, _ := newClusterFixture(t, s)
+			r, servers := newClusterFixture(t, s)
+			r.opts.NATSURL = servers.url(0) // another server may not route to a node that has just started
 			r.opts.FailoverTimeout = longFailoverTimeout
 			return configureArchive(r, s, "")
 		})

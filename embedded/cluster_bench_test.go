@@ -24,7 +24,8 @@ import (
 // servers. Everything runs on this machine and shares its disk.
 //
 // Each load settles b.N effects in two halves. Between the halves, the same ledger settles b.N
-// direct requests with 64 in flight, and the metric "ratio" divides the load's rate by theirs.
+// direct requests with 64 in flight, and the metric "ratio" divides the load's rate by theirs. The
+// ledger has room for 10,000 effects, so b.N must be below 5,000.
 func BenchmarkCluster(b *testing.B) {
 	tiertest.System(b)
 	baseline := clusterLoad{name: "baseline", operation: "charge", inFlight: 64}
@@ -87,6 +88,7 @@ func startBenchmarkCluster(b *testing.B) *benchmarkCluster {
 		strings.NewReplacer("name: charge", "name: protected\npayload: protected", "URL", service.URL).Replace(chargeContract))
 	leader.opts.FailoverTimeout = longFailoverTimeout
 	leader.start()
+	servers.awaitRouting(leader)
 	leader.openTask("shop", 1_000_000)
 	standby := servers.join(leader)
 	key, err := os.ReadFile(filepath.Join(leader.dir, "keys/payload.xk"))

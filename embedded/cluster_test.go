@@ -1,10 +1,10 @@
 package embedded_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -54,11 +54,14 @@ var stockServerBinary = sync.OnceValues(func() (string, error) {
 })
 
 // newCluster starts a cluster of three servers, and configures them to accept the keys of the
-// partially initialized ledger in h.
+// partially initialized ledger in h. EFFECTD_BENCH_ROUND_TRIP adds a delay between the servers.
 func newCluster(t testing.TB, h *home.Home) *cluster {
 	t.Helper()
 	c := &cluster{TB: t}
-	var err error
+	roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("EFFECTD_BENCH_ROUND_TRIP"), "0"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	if c.keyFile, err = h.LedgerKeyFile(); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +75,7 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 		var routes []string
 		for j, other := range c.members {
 			if i != j {
-				c.proxies[i][j] = newTCPProxy(t, fmt.Sprintf("127.0.0.1:%d", other.peer))
+				c.proxies[i][j] = newTCPProxy(t, fmt.Sprintf("127.0.0.1:%d", other.peer), roundTrip/2)
 				routes = append(routes, fmt.Sprintf("nats-route://%s", c.proxies[i][j].address()))
 			}
 		}
@@ -118,11 +121,26 @@ func (c *cluster) kill(i int) {
 	<-c.members[i].exited
 }
 
+func (c *cluster) url(i int) string {
+	return fmt.Sprintf("nats://127.0.0.1:%d", c.members[i%len(c.members)].client)
+}
+
+// awaitRouting waits until every server routes requests to the ledger. A node is ready once its own
+// server has its subscriptions, and the other servers learn of them later.
+func (c *cluster) awaitRouting(r *fixture) {
+	c.Helper()
+	for i := range c.members {
+		operator := dial(c, c.url(i), r.dir, "operator")
+		eventually(c, "a server routes requests to the ledger", func() bool { _, err := operator.Status(c.Context()); return err == nil })
+		operator.Close()
+	}
+}
+
 // urls returns the URLs of all servers, starting with server i.
 func (c *cluster) urls(i int) string {
 	var urls []string
 	for n := range c.members {
-		urls = append(urls, fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+n)%len(c.members)].client))
+		urls = append(urls, c.url(i+n))
 	}
 	return strings.Join(urls, ",")
 }
@@ -151,7 +169,7 @@ func (c *cluster) connectJetStream(i int) jetstream.JetStream {
 // connectToOtherServer connects to JetStream through a server other than i.
 func (c *cluster) connectToOtherServer(i int) jetstream.JetStream {
 	c.Helper()
-	return c.dialJetStream(fmt.Sprintf("nats://127.0.0.1:%d", c.members[(i+1)%len(c.members)].client))
+	return c.dialJetStream(c.url(i + 1))
 }
 
 func (c *cluster) dialJetStream(url string) jetstream.JetStream {
@@ -234,94 +252,4 @@ func newClusterFixture(t testing.TB, s *fakePaymentService, edits ...string) (*f
 	r.writeFile("operations/charge.yaml", strings.NewReplacer(append(edits, "URL", s.URL)...).Replace(chargeContract))
 	t.Cleanup(r.stop)
 	return r, c
-}
-
-// A tcpProxy forwards TCP connections to a target address. Tests can cut the proxy to simulate a
-// network failure.
-type tcpProxy struct {
-	listener net.Listener
-	to       string
-	serving  sync.WaitGroup
-
-	mu     sync.Mutex
-	broken bool
-	open   map[net.Conn]struct{}
-}
-
-func newTCPProxy(t testing.TB, to string) *tcpProxy {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &tcpProxy{listener: l, to: to, open: map[net.Conn]struct{}{}}
-	w.serving.Go(func() {
-		for {
-			from, err := l.Accept()
-			if err != nil {
-				return
-			}
-			w.serving.Go(func() { w.forward(from) })
-		}
-	})
-	t.Cleanup(func() {
-		l.Close()
-		w.cut()
-		w.serving.Wait()
-	})
-	return w
-}
-
-func (p *tcpProxy) address() string { return p.listener.Addr().String() }
-
-func (p *tcpProxy) forward(from net.Conn) {
-	defer from.Close()
-	if !p.track(from) {
-		return
-	}
-	to, err := net.Dial("tcp", p.to)
-	if err != nil {
-		return
-	}
-	defer to.Close()
-	if !p.track(to) {
-		return
-	}
-	back := make(chan struct{})
-	go func() {
-		defer close(back)
-		_, _ = io.Copy(from, to)
-		from.Close()
-	}()
-	_, _ = io.Copy(to, from)
-	to.Close()
-	<-back
-}
-
-// track registers a connection so that [tcpProxy.cut] can close it. It returns false if the proxy
-// is currently cut.
-func (p *tcpProxy) track(c net.Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.broken {
-		p.open[c] = struct{}{}
-	}
-	return !p.broken
-}
-
-// cut closes every connection and rejects new connections.
-func (p *tcpProxy) cut() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.broken = true
-	for c := range p.open {
-		c.Close()
-	}
-	clear(p.open)
-}
-
-func (p *tcpProxy) restore() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.broken = false
 }

@@ -207,7 +207,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	nodes := []*process{r.serve(serving...)}
 	awaitLeader(t, c.connectJetStream(1).Conn(), r.openHome().LedgerID())
 	operator := dial(t, c.urls(2), r.dir, "operator")
-	eventually(t, "the operator's server routes requests to the node", func() bool { _, err := operator.Status(t.Context()); return err == nil })
+	c.awaitRouting(r)
 	// Open the tasks first. Beside a standby, a leader that has stalled replies with commit_unknown.
 	const tasks = 240
 	for i := range tasks {

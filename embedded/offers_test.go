@@ -40,6 +40,7 @@ func TestNodesOfAClusterShareSendsWithoutAConsumer(t *testing.T) {
 	first, servers := newClusterFixture(t, s)
 	first.opts.FailoverTimeout = longFailoverTimeout
 	first.start()
+	servers.awaitRouting(first)
 	first.openTask("shop", 1_000_000)
 	second := servers.join(first)
 	second.start()
