@@ -80,7 +80,7 @@ func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing
 		st.inDoubt = st.undone == wire.AdviceAskOperator
 	} else if advice := st.advice(); advice == wire.AdviceRetry || advice == wire.AdviceNewStep {
 		// Both invite another request, which must not repeat what another step has done.
-		st.inDoubt, st.overtaken = s.mayBeReplacedInGap(e), s.isOvertaken(e)
+		st.inDoubt, st.overtaken = s.mayBeReplacedInGap(e), s.isOvertaken(e) || s.mayBeOvertakenUnseen(e, at)
 		st.retryable = st.retryable && !st.overtaken
 	}
 	return st

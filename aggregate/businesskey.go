@@ -22,7 +22,7 @@ type businessKey struct {
 	// Since log format 5, a holder whose time has passed stays in the list until the key is taken
 	// again, and the last one to lapse stays even then. See [State.isKeyTakenSince].
 	Holders []keyHolder `json:"holders,omitempty"`
-	// LastTaker is the effect that took the key last. It is recorded since log format 5.
+	// LastTaker is the effect that took the key last.
 	LastTaker *keyTaker `json:"last_taker,omitzero"`
 	// Dropped is the holder that lapsed last, of those that are no longer listed.
 	Dropped *keyHolder `json:"dropped,omitzero"`
@@ -107,7 +107,7 @@ func (s *State) holdersOf(e *Effect, key string, at events.Instant) (others []ke
 // performed the very action that it requests (invariant A21).
 func (s *State) otherHolders(e *Effect, at events.Instant) []keyHolder {
 	if s.Format() >= 5 && e.Admission == nil && !e.PreparedIn.IsZero() {
-		at = e.CreatedAt
+		return s.keyRecord(e, e.BusinessKey()).otherHoldersSince(s.head.Clock, e)
 	}
 	return s.holdersOf(e, e.BusinessKey(), at)
 }
@@ -144,9 +144,9 @@ func (s *State) dropLapsedHolders(k *businessKey, own events.EffectID, at events
 // takeKey makes e a holder of its business key for the first time.
 func (s *State) takeKey(e *Effect, at events.Instant, pos events.Position) {
 	s.updateKeyRecord(e.keyRecordID(e.BusinessKey()), func(k *businessKey) {
+		k.LastTaker = &keyTaker{EffectID: e.ID, Position: pos}
 		lapsedBy := at
 		if s.Format() >= 5 {
-			k.LastTaker = &keyTaker{EffectID: e.ID, Position: pos}
 			lapsedBy = k.lastLapse(s.head.Clock, at) - 1
 		}
 		k.dropLapsedBy(s.head.Clock, lapsedBy)

@@ -9,39 +9,40 @@ import (
 // isKeyTakenSince reports whether another effect has had e's business key since e was prepared or,
 // if e was admitted, since its admission. That effect is then responsible for the action, even if it
 // has been collected, or its key has lapsed or been released.
-//
-// An effect that took and released the key before log format 5 has left no trace.
 func (s *State) isKeyTakenSince(e *Effect) bool {
 	return slices.ContainsFunc(s.possibleKeys(e), func(key string) bool { return s.isTakenSince(e, key) })
 }
 
 func (s *State) isTakenSince(e *Effect, key string) bool {
 	k := s.keyRecord(e, key)
-	if k == nil {
-		return false
-	}
-	if k.hasLaterTaker(e) || k.hasDroppedHolderSince(s.head.Clock, e) {
-		return true
-	}
-	return slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.isOtherHolderSince(s.head.Clock, e) })
+	return k.hasLaterTaker(e) || len(k.otherHoldersSince(s.head.Clock, e)) > 0
 }
 
 // hasLaterTaker reports whether another effect took the key last, after e was prepared. For an effect
-// that has ended, that never changes back.
+// that has ended, that never changes back. k may be nil.
 func (k *businessKey) hasLaterTaker(e *Effect) bool {
-	last := k.LastTaker
-	return last != nil && last.EffectID != e.ID && e.PreparedIn.Less(last.Position)
+	if k == nil || k.LastTaker == nil {
+		return false
+	}
+	return k.LastTaker.EffectID != e.ID && e.PreparedIn.Less(k.LastTaker.Position)
 }
 
-// isOtherHolderSince reports whether h is another effect, and had the key after e was prepared.
-func (h keyHolder) isOtherHolderSince(c Clock, e *Effect) bool {
-	return h.EffectID != e.ID && h.isActive(c, e.CreatedAt)
-}
-
-// hasDroppedHolderSince reports whether another effect that succeeded, and is no longer listed, had the
-// key after e was prepared. k may be nil.
-func (k *businessKey) hasDroppedHolderSince(c Clock, e *Effect) bool {
-	return k != nil && k.Dropped != nil && k.Dropped.isOtherHolderSince(c, e)
+// otherHoldersSince returns the other recorded holders whose key had not lapsed when e was prepared.
+// k may be nil.
+func (k *businessKey) otherHoldersSince(c Clock, e *Effect) (others []keyHolder) {
+	if k == nil {
+		return nil
+	}
+	all := k.Holders
+	if d := k.Dropped; d != nil && !slices.ContainsFunc(all, func(h keyHolder) bool { return h.EffectID == d.EffectID }) {
+		all = append(slices.Clip(all), *d)
+	}
+	for _, h := range all {
+		if h.EffectID != e.ID && h.isActive(c, e.CreatedAt) {
+			others = append(others, h)
+		}
+	}
+	return others
 }
 
 // isOvertaken reports whether the action of the ended effect e must not be requested again, because
@@ -56,16 +57,47 @@ func (s *State) isOvertakenExcept(e *Effect, isLeftOut func(key string, h keyHol
 	if s.isAlreadySent(e) {
 		return true
 	}
-	return slices.ContainsFunc(s.possibleKeys(e), func(key string) bool {
+	for _, key := range s.possibleKeys(e) {
 		k := s.keyRecord(e, key)
-		if k == nil {
-			return false
+		if k.isDeniedAfter(e.endedAt()) {
+			return true
 		}
-		overtakes := func(h keyHolder) bool {
-			return h.isOtherHolderSince(s.head.Clock, e) && !isLeftOut(key, h)
+		for _, h := range k.otherHoldersSince(s.head.Clock, e) {
+			// A key may have been retired for being too coarse. Its earlier holders did not stop e itself.
+			isEarlier := !k.hasLaterTaker(e) && !e.PreparedIn.Less(h.Contradicted)
+			if isEarlier && s.isKeyRetired(e, key) {
+				continue
+			}
+			if !isLeftOut(key, h) {
+				return true
+			}
 		}
-		return slices.ContainsFunc(k.Holders, overtakes) || k.hasDroppedHolderSince(s.head.Clock, e) || k.isDeniedAfter(e.endedAt())
+	}
+	return false
+}
+
+// isKeyRetired reports whether one of e's possible keys is not its own, and comes only from retired versions.
+func (s *State) isKeyRetired(e *Effect, key string) bool {
+	return key != e.BusinessKey() && !slices.ContainsFunc(s.rules.versions[e.Operation()], func(v *Operation) bool {
+		return !v.Retired && v.Contract.BusinessKeyOfRepeat(s.contract(&e.Prepared.Binding).Contract, e.Prepared) == key
 	})
+}
+
+// mayBeOvertakenUnseen reports whether the key of a new step cannot be computed from e's record, and
+// enough time has passed for another step's hold on that key to lapse.
+func (s *State) mayBeOvertakenUnseen(e *Effect, at events.Instant) bool {
+	within := s.keyRetention(e)
+	return within > 0 && at >= e.CreatedAt.Add(within) && s.newestKey(e) == ""
+}
+
+// newestKey is like [State.currentKey], but also reads the fields that e's version does not expose. It
+// returns "" if there is no key, or it cannot be computed.
+func (s *State) newestKey(e *Effect) string {
+	if key, isComputed := s.currentKey(e); isComputed {
+		return key
+	}
+	own := s.contract(&e.Prepared.Binding).Contract
+	return s.keyContract(own).BusinessKeyOfRepeat(own, e.Prepared)
 }
 
 // keepsOlderAdvice reports whether e keeps the advice of an earlier release although h has taken the

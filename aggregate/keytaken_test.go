@@ -113,6 +113,36 @@ func TestKeyOfANewlyExposedFieldOvertakes(t *testing.T) {
 	}
 }
 
+func TestStepStopsOnceAnUnknownKeyMayHaveLapsed(t *testing.T) {
+	w := newBillFixture(t)
+	id := w.mustDo(w.RateLimited(w.submitAndClaim(billRefusesDuplicates)))
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.ReplaceAll(rehearsal.Bill(5).Text, "account", "payee"))})
+	w.wantAdvice(id, wire.AdviceNewStep)
+	w.Tick(rehearsal.BillWithin)
+	if w.wantAdvice(id, wire.AdviceStop); w.State.NotDoneAt(id, w.At) == nil {
+		t.Error("the step is not listed, want it listed as not done")
+	}
+}
+
+func TestRetiredKeyCountsOnlyIfItWasTakenSince(t *testing.T) {
+	const kind = billRefusesDuplicates
+	for _, format := range []int{4, 5} {
+		w := newBillFixtureInFormat(t, format)
+		before := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
+		w.changeKey(5, "vendor")
+		w.pay(kind)
+		w.changeKey(9, "invoice")
+		w.mustDo(aggregate.RetireOperation{Name: "bill", Version: 5})
+		if w.wantAdvice(before, wire.AdviceStop); w.State.NotDoneAt(before, w.At) != nil {
+			t.Errorf("format %d: the step is listed as not done, want it superseded by the payment", format)
+		}
+		after := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
+		if w.wantAdvice(after, wire.AdviceRetry); w.State.NotDoneAt(after, w.At) == nil {
+			t.Errorf("format %d: the later step is not listed, want it listed as not done", format)
+		}
+	}
+}
+
 // Last month's payment is no reason to stop this month's.
 func TestPaymentThatLapsedEarlierOvertakesNothing(t *testing.T) {
 	w := newBillFixture(t)
@@ -231,7 +261,7 @@ func TestPaymentThatIsNoLongerListedStillOvertakes(t *testing.T) {
 		w := newBillFixtureInFormat(t, format)
 		limited := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
 		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))
-		w.pay(kind)
+		first := w.pay(kind)
 		w.Tick(rehearsal.BillWithin)
 		w.upgradeLog()
 		last := w.pay(kind)
@@ -239,6 +269,9 @@ func TestPaymentThatIsNoLongerListedStillOvertakes(t *testing.T) {
 		w.report(w.submitAndClaim(kind), events.OutcomeFailed, "b", 0)
 		w.release(last)
 		w.wantAdvice(limited, wire.AdviceStop)
+		if d := w.pendingApproval(waiting).Duplicate; d == nil || d.EffectID != first {
+			t.Errorf("format %d: the approver sees the duplicate %+v, want %s", format, d, first)
+		}
 		wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
 	}
 }

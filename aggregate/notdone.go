@@ -37,7 +37,9 @@ type NotDone struct {
 	BusinessKey    string                `json:"business_key,omitzero"`
 	IdempotencyKey events.IdempotencyKey `json:"idempotency_key,omitzero"`
 	// NewestKey is the business key that a new step would get, if a newer version has changed it.
-	NewestKey  string          `json:"newest_key,omitzero"`
+	NewestKey string `json:"newest_key,omitzero"`
+	// FormerKeys are the keys that the remaining versions give to the request.
+	FormerKeys []string        `json:"former_keys,omitempty"`
 	Requested  events.Amounts  `json:"requested,omitempty"`
 	PreparedIn events.Position `json:"prepared_in,omitzero"`
 	CreatedAt  events.Instant  `json:"created_at"`
@@ -97,6 +99,9 @@ func (s *State) IsSuperseded(n *NotDone) bool {
 	if s.hasSentKeys(n.Operation) && s.isAnySent(n.sentKeyIDs(), n.CreatedAt) {
 		return true
 	}
+	if slices.ContainsFunc(n.FormerKeys, func(key string) bool { return s.keyRecord(n.identity(), key).hasLaterTaker(n.identity()) }) {
+		return true
+	}
 	return slices.ContainsFunc(n.keys(), func(key string) bool { return s.isTakenSince(n.identity(), key) })
 }
 
@@ -136,7 +141,7 @@ func (s *State) TaskEndedFor(tenant events.Tenant, id events.TaskID, p events.Pr
 // Records returns the keys of the records of the step's effect, run and business keys.
 func (n *NotDone) Records() []Key {
 	all := []Key{{KindEffect, string(n.EffectID)}, {KindRun, runKey(n.Tenant, n.RunID)}}
-	for _, key := range n.keys() {
+	for _, key := range append(n.keys(), n.FormerKeys...) {
 		all = append(all, Key{KindBusinessKey, keyRecordID(n.Tenant, n.Operation, key)})
 	}
 	for _, id := range n.sentKeyIDs() {
@@ -146,7 +151,7 @@ func (n *NotDone) Records() []Key {
 }
 
 // HasSameKeyRules reports whether every effect of an earlier state still has the same
-// [NotDone.NewestKey], and keys still lapse by the same clock.
+// [NotDone.NewestKey] and [NotDone.FormerKeys], and keys still lapse by the same clock.
 func (s *State) HasSameKeyRules(earlier *State) bool {
 	if len(s.head.Clock) != len(earlier.head.Clock) {
 		return false
@@ -155,8 +160,18 @@ func (s *State) HasSameKeyRules(earlier *State) bool {
 		return true
 	}
 	return !slices.ContainsFunc(earlier.Operations(), func(o *Operation) bool {
-		return s.keyContract(o.Contract).Digest != earlier.keyContract(o.Contract).Digest
+		return s.keyContract(o.Contract).Digest != earlier.keyContract(o.Contract).Digest ||
+			s.countKeyedVersions(o.Contract.Name) != earlier.countKeyedVersions(o.Contract.Name)
 	})
+}
+
+func (s *State) countKeyedVersions(o events.OperationName) (n int) {
+	for _, v := range s.rules.versions[o] {
+		if v.Contract.Unique != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // identity returns an effect that has only the fields which identify n's producer and operation.
@@ -181,11 +196,13 @@ func (s *State) notDoneOf(e *Effect, at events.Instant) *NotDone {
 	n := &NotDone{EffectID: e.ID, Tenant: e.Tenant, Principal: e.Principal, UserID: c.Auth.UserID, Operation: b.Operation, Version: b.OperationVersion,
 		TaskID: b.TaskID, RunID: c.RunID, CausalID: c.CausalID, Resource: b.Resource, Subject: c.Subject, BusinessKey: b.BusinessKey,
 		IdempotencyKey: b.IdempotencyKey, Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Reason: reason, Since: e.UpdatedAt}
-	if key, isComputed := s.currentKey(e); !isComputed {
-		own := s.contract(b).Contract
-		n.NewestKey = s.keyContract(own).BusinessKeyOfRepeat(own, e.Prepared)
-	} else if key != b.BusinessKey {
+	if key := s.newestKey(e); key != b.BusinessKey {
 		n.NewestKey = key
+	}
+	for _, key := range s.possibleKeys(e) {
+		if key != n.BusinessKey && key != n.NewestKey {
+			n.FormerKeys = append(n.FormerKeys, key)
+		}
 	}
 	if e.isBeforeAdmission() {
 		n.Since = min(at, e.ExpiresAt())

@@ -18,7 +18,7 @@ func (s *State) keepNotDone(e *Effect) {
 	if n == nil || s.IsCalledOff(n) {
 		return
 	}
-	if k := s.keyRecord(e, e.BusinessKey()); k == nil || !k.hasLaterTaker(e) {
+	if !s.keyRecord(e, e.BusinessKey()).hasLaterTaker(e) {
 		s.setNotDone(n)
 	}
 }

@@ -344,9 +344,9 @@ func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit
 	}
 }
 
-// Digest returns the SHA-256 of all records in loading order, excluding totals, tallies, failed sends
-// ([Head.Failing]) and the dropped holders of business keys. Equal states have equal digests in every
-// version. The records are hashed in parallel.
+// Digest returns the SHA-256 of all records in loading order, excluding totals, tallies and
+// failed sends ([Head.Failing]). Equal states have equal digests in every version. The records are
+// hashed in parallel.
 func (s *State) Digest() events.Digest {
 	all := sha256.New()
 	for lines := range workers.InOrder(s.digestBatches, buildDigestInput) {
@@ -374,8 +374,8 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 			head := s.head
 			head.Failing, head.FailingShares = nil, nil
 			b = events.CanonicalOf(head)
-		case k.Kind == KindBusinessKey:
-			b = withoutDroppedHolder(b)
+		case k.Kind == KindBusinessKey && s.Format() < 5:
+			b = withHoldersOnly(b)
 		}
 		part.values = append(part.values, b...)
 		part.keys, part.ends = append(part.keys, k), append(part.ends, len(part.values))
@@ -389,14 +389,13 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 	}
 }
 
-// withoutDroppedHolder returns the encoded record of a business key without [businessKey.Dropped].
-func withoutDroppedHolder(record []byte) []byte {
+// withHoldersOnly returns the record of a business key as the releases before log format 5 encode it.
+func withHoldersOnly(record []byte) []byte {
 	var k businessKey
-	if !bytes.Contains(record, []byte(`"dropped":`)) || events.ReadCanonical(record, &k) != nil {
+	if events.ReadCanonical(record, &k) != nil {
 		return record
 	}
-	k.Dropped = nil
-	return events.CanonicalOf(k)
+	return events.CanonicalOf(businessKey{Holders: k.Holders})
 }
 
 // buildDigestInput returns the bytes that a batch of records contributes to the state digest: each

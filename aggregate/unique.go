@@ -70,8 +70,5 @@ func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 	if s.Format() < 4 {
 		return len(others) > 0 && named == 0
 	}
-	if s.Format() >= 5 && named == 0 && s.keyRecord(e, e.BusinessKey()).hasDroppedHolderSince(s.head.Clock, e) {
-		return true
-	}
 	return len(others) > 0 && (named < len(others) || !s.allowsDuplicates(e))
 }

@@ -113,10 +113,8 @@ func (w *world) isResponsible(e *effect) answer {
 		switch {
 		case !e.hasKey: // the owner has declared `unique` in another version
 			result = open
-		case isPaidForGood, other.supersedes(e) && other.format >= 5:
+		case isPaidForGood, other.supersedes(e):
 			return no
-		case other.supersedes(e): // an older format does not record that a key was taken and released
-			result = open
 		case other.isRevised, other.hasUnapplied, other.ended == 0, other.ended > e.prepared, !other.isProvablyUndone():
 			result = open
 		}

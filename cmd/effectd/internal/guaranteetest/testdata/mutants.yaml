@@ -517,8 +517,8 @@ duplicate reveals the original to anyone:
 returned payment is repaid after its repayment was released:
   guarantee: A returned payment has the advice
   file: aggregate/keytaken.go
-  old: last != nil && last.EffectID != e.ID
-  new: last != nil && false
+  old: return k.LastTaker.EffectID != e.ID &&
+  new: return false &&
   test: aggregate.TestAdviceAfterReleasedKey
 
 returned payment is repaid across a gap:
