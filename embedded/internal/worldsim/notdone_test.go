@@ -165,7 +165,9 @@ func (w *world) isAccountedFor(s *step) bool {
 	e := s.latest()
 	isBelievedPaid := e.outcome == events.OutcomeSucceeded && e.released == 0 // the ledger has not heard otherwise
 	isOpen := w.isIn(wire.StatePrepared)(e) || w.isIn(wire.StatePermitted)(e)
-	isDecided := e.isRefused() || w.isCalledOff(e)
+	// Such a duplicate has taken the key, so the specification lists neither it nor the earlier steps.
+	isStoppedDuplicate := e.admitted != 0 && e.reason == events.ReasonDuplicate
+	isDecided := e.isRefused() || w.isCalledOff(e) || isStoppedDuplicate
 	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
 	return s.taken() > 0 || isBelievedPaid || isOpen || isDecided || isUnknown || e.isForgotten
 }
