@@ -90,8 +90,8 @@ func (s *State) mayBeOvertakenUnseen(e *Effect, at events.Instant) bool {
 	return within > 0 && at >= e.CreatedAt.Add(within) && s.newestKey(e) == ""
 }
 
-// newestKey is like [State.currentKey], but also reads the fields that e's version does not expose. It
-// returns "" if there is no key, or it cannot be computed.
+// newestKey returns the business key for e's payload under the governing `unique` section, or "" if
+// none can be computed. Unlike [State.currentKey], it also reads fields that e's version does not expose.
 func (s *State) newestKey(e *Effect) string {
 	if key, isComputed := s.currentKey(e); isComputed {
 		return key
