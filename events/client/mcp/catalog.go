@@ -97,37 +97,10 @@ func (s *Server) refresh(ctx context.Context) error {
 		}
 		if before, there := s.listed[name]; !there || !reflect.DeepEqual(before, o) {
 			s.listed[name] = o
-			s.mcp.AddTool(define(name, o), func(ctx context.Context, r *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
-				return s.handleToolCall(ctx, r, o)
-			})
+			s.mcp.AddTool(define(name, o), s.newHandler(o))
 		}
 	}
 	return nil
-}
-
-// findUnlistedOperation looks up an operation that is not in the tool list, so that the server can
-// explain why the operation is unavailable. If it returns an error, the caller must not conclude
-// that the operation does not exist.
-func (s *Server) findUnlistedOperation(ctx context.Context, name string) (o catalogEntry, found bool, err error) {
-	s.mu.Lock()
-	_, listed := s.listed[name]
-	listed = listed || name == s.own.budget || name == s.own.status
-	s.mu.Unlock()
-	if listed {
-		return o, false, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, AnswerWithin/2)
-	defer cancel()
-	if err = s.refresh(ctx); err != nil {
-		s.cfg.Logger.Warn("cannot refresh the tool list after a call to an unlisted tool", "tool", name, "err", err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	o, known := s.operations[name]
-	if _, listed = s.listed[name]; known {
-		err = nil
-	}
-	return o, known && !listed, err
 }
 
 // newToolDefinition returns the MCP tool definition for an operation.

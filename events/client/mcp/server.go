@@ -173,41 +173,6 @@ func (s *Server) Follow(ctx context.Context) {
 	}
 }
 
-// syncTools is middleware that refreshes the tool list whenever a client requests it. It also
-// handles calls to tools that are not in the list.
-func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
-	return func(ctx context.Context, method string, r sdk.Request) (sdk.Result, error) {
-		switch r := r.(type) {
-		case *sdk.ListToolsRequest:
-			ctx, cancel := context.WithTimeout(ctx, AnswerWithin/2)
-			defer cancel()
-			if err := s.refresh(ctx); err != nil {
-				s.cfg.Logger.Warn("cannot refresh the list of operations; serving the cached list", "err", err)
-			}
-		case *sdk.CallToolRequest:
-			defer callOrderOf(ctx).endTurn(r.ID)
-			ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
-			defer cancel()
-			o, ok, err := s.findUnlistedOperation(ctx, r.Params.Name)
-			switch {
-			case ok:
-				return s.handleToolCall(ctx, r, o)
-			case err != nil && s.cfg.Wrapped != "":
-				return s.newWriteResult(newUnreachableResult(""))
-			case err != nil:
-				// The refresh failed, so the tool may well exist, and an earlier server process may
-				// already have submitted this step.
-				var a toolArgs
-				if argErr := a.parse(r.Params.Arguments); argErr != nil {
-					return newRefusedResult(a.Step, argErr).toToolResult()
-				}
-				return newUnreachableResult(a.Step).toToolResult()
-			}
-		}
-		return next(ctx, method, r)
-	}
-}
-
 // fetchTask fetches the server's task, including its budgets, from the ledger.
 func (s *Server) fetchTask(ctx context.Context) (wire.Task, error) {
 	return s.cfg.Client.TaskGet(ctx, wire.TaskGetRequest{TaskID: s.cfg.Task})

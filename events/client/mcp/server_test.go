@@ -153,7 +153,11 @@ func newTestServer(t *testing.T, url string) *Server {
 // newSession starts an MCP server and returns a client session that is connected to it.
 func newSession(t *testing.T, url string) *sdk.ClientSession {
 	t.Helper()
-	s := newTestServer(t, url)
+	return connectSession(t, newTestServer(t, url))
+}
+
+func connectSession(t *testing.T, s *Server) *sdk.ClientSession {
+	t.Helper()
 	here, there := sdk.NewInMemoryTransports()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(t.Context(), there) }()
