@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -118,6 +119,40 @@ func checkNotDone(t *testing.T, w *rehearsal.World, p *Projection, seen map[stri
 			t.Fatalf("%s at entry %d: dropped = %+v, %v, want %+v", c.Principal, w.State.Seq(), counted, err, total)
 		}
 	}
+}
+
+// The newest version is the same before and after the batch, but a payment under the retired one has
+// superseded the step.
+func TestNotDoneIndexSeesKeyThatIsAddedAndRetiredInOneBatch(t *testing.T) {
+	w := rehearsal.New()
+	p, err := Open("p", Options{FS: vfs.NewMem(), Now: func() events.Instant { return w.At }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, p)
+	send := func(step events.CausalID) events.EffectID {
+		id := w.Do(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"a","amount":5}`, events.RunID(step), step)).EffectID
+		w.Do(w.Claim(id))
+		return id
+	}
+	wantListed := func(want int) {
+		t.Helper()
+		if got := len(notDoneInState(w, "main")); got != want {
+			t.Fatalf("%d steps are not done, want %d", got, want)
+		}
+		mustApply(t, p, w.Entries[p.State().Seq():]...)
+		checkNotDone(t, w, p, map[string]int{})
+	}
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)})
+	w.Do(w.RateLimited(send("first")))
+	w.Tick(5 * time.Minute)
+	wantListed(1)
+
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(rehearsal.Bill(5).Text, `"account/`, `"vendor/`, 1))})
+	w.Do(w.Report(send("second"), events.OutcomeSucceeded, events.Amounts{"usd_cents": 5}))
+	w.Do(aggregate.RetireOperation{Name: "bill", Version: 5})
+	wantListed(0)
 }
 
 // A count and a list include only the steps that the reader may see, also after they are collected.
