@@ -239,30 +239,40 @@ func TestApprovalIssuesPermitWithoutBudget(t *testing.T) {
 	s.checkSends(t, 2)
 }
 
-// If an effect was created by a prepare request, approving it does not admit it. The effect is
-// admitted by the submit request that is waiting for the approval.
+// If an effect was created by a prepare request, approving it does not admit it. A submit request
+// does, whether it arrives before or after the approval.
 func TestSubmitAdmitsPreparedEffectAfterApproval(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newApprovalFixture(t, s, 100_000)
-	if _, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "c", 2000)); err != nil {
+	if _, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "after", 2000)); err != nil {
+		t.Fatal(err)
+	}
+	if e, err := r.approve(r.awaitPending()); err != nil || e.State != wire.StatePermitted || e.AdmitError != nil {
+		t.Fatal(err, formatEffect(e))
+	}
+	after := receive(t, "the later submit", r.submitAsync("after", 2000, wire.WaitTerminal))
+
+	if _, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("r", "before", 2000)); err != nil {
 		t.Fatal(err)
 	}
 	p := r.awaitPending()
 	eventually(t, "no request is in flight", func() bool { return r.inFlightCount() == 0 })
-	waiting := r.submitAsync("c", 2000, wire.WaitTerminal)
-	eventually(t, "the submit waits", func() bool { return r.inFlightCount() == 1 })
-	e, err := r.approve(p)
-	if err != nil || e.State != wire.StatePermitted || e.AdmitError != nil {
+	waiting := r.submitAsync("before", 2000, wire.WaitTerminal)
+	eventually(t, "the submit has arrived", func() bool { return r.inFlightCount() == 1 })
+	// The two requests can share a log entry, and this reply then shows the admission.
+	if e, err := r.approve(p); err != nil || e.AdmitError != nil {
 		t.Fatal(err, formatEffect(e))
 	}
-	got := receive(t, "the waiting submit", waiting)
-	if got.err != nil {
-		t.Fatal(got.err)
+	before := receive(t, "the waiting submit", waiting)
+
+	if after.err != nil || before.err != nil {
+		t.Fatal(after.err, before.err)
 	}
-	wantSettled(t, got.Effect, events.OutcomeSucceeded)
+	wantSettled(t, after.Effect, events.OutcomeSucceeded)
+	wantSettled(t, before.Effect, events.OutcomeSucceeded)
 	r.checkPermits(p.EffectID, 1)
-	s.checkSends(t, 1)
+	s.checkSends(t, 2)
 }
 
 // A pending approval survives both a clean shutdown and a crash of the node, and the statement that
