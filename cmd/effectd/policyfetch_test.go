@@ -86,10 +86,19 @@ func TestConfigRevisionsAcrossTwoNodes(t *testing.T) {
 	first("policy", "apply").want(t, 1)
 	first("policy", "apply", "--replace").want(t, 0)
 	denied()
-	standby.signalAndWait(t, syscall.SIGKILL)
-	second("doctor").wantStdout(t, "not running in this directory")
+
+	// Leave the file that a killed node leaves. After a real kill, the node's share of the reads would
+	// wait for most of the long failover timeout.
+	published := readFile(t, filepath.Join(other, "node.json"))
+	if code := standby.signalAndWait(t, syscall.SIGTERM); code != 0 {
+		t.Fatal(standby.errs)
+	}
+	writeFileInDir(t, other, "node.json", published)
+	awaitLeader(t, "--data", dir)
+	second("doctor").wantStdout(t, "not running in this directory; node ")
 	if code := leader.signalAndWait(t, syscall.SIGTERM); code != 0 {
 		t.Error(leader.errs)
 	}
+	second("doctor").wantStdout(t, "not running in this directory, and no other node", "effectd serve --data")
 	server.signalAndWait(t, syscall.SIGTERM)
 }

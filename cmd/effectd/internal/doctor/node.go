@@ -55,6 +55,11 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	defer cancel()
 	began := doc.Now()
 	s, err := l.Status(ctx)
+	if err != nil && home.Unlocked(h.Dir()) == nil { // an external server outlives a killed node
+		d := newFaultDiagnosis("node", "not running in this directory, and no other node gave its status: "+err.Error(), serveCommand(h))
+		d.Unavailable = true
+		return []Diagnosis{d}
+	}
 	if err != nil {
 		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}
