@@ -67,6 +67,13 @@ func TestFormat4StaysReadable(t *testing.T) {
 		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained)
 }
 
+// TestFormat5StaysReadable checks that a log in format 5 uses only the events and fields that
+// version 0.5.0 understands.
+func TestFormat5StaysReadable(t *testing.T) {
+	checkFormatStaysReadable(t, 5, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived, events.TypeTokenAdded, events.TypeTokenRemoved,
+		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed)
+}
+
 // checkFormatStaysReadable validates random logs in the given format against that format's released
 // schemas. The logs must cover every event type except those in `absent`, which no random command
 // produces.

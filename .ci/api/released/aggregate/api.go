@@ -148,6 +148,7 @@ type Causal struct {
 	Free            bool                 `json:"free,omitzero"`
 	ReleasedKey     string               `json:"released_key,omitzero"`
 	Revised         bool                 `json:"revised,omitzero"`
+	Undone          bool                 `json:"undone,omitzero"`
 	_               int
 }
 
@@ -193,6 +194,21 @@ type ClaimEffect struct {
 	CredentialSHA256 events.Digest
 }
 
+type Clock []ClockConfirmation
+
+func (Clock) Latest() ClockConfirmation                                              { panic(0) }
+func (Clock) Offset() time.Duration                                                  { panic(0) }
+func (Clock) WallTime(at events.Instant) events.Instant                              { panic(0) }
+func (Clock) LedgerTime(wall events.Instant) (_ events.Instant)                      { panic(0) }
+func (Clock) PastLedgerTime(stamp events.Instant, now events.Instant) events.Instant { panic(0) }
+
+type ClockConfirmation struct {
+	Position  events.Position `json:"position"`
+	At        events.Instant  `json:"at"`
+	OffsetMS  int64           `json:"offset_ms"`
+	SkippedMS int64           `json:"skipped_ms,omitzero"`
+}
+
 type CloseTask struct {
 	Caller
 	TaskID events.TaskID
@@ -209,6 +225,10 @@ type Command interface{ decide(*draft) *wire.Error }
 type Completion struct {
 	events.Completed
 	At events.Instant `json:"at"`
+}
+
+type ConfirmClock struct {
+	Offset time.Duration
 }
 
 type ConfirmPlace struct {
@@ -250,6 +270,7 @@ type Decision struct {
 	Collected  *Causal
 	Repeat     bool
 	Frozen     bool
+	AdmitError *wire.AdmitError
 	Seal       bool
 	SealAs     events.Digest
 	References events.References
@@ -271,6 +292,26 @@ type Deny struct {
 }
 
 func DigestNonce(nonce string) events.Digest { panic(0) }
+
+type DropMark struct {
+	DroppedAt events.Instant
+	Since     events.Instant
+}
+
+func (DropMark) Max(o DropMark) DropMark { panic(0) }
+
+const DroppedFor time.Duration = 604800000000000
+
+type DroppedSteps struct {
+	Tenant      events.Tenant
+	Count       int64
+	Requested   events.Amounts
+	ByOperation map[events.OperationName]int64
+	Latest      DropMark
+	HasOthers   bool
+}
+
+func (*DroppedSteps) Add(n *NotDone) { panic(0) }
 
 type Duplicate struct {
 	Of           events.EffectID `json:"of"`
@@ -314,6 +355,8 @@ type Effect struct {
 	FoundByReference     bool                  `json:"found_by_reference,omitzero"`
 	Polling              *Polling              `json:"polling,omitzero"`
 	Duplicate            *Duplicate            `json:"duplicate,omitzero"`
+	SameCalls            []events.EffectID     `json:"same_calls,omitempty"`
+	AlreadySent          bool                  `json:"already_sent,omitzero"`
 	CreatedAt            events.Instant        `json:"created_at"`
 	UpdatedAt            events.Instant        `json:"updated_at"`
 	Position             events.Position       `json:"position"`
@@ -412,39 +455,57 @@ type Gap struct {
 const Grace time.Duration = 2000000000
 
 type Head struct {
-	Format         int                              `json:"format,omitzero"`
-	Seq            uint64                           `json:"seq"`
-	SHA256         events.Digest                    `json:"sha256"`
-	LedgerID       events.LedgerID                  `json:"ledger_id"`
-	Fingerprint    events.Digest                    `json:"fingerprint"`
-	Store          events.Store                     `json:"store,omitzero"`
-	Former         []events.Digest                  `json:"former,omitzero"`
-	Upgraded       events.Instant                   `json:"upgraded,omitzero"`
-	Format4From    events.Position                  `json:"format4_from,omitzero"`
-	Gap            *Gap                             `json:"gap,omitzero"`
-	Archived       events.Archived                  `json:"archived,omitzero"`
-	Keys           []events.KeyChanged              `json:"keys,omitempty"`
-	Time           events.Instant                   `json:"time"`
-	Limits         events.Limits                    `json:"limits"`
-	LimitsRevision int64                            `json:"limits_revision,omitzero"`
-	ConfigRevision int64                            `json:"config_revision,omitzero"`
-	Nodes          map[string]Life                  `json:"nodes"`
-	Retractions    int64                            `json:"retractions"`
-	LiveBytes      int64                            `json:"live_bytes"`
-	Failing        map[events.OperationName]Failing `json:"failing,omitempty"`
-	FailingShares  map[string]FailingShare          `json:"failing_shares,omitempty"`
-	Unknowns       map[string]int64                 `json:"unknowns,omitempty"`
-	Last           events.Position                  `json:"last"`
-	Events         uint64                           `json:"events"`
+	Format         int                                     `json:"format,omitzero"`
+	Seq            uint64                                  `json:"seq"`
+	SHA256         events.Digest                           `json:"sha256"`
+	LedgerID       events.LedgerID                         `json:"ledger_id"`
+	Fingerprint    events.Digest                           `json:"fingerprint"`
+	Store          events.Store                            `json:"store,omitzero"`
+	Former         []events.Digest                         `json:"former,omitzero"`
+	Upgraded       events.Instant                          `json:"upgraded,omitzero"`
+	Format4From    events.Position                         `json:"format4_from,omitzero"`
+	CreatedIn      int                                     `json:"created_in,omitzero"`
+	Format5From    events.Position                         `json:"format5_from,omitzero"`
+	Gap            *Gap                                    `json:"gap,omitzero"`
+	Clock          Clock                                   `json:"clock,omitempty"`
+	AlreadySent    []events.OperationName                  `json:"already_sent,omitempty"`
+	Archived       events.Archived                         `json:"archived,omitzero"`
+	Keys           []events.KeyChanged                     `json:"keys,omitempty"`
+	Time           events.Instant                          `json:"time"`
+	Limits         events.Limits                           `json:"limits"`
+	LimitsRevision int64                                   `json:"limits_revision,omitzero"`
+	ConfigRevision int64                                   `json:"config_revision,omitzero"`
+	Nodes          map[string]Life                         `json:"nodes"`
+	Retractions    int64                                   `json:"retractions"`
+	LiveBytes      int64                                   `json:"live_bytes"`
+	Failing        map[events.OperationName]Failing        `json:"failing,omitempty"`
+	FailingShares  map[string]FailingShare                 `json:"failing_shares,omitempty"`
+	Unknowns       map[string]int64                        `json:"unknowns,omitempty"`
+	Holds          map[events.OperationName]Hold           `json:"holds,omitempty"`
+	NextByRate     map[events.OperationName]events.Instant `json:"next_by_rate,omitempty"`
+	Last           events.Position                         `json:"last"`
+	Events         uint64                                  `json:"events"`
 }
 
 func (Head) FailingAt(at events.Instant) map[events.OperationName]Failing           { panic(0) }
 func (Head) FailingIn(t events.Tenant, o events.OperationName) (FailingShare, bool) { panic(0) }
+func (Head) WithDefaultPermitTTL(limits events.Limits) events.Limits                { panic(0) }
 func (Head) Pinned(store events.Digest) bool                                        { panic(0) }
 func (Head) Generation() events.Instant                                             { panic(0) }
 func (Head) HeadKey() (key string)                                                  { panic(0) }
 func (Head) Writer() (last Life)                                                    { panic(0) }
 func (Head) Succeeded(i events.Incarnation) bool                                    { panic(0) }
+
+type Hold struct {
+	Failed  []events.Position `json:"failed"`
+	Since   events.Instant    `json:"since,omitzero"`
+	ProbeAt events.Instant    `json:"probe_at,omitzero"`
+	DelayMS int64             `json:"delay_ms,omitzero"`
+	Probe   events.EffectID   `json:"probe,omitzero"`
+}
+
+func (Hold) InForce() bool                          { panic(0) }
+func HowToUnblock(name events.OperationName) string { panic(0) }
 
 type Input struct {
 	At     events.Instant
@@ -463,6 +524,14 @@ type Key struct {
 	ID   string
 }
 
+const KeyAbsent KeyStatus = 0
+const KeyRecorded KeyStatus = 3
+const KeySeen KeyStatus = 1
+
+type KeyStatus int
+
+const KeyTaken KeyStatus = 2
+
 type Kind byte
 
 const KindBusinessKey Kind = 107
@@ -471,7 +540,9 @@ const KindCounter Kind = 109
 const KindEffect Kind = 101
 const KindHead Kind = 104
 const KindHorizon Kind = 72
+const KindLaw Kind = 108
 const KindName Kind = 78
+const KindNotDone Kind = 110
 const KindOpen Kind = 65
 const KindOpenTask Kind = 85
 const KindReference Kind = 70
@@ -484,6 +555,13 @@ const KindTotal Kind = 115
 const KindUnapplied Kind = 117
 
 func Kinds() []Kind { panic(0) }
+
+type KnownKeys struct {
+	Idempotency map[string]KeyStatus
+	Business    map[string]KeyStatus
+	RecordedFor map[string][]events.Tenant
+	Examples    []string
+}
 
 type Life struct {
 	Incarnation events.Incarnation `json:"incarnation"`
@@ -532,6 +610,36 @@ type NotAdmitted struct {
 	Times int            `json:"times"`
 }
 
+type NotDone struct {
+	EffectID       events.EffectID       `json:"effect_id"`
+	Tenant         events.Tenant         `json:"tenant"`
+	Principal      events.Principal      `json:"principal"`
+	UserID         string                `json:"user_id,omitzero"`
+	Operation      events.OperationName  `json:"operation"`
+	Version        int64                 `json:"version"`
+	TaskID         events.TaskID         `json:"task_id"`
+	RunID          events.RunID          `json:"run_id"`
+	CausalID       events.CausalID       `json:"causal_id"`
+	Resource       string                `json:"resource,omitzero"`
+	Subject        string                `json:"subject,omitzero"`
+	BusinessKey    string                `json:"business_key,omitzero"`
+	IdempotencyKey events.IdempotencyKey `json:"idempotency_key,omitzero"`
+	NewestKey      string                `json:"newest_key,omitzero"`
+	FormerKeys     []string              `json:"former_keys,omitempty"`
+	Requested      events.Amounts        `json:"requested,omitempty"`
+	PreparedIn     events.Position       `json:"prepared_in,omitzero"`
+	CreatedAt      events.Instant        `json:"created_at"`
+	Reason         events.Reason         `json:"reason"`
+	Since          events.Instant        `json:"since"`
+	Interrupted    bool                  `json:"interrupted,omitzero"`
+	DroppedAt      events.Instant        `json:"dropped_at,omitzero"`
+	Revoked        bool                  `json:"revoked,omitzero"`
+	_              []int
+}
+
+func (*NotDone) IsDropped(at events.Instant) bool { panic(0) }
+func (*NotDone) Records() []Key                   { panic(0) }
+
 const NotPreviewed = "the policy does not allow the producer to preview this effect"
 
 type NotSent string
@@ -565,6 +673,12 @@ func (*Operation) View() wire.Operation { panic(0) }
 
 type Orphaned struct {
 	EffectID events.EffectID
+}
+
+type Pacing struct {
+	Rate      operation.Rate
+	HoldAfter int64
+	IsPaced   bool
 }
 
 type Pause struct {
@@ -603,6 +717,7 @@ type Prepare struct {
 	Tracestate    string
 	TokenID       string
 	Retry         bool
+	RetryOf       events.EffectID
 	Decided       bool
 	_             []int
 }
@@ -619,6 +734,16 @@ type Reading struct {
 	SHA256 events.Digest
 	Failed string
 }
+
+type RecordAlreadySent struct {
+	Operation       events.OperationName
+	IdempotencyKeys []string
+	BusinessKeys    []string
+	Remove          bool
+	Tenant          events.Tenant
+}
+
+func (RecordAlreadySent) Split(limits events.Limits) (parts []RecordAlreadySent) { panic(0) }
 
 type RecordArchived struct {
 	Segment events.Archived
@@ -744,6 +869,8 @@ func (Search) String() string              { panic(0) }
 func (Search) Matches(x *wire.Effect) bool { panic(0) }
 func SearchFor(text string) Search         { panic(0) }
 
+const SentKeysFile = "FILE lists the idempotency keys and any business keys of the actions that the service has performed, one on each line, and must reach back before the gap"
+
 type SettleByOperator struct {
 	Caller
 	EffectID       events.EffectID
@@ -781,6 +908,7 @@ type State struct {
 func (*State) UserWithEmail(address string) (events.User, bool)                    { panic(0) }
 func (*State) PinnedAccount(u events.User) events.Account                          { panic(0) }
 func (*State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) { panic(0) }
+func (*State) AssumeSentKeys(c RecordAlreadySent, at events.Instant) *State        { panic(0) }
 func (*State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.User)   { panic(0) }
 func (*State) Authority(t events.Tenant, o events.OperationName, r wire.AuthorityRequest, at events.Instant) (*wire.Authority, *wire.Error) {
 	panic(0)
@@ -789,8 +917,8 @@ func (*State) IsAutoDue(e *Effect, at events.Instant) bool                      
 func (*State) DueAuto(at events.Instant) iter.Seq[events.EffectID]                { panic(0) }
 func (*State) NextAuto() (events.EffectID, events.Instant)                        { panic(0) }
 func (*State) BacklogReserve() (bytes int64)                                      { panic(0) }
-func (*State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID { panic(0) }
 func (*State) Held() int64                                                        { panic(0) }
+func (*State) HasUncertainSendTime(e *Effect) bool                                { panic(0) }
 func (*State) NextCollectable() (_ events.Instant)                                { panic(0) }
 func (*State) Collectable(at events.Instant) (n int64)                            { panic(0) }
 func (*State) CollectableAt(at ...events.Instant) []int64                         { panic(0) }
@@ -798,6 +926,8 @@ func (*State) Crowded() bool                                                    
 func (*State) ReportsOtherJob(e *Effect, r Result) bool                           { panic(0) }
 func (*State) EachContradicted(f func(*Effect) bool)                              { panic(0) }
 func (*State) Decide(c Command, in Input) Decision                                { panic(0) }
+func (*State) EachLapsedDropped(at events.Instant, f func(*NotDone))              { panic(0) }
+func (*State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID { panic(0) }
 func (*State) Evaluate(c Prepare) Prepare                                         { panic(0) }
 func (*State) Apply(e *events.Stored)                                             { panic(0) }
 func (*State) ApplyEvent(e *events.Stored, i int)                                 { panic(0) }
@@ -808,13 +938,31 @@ func (*State) Recognized(c *operation.Contract) events.Instant                  
 func (*State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
 	panic(0)
 }
-func (*State) IsRequester(name events.Actor, at events.Instant) bool                { panic(0) }
-func (*State) Owned(e *Effect) bool                                                 { panic(0) }
-func (*State) Holds(t *Task, name events.Actor) bool                                { panic(0) }
-func (*State) Began(r *Run, c Caller) bool                                          { panic(0) }
-func (*State) Whose() map[string]string                                             { panic(0) }
-func (*State) Check() []error                                                       { panic(0) }
+func (*State) HoldOf(name events.OperationName) Hold                         { panic(0) }
+func (*State) IsHeld(e *Effect) bool                                         { panic(0) }
+func (*State) IsRequester(name events.Actor, at events.Instant) bool         { panic(0) }
+func (*State) Owned(e *Effect) bool                                          { panic(0) }
+func (*State) Holds(t *Task, name events.Actor) bool                         { panic(0) }
+func (*State) Began(r *Run, c Caller) bool                                   { panic(0) }
+func (*State) Whose() map[string]string                                      { panic(0) }
+func (*State) Check() []error                                                { panic(0) }
+func (*State) KnownKeys(o events.OperationName, at events.Instant) KnownKeys { panic(0) }
+func (*State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
+	panic(0)
+}
+func (*State) NotDone(id events.EffectID) *NotDone                      { panic(0) }
+func (*State) NotDoneAt(id events.EffectID, at events.Instant) *NotDone { panic(0) }
+func (*State) IsSuperseded(n *NotDone) bool                             { panic(0) }
+func (*State) IsCalledOff(n *NotDone) bool                              { panic(0) }
+func (*State) TaskEndedFor(tenant events.Tenant, id events.TaskID, p events.Principal) (end TaskEnd) {
+	panic(0)
+}
+func (*State) HasSameKeyRules(earlier *State) bool                                  { panic(0) }
+func (*State) CollectedNotDoneView(n *NotDone, at events.Instant) *wire.Effect      { panic(0) }
+func (*State) EachCollectedNotDone(f func(*NotDone))                                { panic(0) }
+func (*State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage                 { panic(0) }
 func (*State) CheckUnchanged(id events.EffectID, since events.Position) *wire.Error { panic(0) }
+func (*State) PacingOf(own *operation.Contract) Pacing                              { panic(0) }
 func (*State) Passkeys(u events.User) []events.Passkey                              { panic(0) }
 func (*State) SigningPasskeys(u events.User) []events.Passkey                       { panic(0) }
 func (*State) HolderOf(passkey string) (events.User, bool)                          { panic(0) }
@@ -834,16 +982,19 @@ func (*State) JudgeBy(e *Effect, other *policy.Policy) (logged wire.Verdict, oth
 func (*State) Judge(e *Effect, other *policy.Policy) (logged wire.Verdict, otherwise wire.Verdict) {
 	panic(0)
 }
-func (*State) IgnoresQuorums() bool                                                 { panic(0) }
-func (*State) Touched() []Key                                                       { panic(0) }
-func (*State) ClearTouched()                                                        { panic(0) }
-func (*State) Record(k Key) (value []byte, held bool)                               { panic(0) }
-func (*State) UseRecord(k Key, use func([]byte)) bool                               { panic(0) }
-func (*State) Leads(k Key) (all []Key)                                              { panic(0) }
-func (*State) Load(k Key, value []byte) error                                       { panic(0) }
-func (*State) EachRecord(f func(Key, []byte))                                       { panic(0) }
-func (*State) Digest() events.Digest                                                { panic(0) }
-func (*State) Revoked(e *Effect, at events.Instant) string                          { panic(0) }
+func (*State) IgnoresQuorums() bool                        { panic(0) }
+func (*State) Touched() []Key                              { panic(0) }
+func (*State) ClearTouched()                               { panic(0) }
+func (*State) Record(k Key) (value []byte, held bool)      { panic(0) }
+func (*State) UseRecord(k Key, use func([]byte)) bool      { panic(0) }
+func (*State) Leads(k Key) (all []Key)                     { panic(0) }
+func (*State) Load(k Key, value []byte) error              { panic(0) }
+func (*State) EachRecord(f func(Key, []byte))              { panic(0) }
+func (*State) Digest() events.Digest                       { panic(0) }
+func (*State) Revoked(e *Effect, at events.Instant) string { panic(0) }
+func (*State) LatestAttempt(tenant events.Tenant, run events.RunID, causal events.CausalID) events.EffectID {
+	panic(0)
+}
 func (*State) KeyOwner(c *Causal) events.EffectID                                   { panic(0) }
 func (*State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries bool) { panic(0) }
 func (*State) User(a events.Actor) (events.User, bool)                              { panic(0) }
@@ -897,6 +1048,7 @@ func (*State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all [
 func (*State) Token(id string) (events.Token, bool)                                      { panic(0) }
 func (*State) Tokens() []events.Token                                                    { panic(0) }
 func (*State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *wire.Error) { panic(0) }
+func (*State) IsGuardedToolError(e *Effect) bool                                         { panic(0) }
 func (*State) EachTotal(f func(*Total) bool)                                             { panic(0) }
 func (*State) EachCount(f func(events.OperationName, wire.State, int64) bool)            { panic(0) }
 func (*State) Trace(before Trace) (Trace, []Key)                                         { panic(0) }
@@ -952,11 +1104,18 @@ type Task struct {
 	Caps        *ChildCaps              `json:"caps,omitzero"`
 	Removed     []Limit                 `json:"removed,omitempty"`
 	RemovedSoft []events.TaskLimit      `json:"removed_soft,omitempty"`
+	ExpirySetAt events.Instant          `json:"expiry_set_at,omitzero"`
 	_           []int
 }
 
 func (*Task) Revision() int64           { panic(0) }
 func (*Task) Holds(a events.Actor) bool { panic(0) }
+
+type TaskEnd struct {
+	_ int
+}
+
+func (TaskEnd) Covers(n *NotDone) bool { panic(0) }
 
 type Tenure struct {
 	UserID string          `json:"user_id"`
@@ -998,6 +1157,8 @@ type Unapplied struct {
 	Raised events.Position `json:"raised"`
 	Seen   []events.Digest `json:"seen"`
 }
+
+func UnblockCommand(name events.OperationName) string { panic(0) }
 
 const UnitEffects events.Unit = "effects"
 

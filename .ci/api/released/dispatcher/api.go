@@ -100,8 +100,9 @@ type MCP struct {
 	_ []int
 }
 
-func (MCP) Close()                      { panic(0) }
-func (MCP) Render(s Send) (Shot, error) { panic(0) }
+func (MCP) Close()                                    { panic(0) }
+func (MCP) Restart(operations []events.OperationName) { panic(0) }
+func (MCP) Render(s Send) (Shot, error)               { panic(0) }
 func (MCP) Tools(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) ([]mcpcall.Tool, error) {
 	panic(0)
 }

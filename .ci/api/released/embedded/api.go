@@ -7,6 +7,9 @@ import (
 	policy "github.com/effectd/effectd/aggregate/policy"
 	dispatcher "github.com/effectd/effectd/dispatcher"
 	home "github.com/effectd/effectd/embedded/home"
+	offline "github.com/effectd/effectd/embedded/internal/offline"
+	sentkeys "github.com/effectd/effectd/embedded/internal/sentkeys"
+	trust "github.com/effectd/effectd/embedded/internal/trust"
 	events "github.com/effectd/effectd/events"
 	archive "github.com/effectd/effectd/events/archive"
 	eventlog "github.com/effectd/effectd/events/eventlog"
@@ -20,8 +23,8 @@ import (
 
 const AccountRemedy = "raise the limits on every server, or lower the stream sizes in effectd.yaml"
 
-func Adopt(ctx context.Context, opts Options) (r Recovered, err error)            { panic(0) }
-func AdoptWithLoss(ctx context.Context, opts Options) (r Recovered, err error)    { panic(0) }
+func Adopt(ctx context.Context, opts Options) (Recovered, error)                  { panic(0) }
+func AdoptWithLoss(ctx context.Context, opts Options) (Recovered, error)          { panic(0) }
 func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error) { panic(0) }
 
 const ArchivingStopped = "archiving has stopped"
@@ -42,37 +45,40 @@ type BootstrapOptions struct {
 }
 
 func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error { panic(0) }
-func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
+func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (BackupReport, error) {
 	panic(0)
 }
-func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error)      { panic(0) }
-func CheckPermissions(ctx context.Context, o Options) (r PermissionReport, err error) { panic(0) }
-func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error             { panic(0) }
-func CheckServers(ctx context.Context, o Options, contents bool) (r ServerReport, err error) {
-	panic(0)
-}
-func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) { panic(0) }
+func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error)       { panic(0) }
+func CheckPermissions(ctx context.Context, o Options) (PermissionReport, error)        { panic(0) }
+func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error              { panic(0) }
+func CheckServers(ctx context.Context, o Options, contents bool) (ServerReport, error) { panic(0) }
+func ConfirmPlace(o PlaceOptions, end *aggregate.State) (ConfirmedPlace, error)        { panic(0) }
 
 type ConfirmedPlace struct {
 	Place            string                                  `json:"place"`
 	Reason           string                                  `json:"reason,omitzero"`
 	HistoryMissing   bool                                    `json:"history_missing"`
 	Since            events.Instant                          `json:"since,omitzero"`
+	SinceIsUncertain bool                                    `json:"since_is_uncertain,omitzero"`
 	Unknown          int                                     `json:"unknown"`
 	RestoredRequests int                                     `json:"restored_requests,omitzero"`
 	Refused          []events.OperationName                  `json:"refused,omitzero"`
 	Until            map[events.OperationName]events.Instant `json:"until,omitempty"`
+	AlreadySent      []sentkeys.Summary                      `json:"already_sent,omitzero"`
 	HeadKey          string                                  `json:"head_key,omitzero"`
 	BackupWithheld   bool                                    `json:"backup_withheld,omitzero"`
+	BackupTaken      bool                                    `json:"backup_taken,omitzero"`
+	SharedBackup     string                                  `json:"shared_backup,omitzero"`
 	Differences      []RuleDifference                        `json:"differences,omitzero"`
 }
 
-func EnableArchive(ctx context.Context, opts Options) (m Migration, err error) { panic(0) }
+func EnableArchive(ctx context.Context, opts Options) (Migration, error) { panic(0) }
 
 var ErrAccountLimits error
 var ErrAlreadyRestored error
 var ErrConfirmed error
 var ErrConflictRecorded error
+var ErrForked error
 var ErrIncomplete error
 var ErrLeaderRunning error
 var ErrMigrating error
@@ -114,7 +120,10 @@ type InitResult struct {
 	NKeyFile string   `json:"nkey,omitzero"`
 }
 
-func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) { panic(0) }
+func Inspect(ctx context.Context, opts Options, log eventlog.Log, damage error) (Verdict, error) {
+	panic(0)
+}
+func Join(ctx context.Context, o JoinOptions) (JoinResult, error) { panic(0) }
 
 type JoinOptions struct {
 	Data     string
@@ -133,9 +142,10 @@ type JoinResult struct {
 	Checked  events.Position `json:"checked"`
 }
 
-func KeyringLacks(h *home.Home, public string) bool             { panic(0) }
-func LetsIn(ctx context.Context, o Options) error               { panic(0) }
-func LoadContracts(h *home.Home) ([]*operation.Contract, error) { panic(0) }
+func KeepFork(ctx context.Context, opts Options) (Recovered, error) { panic(0) }
+func KeyringLacks(h *home.Home, public string) bool                 { panic(0) }
+func LetsIn(ctx context.Context, o Options) error                   { panic(0) }
+func LoadContracts(h *home.Home) ([]*operation.Contract, error)     { panic(0) }
 func LoadKnownContracts(h *home.Home, registered func(OperationVersion) events.Digest) ([]*operation.Contract, error) {
 	panic(0)
 }
@@ -156,9 +166,7 @@ type Migration struct {
 	Former         string        `json:"former,omitzero"`
 }
 
-func Move(ctx context.Context, opts Options, to string, dir string) (r MoveResult, err error) {
-	panic(0)
-}
+func Move(ctx context.Context, opts Options, to string, dir string) (MoveResult, error) { panic(0) }
 
 type MoveResult struct {
 	LedgerID string `json:"ledger_id"`
@@ -233,40 +241,44 @@ type PermissionReport struct {
 }
 
 type PlaceOptions struct {
-	Data       string
-	Config     string
-	External   bool
-	Allow      []events.OperationName
-	Show       bool
-	TakeBackup bool
-	Rules      string
-	EachEntry  func(func(*events.Stored)) error
+	Data        string
+	Config      string
+	External    bool
+	Allow       []events.OperationName
+	Show        bool
+	AlreadySent string
+	NotSent     map[events.OperationName][]string
+	TakeBackup  bool
+	Rules       string
+	EachEntry   func(func(*events.Stored)) error
 }
 
 func PrepareKeys(data string, config string) (*home.Home, error) { panic(0) }
 
-const Program = "effectd/0.4.0"
+const Program = "effectd/0.5.0"
 
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) { panic(0) }
 func ReadPolicyFor(contracts []*operation.Contract, file string) (*policy.Policy, error)  { panic(0) }
 
 type Ready struct {
-	Ready      bool   `json:"ready"`
-	Trusted    bool   `json:"trusted"`
-	Reason     string `json:"reason,omitzero"`
-	Newer      bool   `json:"newer,omitzero"`
-	Standby    bool   `json:"standby,omitzero"`
-	NATSURL    string `json:"nats_url"`
-	ConsoleURL string `json:"console_url"`
-	APIURL     string `json:"api_url,omitzero"`
-	MetricsURL string `json:"metrics_url,omitzero"`
-	LedgerID   string `json:"ledger_id"`
-	Data       string `json:"data"`
+	Ready      bool       `json:"ready"`
+	Trusted    bool       `json:"trusted"`
+	Reason     string     `json:"reason,omitzero"`
+	Cause      wire.Cause `json:"cause,omitzero"`
+	Remedy     string     `json:"remedy,omitzero"`
+	Newer      bool       `json:"newer,omitzero"`
+	Standby    bool       `json:"standby,omitzero"`
+	NATSURL    string     `json:"nats_url"`
+	ConsoleURL string     `json:"console_url"`
+	APIURL     string     `json:"api_url,omitzero"`
+	MetricsURL string     `json:"metrics_url,omitzero"`
+	LedgerID   string     `json:"ledger_id"`
+	Data       string     `json:"data"`
 }
 
-func Rebuild(ctx context.Context, opts Options) (err error)                  { panic(0) }
-func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) { panic(0) }
-func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (r Recovered, err error) {
+func Rebuild(ctx context.Context, opts Options) (err error)            { panic(0) }
+func Recover(ctx context.Context, o RecoverOptions) (Recovered, error) { panic(0) }
+func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (Recovered, error) {
 	panic(0)
 }
 
@@ -292,12 +304,17 @@ type Recovered struct {
 	Awaits         string          `json:"awaits,omitzero"`
 	Unread         string          `json:"unread,omitzero"`
 	BackupWithheld bool            `json:"backup_withheld,omitzero"`
+	trust.Verdict
+	AlreadySent int    `json:"already_sent,omitzero"`
+	MissingKey  string `json:"missing_key,omitzero"`
 }
 
 const ReplicaRepair = "do not restart any other server; follow \"Repairing a damaged replica\" in docs/operations/runbook.md"
 
-func Restore(ctx context.Context, opts Options, location string) (r Restored, err error) { panic(0) }
-func RestoreFiles(ctx context.Context, opts Options, location string) error              { panic(0) }
+func ReplicaRepairHint() string                                                    { panic(0) }
+func RestartWaiting(ctx context.Context, data string) error                        { panic(0) }
+func Restore(ctx context.Context, opts Options, location string) (Restored, error) { panic(0) }
+func RestoreFiles(ctx context.Context, opts Options, location string) error        { panic(0) }
 
 type Restored struct {
 	Recovered
@@ -314,6 +331,10 @@ type Restored struct {
 	Archive     string         `json:"archive,omitzero"`
 }
 
+func RetireFork(ctx context.Context, opts Options) (RetiredFork, error) { panic(0) }
+
+type RetiredFork = offline.RetiredFork
+
 type RuleDifference struct {
 	File       string `json:"file"`
 	Change     string `json:"change"`
@@ -328,6 +349,8 @@ func SameVersions(contracts []*operation.Contract, registered func(OperationVers
 	panic(0)
 }
 
+type SentKeyList = offline.SentKeyList
+
 type ServerReport struct {
 	Limits   error
 	Replicas []eventlog.Replica
@@ -336,4 +359,6 @@ type ServerReport struct {
 
 func Start(ctx context.Context, opts Options) (*Node, error) { panic(0) }
 
-const Version = "0.4.0"
+type Verdict = trust.Verdict
+
+const Version = "0.5.0"

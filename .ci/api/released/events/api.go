@@ -43,9 +43,10 @@ type Adapter struct {
 }
 
 type AdmissionRefused struct {
-	Code    string `json:"code"`
-	Field   string `json:"field,omitzero"`
-	Message string `json:"message"`
+	Code      string     `json:"code"`
+	Field     string     `json:"field,omitzero"`
+	Message   string     `json:"message"`
+	Shortfall *Shortfall `json:"shortfall,omitzero"`
 }
 
 func (AdmissionRefused) Type() Type { panic(0) }
@@ -58,6 +59,21 @@ type Admitted struct {
 }
 
 func (Admitted) Type() Type { panic(0) }
+
+type AlreadySent struct {
+	BusinessKeys    []string `json:"business_keys,omitempty"`
+	IdempotencyKeys []string `json:"idempotency_keys,omitempty"`
+	Removed         bool     `json:"removed,omitzero"`
+	Tenant          Tenant   `json:"tenant,omitzero"`
+	Until           Instant  `json:"until,omitzero"`
+}
+
+func (AlreadySent) Type() Type { panic(0) }
+
+type AmountFormatter interface {
+	Format(Unit, int64) string
+	FormatLimit(TaskLimit) string
+}
 
 type Amounts map[Unit]int64
 
@@ -157,6 +173,12 @@ type Cleanup struct {
 	Killed int    `json:"killed,omitzero"`
 	Over   bool   `json:"over"`
 }
+
+type ClockConfirmed struct {
+	OffsetMS int64 `json:"offset_ms"`
+}
+
+func (ClockConfirmed) Type() Type { panic(0) }
 
 type Codec[T any] struct {
 	_ []int
@@ -518,7 +540,7 @@ const MinRollingWindow time.Duration = 1000000000
 func NewCodec[T any]() Codec[T]          { panic(0) }
 func Newer(body []byte, known int) error { panic(0) }
 
-const NewestLogFormat = 4
+const NewestLogFormat = 5
 
 func NormalizeEmail(address string) string { panic(0) }
 
@@ -698,6 +720,7 @@ const ReasonDuplicate Reason = "duplicate_effect"
 const ReasonExpired Reason = "expired"
 const ReasonHistoryMissing Reason = "history_missing"
 const ReasonKeyOutdated Reason = "business_key_outdated"
+const ReasonLimitExceeded Reason = "limit_exceeded"
 const ReasonNotSent Reason = "not_sent"
 const ReasonOperationRetired Reason = "operation_retired"
 const ReasonOperatorEstablished Reason = "operator_established"
@@ -876,6 +899,30 @@ type Settled struct {
 
 func (Settled) Type() Type { panic(0) }
 
+type Shortfall struct {
+	Kind      ShortfallKind `json:"kind"`
+	TaskID    TaskID        `json:"task_id"`
+	Unit      Unit          `json:"unit"`
+	Limit     *TaskLimit    `json:"limit,omitzero"`
+	Max       int64         `json:"max,omitzero"`
+	Available int64         `json:"available,omitzero"`
+	Requested int64         `json:"requested,omitzero"`
+	Spent     int64         `json:"spent,omitzero"`
+	Held      int64         `json:"held,omitzero"`
+}
+
+func (*Shortfall) Describe(f AmountFormatter) string { panic(0) }
+
+const ShortfallBudget ShortfallKind = "budget"
+const ShortfallCommitted ShortfallKind = "committed"
+const ShortfallExposure ShortfallKind = "exposure"
+
+type ShortfallKind string
+
+const ShortfallLimit ShortfallKind = "limit"
+const ShortfallNoBudget ShortfallKind = "no_budget"
+const ShortfallParent ShortfallKind = "parent"
+
 type Spooled struct {
 	Evidence Evidence `json:"evidence"`
 	Outcome  Outcome  `json:"outcome,omitzero"`
@@ -909,8 +956,14 @@ type Stored struct {
 	Sizes  []int
 }
 
-func (*Stored) Encoded(i int) []byte  { panic(0) }
-func Swallowed(comment string) string { panic(0) }
+func (*Stored) Encoded(i int) []byte { panic(0) }
+
+type StoredAmounts struct {
+}
+
+func (StoredAmounts) Format(_ Unit, amount int64) string { panic(0) }
+func (StoredAmounts) FormatLimit(l TaskLimit) string     { panic(0) }
+func Swallowed(comment string) string                    { panic(0) }
 
 type Sync string
 
@@ -950,10 +1003,11 @@ type TaskLimit struct {
 	Window    Window     `json:"window"`
 }
 
-func (TaskLimit) IsSoft() bool                     { panic(0) }
-func (TaskLimit) SameCounter(other TaskLimit) bool { panic(0) }
-func (TaskLimit) SameUsage(other TaskLimit) bool   { panic(0) }
-func (TaskLimit) String() string                   { panic(0) }
+func (TaskLimit) DescribeExcess(task TaskID, used int64, f AmountFormatter) string { panic(0) }
+func (TaskLimit) IsSoft() bool                                                     { panic(0) }
+func (TaskLimit) SameCounter(other TaskLimit) bool                                 { panic(0) }
+func (TaskLimit) SameUsage(other TaskLimit) bool                                   { panic(0) }
+func (TaskLimit) String() string                                                   { panic(0) }
 
 type TaskOpened struct {
 	Budgets     Amounts     `json:"budgets"`
@@ -1001,8 +1055,10 @@ const TypeAccountPinned Type = "account-pinned"
 const TypeAcknowledged Type = "acknowledged"
 const TypeAdmissionRefused Type = "admission-refused"
 const TypeAdmitted Type = "admitted"
+const TypeAlreadySent Type = "already-sent"
 const TypeApproved Type = "approved"
 const TypeArchived Type = "archived"
+const TypeClockConfirmed Type = "clock-confirmed"
 const TypeCollected Type = "collected"
 const TypeCompleted Type = "completed"
 const TypeConfigApplied Type = "config-applied"

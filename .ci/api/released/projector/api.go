@@ -56,6 +56,9 @@ func (*Projection) Apply(ctx context.Context, e events.Stored) error            
 func (*Projection) ApplyMany(ctx context.Context, entries []events.Stored) error    { panic(0) }
 func (*Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err error) { panic(0) }
 func (*Projection) Digest() (events.Digest, error)                                  { panic(0) }
+func (*Projection) Dropped(ctx context.Context, c *aggregate.Caller) ([]aggregate.DroppedSteps, error) {
+	panic(0)
+}
 func (*Projection) CatchUp(ctx context.Context, l log, progress func(done uint64, total uint64)) error {
 	panic(0)
 }
@@ -77,6 +80,7 @@ func (*Projection) Close() (err error)           { panic(0) }
 func (*Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	panic(0)
 }
+func (*Projection) Applied() <-chan struct{}                                    { panic(0) }
 func (*Projection) AwaitPosition(ctx context.Context, at events.Position) error { panic(0) }
 
 type Queries struct {

@@ -13,6 +13,7 @@ import (
 )
 
 type Config struct {
+	WallClock     func() events.Instant
 	Self          events.Dispatcher
 	Now           func() time.Time
 	Secret        func(name string) (string, bool)

@@ -71,6 +71,7 @@ const HeadMismatch Code = "head_mismatch"
 const IllegalTransition Code = "illegal_transition"
 const IntentMismatch Code = "intent_commitment_mismatch"
 const IntentNoResult Code = "intent_without_result"
+const LawInvalid Code = "law_invalid"
 const LimitOverdrawn Code = "limit_overdrawn"
 
 func New() *Audit { panic(0) }

@@ -48,6 +48,9 @@ type Endpoints struct {
 func (*Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
 	panic(0)
 }
+func (*Endpoints) AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []QueuedRequest) (accepted int, refusal *wire.Error) {
+	panic(0)
+}
 func (*Endpoints) Serve() map[wire.Verb]endpoint.Serve  { panic(0) }
 func (*Endpoints) Protects(o events.OperationName) bool { panic(0) }
 func Kept(s *aggregate.State) int64                     { panic(0) }
@@ -84,6 +87,15 @@ type Outcome struct {
 	aggregate.Decision
 	State *aggregate.State
 	At    events.Instant
+	_     []int
+}
+
+func (Outcome) EachDecision(c aggregate.Command, f func(aggregate.Command, Outcome)) { panic(0) }
+
+type QueuedRequest struct {
+	Request wire.SubmitRequest
+	Since   events.Instant
+	Header  map[string][]string
 }
 
 type Reading struct {

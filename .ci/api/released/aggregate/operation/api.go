@@ -3,6 +3,7 @@ package operation
 import (
 	events "github.com/effectd/effectd/events"
 	token "github.com/goccy/go-yaml/token"
+	regexp "regexp"
 	time "time"
 )
 
@@ -69,6 +70,7 @@ type Contract struct {
 	Payload              string
 	Rate                 Rate
 	WaitsIfUnreachable   bool
+	HoldAfter            int64
 	PauseAfterUnknown    int64
 	ResponseKeep         time.Duration
 	ResponseKeepDeclared bool
@@ -82,6 +84,7 @@ type Contract struct {
 	Cleanup              []string
 	Input                events.Raw
 	ReadOnly             bool
+	Guarded              bool
 	CredentialIdentity   string
 	MCP                  *MCP
 	Exec                 *Exec
@@ -109,6 +112,7 @@ func (*Contract) Lacks(field string) bool                                       
 func (*Contract) Requires(field string) bool                                                { panic(0) }
 func (*Contract) TypeOf(field string) string                                                { panic(0) }
 func (*Contract) ExposedOf(p *events.Prepared) map[string]any                               { panic(0) }
+func (*Contract) BusinessKeyOfRepeat(own *Contract, p *events.Prepared) string              { panic(0) }
 func (*Contract) Lifetime(conditional bool) time.Duration                                   { panic(0) }
 func (*Contract) IgnoresStringFormats() bool                                                { panic(0) }
 func (*Contract) MinFormat() int                                                            { panic(0) }
@@ -137,6 +141,9 @@ func (*Contract) Withholds(wanted []events.Guarantee) (out []events.Guarantee)  
 func (*Contract) Hidden(p Payload) []string                                             { panic(0) }
 func (*Contract) KeyHeader() string                                                     { panic(0) }
 func (*Contract) KeySent(key events.IdempotencyKey) events.IdempotencyKey               { panic(0) }
+func (*Contract) ParseKeySent(text string) string                                       { panic(0) }
+func (*Contract) StatedWait() time.Duration                                             { panic(0) }
+func (*Contract) PermitTTLWarnings(ttl time.Duration, remedy string) []Doubt            { panic(0) }
 func (*Contract) ToolCall(in Input) (ToolCall, error)                                   { panic(0) }
 func (*Contract) HonorsRetryAfter() bool                                                { panic(0) }
 func (*Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) { panic(0) }
@@ -287,6 +294,8 @@ type Input struct {
 	Shredded       bool
 }
 
+func IsBusinessKey(text string) bool                     { panic(0) }
+func KeyFingerprint(key string) string                   { panic(0) }
 func KeyHeads(text string) (out []events.IdempotencyKey) { panic(0) }
 func KeyIn(text string, key events.IdempotencyKey) bool  { panic(0) }
 
@@ -443,7 +452,8 @@ type Unique struct {
 	_         int
 }
 
-func Unquoted(message string) string { panic(0) }
+func (*Unique) Pattern() *regexp.Regexp { panic(0) }
+func Unquoted(message string) string    { panic(0) }
 
 type Verdict struct {
 	Rule         string

@@ -2,6 +2,7 @@ package policy
 
 import (
 	events "github.com/effectd/effectd/events"
+	wire "github.com/effectd/effectd/events/wire"
 )
 
 const ActionAcknowledge = "acknowledge"
@@ -107,6 +108,13 @@ func Loggable(errors []events.PolicyError) []events.PolicyError { panic(0) }
 
 const MaxApprovals = 16
 const MaxTextBeforeFormat3 = 49152
+
+func NewCorrection(ledger events.LedgerID, operator events.Actor, at events.Instant, x *wire.Effect, r wire.CorrectRequest) Correction {
+	panic(0)
+}
+func NewSettlement(ledger events.LedgerID, operator events.Actor, at events.Instant, x *wire.Effect, r wire.SettleRequest) Settlement {
+	panic(0)
+}
 
 type Operation struct {
 	Name    events.OperationName

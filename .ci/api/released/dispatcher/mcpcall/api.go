@@ -20,6 +20,8 @@ type Answer struct {
 
 const Answered sent.Sent = 2
 
+var ErrUnauthorized error
+
 type Listing struct {
 	Tools        []Tool
 	Instructions string
@@ -37,6 +39,7 @@ type Pool struct {
 }
 
 func (*Pool) Open(ctx context.Context, server Server, deadline time.Time) (*Session, error) { panic(0) }
+func (*Pool) Restart(label string)                                                          { panic(0) }
 func (*Pool) Close()                                                                        { panic(0) }
 
 type Server struct {
@@ -45,6 +48,8 @@ type Server struct {
 	Operation      string
 	Version        int64
 	ReusesToolList bool
+	HangsAfter     time.Duration
+	Label          string
 	Command        []string
 	Dir            string
 	Env            []string

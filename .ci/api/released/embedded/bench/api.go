@@ -88,6 +88,22 @@ type Quantiles struct {
 	P99 float64 `json:"p99"`
 }
 
+type QueueResult struct {
+	RawPublishPerS float64    `json:"raw_publish_per_s"`
+	Rows           []QueueRow `json:"rows"`
+	LoneQueuedMS   Quantiles  `json:"lone_queued_ms"`
+	LoneDirectMS   Quantiles  `json:"lone_direct_ms"`
+}
+
+type QueueRow struct {
+	InFlight         int     `json:"in_flight"`
+	QueuedPerS       float64 `json:"queued_per_s"`
+	DirectPerS       float64 `json:"direct_per_s"`
+	Ratio            float64 `json:"ratio"`
+	RawRatio         float64 `json:"raw_ratio"`
+	EntriesPerEffect float64 `json:"entries_per_effect"`
+}
+
 type Result struct {
 	RawPublishPerS float64 `json:"raw_publish_per_s"`
 	Rows           []Row   `json:"rows"`
@@ -108,6 +124,7 @@ type Row struct {
 func Run(ctx context.Context, o Options) (Result, error)                                { panic(0) }
 func RunAPI(ctx context.Context, o Options) (APIResult, error)                          { panic(0) }
 func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err error)     { panic(0) }
+func RunQueue(ctx context.Context, o Options) (QueueResult, error)                      { panic(0) }
 func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult, error) { panic(0) }
 
 type Tenth struct {

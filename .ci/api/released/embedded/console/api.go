@@ -15,6 +15,8 @@ import (
 	time "time"
 )
 
+func ApprovalPath(id events.EffectID) string { panic(0) }
+
 type Config struct {
 	Node        Node
 	Hosts       []string
@@ -40,6 +42,7 @@ type Health struct {
 	Lacks    []string
 	Warnings []string
 	Failing  []monitor.Failure
+	Dropped  *aggregate.DroppedSteps
 }
 
 type Invited struct {
@@ -49,6 +52,7 @@ type Invited struct {
 	SignInOnly bool
 }
 
+func IsShowingApprovals(ctx context.Context, c *http.Client, consoleURL string) bool { panic(0) }
 func Link(ctx context.Context, c *http.Client, console string, user events.Actor, sign func(text string) (policy.Signed, error)) (string, error) {
 	panic(0)
 }

@@ -107,13 +107,14 @@ func (Config) Secret(dir string, name string) (string, error) { panic(0) }
 func (Config) ReservesVariable(name string) bool              { panic(0) }
 func (Config) DisplayUnits() words.Units                      { panic(0) }
 
-const ConfigTemplate = "# effectd configuration. Every key is optional; the commented-out values are the defaults.\n# Changes to limits and permit_ttl take effect when you run effectd policy apply, except that\n# increasing log_bytes requires a restart. All other changes also require a restart.\n# The format version of this file. If it is newer than effectd supports, unknown keys are ignored.\n# format: 1\n# With effectd serve --watch, the files are applied whenever you raise this number.\n# revision: 0\n# This node's name in the log; effectd appends a unique ID to it. Default: the host name.\n# node: node\n# A name for this directory's location. Set it in containers, where the machine ID and the path can\n# change. If the location changes, the node writes nothing until you confirm the new location.\n# place:                           # default: the machine ID and the path\n# Ledger limits, which are recorded in the log.\n# limits:\n#   profile: local                 # or service, which is limited only by log size and disk space\n#   effect_records: 10000          # number of retained effects\n#   live_bytes: 64MiB              # total size of their encoded records\n#   record_bytes: 64KiB            # size of one record, including its envelope\n#   log_bytes: 1GiB                # size of the whole log\n#   prepared_per_principal: 1000   # waiting effects per principal\n#   requests_in_flight: 1024       # concurrent requests per principal\n# The maximum lifetime of a permit.\n# permit_ttl: 5m\n# How long shutdown waits for in-flight sends to finish.\n# shutdown_budget: 30s\n# How often the whole log is read and checked in the background.\n# scrub_every: 24h\n# A signed log head is published after every checkpoint_events events, and also at the\n# checkpoint_every interval if the log has grown.\n# checkpoint_events: 10000\n# checkpoint_every: 10s\n# A continuous backup of the log, protected payloads and queued requests. Use s3://BUCKET/PREFIX,\n# or a directory on another disk, preferably on another machine.\n# backup:                          # default: none\n# backup_every: 1m\n# Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be\n# able to read it. After you set it, stop all nodes and run effectd archive enable.\n# archive:\n#   dir:                           # default: no archive\n#   keep:                          # how long entries stay in the stream; default: 30d\n# New effects are refused when free disk space falls below this.\n# disk_reserve: 256MiB\n# Space for results that are waiting to be written to the log.\n# spool_bytes: 64MiB\n# Size and age limits for the streams other than the log.\n# feed_bytes: 1GiB\n# feed_age:                        # default: no age limit\n# denial_bytes: 64MiB\n# request_bytes: 256MiB\n# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused\n# How long a protected payload is kept after its effect has ended.\n# payload_keep: 720h\n# How long responses from services are kept, and how much space they can use. You can read them\n# with the \"effectd response\" command.\n# response_keep: 168h\n# response_bytes: 256MiB\n# The public URL of the web console, if it is behind a proxy or has its own host name. Links use this\n# URL, and passkeys work only there.\n# console:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n#   oidc:                          # single sign-on through an OpenID provider\n#     issuer:                      # such as https://accounts.google.com\n#     client_id:\n#     client_secret:               # the name of a secret, or the value itself\n#     required: false              # whether to turn off the other ways to sign in\n#     trust_email: false           # whether to accept an address without email_verified\n# How the console and reports display each unit. You do not need to list the cents of a currency\n# with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.\n# units:                           # such as {yen: {currency: JPY, exponent: 0}}\n# The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a\n# proxy terminates TLS for the node.\n# api:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n# Notifications through a webhook, ntfy or Slack. They never include payloads. To have several\n# receivers, make notify a list.\n# notify:\n#   url:                           # default: no notifications\n#   format: json                   # or ntfy, slack\n#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent]\n#   min_age:                       # how long an effect waits before you are notified; default: no delay\n#   details: false                 # whether messages show the amount and the resource\n# TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.\n# tls:\n#   cert:                          # the embedded server's certificate chain\n#   key:\n#   ca:                            # roots for an external NATS server; default: the system roots\n# Set this to s2 to compress new log blocks to about a fifth of their size once they are full.\n# Startup after a crash then takes about five times as long.\n# compression: none\n# The minimum number of log replicas on an external NATS server.\n# replicas: 3\n# How long a standby waits for an unresponsive leader before taking over. Raise it if your machines\n# can stall for several seconds, but note that requests then wait longer during a failover. Use the\n# same value on every node.\n# failover_timeout: 2s\n"
+const ConfigTemplate = "# effectd configuration. Every key is optional; the commented-out values are the defaults.\n# Changes to limits and permit_ttl take effect when you run effectd policy apply, except that\n# increasing log_bytes requires a restart. All other changes also require a restart.\n# The format version of this file. If it is newer than effectd supports, unknown keys are ignored.\n# format: 1\n# With effectd serve --watch, the files are applied whenever you raise this number.\n# revision: 0\n# This node's name in the log; effectd appends a unique ID to it. Default: the host name.\n# node: node\n# A name for this directory's location. Set it only if the original directory's machine ID or path\n# changes, and never to start a copy. At a new location, the node writes nothing until you confirm it.\n# place:                           # default: the machine ID and the path\n# Ledger limits, which are recorded in the log.\n# limits:\n#   profile: local                 # or service, which is limited only by log size and disk space\n#   effect_records: 10000          # number of retained effects\n#   live_bytes: 64MiB              # total size of their encoded records\n#   record_bytes: 64KiB            # size of one record, including its envelope\n#   log_bytes: 1GiB                # size of the whole log\n#   prepared_per_principal: 1000   # waiting effects per principal\n#   requests_in_flight: 1024       # concurrent requests per principal\n# The maximum lifetime of a permit. Without it, each operation's expires decides.\n# permit_ttl:                      # default: unlimited\n# How long shutdown waits for in-flight sends to finish.\n# shutdown_budget: 30s\n# How often the whole log is read and checked in the background.\n# scrub_every: 24h\n# A signed log head is published after every checkpoint_events events, and also at the\n# checkpoint_every interval if the log has grown.\n# checkpoint_events: 10000\n# checkpoint_every: 10s\n# A continuous backup of the log, protected payloads and queued requests. Use s3://BUCKET/PREFIX,\n# or a directory on another disk, preferably on another machine.\n# backup:                          # default: none\n# backup_every: 1m\n# Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be\n# able to read it. After you set it, stop all nodes and run effectd archive enable.\n# archive:\n#   dir:                           # default: no archive\n#   keep:                          # how long entries stay in the stream; default: 30d\n# New effects are refused when free disk space falls below this.\n# disk_reserve: 256MiB\n# Space for results that are waiting to be written to the log.\n# spool_bytes: 64MiB\n# Size and age limits for the streams other than the log.\n# feed_bytes: 1GiB\n# feed_age:                        # default: no age limit\n# denial_bytes: 64MiB\n# request_bytes: 256MiB\n# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused\n# How long a protected payload is kept after its effect has ended.\n# payload_keep: 720h\n# How long responses from services are kept, and how much space they can use. You can read them\n# with the \"effectd response\" command.\n# response_keep: 168h\n# response_bytes: 256MiB\n# The public URL of the web console, if it is behind a proxy or has its own host name. Links use this\n# URL, and passkeys work only there.\n# console:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n#   oidc:                          # single sign-on through an OpenID provider\n#     issuer:                      # such as https://accounts.google.com\n#     client_id:\n#     client_secret:               # the name of a secret, or the value itself\n#     required: false              # whether to turn off the other ways to sign in\n#     trust_email: false           # whether to accept an address without email_verified\n# How the console and reports display each unit. You do not need to list the cents of a currency\n# with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.\n# units:                           # such as {yen: {currency: JPY, exponent: 0}}\n# The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a\n# proxy terminates TLS for the node.\n# api:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n# Notifications through a webhook, ntfy or Slack. They never include payloads. To have several\n# receivers, make notify a list.\n# notify:\n#   url:                           # default: no notifications\n#   format: json                   # or ntfy, slack\n#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent, dropped]\n#   min_age:                       # how long an effect waits before you are notified; default: no delay\n#   details: false                 # whether messages show the amount and the resource\n# TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.\n# tls:\n#   cert:                          # the embedded server's certificate chain\n#   key:\n#   ca:                            # roots for an external NATS server; default: the system roots\n# Set this to s2 to compress new log blocks to about a fifth of their size once they are full.\n# Startup after a crash then takes about five times as long.\n# compression: none\n# The minimum number of log replicas on an external NATS server.\n# replicas: 3\n# How long a standby waits for an unresponsive leader before taking over. Raise it if your machines\n# can stall for several seconds, but note that requests then wait longer during a failover. Use the\n# same value on every node.\n# failover_timeout: 2s\n"
 
 type Confirmation struct {
 	Allowed        []events.OperationName `json:"allowed,omitzero"`
 	HistoryMissing bool                   `json:"history_missing,omitzero"`
 	Since          events.Instant         `json:"since,omitzero"`
 	HeadKey        string                 `json:"head_key,omitzero"`
+	AlreadySent    []SentKeys             `json:"already_sent,omitzero"`
 }
 
 type ConsoleConfig struct {
@@ -245,9 +246,13 @@ func (*Home) SettleBeside(c Config, name string, confirmed *Confirmation) error 
 func (*Home) Lose(c Config, since events.Instant) error                              { panic(0) }
 func (*Home) Anchored(c Config) error                                                { panic(0) }
 func (*Home) Unsaid() bool                                                           { panic(0) }
+func (*Home) HasUnloggedKeys() bool                                                  { panic(0) }
+func (*Home) UnloggedKeys() *Confirmation                                            { panic(0) }
 func (*Home) QueueRequest(r Request) (id string, err error)                          { panic(0) }
 func (*Home) DequeueRequest(id string) (queued bool, err error)                      { panic(0) }
 func (*Home) Restoration() (*Restoration, error)                                     { panic(0) }
+func (*Home) SetRestoration(r Restoration) error                                     { panic(0) }
+func (*Home) LastRestoration() (*Restoration, error)                                 { panic(0) }
 func (*Home) UpdateRestoration(change func(*Restoration)) error                      { panic(0) }
 func (*Home) TakeBackup() error                                                      { panic(0) }
 func (*Home) Retired() ([]Retired, error)                                            { panic(0) }
@@ -380,6 +385,7 @@ func (NotifyConfig) Receivers() (all []NotifyConfig)                 { panic(0) 
 
 const NotifyContradicted = "contradicted"
 const NotifyDistrust = "distrust"
+const NotifyDropped = "dropped"
 
 func NotifyKinds() []string { panic(0) }
 
@@ -417,6 +423,7 @@ type Place struct {
 }
 
 func (Place) String() string                                  { panic(0) }
+func (Place) DescribeMove(is Place) string                    { panic(0) }
 func (Place) Same(is Place) bool                              { panic(0) }
 func (Place) Namable(is Place) bool                           { panic(0) }
 func Prepare(dir string, o SetupOptions) (h *Home, err error) { panic(0) }
@@ -455,6 +462,8 @@ type Restoration struct {
 	Server    string          `json:"server,omitzero"`
 	Finished  bool            `json:"finished,omitzero"`
 	Confirmed bool            `json:"confirmed,omitzero"`
+	Shared    bool            `json:"shared,omitzero"`
+	Taken     bool            `json:"taken,omitzero"`
 }
 
 func Restore(dir string, of events.LedgerID, at events.Instant) error { panic(0) }
@@ -513,10 +522,19 @@ type Scratch struct {
 	_ int
 }
 
-func (*Scratch) Dir() string                                                       { panic(0) }
-func (*Scratch) Remove() error                                                     { panic(0) }
-func ScratchStore() *projector.Scratch                                             { panic(0) }
-func Secret(dir string, name string) (string, error)                               { panic(0) }
+func (*Scratch) Dir() string                         { panic(0) }
+func (*Scratch) Remove() error                       { panic(0) }
+func ScratchStore() *projector.Scratch               { panic(0) }
+func Secret(dir string, name string) (string, error) { panic(0) }
+
+type SentKeys struct {
+	Operation       events.OperationName `json:"operation"`
+	IdempotencyKeys []string             `json:"idempotency_keys,omitzero"`
+	BusinessKeys    []string             `json:"business_keys,omitzero"`
+	Remove          bool                 `json:"remove,omitzero"`
+	Tenant          events.Tenant        `json:"tenant,omitzero"`
+}
+
 func ServiceSettings(free int64) string                                            { panic(0) }
 func Setup(dir string, o SetupOptions, establish func(*Home) error) (*Home, error) { panic(0) }
 
@@ -537,7 +555,10 @@ type TLSConfig struct {
 	CA   string `yaml:"ca"`
 }
 
-func (TLSConfig) LoadCertificate() (*Certificate, error)          { panic(0) }
+func (TLSConfig) LoadCertificate() (*Certificate, error) { panic(0) }
+
+const TakeBackupWarning = "--take-backup stops the original, which must never run again; a separate ledger, such as staging, needs its own backup"
+
 func Token(file string) (string, error)                           { panic(0) }
 func Trust(certificates []byte, name string) (*tls.Config, error) { panic(0) }
 func TrustFile(file string) (*tls.Config, error)                  { panic(0) }

@@ -30,6 +30,9 @@ type Info struct {
 	TLSName       string                            `json:"tls_name,omitzero"`
 	Secrets       string                            `json:"credentials,omitzero"`
 	Restored      bool                              `json:"restored,omitzero"`
+	Cause         wire.Cause                        `json:"cause,omitzero"`
+	Reason        string                            `json:"reason,omitzero"`
+	Remedy        string                            `json:"remedy,omitzero"`
 	TakesRequests bool                              `json:"takes_requests,omitzero"`
 	Watch         bool                              `json:"watch,omitzero"`
 	KeyWithheld   string                            `json:"key_withheld,omitzero"`

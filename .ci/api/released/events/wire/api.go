@@ -29,9 +29,10 @@ type Acknowledged struct {
 }
 
 type AdmitError struct {
-	At      events.Instant `json:"at,omitzero"`
-	Code    Code           `json:"code"`
-	Message string         `json:"message"`
+	At        events.Instant    `json:"at,omitzero"`
+	Code      Code              `json:"code"`
+	Message   string            `json:"message"`
+	Shortfall *events.Shortfall `json:"shortfall,omitzero"`
 }
 
 type AdmitRequest struct {
@@ -175,6 +176,19 @@ func CallerOf(subject string) (events.Tenant, events.Principal, bool) { panic(0)
 
 const CapacityExhausted Code = "capacity_exhausted"
 
+type Cause string
+
+const CauseBehind Cause = "behind"
+const CauseCopy Cause = "copy"
+const CauseDamaged Cause = "damaged"
+const CauseFork Cause = "fork"
+const CauseGap Cause = "gap"
+const CauseMarkUnreadable Cause = "mark_unreadable"
+const CauseNewer Cause = "newer"
+const CauseRestartNeeded Cause = "restart_needed"
+const CauseRestoring Cause = "restoring"
+const CauseTwin Cause = "twin"
+
 type Change[T any] struct {
 	Was *T `json:"was,omitzero"`
 	Is  *T `json:"is,omitzero"`
@@ -216,8 +230,9 @@ type ClaimRequest struct {
 }
 
 type ClockReply struct {
-	Time         events.Instant `json:"time"`
-	ClockTrusted bool           `json:"clock_trusted"`
+	Time          events.Instant `json:"time"`
+	ClockTrusted  bool           `json:"clock_trusted"`
+	ClockOffsetMS int64          `json:"clock_offset_ms,omitzero"`
 }
 
 const ClockUntrusted Code = "clock_untrusted"
@@ -325,20 +340,22 @@ func Decode[T any](raw []byte) (T, *Error) { panic(0) }
 const DefaultWait time.Duration = 4000000000
 
 type Denial struct {
-	V          int              `json:"v"`
-	Time       events.Instant   `json:"time"`
-	Tenant     events.Tenant    `json:"tenant"`
-	Principal  events.Principal `json:"principal"`
-	Verb       Verb             `json:"verb"`
-	Code       Code             `json:"code"`
-	Field      string           `json:"field,omitzero"`
-	Message    string           `json:"message"`
-	EffectID   events.EffectID  `json:"effect_id,omitzero"`
-	RequestSeq uint64           `json:"request_seq,omitzero"`
-	RunID      events.RunID     `json:"run_id,omitzero"`
-	CausalID   events.CausalID  `json:"causal_id,omitzero"`
-	QueuedAt   events.Instant   `json:"queued_at,omitzero"`
-	Advice     Advice           `json:"advice,omitzero"`
+	V          int               `json:"v"`
+	Time       events.Instant    `json:"time"`
+	Tenant     events.Tenant     `json:"tenant"`
+	Principal  events.Principal  `json:"principal"`
+	Verb       Verb              `json:"verb"`
+	Code       Code              `json:"code"`
+	Field      string            `json:"field,omitzero"`
+	Message    string            `json:"message"`
+	EffectID   events.EffectID   `json:"effect_id,omitzero"`
+	RequestSeq uint64            `json:"request_seq,omitzero"`
+	RunID      events.RunID      `json:"run_id,omitzero"`
+	CausalID   events.CausalID   `json:"causal_id,omitzero"`
+	QueuedAt   events.Instant    `json:"queued_at,omitzero"`
+	RetryOf    events.EffectID   `json:"retry_of,omitzero"`
+	Advice     Advice            `json:"advice,omitzero"`
+	Shortfall  *events.Shortfall `json:"shortfall,omitzero"`
 }
 
 type DenialListRequest struct {
@@ -385,7 +402,18 @@ type EarlierCall struct {
 	EffectID  events.EffectID      `json:"effect_id"`
 	Operation events.OperationName `json:"operation"`
 	At        events.Instant       `json:"at"`
+	State     State                `json:"state,omitzero"`
 	Exposed   events.Raw           `json:"exposed,omitzero"`
+}
+
+func (EarlierCall) Describe() string { panic(0) }
+
+type EarlierDenial struct {
+	EffectID events.EffectID `json:"effect_id"`
+	By       events.Actor    `json:"by"`
+	At       events.Instant  `json:"at"`
+	Reason   string          `json:"reason,omitzero"`
+	Exposed  events.Raw      `json:"exposed,omitzero"`
 }
 
 type Effect struct {
@@ -407,6 +435,9 @@ type Effect struct {
 	IdempotencyKey     events.IdempotencyKey    `json:"idempotency_key,omitzero"`
 	BusinessKey        string                   `json:"business_key,omitzero"`
 	DuplicateOf        events.EffectID          `json:"duplicate_of,omitzero"`
+	Tool               string                   `json:"tool,omitzero"`
+	Guarded            bool                     `json:"guarded,omitzero"`
+	AlreadySent        bool                     `json:"already_sent,omitzero"`
 	Refusal            *events.Refusal          `json:"refusal,omitzero"`
 	KeySent            string                   `json:"key_sent,omitzero"`
 	Permit             *Permit                  `json:"permit,omitzero"`
@@ -428,10 +459,13 @@ type Effect struct {
 	Retryable          bool                     `json:"retryable,omitzero"`
 	Resubmittable      bool                     `json:"resubmittable,omitzero"`
 	StepInDoubt        bool                     `json:"step_in_doubt,omitzero"`
+	Undone             bool                     `json:"undone,omitzero"`
 	StepEnded          *StepEnded               `json:"step_ended,omitzero"`
+	NotDone            *NotDone                 `json:"not_done,omitzero"`
 	RetryAfterMS       int64                    `json:"retry_after_ms,omitzero"`
 	RetryNumber        int                      `json:"retry_number,omitzero"`
 	LatestAttempt      events.EffectID          `json:"latest_attempt,omitzero"`
+	Request            *RequestStatus           `json:"request,omitzero"`
 	HeldBy             HeldBy                   `json:"held_by,omitzero"`
 	HeldUntil          events.Instant           `json:"held_until,omitzero"`
 	HeldDetail         string                   `json:"held_detail,omitzero"`
@@ -452,6 +486,7 @@ type Effect struct {
 	Unapplied          *Unapplied               `json:"unapplied,omitzero"`
 	AdmitError         *AdmitError              `json:"admit_error,omitzero"`
 	CreatedAt          events.Instant           `json:"created_at,omitzero"`
+	SentAt             events.Instant           `json:"sent_at,omitzero"`
 	UpdatedAt          events.Instant           `json:"updated_at,omitzero"`
 	ExpiresAt          events.Instant           `json:"expires_at,omitzero"`
 	IdempotencyUntil   events.Instant           `json:"idempotency_until,omitzero"`
@@ -459,13 +494,17 @@ type Effect struct {
 	Repeat             bool                     `json:"repeat"`
 }
 
-func (*Effect) ApprovedBy() []events.Actor  { panic(0) }
-func (*Effect) AdviceOrFallback() Advice    { panic(0) }
-func (*Effect) CurrentCost() events.Amounts { panic(0) }
-func (*Effect) HasCost() bool               { panic(0) }
-func (*Effect) Caveat() string              { panic(0) }
-func (*Effect) Next() string                { panic(0) }
-func (*Effect) RefusalError() *Error        { panic(0) }
+func (*Effect) RequestError() *Error         { panic(0) }
+func (*Effect) FinalOutcome() events.Outcome { panic(0) }
+func (*Effect) ApprovedBy() []events.Actor   { panic(0) }
+func (*Effect) AdviceOrFallback() Advice     { panic(0) }
+func (*Effect) CurrentCost() events.Amounts  { panic(0) }
+func (*Effect) HasCost() bool                { panic(0) }
+func (*Effect) Caveat() string               { panic(0) }
+func (*Effect) Next() string                 { panic(0) }
+func (*Effect) IsSettleable() bool           { panic(0) }
+func (*Effect) IsCorrectable() bool          { panic(0) }
+func (*Effect) RefusalError() *Error         { panic(0) }
 
 const EffectAcknowledge Verb = "effect.acknowledge"
 const EffectAdmit Verb = "effect.admit"
@@ -482,11 +521,14 @@ type EffectFilter struct {
 	Subject      string           `json:"subject,omitzero"`
 	TokenID      string           `json:"token_id,omitzero"`
 	Contradicted bool             `json:"contradicted,omitzero"`
+	NotDone      bool             `json:"not_done,omitzero"`
+	Dropped      bool             `json:"dropped,omitzero"`
 	ApprovedBy   events.Principal `json:"approved_by,omitzero"`
 	MinCost      *events.Amounts  `json:"min_cost,omitzero"`
 }
 
 func (*EffectFilter) Matches(x *Effect) bool { panic(0) }
+func (*EffectFilter) SelectsNotDone() bool   { panic(0) }
 
 const EffectGet Verb = "effect.get"
 const EffectHistory Verb = "effect.history"
@@ -515,13 +557,14 @@ type EnterRequest struct {
 }
 
 type Error struct {
-	Code         Code           `json:"code"`
-	Message      string         `json:"message"`
-	Field        string         `json:"field,omitzero"`
-	Effect       *Effect        `json:"effect,omitzero"`
-	Limit        *LimitStatus   `json:"limit,omitzero"`
-	RetryAfterMS int64          `json:"retry_after_ms,omitzero"`
-	Request      *RequestStatus `json:"request,omitzero"`
+	Code         Code              `json:"code"`
+	Message      string            `json:"message"`
+	Field        string            `json:"field,omitzero"`
+	Effect       *Effect           `json:"effect,omitzero"`
+	Limit        *LimitStatus      `json:"limit,omitzero"`
+	RetryAfterMS int64             `json:"retry_after_ms,omitzero"`
+	Request      *RequestStatus    `json:"request,omitzero"`
+	Shortfall    *events.Shortfall `json:"shortfall,omitzero"`
 }
 
 func (*Error) Error() string { panic(0) }
@@ -572,7 +615,20 @@ const FeedStream = "EFFECT_FEED"
 func FeedSubject(e *events.Event) string                        { panic(0) }
 func FieldError(code Code, field string, message string) *Error { panic(0) }
 
+type Finding struct {
+	ID       string   `json:"id"`
+	Severity Severity `json:"severity"`
+	Message  string   `json:"message"`
+	Remedy   string   `json:"remedy,omitzero"`
+	Node     string   `json:"node,omitzero"`
+}
+
 const Forbidden Code = "forbidden"
+
+type Gap struct {
+	From        events.Instant `json:"from"`
+	ConfirmedAt events.Instant `json:"confirmed_at,omitzero"`
+}
 
 type GetRequest struct {
 	EffectID       events.EffectID `json:"effect_id,omitzero"`
@@ -583,6 +639,22 @@ type GetRequest struct {
 	Wait           string          `json:"wait,omitzero"`
 	TimeoutMS      int64           `json:"timeout_ms,omitzero"`
 	MinPosition    string          `json:"min_position,omitzero"`
+}
+
+const GuardAllowedOperation events.OperationName = "guard-allowed"
+const GuardOperation events.OperationName = "guard"
+
+func GuardSubject(t events.Tenant, o events.OperationName, id events.EffectID) string { panic(0) }
+
+type GuardedCall struct {
+	Server          string        `json:"server"`
+	Tool            string        `json:"tool"`
+	Arguments       string        `json:"arguments,omitzero"`
+	ArgumentsSHA256 events.Digest `json:"arguments_sha256"`
+	Directory       string        `json:"directory"`
+	URL             string        `json:"url,omitzero"`
+	Roots           []string      `json:"roots,omitempty"`
+	Session         string        `json:"session"`
 }
 
 const HTTPHeaderError = "Effectd-Error"
@@ -619,6 +691,7 @@ type Held struct {
 type HeldBy string
 
 const HeldByConcurrency HeldBy = "concurrency"
+const HeldByFailing HeldBy = "failing"
 const HeldByPause HeldBy = "paused"
 const HeldByRate HeldBy = "rate"
 const HeldByRetryAfter HeldBy = "retry_after"
@@ -838,6 +911,16 @@ func NodeVerbs() []NodeVerb { panic(0) }
 const NodeWebhook NodeVerb = "webhook"
 const NotDispatching Code = "not_dispatching"
 
+type NotDone struct {
+	Reason    events.Reason  `json:"reason"`
+	Since     events.Instant `json:"since"`
+	Dropped   bool           `json:"dropped,omitzero"`
+	Collected bool           `json:"collected,omitzero"`
+}
+
+const NotDoneFailed events.Reason = "failed"
+const NotDoneKeyReleased events.Reason = "key_released"
+
 func NotEligible(quorums []Quorum) *Error { panic(0) }
 func NotInTable() *Error                  { panic(0) }
 
@@ -871,6 +954,16 @@ type OperationListRequest struct {
 }
 
 const OperationRetired Code = "operation_retired"
+
+type OperatorEvidence struct {
+	Who       string
+	Source    string
+	Reference string
+	Audit     map[string]string
+	Cleanup   []string
+}
+
+func (OperatorEvidence) Document() events.Raw { panic(0) }
 
 type Otherwise struct {
 	Position events.Position `json:"position"`
@@ -946,7 +1039,11 @@ type Pending struct {
 	Subject       string                       `json:"subject,omitzero"`
 	Exposed       events.Raw                   `json:"exposed"`
 	BusinessKey   string                       `json:"business_key,omitzero"`
+	Denied        *EarlierDenial               `json:"denied,omitzero"`
 	Duplicate     *Duplicate                   `json:"duplicate,omitzero"`
+	Tool          string                       `json:"tool,omitzero"`
+	Guarded       bool                         `json:"guarded,omitzero"`
+	Directory     string                       `json:"directory,omitzero"`
 	Earlier       []EarlierCall                `json:"earlier,omitempty"`
 	Lifts         *events.Lifts                `json:"lifts,omitzero"`
 	Limits        []LimitStatus                `json:"limits,omitempty"`
@@ -1273,6 +1370,11 @@ type SettleRequest struct {
 	UnchangedSince string           `json:"unchanged_since,omitzero"`
 }
 
+type Severity string
+
+const SeverityFault Severity = "fault"
+const SeverityWarning Severity = "warning"
+
 type Spending struct {
 	Unit    events.Unit `json:"unit"`
 	Count   int64       `json:"count"`
@@ -1313,6 +1415,8 @@ type Status struct {
 	Trusted          bool                     `json:"trusted"`
 	Reason           string                   `json:"reason,omitzero"`
 	ClockTrusted     bool                     `json:"clock_trusted"`
+	Cause            Cause                    `json:"cause,omitzero"`
+	Remedy           string                   `json:"remedy,omitzero"`
 	Newer            bool                     `json:"newer,omitzero"`
 	Dispatching      bool                     `json:"dispatching"`
 	Node             string                   `json:"node"`
@@ -1332,10 +1436,15 @@ type Status struct {
 	Units            map[events.Unit]Currency `json:"units,omitempty"`
 	Pauses           []Pause                  `json:"pauses,omitempty"`
 	Held             []Held                   `json:"held,omitempty"`
+	Findings         []Finding                `json:"findings,omitzero"`
 	Troubles         []string                 `json:"troubles,omitzero"`
 	Warnings         []string                 `json:"warnings,omitzero"`
 	Time             events.Instant           `json:"time"`
+	ClockOffsetMS    int64                    `json:"clock_offset_ms,omitzero"`
+	Gaps             []Gap                    `json:"gaps,omitempty"`
 }
+
+func (*Status) WallTime() events.Instant { panic(0) }
 
 type StepEnded struct {
 	Reason events.Reason  `json:"reason"`
@@ -1346,9 +1455,10 @@ type StepEnded struct {
 
 type SubmitRequest struct {
 	PrepareRequest
-	Wait      string `json:"wait,omitzero"`
-	TimeoutMS int64  `json:"timeout_ms,omitzero"`
-	Retry     bool   `json:"retry,omitzero"`
+	Wait      string          `json:"wait,omitzero"`
+	TimeoutMS int64           `json:"timeout_ms,omitzero"`
+	Retry     bool            `json:"retry,omitzero"`
+	RetryOf   events.EffectID `json:"retry_of,omitzero"`
 }
 
 type Task struct {

@@ -18,7 +18,7 @@ type Config struct {
 	MaxAge     time.Duration
 	Domain     string
 	KeepLimits bool
-	Bounded    bool // from 0.1.0; 0.5.0 brings it back
+	Bounded    bool
 	End        func() End
 	Await      func(ctx context.Context, seq uint64) error
 	Frames     func() (io.WriteCloser, error)

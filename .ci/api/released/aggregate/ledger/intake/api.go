@@ -17,6 +17,7 @@ type Config struct {
 	RecordBytes  int64
 	DenialBytes  int64
 	Replicas     int
+	Listener     *nats.Conn
 }
 
 func (Config) RequestStream() jetstream.StreamConfig                     { panic(0) }
@@ -43,23 +44,30 @@ type Intake struct {
 }
 
 func (*Intake) IndexDenials(ctx context.Context) { panic(0) }
+func (*Intake) Serve([]events.User)              { panic(0) }
 func (*Intake) Find(ctx context.Context, q Query) (isQueued bool, d *wire.Denial, err error) {
 	panic(0)
 }
-func (*Intake) AwaitDecision(ctx context.Context, q Query)  { panic(0) }
-func (*Intake) Off() string                                 { panic(0) }
-func (*Intake) Waiting(ctx context.Context) (uint64, error) { panic(0) }
-func (*Intake) Run(ctx context.Context)                     { panic(0) }
-func (*Intake) AddRestored(m archive.Message)               { panic(0) }
-func (*Intake) ClearRestored()                              { panic(0) }
+func (*Intake) AwaitDecision(ctx context.Context, q Query)                              { panic(0) }
+func (*Intake) Off() string                                                             { panic(0) }
+func (*Intake) Waiting(ctx context.Context) (uint64, error)                             { panic(0) }
+func (*Intake) Run(ctx context.Context)                                                 { panic(0) }
+func (*Intake) FindNewest(ctx context.Context, q Query, withQueue bool) (Newest, error) { panic(0) }
+func (*Intake) AddRestored(m archive.Message)                                           { panic(0) }
+func (*Intake) ClearRestored()                                                          { panic(0) }
 func (*Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
 	panic(0)
 }
-func New(ctx context.Context, js jetstream.JetStream, c Config, l ledger, d *Denials, log *slog.Logger) *Intake {
+func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	panic(0)
 }
 func NewDenials(ctx context.Context, js jetstream.JetStream, c Config, now func() events.Instant, log *slog.Logger) *Denials {
 	panic(0)
+}
+
+type Newest struct {
+	IsQueued bool
+	Denial   *wire.Denial
 }
 
 type Query struct {
@@ -69,7 +77,7 @@ type Query struct {
 	IsOwn    func(queued events.Instant) bool
 }
 
-type ledger interface {
+type acceptor interface {
 	Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error
 	Protects(o events.OperationName) bool
 }

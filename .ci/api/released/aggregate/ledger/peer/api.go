@@ -31,6 +31,7 @@ type Remote struct {
 
 func (*Remote) Run(ctx context.Context) error { panic(0) }
 func (*Remote) State() *aggregate.State       { panic(0) }
+func (*Remote) Advanced() <-chan struct{}     { panic(0) }
 func (*Remote) Distrust(reason string)        { panic(0) }
 func (*Remote) Distrusted() string            { panic(0) }
 func (*Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {

@@ -22,7 +22,7 @@ type Provider struct {
 }
 
 func (*Provider) Config() home.OIDCConfig { panic(0) }
-func (*Provider) Begin(ctx context.Context, callback string, isSilent bool) (Attempt, string, error) {
+func (*Provider) Begin(ctx context.Context, callback string, signedIn string) (Attempt, string, error) {
 	panic(0)
 }
 func (*Provider) Finish(ctx context.Context, a Attempt, response url.Values) (Identity, error) {

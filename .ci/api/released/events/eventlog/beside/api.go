@@ -30,6 +30,8 @@ func Find(ctx context.Context, js jetstream.JetStream, stream string, replicas i
 	panic(0)
 }
 
+type Gate = Availability
+
 const Interval time.Duration = 1000000000
 const Looks = 12
 

@@ -1,4 +1,0 @@
-// Earlier releases exported these names, and 0.5.0 brings them back.
-package beside
-
-type Gate = Availability
