@@ -26,7 +26,7 @@ func newNoonFixture(t *testing.T, format int, window events.Window) *taskFixture
 func TestUsageOutlastsClockThatWasAhead(t *testing.T) {
 	for window, lasts := range map[events.Window]time.Duration{"day": 12 * time.Hour, "hour": time.Hour, "10h": 10 * time.Hour} {
 		for _, jump := range []time.Duration{20 * time.Minute, 9 * time.Hour, 100 * time.Hour} {
-			for _, format := range []int{4, 5} {
+			for _, format := range []int{4, 5, events.NewestLogFormat} {
 				t.Run(fmt.Sprint(window, "/", jump, "/", format), func(t *testing.T) {
 					w := newNoonFixture(t, format, window)
 					w.pay("limited", 1)

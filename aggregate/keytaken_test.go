@@ -126,7 +126,7 @@ func TestStepStopsOnceAnUnknownKeyMayHaveLapsed(t *testing.T) {
 
 func TestRetiredKeyCountsOnlyIfItWasTakenSince(t *testing.T) {
 	const kind = billRefusesDuplicates
-	for _, format := range []int{4, 5} {
+	for _, format := range []int{4, 5, events.NewestLogFormat} {
 		w := newBillFixtureInFormat(t, format)
 		before := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
 		w.changeKey(5, "vendor")
@@ -153,7 +153,7 @@ func TestPaymentThatLapsedEarlierOvertakesNothing(t *testing.T) {
 
 // The missing history may have paid the invoice under a new step.
 func TestGapPutsDeclinedStepInDoubt(t *testing.T) {
-	for _, format := range []int{3, 4, 5} {
+	for _, format := range []int{3, 4, 5, events.NewestLogFormat} {
 		w := newBillFixtureInFormat(t, format)
 		id := w.report(w.submitAndClaim(billRefusesDuplicates), events.OutcomeFailed, "a", 0).EffectID
 		w.wantAdvice(id, wire.AdviceNewStep)
@@ -238,7 +238,7 @@ func TestEffectThatWaitedWhileAnotherPaidStaysADuplicate(t *testing.T) {
 }
 
 func TestWaitingDuplicateStaysOneAfterTheKeyHasLapsed(t *testing.T) {
-	for _, format := range []int{4, 5} {
+	for _, format := range []int{4, 5, events.NewestLogFormat} {
 		w := newBillFixtureInFormat(t, format)
 		paid := w.pay(billRequiresDuplicateApproval)
 		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5))
@@ -257,7 +257,7 @@ func TestWaitingDuplicateStaysOneAfterTheKeyHasLapsed(t *testing.T) {
 // The key's record lists only the last holder that lapsed, and here that payment is returned.
 func TestPaymentThatIsNoLongerListedStillOvertakes(t *testing.T) {
 	const kind = billRefusesDuplicates
-	for _, format := range []int{4, 5} {
+	for _, format := range []int{4, 5, events.NewestLogFormat} {
 		w := newBillFixtureInFormat(t, format)
 		limited := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
 		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))

@@ -224,7 +224,7 @@ func TestEveryDroppedStepCanBeRevoked(t *testing.T) {
 		"expired":          func(w *billRun) events.EffectID { return w.expire(5) },
 		"approval expired": func(w *billRun) events.EffectID { return w.expire(500) },
 	} {
-		for _, format := range []int{3, 4, events.NewestLogFormat} {
+		for _, format := range []int{3, 4, 5, events.NewestLogFormat} {
 			for _, isCollected := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s/format %d/collected %v", name, format, isCollected), func(t *testing.T) {
 					w := newBillRun(t, format)
