@@ -60,7 +60,7 @@ func (s *State) forecastRefusal(e *Effect, at events.Instant) *wire.AdmitError {
 	view := func(refusal *wire.Error) *wire.AdmitError {
 		return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message), Shortfall: refusal.Shortfall}
 	}
-	if !s.allowsDuplicates(e) && len(s.otherHolders(e, at)) > 0 {
+	if !s.allowsDuplicates(e) && s.hasRival(e, forAdmission, at) {
 		return view(RefusalError(events.ReasonDuplicate))
 	}
 	if refusal := pausedError(s.PauseOf(e)); refusal != nil {

@@ -20,7 +20,7 @@ type standing struct {
 	collected bool
 	// correctable is set if the producer may request a corrected call of an unknown effect.
 	correctable bool
-	overtaken   bool // see [State.isOvertaken]
+	overtaken   bool // another step may have performed the action, or was denied (invariant A21)
 	// undone is the advice for an action that an operator has recorded as undone, or "".
 	undone wire.Advice
 }
@@ -76,11 +76,12 @@ func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing
 		st.retryable = st.reason == ""
 	}
 	if s.isStepUndone(e, attempts) {
-		st.undone = s.undoneAdvice(e)
+		st.undone = s.undoneAdvice(e, at)
 		st.inDoubt = st.undone == wire.AdviceAskOperator
 	} else if advice := st.advice(); advice == wire.AdviceRetry || advice == wire.AdviceNewStep {
 		// Both invite another request, which must not repeat what another step has done.
-		st.inDoubt, st.overtaken = s.mayBeReplacedInGap(e), s.isOvertaken(e) || s.mayBeOvertakenUnseen(e, at)
+		st.inDoubt = s.mayBeReplacedInGap(e)
+		st.overtaken = s.isAlreadySent(e) || s.hasRival(e, forAdvice, at) || s.mayBeOvertakenUnseen(e, at)
 		st.retryable = st.retryable && !st.overtaken
 	}
 	return st
@@ -139,4 +140,21 @@ func (e *Effect) failedWithoutCost() bool {
 func (e *Effect) isUnprovenAfterResubmission() bool {
 	d := e.Settled
 	return d != nil && d.Late && d.AttemptID == "" && e.wasResubmitted() && isHarmless(d)
+}
+
+// keepsOlderAdvice reports whether e keeps the advice of an earlier release although h has taken the
+// given key. That is safe only if a new step would get that key, and h's hold has no end.
+func (s *State) keepsOlderAdvice(e *Effect, key string, h keyHolder) bool {
+	if s.isPreparedInFormat5(e) || h.Until != 0 {
+		return false
+	}
+	own, newest := s.contract(&e.Prepared.Binding), s.Operation(e.Operation(), 0)
+	return own != nil && newest != nil && newest.Contract.BusinessKeyOfRepeat(own.Contract, e.Prepared) == key
+}
+
+// mayBeOvertakenUnseen reports whether the key of a new step cannot be computed from e's record, and
+// enough time has passed for another step's hold on that key to lapse.
+func (s *State) mayBeOvertakenUnseen(e *Effect, at events.Instant) bool {
+	within := s.keyRetention(e)
+	return within > 0 && at >= e.CreatedAt.Add(within) && s.newestKey(e) == ""
 }

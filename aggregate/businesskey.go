@@ -20,7 +20,7 @@ type businessKey struct {
 	// after an approved duplicate, a contradiction or a gap in the history.
 	//
 	// Since log format 5, a holder whose time has passed stays in the list until the key is taken
-	// again, and the last one to lapse stays even then. See [State.isKeyTakenSince].
+	// again, and the last one to lapse stays even then. See [State.rivals].
 	Holders []keyHolder `json:"holders,omitempty"`
 	// LastTaker is the effect that took the key last.
 	LastTaker *keyTaker `json:"last_taker,omitzero"`
@@ -90,33 +90,6 @@ func (s *State) keyHolders(e *Effect, key string) []keyHolder {
 		return k.Holders
 	}
 	return nil
-}
-
-// holdersOf returns the effects other than e that hold a business key at the given time.
-func (s *State) holdersOf(e *Effect, key string, at events.Instant) (others []keyHolder) {
-	for _, h := range s.keyHolders(e, key) {
-		if h.EffectID != e.ID && h.isActive(s.head.Clock, at) {
-			others = append(others, h)
-		}
-	}
-	return others
-}
-
-// otherHolders returns the effects other than e that hold its business key at the given time. Since log
-// format 5, no key lapses for an effect while it waits for its admission, because that holder has
-// performed the very action that it requests (invariant A21).
-func (s *State) otherHolders(e *Effect, at events.Instant) []keyHolder {
-	if s.Format() >= 5 && e.Admission == nil && !e.PreparedIn.IsZero() {
-		return s.keyRecord(e, e.BusinessKey()).otherHoldersSince(s.head.Clock, e)
-	}
-	return s.holdersOf(e, e.BusinessKey(), at)
-}
-
-// isKeyReacquired reports whether another effect has reacquired e's business key since e was
-// prepared, because new evidence contradicted that effect's outcome or showed that the clock was
-// wrong. If so, e was requested and approved without knowledge of that evidence.
-func (s *State) isKeyReacquired(e *Effect, at events.Instant) bool {
-	return slices.ContainsFunc(s.otherHolders(e, at), func(h keyHolder) bool { return e.PreparedIn.Less(h.Contradicted) || h.wasOverlookedBy(e) })
 }
 
 // updateKeyRecord applies f to a copy of the record of a business key, and stores the copy.
@@ -223,7 +196,7 @@ func (s *State) hasKeyRecord(e *Effect) bool {
 		return true
 	}
 	k := s.keyRecord(e, e.BusinessKey())
-	return k != nil && (!e.holdsReservation() || slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == e.ID }))
+	return k != nil && (!e.holdsReservation() || k.lists(e.ID))
 }
 
 // evictKeys drops the records of business keys that have not changed since entry seq.
@@ -285,4 +258,17 @@ func isZeroCost(cost events.Amounts) bool {
 		}
 	}
 	return true
+}
+
+// hasLaterTaker reports whether another effect took the key last, after e was prepared. For an effect
+// that has ended, that never changes back. k may be nil.
+func (k *businessKey) hasLaterTaker(e *Effect) bool {
+	if k == nil || k.LastTaker == nil || e.isBeingPrepared() {
+		return false
+	}
+	return k.LastTaker.EffectID != e.ID && e.PreparedIn.Less(k.LastTaker.Position)
+}
+
+func (k *businessKey) lists(id events.EffectID) bool {
+	return slices.ContainsFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == id })
 }

@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -21,19 +23,21 @@ func (s *State) foldDuplicate(e *Effect, ev *events.Event) {
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		if named := e.liftedControls().DuplicateOf; named != "" {
-			s.recordDuplicate(e, named, ev.Time)
+			e.noteDuplicate(slices.DeleteFunc(s.rivals(e, forAdmission, ev.Time), func(r rival) bool { return r.EffectID != named }))
 		}
 	case events.Refused:
 		if d.Reason == events.ReasonDuplicate {
-			s.recordDuplicate(e, "", ev.Time)
-			s.recordTwin(e, ev.Time)
+			e.noteDuplicate(s.rivals(e, forAdmission, ev.Time))
+		}
+		if d.Reason == events.ReasonDuplicate && e.Duplicate == nil {
+			e.noteDuplicate(s.rivals(e, forRequest, ev.Time))
 		}
 		if d.Reason == events.ReasonApprovalDenied {
 			s.recordDenial(e, ev)
 		}
 	case events.Settled:
 		if d.Reason == events.ReasonDuplicate {
-			s.recordDuplicate(e, "", ev.Time)
+			e.noteDuplicate(s.rivals(e, forAdmission, ev.Time))
 		}
 	default: // other events say nothing about duplicates
 	}
@@ -51,22 +55,33 @@ func endsAsDuplicate(data events.Data) bool {
 	}
 }
 
-// recordDuplicate sets e.Duplicate to identify the effect that e duplicates. That effect is the key
-// holder whose ID is `named`, or the first holder if `named` is empty.
-func (s *State) recordDuplicate(e *Effect, named events.EffectID, at events.Instant) {
-	for _, h := range s.otherHolders(e, at) {
-		if named == "" || h.EffectID == named {
-			e.Duplicate = &Duplicate{Of: h.EffectID, SameProducer: h.Principal == e.Principal && h.UserID == e.Prepared.Context.Auth.UserID}
-			return
-		}
+// noteDuplicate names the first of the rivals, if there is one, as the effect that e duplicates.
+func (e *Effect) noteDuplicate(rivals []rival) {
+	if len(rivals) > 0 {
+		e.Duplicate = rivals[0].asOriginal()
 	}
+}
+
+func (r rival) asOriginal() *Duplicate {
+	return &Duplicate{Of: r.EffectID, SameProducer: r.Principal == r.of.Principal && r.UserID == r.of.Prepared.Context.Auth.UserID}
+}
+
+// shownDuplicate returns e.Duplicate or, while e waits for approval, the value that it would get now.
+func (s *State) shownDuplicate(e *Effect, at events.Instant) *Duplicate {
+	if e.State != wire.StatePrepared {
+		return e.Duplicate
+	}
+	if rivals := s.rivals(e, forAdmission, at); len(rivals) > 0 {
+		return rivals[0].asOriginal()
+	}
+	return nil
 }
 
 // DuplicateOf returns the ID of the effect that e duplicates. It returns "" if there is no such
 // effect or the caller is not allowed to read it. If e is waiting for approval, the result is the
 // effect that currently holds e's business key.
 func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID {
-	d := s.findDuplicate(e, at)
+	d := s.shownDuplicate(e, at)
 	switch {
 	case d == nil:
 		return ""
@@ -80,26 +95,16 @@ func (s *State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.Effec
 	return ""
 }
 
-func (s *State) findDuplicate(e *Effect, at events.Instant) *Duplicate {
-	if e.State != wire.StatePrepared || e.BusinessKey() == "" {
-		return e.Duplicate
-	}
-	waiting := *e
-	s.recordDuplicate(&waiting, "", at)
-	return waiting.Duplicate
-}
-
 // pendingDuplicate returns the information that an approver sees about the first effect that holds
 // e's business key. It returns nil if no other effect holds the key.
 func (s *State) pendingDuplicate(c Caller, e *Effect, at events.Instant) *wire.Duplicate {
-	others := s.otherHolders(e, at)
+	others := s.rivals(e, forAdmission, at)
 	if len(others) == 0 {
 		return nil
 	}
 	d := &wire.Duplicate{EffectID: others[0].EffectID, Principal: others[0].Principal, Others: len(others) - 1, Approvable: s.allowsDuplicates(e)}
 	for _, h := range others {
-		holder := s.Effect(h.EffectID)
-		d.Unsettled = d.Unsettled || holder.holdsReservation() || holder.Accepted()
+		d.Unsettled = d.Unsettled || h.kind == rivalOpen || s.Effect(h.EffectID).Accepted()
 	}
 	first := s.Effect(d.EffectID)
 	if d.Collected = first == nil; d.Collected {

@@ -67,6 +67,9 @@ type Effect struct {
 	// AlreadySent is set if the effect ended because the owner had recorded its key as already sent.
 	AlreadySent bool `json:"already_sent,omitzero"`
 
+	// The fields in this group were added in log format 6.
+	AdoptedKey string `json:"adopted_key,omitzero"` // see [State.foldAdoptedKey]
+
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
 	Position  events.Position `json:"position"` // position of the last event
@@ -321,3 +324,17 @@ type Run struct {
 
 	hints runHints
 }
+
+// endedAt returns the time of the last change of an effect that has ended, or of its expiry.
+func (e *Effect) endedAt() events.Instant {
+	switch {
+	case e.isBeforeAdmission():
+		return e.ExpiresAt()
+	case e.hasExpired():
+		return min(e.UpdatedAt, e.ExpiresAt())
+	}
+	return e.UpdatedAt
+}
+
+// isBeingPrepared reports whether e stands for a request whose first event has not been emitted yet.
+func (e *Effect) isBeingPrepared() bool { return e.CreatedAt == 0 }

@@ -281,6 +281,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		return
 	}
 	s.foldBusinessKey(old, &e, ev, pos)
+	s.foldAdoptedKey(old, &e, ev, pos)
 	s.updateLimitCounters(old, &e, ev.Data)
 	s.replaceEffect(old, &e, size)
 }

@@ -34,10 +34,10 @@ func (t *draft) applyControls(e *Effect, producer events.User) controlsResult {
 	if t.s.isAlreadySentAt(e, t.in.At) {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
-	if t.s.waitingTwin(e, t.in.At) != nil {
+	if t.s.hasRival(e, forRequest, t.in.At) {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
-	if len(t.s.otherHolders(e, t.in.At)) == 0 {
+	if !t.s.hasRival(e, forAdmission, t.in.At) {
 		return controlsResult{waits: len(t.s.findLiftableLimits(e, t.in.At)) > 0}
 	}
 	// If the contract allows duplicates, the duplicate waits for approval, unless a policy
@@ -56,7 +56,7 @@ func (s *State) evaluateApprovalRequest(e *Effect, producer events.User) (policy
 
 // requiredLifts returns the controls that an approval of e must override at the given time.
 func (s *State) requiredLifts(e *Effect, at events.Instant) (needed events.Lifts) {
-	if others := s.otherHolders(e, at); len(others) > 0 && s.allowsDuplicates(e) {
+	if others := s.rivals(e, forAdmission, at); len(others) > 0 && s.allowsDuplicates(e) {
 		needed.DuplicateOf = others[0].EffectID
 		for i := 0; i < len(others) && s.Format() >= 4; i++ {
 			needed.Holders = append(needed.Holders, others[i].EffectID)

@@ -99,10 +99,17 @@ func (s *State) IsSuperseded(n *NotDone) bool {
 	if s.hasSentKeys(n.Operation) && s.isAnySent(n.sentKeyIDs(), n.CreatedAt) {
 		return true
 	}
-	if slices.ContainsFunc(n.FormerKeys, func(key string) bool { return s.keyRecord(n.identity(), key).hasLaterTaker(n.identity()) }) {
-		return true
+	e := n.identity()
+	for _, key := range append(n.keys(), n.FormerKeys...) {
+		for _, r := range s.rivalsUnder(key, e, forList, n.Since) {
+			// Without the payloads, a former key counts only if it has been taken since the request.
+			isRetaken := s.Format() >= 6 && r.hasRetakenKey()
+			if !slices.Contains(n.FormerKeys, key) || r.record.hasLaterTaker(e) || isRetaken {
+				return true
+			}
+		}
 	}
-	return slices.ContainsFunc(n.keys(), func(key string) bool { return s.isTakenSince(n.identity(), key) })
+	return false
 }
 
 func (n *NotDone) keys() []string {
@@ -153,10 +160,10 @@ func (n *NotDone) Records() []Key {
 // HasSameKeyRules reports whether every effect of an earlier state still has the same
 // [NotDone.NewestKey] and [NotDone.FormerKeys], and keys still lapse by the same clock.
 func (s *State) HasSameKeyRules(earlier *State) bool {
-	if len(s.head.Clock) != len(earlier.head.Clock) {
+	if len(s.head.Clock) != len(earlier.head.Clock) || s.Format() != earlier.Format() {
 		return false
 	}
-	if s.rules == earlier.rules && s.Format() == earlier.Format() {
+	if s.rules == earlier.rules {
 		return true
 	}
 	return !slices.ContainsFunc(earlier.Operations(), func(o *Operation) bool {

@@ -28,7 +28,7 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 		Approvals: approverNames(votes.approvals), Needed: votes.approvalsNeeded(), Quorums: votes.progress(), Signed: votes.isWaitingForOthers(approver),
 		References: s.referencedViews(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
 		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.describeExceededLimits(e, at),
-		Denied: s.earlierDenial(c, e), Earlier: s.earlierCalls(c, e, at), Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
+		Denied: s.earlierDenial(c, e, at), Earlier: s.earlierCalls(c, e, at), Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
 		BlockedBy: s.forecastRefusal(e, at), PermitMS: s.PermitExpiry(e, c.Actor(), at).Sub(at).Milliseconds(),
 		Statement:     approval.Text(),
 		DenyStatement: s.buildApprovalStatement(e, policy.DecisionDeny, c.Actor(), at).Text()}

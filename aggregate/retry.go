@@ -202,9 +202,7 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 		return e // the new attempt is refused as a duplicate
 	}
 	// The new attempt is refused or approved as the duplicate of an effect that still holds its key.
-	current, _ := s.currentKey(e)
-	stillHolds := func(key string, h keyHolder) bool { return key == current && h.isActive(s.head.Clock, at) }
-	if s.isOvertakenExcept(e, stillHolds) {
+	if s.isAlreadySent(e) || s.hasRival(e, forNextAttempt, at) {
 		return nil
 	}
 	return e

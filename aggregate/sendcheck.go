@@ -1,11 +1,8 @@
 package aggregate
 
 import (
-	"slices"
-
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // A sendKind is one of the ways in which an effect's request can reach the service.
@@ -79,42 +76,16 @@ func (s *State) keyRefusal(e *Effect, kind sendKind, at events.Instant) events.R
 	if !computed {
 		return events.ReasonKeyOutdated
 	}
-	// An effect that would have to acquire the key first must find it free.
-	outdated := key != "" && key != e.BusinessKey()
-	if (kind == byRetry || kind == byResubmission && outdated) && len(s.holdersOf(e, key, at)) > 0 {
-		return events.ReasonDuplicate
-	}
 	switch {
-	case kind == byRetry:
-		if s.isPreparedInFormat5(e) && s.waitingTwin(e, at) != nil {
-			return events.ReasonDuplicate
-		}
-	case outdated:
+	case kind == byRetry && s.hasRival(e, forRetry, at), kind == byResubmission && s.hasRival(e, forResubmission, at):
+		return events.ReasonDuplicate
+	case kind == byRetry: // it gets the current key
+	case key != "" && key != e.BusinessKey():
 		return events.ReasonKeyOutdated
-	case s.isKeyReacquired(e, at), kind == byResubmission && s.isReplaced(e, at):
+	case s.hasRival(e, forClaim, at):
 		return events.ReasonDuplicate
 	}
 	return ""
-}
-
-// isReplaced reports whether another effect has been authorized in place of the unknown effect e:
-// either it acquired e's business key later, or its permit lifts the key and it can still be
-// admitted.
-func (s *State) isReplaced(e *Effect, at events.Instant) (replaced bool) {
-	holders := s.keyHolders(e, e.BusinessKey())
-	own := slices.IndexFunc(holders, func(h keyHolder) bool { return h.EffectID == e.ID })
-	if own < 0 {
-		return false
-	}
-	if slices.ContainsFunc(holders[own+1:], func(h keyHolder) bool { return h.isActive(s.head.Clock, at) }) {
-		return true
-	}
-	s.Longest(wire.StatePermitted, func(other *Effect, _ events.Instant) bool {
-		replaced = other.liftedControls().DuplicateOf != "" && other.keyRecordID(other.BusinessKey()) == e.keyRecordID(e.BusinessKey()) &&
-			s.lapseReason(other, at) == ""
-		return !replaced
-	})
-	return replaced
 }
 
 // isApprovalRevoked reports whether the effect's approver, or the passkey that signed the approval,

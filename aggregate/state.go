@@ -30,7 +30,7 @@ type State struct {
 	// [Effect.isRevocable].
 	open     *btree.Map[string, events.EffectID]
 	alarms   *btree.Map[string, events.EffectID] // effects that have an open contradiction
-	waiting  *btree.Map[string, events.EffectID] // effects that wait for approval, by business key
+	waiting  *btree.Map[string, events.EffectID] // prepared and permitted effects, by business key
 	prepared *btree.Map[string, int64]           // number of prepared effects per principal
 	backlog  *btree.Map[string, int64]           // number of unsettled effects per principal
 	// since indexes the open effects by state and by the time at which they entered that state.

@@ -3,7 +3,6 @@ package aggregate
 import (
 	"bytes"
 	"maps"
-	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -13,7 +12,7 @@ import (
 // an approver cannot tell them apart. An effect that waits for approval holds no key. If its twin
 // could wait beside it, denying one would leave the other to be approved (invariant A20).
 
-// updateWaitingIndex keeps the index of the effects that have a business key and wait for approval.
+// updateWaitingIndex keeps the index of the effects that have a business key and are not admitted yet.
 func (s *State) updateWaitingIndex(before, after *Effect) {
 	wasListed, isListed := before.waitsWithKey(), after.waitsWithKey()
 	switch {
@@ -25,31 +24,19 @@ func (s *State) updateWaitingIndex(before, after *Effect) {
 }
 
 func (e *Effect) waitsWithKey() bool {
-	return e != nil && e.State == wire.StatePrepared && e.BusinessKey() != ""
+	return e.isBeforeAdmission() && e.BusinessKey() != ""
 }
 
 func (e *Effect) waitingPrefix() string { return e.keyRecordID(e.BusinessKey()) + "\x00" }
 
-// waitingTwin returns the oldest twin of e that waits for approval, if e's operation refuses
-// duplicates. It returns nil before log format 5.
-func (s *State) waitingTwin(e *Effect, at events.Instant) (twin *Effect) {
-	if s.Format() < 5 || e.BusinessKey() == "" {
-		return nil
+// isTwin reports whether r is a twin that waits for approval. That matters since log format 5, and only
+// if the operation refuses duplicates.
+func (r rival) isTwin() bool {
+	if u := r.s.unique(r.of); r.s.Format() < 5 || u == nil || u.Approval {
+		return false
 	}
-	if u := s.unique(e); u == nil || u.Approval {
-		return nil
-	}
-	prefix := e.waitingPrefix()
-	s.waiting.Ascend(prefix, func(key string, id events.EffectID) bool {
-		if !strings.HasPrefix(key, prefix) {
-			return false
-		}
-		if other := s.Effect(id); id != e.ID && s.looksAlike(e, other) && s.lapseReason(other, at) == "" {
-			twin = other
-		}
-		return twin == nil
-	})
-	return twin
+	other := r.s.Effect(r.EffectID)
+	return r.hasOwnKey() && other.State == wire.StatePrepared && r.s.looksAlike(r.of, other)
 }
 
 func (s *State) looksAlike(a, b *Effect) bool {
@@ -61,14 +48,6 @@ func (s *State) exposedFieldsOf(e *Effect) events.Raw {
 	return exposedFields(s.policyContext(e, s.contract(&e.Prepared.Binding).Contract))
 }
 
-// recordTwin names the waiting twin of a refused duplicate, unless an effect holds its key.
-func (s *State) recordTwin(e *Effect, at events.Instant) {
-	if twin := s.waitingTwin(e, at); twin != nil && e.Duplicate == nil {
-		isSameProducer := twin.Principal == e.Principal && twin.Prepared.Context.Auth.UserID == e.Prepared.Context.Auth.UserID
-		e.Duplicate = &Duplicate{Of: twin.ID, SameProducer: isSameProducer}
-	}
-}
-
 // recordDenial notes in the record of e's business key that an approver has denied e.
 func (s *State) recordDenial(e *Effect, ev *events.Event) {
 	if s.Format() >= 5 {
@@ -78,13 +57,17 @@ func (s *State) recordDenial(e *Effect, ev *events.Event) {
 	}
 }
 
-// earlierDenial returns the latest denial under the business key of the pending effect e, or nil.
-func (s *State) earlierDenial(c Caller, e *Effect) *wire.EarlierDenial {
-	k := s.keyRecord(e, e.BusinessKey())
-	if k == nil || k.LastDenial == nil {
+// earlierDenial returns the latest denial under a business key of the pending effect e, or nil.
+func (s *State) earlierDenial(c Caller, e *Effect, at events.Instant) *wire.EarlierDenial {
+	var view wire.EarlierDenial
+	for _, r := range s.rivals(e, forApprover, at) {
+		if r.kind == rivalDenied && r.record.LastDenial.At > view.At {
+			view = *r.record.LastDenial
+		}
+	}
+	if view.EffectID == "" {
 		return nil
 	}
-	view := *k.LastDenial
 	if denied := s.Effect(view.EffectID); s.MaySee(c, denied) {
 		view.Reason, view.Exposed = denied.Refused.Detail, s.exposedFieldsOf(denied)
 	}

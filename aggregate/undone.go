@@ -35,9 +35,9 @@ func (s *State) isStepUndone(e *Effect, attempts step) bool {
 // undoneAdvice returns the advice for an undone step, given its latest attempt (invariant A19). It is
 // a new step only while the ledger can prove that nothing has replaced the action, and will notice
 // when something does.
-func (s *State) undoneAdvice(e *Effect) wire.Advice {
+func (s *State) undoneAdvice(e *Effect, at events.Instant) wire.Advice {
 	switch {
-	case s.isKeyTakenSince(e), e.StepEnded != nil, s.isDeniedSince(e, e.UpdatedAt):
+	case e.StepEnded != nil, s.hasRival(e, forUndoneAdvice, at):
 		return wire.AdviceStop
 	case s.precedesGap(e), s.isAlreadySent(e): // the missing history may contain the replacement
 		return wire.AdviceAskOperator

@@ -61,7 +61,7 @@ func (s *State) allowsDuplicates(e *Effect) bool {
 // naming it, or without the governing `unique` section allowing duplicates. Before log format 4, it
 // was enough for the permit to name one of the holders.
 func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
-	others, named := s.otherHolders(e, at), 0
+	others, named := s.rivals(e, forAdmission, at), 0
 	for _, h := range others {
 		if e.liftedControls().Names(h.EffectID) {
 			named++

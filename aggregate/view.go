@@ -61,7 +61,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	v.Result, v.AuditIncomplete = e.resultEvidence().Result, e.AuditIncomplete()
 	v.BusinessKey = e.BusinessKey()
-	if d := s.findDuplicate(e, at); d != nil && d.SameProducer {
+	if d := s.shownDuplicate(e, at); d != nil && d.SameProducer {
 		v.DuplicateOf = d.Of // for other producers, see [State.DuplicateOf]
 	}
 	s.markRefusedIfLapsed(e, v, at)

@@ -1,0 +1,240 @@
+package aggregate
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// This file answers "has another effect done this work?" (invariants A11 and A19 to A21).
+// [State.rivals] finds the other effects, and [rivalRules] says which of them matter.
+
+// A rivalKind is what has become of a rival.
+type rivalKind int
+
+const (
+	rivalWaiting rivalKind = iota // it has not been admitted yet
+	rivalOpen                     // it is admitted, in flight or unknown
+	rivalDone                     // it has ended, and its action has happened or may have
+	rivalUndone                   // it took the key after the request, but failed or was undone
+	rivalDenied                   // an approver has denied it
+	rivalKinds
+)
+
+// A rival is another effect that has requested the same work as the effect `of`. Only an open or
+// done rival has all fields of its keyHolder.
+type rival struct {
+	keyHolder
+	kind   rivalKind
+	key    string       // the business key under which it was found
+	record *businessKey // the record of that key; can be nil for a waiting rival
+	// isDropped is set for [businessKey.Dropped], which stands for all holders that are no longer listed.
+	isDropped bool
+
+	s  *State
+	of *Effect
+	at events.Instant // the time of the question
+}
+
+// A question is a decision that depends on an effect's rivals.
+type question int
+
+const (
+	forRequest      question = iota // is a new request refused, although no effect holds its key?
+	forAdmission                    // which effects does it duplicate?
+	forClaim                        // must it end, whatever its permit lifts?
+	forResubmission                 // may its unknown request not be sent again?
+	forRetry                        // would its retry be a duplicate?
+	forNextAttempt                  // would its next attempt overlook a rival?
+	forAdvice                       // may its action not be requested again?
+	forUndoneAdvice                 // the same, after it was undone
+	forList                         // is another step responsible for the action?
+	forApprover                     // which other requests does its approver see?
+	questions
+)
+
+// rivalRules has the condition under which each kind of rival decides each question. A kind without
+// an entry never does. Specification section 7 has the same table.
+var rivalRules = [questions][rivalKinds]func(rival) bool{
+	forRequest:      {rivalWaiting: rival.isTwin},
+	forAdmission:    {rivalOpen: rival.isDuplicated, rivalDone: rival.isDuplicated},
+	forClaim:        {rivalOpen: rival.wasUnforeseen, rivalDone: rival.wasUnforeseen},
+	forResubmission: {rivalWaiting: rival.isApprovedDuplicate, rivalOpen: rival.isUnnamed, rivalDone: rival.isUnnamed},
+	forRetry:        {rivalWaiting: rival.isTwinOfRetry, rivalOpen: rival.stopsNewRequest, rivalDone: rival.stopsNewRequest},
+	forNextAttempt:  {rivalOpen: rival.escapesNewRequest, rivalDone: rival.escapesNewRequest, rivalDenied: rival.isDeniedAfterEnd},
+	forAdvice:       {rivalOpen: rival.overtakes, rivalDone: rival.overtakes, rivalDenied: rival.isDeniedAfterEnd},
+	forUndoneAdvice: {rivalOpen: always, rivalDone: always, rivalUndone: always, rivalDenied: rival.isDeniedAfterEnd},
+	forList:         {rivalOpen: always, rivalDone: always, rivalUndone: always},
+	forApprover:     {rivalWaiting: always, rivalDenied: always},
+}
+
+// rivals returns the rivals of e that decide a question. It looks under the key of every version, and
+// as of the time of e's request, so a key that lapses afterward still counts. The rivals under e's own
+// key come first, in the order in which they took it. e may be an effect that is being prepared.
+func (s *State) rivals(e *Effect, q question, at events.Instant) (found []rival) {
+	for _, key := range s.possibleKeys(e) {
+		for _, r := range s.rivalsUnder(key, e, q, at) {
+			isKnown := slices.ContainsFunc(found, func(x rival) bool { return x.EffectID == r.EffectID })
+			if !isKnown && r.hasSameWork() {
+				found = append(found, r)
+			}
+		}
+	}
+	return found
+}
+
+func (s *State) hasRival(e *Effect, q question, at events.Instant) bool {
+	return len(s.rivals(e, q, at)) > 0
+}
+
+// maxWaitingRivals limits the waiting rivals that are returned for one key. The oldest come first.
+const maxWaitingRivals = 8
+
+// rivalsUnder is like [State.rivals] for one key.
+func (s *State) rivalsUnder(key string, e *Effect, q question, at events.Instant) (found []rival) {
+	k := s.keyRecord(e, key)
+	add := func(kind rivalKind, h keyHolder, isDropped bool) {
+		r := rival{keyHolder: h, kind: kind, key: key, record: k, isDropped: isDropped, s: s, of: e, at: at}
+		if decides := rivalRules[q][kind]; h.EffectID != e.ID && decides != nil && decides(r) {
+			found = append(found, r)
+		}
+	}
+	if rivalRules[q][rivalWaiting] != nil {
+		prefix := e.keyRecordID(key) + "\x00"
+		s.waiting.Ascend(prefix, func(row string, id events.EffectID) bool {
+			if !strings.HasPrefix(row, prefix) {
+				return false
+			}
+			if other := s.Effect(id); s.lapseReason(other, at) == "" {
+				add(rivalWaiting, other.newHolder(), false)
+			}
+			return len(found) < maxWaitingRivals
+		})
+	}
+	if k == nil {
+		return found
+	}
+	requested := e.CreatedAt
+	if e.isBeingPrepared() {
+		requested = at
+	}
+	for _, h := range k.Holders {
+		if h.isActive(s.head.Clock, requested) {
+			add(s.holderKind(h), h, false)
+		}
+	}
+	if h := k.Dropped; h != nil && !k.lists(h.EffectID) && h.isActive(s.head.Clock, requested) {
+		add(rivalDone, *h, true)
+	}
+	if k.hasLaterTaker(e) && !k.lists(k.LastTaker.EffectID) {
+		add(rivalUndone, keyHolder{EffectID: k.LastTaker.EffectID}, false)
+	}
+	if k.LastDenial != nil {
+		add(rivalDenied, keyHolder{EffectID: k.LastDenial.EffectID}, false)
+	}
+	return found
+}
+
+func (s *State) holderKind(h keyHolder) rivalKind {
+	if holder, _ := s.effects.Get(string(h.EffectID)); holder.holdsReservation() { // such an effect is never evicted
+		return rivalOpen
+	}
+	return rivalDone
+}
+
+// hasSameWork reports whether the key under which r was found shows that it requests the same work.
+// A former key may have been given up for being too coarse, so it counts against a rival from before
+// the request only if the newest key cannot tell the two apart.
+func (r rival) hasSameWork() bool {
+	s, e := r.s, r.of
+	if r.hasOwnKey() {
+		return true
+	}
+	if s.Format() < 6 {
+		return r.isLater() || !s.isKeyRetired(e, r.key)
+	}
+	ours, other := s.newestKey(e), s.Effect(r.EffectID)
+	switch {
+	case r.key == ours:
+		return true
+	case other != nil && !s.haveCommonKey(e, other): // two templates merely gave the same text
+		return false
+	case r.isLater():
+		return true
+	case s.unique(e) == nil:
+		return false
+	}
+	if other != nil && ours != "" {
+		if theirs := s.newestKey(other); theirs != "" {
+			return theirs == ours
+		}
+	}
+	return !s.isKeyRetired(e, r.key)
+}
+
+// isLater reports whether the request could not have known of r.
+func (r rival) isLater() bool {
+	switch {
+	case r.of.isBeingPrepared():
+		return false
+	case r.kind == rivalDenied:
+		return r.record.LastDenial.At > r.of.CreatedAt
+	}
+	return r.record.hasLaterTaker(r.of) || r.hasRetakenKey()
+}
+
+func (r rival) hasOwnKey() bool { return r.key == r.of.BusinessKey() }
+
+func (r rival) holdsKeyNow() bool { return !r.isDropped && r.isActive(r.s.head.Clock, r.at) }
+
+// hasRetakenKey reports whether evidence has given the key back to r since the request.
+func (r rival) hasRetakenKey() bool { return r.of.PreparedIn.Less(r.Contradicted) }
+
+// The remaining functions are the conditions in [rivalRules].
+
+func always(rival) bool { return true }
+
+func (r rival) isDuplicated() bool { return r.of.BusinessKey() != "" && r.isInLogFormat() }
+
+// isInLogFormat reports whether the rules of the log's format let r end an effect. Before format 6,
+// only the effect's own key counted. Format 5 counted a lapsed key only until the admission.
+func (r rival) isInLogFormat() bool {
+	awaitsAdmission := r.of.Admission == nil && !r.of.PreparedIn.IsZero()
+	switch {
+	case r.s.Format() >= 6:
+		return true
+	case r.s.Format() == 5 && awaitsAdmission:
+		return r.hasOwnKey()
+	}
+	return r.hasOwnKey() && r.holdsKeyNow()
+}
+
+// wasUnforeseen reports whether r holds the key because of new evidence, or because the clock has proved
+// wrong. The effect was then requested and approved without that knowledge.
+func (r rival) wasUnforeseen() bool {
+	wasOverlooked := r.holdsKeyNow() && r.wasOverlookedBy(r.of)
+	isNews := wasOverlooked || r.hasRetakenKey()
+	return isNews && r.isInLogFormat()
+}
+
+// isUnnamed reports whether no approver has accepted r and the effect as two actions.
+func (r rival) isUnnamed() bool { return r.isDropped || !r.of.liftedControls().Names(r.EffectID) }
+
+func (r rival) isApprovedDuplicate() bool {
+	return r.s.Effect(r.EffectID).liftedControls().DuplicateOf != ""
+}
+
+// stopsNewRequest reports whether r holds the key that the same request would get now.
+func (r rival) stopsNewRequest() bool {
+	current, _ := r.s.currentKey(r.of)
+	return r.key == current && r.holdsKeyNow()
+}
+
+func (r rival) escapesNewRequest() bool { return !r.stopsNewRequest() }
+
+func (r rival) overtakes() bool { return !r.s.keepsOlderAdvice(r.of, r.key, r.keyHolder) }
+
+func (r rival) isDeniedAfterEnd() bool { return r.record.LastDenial.At > r.of.endedAt() }
+
+func (r rival) isTwinOfRetry() bool { return r.s.isPreparedInFormat5(r.of) && r.isTwin() }
