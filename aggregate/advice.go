@@ -101,21 +101,25 @@ func (s *State) collectedStanding(c *Causal, attempts step) standing {
 	return st
 }
 
+// latestStanding returns the standing of a step's latest attempt.
+func (s *State) latestStanding(attempts step, at events.Instant) standing {
+	if e := s.Effect(attempts.latest().EffectID); e != nil {
+		return s.standingOf(e, attempts, at)
+	}
+	return s.collectedStanding(attempts.latest(), attempts)
+}
+
 // stepAdvice returns the advice for a step, which is that of its latest attempt. An earlier attempt
 // had no effect, but that is no reason for a new step.
 func (s *State) stepAdvice(attempts step, at events.Instant) wire.Advice {
-	latest := attempts.latest()
-	st := s.collectedStanding(latest, attempts)
-	if e := s.Effect(latest.EffectID); e != nil {
-		st = s.standingOf(e, attempts, at)
-	}
+	st := s.latestStanding(attempts, at)
 	return st.advice()
 }
 
 // addAdvice fills in the advice of an effect's view, and the members that it is derived from.
 func (s *State) addAdvice(e *Effect, v *wire.Effect, at events.Instant) {
 	var attempts step
-	if r := e.Prepared.Binding.Retry; r != nil || s.hasRetryableOutcome(e, at) {
+	if r := e.Prepared.Binding.Retry; r != nil || e.ReplacedBy != "" || s.hasRetryableOutcome(e, at) {
 		attempts, v.RetryNumber = s.step(e.causalRecord()), cmp.Or(r, &events.Retry{}).Number
 	}
 	st := s.standingOf(e, attempts, at)
@@ -127,6 +131,7 @@ func (s *State) addAdvice(e *Effect, v *wire.Effect, at events.Instant) {
 	if attempts != nil && attempts.latest().EffectID != e.ID {
 		v.LatestAttempt, v.Advice = attempts.latest().EffectID, s.stepAdvice(attempts, at)
 	}
+	s.addReplacement(e, v, attempts, &st, at)
 }
 
 // failedWithoutCost reports whether the settled effect e failed, and nothing is charged for it.

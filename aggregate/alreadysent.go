@@ -189,11 +189,12 @@ func (s *State) isAnySent(ids []string, at events.Instant) bool {
 
 // recordRevealedKey records the business key of a request whose idempotency key was already sent,
 // so that no other step repeats the action.
-func (t *draft) recordRevealedKey(tenant events.Tenant, o events.OperationName, step events.IdempotencyKey, key string) {
+func (t *draft) recordRevealedKey(tenant events.Tenant, o events.OperationName, stepKeys []string, key string) {
 	if key == "" || !t.s.hasSentKeys(o) {
 		return
 	}
-	if t.s.sentKey(sentIdempotencyKeyID(o, string(step))) == nil {
+	step, sent := t.s.findSentKey(o, stepKeys)
+	if sent == nil {
 		return
 	}
 	// A record for all tenants is not enough, because the owner may remove it for another tenant's sake.
@@ -202,7 +203,7 @@ func (t *draft) recordRevealedKey(tenant events.Tenant, o events.OperationName, 
 	}
 	about := systemSubject
 	about.operation = o
-	t.emit(about, events.AlreadySent{IdempotencyKeys: []string{string(step)}, BusinessKeys: []string{key}, Tenant: tenant,
+	t.emit(about, events.AlreadySent{IdempotencyKeys: []string{step}, BusinessKeys: []string{key}, Tenant: tenant,
 		Until: t.s.sentKeyLapse(o, t.in.At)})
 }
 
@@ -215,15 +216,15 @@ func (c Prepare) revealWithoutEffect(t *draft) {
 	if op == nil || !t.s.hasSentKeys(r.Operation) || t.checkToken(c.Caller, c.TokenID) != nil {
 		return
 	}
-	step := t.s.idempotencyKey("", "", &events.Context{Tenant: c.Tenant, RunID: *r.RunID, CausalID: *r.CausalID})
-	if sent := t.s.sentKey(sentIdempotencyKeyID(r.Operation, string(step))); sent == nil || sent.HasRevealed {
+	stepKeys := t.s.stepKeys(t.s.stepKey(c.Tenant, *r.RunID, *r.CausalID, 0), c.Tenant, *r.RunID, *r.CausalID)
+	if _, sent := t.s.findSentKey(r.Operation, stepKeys); sent == nil || sent.HasRevealed {
 		return
 	}
 	if t.exceedsRecordLimit(int64(len(r.Payload))) || c.validate(op.Contract) != nil {
 		return
 	}
 	if key, err := businessKeyOf(t.s.keyContract(op.Contract), op.Contract, c.Payload); err == nil {
-		t.recordRevealedKey(c.Tenant, r.Operation, step, key)
+		t.recordRevealedKey(c.Tenant, r.Operation, stepKeys, key)
 	}
 }
 
@@ -236,9 +237,26 @@ func (s *State) isAlreadySentAt(e *Effect, at events.Instant) bool {
 	if !s.hasSentKeys(e.Operation()) {
 		return false
 	}
-	return s.isAnySent(sentKeyIDs(e.Tenant, e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}, s.possibleKeys(e)), at)
+	return s.isAnySent(sentKeyIDs(e.Tenant, e.Operation(), s.stepKeysOf(e), s.possibleKeys(e)), at)
 }
 
 func (n *NotDone) sentKeyIDs() []string {
-	return sentKeyIDs(n.Tenant, n.Operation, []string{string(n.IdempotencyKey)}, n.keys())
+	return sentKeyIDs(n.Tenant, n.Operation, append([]string{string(n.IdempotencyKey)}, n.otherStepKeys...), n.keys())
+}
+
+// addStepKeys gives n the other keys of its step, if the owner has ever recorded keys of its operation.
+func (s *State) addStepKeys(n *NotDone, attempts step) {
+	if s.hasSentKeys(n.Operation) {
+		n.otherStepKeys = s.stepKeys(n.IdempotencyKey, n.Tenant, n.RunID, attempts[0].CausalID)[1:]
+	}
+}
+
+// findSentKey returns the first of some idempotency keys that is recorded as already sent, or nil.
+func (s *State) findSentKey(o events.OperationName, keys []string) (string, *sentKey) {
+	for _, key := range keys {
+		if sent := s.sentKey(sentIdempotencyKeyID(o, key)); sent != nil {
+			return key, sent
+		}
+	}
+	return "", nil
 }

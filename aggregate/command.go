@@ -165,11 +165,15 @@ type (
 		// RetryOf, if set, overrides Retry. It requests a new attempt only while this effect is the
 		// step's latest attempt, so all copies of the command create at most one attempt.
 		RetryOf events.EffectID
+		// Replaces and NoRevert are as in [wire.SubmitRequest]. A replacement overrides Retry and RetryOf.
+		Replaces events.EffectID
+		NoRevert bool
 		// Decided reports that this request has already been processed, so it must not create
 		// another attempt.
 		Decided bool
 
 		previous   *Effect     // the attempt being retried; set while the command is being decided
+		replaced   *Effect     // likewise, the attempt being replaced
 		evaluation *evaluation // set by [State.Evaluate]
 	}
 	// Admit consumes the permit of a prepared effect.

@@ -200,9 +200,7 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 	}
 	t.emitEffectEvent(e, actor, d)
 	t.d.Repeat = false
-	if d.PutsInDoubt() {
-		t.endUnclaimedAttempt(e)
-	}
+	t.stopStepIfInDoubt(e.causalRecord())
 }
 
 // provenCost returns the total cost up to which the contradicting evidence r charges e.

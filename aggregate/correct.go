@@ -81,9 +81,8 @@ func (c Correct) decide(t *draft) *wire.Error {
 	d := events.Corrected{Number: n + 1, Cost: statement.Cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence,
 		Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey, WebAuthn: signed.WebAuthn}
 	d.Charged, d.Released = costChange(e.totalSpent(), c.Cost)
-	if e = t.emitEffectEvent(e, c.Actor(), d); e.isDisputed() {
-		t.endUnclaimedAttempt(e)
-	}
+	t.emitEffectEvent(e, c.Actor(), d)
+	t.stopStepIfInDoubt(e.causalRecord())
 	return nil
 }
 

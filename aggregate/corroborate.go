@@ -12,6 +12,7 @@ func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
 	if wasRunning, isRunning := e.corroboratedJob() == jobRunning, next.corroboratedJob() == jobRunning; wasRunning != isRunning {
 		t.d.Repeat = false
 	}
+	t.stopStepIfInDoubt(e.causalRecord())
 }
 
 // isNews reports whether agreeing evidence adds something to the settled effect e.

@@ -52,7 +52,7 @@ type Decision struct {
 	// caller must perform the next step of [Prepare.Sealing] and then resubmit the command.
 	Seal bool
 	// SealAs is the digest under which the payload must be stored. It is set only for a retry,
-	// because a retry shares the sealed payload of the step's first attempt.
+	// because a retry shares the sealed payload of the previous attempt.
 	SealAs events.Digest
 	// References contains the values from referenced effects that are needed to evaluate the
 	// expressions of the contract in [Decision.Preview].

@@ -33,9 +33,9 @@
 //	A9  The live records, plus the largest events that unfinished effects may still
 //	    need, never exceed the byte limit. An admitted effect can therefore always be
 //	    settled. (Since log format 2.)
-//	A10 A step gets a new attempt only if its previous attempt provably had no effect.
-//	    All attempts send the same request with the same key. After a contradiction,
-//	    no attempt of the step is claimed. (Since log format 3.)
+//	A10 A step is retried only if its previous attempt provably had no effect.
+//	    A retry sends the same request with the same key. While a step is in doubt,
+//	    none of its attempts is claimed. (Since log format 3.)
 //	A11 An effect is admitted only if no other effect holds its business key, or if an
 //	    approver's signed statement names every effect that does. Every effect that may
 //	    have happened holds its key until the contract releases it. (Since log format 3.)
@@ -74,4 +74,10 @@
 //	    "not found" does not settle it. (Since log format 5.)
 //	A24 An effect that was admitted before a confirmation of the clock is not claimed while one
 //	    of its limits is exceeded, unless its permit lifts that limit. (Since log format 5.)
+//	A25 An attempt is replaced only if it is its step's latest, and was never claimed, provably
+//	    did not happen, or was undone. An open attempt is withdrawn in the entry that accepts its
+//	    replacement, and never by a refused one. The idempotency key changes only after a failure
+//	    or an undoing. (Since log format 6.)
+//	A26 A rival is found under the key of every version, and as of the time of the request, so
+//	    neither a change of key nor waiting makes a duplicate acceptable. (Since log format 6.)
 package aggregate

@@ -68,7 +68,12 @@ type Effect struct {
 	AlreadySent bool `json:"already_sent,omitzero"`
 
 	// The fields in this group were added in log format 6.
-	AdoptedKey string `json:"adopted_key,omitzero"` // see [State.foldAdoptedKey]
+	AdoptedKey string          `json:"adopted_key,omitzero"` // see [State.foldAdoptedKey]
+	ReplacedBy events.EffectID `json:"replaced_by,omitzero"`
+	ReliedOn   bool            `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
+	MarkedIn   uint64          `json:"marked_in,omitzero"` // the entry that last set ReplacedBy or ReliedOn
+	// OpenInFormat6 is set if the effect is older than the upgrade to log format 6, but had not ended by then.
+	OpenInFormat6 bool `json:"open_in_format6,omitzero"`
 
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
@@ -130,11 +135,19 @@ func (e *Effect) IntentSHA256() events.Digest {
 	return e.Admission.IntentSHA256
 }
 
-// FirstID returns the effect ID of the first attempt at this effect's step. Contract expressions
-// see this ID as `effect_id`, so that every attempt sends the same request to the service.
+// FirstID returns the effect ID of the first attempt at this effect's step.
 func (e *Effect) FirstID() events.EffectID {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		return r.FirstEffectID
+	}
+	return e.ID
+}
+
+// SentID returns the value of `effect_id` in the contract's expressions. It changes only together with
+// the idempotency key, so that a retry sends the same request to the service.
+func (e *Effect) SentID() events.EffectID {
+	if r := e.Prepared.Binding.Retry; r != nil {
+		return r.SentEffectID()
 	}
 	return e.ID
 }
@@ -287,11 +300,13 @@ type Causal struct {
 	Free      bool                 `json:"free,omitzero"`
 	// ReleasedKey is the business key that a collected effect had released after it was sent.
 	ReleasedKey string `json:"released_key,omitzero"`
-	// Revised means that a collected effect had been contradicted or corrected.
+	// Revised means that a collected effect had been contradicted, corrected or replaced.
 	Revised bool `json:"revised,omitzero"`
 	// Undone means that an operator had released the key of a collected effect, in log format 5.
-	Undone  bool `json:"undone,omitzero"`
-	changed uint64
+	Undone bool `json:"undone,omitzero"`
+	// SupersededPayload is the digest of the payload of a collected effect that had been replaced.
+	SupersededPayload events.Digest `json:"superseded_payload,omitzero"`
+	changed           uint64
 }
 
 // causalRecord builds the [Causal] record for an effect that has not been collected.
@@ -338,3 +353,6 @@ func (e *Effect) endedAt() events.Instant {
 
 // isBeingPrepared reports whether e stands for a request whose first event has not been emitted yet.
 func (e *Effect) isBeingPrepared() bool { return e.CreatedAt == 0 }
+
+// hasEnded reports whether e is refused, or has a final outcome.
+func (e *Effect) hasEnded() bool { return e.State.Terminal() && !e.Accepted() }

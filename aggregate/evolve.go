@@ -51,6 +51,10 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		if s.head.LedgerID != "" && s.Format() < 5 && d.Format >= 5 {
 			s.head.Format5From = pos
 		}
+		if s.head.LedgerID != "" && s.Format() < 6 && d.Format >= 6 {
+			s.head.Format6From = pos
+			s.head.Retractions++ // rivals now count under the key of every version
+		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
 		s.head.Format = d.Format
 		if !d.Standby {
@@ -188,6 +192,24 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 		s.runs.Set(runKey(run.Tenant, run.ID), &run)
 	}
 	s.replaceEffect(nil, e, size)
+	if r := d.Binding.Retry; r != nil && r.Replaces {
+		s.markEffect(r.Previous, func(previous *Effect) { previous.ReplacedBy = e.ID })
+		s.noteRevision()
+	}
+}
+
+// markEffect changes the record of a live effect because of an event about another one. The change
+// must not affect any index.
+func (s *State) markEffect(id events.EffectID, change func(*Effect)) {
+	old := s.loadForUpdate(id)
+	if old == nil {
+		return
+	}
+	e := *old
+	change(&e)
+	e.MarkedIn = s.head.Last.Seq
+	s.effects.Set(string(id), &e)
+	s.touch(KindEffect, string(id))
 }
 
 // applyEffectEvent applies an event to the existing effect that the event refers to.
@@ -198,6 +220,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	}
 	e := *old
 	e.UpdatedAt, e.Position = ev.Time, pos
+	if s.isFromBeforeFormat6(old) && !old.hasEnded() {
+		e.OpenInFormat6 = true
+	}
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		e.State, e.Permit, e.PermitSHA256 = wire.StatePermitted, &d.Permit, events.DigestOf(&d.Permit)
@@ -216,6 +241,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.State, e.Claim = wire.StateDispatched, &Claim{Dispatched: d, Position: pos, At: ev.Time}
 		s.trackProbe(old)
 		s.trackRate(&e)
+		s.markReliedOn(&e)
 	case events.Settled:
 		s.settle(old, &e, d)
 		e.Polling = s.newPollingSchedule(&e, ev.Time)
@@ -421,6 +447,10 @@ func (s *State) collect(ids []events.EffectID) {
 			if e.MayHaveBeenSent() && e.releasesKey() {
 				c.ReleasedKey = e.BusinessKey()
 			}
+		}
+		if e.ReplacedBy != "" {
+			c.SupersededPayload = e.Prepared.Binding.PayloadSHA256
+			c.Contradicted = c.Contradicted || e.mayHaveHappened()
 		}
 		s.causal.Set(e.causalKey(), c)
 		s.touch(KindCausal, e.causalKey())

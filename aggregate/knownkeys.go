@@ -70,11 +70,11 @@ func (s *State) addCollectedKeys(known *KnownKeys, o events.OperationName) {
 		if !c.Collected || c.Operation != o {
 			continue
 		}
-		step := events.Context{Tenant: c.Tenant, RunID: c.RunID, CausalID: c.CausalID}
+		first := c.CausalID
 		if c.Retry != nil {
-			step.CausalID = c.Retry.FirstCausalID
+			first = c.Retry.FirstCausalID
 		}
-		key := s.idempotencyKey(c.EffectID, "", &step)
+		key := s.stepKey(c.Tenant, c.RunID, first, c.keyChanges())
 		known.addStep(key, c.Outcome == events.OutcomeSucceeded)
 		if c.Claimed {
 			known.Examples = []string{string(key)}
@@ -103,7 +103,7 @@ func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at event
 }
 
 // RevealedKeys reads every effect, and returns the commands that record the business keys of those with
-// one of the given idempotency keys. The missing history may have retried and paid such a step.
+// one of the given idempotency keys. The missing history may have continued and paid such a step.
 func (s *State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
 	isListed, byTenant := map[string]bool{}, map[events.Tenant][]string{}
 	for _, key := range idempotencyKeys {
@@ -113,7 +113,7 @@ func (s *State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (
 		if e.Operation() != o || e.BusinessKey() == "" {
 			return true
 		}
-		if isListed[operation.KeyFingerprint(string(e.Prepared.Binding.IdempotencyKey))] {
+		if slices.ContainsFunc(s.stepKeysOf(e), func(key string) bool { return isListed[operation.KeyFingerprint(key)] }) {
 			byTenant[e.Tenant] = append(byTenant[e.Tenant], e.BusinessKey())
 		}
 		return true

@@ -54,7 +54,8 @@ type NotDone struct {
 	// Revoked is set if the step was revoked after the effect had been collected.
 	Revoked bool `json:"revoked,omitzero"`
 
-	changed uint64 // sequence number of the last change
+	otherStepKeys []string // see [State.addStepKeys]
+	changed       uint64   // sequence number of the last change
 }
 
 // IsDropped reports whether a step that is not done counts as dropped at the given time.
@@ -158,9 +159,9 @@ func (n *NotDone) Records() []Key {
 }
 
 // HasSameKeyRules reports whether every effect of an earlier state still has the same
-// [NotDone.NewestKey] and [NotDone.FormerKeys], and keys still lapse by the same clock.
+// [NotDone.Records], and keys still lapse by the same clock.
 func (s *State) HasSameKeyRules(earlier *State) bool {
-	if len(s.head.Clock) != len(earlier.head.Clock) || s.Format() != earlier.Format() {
+	if len(s.head.Clock) != len(earlier.head.Clock) || s.Format() != earlier.Format() || len(s.head.AlreadySent) != len(earlier.head.AlreadySent) {
 		return false
 	}
 	if s.rules == earlier.rules {
@@ -211,6 +212,7 @@ func (s *State) notDoneOf(e *Effect, at events.Instant) *NotDone {
 			n.FormerKeys = append(n.FormerKeys, key)
 		}
 	}
+	s.addStepKeys(n, attempts)
 	if e.isBeforeAdmission() {
 		n.Since = min(at, e.ExpiresAt())
 	}

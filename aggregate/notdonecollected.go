@@ -52,6 +52,7 @@ func (s *State) collectedNotDone(id events.EffectID) *NotDone {
 		return nil
 	}
 	n := *kept
+	s.addStepKeys(&n, attempts)
 	return s.applyRunEnd(&n)
 }
 

@@ -29,13 +29,15 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 		References: s.referencedViews(e, contract, at), Preview: e.Prepared.Preview, Previewed: e.Prepared.Previewed,
 		BusinessKey: e.BusinessKey(), Duplicate: s.pendingDuplicate(c, e, at), Lifts: approval.Lifts, Limits: s.describeExceededLimits(e, at),
 		Denied: s.earlierDenial(c, e, at), Earlier: s.earlierCalls(c, e, at), Budget: s.budgetChange(e), ExpiresAt: e.ExpiresAt(),
+		Replaces: s.replacedRequest(c, e, at), Rivals: s.waitingRequests(c, e, at),
 		BlockedBy: s.forecastRefusal(e, at), PermitMS: s.PermitExpiry(e, c.Actor(), at).Sub(at).Milliseconds(),
 		Statement:     approval.Text(),
 		DenyStatement: s.buildApprovalStatement(e, policy.DecisionDeny, c.Actor(), at).Text()}
 	if p.Tool, p.Guarded = s.toolOf(e); p.Tool != "" && contract.MCP != nil {
 		p.Directory = contract.MCP.Dir
 	}
-	reasons := slices.DeleteFunc([]string{describeDenial(p), describeDuplicate(p), formatExceededLimits(p), describeEarlierCalls(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
+	reasons := slices.DeleteFunc([]string{describeDenial(p), describeDuplicate(p), describeOtherRequests(p),
+		formatExceededLimits(p), describeEarlierCalls(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
 	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
 	return p
 }

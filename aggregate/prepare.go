@@ -29,33 +29,58 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if c.RetryOf != "" && t.s.Format() < 3 {
 		return wire.FieldError(wire.Unsupported, "retry_of", "retries require log format 3; run effectd ledger upgrade")
 	}
+	if c.Replaces != "" && t.s.Format() < 6 {
+		return t.requireFormat(6, "replaces")
+	}
 	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
 	switch {
-	case known == nil && c.retriesOtherStep(t.s):
-		return wire.FieldError(wire.BindingMismatch, "retry_of", "the effect belongs to another run or step; to retry it, use its own "+
-			"\"run_id\" and \"causal_id\"")
 	case known == nil:
-		if refusal = c.create(t, user); refusal != nil && t.d.EffectID == "" {
-			c.revealWithoutEffect(t)
-		}
-		return refusal
+		return c.beginStep(t, user)
 	case known.Principal != c.Principal:
-		return wire.NoSuchRun()
+		return foreignRunError()
 	case known.Retry != nil:
 		return wire.FieldError(wire.BindingMismatch, "causal_id", "this ID is reserved for a retry attempt; submit the "+
 			"request with the step's original \"causal_id\"")
 	}
-	attempts := t.s.step(known)
-	if !c.matches(t.s, attempts) {
-		if t.d.Seal = c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation); t.d.Seal {
-			return nil
-		}
-		if c.Sealing.lacksKey(t.s.head.Keys) {
-			return wire.FieldError(wire.Unsupported, "causal_id", "this step already has an effect, but the node cannot tell whether this "+
-				"request repeats it, because keys/payload.xk lacks one of the ledger's keys; look up the step's outcome, and do not use a new step")
-		}
-		return wire.FieldError(wire.BindingMismatch, "causal_id", "this combination of \"run_id\" and \"causal_id\" has "+
-			"already been used by a different request")
+	return c.continueStep(t, user, t.s.step(known))
+}
+
+// beginStep decides a request whose step has no attempt.
+func (c Prepare) beginStep(t *draft, user events.User) (refusal *wire.Error) {
+	switch {
+	case c.retriesOtherStep(t.s):
+		return wire.FieldError(wire.BindingMismatch, "retry_of", "the effect belongs to another run or step; to retry it, use its own "+
+			"\"run_id\" and \"causal_id\"")
+	case c.Replaces != "":
+		refusal = c.foreignAttemptError(t.s)
+	default:
+		refusal = c.create(t, user)
+	}
+	if refusal != nil && t.d.EffectID == "" {
+		c.revealWithoutEffect(t)
+	}
+	return refusal
+}
+
+// continueStep decides a request for an existing step: a replacement, a retry or a repeat.
+func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.Error {
+	if c.Replaces != "" && !attempts.has(c.Replaces) {
+		return c.foreignAttemptError(t.s)
+	}
+	isMatch := c.matches(t.s, attempts)
+	if !isMatch && c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation) {
+		t.d.Seal = true
+		return nil
+	}
+	if !isMatch && c.Sealing.lacksKey(t.s.head.Keys) {
+		return wire.FieldError(wire.Unsupported, "causal_id", "this step already has an effect, but the node cannot tell whether this "+
+			"request repeats it, because keys/payload.xk lacks one of the ledger's keys; look up the step's outcome, and do not use a new step")
+	}
+	if previous := t.s.attemptToReplace(c, attempts, t.in.At); previous != nil {
+		return c.replace(t, user, previous)
+	}
+	if !isMatch {
+		return c.mismatchError(t.s, attempts, t.in.At)
 	}
 	if previous := t.s.attemptToRetry(c, attempts, t.in.At); previous != nil {
 		return c.retry(t, user, previous, len(attempts))
@@ -63,7 +88,12 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	return c.replyToRepeat(t, attempts.latest())
 }
 
-// create prepares a new effect, which is a step's first attempt or a retry.
+func foreignRunError() *wire.Error {
+	return wire.FieldError(wire.UnknownRun, "run_id", "a run belongs to its first user, and another user began this one; only that user "+
+		"can repeat its steps, and different work needs another run name")
+}
+
+// create prepares a new effect, which is a step's first attempt, a retry or a replacement.
 func (c Prepare) create(t *draft, user events.User) *wire.Error {
 	if refusal := t.checkToken(c.Caller, c.TokenID); refusal != nil {
 		return refusal
@@ -117,7 +147,7 @@ func (t *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
 	case run == nil:
 		return nil
 	case !t.s.Began(run, c):
-		return wire.NoSuchRun()
+		return foreignRunError()
 	case run.Cancelled:
 		return wire.FieldError(wire.RunCancelled, "run_id", "the run was cancelled")
 	case run.Outcome != "":
@@ -248,6 +278,9 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	if p := c.previous; p != nil {
 		prepared.Binding.Retry, prepared.Binding.IdempotencyKey = p.nextRetry(), p.Prepared.Binding.IdempotencyKey
 	}
+	if c.replaced != nil {
+		t.s.linkReplacement(&prepared.Binding, c.replaced)
+	}
 	prepared.BindingDigest, prepared.Context, prepared.OnPermit = events.DigestOf(&prepared.Binding), ctx, events.OnPermitHold
 	if c.Admit {
 		prepared.OnPermit = events.OnPermitAdmit
@@ -337,7 +370,7 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		return nil
 	case permit == nil:
 		t.terminateEffect(e, events.SystemActor, ends)
-		t.recordRevealedKey(e.Tenant, e.Operation(), p.Binding.IdempotencyKey, e.BusinessKey())
+		t.recordRevealedKey(e.Tenant, e.Operation(), t.s.stepKeysOf(e), e.BusinessKey())
 		if c.Admit {
 			return RefusalError(ends)
 		}

@@ -127,6 +127,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	}
 	t.d.EffectID, t.d.AttemptID, t.d.Repeat = e.ID, c.AttemptID, true
 	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
+	c.Result = t.s.withoutEarlierResult(e, c)
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
 		t.recordLateResult(e, c)

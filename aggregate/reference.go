@@ -28,9 +28,9 @@ func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (even
 			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "the value does not refer to one of your "+
 				"effects, or that effect has been garbage-collected")
 		}
-		if relies && named.isRevised() {
+		if relies && named.isRevisedBy(c) {
 			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an effect that has been "+
-				"contradicted or corrected, so the operation cannot rely on it")
+				"replaced, contradicted or corrected, so the operation cannot rely on it")
 		}
 		if !relies && !contract.ReadsReferences() {
 			continue
@@ -69,8 +69,33 @@ func (e *Effect) referenceValues() events.Reference {
 	return r
 }
 
-// isRevised reports whether the effect has been contradicted or corrected. That never ends.
-func (e *Effect) isRevised() bool { return len(e.Contradicted)+len(e.Corrections) > 0 }
+// isRevised reports whether the effect has been contradicted, corrected or replaced. That never ends.
+func (e *Effect) isRevised() bool {
+	return len(e.Contradicted)+len(e.Corrections) > 0 || e.ReplacedBy != ""
+}
+
+// isRevisedBy reports whether the effect will be revised once c has been accepted.
+func (e *Effect) isRevisedBy(c Prepare) bool {
+	isReplaced := c.replaced != nil && c.replaced.ID == e.ID
+	return isReplaced || e.isRevised()
+}
+
+// markReliedOn notes the claim of e in the effects that it relies on.
+func (s *State) markReliedOn(e *Effect) {
+	if s.Format() < 6 {
+		return
+	}
+	for _, on := range e.ReliesOn {
+		s.markEffect(on.EffectID, func(named *Effect) { named.ReliedOn = true })
+	}
+}
+
+// mayBeReliedOnUnmarked reports whether an effect that relies on e may have been claimed before log
+// format 6, which does not mark that.
+func (s *State) mayBeReliedOnUnmarked(e *Effect) bool {
+	return s.isFromBeforeFormat6(e) &&
+		slices.ContainsFunc(s.Operations(), func(o *Operation) bool { return o.Contract.Format < 6 && o.Contract.ReliesOnReferences() })
+}
 
 // A reliance identifies an effect whose values another effect relies on. The run and causal ID lead
 // to the [Causal] record, which outlives the effect.
@@ -86,7 +111,7 @@ func (s *State) reliances(b *events.Binding) (all []reliance) {
 	if op := s.contract(b); len(b.References) == 0 || op == nil || !op.Contract.ReliesOnReferences() {
 		return nil
 	}
-	if b.Retry != nil {
+	if b.Retry != nil && !b.Retry.Replaces {
 		if previous := s.Effect(b.Retry.Previous); previous != nil {
 			return previous.ReliesOn
 		}

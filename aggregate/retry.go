@@ -4,75 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// A step is the list of attempts that were requested under one causal ID, oldest first (invariant
-// A10).
-//
-// The list itself is not stored. Instead, each retry's binding links to the first attempt, and the
-// retry's [Causal] record preserves that link after the retry is collected. To rebuild the list,
-// the ledger looks up each candidate attempt by the causal ID that it would have, and then checks
-// that the candidate links to the first attempt.
-type step []*Causal
-
-// AttemptName returns the causal ID of a step's nth attempt, where n must be at least 2.
-func AttemptName(first events.CausalID, n int) events.CausalID {
-	return first + "#" + events.CausalID(strconv.Itoa(n))
-}
-
-// step returns all attempts of the step that c belongs to.
-func (s *State) step(c *Causal) step {
-	first := c
-	if c.Retry != nil {
-		if first = s.Causal(c.Tenant, c.RunID, c.Retry.FirstCausalID); first == nil {
-			return step{c} // reading the record failed; State.Unread reports the error
-		}
-	}
-	all := step{first}
-	for s.Format() >= 3 && len(all) < events.MaxStepAttempts {
-		next := s.Causal(c.Tenant, c.RunID, AttemptName(first.CausalID, len(all)+1))
-		if next == nil || next.Retry == nil || next.Retry.FirstEffectID != first.EffectID {
-			break
-		}
-		all = append(all, next)
-	}
-	return all
-}
-
-func (st step) latest() *Causal { return st[len(st)-1] }
-
-// LatestAttempt returns the latest attempt of the step that has an attempt with the given name, or "".
-func (s *State) LatestAttempt(tenant events.Tenant, run events.RunID, causal events.CausalID) events.EffectID {
-	c := s.Causal(tenant, run, causal)
-	if c == nil {
-		return ""
-	}
-	return s.step(c).latest().EffectID
-}
-
-// latestClaimed returns the latest attempt that was claimed, or nil if none was.
-func (s *State) latestClaimed(p step) *Causal {
-	for _, c := range slices.Backward(p) {
-		if e := s.Effect(c.EffectID); c.Claimed || e != nil && e.Claim != nil {
-			return c
-		}
-	}
-	return nil
-}
-
-// KeyOwner returns the attempt that a step's idempotency key identifies: the latest claimed attempt
-// or, if none was claimed, the latest attempt.
-func (s *State) KeyOwner(c *Causal) events.EffectID {
-	p := s.step(c)
-	if claimed := s.latestClaimed(p); claimed != nil {
-		return claimed.EffectID
-	}
-	return p.latest().EffectID
-}
 
 // hasRetryableOutcome reports whether e ended in a way that allows another attempt. An expired
 // effect qualifies even if the log has not recorded the expiry yet.
@@ -122,7 +57,10 @@ func (e *Effect) wasResubmitted() bool {
 // canHaveNextAttempt reports whether the history of step p allows an attempt after e. That attempt
 // is then checked like every new effect.
 func (s *State) canHaveNextAttempt(p step, e *Effect, at events.Instant) bool {
-	if p.latest().EffectID != e.ID || e.StepEnded != nil || len(p) == events.MaxStepAttempts || !s.hasRetryableOutcome(e, at) {
+	if p.latest().EffectID != e.ID || e.StepEnded != nil || !s.hasRetryableOutcome(e, at) {
+		return false
+	}
+	if len(p.currentRequest()) >= events.MaxStepAttempts || len(p) == events.MaxAttemptNumber {
 		return false
 	}
 	return !s.precedesGap(e) && !s.isContradicted(p)
@@ -147,14 +85,6 @@ func (s *State) mayBeReplacedInGap(e *Effect) bool {
 	return s.precedesGap(e)
 }
 
-// isContradicted reports whether later evidence disputes any attempt of step p.
-func (s *State) isContradicted(p step) bool {
-	return slices.ContainsFunc(p, func(c *Causal) bool {
-		attempt := s.Effect(c.EffectID)
-		return c.Contradicted || attempt != nil && attempt.isDisputed()
-	})
-}
-
 // Repeated returns the latest attempt of the request's step, or nil if the step is new. It also
 // reports whether the request would create another attempt at the given time.
 func (s *State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries bool) {
@@ -163,7 +93,7 @@ func (s *State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries 
 		return nil, false
 	}
 	p := s.step(known)
-	return p.latest(), s.attemptToRetry(c, p, at) != nil
+	return p.latest(), s.attemptToReplace(c, p, at) != nil || s.attemptToRetry(c, p, at) != nil
 }
 
 // retriesOtherStep reports whether c, whose step is new, names its producer's effect with the same
@@ -208,31 +138,6 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	return e
 }
 
-// matches reports whether the command repeats the request that created the given step. A retry only
-// has to describe the same action, and may specify a different task and expiry than the earlier
-// attempts.
-func (c Prepare) matches(s *State, p step) bool {
-	if slices.ContainsFunc(p, c.matchesRequestDigest) {
-		return true
-	}
-	e := s.Effect(p.latest().EffectID)
-	if !c.asksForRetry(p) || e == nil {
-		return false
-	}
-	r, b := &c.Request, &e.Prepared.Binding
-	payloads := []events.Digest{events.DigestBytes(r.Payload)}
-	if e.Prepared.PayloadRef != "" {
-		payloads = append([]events.Digest{c.Sealing.PayloadSHA256}, c.Sealing.FormerPayloads...)
-	}
-	return r.Operation == b.Operation && (r.Version == 0 || r.Version == b.OperationVersion) &&
-		slices.Contains(payloads, b.PayloadSHA256) && bytes.Equal(r.Precondition, b.Precondition)
-}
-
-func (c Prepare) matchesRequestDigest(known *Causal) bool {
-	d := known.RequestSHA256
-	return d == c.RequestSHA256 || d == c.Sealing.RequestSHA256 || slices.Contains(c.Sealing.Former, d)
-}
-
 // retry prepares the next attempt of a step. n is the number of the previous attempt.
 func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wire.Error {
 	name := AttemptName(previous.FirstCausalID(), n+1)
@@ -259,39 +164,12 @@ func (e *Effect) nextRetry() *events.Retry {
 	next := &events.Retry{FirstEffectID: e.FirstID(), FirstCausalID: e.FirstCausalID(), Previous: e.ID, Number: 2}
 	if r := e.Prepared.Binding.Retry; r != nil {
 		next.Number, next.FirstClaimAt = r.Number+1, r.FirstClaimAt
+		next.KeyChanges, next.KeyEffectID = r.KeyChanges, r.KeyEffectID
 	}
 	if next.FirstClaimAt == 0 && e.Claim != nil {
 		next.FirstClaimAt = e.Claim.At
 	}
 	return next
-}
-
-// endUnclaimedAttempt ends the latest attempt of e's step, unless that attempt has already been
-// claimed. It is called when new evidence contradicts e's recorded outcome. Only the latest attempt
-// is affected, because all earlier attempts have already ended.
-func (t *draft) endUnclaimedAttempt(e *Effect) {
-	latest := t.s.Effect(t.s.step(e.causalRecord()).latest().EffectID)
-	if latest.isBeforeClaim() {
-		latest = t.recordLapse(latest)
-	}
-	if latest.isBeforeClaim() {
-		t.terminateEffect(latest, events.SystemActor, events.ReasonContradicted)
-	}
-}
-
-// evidenceOwner returns the effect to which a late reconciliation result for e should be
-// attributed. All attempts of a step send the same idempotency key, so any result found under that
-// key belongs to the latest claimed attempt.
-func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
-	if r.Outcome == events.OutcomeNoEffect {
-		return e
-	}
-	if c := s.latestClaimed(s.step(e.causalRecord())); c != nil {
-		if owner := s.Effect(c.EffectID); owner != nil && e.PreparedIn.Less(owner.PreparedIn) {
-			return owner
-		}
-	}
-	return e
 }
 
 // allowsRetry reports whether a result proves that the effect did not happen, and whether the

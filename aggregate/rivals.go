@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file answers "has another effect done this work?" (invariants A11 and A19 to A21).
+// This file answers "has another effect done this work?" (invariants A11, A19 to A21 and A26).
 // [State.rivals] finds the other effects, and [rivalRules] says which of them matter.
 
 // A rivalKind is what has become of a rival.

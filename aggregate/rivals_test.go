@@ -126,7 +126,7 @@ func TestStepStopsOnceAnUnknownKeyMayHaveLapsed(t *testing.T) {
 
 func TestRetiredKeyCountsOnlyIfItWasTakenSince(t *testing.T) {
 	const kind = billRefusesDuplicates
-	for _, format := range []int{4, 5, events.NewestLogFormat} {
+	for _, format := range []int{4, 5} {
 		w := newBillFixtureInFormat(t, format)
 		before := w.mustDo(w.RateLimited(w.submitAndClaim(kind)))
 		w.changeKey(5, "vendor")

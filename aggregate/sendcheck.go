@@ -49,8 +49,7 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 	if kind == byResubmission && s.precedesGap(e) {
 		return events.ReasonHistoryMissing
 	}
-	// A contradiction ends an unclaimed attempt at once, but cannot end one that is already unknown.
-	if kind == byResubmission && e.Prepared.Binding.Retry != nil && s.isContradicted(s.step(e.causalRecord())) {
+	if kind != byRetry && e.Prepared.Binding.Retry != nil && s.isContradicted(s.step(e.causalRecord())) {
 		return events.ReasonContradicted
 	}
 	if s.isAlreadySent(e) {

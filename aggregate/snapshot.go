@@ -64,7 +64,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 		}
 	}
 	s.snapshot = to
-	for _, e := range selectRecords(s.effects, func(e *Effect) bool { return e.isFinished() && e.Position.Seq <= seq }) {
+	for _, e := range selectRecords(s.effects, func(e *Effect) bool { return e.isFinished() && max(e.Position.Seq, e.MarkedIn) <= seq }) {
 		if e.Prepared != nil {
 			s.causal.Delete(e.causalKey())
 		}

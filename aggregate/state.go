@@ -79,6 +79,8 @@ type Head struct {
 	CreatedIn int `json:"created_in,omitzero"`
 	// Format5From is the position at which an older log was upgraded to format 5 or later.
 	Format5From events.Position `json:"format5_from,omitzero"`
+	// Format6From is the position at which an older log was upgraded to format 6 or later.
+	Format6From events.Position `json:"format6_from,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
 	// Clock relates ledger time to the wall clock.

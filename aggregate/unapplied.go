@@ -56,9 +56,7 @@ func (c ReportUnapplied) decide(t *draft) *wire.Error {
 		return nil
 	}
 	t.emit(about, events.EvidenceUnapplied{Cause: cause, Fingerprint: c.Fingerprint})
-	if e := t.s.Effect(known.EffectID); e != nil && e.isDisputed() {
-		t.endUnclaimedAttempt(e)
-	}
+	t.stopStepIfInDoubt(known)
 	return nil
 }
 

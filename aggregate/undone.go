@@ -11,8 +11,8 @@ import (
 // payment was returned, and nothing has made e take its business key back since.
 func (e *Effect) isUndone() bool { return e.KeyState == keyUndone }
 
-// isStepUndone reports whether e is undone, or is a retry that came to nothing after the undone attempt
-// that had put its step in doubt. A retry that somebody decided against keeps its own advice.
+// isStepUndone reports whether e is undone, or came to nothing after an undone attempt with its key
+// had put its step in doubt. A retry that somebody decided against keeps its own advice.
 func (s *State) isStepUndone(e *Effect, attempts step) bool {
 	if e.isUndone() {
 		return true
@@ -28,7 +28,7 @@ func (s *State) isStepUndone(e *Effect, attempts step) bool {
 	}
 	return !isDecision(reason) && slices.ContainsFunc(attempts, func(c *Causal) bool {
 		attempt := s.Effect(c.EffectID)
-		return attempt != nil && attempt.isUndone() && attempt.isDisputed()
+		return attempt != nil && attempt.SentID() == e.SentID() && attempt.isUndone() && attempt.isDisputed()
 	})
 }
 
@@ -60,6 +60,9 @@ func (s *State) mayStillStand(c *Causal) bool {
 	}
 	if attempt.OpenContradictions() > 0 {
 		return true
+	}
+	if attempt.ReplacedBy != "" {
+		return attempt.mayHaveHappened()
 	}
 	return attempt.isDisputed() && !attempt.releasesKey()
 }

@@ -29,16 +29,18 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	t.d.EffectID, t.d.Repeat = e.ID, true
 	c.Result.Reason, c.Result.Evidence.Source, c.Result.Retry = events.ReasonReconciled, SourceWebhook, false
 	r := t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
+	isAmbiguous := t.s.mayBeEarlierFailure(e, r)
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
-	case e.State == wire.StateDispatched && !r.isFinal():
+	case e.State == wire.StateUnknown && isAmbiguous: // the effect stays unknown
+	case e.State == wire.StateDispatched && isAmbiguous, e.State == wire.StateDispatched && !r.isFinal():
 		// Have the service retry after the send has finished. The response to the send may also
 		// report the job's status, and recording the webhook first could make that response look
 		// like a contradiction.
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
 		t.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
-	case t.s.isCompletable(e) && r.isFinal() && !t.s.concernsOtherJob(e, r):
+	case t.s.isCompletable(e) && r.isFinal() && !t.s.concernsOtherJob(e, r) && !isAmbiguous:
 		t.complete(e, events.SystemActor, r, settleOptions{})
 	default:
 		t.recordContradiction(e, events.SystemActor, r)

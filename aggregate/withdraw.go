@@ -43,6 +43,9 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	}
 	e = t.recordLapse(e)
 	switch {
+	case e.ReplacedBy != "":
+		return wire.NewError(wire.TooLate, "the effect has been replaced, so nothing was stopped; the step's latest attempt is effect "+
+			string(attempts.latest().EffectID))
 	case e.State == wire.StateRefused && e.Refused.Reason == reason,
 		e.State == wire.StateSettled && e.Settled.Reason == reason,
 		e.StepEnded != nil && e.StepEnded.Reason == reason:

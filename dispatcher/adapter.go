@@ -49,11 +49,10 @@ type Adapter interface {
 // ErrShutdown is the cancellation cause when a shutdown interrupts a send.
 var ErrShutdown = errors.New("dispatcher: shutdown")
 
-// firstEffectID returns the effect ID of the step's first attempt. Every attempt sends this same ID
-// to the service.
-func (s Send) firstEffectID() events.EffectID {
+// sentEffectID returns the effect ID that every attempt with this idempotency key sends to the service.
+func (s Send) sentEffectID() events.EffectID {
 	if r := s.Binding.Retry; r != nil {
-		return r.FirstEffectID
+		return r.SentEffectID()
 	}
 	return s.EffectID
 }
@@ -61,5 +60,5 @@ func (s Send) firstEffectID() events.EffectID {
 // input returns the values that the contract's expressions can read.
 func (s Send) input() operation.Input {
 	return operation.Input{Payload: s.Payload, Precondition: s.Binding.Precondition, Resource: s.Binding.Resource,
-		EffectID: s.firstEffectID(), IdempotencyKey: s.IdempotencyKey, Secret: s.Secret}
+		EffectID: s.sentEffectID(), IdempotencyKey: s.IdempotencyKey, Secret: s.Secret}
 }

@@ -87,7 +87,7 @@ func programEnv(s Send, deadline time.Time) []string {
 	return []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin",
 		"LANG=C.UTF-8",
-		"EFFECTD_EFFECT_ID=" + string(s.firstEffectID()),
+		"EFFECTD_EFFECT_ID=" + string(s.sentEffectID()),
 		"EFFECTD_IDEMPOTENCY_KEY=" + string(s.IdempotencyKey),
 		"EFFECTD_OPERATION=" + string(s.Binding.Operation),
 		"EFFECTD_TENANT=" + string(s.Context.Tenant),

@@ -70,20 +70,43 @@ type Binding struct {
 }
 
 // Retry links an effect to the earlier attempts of its step. Every earlier attempt was proven to
-// have had no effect.
+// have had no effect, failed at no cost, or was undone.
 type Retry struct {
 	FirstCausalID CausalID `json:"first_causal_id"`
-	// FirstClaimAt is the time at which an attempt of this step was first claimed, or zero if no
-	// earlier attempt was claimed. The period for which the service retains the idempotency key is
-	// measured from this time.
+	// FirstClaimAt is the time at which an attempt with this idempotency key was first claimed, or zero
+	// if no earlier attempt was. The period for which the service retains the key is measured from
+	// this time.
 	FirstClaimAt  Instant  `json:"first_claim_at,omitzero"`
 	FirstEffectID EffectID `json:"first_effect_id"`
-	Number        int      `json:"number"` // attempt number; the first retry is attempt 2
-	Previous      EffectID `json:"previous"`
+	// KeyChanges is the number of times that the step's idempotency key has changed. If it is not zero,
+	// KeyEffectID is the first attempt with the current key. Both were added in log format 6.
+	KeyChanges  int      `json:"key_changes,omitzero"`
+	KeyEffectID EffectID `json:"key_effect_id,omitzero"`
+	Number      int      `json:"number"` // attempt number; the first retry is attempt 2
+	Previous    EffectID `json:"previous"`
+	// Replaces is set if the attempt replaces the previous one, so its request may differ. It was added
+	// in log format 6.
+	Replaces bool `json:"replaces,omitzero"`
 }
 
-// MaxStepAttempts is the maximum number of attempts per step, including the first.
-const MaxStepAttempts = 10
+// SentEffectID returns the value of `effect_id` in the contract's expressions, which is the first
+// attempt with the binding's idempotency key.
+func (r *Retry) SentEffectID() EffectID {
+	if r.KeyEffectID != "" {
+		return r.KeyEffectID
+	}
+	return r.FirstEffectID
+}
+
+const (
+	// MaxStepAttempts is the maximum number of attempts with one request: the first attempt or a
+	// replacement, and its retries.
+	MaxStepAttempts = 10
+	// MaxAttemptNumber is the maximum number of attempts per step, since log format 6.
+	MaxAttemptNumber = 100
+	// MaxStepKeys is the maximum number of idempotency keys per step.
+	MaxStepKeys = 10
+)
 
 // References describes the other effects that a payload refers to. Each key is the name of a
 // payload field, and its value holds the data that expressions can read from the referenced effect.

@@ -96,8 +96,8 @@ func writeEvent(b *pebble.Batch, ev *events.Event) error {
 		if err := b.Set(nameByEffectKey(ev.EffectID), name.encode(), nil); err != nil {
 			return err
 		}
-		// on a retry, the idempotency key still points to the first attempt
-		if d.Binding.Retry != nil {
+		// An idempotency key points to the first attempt that has it.
+		if r := d.Binding.Retry; r != nil && r.KeyEffectID != ev.EffectID {
 			return nil
 		}
 		return b.Set(idempotencyKey(d.Binding.IdempotencyKey), id, nil)

@@ -22,21 +22,20 @@ func isReplayHeader(name string) bool { return slices.Contains(replayHeaders, st
 // needsKeyHeader reports whether the key header is sent even without a body. A query or webhook
 // that uses the key could not find an effect whose key the service never received.
 func (c *Contract) needsKeyHeader() bool {
-	if c.Idempotency != nil || c.Webhook != nil && (!c.Webhook.ByReference || readsKey(c.Webhook.rules)) {
+	if c.Idempotency != nil || c.Webhook != nil && (!c.Webhook.ByReference || rulesRead(c.Webhook.rules, "idempotency_key")) {
 		return true
 	}
-	r := c.Reconcile
-	return r != nil && r.query != nil && (r.query.readsPath("idempotency_key") || r.query.next.readsPath("idempotency_key") || readsKey(r.rules))
+	return c.Reconcile.reads("idempotency_key")
 }
 
-func readsKey(rules []rule) bool {
+func rulesRead(rules []rule, variable string) bool {
 	return slices.ContainsFunc(rules, func(r rule) bool {
 		for _, p := range r.expressionsByKey() {
-			if p.readsPath("idempotency_key") {
+			if p.readsPath(variable) {
 				return true
 			}
 		}
-		return r.when.readsPath("idempotency_key")
+		return r.when.readsPath(variable)
 	})
 }
 
@@ -148,4 +147,17 @@ func (x *examiner) findReplayHeader(samples []sample) (header, key string) {
 	default:
 		return name, "adapter.method"
 	}
+}
+
+// IdentifiesAttempt reports whether the query or its rules read the idempotency key or the effect ID.
+// Any other query can also find the request of an attempt that has been replaced.
+func (r *Reconcile) IdentifiesAttempt() bool {
+	return r.reads("idempotency_key") || r.reads("effect_id")
+}
+
+func (r *Reconcile) reads(variable string) bool {
+	if r == nil || r.query == nil {
+		return false
+	}
+	return r.query.readsPath(variable) || r.query.next.readsPath(variable) || rulesRead(r.rules, variable)
 }

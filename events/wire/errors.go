@@ -253,6 +253,10 @@ type Error struct {
 	Request *RequestStatus `json:"request,omitzero"`
 	// Shortfall is set if a task's budget, exposure cap or limit caused the refusal.
 	Shortfall *events.Shortfall `json:"shortfall,omitzero"`
+	// Mismatch is set on a [BindingMismatch] error if the request differs from its step's.
+	Mismatch *Mismatch `json:"mismatch,omitzero"`
+	// NotReplaced is the open attempt that the refused request was meant to replace. It can still be sent.
+	NotReplaced events.EffectID `json:"not_replaced,omitzero"`
 }
 
 func (e *Error) Error() string {

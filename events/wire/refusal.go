@@ -29,7 +29,7 @@ func RefusalError(r events.Reason) *Error {
 		return NewError(OperationRetired, "the operation's business key was declared or changed after the effect was prepared, "+
 			"so the effect cannot be checked for duplicates")
 	case events.ReasonConditionUnmet:
-		return NewError(ConditionUnmet, "an effect that the payload refers to has been contradicted or corrected")
+		return NewError(ConditionUnmet, "an effect that the payload refers to has been replaced, contradicted or corrected")
 	case events.ReasonContextMismatch:
 		return NewError(EffectContextMismatch, "the request's context differs from the context that the effect was prepared with")
 	}
@@ -43,6 +43,8 @@ func (e *Effect) RefusalError() *Error {
 	err := RefusalError(e.Reason)
 	err.Effect = e
 	switch {
+	case e.ReplacedBy != "" && e.Reason == events.ReasonWithdrawn:
+		err.Message = "the effect was withdrawn by its producer, and replaced by effect " + string(e.ReplacedBy)
 	case e.AlreadySent:
 		err.Message = "the ledger's owner has recorded that a request with the same key was already sent, in a part of the history that is missing from the log"
 	case e.Reason == events.ReasonDuplicate && e.DuplicateOf != "":

@@ -105,6 +105,16 @@ type Effect struct {
 	// Retryable is set if sending the same request with `retry` would create another attempt that
 	// may be sent.
 	Retryable bool `json:"retryable,omitzero"`
+	// Replaceable is set if a request that names this effect in `replaces` would be decided as the step's
+	// next attempt.
+	Replaceable bool `json:"replaceable,omitzero"`
+	// NotReplaceable explains why the latest attempt is not replaceable in spite of the advice new_step
+	// or retry. It is absent before log format 6.
+	NotReplaceable string `json:"not_replaceable,omitzero"`
+	// Replaces is the attempt that this one has replaced. It is absent for a retry.
+	Replaces events.EffectID `json:"replaces,omitzero"`
+	// ReplacedBy is the attempt that has replaced this one.
+	ReplacedBy events.EffectID `json:"replaced_by,omitzero"`
 	// Resubmittable is set if the outcome is unknown, and the effect may now be sent again with the
 	// same idempotency key. The operator still needs the policy's permission.
 	Resubmittable bool `json:"resubmittable,omitzero"`
@@ -126,7 +136,7 @@ type Effect struct {
 	// the step's first attempt.
 	RetryNumber int `json:"retry_number,omitzero"`
 	// LatestAttempt is the effect ID of the step's most recent attempt. It is set only if the step
-	// was retried after this attempt.
+	// was retried or replaced after this attempt.
 	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
 	// Request is set by `effect.get` by run and step if the step's newest queued request was denied, or
 	// is still queued. The other members then describe the effect of an earlier request.
@@ -429,6 +439,11 @@ type Pending struct {
 	Denied *EarlierDenial `json:"denied,omitzero"`
 	// Duplicate describes the earlier effect that holds the same business key, if there is one.
 	Duplicate *Duplicate `json:"duplicate,omitzero"`
+	// Replaces describes the attempt that the step's current request has replaced.
+	Replaces *OtherRequest `json:"replaces,omitzero"`
+	// Rivals lists effects of other steps that have the same business key, and are not admitted yet. Do
+	// not approve the effect unless the approver has selected it individually.
+	Rivals []OtherRequest `json:"rivals,omitempty"`
 	// Tool and Guarded have the same meaning as in [Effect].
 	Tool    string `json:"tool,omitzero"`
 	Guarded bool   `json:"guarded,omitzero"`

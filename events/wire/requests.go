@@ -91,6 +91,13 @@ type (
 		// are ignored, so a second copy of the request creates nothing. A queued request needs it to
 		// retry. It is not part of the request digest.
 		RetryOf events.EffectID `json:"retry_of,omitzero"`
+		// Replaces creates the step's next attempt, whose payload may differ, if this effect is the latest
+		// attempt and is replaceable. It is ignored for any other attempt of the step, so a second copy of
+		// the request creates nothing. It is not part of the request digest.
+		Replaces events.EffectID `json:"replaces,omitzero"`
+		// NoRevert refuses a replacement whose payload an earlier replacement has superseded. Set it if
+		// Replaces was looked up, and the request may be older than that attempt.
+		NoRevert bool `json:"no_revert,omitzero"`
 	}
 	// AdmitRequest admits a prepared effect.
 	AdmitRequest struct {

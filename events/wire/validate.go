@@ -118,7 +118,8 @@ func checkRequiredGuarantees(of *[]events.Guarantee) *Error {
 }
 
 func (r *SubmitRequest) check() *Error {
-	return firstError(r.PrepareRequest.check(), checkWait(r.Wait, r.TimeoutMS), CheckOptionalID("retry_of", r.RetryOf))
+	return firstError(r.PrepareRequest.check(), checkWait(r.Wait, r.TimeoutMS), CheckOptionalID("retry_of", r.RetryOf),
+		CheckOptionalID("replaces", r.Replaces))
 }
 
 // check validates the effect ID and the binding digest. It does not need to validate the context

@@ -279,6 +279,10 @@ export interface Decided {
   provider_ref?: string;
   result?: unknown;
   retryable?: boolean;
+  replaceable?: boolean;
+  not_replaceable?: string;
+  replaces?: string;
+  replaced_by?: string;
   resubmittable?: boolean;
   step_in_doubt?: boolean;
   undone?: boolean;
@@ -422,6 +426,10 @@ export interface Effect {
   provider_ref?: string;
   result?: unknown;
   retryable?: boolean;
+  replaceable?: boolean;
+  not_replaceable?: string;
+  replaces?: string;
+  replaced_by?: string;
   resubmittable?: boolean;
   step_in_doubt?: boolean;
   undone?: boolean;
@@ -482,6 +490,8 @@ export interface Error {
   retry_after_ms?: number;
   request?: RequestStatus;
   shortfall?: Shortfall;
+  mismatch?: Mismatch;
+  not_replaced?: string;
 }
 
 export interface ErrorReply {
@@ -526,6 +536,12 @@ export interface Feed {
   last: number;
   behind: number;
   reason?: string;
+}
+
+export interface FieldChange {
+  field: string;
+  value?: unknown;
+  other?: unknown;
 }
 
 export interface Finding {
@@ -729,6 +745,14 @@ export type Means = "accepted" | "completed";
 
 export type Method = "query" | "resubmit_same_key";
 
+export interface Mismatch {
+  members?: string[];
+  superseded?: boolean;
+  latest_attempt: string;
+  advice: Advice;
+  replaceable?: boolean;
+}
+
 export interface NodeStatus {
   node: string;
   reporting: boolean;
@@ -777,6 +801,16 @@ export interface OperationListRequest {
   server?: string;
 }
 
+export interface OtherRequest {
+  effect_id: string;
+  principal: string;
+  newer?: boolean;
+  collected?: boolean;
+  hidden?: boolean;
+  changes?: FieldChange[];
+  max_cost?: Amounts;
+}
+
 export type Outcome = "succeeded" | "failed" | "partial" | "no_effect";
 
 export interface Pause {
@@ -820,6 +854,8 @@ export interface Pending {
   business_key?: string;
   denied?: EarlierDenial;
   duplicate?: Duplicate;
+  replaces?: OtherRequest;
+  rivals?: OtherRequest[];
   tool?: string;
   guarded?: boolean;
   directory?: string;
@@ -1020,8 +1056,11 @@ export interface Retry {
   first_causal_id: string;
   first_claim_at?: string;
   first_effect_id: string;
+  key_changes?: number;
+  key_effect_id?: string;
   number: number;
   previous: string;
+  replaces?: boolean;
 }
 
 export interface Run {
@@ -1160,6 +1199,8 @@ export interface SubmitRequest {
   timeout_ms?: number;
   retry?: boolean;
   retry_of?: string;
+  replaces?: string;
+  no_revert?: boolean;
 }
 
 export interface Task {

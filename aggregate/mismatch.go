@@ -1,0 +1,175 @@
+package aggregate
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file compares a request with the attempts of its step.
+
+// matches reports whether the command repeats the current request of the given step. A retry only has
+// to describe the same action, and may specify a different task and expiry than the earlier attempts.
+func (c Prepare) matches(s *State, p step) bool {
+	if slices.ContainsFunc(p.currentRequest(), c.matchesRequestDigest) {
+		return true
+	}
+	if !c.asksForRetry(p) && !slices.ContainsFunc(p, c.matchesRequestDigest) {
+		return false
+	}
+	e := s.Effect(p.latest().EffectID)
+	return e != nil && len(c.actionDifferences(e)) == 0
+}
+
+func (c Prepare) matchesRequestDigest(known *Causal) bool {
+	d := known.RequestSHA256
+	return d == c.RequestSHA256 || d == c.Sealing.RequestSHA256 || slices.Contains(c.Sealing.Former, d)
+}
+
+// payloadDigests returns the plain digest of the payload, and those under the payload keys.
+func (c Prepare) payloadDigests() []events.Digest {
+	return append([]events.Digest{events.DigestBytes(c.Request.Payload), c.Sealing.PayloadSHA256}, c.Sealing.FormerPayloads...)
+}
+
+// actionDifferences returns the members in which c requests another action than e.
+func (c Prepare) actionDifferences(e *Effect) (members []string) {
+	r, b := &c.Request, &e.Prepared.Binding
+	if r.Operation != b.Operation {
+		return []string{"operation"} // its payloads may have another kind of digest
+	}
+	if r.Version != 0 && r.Version != b.OperationVersion {
+		members = append(members, "version")
+	}
+	if !slices.Contains(c.payloadDigests(), b.PayloadSHA256) {
+		members = append(members, "payload")
+	}
+	if !bytes.Equal(r.Precondition, b.Precondition) {
+		members = append(members, "precondition")
+	}
+	return members
+}
+
+// hasSupersededPayload reports whether a replaced attempt had c's payload, and the latest has another.
+func (c Prepare) hasSupersededPayload(s *State, p step) bool {
+	digests := c.payloadDigests()
+	hasPayload := func(attempt *Causal) bool {
+		if e := s.Effect(attempt.EffectID); e != nil {
+			return slices.Contains(digests, e.Prepared.Binding.PayloadSHA256)
+		}
+		return attempt.SupersededPayload != "" && slices.Contains(digests, attempt.SupersededPayload)
+	}
+	return !p.latest().Collected && !hasPayload(p.latest()) && slices.ContainsFunc(p.superseded(), hasPayload)
+}
+
+// optionDifferences returns the optional members in which c differs from the request of e. The log has
+// only a digest of them, so the function tries the values that the binding suggests, and reports whether
+// some of them fit.
+func (c Prepare) optionDifferences(e *Effect) (members []string, isKnown bool) {
+	type guess struct {
+		request wire.PrepareRequest
+		members []string
+	}
+	b, base := &e.Prepared.Binding, c.Request
+	base.Operation, base.TaskID, base.Precondition = b.Operation, b.TaskID, b.Precondition
+	guesses := []guess{{request: base}}
+	vary := func(member string, set func(r, from *wire.PrepareRequest)) {
+		bound := wire.PrepareRequest{Version: b.OperationVersion, MaxCost: b.MaxCost, Require: e.Prepared.Require,
+			ExpiresAt: b.ExpiresAt.Time().UTC().Format(time.RFC3339Nano), ExpiresInMS: b.ExpiresAt.Sub(e.CreatedAt).Milliseconds()}
+		for _, g := range guesses {
+			for _, from := range []*wire.PrepareRequest{{}, &bound} {
+				set(&g.request, from)
+				guesses = append(guesses, guess{g.request, append(slices.Clip(g.members), member)})
+			}
+		}
+	}
+	vary("version", func(r, from *wire.PrepareRequest) { r.Version = from.Version })
+	vary("max_cost", func(r, from *wire.PrepareRequest) { r.MaxCost = from.MaxCost })
+	vary("require", func(r, from *wire.PrepareRequest) { r.Require = from.Require })
+	vary("expires_at", func(r, from *wire.PrepareRequest) { r.ExpiresAt = from.ExpiresAt })
+	vary("expires_in_ms", func(r, from *wire.PrepareRequest) { r.ExpiresInMS = from.ExpiresInMS })
+	if len(b.Precondition) > maxGuessedPrecondition {
+		guesses = guesses[:1]
+	}
+	for _, g := range guesses { // a guess comes before those that add members to it
+		if g.request.DigestWith(b.PayloadSHA256) == e.Prepared.RequestSHA256 {
+			return g.members, true
+		}
+	}
+	return nil, false
+}
+
+// maxGuessedPrecondition bounds the bytes that the writer hashes to explain a mismatch.
+const maxGuessedPrecondition = 1 << 10
+
+// describeDifferences returns the members in which c differs from the request of e, and a phrase for them.
+func (c Prepare) describeDifferences(s *State, e *Effect) (members []string, phrase string) {
+	members = c.actionDifferences(e)
+	if c.Request.TaskID != e.TaskID() {
+		members = append(members, "task_id")
+	}
+	options, isKnown := c.optionDifferences(e)
+	members = append(members, options...)
+	slices.Sort(members)
+	members = slices.Compact(members)
+	var names []string
+	for _, member := range members {
+		name := strconv.Quote(member)
+		if member == "payload" {
+			name += c.describeChangedFields(s, e)
+		}
+		names = append(names, name)
+	}
+	if !isKnown {
+		names = append(names, `at least one of "expires_at", "expires_in_ms", "max_cost", "require" and "version"`)
+	}
+	return members, strings.Join(names, " and ")
+}
+
+// describeChangedFields names the exposed fields that differ. The names of other fields may be data.
+func (c Prepare) describeChangedFields(s *State, e *Effect) string {
+	contract := s.contract(&e.Prepared.Binding).Contract
+	changes := compareFields(contract.Exposed(c.Payload), contract.ExposedOf(e.Prepared))
+	if len(changes) == 0 {
+		return ""
+	}
+	return " (" + listChangedFields(changes) + ")"
+}
+
+// mismatchError returns the refusal of a request that neither repeats nor replaces its step's request.
+func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire.Error {
+	refusal := wire.FieldError(wire.BindingMismatch, "causal_id", `this combination of "run_id" and "causal_id" has already been used by a different request`)
+	latest := attempts.latest()
+	if !s.Began(s.Run(c.Tenant, latest.RunID), c.Caller) {
+		return refusal
+	}
+	obstacle := s.latestReplaceObstacle(attempts, at)
+	m := &wire.Mismatch{LatestAttempt: latest.EffectID, Advice: s.stepAdvice(attempts, at), Replaceable: obstacle == "",
+		Superseded: c.hasSupersededPayload(s, attempts)}
+	refusal.Mismatch = m
+	if e := s.Effect(latest.EffectID); e != nil {
+		var phrase string
+		m.Members, phrase = c.describeDifferences(s, e)
+		refusal.Message += ", which differs in " + phrase
+	} else {
+		refusal.Message += `, which has been garbage-collected; any member can be the cause, including "task_id"`
+	}
+	effect := "effect " + string(latest.EffectID)
+	switch {
+	case slices.Contains(m.Members, "operation"):
+		refusal.Message += "; a step cannot change its operation"
+	case m.Superseded:
+		refusal.Message += "; this payload has been superseded, and the step's latest attempt is " + effect
+	case c.Replaces != "" && c.Replaces != latest.EffectID:
+		refusal.Message += `; "replaces" names an earlier attempt, and the step's latest is ` + effect
+	case obstacle != "":
+		refusal.Message += "; " + effect + " cannot be replaced, because " + obstacle
+	default:
+		refusal.Message += "; " + effect + ` is unchanged, and a correction of it must name it in "replaces"`
+	}
+	return refusal
+}

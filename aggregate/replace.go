@@ -1,0 +1,198 @@
+package aggregate
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file corrects a step in place (invariant A25).
+
+// replaceObstacle explains why e, the latest attempt of its step, cannot be replaced. It returns "" if
+// e can be. `attempts` is as in [State.standingOf], which has returned st.
+func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at events.Instant) string {
+	if why := st.replaceObstacle(); why != "" {
+		return why
+	}
+	run, next := s.Run(e.Tenant, e.Prepared.Context.RunID), e.nextRetry()
+	name := AttemptName(next.FirstCausalID, next.Number)
+	switch {
+	case s.precedesGap(e):
+		return "it is older than a gap in the ledger's history, in which it may have been performed"
+	case s.mayHaveOtherName(e):
+		return "it is from before log format 6, and no business key shows whether its action was performed under another name"
+	case s.isGuarded(e):
+		return "it is a guarded call"
+	case run == nil || run.Cancelled || run.Outcome != "":
+		return "its run has ended"
+	case !s.Owned(e):
+		return "it was requested by an earlier user with the same name"
+	case e.ReliedOn:
+		return "an effect that relies on it has been sent"
+	case s.mayBeReliedOnUnmarked(e):
+		return "an effect that relies on it may have been sent before log format 6"
+	case next.Number > events.MaxAttemptNumber:
+		return fmt.Sprintf("its step has used all %d attempts", events.MaxAttemptNumber)
+	case next.KeyChanges+1 == events.MaxStepKeys && s.hasSpentKey(e, attempts):
+		return fmt.Sprintf("its step has used all %d idempotency keys", events.MaxStepKeys)
+	case len(name) > events.MaxID:
+		return fmt.Sprintf("its step's name would exceed %d bytes with the attempt number appended", events.MaxID)
+	case s.Causal(e.Tenant, run.ID, name) != nil:
+		return fmt.Sprintf("another step in the run already has the name that attempt %d would use", next.Number)
+	}
+	return s.keyObstacle(e, st, at)
+}
+
+func (st *standing) replaceObstacle() string {
+	switch advice := st.advice(); {
+	case advice == wire.AdviceDone:
+		return "its action has happened"
+	case advice == wire.AdviceAccepted:
+		return "the service has accepted its job"
+	case advice == wire.AdviceAskOperator, advice == wire.AdviceCheckFirst:
+		return "the step's action may have happened"
+	case st.State == wire.StateDispatched:
+		return "it is being sent"
+	case st.collected:
+		return "it has been garbage-collected"
+	case advice == wire.AdviceStop:
+		return "it was denied or revoked, or another effect may have performed its action"
+	}
+	return ""
+}
+
+// keyObstacle is the part of [State.replaceObstacle] that concerns the business key.
+func (s *State) keyObstacle(e *Effect, st *standing, at events.Instant) string {
+	switch {
+	case e.Settled != nil && e.BusinessKey() != "" && !e.releasesKey():
+		return "it holds its business key until an operator releases it"
+	case s.isAlreadySent(e):
+		return "the ledger's owner has recorded its key as already sent"
+	case s.hasRival(e, forNextAttempt, at), st.State.Terminal() && s.hasRival(e, forAdmission, at):
+		return "another effect with its business key may have performed its action"
+	}
+	return ""
+}
+
+// mayHaveOtherName reports whether e ended while the only remedy was a new step, and the ledger would
+// not have noticed such a step.
+func (s *State) mayHaveOtherName(e *Effect) bool {
+	if e.PreparedIn.IsZero() { // log formats 1 and 2 have neither attempts nor business keys
+		return true
+	}
+	if !s.isFromBeforeFormat6(e) || !e.hasEnded() || e.OpenInFormat6 {
+		return false
+	}
+	return e.BusinessKey() == "" || slices.ContainsFunc(s.rules.versions[e.Operation()], func(v *Operation) bool {
+		return v.Contract.Version > e.Prepared.Binding.OperationVersion && v.Contract.Unique == nil
+	})
+}
+
+// isFromBeforeFormat6 reports whether the log has been upgraded to format 6 since e was prepared.
+func (s *State) isFromBeforeFormat6(e *Effect) bool { return e.PreparedIn.Less(s.head.Format6From) }
+
+// latestReplaceObstacle is like [State.replaceObstacle] for the latest attempt of a step.
+func (s *State) latestReplaceObstacle(attempts step, at events.Instant) string {
+	if s.Format() < 6 {
+		return "that requires log format 6"
+	}
+	st := s.latestStanding(attempts, at)
+	if e := s.Effect(attempts.latest().EffectID); e != nil {
+		return s.replaceObstacle(e, attempts, &st, at)
+	}
+	return st.replaceObstacle()
+}
+
+// attemptToReplace returns the attempt that c replaces, or nil if c is decided as if it named none.
+func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *Effect {
+	latest := attempts.latest()
+	if c.Replaces != latest.EffectID || c.Decided || s.latestReplaceObstacle(attempts, at) != "" {
+		return nil
+	}
+	e := s.Effect(latest.EffectID)
+	switch {
+	case e == nil, e.Operation() != c.Request.Operation:
+		return nil
+	case c.NoRevert && c.hasSupersededPayload(s, attempts):
+		return nil
+	case e.isBeforeClaim() && !s.HasLapsed(e, at) && c.matchesRequestDigest(latest):
+		return nil // it keeps its approvals and its place
+	}
+	return e
+}
+
+// replace prepares the attempt that replaces `previous`.
+func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Error {
+	name := AttemptName(previous.FirstCausalID(), previous.nextRetry().Number)
+	c.Request.CausalID, c.replaced = &name, t.recordLapse(previous)
+	if !c.replaced.isBeforeClaim() {
+		return c.create(t, user)
+	}
+	// The open attempt's reservation and business key must be free for the new one, so the withdrawal
+	// comes first, and is rolled back unless the request is accepted.
+	state, decision := t.s.fork(), t.d
+	c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
+	refusal := c.create(t, user)
+	next := t.s.Effect(t.d.EffectID)
+	if next != nil && next.State == wire.StateRefused {
+		refusal = t.s.View(next, t.in.At).RefusalError()
+	}
+	if next != nil && refusal == nil {
+		return nil
+	}
+	*t.s = state
+	t.d.Events, t.d.Encoded, t.d.EffectID = decision.Events, decision.Encoded, ""
+	if refusal == nil { // the decision asks for more input
+		return nil
+	}
+	explained := *refusal
+	explained.Effect, explained.NotReplaced = nil, previous.ID
+	explained.Message += "; effect " + string(previous.ID) + " was not replaced, and can still be sent unless you withdraw it"
+	return &explained
+}
+
+// linkReplacement makes b the binding of the attempt that replaces `previous`.
+func (s *State) linkReplacement(b *events.Binding, previous *Effect) {
+	link := previous.nextRetry()
+	link.Replaces = true
+	b.Retry, b.IdempotencyKey = link, previous.Prepared.Binding.IdempotencyKey
+	if s.hasSpentKey(previous, s.step(previous.causalRecord())) {
+		link.KeyChanges, link.KeyEffectID, link.FirstClaimAt = link.KeyChanges+1, b.EffectID, 0
+		b.IdempotencyKey = s.stepKey(previous.Tenant, previous.Prepared.Context.RunID, link.FirstCausalID, link.KeyChanges)
+	}
+}
+
+// hasSpentKey reports whether the service may answer the key of the replaceable attempt e with an earlier
+// result: a failure, the acceptance of a job that came to nothing, or an action that was undone. In every
+// other case the key stays, so that the service catches an attempt that was performed after all.
+func (s *State) hasSpentKey(e *Effect, attempts step) bool {
+	wasProcessed := e.Settled != nil && e.Settled.Outcome != events.OutcomeNoEffect
+	return wasProcessed || s.isStepUndone(e, attempts)
+}
+
+// foreignAttemptError returns the refusal of a request whose `replaces` is no attempt of its step.
+func (c Prepare) foreignAttemptError(s *State) *wire.Error {
+	message := "the effect is not an attempt of this step, so nothing was replaced; check the ID, and use that effect's own \"run_id\" and \"causal_id\""
+	if s.head.Gap != nil && !s.MaySee(c.Caller, s.Effect(c.Replaces)) {
+		message += "; if they are right, the attempt may be in the part of the history that is missing, so ask an operator whether the action was performed"
+	}
+	return wire.FieldError(wire.BindingMismatch, "replaces", message)
+}
+
+// addReplacement fills in the members of a view that concern replacements.
+func (s *State) addReplacement(e *Effect, v *wire.Effect, attempts step, st *standing, at events.Instant) {
+	v.ReplacedBy = e.ReplacedBy
+	if r := e.Prepared.Binding.Retry; r != nil && r.Replaces {
+		v.Replaces = r.Previous
+	}
+	if s.Format() < 6 || v.LatestAttempt != "" {
+		return
+	}
+	why := s.replaceObstacle(e, attempts, st, at)
+	v.Replaceable = why == ""
+	if v.Advice == wire.AdviceNewStep || v.Advice == wire.AdviceRetry {
+		v.NotReplaceable = why
+	}
+}

@@ -1,0 +1,126 @@
+package aggregate
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/effectd/effectd/events"
+)
+
+// A step is the list of attempts that were requested under one causal ID, oldest first (invariant
+// A10).
+//
+// The list itself is not stored. Instead, each retry's binding links to the first attempt, and the
+// retry's [Causal] record preserves that link after the retry is collected. To rebuild the list,
+// the ledger looks up each candidate attempt by the causal ID that it would have, and then checks
+// that the candidate links to the first attempt.
+type step []*Causal
+
+// AttemptName returns the causal ID of a step's nth attempt, where n must be at least 2.
+func AttemptName(first events.CausalID, n int) events.CausalID {
+	return first + "#" + events.CausalID(strconv.Itoa(n))
+}
+
+// step returns all attempts of the step that c belongs to.
+func (s *State) step(c *Causal) step {
+	first := c
+	if c.Retry != nil {
+		if first = s.Causal(c.Tenant, c.RunID, c.Retry.FirstCausalID); first == nil {
+			return step{c} // reading the record failed; State.Unread reports the error
+		}
+	}
+	all := step{first}
+	for s.Format() >= 3 && len(all) < events.MaxAttemptNumber {
+		next := s.Causal(c.Tenant, c.RunID, AttemptName(first.CausalID, len(all)+1))
+		if next == nil || next.Retry == nil || next.Retry.FirstEffectID != first.EffectID {
+			break
+		}
+		all = append(all, next)
+	}
+	return all
+}
+
+func (st step) latest() *Causal { return st[len(st)-1] }
+
+// LatestAttempt returns the latest attempt of the step that has an attempt with the given name, or "".
+func (s *State) LatestAttempt(tenant events.Tenant, run events.RunID, causal events.CausalID) events.EffectID {
+	c := s.Causal(tenant, run, causal)
+	if c == nil {
+		return ""
+	}
+	return s.step(c).latest().EffectID
+}
+
+func (st step) has(id events.EffectID) bool {
+	return slices.ContainsFunc(st, func(c *Causal) bool { return c.EffectID == id })
+}
+
+// currentRequest returns the latest replacement or, if there is none, the first attempt, and its retries.
+func (st step) currentRequest() step {
+	for i, c := range slices.Backward(st) {
+		if c.isReplacement() {
+			return st[i:]
+		}
+	}
+	return st
+}
+
+// superseded returns the attempts before [step.currentRequest].
+func (st step) superseded() step { return st[:len(st)-len(st.currentRequest())] }
+
+// withKeyOf returns the attempts that have the idempotency key of c.
+func (st step) withKeyOf(c *Causal) step {
+	return slices.DeleteFunc(slices.Clone(st), func(other *Causal) bool { return other.keyChanges() != c.keyChanges() })
+}
+
+func (c *Causal) isReplacement() bool { return c.Retry != nil && c.Retry.Replaces }
+
+func (c *Causal) keyChanges() int {
+	if c.Retry == nil {
+		return 0
+	}
+	return c.Retry.KeyChanges
+}
+
+// isContradicted reports whether later evidence disputes any attempt of step p.
+func (s *State) isContradicted(p step) bool {
+	return slices.ContainsFunc(p, func(c *Causal) bool { return s.putsInDoubt(c, p.latest()) })
+}
+
+// putsInDoubt reports whether an attempt puts its step in doubt. A dispute under the step's current key
+// never ends. Under an earlier key, it ends if an operator records that the action was undone.
+func (s *State) putsInDoubt(c, latest *Causal) bool {
+	attempt, hasEarlierKey := s.Effect(c.EffectID), c.keyChanges() < latest.keyChanges()
+	switch {
+	case attempt != nil && hasEarlierKey:
+		return attempt.mayHaveHappened()
+	case attempt != nil:
+		return attempt.isDisputed()
+	case s.Format() >= 6 && c != latest && s.hasUnapplied(c.EffectID):
+		return true
+	case hasEarlierKey && c.Undone:
+		return false
+	}
+	return c.Contradicted
+}
+
+// mayHaveHappened reports whether something has come to light since an attempt was found not to stand.
+func (e *Effect) mayHaveHappened() bool {
+	if e.Settled == nil || e.isUndone() {
+		return false
+	}
+	return e.isDisputed() || e.KeyState == keyKept || e.hasLateJob() || !isZeroCost(e.currentCost())
+}
+
+// stopStepIfInDoubt ends the latest attempt of a step that is in doubt, unless that attempt has been
+// claimed. It is called after new evidence about the attempt c. All earlier attempts have already ended.
+func (t *draft) stopStepIfInDoubt(c *Causal) {
+	attempts := t.s.step(c)
+	latest := t.s.Effect(attempts.latest().EffectID)
+	if !latest.isBeforeClaim() || !t.s.isContradicted(attempts) {
+		return
+	}
+	if latest = t.recordLapse(latest); latest.isBeforeClaim() {
+		t.terminateEffect(latest, events.SystemActor, events.ReasonContradicted)
+	}
+}

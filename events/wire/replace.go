@@ -1,0 +1,39 @@
+package wire
+
+import "github.com/effectd/effectd/events"
+
+// A Mismatch describes how a request differs from the latest attempt of its step.
+type Mismatch struct {
+	// Members lists the members of the request that are known to differ, such as "payload" or "task_id".
+	Members []string `json:"members,omitempty"`
+	// Superseded is set if an earlier attempt had the request's payload, and has been replaced.
+	Superseded    bool            `json:"superseded,omitzero"`
+	LatestAttempt events.EffectID `json:"latest_attempt"`
+	// Advice and Replaceable are those of the latest attempt.
+	Advice      Advice `json:"advice"`
+	Replaceable bool   `json:"replaceable,omitzero"`
+}
+
+// An OtherRequest is another request for the same work as a pending effect.
+type OtherRequest struct {
+	EffectID  events.EffectID  `json:"effect_id"`
+	Principal events.Principal `json:"principal"`
+	// Newer is set if it was requested after the pending effect.
+	Newer bool `json:"newer,omitzero"`
+	// Collected is set if it has been garbage-collected, so the changes are not known.
+	Collected bool `json:"collected,omitzero"`
+	// Hidden is set if the approver may not see its values, so the changes have no Other.
+	Hidden bool `json:"hidden,omitzero"`
+	// Changes lists the exposed fields that differ, ordered by name.
+	Changes []FieldChange `json:"changes,omitempty"`
+	// MaxCost is absent if Collected or Hidden is set.
+	MaxCost events.Amounts `json:"max_cost,omitempty"`
+}
+
+// A FieldChange has the values of one exposed field in the pending effect and in the other request. A
+// value is absent if that request lacks the field.
+type FieldChange struct {
+	Field string     `json:"field"`
+	Value events.Raw `json:"value,omitzero"`
+	Other events.Raw `json:"other,omitzero"`
+}
