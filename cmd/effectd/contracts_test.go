@@ -214,6 +214,24 @@ func TestDoctorReportsOutdatedExamples(t *testing.T) {
 	}
 }
 
+// `doctor` recognizes the examples of version 0.5.0 whose refusals accept any error code.
+func TestDoctorReportsExamplesWithoutErrorCodes(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	effectd(t, "init", "--data", dir).want(t, 0)
+	if err := os.CopyFS(filepath.Join(dir, "operations"), os.DirFS(filepath.Join(release5.extract(t), "cmd/effectd/contracts"))); err != nil {
+		t.Fatal(err)
+	}
+	out := effectd(t, "doctor", "--data", dir).out
+	for _, name := range []string{"stripe-payment", "stripe-refund", "paypal-payout", "twilio-sms", "resend-email", "github-merge",
+		"x402-settle", "x402-payment", "card-payment", "refund", "email", "delete-object"} {
+		if n := strings.Count(out, " "+name+" version 1 has rules from an outdated"); n != 1 {
+			t.Errorf("doctor printed %d warnings about %s, want 1", n, name)
+		}
+	}
+}
+
 // Each bundled contract passes the chaos test, which injects a fault at every stage of an effect,
 // provided that the service offers the guarantees that the contract declares. In the system test
 // tier, only "card-payment" is tested.

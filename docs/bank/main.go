@@ -27,7 +27,7 @@ type bank struct {
 func (b *bank) create(w http.ResponseWriter, r *http.Request) {
 	var c charge
 	if err := json.NewDecoder(r.Body).Decode(&c); err != nil {
-		http.Error(w, err.Error(), http.StatusBadRequest)
+		http.Error(w, `{"code": "invalid_request"}`, http.StatusBadRequest)
 		return
 	}
 	b.mu.Lock()

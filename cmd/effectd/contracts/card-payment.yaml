@@ -27,21 +27,43 @@ adapter:
 secrets: [PAYMENTS_KEY]
 # Use a probe to verify that the service charges once per key and rejects a key reused with different parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
+# The error codes are examples, and are read from "error.code". List your service's codes instead, but only
+# those that prove a refusal. A code that the service adds later then leaves the effect unknown.
 outcomes:
   - when: response.status == 200 && response.json.status == "succeeded"
     outcome: succeeded
     means: completed
     provider_ref: response.json.id
     cost: {usd_cents: response.json.amount}
-  - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}} # The card was declined. [assumed]
-  - {when: response.status == 429, outcome: no_effect, retry: true} # The service throttles before it acts. [assumed]
+  # The card was declined. [assumed]
+  - when: >-
+      response.status == 402
+      && (response.text.trim() in ["", "{}"]
+      || response.json.error.?code.orValue(null) in [null, "card_declined", "expired_card", "incorrect_cvc",
+      "insufficient_funds"])
+    outcome: failed
+    cost: {usd_cents: "0"}
+  # The service throttles before it acts. [assumed]
+  - when: >-
+      response.status == 429
+      && (!response.text.matches('"(code|name)"')
+      || response.json.error.code in ["rate_limit", "rate_limited", "rate_limit_exceeded"])
+    outcome: no_effect
+    retry: true
   # The service checks the API key before it acts, and the step can be retried with a valid one. [assumed]
-  - when: response.status == 401 && !response.text.lowerAscii().contains("idempoten")
+  - when: >-
+      response.status == 401 && !response.text.lowerAscii().contains("idempoten")
+      && (!response.text.matches('"(code|name)"')
+      || response.json.error.code in ["unauthorized", "invalid_api_key", "missing_api_key", "api_key_expired"])
     outcome: no_effect
     retry: true
   # The service validates a request before it acts. [assumed] An idempotency error means that an
   # earlier request used the same key and may have charged the card.
-  - when: response.status in [400, 403, 404] && !response.text.lowerAscii().contains("idempoten")
+  - when: >-
+      response.status in [400, 403, 404] && !response.text.lowerAscii().contains("idempoten")
+      && (response.text.trim() in ["", "{}"]
+      || response.json.error.?code.orValue(null) in [null, "invalid_request", "validation_error", "parameter_missing",
+      "resource_missing", "forbidden", "amount_too_large", "amount_too_small"])
     outcome: no_effect
 reconcile:
   query:

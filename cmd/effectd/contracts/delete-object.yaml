@@ -26,21 +26,41 @@ adapter:
 secrets: [STORAGE_KEY]
 # Verify this with a probe. A store that ignores If-Match on DELETE, as MinIO does, would destroy a newer object.
 precondition: {header: If-Match, from: precondition.etag, required: true}
+# The error codes are examples, and are read from "error.code". List your service's codes instead, but only
+# those that prove a refusal. A code that the service adds later then leaves the effect unknown.
 outcomes:
   - {when: response.status == 204, outcome: succeeded, means: completed}
   # A proxy can repeat a DELETE, and a refusal of the repeat proves nothing. The next two rules therefore
   # apply only if the store responds directly. Replace "your-store" with the Server header that it sends.
   #
   # The store throttles before it acts. [assumed]
-  - when: response.status == 429 && response.headers.?server.orValue("your-store") == "your-store" && !has(response.headers.via)
+  - when: >-
+      response.status == 429 && response.headers.?server.orValue("your-store") == "your-store" &&
+      !has(response.headers.via)
+      && (!response.text.matches('"(code|name)"|<Code>')
+      || response.json.error.code in ["rate_limit", "rate_limited", "rate_limit_exceeded"])
     outcome: no_effect
     retry: true
   # The ETag does not match. [assumed]
-  - when: response.status == 412 && response.headers.?server.orValue("your-store") == "your-store" && !has(response.headers.via)
+  - when: >-
+      response.status == 412 && response.headers.?server.orValue("your-store") == "your-store" &&
+      !has(response.headers.via)
+      && (!response.text.matches('"(code|name)"|<Code>')
+      || response.text.matches("precondition_failed|PreconditionFailed"))
     outcome: no_effect
-  - {when: response.status == 401, outcome: no_effect, retry: true} # The store checks the key before it acts. [assumed]
+  # The store checks the key before it acts. [assumed]
+  - when: >-
+      response.status == 401
+      && (!response.text.matches('"(code|name)"|<Code>')
+      || response.json.error.code in ["unauthorized", "invalid_api_key", "missing_api_key", "api_key_expired"])
+    outcome: no_effect
+    retry: true
   # The store validates a request before it acts. [assumed] 404 is omitted because any repeat would return it.
-  - {when: "response.status in [400, 403]", outcome: no_effect}
+  - when: >-
+      response.status in [400, 403]
+      && (response.text.trim() in ["", "{}"]
+      || response.json.error.?code.orValue(null) in [null, "invalid_request", "forbidden", "access_denied"])
+    outcome: no_effect
 reconcile:
   query:
     method: HEAD

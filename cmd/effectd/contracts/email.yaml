@@ -29,15 +29,30 @@ secrets: [MAIL_KEY]
 # Verify this with a probe. Many mail services, such as Mailpit, ignore the key, so resubmit_same_key
 # would send a second message. If yours does, remove the "idempotency" and "reconcile" sections.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
+# The error codes are examples, and are read from "name". List your service's codes instead, but only
+# those that prove a refusal. A code that the service adds later then leaves the effect unknown.
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id}
-  - {when: response.status == 429, outcome: no_effect, retry: true} # The service throttles before it acts. [assumed]
+  # The service throttles before it acts. [assumed]
+  - when: >-
+      response.status == 429
+      && (!response.text.matches('"(code|name)"')
+      || response.json.name in ["rate_limit", "rate_limited", "rate_limit_exceeded"])
+    outcome: no_effect
+    retry: true
   # The service checks the API key before it acts, and the step can be retried with a valid one. [assumed]
-  - when: response.status == 401 && !response.text.lowerAscii().contains("idempoten")
+  - when: >-
+      response.status == 401 && !response.text.lowerAscii().contains("idempoten")
+      && (!response.text.matches('"(code|name)"')
+      || response.json.name in ["unauthorized", "invalid_api_key", "missing_api_key", "api_key_expired"])
     outcome: no_effect
     retry: true
   # The service validates a request before it acts. [assumed] An idempotency error means that an
   # earlier request used the same key and may have sent the message.
-  - when: response.status in [400, 403, 404, 422] && !response.text.lowerAscii().contains("idempoten")
+  - when: >-
+      response.status in [400, 403, 404, 422] && !response.text.lowerAscii().contains("idempoten")
+      && (response.text.trim() in ["", "{}"]
+      || response.json.name in ["validation_error", "missing_required_field", "invalid_from_address", "invalid_api_key",
+      "not_found"])
     outcome: no_effect
 reconcile: {resubmit_same_key: true}

@@ -41,14 +41,17 @@ outcomes:
     outcome: succeeded
     means: completed
     provider_ref: response.json.sha
-  # A proxy can repeat a PUT, and a refusal of the repeat proves nothing. These two rules therefore
-  # accept a refusal only if no proxy has named itself in the Server or Via header.
+  # A proxy can repeat a PUT, and a refusal of the repeat proves nothing. The next three rules therefore
+  # accept a refusal only if no proxy has named itself in the Server or Via header. GitHub's errors have
+  # no codes, so the rules list their messages.
   #
   # The request exceeded a primary or secondary rate limit. [errors "Rate limit errors"]
   - when: >-
       response.headers.?server.orValue("github.com") in ["github.com", "GitHub.com"] && !has(response.headers.via)
       && (response.status == 429 || response.status == 403 && (response.headers[?"x-ratelimit-remaining"].orValue("") == "0"
       || "retry-after" in response.headers || response.text.contains("secondary rate limit")))
+      && (!response.text.contains('"message"') || response.json.message.matches("(?i)rate limit|too many
+      requests|abuse"))
     outcome: no_effect
     retry: true
     retry_after: >-
@@ -58,7 +61,7 @@ outcomes:
   # GitHub rejected the token, and the step can be retried with a valid one. [errors]
   - when: >-
       response.headers.?server.orValue("github.com") in ["github.com", "GitHub.com"] && !has(response.headers.via)
-      && response.status == 401 && !response.json.message.lowerAscii().contains("already")
+      && response.status == 401 && response.json.message.matches("(?i)^(bad credentials|requires authentication)")
     outcome: no_effect
     retry: true
     result: '{"message": response.json.message}'
@@ -67,6 +70,12 @@ outcomes:
   - when: >-
       response.headers.?server.orValue("github.com") in ["github.com", "GitHub.com"] && !has(response.headers.via)
       && response.status in [400, 403, 404, 405, 409, 422] && !response.json.message.lowerAscii().contains("already")
+      && ["^(head|base) (branch )?(was modified|(is )?out of date)", "not mergeable", "merge conflict", "still a draft",
+      "required status check", "approving reviews? (is|are) required", "^waiting on code owner review",
+      "requesting changes", "^repository rule violations found", "are not allowed on this repository",
+      "not authorized to push", "^resource not accessible by", "^must have (admin rights|push access)",
+      "^repository was archived", "^problems parsing json", "^invalid request", "^validation failed",
+      "^(forbidden|not found|method not allowed)$"].exists(known, response.json.message.lowerAscii().matches(known))
     outcome: no_effect
     result: '{"message": response.json.message}'
 reconcile:

@@ -57,6 +57,7 @@ outcomes:
   # The server throttles a request before it reaches the store. [filters tooManyRequests]
   - when: >-
       response.status == 429 && !response.text.contains("admission webhook")
+      && (!response.text.contains('"reason"') || response.json.reason == "TooManyRequests")
       && !has(response.headers.server) && !has(response.headers.via)
     outcome: no_effect
     retry: true

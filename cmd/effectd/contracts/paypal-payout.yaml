@@ -8,6 +8,7 @@
 # [batches] https://developer.paypal.com/api/payments.payouts-batch/v1/definitions/batch_enum
 # [items]   https://docs.paypal.ai/growth/payouts/manage-payouts/track-payout-item-status
 # [errors]  https://docs.paypal.ai/growth/payouts/manage-payouts/reports-transaction-logs
+# [tests]   https://developer.paypal.com/docs/payouts/standard/integrate-api/test-and-go-live
 # [expiry]  https://developer.paypal.com/payouts/use-payouts/handle-unclaimed-payouts
 name: paypal-payout
 version: 1
@@ -63,17 +64,33 @@ outcomes:
     outcome: succeeded
     means: accepted
     provider_ref: response.text.split("/v1/payments/payouts/")[1].split('"')[0]
-  - {when: response.status == 429, outcome: no_effect, retry: true} # PayPal blocked the request. [errors]
+  # PayPal blocked the request. [errors] [tests]
+  - when: >-
+      response.status == 429
+      && (!response.text.matches('"(code|name)"')
+      || response.json.name in ["RATE_LIMIT_REACHED", "RATE_LIMIT_VALIDATION", "RATE_LIMIT_VALIDATION_FAILURES"])
+    outcome: no_effect
+    retry: true
   # PayPal rejected the access token, and the next attempt fetches a new one. The error's name is in "name",
   # such as AUTHENTICATION_FAILURE [api], or in "error" for an identity error, such as invalid_token. [auth]
   - when: >-
-      response.status == 401 && (has(response.json.name) || has(response.json.error))
+      response.status == 401
+      && (response.json.name == "AUTHENTICATION_FAILURE" || response.json.error in ["invalid_token", "invalid_client"])
       && !response.text.lowerAscii().matches("sender_batch_id|duplicate|already|/v1/payments/payouts/")
     outcome: no_effect
     retry: true
-  # The request is invalid or not permitted. [api] [http] An error that may indicate a duplicate proves nothing.
+  # The request is invalid or not permitted. [api] [http] [errors] [tests] The error's name must be listed, and
+  # so must any code in its details. An error that may indicate a duplicate proves nothing.
   - when: >-
-      response.status in [400, 403, 422] && has(response.json.name)
+      response.status in [400, 403, 422]
+      && ([response.json.name] + response.json.?details.orValue([]).map(d, d.?issue.orValue(""))
+      .filter(issue, issue.matches("^[A-Z0-9_]+$"))).all(code, code in ["INVALID_REQUEST", "VALIDATION_ERROR",
+      "MALFORMED_REQUEST", "MALFORMED_REQUEST_ERROR", "MALFORMED_REQUEST_JSON", "MISSING_REQUIRED_PARAMETER",
+      "INVALID_PARAMETER_SYNTAX", "INVALID_PARAMETER_VALUE", "INVALID_STRING_LENGTH", "UNPROCESSABLE_ENTITY",
+      "USER_BUSINESS_ERROR", "NOT_AUTHORIZED", "AUTHORIZATION_ERROR", "PERMISSION_DENIED", "REQUIRED_SCOPE_MISSING",
+      "INSUFFICIENT_FUNDS", "NEGATIVE_BALANCE", "CIP_NOT_VERIFIED", "NON_HOLDING_CURRENCY", "SENDER_RESTRICTED",
+      "SENDER_LOCKED", "SENDER_ACCOUNT_LOCKED", "SENDER_ACCOUNT_UNVERIFIED", "SENDER_EMAIL_UNCONFIRMED",
+      "SELF_PAY_NOT_ALLOWED", "SPENDING_LIMIT_EXCEEDED", "USER_COUNTRY_NOT_ALLOWED", "USER_FUNDING_SOURCE_INELIGIBLE"])
       && !response.text.lowerAscii().matches("sender_batch_id|duplicate|already|/v1/payments/payouts/")
     outcome: no_effect
 reconcile:

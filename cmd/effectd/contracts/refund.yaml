@@ -35,6 +35,8 @@ adapter:
 secrets: [PAYMENTS_KEY]
 # Use a probe to verify that the service refunds once per key and rejects a key reused with different parameters.
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
+# The error codes are examples, and are read from "error.code". List your service's codes instead, but only
+# those that prove a refusal. A code that the service adds later then leaves the effect unknown.
 outcomes:
   # A refund that has succeeded at the service can still fail at the customer's bank.
   - when: response.status == 200 && response.json.status in ["succeeded", "pending"]
@@ -46,14 +48,27 @@ outcomes:
     outcome: failed
     provider_ref: response.json.id
     cost: {usd_cents: "0"}
-  - {when: response.status == 429, outcome: no_effect, retry: true} # The service throttles before it acts. [assumed]
+  # The service throttles before it acts. [assumed]
+  - when: >-
+      response.status == 429
+      && (!response.text.matches('"(code|name)"')
+      || response.json.error.code in ["rate_limit", "rate_limited", "rate_limit_exceeded"])
+    outcome: no_effect
+    retry: true
   # The service checks the API key before it acts, and the step can be retried with a valid one. [assumed]
-  - when: response.status == 401 && !response.text.lowerAscii().contains("idempoten")
+  - when: >-
+      response.status == 401 && !response.text.lowerAscii().contains("idempoten")
+      && (!response.text.matches('"(code|name)"')
+      || response.json.error.code in ["unauthorized", "invalid_api_key", "missing_api_key", "api_key_expired"])
     outcome: no_effect
     retry: true
   # The service validates a request before it acts. [assumed] An idempotency error means that an
   # earlier request used the same key and may have refunded the charge.
-  - when: response.status in [400, 403, 404] && !response.text.lowerAscii().contains("idempoten")
+  - when: >-
+      response.status in [400, 403, 404] && !response.text.lowerAscii().contains("idempoten")
+      && (response.text.trim() in ["", "{}"]
+      || response.json.error.?code.orValue(null) in [null, "invalid_request", "validation_error", "parameter_missing",
+      "resource_missing", "forbidden", "amount_too_large", "charge_already_refunded", "charge_disputed"])
     outcome: no_effect
 reconcile:
   query:

@@ -5,6 +5,7 @@
 # [api]         https://github.com/resend/resend-openapi, version 1.5.0
 # [idempotency] https://resend.com/docs/dashboard/emails/idempotency-keys
 # [errors]      https://github.com/resend/resend-skills at 044372f, skills/resend/references/sending/best-practices.md
+# [codes]       https://resend.com/docs/api-reference/errors
 # [guide]       The same repository, skills/resend/SKILL.md
 # [events]      The same repository, skills/resend/references/webhooks.md
 # [sdk]         https://github.com/resend/resend-node, the error codes, the webhook types and webhooks.verify
@@ -41,10 +42,29 @@ secrets: [RESEND_KEY, RESEND_WEBHOOK_SECRET]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id} # [api]
-  - {when: response.status == 429, outcome: no_effect, retry: true} # The request is safe to retry. [errors 135, 172]
-  - {when: response.status == 401, outcome: no_effect, retry: true} # Resend rejected the API key. [errors 128-134]
-  # Resend rejected the parameters, the API key, the domain or the URL. [errors 128-134] [sdk]
-  - {when: "response.status in [400, 403, 404, 405, 422]", outcome: no_effect}
+  # The request is safe to retry. [errors 135, 172] [codes]
+  - when: >-
+      response.status == 429
+      && (!response.text.matches('"(code|name)"')
+      || response.json.name in ["rate_limit_exceeded", "daily_quota_exceeded", "monthly_quota_exceeded"])
+    outcome: no_effect
+    retry: true
+  # Resend rejected the API key. [codes]
+  - when: >-
+      response.status == 401
+      && (!response.text.matches('"(code|name)"')
+      || response.json.name in ["missing_api_key", "invalid_api_key", "restricted_api_key", "validation_error"])
+    outcome: no_effect
+    retry: true
+  # Resend rejected the parameters, the API key, the domain or the URL. [codes] [sdk]
+  - when: >-
+      response.status in [400, 403, 404, 405, 422]
+      && (response.text.trim() in ["", "{}"]
+      || response.json.name in ["validation_error", "invalid_idempotency_key", "invalid_api_key", "restricted_api_key",
+      "suspended_api_key", "invalid_access", "invalid_permission", "not_found", "method_not_allowed",
+      "invalid_attachment", "invalid_from_address", "invalid_parameter", "invalid_region", "missing_required_field",
+      "missing_required_parameter"])
+    outcome: no_effect
 reconcile:
   # An email can only be looked up by its Resend ID. [api] If the response was lost, use resubmit_same_key.
   query:

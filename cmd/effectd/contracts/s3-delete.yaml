@@ -42,7 +42,9 @@ outcomes:
   # apply only if the store responds directly. nginx replaces the Server header.
   #
   # The ETag does not match. [deletes] [sdk]
-  - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
+  - when: >-
+      response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
+      && (response.text == "" || response.xml.Error.Code == "PreconditionFailed")
     outcome: no_effect
   # The credentials have expired [sdk], or the store throttled the request [minio maxClients].
   - when: >-

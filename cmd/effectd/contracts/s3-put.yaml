@@ -46,7 +46,9 @@ outcomes:
   # only if the store responds directly. nginx replaces the Server header.
   #
   # The key already exists. [writes] [minio 1982]
-  - when: response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
+  - when: >-
+      response.status == 412 && response.headers.server in ["AmazonS3", "MinIO"] && !has(response.headers.via)
+      && (response.text == "" || response.xml.Error.Code == "PreconditionFailed")
     outcome: no_effect
   # The credentials have expired, or the upload lost against another write and should be retried [sdk], or the
   # bucket is full [minio 1884], or the store throttled the request [minio maxClients].

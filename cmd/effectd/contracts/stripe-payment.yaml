@@ -6,6 +6,8 @@
 # [errors]      https://docs.stripe.com/error-low-level
 # [statuses]    https://docs.stripe.com/api/errors
 # [limits]      https://docs.stripe.com/rate-limits
+# [codes]       https://github.com/stripe/stripe-go at a1e3932f6, error.go
+# [approvals]   https://docs.stripe.com/account/approvals
 name: stripe-payment
 version: 1
 description: Charge a customer's saved card through Stripe.
@@ -61,32 +63,64 @@ outcomes:
   # the customer finish it after authentication_required. Its webhook then contradicts this outcome.
   - when: >-
       response.status == 402 && response.json.error.type == "card_error"
-      && !response.json.error.payment_intent.?status.orValue("").matches("succeeded|processing|requires_capture")
+      && response.json.error.payment_intent.?status.orValue(null) in [null, "requires_payment_method",
+      "requires_action", "canceled"]
+      && response.json.error.?code.orValue(null) in [null, "card_declined", "authentication_required",
+      "card_decline_rate_limit_exceeded", "expired_card", "incorrect_address", "incorrect_cvc", "incorrect_number",
+      "incorrect_zip", "insufficient_funds", "invalid_card_type", "invalid_cvc", "invalid_expiry_month",
+      "invalid_expiry_year", "invalid_number", "payment_intent_action_required",
+      "payment_intent_authentication_failure", "payment_intent_payment_attempt_failed",
+      "payment_method_provider_decline", "processing_error"]
     outcome: failed
     provider_ref: response.json.error.payment_intent.id
     cost: {usd_cents: "0"}
     result: '{"code": response.json.error.?code.orValue(null), "decline_code": response.json.error.?decline_code.orValue(null)}'
   # The card was declined, and the error names no PaymentIntent. [statuses card_error]
-  - when: response.status == 402 && response.json.error.type == "card_error" && !has(response.json.error.payment_intent)
+  - when: >-
+      response.status == 402 && response.json.error.type == "card_error" && !has(response.json.error.payment_intent)
+      && response.json.error.?code.orValue(null) in [null, "card_declined", "authentication_required",
+      "card_decline_rate_limit_exceeded", "expired_card", "incorrect_address", "incorrect_cvc", "incorrect_number",
+      "incorrect_zip", "insufficient_funds", "invalid_card_type", "invalid_cvc", "invalid_expiry_month",
+      "invalid_expiry_year", "invalid_number", "payment_intent_action_required",
+      "payment_intent_authentication_failure", "payment_intent_payment_attempt_failed",
+      "payment_method_provider_decline", "processing_error"]
     outcome: failed
     cost: {usd_cents: "0"}
     result: '{"code": response.json.error.?code.orValue(null), "decline_code": response.json.error.?decline_code.orValue(null)}'
   # Stripe applies rate limits before it checks idempotency, so a retry with the same key can succeed. [errors]
   # It does not process a request that timed out on a lock either. [limits "Object lock timeouts"]
-  - when: response.status == 429 && has(response.json.error.type) && !has(response.json.error.payment_intent)
+  - when: >-
+      response.status == 429 && response.json.error.type in ["invalid_request_error", "rate_limit_error"]
+      && !has(response.json.error.payment_intent)
+      && response.json.error.?code.orValue(null) in [null, "rate_limit", "lock_timeout",
+      "payment_intent_rate_limit_exceeded"]
     outcome: no_effect
     retry: true
   # Stripe rejected the API key, and the step can be retried with a valid one. [statuses]
   - when: >-
       response.status == 401 && response.json.error.type == "invalid_request_error"
       && !has(response.json.error.payment_intent)
+      && response.json.error.?code.orValue(null) in [null, "api_key_expired", "platform_api_key_expired",
+      "secret_key_required"]
     outcome: no_effect
     retry: true
   # The request failed without creating a PaymentIntent. [statuses] idempotency_error is excluded
   # because an earlier request used that key. [errors]
+  # Some of these errors have no code, which is listed as null. [codes] Do not add approval_required:
+  # Stripe performs that request when its own reviewer agrees. [approvals]
   - when: >-
       response.status in [400, 402, 403, 404] && response.json.error.type == "invalid_request_error"
       && !has(response.json.error.payment_intent)
+      && response.json.error.?code.orValue(null) in [null, "account_invalid", "amount_too_large", "amount_too_small",
+      "livemode_mismatch", "more_permissions_required", "parameter_invalid_empty", "parameter_invalid_integer",
+      "parameter_invalid_string_blank", "parameter_invalid_string_empty", "parameter_missing", "parameter_unknown",
+      "parameters_exclusive", "resource_missing", "secret_key_required", "testmode_charges_only",
+      "tls_version_unsupported", "api_key_expired", "platform_api_key_expired", "balance_insufficient",
+      "charge_invalid_parameter", "invalid_charge_amount", "payment_intent_unexpected_state",
+      "charge_exceeds_source_limit", "charge_exceeds_transaction_limit", "missing",
+      "payment_intent_incompatible_payment_method", "payment_intent_invalid_parameter",
+      "payment_method_currency_mismatch", "payment_method_invalid_parameter", "payment_method_unactivated",
+      "payment_method_unexpected_state", "payment_method_unsupported_type"]
     outcome: no_effect
 reconcile:
   # The query lists the customer's payments, because Stripe's search results can lag by an hour. [api]

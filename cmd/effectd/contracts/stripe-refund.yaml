@@ -7,6 +7,8 @@
 # [errors]      https://docs.stripe.com/error-low-level
 # [statuses]    https://docs.stripe.com/api/errors
 # [limits]      https://docs.stripe.com/rate-limits
+# [codes]       https://github.com/stripe/stripe-go at a1e3932f6, error.go
+# [approvals]   https://docs.stripe.com/account/approvals
 # [refunds]     https://docs.stripe.com/refunds
 name: stripe-refund
 version: 1
@@ -57,16 +59,31 @@ outcomes:
     cost: {usd_cents: "0"}
   # Stripe applies rate limits before it checks idempotency, so a retry with the same key can succeed. [errors]
   # It does not process a request that timed out on a lock either. [limits "Object lock timeouts"]
-  - when: response.status == 429 && has(response.json.error.type)
+  - when: >-
+      response.status == 429 && response.json.error.type in ["invalid_request_error", "rate_limit_error"]
+      && response.json.error.?code.orValue(null) in [null, "rate_limit", "lock_timeout"]
     outcome: no_effect
     retry: true
   # Stripe rejected the API key, and the step can be retried with a valid one. [statuses]
-  - when: response.status == 401 && response.json.error.type == "invalid_request_error"
+  - when: >-
+      response.status == 401 && response.json.error.type == "invalid_request_error"
+      && response.json.error.?code.orValue(null) in [null, "api_key_expired", "platform_api_key_expired",
+      "secret_key_required"]
     outcome: no_effect
     retry: true
   # The request failed, for example because too little is left to refund. [api] [statuses]
   # idempotency_error is excluded because an earlier request used that key. [errors]
-  - when: response.status in [400, 402, 403, 404] && response.json.error.type == "invalid_request_error"
+  # Some of these errors have no code, which is listed as null. [codes] Do not add approval_required:
+  # Stripe performs that request when its own reviewer agrees. [approvals]
+  - when: >-
+      response.status in [400, 402, 403, 404] && response.json.error.type == "invalid_request_error"
+      && response.json.error.?code.orValue(null) in [null, "account_invalid", "amount_too_large", "amount_too_small",
+      "livemode_mismatch", "more_permissions_required", "parameter_invalid_empty", "parameter_invalid_integer",
+      "parameter_invalid_string_blank", "parameter_invalid_string_empty", "parameter_missing", "parameter_unknown",
+      "parameters_exclusive", "resource_missing", "secret_key_required", "testmode_charges_only",
+      "tls_version_unsupported", "api_key_expired", "platform_api_key_expired", "balance_insufficient",
+      "charge_invalid_parameter", "invalid_charge_amount", "payment_intent_unexpected_state", "charge_already_refunded",
+      "charge_disputed", "charge_not_refundable", "insufficient_funds", "refund_disputed_payment"]
     outcome: no_effect
 reconcile:
   # Refunds cannot be searched by metadata, so the query lists the payment's refunds. [api]

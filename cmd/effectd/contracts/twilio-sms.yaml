@@ -42,17 +42,25 @@ outcomes:
   - when: response.status == 201 && response.json.status in ["failed", "undelivered"]
     outcome: failed
     provider_ref: response.json.sid
-  # A request that gets 429 was not processed and is safe to retry. [errors 20429]
-  - when: response.status == 429
+  # A request that gets 429 was not processed and is safe to retry. [errors 20429, 21611, 63038]
+  - when: >-
+      response.status == 429
+      && (!response.text.matches('"(code|name)"')
+      || response.json.code in [20429, 21611, 63038])
     outcome: no_effect
     retry: true
   # Twilio rejected the credentials, and the step can be retried with valid ones. [errors]
-  - when: response.status == 401 && has(response.json.code)
+  - when: response.status == 401 && response.json.code in [10001, 20003, 20005, 20008, 70051]
     outcome: no_effect
     retry: true
     result: '{"code": response.json.code}'
-  # Twilio could not complete the request, because it is invalid or not authorized. [errors 400, 403, 20404]
-  - when: response.status in [400, 403, 404] && has(response.json.code)
+  # Twilio could not complete the request, because it is invalid or not authorized. The codes reject the
+  # account, the sender, the recipient or the text. [errors]
+  - when: >-
+      response.status in [400, 403, 404] && response.json.code in [400, 403, 404, 10001, 10002, 20001, 20003, 20005,
+      20008, 20403, 20404, 21211, 21212, 21265, 21266, 21267, 21268, 21401, 21408, 21470, 21471, 21472, 21601, 21602,
+      21603, 21604, 21606, 21607, 21608, 21610, 21611, 21612, 21614, 21616, 21617, 21618, 21619, 21635, 21657, 21659,
+      21660, 21661, 21662, 21663, 21701, 21703, 21704, 21705]
     outcome: no_effect
     result: '{"code": response.json.code}'
 reconcile:

@@ -83,9 +83,16 @@ outcomes:
     outcome: failed
     cost: {usd_millionths: "0"}
   # A facilitator answers with 200, 400 or 500, so 401 and 429 come from a gateway in front of it. [example]
-  - when: response.status in [401, 429] && !response.text.matches("transaction|errorReason")
+  # If your gateway's errors have other codes, add those that prove a refusal.
+  - when: >-
+      response.status in [401, 429] && !response.text.matches("transaction|errorReason")
+      && (!response.text.matches('"(code|name|errorType)"')
+      || response.json.errorType in ["unauthorized", "rate_limit_exceeded"])
     outcome: no_effect
     retry: true
-  # So does 403. [example]
-  - when: response.status == 403 && !response.text.matches("transaction|errorReason")
+  # So does 403. [example] A JSON body proves the refusal only if it adds nothing to the status.
+  - when: >-
+      response.status == 403 && !response.text.matches("transaction|errorReason")
+      && (!response.text.contains('":') || response.json.all(key, response.json[key] in [403, "Forbidden",
+      "forbidden"]))
     outcome: no_effect

@@ -37,7 +37,22 @@ var outdatedExamples = []struct {
 		"stops polling before an unclaimed payout is returned"},
 	{"paypal-payout", []string{"/v1/payments/payouts", "response.status in [400, 401, 403, 422] && has(response.json.name)"},
 		"leaves a payout unknown, or not retryable, when PayPal rejects the access token"},
+	{"stripe-payment", []string{`404] && response.json.error.type == "invalid_request_error" && !has(response.json.error.payment_intent) outcome: no_effect`},
+		"records no_effect for a payment that waits for approval in Stripe, and may still be made"},
+	{"stripe-refund", []string{"/v1/refunds", `404] && response.json.error.type == "invalid_request_error" outcome: no_effect`},
+		"records no_effect for a refund that waits for approval in Stripe, and may still be made"},
+	{"paypal-payout", []string{"/v1/payments/payouts", "[400, 403, 422] && has(response.json.name) && !response.text"}, acceptsAnyCode},
+	{"twilio-sms", []string{"/Messages.json", "404] && has(response.json.code) outcome: no_effect"}, acceptsAnyCode},
+	{"resend-email", []string{"last_event", `422]", outcome: no_effect}`}, acceptsAnyCode},
+	{"github-merge", []string{"x-ratelimit-reset", `422] && !response.json.message.lowerAscii().contains("already") outcome: no_effect`}, acceptsAnyCode},
+	{"x402-settle", []string{`403 && !response.text.matches("transaction|errorReason") outcome: no_effect`}, acceptsAnyCode},
+	{"card-payment", []string{"payload.customer", `404] && !response.text.lowerAscii().contains("idempoten") outcome: no_effect`}, acceptsAnyCode},
+	{"refund", []string{"references.charge", `404] && !response.text.lowerAscii().contains("idempoten") outcome: no_effect`}, acceptsAnyCode},
+	{"email", []string{"payload.subject", `422] && !response.text.lowerAscii().contains("idempoten") outcome: no_effect`}, acceptsAnyCode},
+	{"delete-object", []string{"method: DELETE", `{when: "response.status in [400, 403]", outcome: no_effect}`}, acceptsAnyCode},
 }
+
+const acceptsAnyCode = "records no_effect whatever the error's code, although a service can add one for an action that it performs later"
 
 // checkOutdatedExamples warns about unretired operation versions that contain the rules of an
 // outdated example.

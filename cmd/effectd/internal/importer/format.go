@@ -20,7 +20,7 @@ const (
 	acceptedOutcomeComment = `  # If this response proves that the work is finished, set "means" to "completed".
 `
 	errorOutcomeComment = `  # An error alone does not prove what happened, so the effect stays unknown. Add a rule with the
-  # outcome "no_effect" or "failed" only if you have checked what the error means.
+  # outcome "no_effect" or "failed" only for the error codes that you have checked, and list them.
 `
 	optionalSettingsComment = `
 # Add the settings below after you have checked them against the service. Until you declare "cost",

@@ -2,12 +2,57 @@ package servicetest
 
 import (
 	"fmt"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 )
+
+// A service can add an error code for an action that it performs later, so no contract may conclude
+// anything from a code that it does not list.
+func TestUnlistedErrorCodesProveNothing(t *testing.T) {
+	t.Parallel()
+	stripe := []string{
+		`{"error": {"type": "invalid_request_error", "code": "approval_required"}}`,
+		`{"error": {"type": "invalid_request_error", "code": "unheard_of"}}`,
+		`{"error": {"type": "card_error", "code": "unheard_of"}}`,
+		`{"error": {"type": "card_error", "code": "unheard_of", "payment_intent": {"id": "pi_1"}}}`,
+		`{"error": {"type": "card_error", "code": "card_declined", "payment_intent": {"id": "pi_1", "status": "unheard_of"}}}`,
+		`{"error": {"type": "unheard_of"}}`,
+	}
+	generic := []string{`{"error": {"code": "unheard_of"}}`, `{"code": "unheard_of"}`, `{"name": "unheard_of"}`}
+	s3 := []string{"<Error><Code>UnheardOf</Code></Error>"}
+	x402 := append([]string{`{"success": false, "errorReason": "unheard_of", "transaction": ""}`, `{"errorType": "unheard_of"}`}, generic...)
+	bodies := map[string][]string{
+		"stripe-payment": stripe, "stripe-refund": stripe, "s3-put": s3, "s3-delete": s3, "x402-settle": x402, "x402-payment": x402,
+		"card-payment": generic, "refund": generic, "email": generic, "delete-object": generic, "resend-email": generic,
+		"paypal-payout":     {`{"name": "UNHEARD_OF"}`, `{"name": "UNPROCESSABLE_ENTITY", "details": [{"issue": "UNHEARD_OF"}]}`},
+		"twilio-sms":        {`{"code": 21699}`},
+		"github-merge":      {`{"message": "The merge will follow a review"}`},
+		"kubernetes-delete": {`{"kind": "Status", "status": "Failure", "reason": "UnheardOf", "message": "postponed"}`},
+	}
+	files := must(filepath.Glob("../../contracts/*.yaml"))(t)
+	if len(files) != len(bodies) {
+		t.Fatalf("%d contracts have sample errors, want all %d", len(bodies), len(files))
+	}
+	for name, samples := range bodies {
+		contract, in := loadSampleContract(t, name)
+		headers := []string{"retry-after", "1"}
+		if strings.HasPrefix(name, "s3-") {
+			headers = append(headers, "server", "AmazonS3")
+		}
+		for _, body := range samples {
+			for status := int64(300); status < 600; status++ {
+				if v, ok := contract.Classify(newPageResponse(status, body, headers...), in); ok {
+					t.Errorf("%s: %d %s proves %q by %s, want nothing", name, status, body, v.Outcome, v.Rule)
+				}
+			}
+		}
+	}
+}
 
 // A proxy can repeat a PUT or a DELETE that has taken effect. A refusal that the first request can
 // have caused therefore proves no_effect only if it comes directly from the service.
@@ -27,7 +72,9 @@ func TestRefusalsThroughProxyProveNothing(t *testing.T) {
 		{"github-merge", "github.com", 403, `{"message": "You have exceeded a secondary rate limit."}`},
 		{"s3-put", "AmazonS3", 412, ""},
 		{"s3-put", "AmazonS3", 409, "<Error><Code>ConditionalRequestConflict</Code></Error>"},
+		{"s3-put", "MinIO", 412, "<Error><Code>PreconditionFailed</Code></Error>"},
 		{"s3-delete", "AmazonS3", 412, ""},
+		{"s3-delete", "AmazonS3", 412, "<Error><Code>PreconditionFailed</Code></Error>"},
 		{"s3-delete", "MinIO", 429, "<Error><Code>TooManyRequests</Code></Error>"},
 		{"delete-object", "", 412, ""},
 		{"delete-object", "", 429, ""},

@@ -24,4 +24,3 @@ secrets: [ADYEN_KEY]
 idempotency: {format: "${uuid4}"}
 outcomes:
   - {when: 'response.status == 201 && response.json.status == "received"', outcome: succeeded, means: accepted, provider_ref: response.json.pspReference}
-  - {when: "response.status in [400, 401, 403, 422]", outcome: no_effect}

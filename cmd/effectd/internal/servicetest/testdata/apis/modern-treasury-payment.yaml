@@ -27,7 +27,6 @@ secrets: [ORGANIZATION_ID, API_KEY]
 idempotency: {format: "${uuid4}"}
 outcomes:
   - {when: response.status == 201, outcome: succeeded, means: accepted, provider_ref: response.json.id}
-  - {when: "response.status in [400, 401, 403, 422]", outcome: no_effect}
 reconcile:
   query:
     url: https://app.moderntreasury.com/api/payment_orders?metadata%5Beffect%5D=${idempotency_key}

@@ -25,8 +25,6 @@ secrets: [MOLLIE_KEY]
 idempotency: {format: "${uuid4}"}
 outcomes:
   - {when: response.status == 201, outcome: succeeded, means: accepted, provider_ref: response.json.id}
-  - {when: response.status == 429, outcome: no_effect, retry: true}
-  - {when: "response.status in [404, 422]", outcome: no_effect}
 reconcile:
   query:
     url: https://api.mollie.com/v2/payments/${payload.payment}/refunds

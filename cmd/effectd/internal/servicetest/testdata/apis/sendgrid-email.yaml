@@ -25,4 +25,3 @@ adapter:
 secrets: [SENDGRID_KEY]
 outcomes:
   - {when: response.status == 202, outcome: succeeded, means: accepted}
-  - {when: "response.status in [400, 401, 403, 413]", outcome: no_effect}
