@@ -46,11 +46,11 @@ import (
 
 const format4RootKey = "the root key of the fixture, of 32 characters or more"
 
-// forEachFormat4Ledger runs check on the fixture with the projection of 0.4.0, and with a new one.
-func forEachFormat4Ledger(t *testing.T, check func(t *testing.T, dir string)) {
-	t.Run("with its projection", func(t *testing.T) { check(t, unpackFixture(t, "format4.tgz")) })
+// forEachProjection runs check on a fixture with the projection of its release, and with a new one.
+func forEachProjection(t *testing.T, fixture string, check func(t *testing.T, dir string)) {
+	t.Run("with its projection", func(t *testing.T) { check(t, unpackFixture(t, fixture)) })
 	t.Run("rebuilt", func(t *testing.T) {
-		dir := unpackFixture(t, "format4.tgz")
+		dir := unpackFixture(t, fixture)
 		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
 		check(t, dir)
 	})
@@ -60,7 +60,7 @@ func forEachFormat4Ledger(t *testing.T, check func(t *testing.T, dir string)) {
 // version 0.4.0 returned, and its business keys are held or free as before.
 func TestFormat4LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
-	forEachFormat4Ledger(t, checkFormat4Ledger)
+	forEachProjection(t, "format4.tgz", checkFormat4Ledger)
 }
 
 func checkFormat4Ledger(t *testing.T, dir string) {
@@ -124,7 +124,7 @@ func checkFormat4Ledger(t *testing.T, dir string) {
 // the old advice, so a new one could lead to a second payment.
 func TestUpgradeKeepsAdviceOfEndedSteps(t *testing.T) {
 	t.Parallel()
-	forEachFormat4Ledger(t, func(t *testing.T, dir string) {
+	forEachProjection(t, "format4.tgz", func(t *testing.T, dir string) {
 		ledger := filepath.Join(dir, "ledger")
 		do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", ledger)...) }
 		var saved struct {

@@ -64,8 +64,8 @@ func TestRetiredCopyHandsOverItsSends(t *testing.T) {
 	submitPayment(t, clone.dir, "next")
 }
 
-// The log of the last release cannot record keys until it has been upgraded.
-func TestForkOfTheLastReleaseIsKept(t *testing.T) {
+// A log in format 4 cannot record keys until it has been upgraded.
+func TestForkInFormat4IsKept(t *testing.T) {
 	tiertest.Soak(t)
 	l := newHarmedLedger(t, ledgerState{}, release4.build(t))
 	clone := l.fork(func(dir string) { submitPayment(t, dir, filepath.Base(dir)) })

@@ -11,11 +11,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The TypeScript and Python clients of the newest release pass their own tests against this node.
+// The TypeScript and Python clients of the two newest releases pass their own tests against this node.
 func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	clients := filepath.Join(release4.extract(t), "events", "client")
+	for _, r := range []release{release4, release5} {
+		t.Run(r.version, r.runClientTests)
+	}
+}
+
+func (r release) runClientTests(t *testing.T) {
+	clients := filepath.Join(r.extract(t), "events", "client")
 	t.Run("Python", func(t *testing.T) { runPytestIn(t, filepath.Join(clients, "python"), "client", "tests") })
 	t.Run("TypeScript", func(t *testing.T) {
 		modules := filepath.Join(filepath.Dir(setUpNodeJSProject(t)), "node_modules")
@@ -31,7 +37,7 @@ func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 func TestReleasedCommandLineRetriesExpiredApprovalOnce(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	program := release4.build(t)
+	program := release5.build(t)
 	dir, service := startAgentLedger(t)
 	old := func(args ...string) cmdResult {
 		t.Helper()

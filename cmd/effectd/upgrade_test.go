@@ -32,6 +32,7 @@ var (
 	release2 = release{"0.2.0", "8d4fe57"}
 	release3 = release{"0.3.0", "fa03ee6f"}
 	release4 = release{"0.4.0", "4694e53b"}
+	release5 = release{"0.5.0", "1d85ec12"}
 )
 
 // extract returns a directory with the release's source, which it reads from the repository's history.
@@ -148,7 +149,7 @@ func (c *chargeSubmitter) awaitProgress(when string) {
 // and upgraded again, one at a time and under load. Finally, the log format is upgraded.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
-	for _, r := range []release{release1, release2, release3, release4} {
+	for _, r := range []release{release1, release2, release3, release4, release5} {
 		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
 		// machine stalls even briefly.
 		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t)) })
@@ -260,7 +261,8 @@ func replaceNodes(t *testing.T, before string) {
 		c.phase.Add(1)
 		c.awaitProgress(step.when)
 	}
-	if strings.HasSuffix(before, release4.version) {
+	isSinceRelease4 := strings.HasSuffix(before, release4.version) || strings.HasSuffix(before, release5.version)
+	if isSinceRelease4 {
 		c.phase.Add(1)
 		run(1, before)
 		do("ledger", "upgrade").want(t, 1).wantStderr(t, "node-1", "older version")
@@ -276,7 +278,7 @@ func replaceNodes(t *testing.T, before string) {
 	// No version before 0.4.0 can read a soft limit that names its approvers.
 	guarded := wire.TaskOpenRequest{TaskID: "guarded", ExpiresInMS: time.Hour.Milliseconds(), Budgets: events.Amounts{"usd_cents": 100},
 		Limits: []events.TaskLimit{{Unit: "usd_cents", Max: 10, Window: "day", Over: events.OverApproval, Approvals: 2}}}
-	if before != effectdBinaryPath(t) && !strings.HasSuffix(before, release4.version) {
+	if before != effectdBinaryPath(t) && !isSinceRelease4 {
 		var refusal *wire.Error
 		if _, err := operator.TaskOpen(t.Context(), guarded); !errors.As(err, &refusal) || refusal.Code != wire.Unsupported || !strings.Contains(refusal.Message, "effectd ledger upgrade") {
 			t.Errorf("before the upgrade: error = %v, want unsupported and a hint to upgrade", err)
