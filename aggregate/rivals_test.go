@@ -303,3 +303,49 @@ func TestDroppedHolderSupersedesWithoutChangingTheDigest(t *testing.T) {
 	}
 	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
 }
+
+// Invariant A26.
+func TestWaitingNeverAllowsAResubmission(t *testing.T) {
+	const kind = billRequiresDuplicateApproval
+	for _, format := range []int{4, 5, events.NewestLogFormat} {
+		w := newBillFixtureInFormat(t, format)
+		unknown := w.lose(w.mustDo(w.newBillCommand(rehearsal.Producer, kind, 5)))
+		w.end(w.mustDo(w.Approve(rehearsal.Approver, w.mustDo(w.newBillCommand(rehearsal.Producer, kind, 5)))), events.OutcomeSucceeded, 5)
+		w.Tick(2 * rehearsal.BillWithin)
+		wantRefusal(t, w.Do(w.Start(rehearsal.Operator, unknown, events.MethodResubmitSameKey)), wire.DuplicateEffect)
+	}
+}
+
+// Invariant A26.
+func TestLateEvidenceStopsARequestWithANewKey(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind   int64
+		change func(*billFixture)
+	}{
+		"the key was changed":  {billRefusesDuplicates, func(w *billFixture) { w.changeKey(5, "bill") }},
+		"the key was declared": {billHasNoKey, func(w *billFixture) { w.govern(billRefusesDuplicates) }},
+		"the key was removed":  {billRefusesDuplicates, func(w *billFixture) { w.govern(billHasNoKey) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newBillFixture(t)
+			first := w.mustDo(w.Settle(rehearsal.Operator, w.lose(w.submitAndClaim(c.kind)), events.OutcomeNoEffect))
+			c.change(w)
+			waiting := w.mustDo(w.billCommand(rehearsal.Producer, 0, needsApproval))
+			w.report(first, events.OutcomeSucceeded, "a", 5)
+			wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
+			w.release(first)
+			w.mustDo(w.billCommand(rehearsal.Producer, 0, 5))
+		})
+	}
+}
+
+func TestFormerKeyStopsOnlyTheSameWork(t *testing.T) {
+	w := newBillFixture(t)
+	w.pay(billHoldsKeyForever)
+	finer := strings.Replace(rehearsal.Bill(7).Text, `"account/`, `"${payload.amount}/`, 1)
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(finer)})
+	w.mustDo(w.billCommand(rehearsal.Producer, 0, 6))
+	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 5)), wire.DuplicateEffect)
+	w.mustDo(aggregate.RetireOperation{Name: "bill", Version: billHoldsKeyForever})
+	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 5)), wire.DuplicateEffect)
+}
