@@ -29,6 +29,7 @@ secrets: [PAYMENTS_KEY]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 # The error codes are examples, and are read from "error.code". List your service's codes instead, but only
 # those that prove a refusal. A code that the service adds later then leaves the effect unknown.
+# The tests of response.text accept an error that has no code, such as a gateway's page.
 outcomes:
   - when: response.status == 200 && response.json.status == "succeeded"
     outcome: succeeded
@@ -38,7 +39,7 @@ outcomes:
   # The card was declined. [assumed]
   - when: >-
       response.status == 402
-      && (response.text.trim() in ["", "{}"]
+      && (!response.text.contains('":')
       || response.json.error.?code.orValue(null) in [null, "card_declined", "expired_card", "incorrect_cvc",
       "insufficient_funds"])
     outcome: failed
@@ -61,7 +62,7 @@ outcomes:
   # earlier request used the same key and may have charged the card.
   - when: >-
       response.status in [400, 403, 404] && !response.text.lowerAscii().contains("idempoten")
-      && (response.text.trim() in ["", "{}"]
+      && (!response.text.contains('":')
       || response.json.error.?code.orValue(null) in [null, "invalid_request", "validation_error", "parameter_missing",
       "resource_missing", "forbidden", "amount_too_large", "amount_too_small"])
     outcome: no_effect

@@ -28,6 +28,7 @@ secrets: [STORAGE_KEY]
 precondition: {header: If-Match, from: precondition.etag, required: true}
 # The error codes are examples, and are read from "error.code". List your service's codes instead, but only
 # those that prove a refusal. A code that the service adds later then leaves the effect unknown.
+# The tests of response.text accept an error that has no code, such as a gateway's page.
 outcomes:
   - {when: response.status == 204, outcome: succeeded, means: completed}
   # A proxy can repeat a DELETE, and a refusal of the repeat proves nothing. The next two rules therefore
@@ -58,7 +59,7 @@ outcomes:
   # The store validates a request before it acts. [assumed] 404 is omitted because any repeat would return it.
   - when: >-
       response.status in [400, 403]
-      && (response.text.trim() in ["", "{}"]
+      && (!response.text.matches('":|<Code>')
       || response.json.error.?code.orValue(null) in [null, "invalid_request", "forbidden", "access_denied"])
     outcome: no_effect
 reconcile:

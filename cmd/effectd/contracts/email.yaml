@@ -31,6 +31,7 @@ secrets: [MAIL_KEY]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 # The error codes are examples, and are read from "name". List your service's codes instead, but only
 # those that prove a refusal. A code that the service adds later then leaves the effect unknown.
+# The tests of response.text accept an error that has no code, such as a gateway's page.
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: accepted, provider_ref: response.json.id}
   # The service throttles before it acts. [assumed]
@@ -51,7 +52,7 @@ outcomes:
   # earlier request used the same key and may have sent the message.
   - when: >-
       response.status in [400, 403, 404, 422] && !response.text.lowerAscii().contains("idempoten")
-      && (response.text.trim() in ["", "{}"]
+      && (!response.text.contains('":')
       || response.json.name in ["validation_error", "missing_required_field", "invalid_from_address", "invalid_api_key",
       "not_found"])
     outcome: no_effect

@@ -37,6 +37,7 @@ secrets: [PAYMENTS_KEY]
 idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
 # The error codes are examples, and are read from "error.code". List your service's codes instead, but only
 # those that prove a refusal. A code that the service adds later then leaves the effect unknown.
+# The tests of response.text accept an error that has no code, such as a gateway's page.
 outcomes:
   # A refund that has succeeded at the service can still fail at the customer's bank.
   - when: response.status == 200 && response.json.status in ["succeeded", "pending"]
@@ -66,7 +67,7 @@ outcomes:
   # earlier request used the same key and may have refunded the charge.
   - when: >-
       response.status in [400, 403, 404] && !response.text.lowerAscii().contains("idempoten")
-      && (response.text.trim() in ["", "{}"]
+      && (!response.text.contains('":')
       || response.json.error.?code.orValue(null) in [null, "invalid_request", "validation_error", "parameter_missing",
       "resource_missing", "forbidden", "amount_too_large", "charge_already_refunded", "charge_disputed"])
     outcome: no_effect

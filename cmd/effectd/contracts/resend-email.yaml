@@ -56,10 +56,11 @@ outcomes:
       || response.json.name in ["missing_api_key", "invalid_api_key", "restricted_api_key", "validation_error"])
     outcome: no_effect
     retry: true
-  # Resend rejected the parameters, the API key, the domain or the URL. [codes] [sdk]
+  # Resend rejected the parameters, the API key, the domain or the URL. [codes] [sdk] A body without JSON
+  # members, such as a gateway's page, has no code.
   - when: >-
       response.status in [400, 403, 404, 405, 422]
-      && (response.text.trim() in ["", "{}"]
+      && (!response.text.contains('":')
       || response.json.name in ["validation_error", "invalid_idempotency_key", "invalid_api_key", "restricted_api_key",
       "suspended_api_key", "invalid_access", "invalid_permission", "not_found", "method_not_allowed",
       "invalid_attachment", "invalid_from_address", "invalid_parameter", "invalid_region", "missing_required_field",
