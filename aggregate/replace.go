@@ -21,6 +21,8 @@ func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at event
 	switch {
 	case s.precedesGap(e):
 		return "it is older than a gap in the ledger's history, in which it may have been performed"
+	case st.undone != "" && s.outlastsKey(attempts):
+		return "an earlier attempt of its step may have performed its action"
 	case s.mayHaveOtherName(e):
 		return "it is from before log format 6, and no business key shows whether its action was performed under another name"
 	case s.isGuarded(e):

@@ -57,6 +57,21 @@ func (w *billFixture) wantUnchanged(c aggregate.Prepare, code wire.Code, text st
 	return d.Refusal
 }
 
+// A release in log format 4 does not state that the action was undone, so its doubt does not end.
+func TestUndoneAttemptIsNotReplacedWhileAnotherIsInDoubt(t *testing.T) {
+	w := newBillFixtureInFormat(t, 4)
+	w.govern(billRefusesDuplicates)
+	first := w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(invoiceRequest(9, ""))))))
+	second := w.end(w.mustDo(rehearsal.Retry(w.State.Effect(first), "t")), events.OutcomeSucceeded, 9)
+	w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(9), false))
+	w.release(first)
+	upgrade := w.Takeover().(aggregate.OpenLedger)
+	upgrade.Upgrade = true
+	w.mustDo(upgrade)
+	w.release(second)
+	w.wantUnchanged(invoiceRequest(8, second), wire.BindingMismatch, "an earlier attempt")
+}
+
 // Invariant A25.
 func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 	type id = events.EffectID

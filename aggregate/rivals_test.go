@@ -339,6 +339,22 @@ func TestLateEvidenceStopsARequestWithANewKey(t *testing.T) {
 	}
 }
 
+func TestChargingCorrectionTakesTheNewKey(t *testing.T) {
+	w := newBillFixture(t)
+	first := w.mustDo(w.Settle(rehearsal.Operator, w.lose(w.submitAndClaim(billHasNoKey)), events.OutcomeNoEffect))
+	w.govern(billRefusesDuplicates)
+	w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(5), false))
+	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 5)), wire.DuplicateEffect)
+}
+
+func TestPaymentUnderARolledBackKeyIsARival(t *testing.T) {
+	w := newInvoiceFixture(t, billHoldsKeyForever)
+	w.changeKey(7, "bill")
+	w.end(w.mustDo(w.billCommand(rehearsal.Producer, 0, 5)), events.OutcomeSucceeded, 5)
+	w.mustDo(aggregate.RetireOperation{Name: "bill", Version: 7})
+	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 5)), wire.DuplicateEffect)
+}
+
 func TestFormerKeyStopsOnlyTheSameWork(t *testing.T) {
 	w := newBillFixture(t)
 	w.pay(billHoldsKeyForever)

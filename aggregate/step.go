@@ -87,6 +87,13 @@ func (s *State) isContradicted(p step) bool {
 	return slices.ContainsFunc(p, func(c *Causal) bool { return s.putsInDoubt(c, p.latest()) })
 }
 
+// outlastsKey reports whether step p would still be in doubt under its next idempotency key.
+func (s *State) outlastsKey(p step) bool {
+	return slices.ContainsFunc(p, func(c *Causal) bool {
+		return s.putsInDoubt(c, &Causal{Retry: &events.Retry{KeyChanges: p.latest().keyChanges() + 1}})
+	})
+}
+
 // putsInDoubt reports whether an attempt puts its step in doubt. A dispute under the step's current key
 // never ends. Under an earlier key, it ends if an operator records that the action was undone.
 func (s *State) putsInDoubt(c, latest *Causal) bool {

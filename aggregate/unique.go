@@ -36,8 +36,12 @@ func businessKeyOf(keyed, own *operation.Contract, payload operation.Payload) (s
 // that key cannot be computed.
 func (s *State) currentKey(e *Effect) (key string, computed bool) {
 	op, versions := s.contract(&e.Prepared.Binding), s.rules.versions[e.Operation()]
-	// The key of the last registered version always came from that version itself.
-	if s.Format() < 4 || op == nil || op == versions[len(versions)-1] && op.Contract.Unique != nil {
+	if s.Format() < 4 || op == nil {
+		return e.BusinessKey(), true
+	}
+	// The last registered version has given e its key, and governs until it is retired.
+	isRolledBack := op.Retired && s.Format() >= 6
+	if op == versions[len(versions)-1] && op.Contract.Unique != nil && !isRolledBack {
 		return e.BusinessKey(), true
 	}
 	keyed := s.keyContract(op.Contract)

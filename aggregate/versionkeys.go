@@ -76,7 +76,8 @@ func (s *State) foldAdoptedKey(old, e *Effect, ev *events.Event, pos events.Posi
 		s.dropAdoptedKey(e)
 		return
 	}
-	if s.keyNewsOf(old, e, ev.Data) != newsDoubt {
+	becameDisputed := e.isDisputed() && !old.isDisputed()
+	if !becameDisputed && s.keyNewsOf(old, e, ev.Data) != newsDoubt {
 		return
 	}
 	key := s.newestKey(e)
