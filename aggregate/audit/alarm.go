@@ -40,7 +40,12 @@ func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 	if e != nil {
 		e.Unapplied = true
 		a.auditBusinessKey(ev, e)
-	} else if step := a.before.state.Causal(ev.Tenant, ev.RunID, ev.CausalID); step.ReleasedKey != "" {
+		a.noteDoubt(e)
+		return
+	}
+	step := a.before.state.Causal(ev.Tenant, ev.RunID, ev.CausalID)
+	a.noteUnreadEvidence(step)
+	if step.ReleasedKey != "" {
 		name := qualifyKey(ev.Tenant, step.Operation, step.ReleasedKey)
 		k := a.loadKey(name)
 		k.Holds[ev.EffectID] = keyHold{Contradicted: a.at}

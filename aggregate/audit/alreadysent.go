@@ -58,8 +58,8 @@ func (a *Audit) expectedLapse(o events.OperationName) events.Instant {
 	return a.now.Add(slices.Max(periods))
 }
 
-// isAlreadySent reports whether the owner has recorded e's idempotency key, or a business key that a
-// version of its operation gives it, and that key had not lapsed when e was prepared.
+// isAlreadySent reports whether the owner has recorded an idempotency key of e's step, or a business key
+// that a version of its operation gives it, and that key had not lapsed when e was prepared.
 func (a *Audit) isAlreadySent(e *effectRecord) bool {
 	if !a.head.HasSentKeys {
 		return false
@@ -77,6 +77,12 @@ func (a *Audit) isAlreadySent(e *effectRecord) bool {
 	}
 	if isRecorded(sentIdempotencyKeys, operation.KeyFingerprint(string(b.IdempotencyKey))) || hasBusinessKey(b.BusinessKey) {
 		return true
+	}
+	for changes := 0; a.head.Format >= 6 && changes < events.MaxStepKeys; changes++ {
+		key := a.stepKey(&e.Prepared.Context, e.link().FirstCausalID, changes)
+		if isRecorded(sentIdempotencyKeys, operation.KeyFingerprint(string(key))) {
+			return true
+		}
 	}
 	own := a.rules.lookupContract(b)
 	return own != nil && slices.ContainsFunc(a.rules.versions[b.Operation], func(v *operation.Contract) bool {

@@ -1,8 +1,8 @@
 package audit
 
 import (
-	"iter"
 	"reflect"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -15,6 +15,8 @@ type keyRecord struct {
 	Holds map[events.EffectID]keyHold `json:"holds,omitempty"`
 	// LastLapsed is the hold that expired last, of those that have been removed.
 	LastLapsed *keyHold `json:"last_lapsed,omitzero"`
+	// Taken is the latest position at which an effect took the key for the first time.
+	Taken events.Position `json:"taken,omitzero"`
 	// Waiting lists the effects with this key that have neither a permit nor a refusal.
 	Waiting []events.EffectID `json:"waiting,omitempty"`
 	// Sent is set while the owner states that the key was already sent.
@@ -41,8 +43,11 @@ func (a *Audit) holdEnd(h keyHold) events.Instant {
 }
 
 func (e *effectRecord) qualifiedBusinessKey() string {
-	b := &e.Prepared.Binding
-	return qualifyKey(e.Tenant, b.Operation, b.BusinessKey)
+	return e.qualify(e.Prepared.Binding.BusinessKey)
+}
+
+func (e *effectRecord) qualify(key string) string {
+	return qualifyKey(e.Tenant, e.Prepared.Binding.Operation, key)
 }
 
 func qualifyKey(t events.Tenant, o events.OperationName, key string) string {
@@ -86,7 +91,7 @@ func (a *Audit) checkBusinessKey(e *effectRecord, c *contract, payload operation
 	}
 	a.check(ruleContracts, err == nil && key == e.Prepared.Binding.BusinessKey, ContractMismatch, "the business key does not match "+
 		"the key computed from the payload")
-	e.PreparedIn, e.KeyVersion = a.at, governing.Version
+	e.KeyVersion = governing.Version
 }
 
 // isKeyOutdated reports whether the `unique` section that now applies to e gives it another business
@@ -104,26 +109,8 @@ func (a *Audit) isKeyOutdated(e *effectRecord) bool {
 	return err != nil || key != e.Prepared.Binding.BusinessKey
 }
 
-// otherHolds returns the holds of the other effects that currently hold e's business key.
-func (a *Audit) otherHolds(e *effectRecord) iter.Seq2[events.EffectID, keyHold] {
-	return func(yield func(events.EffectID, keyHold) bool) {
-		if e.Prepared.Binding.BusinessKey == "" {
-			return
-		}
-		k := a.keys.get(e.qualifiedBusinessKey())
-		if k == nil {
-			return
-		}
-		for id, h := range k.Holds {
-			if id != e.ID && a.now < a.holdEnd(h) && !yield(id, h) {
-				return
-			}
-		}
-	}
-}
-
-// businessKeyStatus describes the other effects that currently hold e's business key:
-//   - `unapproved` is true if there is such an effect, and e's permit does not name every one of
+// businessKeyStatus describes e's rivals:
+//   - `unapproved` is true if e has a business key, and its permit does not name every one of
 //     them. Before log format 4, naming one is enough.
 //   - `retaken` is true if the outcome of any of them was contradicted after e was prepared, or if
 //     a wrong clock made its hold seem expired when e was admitted.
@@ -133,11 +120,14 @@ func (a *Audit) businessKeyStatus(e *effectRecord) (unapproved, retaken bool) {
 		lifts = e.Permit.Authorization.Lifts.OrZero()
 	}
 	namesOne := false
-	for id, h := range a.otherHolds(e) {
-		unapproved, namesOne = unapproved || !lifts.Names(id), namesOne || lifts.Names(id)
-		seemedExpired := h.Until != 0 && h.Until <= e.Receipt.CommittedAt
-		wasOverlooked := seemedExpired && e.Permit != nil && !e.Permit.Authorization.Lifts.OrZero().Names(id)
-		retaken = retaken || wasOverlooked || e.PreparedIn.Less(h.Contradicted)
+	for _, h := range a.rivals(e) {
+		unapproved, namesOne = unapproved || !lifts.Names(h.id), namesOne || lifts.Names(h.id)
+		seemedExpired := h.Until != 0 && h.Until <= e.Receipt.CommittedAt && a.now < a.holdEnd(h.keyHold)
+		wasOverlooked := seemedExpired && e.Permit != nil && !e.Permit.Authorization.Lifts.OrZero().Names(h.id)
+		retaken = retaken || wasOverlooked || e.At.Less(h.Contradicted)
+	}
+	if e.Prepared.Binding.BusinessKey == "" {
+		return false, retaken
 	}
 	return unapproved && (a.head.Format >= 4 || !namesOne), retaken
 }
@@ -149,7 +139,7 @@ func liftsKey(l events.Lifts) bool { return l.DuplicateOf != "" || len(l.Holders
 func (a *Audit) isDuplicate(e *effectRecord) bool {
 	unapproved, retaken := a.businessKeyStatus(e)
 	isBlocked := unapproved && !e.Admitted
-	return retaken || isBlocked || e.HasTwin || a.isOvertaken(e) || a.isAlreadySent(e)
+	return retaken || isBlocked || e.HasTwin || a.isOvertaken(e) || a.mayHaveRemovedRival(e) || a.isAlreadySent(e)
 }
 
 // checkCurrentKey checks that e's business key is the one that its operation now gives it.
@@ -168,16 +158,22 @@ func (a *Audit) checkResubmittedKey(e *effectRecord) {
 		"the business key as a result of new evidence")
 	a.checkCurrentKey(e)
 	a.checkNotAlreadySent(e)
-	if a.head.Format < 4 || e.Prepared.Binding.BusinessKey == "" {
+	keys := a.searchedKeys(e)
+	if a.head.Format < 4 || len(keys) == 0 {
 		return
 	}
-	replaced := false
-	for _, h := range a.otherHolds(e) {
-		replaced = replaced || e.Receipt.DurablePosition.Less(h.Admitted)
-	}
+	replaced := slices.ContainsFunc(a.rivals(e), func(r rival) bool {
+		if a.head.Format < 6 {
+			return e.Receipt.DurablePosition.Less(r.Admitted)
+		}
+		return e.Permit == nil || !e.Permit.Authorization.Lifts.OrZero().Names(r.id)
+	})
 	for _, other := range a.effects.inMemory { // permitted effects are never evicted
-		replaced = replaced || other.Stage == stagePermitted && other.Permit != nil &&
-			liftsKey(other.Permit.Authorization.Lifts.OrZero()) && other.qualifiedBusinessKey() == e.qualifiedBusinessKey() && a.lapseReason(other) == ""
+		key := other.Prepared.Binding.BusinessKey
+		isApproved := other.Stage == stagePermitted && other.Permit != nil && liftsKey(other.Permit.Authorization.Lifts.OrZero())
+		if isApproved && slices.Contains(keys, key) && other.qualify(key) == e.qualify(key) && a.lapseReason(other) == "" {
+			replaced = replaced || a.isSameWork(e, rival{id: other.ID, key: key})
+		}
 	}
 	a.check(ruleUnique, !replaced, DuplicateBusinessKey, "the effect was resubmitted even though a later effect with the same "+
 		"business key had been admitted or approved")
@@ -193,18 +189,19 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		a.checkCurrentKey(e)
 		a.checkNotAlreadySent(e)
 	}
-	if e.Prepared.Binding.BusinessKey == "" {
-		return
-	}
-	if advances {
+	if advances && len(a.searchedKeys(e)) > 0 {
 		unapproved, retaken := a.businessKeyStatus(e)
 		a.check(ruleUnique, !unapproved || ev.Type == events.TypeDispatched, DuplicateBusinessKey,
 			"the effect has the same business key as another effect, and was not approved as a duplicate of that effect")
 		a.check(ruleUnique, !retaken, DuplicateBusinessKey, "the business key belongs to another effect again, because new "+
 			"evidence contradicted that effect's recorded outcome")
 	}
-	a.auditTwin(ev, e)
-	a.moveKey(e, a.classifyForKey(ev, e, isNewDoubt))
+	cause := a.classifyForKey(ev, e, isNewDoubt)
+	if e.Prepared.Binding.BusinessKey != "" {
+		a.auditTwin(ev, e)
+		a.moveKey(e, cause)
+	}
+	a.moveAdoptedKey(e, cause, isNewDoubt)
 }
 
 // loadKey returns the record of a business key, and creates it if needed. Before log format 5, it
@@ -282,21 +279,32 @@ func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 	name := e.qualifiedBusinessKey()
 	k := a.loadKey(name)
 	a.pruneHolds(k, e)
-	h := keyHold{Admitted: e.Receipt.DurablePosition, Contradicted: k.Holds[e.ID].Contradicted}
+	if e.Stage < stageAdmitted {
+		k.Taken = a.at
+	}
+	h := a.newHold(e)
+	h.Contradicted = k.Holds[e.ID].Contradicted
 	if retakes {
 		h.Contradicted = a.at
-	}
-	outcome, _ := e.finalOutcome()
-	if within := a.businessKeySpec(e).Within; within > 0 && outcome != events.OutcomeUnknown && !e.HoldsForJob && (outcome == events.OutcomeSucceeded || e.LateSuccess) {
-		h.Until = a.now.Add(within)
-		if a.head.Format >= 5 {
-			h.Since = a.now
-		}
 	}
 	if k.Holds[e.ID] = h; e.Key == keyReleased {
 		delete(k.Holds, e.ID)
 	}
 	a.keys.markChanged(name, k)
+}
+
+// newHold returns a hold of e that begins now. It lapses only after a final success.
+func (a *Audit) newHold(e *effectRecord) keyHold {
+	h := keyHold{Admitted: e.Receipt.DurablePosition}
+	outcome, _ := e.finalOutcome()
+	hasSucceeded := outcome == events.OutcomeSucceeded || e.LateSuccess
+	if within := a.businessKeySpec(e).Within; within > 0 && outcome != events.OutcomeUnknown && !e.hasRunningJob() && hasSucceeded {
+		h.Until = a.now.Add(within)
+		if a.head.Format >= 5 {
+			h.Since = a.now
+		}
+	}
+	return h
 }
 
 // finalOutcome returns the effect's final outcome and reports whether its cost was zero. For an

@@ -3,6 +3,7 @@ package audit
 import (
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
 
@@ -38,6 +39,9 @@ func (a *Audit) checkCollected(d events.Collected) {
 		}
 		if r := a.lookupRun(e); r != nil && e.InDoubt && a.head.Format < 4 {
 			r.Doubts--
+		}
+		if e.Unapplied {
+			a.noteUnreadEvidence(&aggregate.Causal{Tenant: e.Tenant, RunID: e.Prepared.Context.RunID, EffectID: id, Retry: e.Prepared.Binding.Retry})
 		}
 		a.effects.drop(string(id))
 	}

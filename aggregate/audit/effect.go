@@ -126,10 +126,18 @@ type effectRecord struct {
 	Started events.Instant `json:"started,omitzero"`
 	Retried bool           `json:"retried,omitzero"` // true if the step has a later attempt
 
-	// The fields from PreparedIn to HasTwin are set only if the effect has a business key.
-	PreparedIn events.Position `json:"prepared_in,omitzero"`
-	KeyVersion int64           `json:"key_version,omitzero"` // the version whose `unique` gave the key
-	Key        keyPhase        `json:"key,omitzero"`
+	Retries     int  `json:"retries,omitzero"` // number of earlier attempts with the same request
+	StepRevoked bool `json:"step_revoked,omitzero"`
+	ReliedOn    bool `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
+	// EndedIn is the entry that refused the effect or gave it a final outcome.
+	EndedIn       uint64 `json:"ended_in,omitzero"`
+	EndedInFormat int    `json:"ended_in_format,omitzero"`
+	AdoptedKey    string `json:"adopted_key,omitzero"` // see [Audit.moveAdoptedKey]
+
+	// The fields from KeyVersion to HasTwin are set only if the effect has a business key.
+	KeyVersion  int64       `json:"key_version,omitzero"` // the version whose `unique` gave the key
+	Key         keyPhase    `json:"key,omitzero"`
+	KeyOverride keyOverride `json:"key_override,omitzero"`
 	// HasTwin is true if an equal effect was waiting for approval when this one was prepared.
 	HasTwin bool `json:"has_twin,omitzero"`
 
@@ -170,6 +178,9 @@ func (e *effectRecord) exposedFields(c *contract) map[string]any {
 func (e *effectRecord) isFinished() bool {
 	return e.Stage == stageSettled || e.Stage == stageRefused && !e.Admitted
 }
+
+// hasEnded reports whether the effect is refused, or has a final outcome.
+func (e *effectRecord) hasEnded() bool { return e.isFinished() && !e.isAccepted() }
 
 func (e *effectRecord) actor() events.Actor {
 	return events.ActorOf(e.Tenant, e.Prepared.Context.Principal)
@@ -254,6 +265,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	case events.Dispatched:
 		a.checkDispatched(ev, e, d)
 		a.checkClaimedLimits(e)
+		a.markReliedOn(e)
 	case events.Unknown:
 		a.checkUnknownReservation(e, d)
 		a.checkUnknownRead(e, d)
@@ -261,6 +273,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkCleanupEvidence(d.Evidence)
 		a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown += n })
 	case events.Settled:
+		a.checkOwnResult(e, d.Outcome, d.ProviderRef, &d.Evidence)
 		a.checkSettled(ev, e, d)
 	case events.ReconcileStarted:
 		a.checkAttemptStarted(ev, e, d)
@@ -269,6 +282,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	case events.AdmissionRefused:
 		a.checkAdmissionRefused(e, d)
 	case events.Completed:
+		a.checkOwnResult(e, d.Outcome, d.ProviderRef, &d.Evidence)
 		a.checkCompleted(ev, e, d)
 	case events.Spooled:
 		a.requireFormat2("a spooled result that does not change the outcome")
@@ -291,8 +305,12 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		// check above.
 	}
 	a.auditBusinessKey(ev, e)
+	a.noteDoubt(e)
 	if e.advance(ev.Type); e.isFinished() {
 		delete(a.rules.commits, e.ID)
+	}
+	if e.EndedIn == 0 && e.hasEnded() {
+		e.EndedIn, e.EndedInFormat = a.at.Seq, a.head.Format
 	}
 	if r := a.lookupRun(e); r != nil {
 		r.updateCounts(e)

@@ -13,8 +13,9 @@ func (a *Audit) requireFormat4(what string) {
 }
 
 // checkOlderFormat checks that an entry of an older format has none of the events and members that
-// log format 4 added.
+// later formats added.
 func (a *Audit) checkOlderFormat(ev *events.Event) {
+	a.checkReplacementFormat(ev)
 	if a.head.Format >= 4 {
 		return
 	}

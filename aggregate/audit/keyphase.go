@@ -12,6 +12,16 @@ const (
 	keyReleased          // by its outcome or by an operator
 )
 
+// A keyOverride states why something other than its outcome has decided an effect's phase.
+type keyOverride int
+
+const (
+	overrideNone     keyOverride = iota
+	overrideKept                 // the effect has taken its key back
+	overrideReleased             // by a correction before log format 5
+	overrideUndone               // by a later correction
+)
+
 // A keyCause is a kind of event that can move a business key.
 type keyCause int
 
@@ -80,6 +90,15 @@ func (a *Audit) moveKey(e *effectRecord, cause keyCause) {
 	hasJobChanged := e.HoldsForJob != e.hasRunningJob()
 	e.HoldsForJob = e.hasRunningJob()
 	move, isMoved := keyMoves[cause][e.Key]
+	isFreedByOutcome := e.Key == keyReleased && e.KeyOverride == overrideNone
+	switch {
+	case move.retakes:
+		e.KeyOverride = overrideKept
+	case cause == causeRelease && a.head.Format < 5:
+		e.KeyOverride = overrideReleased
+	case cause == causeRelease && !isFreedByOutcome:
+		e.KeyOverride = overrideUndone
+	}
 	if isMoved {
 		e.Key = move.to
 	}

@@ -44,6 +44,10 @@ func (r *randomPayouts) body() string {
 		oneOf(r, "100", "100", "0", "60", "130", `"x"`, "9007199254740991"))
 }
 
+func (r *randomPayouts) payload() string {
+	return `{"amount":100,"invoice":"` + oneOf(r, "a", "b", "c", "i/a") + `"}`
+}
+
 func (r *randomPayouts) limits() *[]events.TaskLimit {
 	all := []events.TaskLimit{}
 	for range r.IntN(3) {
@@ -60,10 +64,10 @@ func (r *randomPayouts) limits() *[]events.TaskLimit {
 
 // command returns a random command, or nil.
 func (r *randomPayouts) command() aggregate.Command {
-	operator, n := rehearsal.Operator, r.IntN(40)
+	operator, n := rehearsal.Operator, r.IntN(46)
 	if n < 6 || len(r.effects) == 0 {
 		submit := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "payout", Version: int64(r.IntN(r.version + 1)),
-			Payload: events.Raw(`{"amount":100,"invoice":"` + oneOf(r, "a", "b", "c") + `"}`), SealedContext: rehearsal.Sealed("run", events.CausalID(fmt.Sprint(r.Int())))})
+			Payload: events.Raw(r.payload()), SealedContext: rehearsal.Sealed("run", events.CausalID(fmt.Sprint(r.Int())))})
 		submit.Admit = n != 0
 		return submit
 	}
@@ -105,7 +109,8 @@ func (r *randomPayouts) command() aggregate.Command {
 	case 33, 34:
 		return rehearsal.Amend(operator, wire.TaskAmendRequest{TaskID: "t", Limits: r.limits(), Timezone: oneOf(r, "", "", "Odd"), ExpiresAt: r.At.Add(72 * time.Hour).String()})
 	case 35:
-		key := oneOf(r, "", uniqueInvoice, uniqueInvoice, "unique: {key: 'i/${payload.invoice}', within: 5m}\n", strings.Replace(uniqueInvoice, "approval}", "approval, approvers: finance}", 1))
+		key := oneOf(r, "", uniqueInvoice, uniqueInvoice, uniqueAmount,
+			"unique: {key: 'i/${payload.invoice}', within: 5m}\n", strings.Replace(uniqueInvoice, "approval}", "approval, approvers: finance}", 1))
 		if r.IntN(3) == 0 && r.version > 1 {
 			return aggregate.RetireOperation{Name: "payout", Version: int64(r.version)}
 		}
@@ -124,6 +129,9 @@ func (r *randomPayouts) command() aggregate.Command {
 		upgrade := r.Takeover().(aggregate.OpenLedger)
 		upgrade.Upgrade = true
 		return upgrade
+	default:
+		e := r.pick(oneOf(r, wire.StateSettled, wire.StateSettled, wire.StatePrepared, wire.StateAdmitted))
+		return replacement(e, r.payload())
 	}
 	return nil
 }
@@ -133,11 +141,11 @@ func (r *randomPayouts) command() aggregate.Command {
 func TestRandomPayoutsVerify(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](8, 100, 1000) {
 		r := &randomPayouts{Rand: rand.New(rand.NewPCG(seed, 4)), version: 1}
-		r.payouts = newPayouts(t, oneOf(r, 3, 4), oneOf(r, "", uniqueInvoice))
+		r.payouts = newPayouts(t, oneOf(r, 3, 4, 5, 6), oneOf(r, "", uniqueInvoice))
 		r.addCommittee()
 		for range 250 {
 			if c := r.command(); c != nil {
-				if d := r.Do(c); len(d.Events) > 0 && d.Events[0].Type == events.TypePrepared {
+				if d := r.Do(c); slices.ContainsFunc(d.Events, func(ev events.Event) bool { return ev.Type == events.TypePrepared }) {
 					r.effects = append(r.effects, r.State.Effect(d.EffectID))
 				}
 			}

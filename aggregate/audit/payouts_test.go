@@ -51,6 +51,7 @@ webhook:
 
 const (
 	uniqueInvoice = "unique: {key: '${payload.invoice}', duplicate: approval}\n"
+	uniqueAmount  = "unique: {key: 'all/${payload.amount}', within: 5m, duplicate: approval}\n"
 	permitAll     = "permit(principal, action, resource);"
 )
 
@@ -88,6 +89,13 @@ func (p *payouts) do(c aggregate.Command) events.EffectID {
 func (p *payouts) submit(invoice string) events.EffectID {
 	p.t.Helper()
 	return p.do(rehearsal.Submit(rehearsal.Producer, "payout", `{"amount":100,"invoice":"`+invoice+`"}`, "run", events.CausalID(fmt.Sprint(len(p.Entries)))))
+}
+
+// replacement returns the request that replaces the attempt e.
+func replacement(e *aggregate.Effect, payload string) aggregate.Prepare {
+	c := rehearsal.Submit(rehearsal.Producer, e.Operation(), payload, e.Prepared.Context.RunID, e.FirstCausalID())
+	c.Replaces = e.ID
+	return c
 }
 
 // send claims an effect and reports the service's response, or a timeout if the status is 0.

@@ -26,7 +26,7 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 	a.checkBindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
 	a.checkNotPaused(e, "prepared")
-	a.checkRetry(e)
+	a.checkLaterAttempt(e)
 	if d.Tracestate != "" {
 		a.requireFormat3("a tracestate")
 	}
@@ -72,17 +72,22 @@ func (a *Audit) idempotencyKey(b *events.Binding, c *events.Context) events.Idem
 	if a.head.Format < 2 {
 		return a.format1IdempotencyKey(b)
 	}
-	step := c.CausalID
 	if b.Retry != nil {
-		step = b.Retry.FirstCausalID
+		return a.stepKey(c, b.Retry.FirstCausalID, b.Retry.KeyChanges)
 	}
+	return a.stepKey(c, c.CausalID, 0)
+}
+
+// stepKey returns the idempotency key of a step in c's run after the given number of changes.
+func (a *Audit) stepKey(c *events.Context, step events.CausalID, changes int) events.IdempotencyKey {
 	return events.IdempotencyKey("ek_" + events.DigestOf(&struct {
-		V        int             `json:"v"`
-		LedgerID events.LedgerID `json:"ledger_id"`
-		Tenant   events.Tenant   `json:"tenant"`
-		RunID    events.RunID    `json:"run_id"`
-		CausalID events.CausalID `json:"causal_id"`
-	}{2, a.head.Ledger, c.Tenant, c.RunID, step}))
+		V          int             `json:"v"`
+		LedgerID   events.LedgerID `json:"ledger_id"`
+		Tenant     events.Tenant   `json:"tenant"`
+		RunID      events.RunID    `json:"run_id"`
+		CausalID   events.CausalID `json:"causal_id"`
+		KeyChanges int             `json:"key_changes,omitzero"`
+	}{2, a.head.Ledger, c.Tenant, c.RunID, step, changes}))
 }
 
 func (a *Audit) format1IdempotencyKey(b *events.Binding) events.IdempotencyKey {
@@ -137,7 +142,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 		e.fields = c.Exposed(payload)
 	}
 	a.checkReferences(e, c)
-	a.check(ruleContracts, !a.reliesOnRevised(e), ContractMismatch, "the effect relies on an effect that has been contradicted or corrected")
+	a.check(ruleContracts, !a.reliesOnRevised(e), ContractMismatch, "the effect relies on an effect that has been replaced, contradicted or corrected")
 	if !a.check(ruleContracts, protected == (e.Prepared.PayloadRef != "") && other == nil,
 		ContractMismatch, "the payload is not stored as the contract specifies") {
 		return

@@ -112,8 +112,8 @@ func (a *Audit) checkDenierEligible(e *effectRecord, u events.User) {
 	a.eachLimit(e, func(id events.TaskID, _ *task, l limit) {
 		all.Limits = append(all.Limits, events.LiftedLimit{TaskLimit: l.Terms, TaskID: id})
 	})
-	for id := range a.otherHolds(e) {
-		all.DuplicateOf = id
+	if len(a.rivals(e)) > 0 || a.isOvertaken(e) || a.mayHaveRemovedRival(e) {
+		all.DuplicateOf = e.ID // any ID selects the approvers of duplicates
 	}
 	a.checkApproverEligible(e, u, &all)
 }

@@ -18,7 +18,7 @@ import (
 // A retry reuses the references of the previous attempt, so [Audit.checkRetry] checks it instead.
 func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 	b := &e.Prepared.Binding
-	if b.Retry != nil {
+	if b.Retry != nil && !b.Retry.Replaces {
 		return
 	}
 	want := events.References{}
@@ -76,7 +76,7 @@ type referencedEffect struct {
 	Run events.RunID    `json:"run"`
 }
 
-// markRevised records that e was contradicted or corrected.
+// markRevised records that e was contradicted, corrected or replaced.
 func (a *Audit) markRevised(e *effectRecord) {
 	if r := a.lookupRun(e); r != nil {
 		if r.Revised == nil {
@@ -86,7 +86,16 @@ func (a *Audit) markRevised(e *effectRecord) {
 	}
 }
 
-// reliesOnRevised reports whether e relies on an effect that was contradicted or corrected.
+// markReliedOn notes the claim of e in the effects that it relies on.
+func (a *Audit) markReliedOn(e *effectRecord) {
+	for _, on := range e.ReliesOn {
+		if named := a.effects.get(string(on.ID)); named != nil {
+			named.ReliedOn = true
+		}
+	}
+}
+
+// reliesOnRevised reports whether e relies on an effect that was contradicted, corrected or replaced.
 func (a *Audit) reliesOnRevised(e *effectRecord) bool {
 	return slices.ContainsFunc(e.ReliesOn, func(on referencedEffect) bool {
 		r := a.runs.get(runKey(e.Tenant, on.Run))

@@ -13,13 +13,12 @@ func (a *Audit) requireFormat3(what string) {
 	a.check(ruleLedger, a.head.Format >= 3, UnknownVersion, what+" is not allowed before log format 3")
 }
 
-// firstAttemptID returns the effect ID of the first attempt in e's step. If e is not a retry, that
-// is e's own ID.
-func (e *effectRecord) firstAttemptID() events.EffectID {
+// link returns e's place in its step. A first attempt has the number 1.
+func (e *effectRecord) link() events.Retry {
 	if r := e.Prepared.Binding.Retry; r != nil {
-		return r.FirstEffectID
+		return *r
 	}
-	return e.ID
+	return events.Retry{FirstEffectID: e.ID, FirstCausalID: e.Prepared.Context.CausalID, Number: 1}
 }
 
 // isRetryable reports whether the effect ended in a way that allows another attempt.
@@ -47,50 +46,54 @@ func (e *effectRecord) isSettledLateAfterResubmission() bool {
 	return d != nil && d.Means != events.MeansAccepted && d.Late && d.AttemptID == "" && e.Resubmitted != 0
 }
 
-// isStepContradicted reports whether any attempt of the effect's step was contradicted.
-func (a *Audit) isStepContradicted(e *effectRecord) bool {
-	r := a.lookupRun(e)
-	return r != nil && r.Contradicted[e.firstAttemptID()]
+func (a *Audit) requireOfAttempt(ok bool, message string) bool {
+	return a.check(ruleTransitions, ok, RetryUnfounded, message)
 }
 
-// checkRetry checks that a retry follows the step's latest attempt, that the previous attempt
-// provably had no effect, and that both attempts send the same request.
-func (a *Audit) checkRetry(e *effectRecord) {
-	b, link := &e.Prepared.Binding, e.Prepared.Binding.Retry
+// checkLaterAttempt checks that a retry or a replacement follows the latest attempt of a step that is
+// not in doubt.
+func (a *Audit) checkLaterAttempt(e *effectRecord) {
+	link, require := e.Prepared.Binding.Retry, a.requireOfAttempt
 	if link == nil {
 		return
 	}
 	a.requireFormat3("a retry")
 	previous := a.effects.get(string(link.Previous))
-	if !a.check(ruleTransitions, previous != nil, RetryUnfounded, "the previous attempt does not exist, or has been garbage-collected") {
+	if !require(previous != nil, "the previous attempt does not exist, or has been garbage-collected") {
 		return
 	}
-	require := func(ok bool, message string) { a.check(ruleTransitions, ok, RetryUnfounded, message) }
-	require(previous.Format >= 3 && previous.isRetryable() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
-		"retryable outcome")
-	require(!previous.StepEnded, "the step was revoked or withdrawn")
-	require(!previous.Retried, "the previous attempt has already been retried")
-	require(!a.isStepContradicted(previous), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
-	require(previous.Gaps == a.head.Gaps, "the step cannot be retried, because it began before a gap in the ledger's history")
-	previous.Retried, e.ReliesOn = true, previous.ReliesOn
-
-	before := &previous.Prepared
-	want := events.Retry{FirstEffectID: previous.ID, FirstCausalID: before.Context.CausalID, Number: 1}
-	if r := before.Binding.Retry; r != nil {
-		want = *r
-	}
-	want.Previous, want.Number = previous.ID, want.Number+1
+	require(!previous.Retried, "the previous attempt has already been retried or replaced")
+	want := previous.link()
+	want.Previous, want.Number, want.Replaces = previous.ID, want.Number+1, false
 	if want.FirstClaimAt == 0 {
 		want.FirstClaimAt = previous.Claimed
 	}
-	require(*link == want && link.Number <= events.MaxStepAttempts, "the retry's link to the previous attempt is incorrect, "+
-		"or the step has too many attempts")
-	require(e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous) && e.Prepared.Context.RunID == before.Context.RunID &&
-		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the retry has the wrong producer, run or "+
+	if link.Replaces {
+		a.checkReplacement(e, previous, &want)
+	} else {
+		a.checkRetry(e, previous)
+	}
+	previous.Retried = true
+	require(*link == want, "the link to the previous attempt is incorrect")
+	require(!a.isStepContradicted(e), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
+	require(previous.Gaps == a.head.Gaps, "the step cannot have another attempt, because it began before a gap in the ledger's history")
+	require(e.Retries < events.MaxStepAttempts && link.Number <= events.MaxAttemptNumber, "the step has too many attempts")
+	require(e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous) && e.Prepared.Context.RunID == previous.Prepared.Context.RunID &&
+		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the attempt has the wrong producer, run or "+
 		"causal ID for its step")
-	require(b.OperationDigest == before.Binding.OperationDigest && b.PayloadSHA256 == before.Binding.PayloadSHA256 &&
-		b.IdempotencyKey == before.Binding.IdempotencyKey && bytes.Equal(b.Precondition, before.Binding.Precondition) &&
-		reflect.DeepEqual(b.References, before.Binding.References), "the retry's request differs from the previous attempt's request")
+}
+
+// checkRetry checks that the previous attempt provably had no effect, and that both attempts send the
+// same request.
+func (a *Audit) checkRetry(e, previous *effectRecord) {
+	b, before, require := &e.Prepared.Binding, &previous.Prepared.Binding, a.requireOfAttempt
+	require(previous.Format >= 3 && previous.isRetryable() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
+		"retryable outcome")
+	require(!previous.StepEnded, "the step was revoked or withdrawn")
+	require(b.OperationDigest == before.OperationDigest && b.PayloadSHA256 == before.PayloadSHA256 &&
+		b.IdempotencyKey == before.IdempotencyKey && bytes.Equal(b.Precondition, before.Precondition) &&
+		reflect.DeepEqual(b.References, before.References), "the retry's request differs from the previous attempt's request")
+	e.ReliesOn, e.Retries = previous.ReliesOn, previous.Retries+1
 }
 
 // checkStepEnded checks that the step could still have been retried or, since log format 5, was revoked
@@ -105,7 +108,7 @@ func (a *Audit) checkStepEnded(ev *events.Event, e *effectRecord, d events.StepE
 		"a step can be ended only by the actor's revocation or withdrawal") {
 		a.checkEndReason(ev, e, d.Reason)
 	}
-	e.StepEnded = true
+	e.StepEnded, e.StepRevoked = true, d.Reason == events.ReasonRevoked
 }
 
 // checkCollectedStepEnded checks that an operator revoked a collected effect, which log format 5 allows
@@ -127,29 +130,4 @@ func (a *Audit) checkCollectedStepEnded(ev *events.Event, d events.StepEnded) {
 	a.check(ruleTransitions, d.By == ev.Actor && d.Reason == events.ReasonRevoked, ReasonUnfounded,
 		"the step of a collected effect can be ended only by the actor's revocation")
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
-}
-
-// doubtOutcome puts the step in doubt if its final outcome is not a success, although something
-// else in the log suggests one. It reports whether that is new.
-func (a *Audit) doubtOutcome(e *effectRecord) bool {
-	outcome, _ := e.finalOutcome()
-	isNew := !e.InDoubt && (e.Raised && outcome == events.OutcomeNoEffect ||
-		(e.OtherSuccess || e.Unapplied) && outcome != events.OutcomeUnknown && outcome != events.OutcomeSucceeded)
-	if isNew {
-		a.putStepInDoubt(e)
-	}
-	return isNew
-}
-
-// putStepInDoubt records that the action of e's step may have been performed, whatever its attempts'
-// outcomes are.
-func (a *Audit) putStepInDoubt(e *effectRecord) {
-	if r := a.lookupRun(e); r != nil && !e.InDoubt {
-		r.Doubts++
-		if r.Contradicted == nil {
-			r.Contradicted = map[events.EffectID]bool{}
-		}
-		r.Contradicted[e.firstAttemptID()] = true
-	}
-	e.InDoubt = true
 }

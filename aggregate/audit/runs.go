@@ -14,10 +14,9 @@ type run struct {
 	// number of effects whose result was spooled
 	Marked int `json:"marked,omitzero"`
 	Doubts int `json:"doubts,omitzero"` // number of effects whose outcome is in doubt
-	// Contradicted is the set of steps in which an attempt was contradicted. Each step is
-	// identified by the effect ID of its first attempt.
-	Contradicted map[events.EffectID]bool `json:"contradicted,omitempty"`
-	// Revised is the set of effects that were contradicted or corrected.
+	// Steps has the doubts about each step, by the effect ID of its first attempt.
+	Steps map[events.EffectID]stepDoubts `json:"steps,omitempty"`
+	// Revised is the set of effects that were contradicted, corrected or replaced.
 	Revised map[events.EffectID]bool `json:"revised,omitempty"`
 }
 

@@ -1,0 +1,144 @@
+package audit
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+// This file checks the rules under "Replacements" in section 5 of the specification.
+
+// checkReplacementFormat checks that an entry of an older format has no member of a replacement.
+func (a *Audit) checkReplacementFormat(ev *events.Event) {
+	d, isPrepared := ev.Data.(events.Prepared)
+	if !isPrepared || d.Binding.Retry == nil {
+		return
+	}
+	if r := d.Binding.Retry; r.Replaces || r.KeyChanges != 0 || r.KeyEffectID != "" {
+		a.check(ruleLedger, a.head.Format >= 6, UnknownVersion, "a replacement is not allowed before log format 6")
+	}
+}
+
+// checkReplacement checks that e may replace `previous`, and completes the link that e must have.
+func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) {
+	obstacle := cmp.Or(previous.endingObstacle(), a.historyObstacle(previous))
+	a.requireOfAttempt(obstacle == "", "the previous attempt cannot be replaced, because "+obstacle)
+	a.requireOfAttempt(e.Prepared.Binding.Operation == previous.Prepared.Binding.Operation, "the replacement has another operation than its step")
+	wasProcessed := previous.Settled != nil && previous.Settled.Outcome != events.OutcomeNoEffect
+	if wasProcessed || a.isKeyUndone(previous) {
+		want.KeyChanges, want.KeyEffectID, want.FirstClaimAt = want.KeyChanges+1, e.ID, 0
+	}
+	want.Replaces = true
+	a.requireOfAttempt(want.KeyChanges < events.MaxStepKeys, "the step has too many idempotency keys")
+	a.markRevised(previous)
+}
+
+// attemptsUpTo yields e and the attempts before it, latest first, until one has been collected.
+func (a *Audit) attemptsUpTo(e *effectRecord) iter.Seq[*effectRecord] {
+	return func(yield func(*effectRecord) bool) {
+		attempt := e
+		for range events.MaxAttemptNumber { // the links of a forged log may form a cycle
+			if attempt == nil || !yield(attempt) || attempt.Prepared.Binding.Retry == nil {
+				return
+			}
+			attempt = a.effects.get(string(attempt.link().Previous))
+		}
+	}
+}
+
+// isKeyUndone reports whether an attempt with e's idempotency key was undone.
+func (a *Audit) isKeyUndone(e *effectRecord) bool {
+	for _, d := range a.doubtsOf(e) {
+		if d.KeyChanges == e.link().KeyChanges && d.Undone {
+			return true
+		}
+	}
+	return e.KeyOverride == overrideUndone
+}
+
+// finalReasons are the reasons for an end after which a step's action must not be requested again.
+var finalReasons = []events.Reason{events.ReasonPolicyDenied, events.ReasonApprovalDenied, events.ReasonRevoked, events.ReasonDuplicate}
+
+// endingObstacle explains why the way in which e ended rules out a replacement, or returns "".
+func (e *effectRecord) endingObstacle() string {
+	reason := e.Refused
+	if e.Settled != nil {
+		reason = e.Settled.Reason
+	}
+	outcome, isHarmless := e.finalOutcome()
+	switch {
+	case !e.hasEnded():
+		return "it has not ended"
+	case e.StepRevoked, slices.Contains(finalReasons, reason):
+		return "it was denied, revoked or a duplicate"
+	case e.Settled == nil, e.KeyOverride == overrideUndone:
+		return ""
+	case outcome == events.OutcomeSucceeded, outcome == events.OutcomePartial, e.mayHaveHappened(), e.isSettledLateAfterResubmission() && isHarmless:
+		return "its action may have happened"
+	case e.Prepared.Binding.BusinessKey != "" && e.Key == keyHeld:
+		return "it still holds its business key"
+	}
+	return ""
+}
+
+// historyObstacle explains why something else in the log rules out a replacement of e, or returns "".
+func (a *Audit) historyObstacle(e *effectRecord) string {
+	b := &e.Prepared.Binding
+	c := a.rules.lookupContract(b)
+	lacksKey := b.BusinessKey == "" || slices.ContainsFunc(a.rules.versions[b.Operation], func(v *operation.Contract) bool {
+		return v.Version > b.OperationVersion && v.Unique == nil
+	})
+	switch {
+	case e.Format < 3, e.EndedInFormat < 6 && lacksKey:
+		return "its action may have been performed under another name before log format 6"
+	case c != nil && c.Guarded:
+		return "it is a guarded call"
+	case e.ReliedOn:
+		return "an effect that relies on it has been claimed"
+	case a.isAlreadySent(e):
+		return "one of its keys is recorded as already sent"
+	}
+	// The replacement of an open attempt is itself a duplicate of the rivals that it meets.
+	allowsNoRival := e.EndedIn != a.at.Seq && b.BusinessKey != ""
+	for _, r := range a.rivals(e) {
+		if allowsNoRival || r.key != a.newestKey(e) || a.holdEnd(r.keyHold) <= a.now {
+			return "another effect may have performed its action"
+		}
+	}
+	return ""
+}
+
+// checkOwnResult checks that the event which gives e an outcome cannot be about a replaced attempt.
+func (a *Audit) checkOwnResult(e *effectRecord, outcome events.Outcome, ref string, evidence *events.Evidence) {
+	if e.Prepared.Binding.Retry == nil {
+		return
+	}
+	isFailure := outcome == events.OutcomeFailed || outcome == events.OutcomeNoEffect
+	isOwnJob := ref != "" && ref == e.referenceValues().ProviderRef
+	isUnaskedFailure := evidence.Source == aggregate.SourceWebhook && isFailure && !isOwnJob
+	isBlindQuery := outcome != events.OutcomeNoEffect && a.isConcludedByBlindQuery(e) // "not found" covers every attempt
+	for earlier := range a.attemptsUpTo(e) {
+		if earlier == e || earlier.Claim == nil {
+			continue
+		}
+		isAmbiguous := isUnaskedFailure && !earlier.isRetryable()
+		if earlier.link().KeyChanges != e.link().KeyChanges {
+			theirs := earlier.referenceValues().ProviderRef
+			canBeTheirs := theirs == "" || ref == "" || theirs == ref
+			fitsTheirEnd := earlier.KeyOverride == overrideUndone || outcome != events.OutcomeSucceeded
+			isAmbiguous = isBlindQuery && canBeTheirs && fitsTheirEnd
+		}
+		a.check(ruleTransitions, !isAmbiguous, OutcomeUnfounded, "the result may be that of an earlier attempt of the step")
+	}
+}
+
+// isConcludedByBlindQuery reports whether the unknown effect e has a result from a query that cannot
+// tell its step's attempts apart.
+func (a *Audit) isConcludedByBlindQuery(e *effectRecord) bool {
+	c := a.rules.lookupContract(&e.Prepared.Binding)
+	return c != nil && e.Settled == nil && e.Conclusive != "" && e.Method == events.MethodQuery && !c.Reconcile.IdentifiesAttempt()
+}
