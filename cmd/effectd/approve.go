@@ -61,6 +61,9 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 		var errs []error
 		for _, ref := range refs {
 			o, err := ref.fetchOffer(e, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
+			if o != nil && len(refs) > 1 && decision == policy.DecisionApprove {
+				err = checkBulkApproval(&o.effect)
+			}
 			if err != nil {
 				errs = append(errs, err)
 			} else if o != nil {
@@ -214,6 +217,7 @@ func (o *approvalOffer) sharesKey(other approvalOffer) bool {
 func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
 	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
 	printRequest(p, x)
+	p.field("replaces", p.describeReplaced(x))
 	p.field("business key", x.BusinessKey)
 	p.field("requested by", string(x.Principal))
 	p.field("on behalf of", x.Subject)
@@ -256,7 +260,7 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 	if decision != policy.DecisionApprove {
 		return nil
 	}
-	warnings = guardedCallWarnings(x)
+	warnings = append(guardedCallWarnings(x), p.rivalWarnings(x)...)
 	if d := x.Denied; d != nil {
 		warnings = append(warnings, "effect "+string(d.EffectID)+" has the same business key, and was denied by "+string(d.By))
 	}

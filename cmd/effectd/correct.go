@@ -57,7 +57,7 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		return clierr.Hint(wire.NewError(wire.Unsupported, "corrections require log format 4"), "once every node is running this "+
 			"version, run effectd ledger upgrade")
 	}
-	id, err := c.resolveOnly(e.ctx, l)
+	id, err := c.resolveForEvidence(e, l)
 	if err != nil {
 		return err
 	}

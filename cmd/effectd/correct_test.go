@@ -235,15 +235,15 @@ func TestSettlePromptRefusesStaleReview(t *testing.T) {
 	b.wantSpent(5000)
 }
 
-func TestNameOfRetriedStepIsNotGuessed(t *testing.T) {
+func TestNameOfRetriedStepSelectsLatestAttempt(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, "", "")
-	first := b.pay("s", "a", 429)
+	b.pay("s", "a", 429)
 	latest := b.pay("s", "a", 500, "--retry")
-	for _, command := range [][]string{withEvidence("1", "settle", "--outcome", "succeeded"), withEvidence("2", "correct", "--cost", "usd_cents=3000"),
-		{"acknowledge", "--reason", "seen"}} {
-		b.do(append(command, "--run-id", "r", "--step", "s")...).want(t, 2).wantStderr(t, first, latest)
-	}
-	b.wantSpent(0)
 	b.do("revoke", "--run-id", "r", "--step", "s", "--reason", "stop").want(t, int(exitUnknown)).wantStderr(t, "too_late", latest)
+	for _, command := range [][]string{{"acknowledge", "--reason", "seen"}, withEvidence("1", "settle", "--outcome", "succeeded"),
+		withEvidence("2", "correct", "--cost", "usd_cents=3000", "--yes")} {
+		b.do(append(command, "--run-id", "r", "--step", "s")...).want(t, 0).wantStderr(t, "concerns the latest, "+latest)
+	}
+	b.wantSpent(3000)
 }

@@ -67,6 +67,8 @@ func printRetryInfo(p *page, x *wire.Effect) {
 	if x.RetryNumber > 0 {
 		p.field("retry number", strconv.Itoa(x.RetryNumber))
 	}
+	p.field("replaces", string(x.Replaces))
+	p.field("replaced by", string(x.ReplacedBy))
 	p.field("latest attempt", string(x.LatestAttempt))
 	switch {
 	case x.Retryable && x.RetryAfterMS > 0:

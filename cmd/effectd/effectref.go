@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
@@ -32,45 +33,51 @@ func validateEffectRef(effect, run, causal string) error {
 	return nil
 }
 
-// resolveID returns the effect's ID, querying the ledger if necessary.
-func (ref *effectRef) resolveID(ctx context.Context, l *client.Client) (events.EffectID, error) {
-	req := ref.buildGetRequest()
-	if req.EffectID != "" {
-		return req.EffectID, nil
-	}
-	x, err := l.Get(ctx, req)
-	return x.EffectID, err
+// namesLaterAttempts reports whether ref, which has found x, is the name of a step with several attempts.
+func (ref *effectRef) namesLaterAttempts(x *wire.Effect) bool {
+	return ref.Effect == "" && x.RetryNumber == 0 && x.LatestAttempt != ""
 }
 
-// resolveAttempts returns the ID of the named effect, and the ID of the attempt that is current. They
-// differ only for the name of a step that has been retried.
-func (ref *effectRef) resolveAttempts(ctx context.Context, l *client.Client) (named, latest events.EffectID, err error) {
-	if ref.Effect != "" {
-		named, err = ref.resolveID(ctx, l)
-		return named, named, err
+// resolveEnds returns the first and the latest attempt of the named step. Any other reference
+// identifies one effect, which is returned twice.
+func (ref *effectRef) resolveEnds(ctx context.Context, l *client.Client) (first, latest events.EffectID, err error) {
+	req := ref.buildGetRequest()
+	if req.EffectID != "" {
+		return req.EffectID, req.EffectID, nil
 	}
-	x, err := l.Get(ctx, ref.buildGetRequest())
-	if x.RetryNumber == 0 && x.LatestAttempt != "" {
+	x, err := l.Get(ctx, req)
+	if ref.namesLaterAttempts(&x) {
 		return x.EffectID, x.LatestAttempt, err
 	}
 	return x.EffectID, x.EffectID, err
 }
 
-// resolveLatest is for a command that decides how a step goes on, which concerns its latest attempt.
+// resolveLatest returns the named effect, or the latest attempt of the named step.
 func (ref *effectRef) resolveLatest(ctx context.Context, l *client.Client) (events.EffectID, error) {
-	_, latest, err := ref.resolveAttempts(ctx, l)
+	_, latest, err := ref.resolveEnds(ctx, l)
 	return latest, err
 }
 
-// resolveOnly is for a command that records evidence, which can concern any attempt. It refuses the
-// name of a step that has several.
-func (ref *effectRef) resolveOnly(ctx context.Context, l *client.Client) (events.EffectID, error) {
-	first, latest, err := ref.resolveAttempts(ctx, l)
-	if err == nil && first != latest {
-		return "", clierr.Usage("the step has been retried, so its name does not identify one effect",
-			"pass an effect ID instead; the first attempt is "+string(first)+", and the latest is "+string(latest))
+// resolveForEvidence is like [effectRef.resolveLatest], but reports its choice, because evidence can
+// concern any attempt.
+func (ref *effectRef) resolveForEvidence(e *env, l *client.Client) (events.EffectID, error) {
+	first, latest, err := ref.resolveEnds(e.ctx, l)
+	if first != latest {
+		e.note("the step has several attempts, and this command concerns the latest, %s; for an earlier one, pass its effect ID", latest)
 	}
-	return first, err
+	return latest, err
+}
+
+// resolveAll returns the named effect, or every attempt of the named step, oldest first.
+func (ref *effectRef) resolveAll(ctx context.Context, l *client.Client) ([]events.EffectID, error) {
+	first, latest, err := ref.resolveEnds(ctx, l)
+	all := []events.EffectID{first}
+	for err == nil && all[len(all)-1] != latest {
+		var x wire.Effect
+		x, err = l.Get(ctx, wire.GetRequest{RunID: events.RunID(ref.RunID), CausalID: aggregate.AttemptName(events.CausalID(ref.CausalID), len(all)+1)})
+		all = append(all, x.EffectID)
+	}
+	return all, err
 }
 
 // idempotencyKeyPrefix is the prefix of every idempotency key.

@@ -137,6 +137,9 @@ func (e *env) printError(refusal *wire.Error, isLocal bool, next string) {
 	if next != "" {
 		e.note("  → %s", next)
 	}
+	if hint := notReplacedHint(refusal); hint != "" {
+		e.note("  → %s", sanitize(hint))
+	}
 }
 
 // adviceByCode maps each error code to the next step that is suggested to the user by default.
@@ -240,6 +243,10 @@ var remoteAdviceByCode = map[wire.Code]string{
 func (p placeholders) adviceForRefusal(refusal *wire.Error) string {
 	x := refusal.Effect
 	switch {
+	case refusal.Mismatch != nil:
+		return adviceForMismatch(refusal.Mismatch)
+	case refusal.Code == wire.BindingMismatch && refusal.Field == "replaces":
+		return p.expand("keep the run and step of the original request; to see this step's latest attempt, run: effectd get --run-id RUN --step STEP")
 	case refusal.Limit != nil:
 		return adviceForLimit(refusal.Limit, x)
 	case refusal.Code == wire.BudgetExceeded && strings.HasPrefix(refusal.Field, "max_cost."):

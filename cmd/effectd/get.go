@@ -29,6 +29,13 @@ func (c *getCmd) Run(e *env) error {
 		r := c.buildGetRequest()
 		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitTimeoutMillis(c.Wait, c.Timeout), c.MinPosition
 		x, err := l.Get(ctx, r)
+		if err == nil && c.showsLatest(e, &x) {
+			first := x
+			x, err = l.Get(ctx, wire.GetRequest{EffectID: first.LatestAttempt, Wait: r.Wait, TimeoutMS: r.TimeoutMS})
+			if x.Request = first.Request; err == nil {
+				defer e.printFirstAttempt(&first)
+			}
+		}
 		var refusal *wire.Error
 		if c.Wait != wire.WaitNone && errors.As(err, &refusal) && refusal.Request != nil && refusal.Request.State == wire.RequestQueued {
 			e.reportError(err)
@@ -46,11 +53,28 @@ func (c *getCmd) Run(e *env) error {
 	})
 }
 
+// showsLatest reports whether the output describes the step's latest attempt rather than x. JSON always
+// has the ledger's reply.
+func (c *getCmd) showsLatest(e *env, x *wire.Effect) bool { return !e.json && c.namesLaterAttempts(x) }
+
+func (e *env) printFirstAttempt(x *wire.Effect) {
+	e.printPage(func(p *page) {
+		p.line("")
+		p.field("first attempt", string(x.EffectID)+", "+describeState(x))
+	})
+	e.printAlarmHints(x)
+	e.note("  → to see all attempts, run: effectd history %s", sanitize(formatStepFlags(string(x.RunID), string(x.CausalID))))
+}
+
 // showEarlierEffect shows the effect of a step whose newest queued request is undecided or was denied.
 // The hint and the exit code describe that request.
 func (c *getCmd) showEarlierEffect(e *env, x *wire.Effect) error {
 	e.show(x, func(p *page) { printEffect(p, x, e.now()) })
-	e.note("  → the step's newest request %s; %s", sanitize(describeNewestRequest(x)), adviceForRequest(x.Request))
+	next := adviceForRequest(x.Request)
+	if x.Replaceable && x.Request.Code == wire.BindingMismatch {
+		next = "this request had no effect; if it corrects the step, submit it with --replace"
+	}
+	e.note("  → the step's newest request %s; %s", sanitize(describeNewestRequest(x)), next)
 	e.printAlarmHints(x)
 	switch waits := c.Wait != wire.WaitNone; {
 	case waits && x.Request.State == wire.RequestDenied:
@@ -99,6 +123,9 @@ func (c *getCmd) runAsOf(e *env) error {
 		return err
 	}
 	x, refusal := snapshot.Find(c.tenant(), c.buildGetRequest())
+	if refusal == nil && c.showsLatest(e, x) {
+		x, refusal = snapshot.Find(c.tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
+	}
 	if refusal != nil {
 		return refusal
 	}

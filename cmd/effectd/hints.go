@@ -49,7 +49,7 @@ func (e *env) collectPlaceholders(x *wire.Effect) placeholders {
 		n.set("EFFECT", string(x.EffectID))
 		n.set("TASK", string(x.TaskID))
 		n.set("RUN", string(x.RunID))
-		n.set("STEP", string(x.CausalID))
+		n.set("STEP", originalCausalID(x))
 	}
 	if e.producer != "" { // A hint may suggest adding this producer to the task's holders.
 		n["TENANT/NAME"] = string(e.producer)
@@ -100,6 +100,10 @@ func (p placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 		return refusal
 	}
 	switch refusal.Code {
+	case wire.UnknownRun:
+		if p["COMMAND"] == "submit" || p["COMMAND"] == "prepare" { // the run exists, and belongs to another user
+			return refusal
+		}
 	case wire.UnknownTask:
 		p["TASK"] = name // the hint must refer to the missing task, which may be the parent task
 	case wire.UnknownOperation:

@@ -112,7 +112,7 @@ func TestHintsAfterRunIsCanceledOrTaskIsClosed(t *testing.T) {
 		t.Error("the repeated command is not marked as a repeat")
 	}
 	do(append(open, "--expires", "8h")...).want(t, 1).wantStderr(t, "task_exists", "effectd task get")
-	do("submit", "-t", "shop", "-o", "charge", "--run-id", "a", "--causal-id", "1", `{"account":"alice","amount":10}`).want(t, 1).wantStderr(t, "binding_mismatch", "effectd get --run-id")
+	do("submit", "-t", "shop", "-o", "charge", "--run-id", "a", "--causal-id", "1", `{"account":"alice","amount":10}`).want(t, 1).wantStderr(t, "binding_mismatch", "may have happened", "effectd get "+lost["a"])
 	do("run", "cancel", "a").want(t, 0)
 	do("reconcile", "--method", "resubmit_same_key", lost["a"]).want(t, 3).wantStderr(t, "run_cancelled", "do not submit it as a new request", "effectd reconcile "+lost["a"])
 	do("task", "close", "shop").want(t, 0)

@@ -19,7 +19,6 @@ const (
 	settleHint            = "an operator can record the proven outcome: effectd settle EFFECT"
 	queryHint             = "an operator can query the service: effectd reconcile EFFECT"
 	resubmitHint          = "an operator can resend the request with the same key: effectd reconcile EFFECT --method resubmit_same_key"
-	newStepHint           = "if you still need the action, fix the cause and submit it with a new --step"
 )
 
 // recoveryOptions lists the reconciliation methods that are available for unknown effects.
@@ -86,12 +85,15 @@ func (e *env) printUnknownListingHint(effects ...wire.Effect) {
 func adviceHint(x *wire.Effect) string {
 	advice, id := x.AdviceOrFallback(), shellQuote(string(x.EffectID))
 	step := formatStepFlags(string(x.RunID), originalCausalID(x))
-	hint := advice.Meaning()
+	hint, hasReplacements := advice.Meaning(), x.Replaceable || x.NotReplaceable != ""
 	switch guarded := guardedCallHint(x); {
 	case guarded != "":
 		hint = guarded
 	case x.LatestAttempt != "":
 		hint = "this step has been retried; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
+		if x.ReplacedBy != "" {
+			hint = "this attempt has been replaced; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
+		}
 		if advice == wire.AdviceAskOperator {
 			hint = advice.Meaning() + "; " + hint
 		}
@@ -105,7 +107,10 @@ func adviceHint(x *wire.Effect) string {
 		hint = "wait for the effect's outcome: effectd get " + id + " --wait terminal"
 	case advice == wire.AdviceRepeat && x.AdmitError != nil && x.AdmitError.Code == wire.EffectContextMismatch:
 		hint = "repeating this request will not send the effect; use the context flags and the kind of credentials of the first request, " +
-			"or run effectd withdraw " + id + " and then submit the action with a new --step"
+			"or run effectd withdraw " + id + " and then follow its hint"
+		if x.Replaceable {
+			hint += " to submit the action with --replace " + step
+		}
 	case advice == wire.AdviceRepeat && x.AdmitError != nil && x.AdmitError.Code == wire.RunFinished:
 		hint = "the effect will never be sent, because its run has finished; if you still need the action, run effectd withdraw " + id +
 			" and then submit it in another run"
@@ -119,19 +124,23 @@ func adviceHint(x *wire.Effect) string {
 		if x.RetryAfterMS > 0 {
 			delay = "wait " + formatDuration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
 		}
-		hint = "the effect did not happen; to try again, " + delay + "submit the same request with --retry " + step
+		hint = "the effect did not happen; "
+		if x.Replaceable {
+			hint += "a changed request needs --replace; "
+		}
+		hint += "to try again, " + delay + "submit the same request with --retry " + step
 	case advice == wire.AdviceStop:
 		hint += stopDetail(x)
 	case advice == wire.AdviceNewStep && x.Undone:
-		hint = "its business key is free; " + newStepHint
-	case advice == wire.AdviceNewStep && x.RetryNumber == events.MaxStepAttempts:
-		hint = fmt.Sprintf("the step has used all %d attempts, and none of them took effect; %s", events.MaxStepAttempts, newStepHint)
+		hint = "its business key is free; " + nextAttemptHint(x)
+	case advice == wire.AdviceNewStep && x.RetryNumber == events.MaxStepAttempts && !hasReplacements:
+		hint = fmt.Sprintf("the step has used all %d attempts, and none of them took effect; %s", events.MaxStepAttempts, nextAttemptHint(x))
 	case advice == wire.AdviceNewStep:
-		hint = "the step has ended without performing the action; " + newStepHint
-		if x.Outcome != events.OutcomeFailed { // it may be retryable apart from its task
+		hint = "the step has ended without performing the action; " + nextAttemptHint(x)
+		if x.Outcome != events.OutcomeFailed && !hasReplacements { // it may be retryable apart from its task
 			hint += "; do not also retry this step under another task"
 		}
-		if keepsKeyAfterCorrection(x) {
+		if keepsKeyAfterCorrection(x) && !x.Replaceable {
 			hint += "; first, an operator must release its business key: effectd correct " + id + " --release-key --source TEXT --reference TEXT"
 		}
 	}

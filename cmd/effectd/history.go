@@ -23,20 +23,38 @@ type historyCmd struct {
 // Run implements the command.
 func (c *historyCmd) Run(e *env) error {
 	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.resolveID(ctx, l)
+		attempts, err := c.resolveAll(ctx, l)
 		if err != nil {
 			return err
 		}
-		pages, err := connect.History(ctx, l, id)
-		if err != nil {
-			return err
+		for i, id := range attempts {
+			pages, err := connect.History(ctx, l, id)
+			if err != nil {
+				return err
+			}
+			e.printAttemptHeading(attempts, i)
+			if err := e.printHistory(pages); err != nil {
+				return err
+			}
 		}
-		return e.printHistory(pages)
+		return nil
 	})
 	if errors.Is(err, connect.ErrNotRunning) {
 		return c.runOffline(e)
 	}
 	return err
+}
+
+func (e *env) printAttemptHeading(attempts []events.EffectID, i int) {
+	if e.json || len(attempts) == 1 {
+		return
+	}
+	e.printPage(func(p *page) {
+		if i > 0 {
+			p.line("")
+		}
+		p.line(fmt.Sprintf("attempt %d of %d: effect %s", i+1, len(attempts), attempts[i]))
+	})
 }
 
 func (e *env) printHistory(pages []wire.History) error {
@@ -89,13 +107,19 @@ func (c *historyCmd) runOffline(e *env) error {
 			return err
 		}
 	}
-	var found wire.History
+	attempts, items := []events.EffectID{effect}, map[events.EffectID][]wire.HistoryItem{}
+	var at events.Position
 	err := (&logSourceFlags{target: c.target}).read(e, "history", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
 			ev := &s.Events[i]
-			found.Position = events.Position{Seq: s.Seq, Index: i}
-			if effect != "" && slices.Contains(ev.Effects(), effect) {
-				found.Items = append(found.Items, wire.HistoryItem{Position: found.Position, Event: events.CanonicalOf(ev)})
+			at = events.Position{Seq: s.Seq, Index: i}
+			if p, ok := ev.Data.(events.Prepared); ok && c.Effect == "" && p.Binding.Retry != nil && p.Binding.Retry.FirstEffectID == effect {
+				attempts = append(attempts, ev.EffectID)
+			}
+			for _, id := range attempts {
+				if id != "" && slices.Contains(ev.Effects(), id) {
+					items[id] = append(items[id], wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev)})
+				}
 			}
 		}
 		return true, nil
@@ -104,11 +128,14 @@ func (c *historyCmd) runOffline(e *env) error {
 	if err != nil && !errors.As(err, &damage) {
 		return err
 	}
-	if len(found.Items) == 0 && damage == nil {
+	if len(items) == 0 && damage == nil {
 		return wire.NoSuchEffect()
 	}
-	if err := e.printHistory([]wire.History{found}); err != nil {
-		return err
+	for i, id := range attempts {
+		e.printAttemptHeading(attempts, i)
+		if err := e.printHistory([]wire.History{{Items: items[id], Position: at}}); err != nil {
+			return err
+		}
 	}
 	return e.reportDamage(damage)
 }

@@ -44,7 +44,7 @@ func describeNotDone(x *wire.Effect) string {
 type notDoneNotes struct {
 	keyless                                map[string]bool // the operations of the steps without a business key
 	hasRetryable, hasCollected, hasDropped bool
-	hasAny                                 bool
+	hasAny, hasReplaceable, hasObstacle    bool
 }
 
 func (n *notDoneNotes) add(items []wire.Effect) {
@@ -59,6 +59,7 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 			n.keyless[string(x.Operation)] = true
 		}
 		n.hasAny, n.hasRetryable = true, n.hasRetryable || x.Retryable
+		n.hasReplaceable, n.hasObstacle = n.hasReplaceable || x.Replaceable, n.hasObstacle || x.NotReplaceable != ""
 		n.hasCollected, n.hasDropped = n.hasCollected || x.NotDone.Collected, n.hasDropped || x.NotDone.Dropped
 	}
 }
@@ -74,8 +75,14 @@ func (n *notDoneNotes) printHints(e *env) {
 	if n.hasRetryable {
 		e.note("  → where the advice is retry, the producer can submit the same request with the same --run-id and --step, and with --retry (or --queue --retry-of EFFECT)")
 	}
+	if n.hasReplaceable {
+		e.note("  → once the cause is fixed, the producer can submit the request or its file with the same --run-id and step, and with --replace")
+	}
+	if n.hasObstacle {
+		e.note("  → some steps cannot be replaced, and their details give the reason")
+	}
 	if n.hasCollected {
-		e.note("  → a collected step cannot be retried, and its advice is stop; if you still need the action, submit it with a new --step")
+		e.note("  → a collected step cannot be retried or replaced, and its advice is stop; %s", checkBeforeNewStep)
 	}
 	if n.hasAny {
 		e.note("  → to see a step's details and what to do next, run: effectd get EFFECT")

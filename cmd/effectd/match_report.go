@@ -126,6 +126,9 @@ func (c *matchCmd) printHints(e *env, counts map[match.Class]int) {
 	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
 		e.note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
 	}
+	if counts[match.Differs] > 0 {
+		e.note("  → if a payment with a business key was returned in full, run: effectd correct EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT")
+	}
 	if counts[match.OnlyInLedger] > 0 && c.Since+c.Until == "" {
 		e.note("  → to expect only the effects of the statement's period, add --since and --until")
 	}

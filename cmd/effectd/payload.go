@@ -13,7 +13,8 @@ type payloadCmd struct {
 	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses. If the effect is terminal, also erase its protected payload. The log is not changed."`
 }
 
-// payloadShredCmd permanently erases an effect's protected payload and stored responses.
+// payloadShredCmd permanently erases an effect's protected payload and stored responses. The name
+// of a step selects all of its attempts.
 type payloadShredCmd struct {
 	target
 	effectRef
@@ -24,27 +25,42 @@ type payloadShredCmd struct {
 // Run implements the command.
 func (c *payloadShredCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.resolveID(ctx, l)
+		attempts, err := c.resolveAll(ctx, l)
 		if err != nil {
 			return err
 		}
 		if err := c.ask(e, "Erase the data?", func(p *page) {
-			p.field("erases", "the stored responses and the protected payload of effect "+string(id)+", permanently")
+			for _, id := range attempts {
+				p.field("erases", "the stored responses and the protected payload of effect "+string(id)+", permanently")
+			}
 		}); err != nil {
 			return err
 		}
-		x, err := l.Shred(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		if err != nil {
-			return markOutcomeUnknown(err)
-		}
-		e.show(x, func(p *page) {
-			if x.Repeat {
-				p.line("The payload of " + string(x.EffectID) + " has already been erased.")
-				return
+		var errs []error
+		for _, id := range attempts {
+			if err := c.shred(ctx, e, l, id); err != nil {
+				if len(attempts) > 1 {
+					e.note("warning: the command failed for the attempt %s", id)
+				}
+				errs = append(errs, err)
 			}
-			p.line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
-			p.line("If the payload was not protected, it remains in the log. The log can still be verified.")
-		})
-		return nil
+		}
+		return e.reportErrors(errs)
 	})
+}
+
+func (c *payloadShredCmd) shred(ctx context.Context, e *env, l *client.Client, id events.EffectID) error {
+	x, err := l.Shred(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
+	if err != nil {
+		return markOutcomeUnknown(err)
+	}
+	e.show(x, func(p *page) {
+		if x.Repeat {
+			p.line("The payload of " + string(x.EffectID) + " has already been erased.")
+			return
+		}
+		p.line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
+		p.line("If the payload was not protected, it remains in the log. The log can still be verified.")
+	})
+	return nil
 }

@@ -57,6 +57,9 @@ func printPending(p *page, items []wire.Pending, now time.Time) {
 			formatDuration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 	for i := range items {
+		if replaced := p.describeReplaced(&items[i]); replaced != "" {
+			p.line(string(items[i].EffectID) + " replaces " + replaced)
+		}
 		for _, control := range p.describeLifts(items[i].Lifts.OrZero(), &items[i]) {
 			p.line("approving " + string(items[i].EffectID) + " lifts " + control)
 		}

@@ -24,7 +24,7 @@ type receiptCmd struct {
 // Run implements the command.
 func (c *receiptCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.resolveID(ctx, l)
+		id, err := c.resolveLatest(ctx, l)
 		if err != nil {
 			return err
 		}

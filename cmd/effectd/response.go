@@ -23,10 +23,14 @@ type responseCmd struct {
 func (c *responseCmd) Run(e *env) error {
 	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		ref := c.buildGetRequest()
-		r, err := l.Response(ctx, wire.ResponseRequest{
-			EffectID: ref.EffectID, RunID: ref.RunID, CausalID: ref.CausalID,
-			IntentSHA256: ref.IntentSHA256, IdempotencyKey: ref.IdempotencyKey,
-		})
+		if c.Effect == "" {
+			id, err := c.resolveLatest(ctx, l)
+			if err != nil {
+				return err
+			}
+			ref = wire.GetRequest{EffectID: id}
+		}
+		r, err := l.Response(ctx, wire.ResponseRequest{EffectID: ref.EffectID, IntentSHA256: ref.IntentSHA256, IdempotencyKey: ref.IdempotencyKey})
 		if err == nil {
 			e.show(r, func(p *page) { printResponse(p, &r) })
 		}

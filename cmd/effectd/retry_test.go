@@ -74,8 +74,8 @@ func TestSubmitRetry(t *testing.T) {
 		t.Errorf("third attempt: %+v", third)
 	}
 	do(submitStepArgs("--retry")...).want(t, 0).wantStdout(t, string(third.EffectID), "retry number", `{"request":3}`, "repeat")
-	first := do("get", "--run-id", "r", "--causal-id", "c").want(t, 0).wantStdout(t, "latest attempt", string(third.EffectID))
-	if first.wantStderr(t, "effectd get "+string(third.EffectID)); strings.Contains(first.err, "--retry") {
+	first := do("get", "--run-id", "r", "--causal-id", "c").want(t, 0).wantStdout(t, "first attempt", string(third.EffectID))
+	if first.wantStderr(t, "effectd history --run-id r --step c"); strings.Contains(first.err, "--retry") {
 		t.Errorf("the hint suggests retrying a step that succeeded: %s", first.err)
 	}
 	if a, b, c := <-keys, <-keys, <-keys; a != b || b != c {
@@ -173,7 +173,7 @@ func TestHintSuggestsNewStepIfNotRetryable(t *testing.T) {
 	t.Parallel()
 	do, _ := startLedgerWithScriptedService(t, strings.Replace(retryableChargeContract, ", retry: true", "", 1), 429)
 	for _, args := range [][]string{submitStepArgs(), submitStepArgs("--retry")} {
-		if r := do(args...).want(t, 1).wantStderr(t, "new --step"); strings.Contains(r.err, "--retry") {
+		if r := do(args...).want(t, 1).wantStderr(t, "--replace"); strings.Contains(r.err, "--retry") {
 			t.Errorf("the hint suggests a retry that would change nothing: %s", r.err)
 		}
 	}

@@ -137,16 +137,18 @@ func (e *env) readJSON(field, text string) (events.Raw, error) {
 // submitCmd prepares and admits an effect, and then waits for the state selected by --wait.
 type submitCmd struct {
 	effectFlags
-	Wait    string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"What to wait for: \"none\" returns immediately, \"admitted\" waits until the effect is admitted, and \"terminal\" waits until it has a result."`
-	Timeout time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
-	Queue   bool          `help:"Add the request to the durable queue, and return without waiting for a decision. If the queue is full, wait for up to --timeout."`
-	Retry   bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step, or --from."`
-	RetryOf string        `name:"retry-of" placeholder:"EFFECT" help:"Like --retry, but only while this effect is the step's latest attempt, so that repeating the command starts nothing. With --queue, use it instead of --retry."`
+	Wait     string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"What to wait for: \"none\" returns immediately, \"admitted\" waits until the effect is admitted, and \"terminal\" waits until it has a result."`
+	Timeout  time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
+	Queue    bool          `help:"Add the request to the durable queue, and return without waiting for a decision. If the queue is full, wait for up to --timeout."`
+	Retry    bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step, or --from."`
+	RetryOf  string        `name:"retry-of" placeholder:"EFFECT" help:"Like --retry, but only while this effect is the step's latest attempt, so that repeating the command starts nothing. With --queue, use it instead of --retry."`
+	Replace  bool          `help:"Correct the step in place: if its latest attempt was not done or is still unsent, make this request the next attempt. Never goes back to a payload that was replaced. Requires --run-id and --step, or --from."`
+	Replaces string        `placeholder:"EFFECT" help:"Like --replace, but only while this effect is the step's latest attempt. It can also go back to an earlier payload."`
 	rowFlags
 	Payload string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
 }
 
-// Validate checks that a retry names its step, and that a queued retry names its attempt. It is
+// Validate checks that a new attempt names its step, and that a queued retry names its attempt. It is
 // called by the kong parser.
 func (c *submitCmd) Validate() error {
 	const needsStep = " requires --run-id and --step to identify the step; without them, the request would create a new step"
@@ -156,6 +158,10 @@ func (c *submitCmd) Validate() error {
 		return c.validateFrom()
 	case c.hasOptions():
 		return clierr.Usage("--step-column, --column, --money, --decimal, --again, --dry-run, --yes and --out require --from", "")
+	case c.isReplacing() && c.RetryOf != "":
+		return clierr.Usage("--retry-of cannot be used with --replace or --replaces", "")
+	case c.isReplacing() && !hasStep:
+		return clierr.Usage("a replacement"+needsStep, "")
 	case c.Retry && c.Queue && c.RetryOf == "":
 		return clierr.Usage("--retry cannot be used with --queue, because the queue can deliver a request twice; "+
 			"use --retry-of with the effect ID of the step's latest attempt", "")
@@ -194,18 +200,23 @@ func (c *submitCmd) Run(e *env) error {
 		return err
 	}
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		if c.Queue {
-			return c.enqueue(ctx, e, l, r)
+		request, err := c.buildSubmission(ctx, e, l, r)
+		if err != nil {
+			return err
 		}
-		x, err := c.submitAndWait(ctx, e, l, r)
+		if c.Queue {
+			return c.enqueue(ctx, e, l, request)
+		}
+		x, err := c.submitAndWait(ctx, e, l, request)
 		return e.showEffect(&x, markOutcomeUnknown(err), true)
 	})
 }
 
 // submitAndWait submits the effect and waits for the result. If the effect requires approval, a
 // notice is printed before the wait begins.
-func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) (wire.Effect, error) {
-	x, err := l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: wire.WaitNone, Retry: c.Retry, RetryOf: events.EffectID(c.RetryOf)})
+func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client, r wire.SubmitRequest) (wire.Effect, error) {
+	r.Wait = wire.WaitNone
+	x, err := l.Submit(ctx, r)
 	if err != nil || wire.Awaited(c.Wait)(&x) {
 		return x, err
 	}
@@ -213,9 +224,9 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 		e.note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
-	// The second request is sent only to wait for the result. It does not set Retry, because that
-	// could create another attempt.
-	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r, Wait: c.Wait, TimeoutMS: waitTimeoutMillis(c.Wait, c.Timeout)})
+	// The second request is sent only to wait for the result. It sets neither Retry nor Replaces,
+	// because that could create another attempt.
+	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r.PrepareRequest, Wait: c.Wait, TimeoutMS: waitTimeoutMillis(c.Wait, c.Timeout)})
 	// Use the first reply's Repeat flag, because the second request is always a repeat.
 	x.Repeat = repeat
 	var refusal *wire.Error

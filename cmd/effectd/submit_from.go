@@ -41,6 +41,8 @@ func (c *submitCmd) validateFrom() error {
 		return clierr.Usage("--from requires --run-id; use the same run whenever you submit these rows, so that none is sent twice", "")
 	case c.StepColumn == "":
 		return clierr.Usage("--from requires --step-column with the column that identifies a row, such as the invoice number", "")
+	case c.Replaces != "":
+		return clierr.Usage("--replaces names one effect; with --from, use --replace", "")
 	case c.Payload != "", c.CausalID != "", c.RetryOf != "", c.Precondition != "", c.Queue:
 		return clierr.Usage("--from cannot be used with a payload, --step, --retry-of, --precondition or --queue", "")
 	}
@@ -54,6 +56,9 @@ func (c *submitCmd) submitFile(e *env) error {
 		return noteNothingSubmitted(err)
 	}
 	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		if err := c.checkReplaceSupport(ctx, l); err != nil {
+			return err
+		}
 		observer := c.dialObserver()
 		if observer != nil {
 			defer observer.Close()
@@ -95,7 +100,7 @@ func (c *submitCmd) openTable(e *env) (*table.File, error) {
 }
 
 func (c *submitCmd) checkRows(ctx context.Context, e *env, l, observer *client.Client, file *table.File) (_ *batch.Plan, err error) {
-	o := batch.Options{StepColumn: c.StepColumn, Columns: c.Column, Money: c.Money, Decimal: c.Decimal, Retry: c.Retry, Again: c.Again}
+	o := batch.Options{StepColumn: c.StepColumn, Columns: c.Column, Money: c.Money, Decimal: c.Decimal, Retry: c.Retry, Again: c.Again, Replace: c.Replace}
 	if o.Request, err = c.buildTerms(e); err != nil {
 		return nil, err
 	}

@@ -7,15 +7,14 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // enqueue adds the request to the durable queue, where it stays until the ledger processes it.
-func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wire.PrepareRequest) error {
-	q, err := c.queueWithBackPressure(ctx, l, wire.SubmitRequest{PrepareRequest: r, RetryOf: events.EffectID(c.RetryOf)})
+func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wire.SubmitRequest) error {
+	q, err := c.queueWithBackPressure(ctx, l, r)
 	if errors.Is(err, client.ErrNoIntake) {
 		return clierr.Hint(err, "submit without --queue, or diagnose the problem by running: effectd doctor")
 	}
@@ -26,12 +25,8 @@ func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wir
 	if e.json {
 		return nil
 	}
-	awaited := "the result"
-	if c.RetryOf != "" {
-		awaited = "the decision and get the ID of the step's latest attempt"
-	}
 	// Only the producer is told about a request whose step has no effect.
-	e.note("to wait for %s, run effectd get --as %s %s --wait terminal", awaited, e.producer, formatStepFlags(string(*r.RunID), string(*r.CausalID)))
+	e.note("to wait for the result, run effectd get --as %s %s --wait terminal", e.producer, formatStepFlags(string(*r.RunID), string(*r.CausalID)))
 	return nil
 }
 

@@ -22,7 +22,8 @@ var nextStepByRowAdvice = map[wire.Advice]string{
 	wire.AdviceWait:        "in progress; run the command again to see the outcome",
 	wire.AdviceRepeat:      "not sent yet; remove the cause, then run the command again",
 	wire.AdviceRetry:       "did not happen; run the command again with --retry",
-	wire.AdviceNewStep:     "a corrected row needs a new step",
+	wire.AdviceNewStep:     "cannot be replaced; see the next step with effectd get",
+	batch.NotReplaced:      "left as it was, for the reason above",
 	wire.AdviceStop:        "do not try another way",
 	wire.AdviceAskOperator: "may have happened; an operator must resolve it",
 	wire.AdviceCheckFirst:  "check what the tool did",
@@ -31,7 +32,36 @@ var nextStepByRowAdvice = map[wire.Advice]string{
 	batch.NotSubmitted:     "run the command again",
 }
 
+func nextStepForRows(t batch.Tally, advice wire.Advice) string {
+	switch {
+	case t.Replaceable[advice] && advice == wire.AdviceNewStep:
+		return "not done; fix the cause, then run the command again with --replace"
+	case t.Replaceable[advice] && advice == wire.AdviceRetry:
+		return nextStepByRowAdvice[advice] + ", or with --replace if a row has changed"
+	}
+	return nextStepByRowAdvice[advice]
+}
+
 func printRowSummary(p *page, s batch.Summary) {
+	remark := func(label string, line int, step, text string) {
+		p.field(label, fmt.Sprintf("line %d, step %q: %s", line, step, text))
+	}
+	for _, c := range s.Changed {
+		switch {
+		case len(c.New) == 0:
+			remark("changed", c.Line, c.Step, "other values")
+		case maps.Equal(c.Old, c.New):
+			remark("changed", c.Line, c.Step, "other values, still "+p.cost(c.New))
+		default:
+			remark("changed", c.Line, c.Step, p.cost(c.Old)+" → "+p.cost(c.New))
+		}
+	}
+	for _, r := range s.Skipped {
+		remark("not replaced", r.Line, r.Step, r.Message)
+	}
+	for _, r := range s.Repeated {
+		remark("ONCE MORE", r.Line, r.Step, r.Message)
+	}
 	p.field("rows", fmt.Sprintf("%d: %d new, %d existing", s.Rows, s.New, s.Existing))
 	if s.Resumed > 0 {
 		p.field("resumed", fmt.Sprintf("%d of the existing rows may be sent now", s.Resumed))
@@ -56,7 +86,7 @@ func (e *env) showRowResults(plan *batch.Plan, t batch.Tally) {
 		p.line("")
 		p.row("ADVICE", "ROWS", "SUM", "NEXT")
 		for _, advice := range slices.Sorted(maps.Keys(t.Counts)) {
-			p.row(string(advice), strconv.Itoa(t.Counts[advice]), p.cost(t.Sums[advice]), nextStepByRowAdvice[advice])
+			p.row(string(advice), strconv.Itoa(t.Counts[advice]), p.cost(t.Sums[advice]), nextStepForRows(t, advice))
 		}
 	})
 	if t.NeedApproval > 0 {

@@ -64,7 +64,7 @@ func TestReturnedPaymentIsRepaidByFollowingTheHints(t *testing.T) {
 	do, _ := startLedgerWithScriptedService(t, retryableChargeContract+`unique: {key: "account/${payload.account}"}`, 200, 200)
 	first := string(decodeJSON[wire.Effect](t, do(buildSubmitArgsForStep("first", "a", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
 	do("correct", first, "--release-key", "--source", "bank", "--reference", "1", "--yes").want(t, 0)
-	do("get", first).want(t, 0).wantStdout(t, "undone").wantStderr(t, "the action was undone", "a new --step")
+	do("get", first).want(t, 0).wantStdout(t, "undone").wantStderr(t, "the action was undone", "--replace")
 	second := string(decodeJSON[wire.Effect](t, do(buildSubmitArgsForStep("second", "a", "--wait", "terminal", "--json")...).want(t, 0)).EffectID)
 	do("get", first).want(t, 0).wantStderr(t, "do not submit the action under another step", "effectd list --search account/a")
 	do("list", "--search", "account/a").want(t, 0).wantStdout(t, first, second)

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A comparison matches the ledger's effects with the rows. Its size depends only on the file.
+// A comparison matches the ledger's effects with the rows. It keeps only the steps that resemble a row.
 type comparison struct {
 	*Plan
 	byFold map[string][]*row
@@ -39,6 +40,9 @@ func (p *Plan) compareWithLedger(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := p.selectReplacements(ctx); err != nil {
+		return err
+	}
 	return c.check()
 }
 
@@ -62,7 +66,7 @@ func (c *comparison) addObserved(x *wire.Effect) {
 	if a.run != *c.options.Request.RunID {
 		c.add(a)
 	} else if events.ActorOf(x.Tenant, x.Principal) != c.ledger.User() && len(c.problems.first) == 0 {
-		c.problems.add(fmt.Errorf("the run %q belongs to %s; continue it with --as %[2]s", a.run, a.producer))
+		c.problems.add(fmt.Errorf("a run belongs to its first user, and the run %q belongs to %s; continue it with --as %[2]s", a.run, a.producer))
 	}
 }
 
@@ -78,7 +82,7 @@ func (c *comparison) add(a *attempt) {
 		return
 	}
 	for _, r := range c.byFold[fold(a.step)] {
-		r.lookalike = a
+		r.addLookalike(a)
 	}
 	if a.advice == wire.AdviceNewStep {
 		return
@@ -97,10 +101,32 @@ func (c *comparison) add(a *attempt) {
 	}
 }
 
+func (r *row) addLookalike(a *attempt) {
+	i := slices.IndexFunc(r.lookalikes, func(b *attempt) bool { return a.run == b.run && a.step == b.step })
+	if i < 0 {
+		r.lookalikes = append(r.lookalikes, a)
+	} else if a.number >= r.lookalikes[i].number {
+		r.lookalikes[i] = a
+	}
+}
+
+// lookalike returns the step that counts most against sending the row, or nil.
+func (r *row) lookalike() (found *attempt) {
+	for _, a := range slices.Backward(r.lookalikes) {
+		if a.mayHappen() {
+			return a
+		}
+		if !r.replaces || a.rulesOutReplacement(r) {
+			found = cmp.Or(found, a)
+		}
+	}
+	return found
+}
+
 // noteSuccessor marks the rows whose step another step extends, as INV-1b extends INV-1. People name a
 // replacement that way.
 func (c *comparison) noteSuccessor(step string) {
-	if !c.options.Retry {
+	if !c.options.Retry && !c.options.Replace {
 		return
 	}
 	for i, next := range step {
@@ -123,22 +149,36 @@ func (c *comparison) rememberAbsent(a *attempt) {
 
 func (c *comparison) check() error {
 	c.findStepsInOtherColumns()
-	repeats := 0
+	repeats, override := 0, ", or pass --again if the action is to happen once more"
+	if slices.ContainsFunc(c.rows, (*row).isReplaceableElsewhere) { // --again would also repeat the rows that are done
+		override = ""
+	}
 	for _, r := range c.rows {
 		c.problems.add(c.checkUnchanged(r))
 		if !c.maySend(r) {
 			continue
 		}
-		if doubt := c.describeDoubt(r); doubt != "" && c.options.Again {
-			repeats++
-		} else if doubt != "" {
-			c.problems.add(c.file.Errorf(r.line, "the step %q %s, or pass --again if the action is to happen once more", r.step, doubt))
+		switch doubt, remedy, other := c.describeDoubt(r); {
+		case doubt == "":
+		case c.options.Replace && r.found != nil:
+			r.skip("the step " + doubt + other.describeAsOther())
+		case c.options.Again:
+			if repeats++; other != nil && other.mayHappen() {
+				c.Summary.Repeated = append(c.Summary.Repeated, Remark{r.line, r.step, "the step " + doubt + other.describeAsOther()})
+			}
+		default:
+			c.problems.add(c.file.Errorf(r.line, "the step %q %s; %s%s", r.step, doubt, remedy, override))
 		}
 	}
 	if repeats > 0 {
 		c.warn("because of --again, %d of the rows may repeat another step", repeats)
 	}
 	return c.problems.err()
+}
+
+func (r *row) isReplaceableElsewhere() bool {
+	a := r.lookalike()
+	return a != nil && a.isReplaceable
 }
 
 // findStepsInOtherColumns recognizes a file that was submitted with another --step-column. Short cells
@@ -153,7 +193,7 @@ func (c *comparison) findStepsInOtherColumns() {
 		i++
 		for column, cell := range cells.Cells {
 			if a := c.absent[cell]; a != nil && len(cell) > 2 && !c.isNumeric(column) && slices.Equal(a.cost, r.cost) {
-				r.lookalike = a
+				r.addLookalike(a)
 			}
 		}
 	}
@@ -164,36 +204,60 @@ func (c *comparison) checkUnchanged(r *row) error {
 	case a == nil, a.isCollected():
 	case a.operation != c.terms.Name:
 		return c.file.Errorf(r.line, "the run already has the step %q for the operation %s; check --operation", r.step, a.operation)
-	case a.version == c.terms.Version && !slices.Equal(a.cost, r.cost):
+	case c.options.Replace, !c.hasOtherCost(r):
+	case a.isReplaceable:
+		return c.file.Errorf(r.line, "the step %q already exists with %s, but the row has %s; check --money, and if the row is a correction, "+
+			"run the command again with --replace", r.step, c.formatCost(a.cost), c.formatCost(r.cost))
+	default:
 		return c.file.Errorf(r.line, "the step %q already exists with %s, but the row has %s; check --money, and restore or remove the row; "+
 			"to see the step, run: effectd get %s", r.step, c.formatCost(a.cost), c.formatCost(r.cost), a.id)
 	}
 	return nil
 }
 
-// describeDoubt returns why a row may repeat another step and what to do about it, or "".
-func (c *comparison) describeDoubt(r *row) string {
-	if a := r.lookalike; a != nil && a.step == r.step {
-		return "already exists in " + a.describePlace() + "; use that --run-id, remove the row"
-	} else if a != nil {
-		return fmt.Sprintf("seems to be the existing step %q in %s; restore that name, check --step-column", a.step, a.describePlace())
+func (p *Plan) hasOtherCost(r *row) bool {
+	return r.found.version == p.terms.Version && !slices.Equal(r.found.cost, r.cost)
+}
+
+// describeDoubt returns why a row may repeat another step, or "". It also returns that step, if it is known.
+func (c *comparison) describeDoubt(r *row) (doubt, remedy string, other *attempt) {
+	switch a := r.lookalike(); {
+	case a == nil:
+	case a.step != r.step:
+		return fmt.Sprintf("seems to be the existing step %q in %s", a.step, a.describePlace()), "restore that name, check --step-column", a
+	case a.isReplaceable:
+		return "already exists in " + a.describePlace(), "use that --run-id with --replace, or remove the row", a
+	default:
+		return "already exists in " + a.describePlace(), "use that --run-id, or remove the row", a
 	}
-	if r.successor != "" && r.found != nil && c.isRetry(r) {
-		return fmt.Sprintf("may have been replaced by %q; remove the row", r.successor)
+	if r.successor != "" && r.found != nil {
+		if r.replaces || c.isRetry(r) {
+			return fmt.Sprintf("may have been replaced by %q", r.successor), "remove the row", nil
+		}
 	}
-	for _, other := range c.byFold[fold(r.step)] {
-		if other != r {
-			return fmt.Sprintf("differs from %q on line %d only in its spelling; remove one of the rows", other.step, other.line)
+	for _, twin := range c.byFold[fold(r.step)] {
+		if twin != r {
+			return fmt.Sprintf("differs from %q on line %d only in its spelling", twin.step, twin.line), "remove one of the rows", twin.found
 		}
 	}
 	for _, t := range tracesOf(r.step) {
 		for _, s := range slices.Concat(c.byTrace[t.keyAt(r.cost)], c.byTrace[t.keyAt(nil)]) {
 			if s.form != t.form {
-				return fmt.Sprintf("may be the existing step %q in %s, as converted by a spreadsheet; restore that name", s.step, s.describePlace())
+				return fmt.Sprintf("may be the existing step %q in %s, as converted by a spreadsheet", s.step, s.describePlace()), "restore that name", s.attempt
 			}
 		}
 	}
-	return ""
+	return "", "", nil
+}
+
+func (a *attempt) describeAsOther() string {
+	switch {
+	case a == nil:
+		return ""
+	case a.isReplaceable && a.isNotDone() && !a.isWithdrawn:
+		return "; use --replace with that step instead"
+	}
+	return ", and that step " + a.describeFate()
 }
 
 func (a *attempt) describePlace() string {

@@ -25,13 +25,26 @@ type attempt struct {
 	version   int64
 	advice    wire.Advice
 	cost      cost
+	createdAt events.Instant
+	obstacle  string // see [wire.Effect.NotReplaceable]
+
+	isReplaceable, isWithdrawn bool
+	isDuplicate                bool // refused because of its business key, and never sent
 }
+
+func (a *attempt) isNotDone() bool {
+	return a.advice == wire.AdviceNewStep || a.advice == wire.AdviceRetry
+}
+
+func (a *attempt) mayHappen() bool { return !a.isNotDone() && a.advice != wire.AdviceStop }
 
 func (a *attempt) isCollected() bool { return a.operation == "" }
 
 func (t *terms) newAttempt(x *wire.Effect) *attempt {
 	a := &attempt{id: x.EffectID, producer: x.Principal, run: x.RunID, step: string(x.CausalID), number: x.RetryNumber,
-		task: x.TaskID, operation: x.Operation, version: x.Version, advice: x.AdviceOrFallback()}
+		task: x.TaskID, operation: x.Operation, version: x.Version, advice: x.AdviceOrFallback(), createdAt: x.CreatedAt,
+		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
+	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent
 	if a.number > 0 {
 		a.step = strings.TrimSuffix(a.step, "#"+strconv.Itoa(a.number))
 	}

@@ -6,7 +6,8 @@
 //	B1  A step is named by its cell, never by its position.
 //	B2  [Check] changes nothing, and returns a plan only if every row is valid.
 //	B3  Without Again, nothing is sent for a row that the ledger shows in another run or spelling.
-//	B4  A retry names the attempt that Check saw, so a plan creates at most one attempt for a row.
+//	B4  A retry or replacement names the attempt that Check saw, so a plan creates at most one attempt for a row.
+//	B5  Even with Again, no row replaces its step if another step may have performed its action.
 package batch
 
 import (
@@ -32,6 +33,7 @@ type Options struct {
 	Money        map[string]string // currency by payload field
 	Decimal      string
 	Retry, Again bool
+	Replace      bool
 	Units        words.Units
 	// Observer finds the steps of other producers. It may be nil.
 	Observer *client.Client
@@ -57,24 +59,31 @@ type Summary struct {
 	Rows     int    `json:"rows"`
 	New      int    `json:"new"`
 	Existing int    `json:"existing"`
-	// Resumed counts the existing rows that may be retried or admitted now.
+	// Resumed counts the existing rows that may be retried, replaced or admitted now.
 	Resumed  int            `json:"resumed"`
 	Total    events.Amounts `json:"total"` // the maximum cost of the new and resumed rows
 	Free     events.Amounts `json:"free"`
 	Readings []string       `json:"readings,omitempty"` // how the first row's amounts were understood
 	Unused   []string       `json:"unused_columns,omitempty"`
 	Warnings []string       `json:"warnings,omitempty"`
+	Changed  []Change       `json:"changed,omitempty"`
+	Skipped  []Remark       `json:"not_replaced,omitempty"`
+	// Repeated lists the rows that Again submits although another step has, or may have, performed them.
+	Repeated []Remark `json:"repeated,omitempty"`
 }
 
 type row struct {
-	line      int
-	step      string
-	payload   events.Raw
-	cost      cost
-	found     *attempt // the step's latest attempt at the time of the check
-	lookalike *attempt // another step that may be the same action
-	successor string   // a step that may have replaced this one
-	result    result
+	line       int
+	step       string
+	payload    events.Raw
+	cost       cost
+	found      *attempt   // the step's latest attempt at the time of the check
+	lookalikes []*attempt // the latest attempts of other steps that may be the same action
+	successor  string     // a step that may have replaced this one
+	replaces   bool
+	isChanged  bool   // the payload is known to differ from that of found
+	skipped    string // why Replace leaves the step as it is
+	result     result
 }
 
 // Check compares every row with the operation's schema and with the steps that the ledger has.
@@ -100,8 +109,16 @@ func Check(ctx context.Context, l *client.Client, f *table.File, o Options) (*Pl
 
 // Recheck repeats the checks, because another run may have taken a row while a person reviewed the plan.
 func (p *Plan) Recheck(ctx context.Context) error {
-	_, err := Check(ctx, p.ledger, p.file, p.options)
-	return err
+	fresh, err := Check(ctx, p.ledger, p.file, p.options)
+	if err != nil {
+		return err
+	}
+	for i, r := range fresh.rows {
+		if r.skipped != "" {
+			*p.rows[i] = *r
+		}
+	}
+	return nil
 }
 
 func (p *Plan) summarize(task wire.Task) {
@@ -115,6 +132,11 @@ func (p *Plan) summarize(task wire.Task) {
 		}
 		if p.maySend(r) {
 			p.terms.addTo(s.Total, r.cost)
+		}
+		if r.skipped != "" {
+			s.Skipped = append(s.Skipped, Remark{r.line, r.step, r.skipped})
+		} else if r.isChanged {
+			s.Changed = append(s.Changed, Change{r.line, r.step, p.terms.amounts(r.found.cost), p.terms.amounts(r.cost)})
 		}
 	}
 	s.Existing = s.Rows - s.New
@@ -153,7 +175,10 @@ func (p *Plan) warn(format string, args ...any) {
 
 // maySend reports whether submitting a row can lead to a send that would not happen otherwise.
 func (p *Plan) maySend(r *row) bool {
-	if r.found == nil || p.isRetry(r) {
+	if r.skipped != "" {
+		return false
+	}
+	if r.found == nil || r.replaces || p.isRetry(r) {
 		return true
 	}
 	return r.found.advice == wire.AdviceRepeat && !p.isInOtherTask(r.found)

@@ -14,6 +14,9 @@ const (
 	NotSubmitted wire.Advice = "not_submitted"
 )
 
+// NotReplaced takes the place of the advice for a row whose step [Options.Replace] has left as it was.
+const NotReplaced wire.Advice = "not_replaced"
+
 type result struct {
 	id              events.EffectID
 	state           wire.State
@@ -23,6 +26,7 @@ type result struct {
 	code            wire.Code
 	reference, note string
 	shortfall       *events.Shortfall
+	isReplaceable   bool
 }
 
 // A Result is the state of a row.
@@ -39,6 +43,7 @@ type Result struct {
 	Reason      string            `json:"reason,omitzero"` // an error code, or the effect's reason
 	Message     string            `json:"message,omitzero"`
 	Shortfall   *events.Shortfall `json:"shortfall,omitzero"`
+	Replaceable bool              `json:"replaceable,omitzero"`
 }
 
 // NeedsAttention reports whether the row is neither done nor on its way.
@@ -51,14 +56,14 @@ func (p *Plan) Results(yield func(Result) bool) {
 	for _, r := range p.rows {
 		x := r.result
 		if x.advice == "" && r.found != nil { // an existing step must not look as if it had never been sent
-			x.advice = r.found.advice
+			x.advice, x.isReplaceable = r.found.advice, r.found.isReplaceable
 		}
 		if x.id == "" && r.found != nil {
 			x.id = r.found.id
 		}
 		if !yield(Result{Line: r.line, Step: r.step, Existing: r.found != nil, Advice: cmp.Or(x.advice, NotSubmitted), EffectID: x.id,
 			State: x.state, Outcome: x.outcome, ProviderRef: x.reference, MaxCost: p.terms.amounts(r.cost),
-			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note, Shortfall: x.shortfall}) {
+			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note, Shortfall: x.shortfall, Replaceable: x.isReplaceable}) {
 			return
 		}
 	}
@@ -71,16 +76,21 @@ type Tally struct {
 	Sums   map[wire.Advice]events.Amounts `json:"sums"`
 
 	NeedApproval, NeedAttention, Unknown int `json:"-"`
+	// Replaceable has each advice that a replaceable row has.
+	Replaceable map[wire.Advice]bool `json:"-"`
 }
 
 // Tally sums up the results.
 func (p *Plan) Tally() Tally {
-	t := Tally{Summary: p.Summary, Counts: map[wire.Advice]int{}, Sums: map[wire.Advice]events.Amounts{}}
+	t := Tally{Summary: p.Summary, Counts: map[wire.Advice]int{}, Sums: map[wire.Advice]events.Amounts{}, Replaceable: map[wire.Advice]bool{}}
 	for r := range p.Results {
 		if t.Counts[r.Advice]++; t.Sums[r.Advice] == nil {
 			t.Sums[r.Advice] = events.Amounts{}
 		}
 		p.terms.addTo(t.Sums[r.Advice], p.terms.costOf(r.MaxCost))
+		if r.Replaceable {
+			t.Replaceable[r.Advice] = true
+		}
 		if r.NeedsAttention() {
 			t.NeedAttention++
 		}

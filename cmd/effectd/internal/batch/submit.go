@@ -51,14 +51,23 @@ func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 	}
 }
 
+func (p *Plan) requestOf(r *row) wire.PrepareRequest {
+	request := p.options.Request
+	request.CausalID, request.Payload = new(events.CausalID(r.step)), r.payload
+	return request
+}
+
 // request submits a row. An existing step is repeated, so that the ledger compares the payloads.
 func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
-	request := wire.SubmitRequest{PrepareRequest: p.options.Request, Wait: wire.WaitNone}
-	request.CausalID, request.Payload = new(events.CausalID(r.step)), r.payload
+	request := wire.SubmitRequest{PrepareRequest: p.requestOf(r), Wait: wire.WaitNone}
 	a := r.found
 	switch {
 	case a == nil:
 		return p.ledger.Submit(ctx, request)
+	case r.skipped != "":
+		return p.ledger.Get(ctx, wire.GetRequest{EffectID: a.id})
+	case r.replaces:
+		request.Replaces, request.NoRevert = a.id, true
 	case p.isRetry(r):
 		request.RetryOf = a.id
 	case p.isInOtherTask(a):
@@ -94,12 +103,11 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 		r.result = result{advice: NoReply}
 		return err
 	case refusal.Code == wire.BindingMismatch:
-		r.result = result{advice: Refused, code: refusal.Code,
-			note: "the step exists, and may have been sent, but this row or the flags do not match it; restore them, and keep the run and step"}
+		r.result = result{advice: Refused, code: refusal.Code, note: describeMismatch(refusal.Mismatch)}
 	case refusal.Effect != nil:
 		p.recordEffect(r, refusal.Effect)
 		r.result.code, r.result.note, r.result.shortfall = refusal.Code, refusal.Message, refusal.Shortfall
-	case slices.Contains(rowFaults, refusal.Code):
+	case slices.Contains(rowFaults, refusal.Code), refusal.NotReplaced != "":
 		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message, shortfall: refusal.Shortfall}
 	default:
 		r.result = result{code: refusal.Code, note: refusal.Message}
@@ -110,7 +118,12 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 
 func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 	r.result = result{id: x.EffectID, state: x.State, outcome: x.Outcome, advice: x.AdviceOrFallback(), reason: x.Reason, reference: x.ProviderRef,
-		note: r.result.note, shortfall: r.result.shortfall}
+		note: r.result.note, shortfall: r.result.shortfall, isReplaceable: x.Replaceable}
+	if r.skipped != "" {
+		r.result.advice, r.result.note = NotReplaced, r.skipped
+	} else if x.NotReplaceable != "" {
+		r.result.note = "the step cannot be replaced, because " + x.NotReplaceable
+	}
 	if x.Completion != nil {
 		r.result.outcome = x.Completion.Outcome
 	}

@@ -127,8 +127,8 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 			"keep the \"unique\" section unless it is safe to repeat the action")
 	default:
 		warn(fmt.Sprintf("the business key expression changed from %q in version %d to %q, so a duplicate of an earlier effect might not be "+
-			"recognized, and unsent effects whose key changes end", previous.Key, previous.Number, this.Key), "make sure that both expressions produce the same key "+
-			"for the same action")
+			"recognized if the old expression gives it another key, or after version %[2]d is retired; unsent effects whose key changes end", previous.Key, previous.Number, this.Key),
+			fmt.Sprintf("keep exposing the fields of the old key, and retire version %d only if its key was too coarse, or its actions will not be requested again", previous.Number))
 	}
 	return warnings
 }

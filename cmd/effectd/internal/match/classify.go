@@ -60,6 +60,9 @@ func (r *Result) classify(g *group) Finding {
 		f.Class, f.Detail = Ambiguous, "another row names this key together with other keys"
 	case len(candidates) > 1 && isRepayment(candidates, m):
 		f.Class, f.Detail = Agrees, "returned and paid again"
+		if len(m.returns) == 0 {
+			f.Detail = "paid by a later attempt"
+		}
 	case len(candidates) > 1:
 		f.Class, f.Detail = Ambiguous, fmt.Sprintf("%d effects with this key were or may have been performed", len(candidates))
 	case len(m.unclear) > 0:
@@ -85,11 +88,12 @@ func (r *Result) classify(g *group) Finding {
 	return f
 }
 
-// isRepayment reports whether both sides show that every payment but one was returned.
+// isRepayment reports whether both sides show that every payment but one was returned or not made.
 func isRepayment(candidates []*Entry, m movements) bool {
 	standing := slices.DeleteFunc(slices.Clone(candidates), func(e *Entry) bool { return e.standing == reversed })
+	expected := slices.DeleteFunc(slices.Clone(candidates), func(e *Entry) bool { return e.mayBeAbsent })
 	return len(standing) == 1 && standing[0].standing == charged && m.net == standing[0].Amount &&
-		len(m.payments) == len(candidates) && len(m.returns) == len(candidates)-1 && len(m.unclear) == 0
+		len(m.payments) >= len(expected) && len(m.payments) <= len(candidates) && len(m.returns) == len(m.payments)-1 && len(m.unclear) == 0
 }
 
 // classifyOne compares an effect with rows that contain at most one payment.

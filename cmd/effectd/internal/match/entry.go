@@ -35,6 +35,8 @@ type Entry struct {
 
 	alias           string // the whole business key, of which Key is the variable part
 	requested       int64
+	stepKey         events.IdempotencyKey
+	mayBeAbsent     bool // was replaced, and either failed or was sent outside the period
 	standing        standing
 	isForeign       bool // costs money only in other currencies than the statement's
 	lacksCurrentKey bool
@@ -48,6 +50,12 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
 		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit], isAlreadySent: x.AlreadySent}
 	e.restoredAt = o.lastRestore(e.At)
+	e.stepKey = x.IdempotencyKey
+	if x.ReplacedBy != "" && e.standing == reversed {
+		hasFailed := x.FinalOutcome() == events.OutcomeFailed || x.FinalOutcome() == events.OutcomeNoEffect
+		isUnpaid := hasFailed && len(x.Contradicted) == 0 && !x.StepInDoubt
+		e.mayBeAbsent = isUnpaid || !o.isInPeriod(e.At)
+	}
 	if x.RetryNumber > 0 {
 		e.Step = strings.TrimSuffix(e.Step, "#"+strconv.Itoa(x.RetryNumber))
 	}

@@ -26,12 +26,18 @@ func checkOwner(e *Entry, row *Row, others []*Entry) (Class, string) {
 		return Ambiguous, fmt.Sprintf("the row may be a later payment, because it is dated more than %d days after the effect", maxBookingDays)
 	case e.rival != "":
 		return Ambiguous, "the row also fits an effect of the operation " + string(e.rival)
+	case slices.ContainsFunc(others, e.isAttemptWithOtherKey):
+		return Ambiguous, "the step was sent with several idempotency keys, so the row may be an earlier attempt; use --by key"
 	case wasSentInGap(others):
 		return Ambiguous, "the row may be the payment that was recorded with --already-sent"
 	case e.restoredAt != 0 && row.date.earliest <= e.restoredAt:
 		return Ambiguous, "the row may be a payment that a restore lost, because no date shows that it is newer than the restore"
 	}
 	return Resolvable, ""
+}
+
+func (e *Entry) isAttemptWithOtherKey(other *Entry) bool {
+	return e.Run == other.Run && e.Step == other.Step && e.stepKey != other.stepKey
 }
 
 func wasSentInGap(entries []*Entry) bool {

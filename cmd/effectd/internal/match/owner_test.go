@@ -85,3 +85,32 @@ func TestRowThatARestoreMayHaveLostResolvesNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacedStep(t *testing.T) {
+	const debit, credit = "INV-1 ek_0b,-12.50\n", "INV-1,12.50\n"
+	for _, c := range []struct {
+		first, second, rows string
+		by                  By
+		want                Class
+	}{
+		{"declined", "unknown", debit, ByStep, Ambiguous},
+		{"declined", "unknown", debit, ByBusinessKey, Ambiguous},
+		{"declined", "unknown", debit, ByKey, Resolvable},
+		{"undone", "unknown", debit, ByStep, Ambiguous},
+		{"declined", "paid", debit, ByStep, Agrees},
+		{"bounced", "paid", debit, ByStep, Agrees},
+		{"bounced", "paid", debit + debit, ByStep, Ambiguous},
+		{"undone", "paid", debit + credit + debit, ByStep, Agrees},
+		{"undone", "paid", debit, ByStep, Ambiguous},
+	} {
+		first, second := newEffect(c.first, "INV-1", 1250), newEffect(c.second, "INV-1", 1250)
+		first.ReplacedBy, second.CausalID, second.RetryNumber, second.IdempotencyKey = second.EffectID, "INV-1#2", 2, "ek_0b"
+		r, err := compare([]wire.Effect{second, first}, "Text,Amount\n"+c.rows, Options{By: c.by}, Layout{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Findings[0]; got.Class != c.want {
+			t.Errorf("%q: class = %s (%s), want %s", c, got.Class, got.Detail, c.want)
+		}
+	}
+}

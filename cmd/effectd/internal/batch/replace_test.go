@@ -1,0 +1,60 @@
+package batch
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+func replace(o *Options) { o.Replace = true }
+
+func TestReplacePaysOnlyRowsThatNobodyPaidOrStopped(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	const file = head + "PAID;1\nOPEN;2\nFIXED;900\nMOVED;4\nRENAMED;5\nWITHDRAWN;6\nREVOKED;7\nTWICE;8\n"
+	f.submit(head+"PAID;1\n", "done:1")
+	f.setBusy(true)
+	first := f.submit(file, "done:1 retry:7")
+	f.submit(head+"TWICE;8\n", "retry:1", inRun("other"), again)
+	f.wantRefusal(file, "use that --run-id with --replace, or remove the row\n", inRun("third"))
+	f.wantRefusal(head+"FIXED;600\n", "again with --replace")
+	corrected := f.submit(head+"FIXED;600\n", "retry:1", replace)
+	if got, want := fmt.Sprint(corrected.Summary.Changed), "[{2 FIXED map[eur_cents:90000] map[eur_cents:60000]}]"; got != want {
+		t.Errorf("changes = %s, want %s", got, want)
+	}
+	f.setBusy(false)
+	f.submit(head+"MOVED;4\nRENAMED-b;5\n", "done:2", inRun("other"), again)
+	_, err := f.producer.Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: first.byStep["WITHDRAWN"].result.id})
+	f.must(err)
+	_, err = f.operator.Revoke(t.Context(), wire.EffectReasonRequest{EffectID: first.byStep["REVOKED"].result.id})
+	f.must(err)
+
+	p := f.submit(strings.Replace(file, "PAID;1", "PAID;11", 1), "done:2 not_replaced:5 stop:1", replace, again, retry)
+	for step, want := range map[string]string{"PAID": "is done", "FIXED": "old copy", "MOVED": `run "other"`, "RENAMED": "RENAMED-b", "WITHDRAWN": "withdrawn"} {
+		if got := p.byStep[step].result.note; !strings.Contains(got, want) {
+			t.Errorf("%s: message = %q, want it to contain %q", step, got, want)
+		}
+	}
+	f.submit(head+"TWICE;8\n", "not_replaced:1", inRun("other"), replace)
+	f.submit(head+"FIXED;600\nWITHDRAWN;66\n", "done:2", replace)
+	f.wantPaidOnce(7)
+}
+
+func TestRecheckSkipsRowThatWasPaidDuringTheQuestion(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	const file = head + "INV-1;1\n"
+	f.setBusy(true)
+	f.submit(file, "retry:1")
+	f.setBusy(false)
+	p, err := f.check(file, replace)
+	f.must(err)
+	f.submit(file, "done:1", inRun("other"), again)
+	f.must(p.Recheck(t.Context()))
+	f.must(p.Submit(t.Context(), noProgress))
+	if got := p.rows[0].result.advice; got != NotReplaced {
+		t.Errorf("advice = %s, want %s", got, NotReplaced)
+	}
+}
