@@ -280,6 +280,10 @@ var sampleDataWithNewerFields = map[string]Data{
 		Binding: sampleRetryBinding(), BindingDigest: DigestOf(sampleRetryBinding()), RequestSHA256: digestString("request"), Context: sampleContext,
 		Payload: samplePayload, OnPermit: OnPermitAdmit,
 	},
+	"prepared.replaces": Prepared{
+		Binding: sampleReplacementBinding(), BindingDigest: DigestOf(sampleReplacementBinding()), RequestSHA256: digestString("request"),
+		Context: sampleContext, Payload: samplePayload, OnPermit: OnPermitAdmit,
+	},
 	"prepared.business-key": Prepared{Binding: Binding{BusinessKey: "invoice/9931", MaxCost: Amounts{}}, Context: sampleContext},
 	"permitted.duplicate": Permitted{Permit: Permit{MaxCost: Amounts{}, Authorization: Authorization{Kind: AuthorizationApproval, CedarRequest: Raw(`{}`),
 		Determining: []string{"ask"}, Lifts: &Lifts{DuplicateOf: "01JZ8M6B7C8D9E0F1G2H3J4K52"}}}},
@@ -305,6 +309,14 @@ func sampleRetryBinding() Binding {
 	}
 	b.Retry = &Retry{FirstCausalID: "invoice-9931", FirstClaimAt: mustParseInstant("2026-03-14T09:20:00Z"),
 		FirstEffectID: "01JZ8M6B7C8D9E0F1G2H3J4K52", Number: 3, Previous: "01JZ8M6B7C8D9E0F1G2H3J4K53"}
+	return b
+}
+
+// sampleReplacementBinding returns a sample binding whose link has the members of log format 6.
+func sampleReplacementBinding() Binding {
+	b := sampleBinding
+	b.Retry = &Retry{FirstCausalID: "invoice-9931", FirstEffectID: "01JZ8M6B7C8D9E0F1G2H3J4K52", KeyChanges: 1, KeyEffectID: b.EffectID,
+		Number: 2, Previous: "01JZ8M6B7C8D9E0F1G2H3J4K52", Replaces: true}
 	return b
 }
 
