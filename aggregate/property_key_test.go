@@ -27,7 +27,8 @@ type keyChecker struct {
 }
 
 type trackedBill struct {
-	business    string
+	business    string   // empty if the effect has no key
+	work        string   // the same, also for an effect without a key
 	keys        []string // as the owner would record them
 	version     int64
 	preparedAt  int
@@ -97,6 +98,18 @@ func (k *keyChecker) hasTwinOrLapsedHolder(b *trackedBill, at events.Instant) bo
 	return false
 }
 
+// hasDisputedRival reports whether an effect for b's work is in doubt, and at most one of the two has a key
+// (invariant A26).
+func (k *keyChecker) hasDisputedRival(b *trackedBill) bool {
+	for _, other := range k.bills {
+		lacksKey, isDisputed := b.business == "" || other.business == "", other.disputedAt != 0 || other.unapplied
+		if other.work == b.work && other.possible && lacksKey && isDisputed {
+			return true
+		}
+	}
+	return false
+}
+
 func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	if d, ok := ev.Data.(events.LedgerRecovered); ok {
 		k.blocked = (k.blocked || d.HistoryMissing) && !slices.Contains(d.Confirmed.Allowed, "bill")
@@ -125,6 +138,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", normalized(payload.Account)), version: d.Binding.OperationVersion, preparedAt: k.clock, createdAt: ev.Time,
 			maxCost: d.Binding.MaxCost["usd_cents"], waitsUntil: d.Binding.ExpiresAt,
 			keys: []string{string(d.Binding.IdempotencyKey), "account/" + normalized(payload.Account)}}
+		k.bills[ev.EffectID].work = k.bills[ev.EffectID].business
 		if k.kind(d.Binding.OperationVersion) == billHasNoKey {
 			k.bills[ev.EffectID].business = ""
 		}
@@ -144,7 +158,7 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	case events.Refused:
 		isAlreadySent := slices.ContainsFunc(b.keys, func(key string) bool { return k.sent[key] || k.sent[string(ev.Tenant)+key] })
 		if b.waitsUntil = 0; d.Reason == events.ReasonDuplicate && !isAlreadySent {
-			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrLapsedHolder(b, ev.Time) {
+			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrLapsedHolder(b, ev.Time) && !k.hasDisputedRival(b) {
 				t.Fatalf("%s is refused although its key is free", ev.EffectID)
 			}
 		}

@@ -18,13 +18,15 @@ type stepIdentity struct {
 	first  events.CausalID
 }
 
-// sendChecker checks that at most one attempt of each step takes effect (invariant A10). It uses
+// sendChecker checks that at most one attempt of each step takes effect (invariants A10 and A25). It uses
 // only the logged events, and takes the point of view of the service that receives the requests.
 type sendChecker struct {
 	prepared map[events.EffectID]events.Prepared
 	// `possible` maps each step to its attempts that may have taken effect. The map is kept across
 	// a restore, because restoring the ledger does not undo anything at the service.
 	possible map[stepIdentity]map[events.EffectID]bool
+	// `spent` is the set of attempts that failed or were undone, so that another key may follow.
+	spent map[events.EffectID]bool
 	// `known` is the set of effects that appear in the current log.
 	known map[events.EffectID]bool
 	// `allowed` lists the operations that an operator has allowed since the last restore.
@@ -32,10 +34,13 @@ type sendChecker struct {
 
 	// the number of claimed retries, and of claimed steps that had been lost in a restore
 	retries, resent int
+	// the number of claimed replacements that kept the key, and that changed it
+	sameKey, newKey int
 }
 
 func newSendChecker() *sendChecker {
-	return &sendChecker{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepIdentity]map[events.EffectID]bool{}, known: map[events.EffectID]bool{}}
+	return &sendChecker{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepIdentity]map[events.EffectID]bool{}, known: map[events.EffectID]bool{},
+		spent: map[events.EffectID]bool{}}
 }
 
 func (s *sendChecker) identifyStep(id events.EffectID) stepIdentity {
@@ -55,13 +60,19 @@ func (s *sendChecker) checkEntries(t *rapid.T, entries []events.Stored) {
 				s.prepared[ev.EffectID], s.known[ev.EffectID] = d, true
 			case events.Dispatched:
 				s.checkClaim(t, ev.EffectID)
+			case events.Completed:
+				s.spent[ev.EffectID] = d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomeNoEffect
+			case events.Corrected:
+				s.spent[ev.EffectID] = s.spent[ev.EffectID] || d.ReleaseKey
 			case events.Settled:
+				s.spent[ev.EffectID] = d.Outcome == events.OutcomeFailed
 				if d.Outcome == events.OutcomeNoEffect {
 					delete(s.possible[s.identifyStep(ev.EffectID)], ev.EffectID)
 				}
 			case events.LedgerRecovered:
 				s.allowed = append(s.allowed, d.Confirmed.Allowed...)
 			case events.Contradicted:
+				s.spent[ev.EffectID] = s.spent[ev.EffectID] && !d.PutsInDoubt()
 				s.markPossiblyExecuted(ev.EffectID)
 			default:
 			}
@@ -84,6 +95,9 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.identifyStep(id)] {
 		lost := s.prepared[other].Binding
+		if s.spent[other] && lost.IdempotencyKey != b.IdempotencyKey {
+			continue
+		}
 		first := other
 		if lost.Retry != nil {
 			first = lost.Retry.FirstEffectID
@@ -91,20 +105,36 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 		if s.known[first] {
 			t.Fatalf("%s is claimed although attempt %s of its step may have happened", id, other)
 		}
+		if keyChanges(&b) != keyChanges(&lost) {
+			continue // this walk's service does not repeat its earlier answers
+		}
 		reliesOnService := b.Operation == "charge" || b.Operation == "bill" && b.BusinessKey == ""
 		if b.IdempotencyKey != lost.IdempotencyKey || !reliesOnService && !slices.Contains(s.allowed, b.Operation) {
 			t.Fatalf("%s is claimed, and the service cannot recognize it as the lost attempt %s", id, other)
 		}
 		s.resent++
 	}
-	if b.Retry != nil {
+	switch r := b.Retry; {
+	case r == nil:
+	case r.KeyEffectID == id:
+		s.newKey++
+	case r.Replaces:
+		s.sameKey++
+	default:
 		s.retries++
-		first := s.prepared[b.Retry.FirstEffectID].Binding
-		if b.IdempotencyKey != first.IdempotencyKey || b.PayloadSHA256 != first.PayloadSHA256 || b.OperationDigest != first.OperationDigest {
-			t.Fatalf("%s sends a different request than the first attempt", id)
+		previous := s.prepared[r.Previous].Binding
+		if b.IdempotencyKey != previous.IdempotencyKey || b.PayloadSHA256 != previous.PayloadSHA256 || b.OperationDigest != previous.OperationDigest {
+			t.Fatalf("%s sends a different request than the previous attempt", id)
 		}
 	}
 	s.markPossiblyExecuted(id)
+}
+
+func keyChanges(b *events.Binding) int {
+	if b.Retry == nil {
+		return 0
+	}
+	return b.Retry.KeyChanges
 }
 
 // forgetLostEffects forgets the effects that are no longer in the log.
@@ -121,7 +151,7 @@ func (s *sendChecker) forgetLostEffects(log []events.Stored) {
 // TestAtMostOneAttemptTakesEffect runs random commands that mostly involve retries, and
 // occasionally restores the ledger to an earlier point in the log.
 func TestAtMostOneAttemptTakesEffect(t *testing.T) {
-	retries, resent := 0, 0
+	var retries, resent, sameKey, newKey int
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: newUniformPicker(t)}
 		seen, oldest := newSendChecker(), len(w.Entries)
@@ -148,11 +178,15 @@ func TestAtMostOneAttemptTakesEffect(t *testing.T) {
 			seen.checkEntries(t, w.Entries[known:])
 		}
 		retries, resent = retries+seen.retries, resent+seen.resent
+		sameKey, newKey = sameKey+seen.sameKey, newKey+seen.newKey
 		for _, fault := range w.State.Check() {
 			t.Fatalf("the state violates an invariant: %v", fault)
 		}
 		checkAuditAndDigest(t, w.World)
 	})
+	if sameKey == 0 || newKey == 0 {
+		t.Errorf("the runs claimed %d replacements with the same key and %d with a new one; want some of both", sameKey, newKey)
+	}
 	if retries == 0 || resent == 0 {
 		t.Errorf("the runs claimed %d retries and %d lost steps; want some of both", retries, resent)
 	}

@@ -63,6 +63,9 @@ func (w *Walker) Billing() aggregate.Command {
 	if w.State.Format() >= 5 && w.Pick(40) == 0 {
 		return w.randomAlreadySent()
 	}
+	if w.State.Format() >= 6 && w.Pick(16) == 0 {
+		return w.replacing()
+	}
 	switch w.Pick(17) {
 	case 16:
 		return w.randomCorrection()

@@ -66,10 +66,13 @@ func (w *World) Restore(n int) {
 }
 
 // Retrying returns a random command that exercises retries or job polling: a retry, a claim, a
-// result that allows a retry, or late evidence.
+// result that allows a retry, a replacement, or late evidence.
 func (w *Walker) Retrying() aggregate.Command {
 	if w.State.Operation("charge", 3) == nil && w.State.Format() >= 3 && w.Pick(2) == 0 {
 		return aggregate.RegisterOperation{Contract: RetryingCharge()}
+	}
+	if w.State.Format() >= 6 && w.Pick(5) == 0 {
+		return w.replacing()
 	}
 	switch w.Pick(12) {
 	case 0, 1, 2:
@@ -91,7 +94,7 @@ func (w *Walker) Retrying() aggregate.Command {
 		}
 		return w.End(w.pickEffect(wire.StateSettled), w.pickOutcome(), false)
 	}
-	e := w.State.Effect(w.pickRetryable())
+	e := w.State.Effect(w.pickEnded(func(v *wire.Effect) bool { return v.Retryable }))
 	if e == nil {
 		return w.randomPrepare()
 	}
@@ -101,11 +104,11 @@ func (w *Walker) Retrying() aggregate.Command {
 	return Retry(e, e.TaskID())
 }
 
-// pickRetryable picks a random effect, with a strong preference for retryable effects.
-func (w *Walker) pickRetryable() events.EffectID {
+// pickEnded picks a random effect, with a strong preference for the ended ones that are wanted.
+func (w *Walker) pickEnded(isWanted func(*wire.Effect) bool) events.EffectID {
 	var all []events.EffectID
 	w.State.EachEffect(func(e *aggregate.Effect) bool {
-		if e.State.Terminal() && w.State.View(e, w.At).Retryable {
+		if e.State.Terminal() && isWanted(w.State.View(e, w.At)) {
 			all = append(all, e.ID)
 		}
 		return true
