@@ -101,6 +101,9 @@ func (w *world) newActionPicker() func() func(*world) {
 	if w.traits.hasQueue {
 		added = append(added, queueActions...)
 	}
+	if w.traits.hasReplacements {
+		added = append(added, replaceActions...)
+	}
 	if w.traits.hasRepairs {
 		added = append(added, repairActions...)
 	}

@@ -22,7 +22,7 @@ func (w *world) reportSend() {
 	case s != nil:
 		w.tell("the owner reports %v as sent", s)
 		s.isReported = true
-		w.mustCommand(aggregate.RecordAlreadySent{Operation: payOperation, IdempotencyKeys: []string{string(s.key)}})
+		w.mustCommand(aggregate.RecordAlreadySent{Operation: payOperation, IdempotencyKeys: []string{string(s.attempts[0].key)}})
 	}
 }
 

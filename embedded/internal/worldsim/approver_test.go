@@ -96,10 +96,10 @@ func (w *world) isPending(e *effect) bool {
 	return v != nil && v.State == wire.StatePrepared
 }
 
-// waitingTwins returns the other effects with e's business key that wait for approval.
+// waitingTwins returns the other effects with e's business key and amount that wait for approval.
 func (w *world) waitingTwins(e *effect) []*effect {
 	return filter(w.effects, func(other *effect) bool {
-		return other != e && other.step.invoice == e.step.invoice && other.hasKey && w.isPending(other)
+		return other != e && other.step.invoice == e.step.invoice && other.amount == e.amount && other.hasKey && w.isPending(other)
 	})
 }
 

@@ -26,7 +26,7 @@ func (w *world) settleByHand() {
 	case w.strikes(humanError):
 		r := wire.SettleRequest{Outcome: pick(w, events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect)}
 		if r.Outcome != events.OutcomeNoEffect && w.chance(0.5) {
-			r.Cost = events.Amounts{cents: pick(w, 0, e.step.invoice.amount/10, e.step.invoice.amount)}
+			r.Cost = events.Amounts{cents: pick(w, 0, e.amount/10, e.amount)}
 		}
 		w.settle(e, r)
 	case !e.step.hasPendingCharge():
@@ -62,10 +62,10 @@ func (w *world) settle(e *effect, r wire.SettleRequest) {
 	}
 	cost, isStated := r.Cost[cents]
 	if !isStated && r.Outcome != events.OutcomeNoEffect {
-		cost, s.isDefaulted = s.invoice.amount, true
+		cost, s.isDefaulted = e.amount, true
 	}
 	// If the contract does not read the amount, no evidence can reveal a wrong one.
-	s.isTolerated = s.isTolerated || !w.traits.contract.statesCost && cost < s.invoice.amount && r.Outcome == events.OutcomeSucceeded
+	s.isTolerated = s.isTolerated || !w.traits.contract.statesCost && cost < e.amount && r.Outcome == events.OutcomeSucceeded
 	e.noteStated(cost, cost == 0 && (r.Outcome == events.OutcomeNoEffect || r.Outcome == events.OutcomeFailed))
 }
 
@@ -89,7 +89,7 @@ func (w *world) needsCorrection(e *effect) bool {
 func (w *world) correctByHand() {
 	if w.strikes(humanError) {
 		if e := pickRecent(w, w.effects, w.isIn(wire.StateSettled)); e != nil {
-			w.correct(e, pick(w, 0, 0, e.step.invoice.amount/10, e.step.invoice.amount), w.chance(0.3))
+			w.correct(e, pick(w, 0, 0, e.amount/10, e.amount), w.chance(0.3))
 		}
 	} else if e := pickRecent(w, w.effects, w.needsCorrection); e != nil && !e.step.hasPendingCharge() {
 		w.correctTruthfully(e)

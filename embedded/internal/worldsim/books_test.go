@@ -18,6 +18,7 @@ func (w *world) noteEvidence(f fact) {
 			c.provenAt = w.nextMoment()
 		}
 		w.countIf(c.isReturned() && c.effect.isUndone(), returnReportedLate)
+		w.countIf(c.effect.key != s.latest().key, earlierKeyReported)
 		w.countIf(s.isShredded, evidenceAfterShredding)
 		w.countIf(w.isCollected(c.effect), evidenceAfterCollection)
 	}

@@ -174,7 +174,7 @@ func (w *world) checkAuthority(d *departure) {
 		{!s.invoice.isRefund() && w.rules.versions[e.version-1].isRetired, "its version was retired"},
 		{isPaused, "it was paused"},
 		{p.blockedVendor == s.invoice.vendor, "the policy blocked its vendor"},
-		{p.above > 0 && s.invoice.amount > p.above && !p.approvers.isMetBy(d.signatures), "it lacked the approvers that the policy demands"},
+		{p.above > 0 && e.amount > p.above && !p.approvers.isMetBy(d.signatures), "it lacked the approvers that the policy demands"},
 	} {
 		if objection.applies {
 			w.violate("X6", "%v left although %s", d, objection.text)
@@ -205,12 +205,19 @@ func (w *world) checkAdvice(s *step, advice wire.Advice) {
 	if e := s.latest(); advice == wire.AdviceRetry && !e.wasPermitted && e.format < 5 {
 		w.violate("X12", "%v expired without an approval in log format %d and is retryable, want its advice kept", e, e.format)
 	}
-	if advice != wire.AdviceNewStep && advice != wire.AdviceRetry || s.isPromiseBroken {
+	if advice == wire.AdviceNewStep || advice == wire.AdviceRetry {
+		w.checkUnpaid(s, "the advice "+string(advice))
+	}
+}
+
+// checkUnpaid checks that a step which gets an invitation to pay has not been paid (invariant X7).
+func (w *world) checkUnpaid(s *step, invitation string) {
+	if s.isPromiseBroken {
 		return
 	}
 	for _, c := range s.charges {
 		if c.isLive() && !c.effect.isWrittenOff {
-			w.violate("X7", "the advice for %v is %s, although the service has the charge %v", s, advice, c)
+			w.violate("X7", "%v gets %s, although the service has the charge %v", s, invitation, c)
 		}
 	}
 }

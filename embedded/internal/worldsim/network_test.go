@@ -147,8 +147,7 @@ func (n *node) Again(_ context.Context, e *aggregate.Effect, _ operation.Payload
 func (n *node) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
 	_, key, _ := strings.Cut(call.URL, "key=")
 	return n.exchange(fmt.Sprint("query", key, ctx.Value(callerKey{})), deadline, func() func() response {
-		s := filter(n.w.steps, func(s *step) bool { return string(s.key) == key })[0]
-		return func() response { return n.w.lookUp(s) }
+		return func() response { return n.w.lookUp(events.IdempotencyKey(key)) }
 	})
 }
 

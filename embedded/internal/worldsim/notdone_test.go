@@ -210,8 +210,8 @@ func (w *world) compare(l *listing, got []*wire.Effect) {
 			w.violate("X10", "the list has an extra row for %v (%s), want only the steps that are not done, once each", e, v.NotDone.Reason)
 		case !want.isDropped.allows(v.NotDone.Dropped):
 			w.violate("X10", "the list has dropped=%v for %v (%s), want the opposite", v.NotDone.Dropped, e, v.NotDone.Reason)
-		case v.MaxCost[cents] != e.step.invoice.amount:
-			w.violate("X10", "the list has the amount %d for %v, want %d", v.MaxCost[cents], e, e.step.invoice.amount)
+		case v.MaxCost[cents] != e.amount:
+			w.violate("X10", "the list has the amount %d for %v, want %d", v.MaxCost[cents], e, e.amount)
 		}
 		rows[e.id], invoices[e.step.invoice] = true, true
 		w.count(listedAs(v.NotDone.Reason))

@@ -134,6 +134,7 @@ func (w *world) addEffect(ev *events.Event, b *events.Binding) {
 	}
 	s := filter(w.steps, func(s *step) bool { return *s.request.CausalID == name })[0]
 	e := &effect{id: ev.EffectID, name: ev.CausalID, step: s, version: b.OperationVersion, hasKey: b.BusinessKey != "",
+		key: b.IdempotencyKey, amount: b.MaxCost[cents],
 		prepared: w.nextMoment(), format: w.format(), expires: ev.Time.Time().Add(w.traits.contract.lifetime())}
 	e.noteTaskExpiry()
 	w.checkTwins(e)
@@ -141,10 +142,10 @@ func (w *world) addEffect(ev *events.Event, b *events.Binding) {
 	if s.invoice.isRefund() {
 		w.checkPreparedRefund(e)
 	}
-	if s.key == "" {
-		s.key = b.IdempotencyKey
-		w.site.firstEffects.Store(s.key, ev)
+	if b.Retry != nil && !b.Retry.Replaces && e.key != w.byID[b.Retry.Previous].key {
+		w.violate("X1", "the retry %v has a new key, want that of the previous attempt", e)
 	}
+	w.site.firstEffects.LoadOrStore(e.key, ev)
 }
 
 func summarize(data events.Data) string {

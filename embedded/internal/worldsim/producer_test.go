@@ -48,7 +48,7 @@ func (w *world) replaceStep(s *step) {
 
 // hasCauseToFix reports whether anything has happened to a step, apart from time passing.
 func (w *world) hasCauseToFix(s *step) bool {
-	if len(s.attempts) == 0 || len(s.attempts) == events.MaxStepAttempts {
+	if len(s.attempts) == 0 || len(s.attempts) >= events.MaxStepAttempts {
 		return true
 	}
 	e := s.latest()
@@ -140,8 +140,7 @@ func (w *world) followAdvice() {
 	}
 }
 
-// follow does what the view of a step's latest attempt advises. Like the clients of 0.4.0, it reads
-// nothing but the advice.
+// follow does what the view of a step's latest attempt advises.
 func (w *world) follow(s *step, v *wire.Effect) {
 	w.count(advised(v.Advice))
 	w.checkAdvice(s, v.Advice)
@@ -161,7 +160,7 @@ func (w *world) follow(s *step, v *wire.Effect) {
 		}
 	case wire.AdviceNewStep:
 		s.isFinished = true
-		if !w.strays(0.3) {
+		if !w.followsHint(s, v) && !w.strays(0.3) {
 			w.replaceStep(s)
 		}
 	case wire.AdviceDone, wire.AdviceStop:

@@ -18,13 +18,12 @@ type invoice struct {
 	isReported bool    // the owner has recorded its business key as already sent
 }
 
-// A step is a producer's request to pay an invoice. All of its attempts share one idempotency key.
+// A step is a producer's request to pay an invoice.
 type step struct {
 	invoice  *invoice
 	producer *person
 	task     *task
 	request  wire.PrepareRequest
-	key      events.IdempotencyKey
 	attempts []*effect
 	charges  []*charge
 	// origin is the step itself or, if the step was started on the advice new_step, the origin of
@@ -77,6 +76,8 @@ type effect struct {
 	name       events.CausalID
 	step       *step
 	version    int64
+	key        events.IdempotencyKey
+	amount     int64
 	signatures []signature
 	booked     int64          // kept here because the ledger's record can be collected
 	outcome    events.Outcome // of the settlement, or of the completion if there is one
@@ -95,6 +96,7 @@ type effect struct {
 	released                            int // the moment at which a correction released the key, unless the effect took it back
 	releasedIn                          int // the log format at that moment
 
+	isSuperseded        bool // the next attempt has replaced it
 	wasPermitted        bool
 	hadWrongClock       bool // it was claimed before the clock was corrected
 	wasClaimed          bool
@@ -192,8 +194,8 @@ func (w *world) depart(e *effect, key events.IdempotencyKey, isResubmission bool
 		}
 	}
 	w.tell("%v leaves", d)
-	if key != e.step.key {
-		w.violate("X1", "%v has the key %s, want the step's key %s", d, key, e.step.key)
+	if key != e.key {
+		w.violate("X1", "%v has the key %s, want the attempt's key %s", d, key, e.key)
 	}
 	if e.step.wasSentElsewhere() {
 		w.violate("X16", "%v leaves, want it stopped because the owner has reported it as sent", d)

@@ -88,7 +88,7 @@ func (w *world) correctRefundedPayment() {
 // objection returns what the owner has against a new refund, going by the books, or "" if nothing.
 func (inv *invoice) objection() string {
 	switch p := inv.payment; {
-	case p.isRevised:
+	case p.isRevised, p.isSuperseded:
 		return "contradicted or corrected"
 	case !p.isPaid():
 		return refundUnpaid

@@ -65,7 +65,7 @@ type fact struct {
 }
 
 func (c *charge) describe() fact {
-	return fact{c, c.status, events.CanonicalOf(map[string]any{"id": c.ref, "key": c.effect.step.key, "status": c.status, "amount": c.amount})}
+	return fact{c, c.status, events.CanonicalOf(map[string]any{"id": c.ref, "key": c.effect.key, "status": c.status, "amount": c.amount})}
 }
 
 // A response is the service's response, and the fact that it contains, if any.
@@ -85,6 +85,9 @@ func respond(code int64, f fact) response {
 // execute handles a request for a payment.
 func (w *world) execute(d *departure) response {
 	if c := w.findReplayed(d); c != nil {
+		if c.effect.amount != d.effect.amount {
+			return respond(http.StatusUnprocessableEntity, fact{})
+		}
 		w.count(keyReplayed)
 		return respond(http.StatusOK, c.describe())
 	}
@@ -118,28 +121,29 @@ func (w *world) execute(d *departure) response {
 
 func (w *world) findReplayed(d *departure) *charge {
 	for _, c := range d.effect.step.charges {
-		if c.isReplayed && w.now().Sub(c.at) < w.traits.contract.keyRetention+settlingWindow {
+		if c.isReplayed && c.effect.key == d.effect.key && w.now().Sub(c.at) < w.traits.contract.keyRetention+settlingWindow {
 			return c
 		}
 	}
 	return nil
 }
 
-// lookUp handles a query. It returns the latest charge that has the step's key.
-func (w *world) lookUp(s *step) response {
+// lookUp handles a query. It returns the latest charge that has the key.
+func (w *world) lookUp(key events.IdempotencyKey) response {
+	charges := filter(w.service.charges, func(c *charge) bool { return c.effect.key == key })
 	switch {
 	case w.strikes(serverError):
 		return respond(http.StatusServiceUnavailable, fact{})
-	case len(s.charges) == 0:
+	case len(charges) == 0:
 		return respond(http.StatusNotFound, fact{})
 	}
-	return respond(http.StatusOK, s.charges[len(s.charges)-1].describe())
+	return respond(http.StatusOK, charges[len(charges)-1].describe())
 }
 
 // charge records a new charge, and schedules what happens to it later.
 func (w *world) charge(d *departure, initial status) *charge {
 	s := d.effect.step
-	c := &charge{departure: d, ref: fmt.Sprint("ch_", len(w.service.charges)+1), amount: s.invoice.amount, isReplayed: true}
+	c := &charge{departure: d, ref: fmt.Sprint("ch_", len(w.service.charges)+1), amount: d.effect.amount, isReplayed: true}
 	w.service.charges, s.charges = append(w.service.charges, c), append(s.charges, c)
 	w.setStatus(c, initial)
 	if initial == statusPending {
@@ -148,6 +152,7 @@ func (w *world) charge(d *departure, initial status) *charge {
 	if c.isLive() {
 		w.countIf(d.isResubmission, resubmissionCharged)
 		w.countIf(s.taken() > c.amount, stepChargedTwice)
+		w.noteChargedReplacement(d.effect)
 		w.checkOutcome(d.effect)
 		w.checkDuplicates(c)
 		w.checkLimits(c)

@@ -14,10 +14,11 @@ type traits struct {
 	jobTime  time.Duration // the usual limit on the duration of a job
 	reuse    float64       // the probability that a new step pays an invoice that was requested before
 
-	hasRefunds   bool
-	hasLongWaits bool
-	hasRepairs   bool // see repairActions
-	hasQueue     bool
+	hasRefunds      bool
+	hasLongWaits    bool
+	hasRepairs      bool // see repairActions
+	hasReplacements bool
+	hasQueue        bool
 	// hasFixedNames is set if the producers name each step after its invoice. A new step then needs
 	// a person, who gets involved only if there is a cause to fix.
 	hasFixedNames bool

@@ -32,7 +32,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonExpired:
 		return !at.Before(e.expires)
 	case events.ReasonWithdrawn, events.ReasonRevoked:
-		return s.isStopped
+		return s.isStopped || e.isSuperseded
 	case events.ReasonTaskClosed:
 		return e.hasLostTask() || s.producer.isGone || s.task.hasBeenClosed()
 	case events.ReasonRunCancelled:

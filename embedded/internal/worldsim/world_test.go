@@ -33,6 +33,8 @@
 //	    step's first attempt, or the one after the attempt that its `retry_of` names.
 //	X16 No request leaves with a key that the owner has recorded as already sent.
 //	X17 A payment that was claimed under a wrong clock is not resubmitted, or concluded to be absent.
+//	X18 A replacement creates an attempt only in place of the latest one, if that was reported as
+//	    replaceable. A refused replacement withdraws nothing.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -141,6 +143,12 @@ func newWorld(t *testing.T, seed uint64) *world {
 		w.traits.addRefunds()
 	}
 	w.traits.hasRepairs = seed%11 == 0
+	if seed%2 == 0 {
+		w.traits.addReplacements()
+	}
+	if seed%4 == 0 {
+		w.traits.formerFormat = 5
+	}
 	if seed%7 == 0 {
 		w.traits.addQueue()
 	}
