@@ -84,12 +84,16 @@ func (s *State) mayHaveOtherName(e *Effect) bool {
 	if e.PreparedIn.IsZero() { // log formats 1 and 2 have neither attempts nor business keys
 		return true
 	}
-	if !s.isFromBeforeFormat6(e) || !e.hasEnded() || e.OpenInFormat6 {
+	if !s.hasEndedBeforeFormat6(e) {
 		return false
 	}
 	return e.BusinessKey() == "" || slices.ContainsFunc(s.rules.versions[e.Operation()], func(v *Operation) bool {
 		return v.Contract.Version > e.Prepared.Binding.OperationVersion && v.Contract.Unique == nil
 	})
+}
+
+func (s *State) hasEndedBeforeFormat6(e *Effect) bool {
+	return s.isFromBeforeFormat6(e) && e.hasEnded() && !e.OpenInFormat6
 }
 
 // isFromBeforeFormat6 reports whether the log has been upgraded to format 6 since e was prepared.

@@ -154,6 +154,9 @@ func (r rival) hasSameWork() bool {
 	if s.Format() < 6 {
 		return r.isLater() || !s.isKeyRetired(e, r.key)
 	}
+	if s.hasEndedBeforeFormat6(e) && !s.isKeyRetired(e, r.key) { // the upgrade must not lift the advice to stop
+		return true
+	}
 	ours, other := s.newestKey(e), s.Effect(r.EffectID)
 	switch {
 	case r.key == ours:

@@ -355,6 +355,18 @@ func TestPaymentUnderARolledBackKeyIsARival(t *testing.T) {
 	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 5)), wire.DuplicateEffect)
 }
 
+func TestUpgradeKeepsTheAdviceToStop(t *testing.T) {
+	w := newBillFixtureInFormat(t, 5)
+	w.pay(billHoldsKeyForever)
+	second := w.report(w.submitAndClaim(billHasNoKey), events.OutcomeFailed, "", 0).EffectID
+	upgrade := w.Takeover().(aggregate.OpenLedger)
+	upgrade.Upgrade = true
+	w.mustDo(upgrade)
+	if got := w.view(second).Advice; got != wire.AdviceStop {
+		t.Errorf("advice = %s, want %s", got, wire.AdviceStop)
+	}
+}
+
 func TestFormerKeyStopsOnlyTheSameWork(t *testing.T) {
 	w := newBillFixture(t)
 	w.pay(billHoldsKeyForever)
