@@ -38,11 +38,12 @@ type caseArgs struct {
 	ExpiresAt                  time.Time `json:"expires_at"`
 	Service, Session, Process  string
 	HostBinding                string `json:"host_binding"`
+	Replaces                   events.EffectID
 }
 
 func (a *caseArgs) toRequest() Request {
 	r := Request{Task: a.Task, Run: a.Run, Step: a.Step, Operation: a.Operation, Payload: a.Payload, Version: a.Version, MaxCost: a.MaxCost, Require: a.Require,
-		Subject: a.Subject, ExpiresAt: a.ExpiresAt, Service: a.Service, Session: a.Session, Process: a.Process, HostBinding: a.HostBinding}
+		Subject: a.Subject, ExpiresAt: a.ExpiresAt, Service: a.Service, Session: a.Session, Process: a.Process, HostBinding: a.HostBinding, Replaces: a.Replaces}
 	if a.Precondition != nil {
 		r.Precondition = a.Precondition
 	}

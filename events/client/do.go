@@ -15,7 +15,8 @@ import (
 //
 // The effect happens at most once, even if the program is killed and then calls Do again with the
 // same run and step. If [Request.Retry] is set, Do also starts a new attempt when the previous
-// attempt provably did not happen. The result always describes the step's latest attempt.
+// attempt provably did not happen. The result always describes the step's latest attempt. If another
+// request has replaced this one, the result is [Refused] with the code "binding_mismatch".
 //
 // An error means that no decision was received from the ledger:
 //
@@ -30,10 +31,11 @@ func (c *Client) Do(ctx context.Context, r Request) (Result, error) {
 		return nil, err
 	}
 	submit := func() (Result, error) {
-		q := stepCall{client: c, verb: wire.EffectSubmit, run: r.Run, step: r.Step, retry: r.Retry, body: func(timeoutMS int64) any {
-			request.TimeoutMS = timeoutMS
+		q := stepCall{client: c, verb: wire.EffectSubmit, run: r.Run, step: r.Step, startsAttempt: r.Retry || r.Replaces != ""}
+		q.body = func(timeoutMS int64) any {
+			request.TimeoutMS, request.Retry = timeoutMS, r.Retry && !q.isOvertaken
 			return &request
-		}}
+		}
 		return q.do(ctx)
 	}
 	if r.Retry {
@@ -53,7 +55,8 @@ func (c *Client) Step(ctx context.Context, run, step string) (Result, error) {
 }
 
 // Wait blocks until a submitted step is terminal or unknown, or until ctx is done. Unlike
-// [Client.Do], it keeps waiting while the step needs approval or its request is queued.
+// [Client.Do], it keeps waiting while the step needs approval or its request is queued. It reports
+// the latest attempt, which after a replacement may have another payload than the caller submitted.
 func (c *Client) Wait(ctx context.Context, run, step string) (Result, error) {
 	q := stepCall{client: c, verb: wire.EffectGet, run: run, step: step, awaitApproval: true, body: func(timeoutMS int64) any {
 		return &wire.GetRequest{RunID: events.RunID(run), CausalID: events.CausalID(step), Wait: wire.WaitTerminal, TimeoutMS: timeoutMS}

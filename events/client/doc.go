@@ -49,4 +49,5 @@
 //	C4  Only the ledger decides whether a retry or a new step is safe, and the client never renames
 //	    a step.
 //	C5  A result describes the latest attempt of a step, never one that has been superseded.
+//	    Do never returns the outcome of a different request.
 package client

@@ -25,6 +25,7 @@ const fullQueueDelayMS = 100
 //
 // If Queue returns [ErrNoAnswer], call it again with the same request. This is safe, because
 // repeating a request cannot create a second effect. To retry a step, set [wire.SubmitRequest.RetryOf].
+// To correct one, set [wire.SubmitRequest.Replaces].
 //
 // If the queue is full, Queue returns a [*wire.Error] with the code "capacity_exhausted" and with
 // RetryAfterMS set. The request was not stored, so wait for that long, and call Queue again.

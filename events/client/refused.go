@@ -1,6 +1,8 @@
 package client
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events/wire"
@@ -89,8 +91,8 @@ func newRefusedResult(e *wire.Error) Refused {
 	if e.Request != nil {
 		cause = e.Request.Code
 	}
-	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: adviceByCode[cause], Again: !stepConsumedCodes[cause], Effect: e.Effect,
-		Request: e.Request}
+	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: cmp.Or(replacementAdvice(e), adviceByCode[cause]), Again: !stepConsumedCodes[cause], Effect: e.Effect,
+		Request: e.Request, Mismatch: e.Mismatch, NotReplaced: e.NotReplaced}
 	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond
 	if r.Next == "" {
 		r.Next = "follow the advice in the error message, and keep using the same step"
@@ -116,4 +118,20 @@ func newRefusedResult(e *wire.Error) Refused {
 		r.Next = e.Effect.Next()
 	}
 	return r
+}
+
+// replacementAdvice returns the advice for a refusal that concerns a replacement, or "".
+func replacementAdvice(e *wire.Error) string {
+	switch m := e.Mismatch; {
+	case e.NotReplaced != "":
+		return "the open attempt was not replaced, and can still be sent; withdraw it, or fix the cause and repeat the replacement"
+	case e.Code == wire.BindingMismatch && e.Field == "replaces":
+		return "replaces must name an attempt of the same run and step; look up the step, and do not submit the action under another step"
+	case m == nil:
+	case m.Superseded:
+		return "this payload has been superseded; check the step's latest attempt, and do not submit the action under another step"
+	case m.Replaceable && !slices.Contains(m.Members, "operation"):
+		return "the step has a different request; if this one corrects it, submit it under the same step with replaces set to " + string(m.LatestAttempt)
+	}
+	return ""
 }

@@ -52,6 +52,10 @@ type Request struct {
 	// MaxAttempts limits the number of attempts per call when Retry is set. If it is 0, the call is
 	// limited only by the context and by the ledger's maximum of ten attempts per step.
 	MaxAttempts int
+	// Replaces corrects the step. If it is the ID of the step's latest attempt, and that attempt is
+	// replaceable, the request becomes the next attempt, and its payload may differ. Repeating the
+	// request with the same ID never creates a second replacement.
+	Replaces events.EffectID
 
 	// These fields describe where the request came from, and are recorded in the log. Retries must
 	// use the same values.
@@ -62,7 +66,7 @@ type Request struct {
 // toWire converts r to its wire form. It returns [ErrInvalid] for a request that the ledger would
 // refuse regardless of its state.
 func (r *Request) toWire() (wire.SubmitRequest, error) {
-	s := wire.SubmitRequest{Wait: wire.WaitTerminal, Retry: r.Retry, PrepareRequest: wire.PrepareRequest{
+	s := wire.SubmitRequest{Wait: wire.WaitTerminal, Retry: r.Retry, Replaces: r.Replaces, PrepareRequest: wire.PrepareRequest{
 		TaskID: events.TaskID(r.Task), Operation: events.OperationName(r.Operation), Version: r.Version,
 		SealedContext: wire.SealedContext{RunID: pointerOrNil(events.RunID(r.Run)), CausalID: pointerOrNil(events.CausalID(r.Step)),
 			Service: pointerOrNil(r.Service), Session: pointerOrNil(r.Session), Process: pointerOrNil(r.Process), HostBinding: pointerOrNil(r.HostBinding), Subject: pointerOrNil(r.Subject)},

@@ -78,7 +78,8 @@ type (
 		// unless Request has advice.
 		Advice wire.Advice
 		// Again reports whether the run and step can be reused. If an effect exists, the payload
-		// must stay the same. If Again is false, Next explains what to check first.
+		// must stay the same, unless [Request.Replaces] is set. If Again is false, Next explains what
+		// to check first.
 		Again  bool
 		Effect *wire.Effect // nil if no effect was created
 		// If Code is "limit_exceeded", Limit describes the limit that was exceeded, and RetryAfter
@@ -91,6 +92,10 @@ type (
 		// Code is that of the denial, and otherwise "unknown_effect". If the denial has advice, the
 		// step may have taken effect, and Advice is [wire.AdviceAskOperator].
 		Request *wire.RequestStatus
+		// Mismatch describes how the request differs from its step's, if Code is "binding_mismatch".
+		Mismatch *wire.Mismatch
+		// NotReplaced is the open attempt that the request was meant to replace. It can still be sent.
+		NotReplaced events.EffectID
 	}
 )
 

@@ -58,12 +58,14 @@ type stepCall struct {
 	client    *Client
 	verb      wire.Verb
 	run, step string
-	body      func(timeoutMS int64) any // builds the request; only the timeout varies
+	body      func(timeoutMS int64) any // builds the request
 	// once makes the call return after the first reply, even if the effect is still in progress.
 	once          bool
 	awaitApproval bool // keep waiting while the effect needs approval
-	// retry reports whether the request is allowed to start a new attempt of the step.
-	retry bool
+	// startsAttempt reports whether the request is allowed to start a new attempt of the step.
+	startsAttempt bool
+	// isOvertaken is set once another request has started a later attempt, which this call must not retry.
+	isOvertaken bool
 
 	// attempt is a read request for one specific attempt of the step. If it is set, the call polls
 	// with this request instead of resending the original one.
@@ -192,6 +194,11 @@ func (sc *stepCall) handleEffect(e *wire.Effect) Result {
 	if e.Request != nil {
 		e = sc.queuedEffect()
 	}
+	// Only the ledger knows whether a newer attempt still has this call's request (invariant C5).
+	if e.LatestAttempt != "" && sc.verb == wire.EffectSubmit {
+		sc.known, sc.attempt, sc.isOvertaken = nil, nil, true
+		return nil
+	}
 	// If the step has a newer attempt, report that attempt instead (invariant C5).
 	if e.LatestAttempt != "" && e.LatestAttempt != e.EffectID {
 		sc.known, sc.attempt = nil, &wire.GetRequest{EffectID: e.LatestAttempt, MinPosition: e.Position.String()}
@@ -199,7 +206,7 @@ func (sc *stepCall) handleEffect(e *wire.Effect) Result {
 	}
 	// From here on, poll with a read request. Resending the original request would start the next
 	// attempt without any backoff.
-	if sc.retry {
+	if sc.startsAttempt {
 		sc.attempt = &wire.GetRequest{EffectID: e.EffectID, MinPosition: e.Position.String()}
 	}
 	// The ledger marks every resent request as a repeat, including this call's own polls, so keep
@@ -233,6 +240,9 @@ func (sc *stepCall) handleRefusal(e *wire.Error) Result {
 			return sc.handleEffect(e.Effect)
 		}
 		return nil
+	}
+	if e.Effect != nil && e.Effect.LatestAttempt != "" {
+		return sc.handleEffect(e.Effect)
 	}
 	if e.Request != nil && e.Request.State == wire.RequestQueued {
 		return sc.handleEffect(sc.queuedEffect())

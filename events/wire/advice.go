@@ -27,7 +27,7 @@ const (
 	// AdviceStop means that the caller must not try another way.
 	AdviceStop Advice = "stop"
 	// AdviceNewStep means that the action provably did not happen, or failed at no cost. A corrected
-	// request needs a new step.
+	// request names the effect in `replaces` if it is replaceable, and otherwise needs a new step.
 	AdviceNewStep Advice = "new_step"
 )
 

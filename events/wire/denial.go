@@ -28,6 +28,8 @@ type Denial struct {
 	QueuedAt events.Instant `json:"queued_at,omitzero"`
 	// RetryOf is the `retry_of` of a queued request. Versions before 0.5.0 did not set it.
 	RetryOf events.EffectID `json:"retry_of,omitzero"`
+	// Replaces is the `replaces` of a queued request.
+	Replaces events.EffectID `json:"replaces,omitzero"`
 	// Advice is [AdviceAskOperator] if a queued request may have taken effect in history that the
 	// log lacks. It is set by `denial.list`, and is never stored.
 	Advice Advice `json:"advice,omitzero"`

@@ -116,9 +116,24 @@ func (e *Effect) Caveat() string {
 
 // Next describes what the effect's producer should do next, including any [Effect.Caveat].
 func (e *Effect) Next() string {
-	next := e.AdviceOrFallback().Meaning()
+	next := e.describeAdvice()
 	if caveat := e.Caveat(); caveat != "" {
 		return caveat + "; " + next
 	}
 	return next
+}
+
+func (e *Effect) describeAdvice() string {
+	switch advice := e.AdviceOrFallback(); {
+	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep:
+		return "the step has a later attempt, whose request may differ; check effect " + string(e.LatestAttempt) + ", and " + noOtherStep
+	case advice == AdviceNewStep && e.Replaceable:
+		return "if you still need the action, fix the cause and submit it under the same step with replaces set to " + string(e.EffectID)
+	case advice == AdviceRetry && e.Replaceable:
+		return advice.Meaning() + "; to correct the request instead, set replaces to " + string(e.EffectID)
+	case e.NotReplaceable != "":
+		return advice.Meaning() + "; the effect cannot be replaced, because " + e.NotReplaceable
+	default:
+		return advice.Meaning()
+	}
 }

@@ -21,7 +21,8 @@ type toolArgs struct {
 	Payload events.Raw      `json:"payload"`
 	Retry   bool            `json:"retry"`
 
-	Precondition events.Raw `json:"precondition"`
+	Replaces     events.EffectID `json:"replaces"`
+	Precondition events.Raw      `json:"precondition"`
 
 	version  int64  // operation version; 0 selects the latest
 	onSubmit func() // if set, it is called after the ledger has replied to a submission
@@ -77,10 +78,10 @@ func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolA
 		return newUnreachableResult(a.Step)
 	}
 	switch x := before.Snapshot(); {
-	case x == nil, x.Retryable && a.Retry:
+	case x == nil, x.Retryable && a.Retry, x.EffectID == a.Replaces:
 		return newRefusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor does it guarantee ")))
 	case wasAdmitted(x.State):
-		a.Retry = false // with Retry cleared, resubmitting only reads the existing effect
+		a.Retry, a.Replaces = false, "" // resubmitting then only reads the existing effect
 		return s.submit(ctx, o.Name, a)
 	}
 	return convertClientResult(a.Step, before, nil)
@@ -112,7 +113,7 @@ func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs
 // send submits the step. After a binding mismatch, it also fetches the step's existing effect.
 func (s *Server) send(ctx context.Context, o events.OperationName, a *toolArgs) (client.Result, error) {
 	request := client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
-		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, MaxAttempts: 1, Version: a.version}
+		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, Replaces: a.Replaces, MaxAttempts: 1, Version: a.version}
 	if len(a.Precondition) > 0 && string(a.Precondition) != "null" {
 		request.Precondition = json.RawMessage(a.Precondition)
 	}
@@ -142,7 +143,7 @@ func convertClientResult(step events.CausalID, answer client.Result, err error) 
 		return newWaitingResult(r)
 	case client.Refused:
 		return newRefusedResult(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect,
-			Request: r.Request})
+			Request: r.Request, Mismatch: r.Mismatch, NotReplaced: r.NotReplaced})
 	}
 	switch {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):

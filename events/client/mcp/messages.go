@@ -54,10 +54,7 @@ func describeAdvice(x *wire.Effect) string {
 		return "Do not request it again, even under another step or with a changed payload, and do not try another way. " +
 			adviceTellUser
 	case wire.AdviceNewStep:
-		if x.Reason == events.ReasonRunCancelled || x.Reason == events.ReasonTaskClosed {
-			return "The run or task has ended, so nothing more will be sent. " + adviceTellUser
-		}
-		return "If the action is still needed, correct the cause, and call the tool with a new step name."
+		return adviceForEnded(x)
 	}
 	next := "Do not do it again under another step, with another tool or in any other way, because the action could happen twice. "
 	if x.State == wire.StateUnknown {
@@ -158,6 +155,9 @@ func describeIdentity(x *wire.Effect) (text string) {
 		text = " Resource: " + strconv.Quote(x.Resource) + "."
 	}
 	text += " Effect ID: " + string(x.EffectID) + "."
+	if x.Replaces != "" {
+		text += " It replaces effect " + string(x.Replaces) + ", whose request may have been different."
+	}
 	if x.Repeat {
 		text += " This call repeats an earlier call."
 	}
@@ -170,13 +170,15 @@ func describeIdentity(x *wire.Effect) (text string) {
 // adviceForMismatch returns advice for a call that reused a step name with a different request.
 // The argument is the effect that the earlier request created.
 func adviceForMismatch(x *wire.Effect) string {
-	const other = " If you meant a different action, give it a different step name."
+	other, instead := " If you meant a different action, give it a different step name.", adviceAbandonEarlier
+	if x.Replaceable {
+		other, instead = adviceCorrectEarlier(x.EffectID)+other, adviceReplaceUnsent(x.EffectID)
+	}
 	switch x.AdviceOrFallback() {
 	case wire.AdviceRetry:
 		return "To try the earlier action again, call the tool with the original payload and \"retry\": true." + other
 	case wire.AdviceRepeat:
-		return "The effect requested by the earlier call has not been sent. To send it, repeat the earlier call unchanged. To make this call instead, use a different step " +
-			"name and never repeat the earlier call."
+		return "The effect requested by the earlier call has not been sent. To send it, repeat the earlier call unchanged." + instead
 	case wire.AdviceNewStep, wire.AdviceCheckFirst:
 		return describeAdvice(x)
 	case wire.AdviceStop:

@@ -39,6 +39,7 @@ func (s *Server) callReadOnlyOperation(ctx context.Context, o catalogEntry, argu
 // advice.
 func (r Result) withReadOnlyAdvice() Result {
 	const again = "This tool does not change anything, so it is safe to call it again."
+	r.dropReplacement()
 	switch {
 	case r.Code == wire.InvalidRequest || r.Code == wire.InputSchemaViolation || r.Code == wire.InvalidPayload:
 		r.Next = "Correct the reported problem, and call the tool again. The tool takes a \"payload\" argument but not a " +

@@ -24,6 +24,9 @@ type operationVersion struct {
 // the effect's contract.
 func (s *Server) buildResult(ctx context.Context, step events.CausalID, answer client.Result, err error) Result {
 	r := convertClientResult(step, answer, err)
+	if s.cfg.Wrapped != "" {
+		r.dropReplacement()
+	}
 	// EffectID is also empty after a binding mismatch, because the existing effect belongs to a
 	// different request (invariant T7).
 	if r.EffectID == "" {
@@ -57,6 +60,9 @@ func (s *Server) addOriginal(ctx context.Context, r *Result) {
 	}
 	x.Result, x.Repeat = nil, false
 	original := describeEffect(&x)
+	if s.cfg.Wrapped != "" {
+		original.dropReplacement()
+	}
 	r.Original = &original
 	r.summary += "\nThe original request, not this one: " + original.summary
 }

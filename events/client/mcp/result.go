@@ -1,6 +1,8 @@
 package mcp
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -43,6 +45,8 @@ type Result struct {
 	RetryAfterMS int64       `json:"retry_after_ms,omitzero"`
 	RetryNumber  int         `json:"retry_number,omitzero"`
 	HeldBy       wire.HeldBy `json:"held_by,omitzero"`
+
+	Replaceable bool `json:"replaceable,omitzero"`
 
 	Refusal     *events.Refusal `json:"refusal,omitzero"`
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
@@ -122,7 +126,7 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
-	r.Refusal, r.DuplicateOf, r.updatedAt = x.Refusal, x.DuplicateOf, x.UpdatedAt
+	r.Refusal, r.DuplicateOf, r.Replaceable, r.updatedAt = x.Refusal, x.DuplicateOf, x.Replaceable, x.UpdatedAt
 	r.Advice, r.Next, r.Charged = x.AdviceOrFallback(), describeAdvice(x), x.CurrentCost()
 	for _, c := range x.Contradicted {
 		r.Contradicted = append(r.Contradicted, Contradiction{Outcome: c.Outcome})
@@ -212,7 +216,17 @@ func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent. An earlier call already used the step " + strconv.Quote(string(step)) + " with a different tool, arguments or task."
 	r.Next = "Call effect_status for this step before you take any further action on it."
+	mismatch := cmp.Or(e.Mismatch, &wire.Mismatch{})
+	switch {
+	case e.Field == "replaces":
+		r.summary = `This call was NOT done, and nothing was sent, because "replaces" is not an attempt of the step ` + strconv.Quote(string(step)) + "."
+		r.Next = "Call effect_status to find the step of that effect. Do not request the action under another step."
+		return r
+	case mismatch.Superseded:
+		r.summary = "This call was NOT done, because a different request has replaced it in the step " + strconv.Quote(string(step)) + "."
+	}
 	if x := e.Effect; x != nil {
+		x.Replaceable = x.Replaceable && !slices.Contains(mismatch.Members, "operation")
 		earlier := describeEffect(x)
 		r.Earlier = &earlier
 		r.summary += "\nResult of the earlier call: " + earlier.summary
@@ -262,6 +276,10 @@ func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 		r.summary = "This call has sent nothing. " + string(e.Code) + ": " + why + "."
 		if r.Advice == "" || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait {
 			r.Next = adviceForCode(e.Code)
+		}
+		if e.NotReplaced != "" {
+			r.failed = false // invariant T4
+			r.Next += " The earlier request can still be sent, so do not request the action under another step."
 		}
 		if denial != nil {
 			r.Next += " Do not request the action under another step."

@@ -134,6 +134,10 @@ func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *t
 		next, waitErr := s.exchange(ctx, func(ctx context.Context) (client.Result, error) {
 			return s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
 		})
+		if x := snapshotOf(next); x != nil && x.EffectID != running.EffectID { // it may have other arguments
+			a.Retry = false
+			next, waitErr = s.exchange(ctx, func(ctx context.Context) (client.Result, error) { return s.send(ctx, o, a) })
+		}
 		if snapshotOf(next) != nil {
 			answer = next
 		} else if !errors.Is(waitErr, client.ErrNoAnswer) { // the ledger is absent, not just slow

@@ -182,6 +182,11 @@ export interface Request<P = unknown> extends Step {
    * `do` waits between attempts, and returns the last result if the timeout leaves no time for another one.
    */
   retry?: boolean;
+  /**
+   * Corrects the step. If this is the ID of the step's latest attempt, and that attempt is replaceable, the request
+   * becomes the next attempt, and its payload may differ. Repeating the request never creates a second replacement.
+   */
+  replaces?: string;
   service?: string;
   session?: string;
   process?: string;
@@ -247,7 +252,7 @@ export interface Refused {
   message: string;
   /** The JSON name of the request field that caused the refusal. */
   field?: string;
-  /** Whether the run and step can be reused. If an effect exists, the payload must stay the same. */
+  /** Whether the run and step can be reused. If an effect exists, the payload must stay the same, unless `replaces` is set. */
   again: boolean;
   /** The ledger's advice for the effect. Absent if this request has no effect, unless `request` has advice. */
   advice?: Advice;
@@ -262,6 +267,10 @@ export interface Refused {
    * of the denial, and otherwise `unknown_effect`. If the denial has `advice`, the step may have taken effect.
    */
   request?: WireError["request"];
+  /** How the request differs from its step's. Set only if `code` is `binding_mismatch`. */
+  mismatch?: WireError["mismatch"];
+  /** The open attempt that the request was meant to replace. It can still be sent. */
+  notReplaced?: string;
   effect?: Effect;
 }
 

@@ -340,6 +340,7 @@ export interface Denial {
   causal_id?: string;
   queued_at?: string;
   retry_of?: string;
+  replaces?: string;
   advice?: Advice;
   shortfall?: Shortfall;
 }

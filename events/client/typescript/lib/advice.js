@@ -72,5 +72,15 @@ export function advise(effect) {
   } else if (effect.repeat && (refused || advice === "stop" || advice === "new_step")) {
     caveat = `this is the stored ${refused ? "refusal" : "result"} of the step, which a repeat returns even if the cause has gone; `;
   }
-  return { advice, next: caveat + meanings[advice] };
+  return { advice, next: caveat + describe(advice, effect) };
+}
+
+/**
+ * @param {Advice} advice
+ * @param {Effect} effect
+ */
+function describe(advice, { effect_id, replaceable, not_replaceable }) {
+  if (replaceable && advice === "new_step") return `if you still need the action, fix the cause and submit it under the same step with replaces set to ${effect_id}`;
+  if (replaceable && advice === "retry") return `${meanings.retry}; to correct the request instead, set replaces to ${effect_id}`;
+  return not_replaceable ? `${meanings[advice]}; the effect cannot be replaced, because ${not_replaceable}` : meanings[advice];
 }

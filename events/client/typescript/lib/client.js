@@ -27,7 +27,7 @@ export class Client {
    * @param {import("../index.js").Options} [options]
    */
   async do(request, options) {
-    return this.#repeat("effect.submit", encodeRequest(request), options, request.retry ? "retry" : "do");
+    return this.#repeat("effect.submit", encodeRequest(request), options, request.retry ? "retry" : request.replaces ? "replace" : "do");
   }
 
   /**

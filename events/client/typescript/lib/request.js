@@ -19,6 +19,7 @@ const names = {
   process: "process",
   hostBinding: "host_binding",
   retry: "retry",
+  replaces: "replaces",
 };
 
 /**
@@ -68,4 +69,13 @@ export function encodeStep({ run, step }) {
  */
 export function extend(body, more) {
   return `${body.slice(0, -1)},${JSON.stringify(more).slice(1)}`;
+}
+
+/**
+ * Removes `retry` from an encoded request.
+ *
+ * @param {string} body
+ */
+export function withoutRetry(body) {
+  return JSON.stringify({ ...JSON.parse(body), retry: undefined });
 }

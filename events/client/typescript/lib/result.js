@@ -23,6 +23,10 @@ const next = {
     "the request does not meet a condition that the operation's owner has set; if the payload is wrong, correct it and retry the same step. Do not perform the action in another way",
   mismatch:
     "the step's newest queued request was denied, because the step already has the effect of a different request; check that effect, and use a new step only for a different action",
+  notReplaced: "the open attempt was not replaced, and can still be sent; withdraw it, or fix the cause and repeat the replacement",
+  foreign: "replaces must name an attempt of the same run and step; look up the step, and do not submit the action under another step",
+  superseded: "this payload has been superseded; check the step's latest attempt, and do not submit the action under another step",
+  replace: "the step has a different request; if this one corrects it, submit it under the same step with replaces set to ",
   look: "check the outcomes of this run's effects first, and use another run or step only for actions that have not been submitted before",
 };
 
@@ -73,18 +77,23 @@ export function resultOf(effect) {
  * @param {import("../wire.js").Error} error
  * @returns {import("../index.js").Refused}
  */
-export function refusedBy({ code, message, field, limit, retry_after_ms, effect, request }) {
+export function refusedBy({ code, message, field, limit, retry_after_ms, effect, request, mismatch, not_replaced }) {
+  const replacement = { ...(mismatch && { mismatch }), ...(not_replaced && { notReplaced: not_replaced }) };
   const exceeded = { ...(limit && { limit }), ...(retry_after_ms && { retryAfterMs: retry_after_ms }) };
   /** @param {boolean} again @param {string} words */
   const refused = (again, words) => {
     const next = request && again ? `${words}. Never use a new step for this action` : words;
-    return /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, ...(request && { request }), effect });
+    return /** @type {const} */ ({ kind: "refused", code, message, field, again, next, ...exceeded, ...replacement, ...(request && { request }), effect });
   };
   if (request?.advice) return { ...refused(false, meanings.ask_operator), advice: "ask_operator" };
   if (request?.code === "binding_mismatch") return refused(false, next.mismatch);
   // After a binding mismatch or a denial, the effect and its advice belong to a different request.
   if (!effect || code === "binding_mismatch" || request) {
     const cause = request?.code ?? code;
+    if (not_replaced) return refused(!used.has(cause), next.notReplaced);
+    if (code === "binding_mismatch" && field === "replaces") return refused(false, next.foreign);
+    if (mismatch?.superseded) return refused(false, next.superseded);
+    if (mismatch?.replaceable && !mismatch.members?.includes("operation")) return refused(false, next.replace + mismatch.latest_attempt);
     if (cause === "paused") return refused(true, next.paused);
     if (cause === "condition_unmet") return refused(true, next.unmet);
     if (used.has(cause)) return refused(false, next.look);

@@ -1,5 +1,5 @@
 import { NoAnswer, Unreachable } from "./errors.js";
-import { extend } from "./request.js";
+import { extend, withoutRetry } from "./request.js";
 import { refusedBy, resultOf, beforeLookup } from "./result.js";
 
 /**
@@ -22,10 +22,10 @@ const pause = { first: 100, most: 2000 };
 const minResendTime = 250;
 
 /**
- * "do" submits the step, and "retry" also starts a new attempt if the step is retryable. "look"
- * reads the current state, and "wait" waits for the outcome, including any approval.
+ * "do" submits the step, and "retry" also starts a new attempt if the step is retryable. "replace"
+ * submits a replacement. "look" reads the current state, and "wait" waits for the outcome, including any approval.
  *
- * @typedef {"do" | "retry" | "look" | "wait"} Purpose
+ * @typedef {"do" | "retry" | "replace" | "look" | "wait"} Purpose
  */
 
 /**
@@ -41,6 +41,8 @@ export class StepCall {
   #lastError;
   /** The attempt to read instead of sending the request again. @type {{effect_id: string, min_position: string} | undefined} */
   #attempt;
+  /** Whether another request has started a later attempt, which this call must not retry. */
+  #overtaken = false;
   #subject;
   #connection;
   #until;
@@ -60,7 +62,11 @@ export class StepCall {
   }
 
   get #submits() {
-    return this.#purpose === "do" || this.#purpose === "retry";
+    return this.#purpose === "do" || this.#startsAttempt;
+  }
+
+  get #startsAttempt() {
+    return this.#purpose === "retry" || this.#purpose === "replace";
   }
 
   /**
@@ -74,12 +80,13 @@ export class StepCall {
     for (let longest = wait.first, rest = pause.first; this.#until.left > (this.#known ? 50 : 1); ) {
       const answer = await this.#once(longest, (timeout) => {
         const subject = this.#subject(this.#attempt ? "effect.get" : verb);
-        const text = extend(this.#attempt ? JSON.stringify(this.#attempt) : body, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
+        const request = this.#overtaken ? withoutRetry(body) : body;
+        const text = extend(this.#attempt ? JSON.stringify(this.#attempt) : request, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
         return this.#connection.request(subject, text, { timeout: timeout + grace, signal: this.#until.signal, traceparent, tracestate });
       });
       const result = this.#resultOf(answer);
       if (result) return result;
-      if ("reply" in answer && answer.reply.latest_attempt) continue;
+      if ("reply" in answer && answer.reply.latest_attempt && this.#attempt) continue;
       if ("refusal" in answer && answer.refusal.code === "wait_timeout" && this.#known) {
         longest = Math.min(2 * longest, wait.most);
         rest = pause.first;
@@ -139,11 +146,13 @@ export class StepCall {
     if (request) return this.#handleQueued();
     if (effect.latest_attempt) {
       this.#known = undefined;
-      this.#attempt = { effect_id: effect.latest_attempt, min_position: effect.position };
+      // Only the ledger knows whether the newer attempt still has this call's request.
+      this.#overtaken = this.#submits;
+      this.#attempt = this.#submits ? undefined : { effect_id: effect.latest_attempt, min_position: effect.position };
       return undefined;
     }
     // Poll by effect ID, because resending the request would start the next attempt without any backoff.
-    if (this.#purpose === "retry") this.#attempt = { effect_id: effect.effect_id, min_position: effect.position };
+    if (this.#startsAttempt) this.#attempt = { effect_id: effect.effect_id, min_position: effect.position };
     const result = resultOf(effect);
     const pending = result.kind === "underway" || (result.kind === "waiting" && this.#purpose === "wait");
     if (!pending || this.#purpose === "look") return result;
@@ -164,6 +173,7 @@ export class StepCall {
   #handleRefusal(refusal) {
     const { code, message, effect } = refusal;
     if (code === "wait_timeout" && effect) return this.#handleEffect(effect);
+    if (effect?.latest_attempt) return this.#handleEffect(effect);
     if (refusal.request?.state === "queued") return this.#handleQueued();
     const unproven = !this.#submits || this.#served;
     const undecided = code === "commit_unknown" || code === "wait_timeout" || code === "ledger_unavailable";

@@ -165,17 +165,58 @@ def charged_of(effect: dict[str, Any]) -> dict[str, int]:
 def next_of(effect: dict[str, Any]) -> str:
     """Describe what to do next, and why the reply may not describe the present."""
     advice = advice_of(effect)
+    words = _describe(advice, effect)
     if effect.get("undone"):
-        return f"an operator has recorded that the action was undone; {MEANINGS[advice]}"
+        return f"an operator has recorded that the action was undone; {words}"
     if effect.get("contradicted"):
-        return f"later evidence contradicts the recorded result; {MEANINGS[advice]}"
+        return f"later evidence contradicts the recorded result; {words}"
     if effect.get("repeat") and (effect["state"] == "refused" or advice in ("stop", "new_step")):
         stored = "refusal" if effect["state"] == "refused" else "result"
         return (
             f"this is the stored {stored} of the step, which a repeat returns even if the cause "
-            f"has gone; {MEANINGS[advice]}"
+            f"has gone; {words}"
         )
-    return MEANINGS[advice]
+    return words
+
+
+def _describe(advice: Advice, effect: dict[str, Any]) -> str:
+    words = MEANINGS[advice]
+    if effect.get("replaceable") and advice == "new_step":
+        return (
+            "if you still need the action, fix the cause and submit it under the same step with "
+            f"replaces set to {effect['effect_id']}"
+        )
+    if effect.get("replaceable") and advice == "retry":
+        return f"{words}; to correct the request instead, set replaces to {effect['effect_id']}"
+    if why := effect.get("not_replaceable"):
+        return f"{words}; the effect cannot be replaced, because {why}"
+    return words
+
+
+def replacement_advice(error: dict[str, Any]) -> str | None:
+    """Return what to do about a refusal that concerns a replacement."""
+    mismatch = error.get("mismatch", {})
+    if error.get("not_replaced"):
+        return (
+            "the open attempt was not replaced, and can still be sent; withdraw it, or fix the "
+            "cause and repeat the replacement"
+        )
+    if error["code"] == "binding_mismatch" and error.get("field") == "replaces":
+        return (
+            "replaces must name an attempt of the same run and step; look up the step, and do "
+            "not submit the action under another step"
+        )
+    if mismatch.get("superseded"):
+        return (
+            "this payload has been superseded; check the step's latest attempt, and do not "
+            "submit the action under another step"
+        )
+    if mismatch.get("replaceable") and "operation" not in mismatch.get("members", []):
+        return (
+            "the step has a different request; if this one corrects it, submit it under the "
+            f"same step with replaces set to {mismatch['latest_attempt']}"
+        )
+    return None
 
 
 def advise(code: str | None, effect: dict[str, Any] | None) -> tuple[Advice | None, bool, str]:

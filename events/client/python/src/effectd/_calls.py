@@ -172,6 +172,8 @@ class _StepCall:
             case Refusal(code="wait_timeout"):
                 self.maybe_processed = True
                 return self._handle_effect(reply.effect) if reply.effect else None
+            case Refusal() if reply.effect and reply.effect.get("latest_attempt"):
+                return self._handle_effect(reply.effect)
             case Refusal(request={"state": "queued"}):
                 return self._handle_queued()
             case Refusal() if not (self.maybe_processed and reply.code in BEFORE_LOOKUP):
@@ -200,9 +202,14 @@ class _StepCall:
                 return self._handle_queued()
         latest = effect.get("latest_attempt") or effect["effect_id"]
         superseded = latest != effect["effect_id"]
+        if superseded and self.verb == "effect.submit":
+            # Only the ledger knows whether the newer attempt still has this call's request.
+            self.body = {name: value for name, value in self.body.items() if name != "retry"}
+            self.attempt = self.known = None
+            return None
         # Poll by effect ID, because resending a request that has `retry` set would start the next
         # attempt without any backoff.
-        if superseded or self.body.get("retry"):
+        if superseded or self.body.get("retry") or self.body.get("replaces"):
             self.attempt = {"effect_id": latest, "min_position": effect["position"]}
         self.known = None if superseded else result_of(effect)  # invariant P4
         match self.known:

@@ -28,6 +28,8 @@ class Options(TypedDict, total=False):
     """The latest time at which the effect may start."""
     subject: str | None
     """The party on whose behalf the effect is requested. The policy and approvers can see it."""
+    replaces: str | None
+    """The ID of the step's latest attempt, which this request corrects if it is replaceable."""
     service: str | None
     session: str | None
     process: str | None

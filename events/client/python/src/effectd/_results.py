@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any, Literal, TypeAlias
 
-from ._advice import MEANINGS, Advice, advice_of, advise, charged_of, next_of
+from ._advice import MEANINGS, Advice, advice_of, advise, charged_of, next_of, replacement_advice
 
 Outcome: TypeAlias = Literal["succeeded", "failed", "partial", "no_effect"]
 
@@ -158,7 +158,7 @@ class Refused:
     next: str
     """Advice on what to do next. Includes a warning if an earlier request may have taken effect."""
     again: bool
-    """Whether the run and step can be reused. If an effect exists, the payload cannot change."""
+    """Whether the run and step can be reused. Only `replaces` changes an effect's payload."""
     limit: dict[str, Any] | None
     """The limit that was exceeded, if the code is "limit_exceeded"."""
     retry_after: float | None
@@ -178,6 +178,16 @@ class Refused:
         by an earlier request.
         """
         return self.error.get("request")
+
+    @property
+    def mismatch(self) -> dict[str, Any] | None:
+        """How the request differs from its step's, if the code is "binding_mismatch"."""
+        return self.error.get("mismatch")
+
+    @property
+    def not_replaced(self) -> str | None:
+        """The open attempt that the request was meant to replace. It can still be sent."""
+        return self.error.get("not_replaced")
 
     def __str__(self) -> str:
         return ": ".join(filter(None, ("refused", self.code, self.field, self.message)))
@@ -213,7 +223,7 @@ _REFUSALS = {
     ),
     "condition_unmet": (
         "condition_unmet",
-        "an effect that the payload refers to has been contradicted or corrected",
+        "an effect that the payload refers to has been replaced, contradicted or corrected",
     ),
     "contradicted": (
         "revoked",
@@ -270,6 +280,7 @@ def refused(error: dict[str, Any]) -> Refused:
     # After a denial, the effect and its advice belong to a different request.
     effect = None if denial else error.get("effect")
     advice, again, words = advise(denial.get("code", error["code"]), effect)
+    words = replacement_advice(error) or words
     if "advice" in denial:
         advice, again, words = "ask_operator", False, MEANINGS["ask_operator"]
     elif denial.get("code") == "binding_mismatch":
