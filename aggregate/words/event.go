@@ -180,6 +180,9 @@ func describeRetry(r *events.Retry) string {
 	if r == nil {
 		return ""
 	}
+	if r.Replaces {
+		return ", attempt " + strconv.Itoa(r.Number) + ", which replaces " + string(r.Previous)
+	}
 	return ", attempt " + strconv.Itoa(r.Number) + " after " + string(r.Previous)
 }
 

@@ -25,6 +25,8 @@ type approval struct {
 	Holders         []*wire.Effect      // see [userRequest.keyHolders]; set only on the signing page
 	Denied          *wire.EarlierDenial // an earlier denial of the same business key or payload
 	EarlierCalls    []earlierCall       // one for each of Pending.Earlier
+	Replaced        *otherRequest
+	Rivals          []*otherRequest
 	// Shortfall explains why the effect would not be admitted. See
 	// [userRequest.forecastShortfalls].
 	Shortfall string
@@ -45,10 +47,13 @@ type earlierCall struct {
 }
 
 // PolicyReason returns the reason why approval is required, omitting any details about denials,
-// duplicates, earlier calls and limits. Pages show those details separately, with amounts formatted as currency.
+// duplicates, other requests, earlier calls and limits. Pages show those details separately, with amounts formatted as currency.
 func (a *approval) PolicyReason() string {
 	p := a.Pending
 	return strings.Join(slices.DeleteFunc(strings.Split(p.Reason, "; "), func(part string) bool {
+		if namesOtherRequest(p, part) {
+			return true
+		}
 		if p.Denied != nil && strings.Contains(part, string(p.Denied.EffectID)) {
 			return true
 		}
@@ -165,6 +170,7 @@ func (v *userRequest) addDetails(all []*approval) {
 		if a.Call == nil {
 			a.Fields = v.payloadRows(a.Effect, a.Pending.Exposed)
 		}
+		v.addOtherRequests(a)
 		a.Denied = cmp.Or(a.Pending.Denied, denials[v.actionOf(a.EffectID)])
 		if d := a.Pending.Duplicate; d != nil && d.Effect != nil {
 			a.DuplicateFields = v.payloadRows(d.Effect, d.Exposed)
