@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -102,22 +103,30 @@ func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at event
 	}
 }
 
+// StepsWithKeys reads every effect of an operation, and returns those whose step can have one of the
+// given idempotency keys, now or after a replacement.
+func (s *State) StepsWithKeys(o events.OperationName, idempotencyKeys []string) iter.Seq[*Effect] {
+	listed := map[string]bool{}
+	for _, key := range idempotencyKeys {
+		listed[operation.KeyFingerprint(key)] = true
+	}
+	isListed := func(key string) bool { return listed[operation.KeyFingerprint(key)] }
+	return func(yield func(*Effect) bool) {
+		s.EachEffect(func(e *Effect) bool {
+			return e.Operation() != o || !slices.ContainsFunc(s.stepKeysOf(e), isListed) || yield(e)
+		})
+	}
+}
+
 // RevealedKeys reads every effect, and returns the commands that record the business keys of those with
 // one of the given idempotency keys. The missing history may have continued and paid such a step.
 func (s *State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
-	isListed, byTenant := map[string]bool{}, map[events.Tenant][]string{}
-	for _, key := range idempotencyKeys {
-		isListed[operation.KeyFingerprint(key)] = true
-	}
-	s.EachEffect(func(e *Effect) bool {
-		if e.Operation() != o || e.BusinessKey() == "" {
-			return true
-		}
-		if slices.ContainsFunc(s.stepKeysOf(e), func(key string) bool { return isListed[operation.KeyFingerprint(key)] }) {
+	byTenant := map[events.Tenant][]string{}
+	for e := range s.StepsWithKeys(o, idempotencyKeys) {
+		if e.BusinessKey() != "" {
 			byTenant[e.Tenant] = append(byTenant[e.Tenant], e.BusinessKey())
 		}
-		return true
-	})
+	}
 	for _, tenant := range slices.Sorted(maps.Keys(byTenant)) {
 		slices.Sort(byTenant[tenant])
 		all = append(all, RecordAlreadySent{Operation: o, Tenant: tenant, BusinessKeys: slices.Compact(byTenant[tenant])})

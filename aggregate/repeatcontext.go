@@ -43,7 +43,7 @@ func (s *State) explainFrozenRepeat(e *Effect, mismatch string, at events.Instan
 	}
 	message := "this request cannot admit the effect, because " + mismatch
 	if s.Owned(e) {
-		message += "; send the request as it was first sent, or withdraw the effect and then submit the action under a new step"
+		message += "; send the request as it was first sent, or " + s.howToStartOver(e, at)
 	}
 	return &wire.AdmitError{Code: wire.EffectContextMismatch, Message: message, At: at}
 }

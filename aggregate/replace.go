@@ -111,6 +111,14 @@ func (s *State) latestReplaceObstacle(attempts step, at events.Instant) string {
 	return st.replaceObstacle()
 }
 
+// howToStartOver tells the producer of the permitted effect e how to have the same request decided afresh.
+func (s *State) howToStartOver(e *Effect, at events.Instant) string {
+	if s.latestReplaceObstacle(s.step(e.causalRecord()), at) != "" {
+		return "withdraw the effect and then submit the action under a new step"
+	}
+	return `withdraw the effect and then submit the same step with "replaces" (effectd submit --replace)`
+}
+
 // attemptToReplace returns the attempt that c replaces, or nil if c is decided as if it named none.
 func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *Effect {
 	latest := attempts.latest()

@@ -68,6 +68,11 @@ func (st step) currentRequest() step {
 // superseded returns the attempts before [step.currentRequest].
 func (st step) superseded() step { return st[:len(st)-len(st.currentRequest())] }
 
+// HasSuperseded reports whether the step of c has the given attempt, and a replacement after it.
+func (s *State) HasSuperseded(c *Causal, attempt events.EffectID) bool {
+	return s.step(c).superseded().has(attempt)
+}
+
 // withKeyOf returns the attempts that have the idempotency key of c.
 func (st step) withKeyOf(c *Causal) step {
 	return slices.DeleteFunc(slices.Clone(st), func(other *Causal) bool { return other.keyChanges() != c.keyChanges() })

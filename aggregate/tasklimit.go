@@ -95,7 +95,7 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	case t.s.canRequestApproval(e):
 		refusal.Message += "; the effect already has its only permit, so it cannot wait for approval"
 		if t.s.Format() >= 5 {
-			refusal.Message += "; to ask for one, withdraw the effect and then submit the action under a new step"
+			refusal.Message += "; to ask for one, " + t.s.howToStartOver(e, t.in.At)
 		}
 	default:
 		refusal.Message += "; the policy does not permit request_approval for this effect, so it cannot wait for approval"

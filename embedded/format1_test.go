@@ -65,6 +65,10 @@ func TestMultiNodeLedgerStaysInFormat1(t *testing.T) {
 		}
 	}
 	operator := dial(t, x.server.ClientURL(), first.dir, "operator")
+	producer := dial(t, x.server.ClientURL(), first.dir, "producer")
+	if _, err := producer.Submit(t.Context(), newReplacement(wire.Effect{EffectID: "any"}, 1)); refusalCode(err) != wire.Unsupported {
+		t.Errorf("a replacement before the upgrade: %v, want unsupported", err)
+	}
 	if r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](t.Context(), operator, wire.LedgerUpgrade, wire.EmptyRequest{}); err != nil || r.Format != events.NewestLogFormat {
 		t.Fatalf("%+v %v", r, err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -110,10 +111,19 @@ func (n *Node) statusBeside(effect *wire.Effect, newest intake.Newest) *wire.Req
 		return nil
 	case d.Code == wire.BindingMismatch:
 		return n.queue.deniedStatus(d)
+	case d.Replaces != "" && !n.isReplaced(effect, d.Replaces):
+		return n.queue.deniedStatus(d) // whatever the step has done since, it did with the uncorrected payload
 	case effect.Advice == wire.AdviceDone, effect.Advice == wire.AdviceAccepted, effect.Advice == wire.AdviceWait:
 		return nil // another request has done what the denied retry asked for
 	case d.RetryOf == cmp.Or(effect.LatestAttempt, effect.EffectID):
 		return n.queue.deniedStatus(d)
 	}
 	return nil // the step has a newer attempt than the one that the request named
+}
+
+// isReplaced reports whether the given attempt of an effect's step, or a retry of it, has been replaced.
+func (n *Node) isReplaced(effect *wire.Effect, attempt events.EffectID) bool {
+	s := n.store.projection.State().Reading()
+	step := s.Causal(effect.Tenant, effect.RunID, effect.CausalID)
+	return step != nil && s.HasSuperseded(step, attempt)
 }

@@ -89,7 +89,7 @@ func (n *Node) findRequest(ctx context.Context, q intake.Query) (*wire.RequestSt
 		return nil, err
 	}
 	status := n.queue.deniedStatus(d)
-	if d.Code == wire.BindingMismatch && d.Field != "retry_of" { // the step has an effect that the caller cannot see
+	if d.Code == wire.BindingMismatch && d.Field != "retry_of" && d.Field != "replaces" { // the step has an effect that the caller cannot see
 		status.Advice = wire.AdviceAskOperator
 	}
 	return status, nil

@@ -13,7 +13,7 @@ import (
 // newWebhookHandler returns the handler for webhooks. A standby classifies each webhook locally,
 // and forwards only the classification to the leader.
 func (n *Node) newWebhookHandler() http.Handler {
-	return webhook.New(webhook.Config{Ledger: n.ledger, Current: n.currentState, EffectOfKey: n.queries.KeyOwner, Collected: n.queries.Collected,
+	return webhook.New(webhook.Config{Ledger: n.ledger, Current: n.currentState, AttemptsWithKey: n.queries.AttemptsWithKey, Collected: n.queries.Collected,
 		Payloads: n.payloads,
 		Secret:   n.secret, Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
 }

@@ -78,6 +78,28 @@ func (q *Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) {
 	return first, state.Unread()
 }
 
+// AttemptsWithKey returns the effects that evidence with an idempotency key can be about: first its
+// [Queries.KeyOwner], and then the claimed attempts with that key that a replacement has superseded.
+func (q *Queries) AttemptsWithKey(key events.IdempotencyKey) ([]events.EffectID, error) {
+	owner, err := q.KeyOwner(key)
+	if err != nil || owner == "" {
+		return nil, err
+	}
+	name, err := q.projection.NameOf(owner)
+	if err != nil {
+		return nil, err
+	}
+	all, state := []events.EffectID{owner}, q.projection.State().Reading()
+	if c := state.Causal(name.Tenant, name.RunID, name.CausalID); c != nil {
+		for _, id := range state.ClaimedWithKey(c) {
+			if id != owner && state.HasSuperseded(c, id) {
+				all = append(all, id)
+			}
+		}
+	}
+	return all, state.Unread()
+}
+
 // Collected returns the record that remains of a collected effect. It returns nil if the effect is
 // live or does not exist.
 func (q *Queries) Collected(id events.EffectID) (*aggregate.Causal, error) {

@@ -20,8 +20,8 @@ func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
 	return p.lookupEffectID(intentKey(d))
 }
 
-// EffectOfIdempotencyKey returns the ID of the first attempt of the step that an idempotency key
-// belongs to, or "" if there is none. It also accepts the key in the format in which it was sent to
+// EffectOfIdempotencyKey returns the ID of the first attempt that has an idempotency key,
+// or "" if there is none. It also accepts the key in the format in which it was sent to
 // the service.
 func (p *Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found events.EffectID, err error) {
 	if found, err = p.lookupEffectID(idempotencyKey(k)); found != "" || err != nil {

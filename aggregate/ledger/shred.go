@@ -17,7 +17,7 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 		return nil, wire.NewError(wire.Forbidden, "only an operator can shred payloads")
 	}
 	x := state.Effect(r.EffectID)
-	var attempts []*aggregate.Effect // all attempts of a step share the same protected payload
+	var attempts []*aggregate.Effect // a step's attempts with the same payload share one protected copy
 	if x != nil && x.Prepared.PayloadRef != "" {
 		state.EachSealed(map[string]bool{x.Prepared.PayloadRef: true}, func(a *aggregate.Effect) { attempts = append(attempts, a) })
 	}

@@ -28,17 +28,26 @@ type acceptance struct {
 }
 
 // isReportable reports whether a denial is of a kind that is reported beside the step's effect.
-func isReportable(d *wire.Denial) bool { return d.Code == wire.BindingMismatch || d.RetryOf != "" }
+func isReportable(d *wire.Denial) bool {
+	return d.Code == wire.BindingMismatch || d.RetryOf != "" || d.Replaces != ""
+}
 
-// parseRetryOf returns a request's `retry_of`, or "" if that is missing or invalid.
-func parseRetryOf(body []byte) events.EffectID {
+// parseNamedAttempts returns a request's `retry_of` and `replaces`. Each is "" if it is missing or invalid.
+func parseNamedAttempts(body []byte) (retryOf, replaces events.EffectID) {
 	var r struct {
-		RetryOf events.EffectID `json:"retry_of"`
+		RetryOf  events.EffectID `json:"retry_of"`
+		Replaces events.EffectID `json:"replaces"`
 	}
-	if json.Unmarshal(body, &r) != nil || wire.CheckID("retry_of", r.RetryOf) != nil {
-		return ""
+	if json.Unmarshal(body, &r) != nil {
+		return "", ""
 	}
-	return r.RetryOf
+	if wire.CheckID("retry_of", r.RetryOf) == nil {
+		retryOf = r.RetryOf
+	}
+	if wire.CheckID("replaces", r.Replaces) == nil {
+		replaces = r.Replaces
+	}
+	return retryOf, replaces
 }
 
 // addAcceptance indexes a message if it is an acceptance, and reports whether it is one.
@@ -98,7 +107,7 @@ func (w *worker) recordAcceptance(ctx context.Context, step stepKey) error {
 // there is nothing to report.
 type Newest struct {
 	IsQueued bool
-	// Denial is set if the request was denied with `binding_mismatch`, or had `retry_of`.
+	// Denial is set if the request was denied with `binding_mismatch`, or had `retry_of` or `replaces`.
 	Denial *wire.Denial
 }
 

@@ -183,7 +183,7 @@ func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Erro
 	d := newDenial(now, c, wire.EffectSubmit, refusal)
 	d.RequestSeq, d.QueuedAt = seq, at
 	d.RunID, d.CausalID = parseStep(body)
-	d.RetryOf = parseRetryOf(body)
+	d.RetryOf, d.Replaces = parseNamedAttempts(body)
 	return d
 }
 

@@ -62,11 +62,16 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.In
 	summary.LacksBusinessKeys = len(f.patterns) > 0 && len(record.BusinessKeys) < len(record.IdempotencyKeys)
 	summary.KeysLapse = !slices.ContainsFunc(keys, func(k key) bool { return k.idempotency != "" }) &&
 		slices.ContainsFunc(f.versions, func(c *operation.Contract) bool { return c.Unique != nil && c.Unique.Within > 0 })
-	if summary.Known == 0 && len(known.Examples) > 0 {
+	if summary.Known == 0 && len(known.Examples) > 0 && !continuesKnownStep(s, record) {
 		return record, summary, fmt.Errorf("the log knows no key in the file, so it is probably the wrong column; the file must reach "+
 			"back before the gap, and include a send of operation %s that the log has, such as %s", o, strings.Join(known.Examples, " or "))
 	}
 	return record, summary, nil
+}
+
+// continuesKnownStep reports whether a list has a later key of a step in the log, so it is the right column.
+func continuesKnownStep(s *aggregate.State, list home.SentKeys) bool {
+	return len(slices.Collect(s.StepsWithKeys(list.Operation, list.IdempotencyKeys))) > 0
 }
 
 func hasFormat1Keys(s *aggregate.State) bool {

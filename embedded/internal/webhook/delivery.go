@@ -38,16 +38,32 @@ type delivery struct {
 // record finds the effect that a delivery refers to, classifies the delivery with the effect's
 // contract, and submits the result.
 func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
-	e, c, err := h.awaitEffect(ctx, d)
+	matches, err := h.awaitMatches(ctx, d)
 	if err != nil {
 		return "", err
 	}
-	if e == nil {
-		result, err := h.recordForCollected(ctx, d)
-		if err == nil && result == Unmatched {
-			err = d.checkSubject()
+	for _, m := range matches {
+		if result, err := h.recordFor(ctx, d, m); result != Unmatched {
+			return result, err
 		}
+	}
+	result, err := h.recordForCollected(ctx, d)
+	switch {
+	case result != Unmatched:
 		return result, err
+	case len(matches) > 0:
+		return Ignored, nil
+	}
+	return Unmatched, d.checkSubject()
+}
+
+// recordFor records a delivery as evidence for one effect. It returns [Unmatched] if the delivery
+// proves nothing about that effect.
+func (h *Handler) recordFor(ctx context.Context, d *delivery, m match) (Result, error) {
+	e, c := m.effect, m.contract
+	if c == nil {
+		return "", fmt.Errorf("this node does not have a valid signing secret for version %d of the operation, which "+
+			"the effect uses", e.Prepared.Binding.OperationVersion)
 	}
 	result, verdict, err := h.classify(ctx, d, e, c)
 	switch {
@@ -59,7 +75,11 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	case verdict.Aborted:
 		return "", fmt.Errorf("%w: %s", errUnreadable, verdict.NoMatch())
 	case verdict.Rule == "":
-		return Ignored, nil
+		return Unmatched, nil
+	case m.mayBeAboutEarlierJob(result.Outcome):
+		h.cfg.Logger.Warn("a webhook cannot complete a job, because an earlier attempt of the step has the same reference; "+
+			"reconcile or settle the effect", "operation", d.name, "effect_id", e.ID)
+		return Unmatched, nil
 	}
 	// If the effect was collected in the meantime, the refusal makes the service deliver the webhook
 	// again.
@@ -89,39 +109,38 @@ func (d *delivery) checkSubject() error {
 	return nil
 }
 
-// awaitEffect returns the effect that a delivery refers to, along with the effect's contract. It
-// returns nil if there is no such effect (invariant K4).
+// awaitMatches is like [Handler.findMatches] for a state that has caught up (invariant K4).
 //
 // If requests to the service are still in flight, it waits briefly for them to finish, because a
 // response may contain the provider reference, or more detail than the webhook has.
-func (h *Handler) awaitEffect(ctx context.Context, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
+func (h *Handler) awaitMatches(ctx context.Context, d *delivery) ([]match, error) {
 	state, err := h.cfg.Current(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	e, c, err := h.findEffect(state, d)
+	matches, err := h.findMatches(state, d)
 	var running []events.EffectID
 	switch {
 	case err != nil:
-	case e == nil:
+	case len(matches) == 0:
 		running = d.sendsAwaitingReference(state)
-	case e.State == wire.StateDispatched:
-		running = []events.EffectID{e.ID}
+	case matches[0].effect.State == wire.StateDispatched:
+		running = []events.EffectID{matches[0].effect.ID}
 	}
 	if len(running) == 0 {
-		return e, c, err
+		return matches, err
 	}
 	grace, cancel := context.WithTimeout(ctx, sendGracePeriod)
 	defer cancel()
 	for isAnySendInFlight(h.cfg.Ledger.State(), running) && wait.For(grace, pollInterval) {
 	}
 	if state, err = h.cfg.Current(ctx); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	if e, c, err = h.findEffect(state, d); err == nil && e == nil && isAnySendInFlight(state, running) {
+	if matches, err = h.findMatches(state, d); err == nil && len(matches) == 0 && isAnySendInFlight(state, running) {
 		err = errors.New("no effect has this provider reference yet, but it may belong to a request that is still in flight")
 	}
-	return e, c, err
+	return matches, err
 }
 
 // sendsAwaitingReference lists the in-flight sends whose response could contain the provider
@@ -153,50 +172,6 @@ func isSendInFlight(e *aggregate.Effect) bool {
 func isAnySendInFlight(s *aggregate.State, ids []events.EffectID) bool {
 	s = s.Reading()
 	return slices.ContainsFunc(ids, func(id events.EffectID) bool { return isSendInFlight(s.Effect(id)) }) || s.Unread() != nil
-}
-
-// findEffect returns the effect that a delivery refers to. An effect matches only if the webhook
-// rules of its own contract version identify it (invariant K2). It returns an error if this node
-// cannot verify the signature for that version.
-func (h *Handler) findEffect(s *aggregate.State, d *delivery) (*aggregate.Effect, *operation.Contract, error) {
-	s = s.Reading()
-	var unverifiable error
-	for _, c := range d.verified {
-		candidates, err := h.candidateEffects(s, c, c.Webhook.Subject(d.request))
-		if err = errors.Join(err, s.Unread()); err != nil {
-			return nil, nil, err
-		}
-		if len(candidates) > 1 {
-			h.cfg.Logger.Warn("ignoring a webhook whose reference matches several effects", "operation", d.name, "effect_id", candidates[0].ID)
-		}
-		if len(candidates) != 1 || !candidates[0].MayHaveBeenSent() {
-			continue
-		}
-		switch b := &candidates[0].Prepared.Binding; {
-		case b.OperationDigest == c.Digest:
-			return candidates[0], c, nil
-		case slices.Contains(d.keyless, b.OperationDigest):
-			unverifiable = fmt.Errorf("this node does not have a valid signing secret for version %d of the operation, which "+
-				"the effect uses", b.OperationVersion)
-		}
-	}
-	return nil, nil, unverifiable
-}
-
-// candidateEffects returns the effects whose provider reference or idempotency key equals
-// `subject`. Keys are compared in the format that was sent to the service.
-func (h *Handler) candidateEffects(s *aggregate.State, c *operation.Contract, subject string) ([]*aggregate.Effect, error) {
-	if subject == "" {
-		return nil, nil
-	}
-	if c.Webhook.ByReference {
-		return s.EffectsWithReference(c.Name, subject), nil
-	}
-	id, err := h.cfg.EffectOfKey(events.IdempotencyKey(subject))
-	if e := s.Effect(id); e != nil && string(c.KeySent(e.Prepared.Binding.IdempotencyKey)) == subject {
-		return []*aggregate.Effect{e}, err
-	}
-	return nil, err
 }
 
 // classify applies the contract's rules to a delivery, and returns the result in a form that is

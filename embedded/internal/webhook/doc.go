@@ -15,5 +15,6 @@
 //	    state must include every entry that was in the log when the request arrived, and the results
 //	    of all sends that were in flight at that time.
 //	K5  Evidence for a known idempotency key is never dropped silently. If the effect was collected,
-//	    or a rule needs its shredded payload, the ledger raises a warning.
+//	    or a rule needs its shredded payload, the ledger raises a warning. If the key's latest attempt
+//	    has no rule for the evidence, the attempts that it has replaced are tried.
 package webhook

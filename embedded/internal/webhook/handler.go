@@ -54,9 +54,8 @@ type Config struct {
 	// Current returns a state that includes every entry in the log. After it returns, EffectOfKey
 	// must also reflect those entries.
 	Current func(context.Context) (*aggregate.State, error)
-	// EffectOfKey returns the ID of the effect that an idempotency key identifies, or "" if there
-	// is no such effect.
-	EffectOfKey func(events.IdempotencyKey) (events.EffectID, error)
+	// AttemptsWithKey returns the effects that evidence with an idempotency key can be about, latest first.
+	AttemptsWithKey func(events.IdempotencyKey) ([]events.EffectID, error)
 	// Collected returns the record that remains of a collected effect, or nil if the effect is live.
 	Collected func(events.EffectID) (*aggregate.Causal, error)
 	// Payloads decrypts protected payloads, and encrypts the results of the effects that they

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// recordForCollected raises a warning if a delivery that matches no live effect names the
+// recordForCollected raises a warning if a delivery that applies to no live effect names the
 // idempotency key of a collected one (invariant K5). The version of that effect is no longer known,
 // so the rules of every verified version are tried.
 func (h *Handler) recordForCollected(ctx context.Context, d *delivery) (Result, error) {
@@ -22,11 +22,7 @@ func (h *Handler) recordForCollected(ctx context.Context, d *delivery) (Result, 
 		if key == "" || c.Webhook.ByReference {
 			continue
 		}
-		id, err := h.cfg.EffectOfKey(events.IdempotencyKey(key))
-		var step *aggregate.Causal
-		if err == nil && id != "" {
-			step, err = h.cfg.Collected(id)
-		}
+		step, err := h.latestCollected(events.IdempotencyKey(key))
 		switch {
 		case err != nil:
 			return "", err
@@ -38,6 +34,20 @@ func (h *Handler) recordForCollected(ctx context.Context, d *delivery) (Result, 
 		}
 	}
 	return result, nil
+}
+
+// latestCollected returns the record of the latest collected attempt with a key, or nil.
+func (h *Handler) latestCollected(key events.IdempotencyKey) (*aggregate.Causal, error) {
+	ids, err := h.cfg.AttemptsWithKey(key)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		if c, err := h.cfg.Collected(id); c != nil || err != nil {
+			return c, err
+		}
+	}
+	return nil, nil
 }
 
 // warn records that a delivery cannot be applied to the effect that `report` identifies.
