@@ -108,6 +108,9 @@ func (w *world) isResponsible(e *effect) answer {
 	if slices.ContainsFunc(w.steps, func(s *step) bool { return s.isReported && s.invoice == e.step.invoice }) {
 		result = open // a repeat of that step reveals the invoice as paid
 	}
+	if slices.ContainsFunc(w.effects, func(other *effect) bool { return other.mayHaveAdoptedKey && other.step.invoice == e.step.invoice }) {
+		result = open
+	}
 	for _, other := range w.rivalsOf(e) {
 		isPaidForGood := other.outcome == events.OutcomeSucceeded && other.released == 0 && w.traits.contract.within == 0
 		switch {

@@ -125,6 +125,10 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	case events.EvidenceUnapplied:
 		e.hasUnapplied, e.released = true, 0
 	}
+	isQuestioned := e.isRevised || e.hasUnapplied
+	if isQuestioned && !e.hasKey && w.format() >= 6 && w.rules.newest().unique.isDeclared {
+		e.mayHaveAdoptedKey = true
+	}
 }
 
 func (w *world) addEffect(ev *events.Event, b *events.Binding) {

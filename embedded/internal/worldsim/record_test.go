@@ -97,6 +97,7 @@ type effect struct {
 	releasedIn                          int // the log format at that moment
 
 	isSuperseded        bool // the next attempt has replaced it
+	mayHaveAdoptedKey   bool // it has no business key, and was revised after one had been declared
 	wasPermitted        bool
 	hadWrongClock       bool // it was claimed before the clock was corrected
 	wasClaimed          bool
