@@ -71,7 +71,7 @@ func (w *world) startNode(state *aggregate.State, first func()) {
 	n.endpoints = ledger.NewEndpoints(directLedger{n.ledger, w}, nil, r, w.site, n.self)
 	n.direct = n.endpoints.Serve()
 	n.gated = ledger.NewEndpoints(gated, nil, r, w.site, n.self).Serve()
-	n.webhooks = webhook.New(webhook.Config{Ledger: gated, EffectOfKey: n.effectOfKey, Collected: n.collected,
+	n.webhooks = webhook.New(webhook.Config{Ledger: gated, AttemptsWithKey: n.attemptsWithKey, Collected: n.collected,
 		Payloads: w.site, Secret: w.site.secret, Now: w.now,
 		Current: func(context.Context) (*aggregate.State, error) { return n.ledger.State(), nil },
 		Observe: func(events.OperationName, webhook.Result) {}, Logger: slog.New(slog.DiscardHandler)})
@@ -111,13 +111,17 @@ func (n *node) stop() {
 	n.running.Wait()
 }
 
-func (n *node) effectOfKey(key events.IdempotencyKey) (events.EffectID, error) {
+func (n *node) attemptsWithKey(key events.IdempotencyKey) ([]events.EffectID, error) {
 	found, ok := n.w.site.firstEffects.Load(key)
 	if !ok {
-		return "", nil
+		return nil, nil
 	}
 	first, state := found.(*events.Event), n.ledger.State()
-	return state.KeyOwner(state.Causal(first.Tenant, first.RunID, first.CausalID)), nil
+	c := state.Causal(first.Tenant, first.RunID, first.CausalID)
+	if claimed := state.ClaimedWithKey(c); len(claimed) > 0 {
+		return claimed, nil
+	}
+	return []events.EffectID{state.KeyOwner(c)}, nil
 }
 
 func (n *node) collected(id events.EffectID) (*aggregate.Causal, error) {
