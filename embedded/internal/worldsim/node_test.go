@@ -118,10 +118,9 @@ func (n *node) attemptsWithKey(key events.IdempotencyKey) ([]events.EffectID, er
 	}
 	first, state := found.(*events.Event), n.ledger.State()
 	c := state.Causal(first.Tenant, first.RunID, first.CausalID)
-	if claimed := state.ClaimedWithKey(c); len(claimed) > 0 {
-		return claimed, nil
-	}
-	return []events.EffectID{state.KeyOwner(c)}, nil
+	owner := state.KeyOwner(c)
+	isSuperseded := func(id events.EffectID) bool { return id != owner && state.HasSuperseded(state.CausalOf(owner), id) }
+	return append([]events.EffectID{owner}, filter(state.ClaimedWithKey(c), isSuperseded)...), nil
 }
 
 func (n *node) collected(id events.EffectID) (*aggregate.Causal, error) {
