@@ -11,6 +11,8 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -178,4 +180,33 @@ func TestReplacementLostInRestoreIsNotSentAgain(t *testing.T) {
 	_, err = r.userClient("producer").Submit(t.Context(), newReplacement(declined, 6))
 	wantRefusal(t, err, wire.BindingMismatch)
 	s.checkSends(t, 2)
+}
+
+func TestClientReplacesThroughHTTPAPIOfStandby(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	_, leader, standby := startLeaderAndStandby(t, s)
+	token, _ := leader.issueToken("producer")
+	standby.opts.API = "127.0.0.1:0"
+	standby.restart()
+	open, err := leader.userClient("producer").Prepare(t.Context(), newChargeRequest("run", "pay", 5))
+	must(t, err)
+	producer := standby.newHTTPAPIClient(token)
+	do := func(amount int) client.Result {
+		result, err := producer.Do(t.Context(), client.Request{Task: "shop", Run: "run", Step: "pay", Operation: "charge",
+			Payload: map[string]any{"account": "a-1", "amount": amount}, Replaces: open.EffectID})
+		must(t, err)
+		return result
+	}
+	if r, _ := do(0).(client.Refused); r.NotReplaced != open.EffectID {
+		t.Errorf("invalid replacement = %v, want it to name the open attempt", r)
+	}
+	if r, _ := do(6).(client.Settled); r.Replaces != open.EffectID || r.Advice != wire.AdviceDone {
+		t.Errorf("replacement = %v, want it done", r)
+	}
+	if r, _ := do(5).(client.Refused); r.Mismatch == nil || !r.Mismatch.Superseded {
+		t.Errorf("first payload = %v, want it superseded", r)
+	}
+	s.checkSends(t, 1)
 }
