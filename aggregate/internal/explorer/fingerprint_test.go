@@ -1,0 +1,111 @@
+package explorer
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A fingerprint is equal for worlds that have the same future, which [search.checkMerge] tests.
+//
+// An ID becomes the number of its attempt. A position becomes the number of requests before it, because
+// the rules compare positions only with those of requests. A time becomes its minute, because a command
+// takes a millisecond, and no wait ends near a deadline.
+type fingerprint struct {
+	model
+	ledger [sha256.Size]byte
+}
+
+func (w *world) fingerprint() fingerprint {
+	b := fmt.Appendln(make([]byte, 0, 1024), minute(w.At))
+	for i, id := range w.ids[:w.used.attempts] {
+		if e := w.effect(i); e != nil {
+			b = w.appendEffect(b, e)
+			continue
+		}
+		c := w.State.CausalOf(id)
+		_, hasUnapplied := w.State.Record(aggregate.Key{Kind: aggregate.KindUnapplied, ID: string(id)})
+		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, hasUnapplied)
+	}
+	for _, key := range []string{"old/inv-7", "new/inv-7"} {
+		w.State.UseRecord(aggregate.Key{Kind: aggregate.KindBusinessKey, ID: "main\x00pay\x00" + key}, func(record []byte) {
+			b = w.appendKey(append(b, key...), record)
+		})
+	}
+	m := w.model
+	for i := range m.attempts {
+		if !is(wire.StateDispatched)(w, i) {
+			clear(m.attempts[i].hidden[:]) // the next send sets it anew
+		}
+	}
+	return fingerprint{m, sha256.Sum256(b)}
+}
+
+func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
+	b = fmt.Appendln(b, e.State, e.BusinessKey(), e.KeyState, minute(e.CreatedAt), len(e.Corrections), e.ContradictionsClosed)
+	b = fmt.Appendln(b, e.AdoptedKey, e.ReplacedBy != "")
+	switch {
+	case e.Refused != nil:
+		b = fmt.Appendln(b, e.Refused.Reason)
+	case e.Settled != nil && e.Claim == nil:
+		b = fmt.Appendln(b, e.Settled.Reason)
+	case e.Settled != nil:
+		b = fmt.Appendln(b, e.Settled.Outcome, e.Settled.Retry, e.ProviderRef())
+	case e.Permit != nil:
+		b = fmt.Appendln(b, len(e.Attempts))
+		for _, id := range e.Permit.Authorization.Lifts.OrZero().Holders {
+			b = fmt.Appendln(b, "names", w.number(id))
+		}
+	}
+	if e.Claim != nil {
+		b = fmt.Appendln(b, e.Claim.IdempotencyUntil > w.At)
+	}
+	for _, c := range e.Contradicted {
+		b = fmt.Appendln(b, c.Outcome, c.Differs)
+	}
+	return b
+}
+
+// A mention is an effect in the stored record of a business key.
+type mention struct {
+	EffectID               events.EffectID
+	Position, Contradicted events.Position
+	Until, At              events.Instant
+}
+
+func (w *world) appendKey(b, record []byte) []byte {
+	var k struct {
+		Holders                        []mention
+		Dropped, LastTaker, LastDenial mention
+	}
+	if err := json.Unmarshal(record, &k, json.MatchCaseInsensitiveNames(true)); err != nil {
+		w.t.Fatal(err)
+	}
+	for _, m := range append(k.Holders, k.Dropped, k.LastTaker) {
+		b = fmt.Appendln(b, w.number(m.EffectID), w.requestsBefore(m.Position), w.requestsBefore(m.Contradicted), minute(m.Until))
+		for _, other := range k.Holders { // the holder that lapses first is dropped first
+			b = fmt.Append(b, m.Until < other.Until)
+		}
+	}
+	for i := range w.used.attempts {
+		if e := w.effect(i); e != nil {
+			b = fmt.Appendln(b, k.LastDenial.At > e.CreatedAt, e.State.Terminal() && k.LastDenial.At > e.UpdatedAt)
+		}
+	}
+	return b
+}
+
+func (w *world) requestsBefore(p events.Position) (n int) {
+	for n < w.used.attempts && w.preparedIn[n].Less(p) {
+		n++
+	}
+	return n
+}
+
+func minute(at events.Instant) int64 { return int64(at) / int64(time.Minute) }

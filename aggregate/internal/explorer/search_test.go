@@ -1,0 +1,213 @@
+package explorer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// bounds limits the attempts of a history, its rare events, and its changes of key or time.
+type bounds struct{ attempts, rare, changes int }
+
+func TestEveryShortHistory(t *testing.T) { explore(t, bounds{attempts: 2, rare: 1, changes: 1}) }
+
+func TestEveryLongHistory(t *testing.T) {
+	tiertest.Soak(t)
+	explore(t, bounds{attempts: 2, rare: 2, changes: 2}, bounds{attempts: 3, rare: 2})
+}
+
+var configurations = []struct{ name, unique string }{
+	{"no unique", ""},
+	{"refuse", "duplicate: refuse"},
+	{"refuse within", "duplicate: refuse, within: 1m"},
+	{"approval within", "duplicate: approval, within: 1m"},
+}
+
+// Each situation must occur, and each move must change something. A move that must be refused counts itself.
+var situations = []string{
+	"a claim is refused",
+	"a resubmission is refused",
+	"a returned payment is made again in its step",
+	"a settlement is refuted after a change of key",
+	"a webhook names a collected effect",
+	"paid twice, on a request after `within`",
+	"paid twice, with an approval",
+	"paid twice, without a business key",
+	"paid twice, without evidence of the first payment",
+	"the bank rejects a known key with another amount",
+	"the bank replays its answer",
+}
+
+func explore(t *testing.T, limits ...bounds) {
+	counts, finished := map[string]int{}, 0
+	for _, limit := range limits {
+		for _, c := range configurations {
+			t.Run(fmt.Sprintf("%s %d-%d-%d", c.name, limit.attempts, limit.rare, limit.changes), func(t *testing.T) {
+				s := search{t: t, limit: limit, counts: counts, unique: c.unique, hasWithin: strings.Contains(c.unique, "within")}
+				s.run()
+				finished++
+			})
+		}
+	}
+	if finished < len(limits)*len(configurations) {
+		return
+	}
+	wanted := slices.Clone(situations)
+	for _, m := range moves {
+		wanted = append(wanted, m.name)
+	}
+	for _, name := range wanted {
+		t.Logf("%8d %s", counts[name], name)
+		if counts[name] == 0 {
+			t.Errorf("%q never occurred, want it at least once", name)
+		}
+	}
+}
+
+// A search explores one configuration.
+type search struct {
+	t         *testing.T
+	limit     bounds
+	counts    map[string]int
+	unique    string
+	hasWithin bool
+	version2  *operation.Contract
+}
+
+// A world is the ledger and the model after one history. A copy is independent of the original.
+type world struct {
+	*search
+	rehearsal.World
+	model
+	ids        [maxAttempts]events.EffectID
+	keys       [maxAttempts]events.IdempotencyKey
+	preparedIn [maxAttempts]events.Position
+	history    *history
+}
+
+type history struct {
+	earlier *history
+	move    *move
+	attempt int
+}
+
+func (h *history) String() string {
+	if h == nil {
+		return ""
+	}
+	if h.move.cost == change {
+		return fmt.Sprintf("%s\n  %s", h.earlier, h.move.name)
+	}
+	return fmt.Sprintf("%s\n  attempt %d: %s", h.earlier, h.attempt+1, h.move.name)
+}
+
+func (w *world) effect(i int) *aggregate.Effect { return w.State.Effect(w.ids[i]) }
+func (w *world) number(id events.EffectID) int  { return slices.Index(w.ids[:w.used.attempts], id) }
+func (w *world) count(situation string)         { w.counts[situation]++ }
+func (w *world) fail(fault string)              { w.t.Fatalf("%s, after:%s", fault, w.history) }
+
+func (w *world) must(c aggregate.Command) {
+	if d := w.Do(c); d.Refusal != nil {
+		w.fail(fmt.Sprintf("%T is refused: %v", c, d.Refusal))
+	}
+}
+
+const policy = rehearsal.ApproveAll + `
+permit(principal in Role::"operator", action == Action::"resubmit", resource);
+permit(principal in Role::"producer", action == Action::"commit", resource) when { context.max_cost.usd_cents != 900 };`
+
+func contract(version, prefix, unique string) *operation.Contract {
+	text := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: "+version, 1) + `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  key: request.json.key
+  rules: [{when: request.json.failed, outcome: failed, final: true}, {when: request.json.paid, outcome: succeeded}]
+`
+	if unique != "" {
+		text += `unique: {key: "` + prefix + `/${payload.account}", ` + unique + "}\n"
+	}
+	return rehearsal.Contract(strings.Replace(text, "name: charge", "name: pay", 1))
+}
+
+// run searches breadth first, so the first fault that it finds has a shortest history.
+func (s *search) run() {
+	s.version2 = contract("2", "new", cmp.Or(s.unique, "duplicate: refuse"))
+	start := &world{search: s, World: *rehearsal.New()}
+	start.must(aggregate.RegisterOperation{Contract: contract("1", "old", s.unique)})
+	start.must(aggregate.ChangePolicy{Text: policy})
+	seen, merges := map[fingerprint]bool{}, 0
+	for level := []*world{start}; len(level) > 0; {
+		var nextLevel []*world
+		recent := map[fingerprint]*world{}
+		for _, w := range level {
+			for _, next := range w.successors() {
+				switch f := next.fingerprint(); {
+				case !seen[f]:
+					next.judgeAdvice()
+					seen[f], recent[f], nextLevel = true, next, append(nextLevel, next)
+				case recent[f] != nil:
+					if merges++; merges%mergeSample == 0 {
+						s.checkMerge(recent[f], next)
+					}
+				}
+			}
+		}
+		level = nextLevel
+	}
+	s.t.Logf("%d states", len(seen))
+}
+
+// successors plays every possible move, and returns the worlds in which something has changed.
+func (w *world) successors() (all []*world) {
+	for n, m := range moves {
+		used := bounds{w.used.attempts, w.used.rare + m.cost.rare, w.used.changes + m.cost.changes}
+		if used.attempts+m.cost.attempts > w.limit.attempts || used.rare > w.limit.rare || used.changes > w.limit.changes {
+			continue
+		}
+		for i := range w.limit.attempts {
+			if !m.when(w, i) || w.isPruned(m) {
+				continue
+			}
+			next := *w
+			next.history = &history{w.history, &moves[n], i}
+			m.play(&next, i)
+			if next.State != w.State || next.model != w.model {
+				w.count(m.name)
+				next.used.rare, next.used.changes, next.Entries = used.rare, used.changes, nil
+				all = append(all, &next)
+			}
+		}
+	}
+	return all
+}
+
+// isPruned keeps the search of three attempts affordable. It has at most two steps, and nothing happens
+// between a claim and its result. The search of two attempts has neither restriction.
+func (w *world) isPruned(m move) bool {
+	if w.limit.attempts < 3 {
+		return false
+	}
+	if w.isSending() {
+		return !slices.ContainsFunc(results, func(r move) bool { return r.name == m.name })
+	}
+	return w.attempts[1].step == 1 && strings.HasSuffix(m.name, "as a new step")
+}
+
+// One in mergeSample merges is checked.
+const mergeSample = 50
+
+// checkMerge fails unless every move has the same result in two worlds with the same fingerprint.
+func (s *search) checkMerge(a, b *world) {
+	isSame := func(x, y *world) bool { return x.history.move == y.history.move && x.fingerprint() == y.fingerprint() }
+	if !slices.EqualFunc(a.successors(), b.successors(), isSame) {
+		s.t.Fatalf("the fingerprint omits something that the rules read; add the difference between:%s\nand:%s", a.history, b.history)
+	}
+}
