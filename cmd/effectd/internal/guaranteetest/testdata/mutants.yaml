@@ -38,9 +38,9 @@ already sent key is claimed:
 
 already sent key lapses for a retry:
   guarantee: Nothing is sent with a key that the owner
-  file: aggregate/keytaken.go
-  old: "if s.isAlreadySent(e) {"
-  new: "if false {"
+  file: aggregate/retry.go
+  old: "s.isAlreadySent(e) || s.hasRival"
+  new: "s.hasRival"
   test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
 
 already sent key is skipped if known:
@@ -338,8 +338,8 @@ key is resent without a margin:
 replaced effect is resubmitted:
   guarantee: A resubmission needs everything that a claim needs
   file: aggregate/sendcheck.go
-  old: kind == byResubmission && s.isReplaced(e, at)
-  new: 'false'
+  old: "kind == byResubmission && s.hasRival(e, forResubmission, at)"
+  new: "false"
   test: aggregate.TestReplacedEffectIsNotResubmitted
 
 resubmitted after a gap:
@@ -394,7 +394,7 @@ late result allows a retry after a resubmission:
   test: aggregate.TestOutcomeDeterminesRetryability
 
 retry gets a new key:
-  guarantee: Every attempt sends the same request
+  guarantee: Every retry sends the same request
   file: aggregate/prepare.go
   old: p.nextRetry(), p.Prepared.Binding.IdempotencyKey
   new: p.nextRetry(), prepared.Binding.IdempotencyKey
@@ -484,7 +484,107 @@ paid invoice is listed as not done:
   new: n == nil ||
   test: aggregate.TestWhichStepsAreNotDone
 
+# Replacements
+
+stale request replaces the latest attempt:
+  guarantee: Only a step's latest attempt is replaced
+  file: aggregate/replace.go
+  old: "c.Replaces != latest.EffectID ||"
+  new: "c.Replaces == \"\" ||"
+  test: aggregate/internal/explorer.TestEveryShortHistory
+
+attempt in flight is replaced:
+  guarantee: Only a step's latest attempt is replaced
+  file: aggregate/replace.go
+  old: "case st.State == wire.StateDispatched:"
+  new: "case false:"
+  test: aggregate.TestOnlyAnAttemptThatDoesNotStandIsReplaced
+
+refused replacement withdraws the open attempt:
+  guarantee: A refused replacement withdraws nothing
+  file: aggregate/replace.go
+  old: "if next != nil && refusal == nil {\n\t\treturn nil"
+  new: "if next != nil {\n\t\treturn refusal"
+  test: aggregate/internal/explorer.TestEveryShortHistory
+
+replacement keeps a declined key:
+  guarantee: A replacement gets a new idempotency key
+  file: aggregate/replace.go
+  old: "return wasProcessed || s.isStepUndone"
+  new: "return false && wasProcessed || s.isStepUndone"
+  test: aggregate/internal/explorer.TestEveryShortHistory
+
+every replacement changes the key:
+  guarantee: A replacement gets a new idempotency key
+  file: aggregate/replace.go
+  old: "return wasProcessed || s.isStepUndone"
+  new: "return true || wasProcessed || s.isStepUndone"
+  test: aggregate.TestOnlyAnAttemptThatDoesNotStandIsReplaced
+
+superseded payload counts as a repeat:
+  guarantee: A repeated request with a superseded payload
+  file: aggregate/mismatch.go
+  old: "if slices.ContainsFunc(p.currentRequest(), c.matchesRequestDigest) {"
+  new: "if slices.ContainsFunc(p, c.matchesRequestDigest) {"
+  test: aggregate.TestSupersededPayloadChangesNothing
+
+attempt with an earlier key raises no doubt:
+  guarantee: Evidence that a replaced attempt happened
+  file: aggregate/step.go
+  old: "return attempt.mayHaveHappened()"
+  new: "return false"
+  test: aggregate/internal/explorer.TestEveryShortHistory
+
+late failure settles the replacement:
+  guarantee: A result that may be a replaced attempt's
+  file: aggregate/webhook.go
+  old: "t.s.mayBeEarlierFailure(e, r)"
+  new: "false"
+  test: aggregate.TestLateFailureOfAReplacedAttemptSettlesNothing
+
+later key of a step is not already sent:
+  guarantee: A step counts as already sent
+  file: aggregate/idempotencykey.go
+  old: "range events.MaxStepKeys"
+  new: "range 1"
+  test: aggregate.TestEveryKeyOfAStepIsRecognizedAsAlreadySent
+
+attempt that is relied on is replaced:
+  guarantee: An attempt on which a claimed effect relies
+  file: aggregate/replace.go
+  old: "case e.ReliedOn:"
+  new: "case false:"
+  test: aggregate.TestReplacementMeetsReferences
+
+older attempt without a key is replaced:
+  guarantee: An attempt that ended before log format 6
+  file: aggregate/replace.go
+  old: "case s.mayHaveOtherName(e):"
+  new: "case false:"
+  test: aggregate.TestAttemptFromBeforeFormat6NeedsABusinessKey
+
 # Duplicates
+
+resubmission outwaits its rival:
+  guarantee: A rival is judged as of the time of the request
+  file: aggregate/rivals.go
+  old: "rivalDone: rival.isUnnamed}"
+  new: "rivalDone: func(r rival) bool { return r.holdsKeyNow() && r.isUnnamed() }}"
+  test: aggregate/internal/explorer.TestEveryShortHistory
+
+rival under a former key is overlooked:
+  guarantee: A rival is found under the key of every version
+  file: aggregate/rivals.go
+  old: "range s.possibleKeys(e)"
+  new: "range []string{e.BusinessKey()}"
+  test: aggregate/internal/explorer.TestEveryShortHistory
+
+disputed effect does not take the new key:
+  guarantee: A rival is found under the key of every version
+  file: aggregate/versionkeys.go
+  old: "if s.Format() < 6 || old.Settled == nil {"
+  new: "if true {"
+  test: aggregate/internal/explorer.TestEveryShortHistory
 
 naming one holder is enough:
   guarantee: While an effect holds a business key
@@ -516,9 +616,9 @@ duplicate reveals the original to anyone:
 
 returned payment is repaid after its repayment was released:
   guarantee: A returned payment has the advice
-  file: aggregate/keytaken.go
-  old: return k.LastTaker.EffectID != e.ID &&
-  new: return false &&
+  file: aggregate/businesskey.go
+  old: "return k.LastTaker.EffectID != e.ID &&"
+  new: "return false &&"
   test: aggregate.TestAdviceAfterReleasedKey
 
 returned payment is repaid across a gap:
@@ -531,15 +631,15 @@ returned payment is repaid across a gap:
 step is retried after another one has paid:
   guarantee: A step is neither retried nor replaced
   file: aggregate/retry.go
-  old: s.isOvertakenExcept(e, stillHolds)
-  new: false && s.isOvertakenExcept(e, stillHolds)
+  old: "s.hasRival(e, forNextAttempt, at)"
+  new: "false"
   test: aggregate.TestOvertakenStepIsNotRequestedAgain
 
 older step keeps its advice after the key has lapsed:
   guarantee: A step is neither retried nor replaced
-  file: aggregate/keytaken.go
-  old: s.isPreparedInFormat5(e) || h.Until != 0
-  new: s.isPreparedInFormat5(e)
+  file: aggregate/advice.go
+  old: "s.isPreparedInFormat5(e) || h.Until != 0"
+  new: "s.isPreparedInFormat5(e)"
   test: aggregate.TestOvertakenStepIsNotRequestedAgain
 
 return with a fee is ignored:
@@ -552,8 +652,8 @@ return with a fee is ignored:
 twin waits for approval:
   guarantee: Two equal requests do not wait for approval together
   file: aggregate/lifts.go
-  old: t.s.waitingTwin(e, t.in.At) != nil
-  new: 'false'
+  old: "t.s.hasRival(e, forRequest, t.in.At)"
+  new: "false"
   test: aggregate.TestTwinOfWaitingEffectIsRefused
 
 upgrade makes an old approval retryable:
