@@ -65,7 +65,9 @@ func (t *draft) recordLapse(e *Effect) *Effect {
 // admit checks a permitted effect at ledger time and emits the event that consumes the permit. If
 // there is not enough budget or capacity, the effect stays permitted. An effect that is no longer
 // authorized is refused.
-func (t *draft) admit(e *Effect) *wire.Error {
+func (t *draft) admit(e *Effect) *wire.Error { return t.admitAs(e, e.Actor()) }
+
+func (t *draft) admitAs(e *Effect, actor events.Actor) *wire.Error {
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.terminateEffect(e, events.SystemActor, reason)
 		return RefusalError(reason)
@@ -73,7 +75,7 @@ func (t *draft) admit(e *Effect) *wire.Error {
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
-	return t.consumePermit(e)
+	return t.consumePermit(e, actor)
 }
 
 // consumePermit admits an authorized effect, provided that its run, budgets and limits allow it.
@@ -81,7 +83,7 @@ func (t *draft) admit(e *Effect) *wire.Error {
 //
 // If the effect is a duplicate that has not been approved, consumePermit ends it. An effect gets
 // only one permit, and this effect's permit does not cover a duplicate.
-func (t *draft) consumePermit(e *Effect) *wire.Error {
+func (t *draft) consumePermit(e *Effect, actor events.Actor) *wire.Error {
 	if t.s.isUnapprovedDuplicate(e, t.in.At) {
 		t.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
 		return RefusalError(events.ReasonDuplicate)
@@ -90,7 +92,7 @@ func (t *draft) consumePermit(e *Effect) *wire.Error {
 	if refusal != nil {
 		return t.refuseAdmission(e, refusal)
 	}
-	t.emitEffectEvent(e, e.Actor(), admitted)
+	t.emitEffectEvent(e, actor, admitted)
 	t.d.Repeat = false
 	return nil
 }

@@ -53,7 +53,7 @@ func (c Approve) decide(t *draft) *wire.Error {
 	permit.Authorization.Approvals = votes.otherStatementDigests(user)
 	e = t.emitEffectEvent(e, c.Actor(), events.Permitted{Permit: *permit})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
-		_ = t.consumePermit(e) // if admission is refused, consumePermit records the refusal
+		_ = t.consumePermit(e, e.Actor()) // if admission is refused, consumePermit records the refusal
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ const maxApprovers = 16
 // It returns at most maxApprovers users.
 func (s *State) eligibleApprovers(e *Effect, b ballot, at events.Instant) (out []events.Actor) {
 	for _, u := range s.Users() {
-		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(s.wallNow(at)) && !e.isOwnedBy(u) && len(out) < maxApprovers &&
+		if u.Role == events.RoleApprover && u.Tenant == e.Tenant && !u.Expired(s.wallNow(at)) && !e.wasRequestedBy(u) && len(out) < maxApprovers &&
 			b.isEligible(u) && !b.isWaitingForOthers(u) {
 			out = append(out, events.ActorOf(u.Tenant, u.Principal))
 		}
@@ -146,7 +146,7 @@ func (s *State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.Use
 	}
 	b := s.ballot(e, at)
 	for _, u := range s.Users() {
-		if u.Role != events.RoleApprover || u.Tenant != e.Tenant || u.Expired(s.wallNow(at)) || e.isOwnedBy(u) || !b.isEligible(u) {
+		if u.Role != events.RoleApprover || u.Tenant != e.Tenant || u.Expired(s.wallNow(at)) || e.wasRequestedBy(u) || !b.isEligible(u) {
 			continue
 		}
 		isNeededBy := func(q policy.Quorum) bool { return q.Includes(u) && b.count(q) < q.Count }
@@ -167,7 +167,7 @@ func (t *draft) findApprovableEffect(c Caller, id events.EffectID) (*Effect, eve
 		return nil, user, refusal
 	}
 	e, refusal := t.findTenantEffect(c, id)
-	if refusal == nil && e.isOwnedBy(user) {
+	if refusal == nil && e.wasRequestedBy(user) {
 		refusal = wire.NewError(wire.SelfApproval, "you cannot approve or deny your own effect")
 	}
 	return e, user, refusal

@@ -8,14 +8,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// unknownCountKey returns the key under which [Head.Unknowns] counts the consecutive unknown
+// tenantOperationKey returns the key under which [Head.Unknowns] counts the consecutive unknown
 // outcomes of a tenant's operation. The ledger pauses the operation when this count reaches the
 // contract's `pause_after_unknown` setting.
 //
 // Only the first result of each send is counted. A later reconciliation does not reset the count,
 // because reconciling an old send does not show that new sends would work.
 
-func unknownCountKey(t events.Tenant, o events.OperationName) string {
+func tenantOperationKey(t events.Tenant, o events.OperationName) string {
 	return string(t) + "/" + string(o)
 }
 
@@ -36,7 +36,7 @@ func (s *State) countUnknown(was *Effect, reason events.Reason) {
 	// copy the map, because other branches of the state share it
 	counts := make(map[string]int64, len(s.head.Unknowns)+1)
 	maps.Copy(counts, s.head.Unknowns)
-	counts[unknownCountKey(was.Tenant, was.Operation())]++
+	counts[tenantOperationKey(was.Tenant, was.Operation())]++
 	s.head.Unknowns = counts
 }
 
@@ -49,7 +49,7 @@ func (h *Head) countSettled(was *Effect) {
 }
 
 func (h *Head) resetUnknownCount(t events.Tenant, o events.OperationName) {
-	if key := unknownCountKey(t, o); h.Unknowns[key] > 0 {
+	if key := tenantOperationKey(t, o); h.Unknowns[key] > 0 {
 		h.Unknowns = maps.Clone(h.Unknowns)
 		delete(h.Unknowns, key)
 	}
@@ -60,7 +60,7 @@ func (h *Head) resetUnknownCount(t events.Tenant, o events.OperationName) {
 // that no effect can be claimed between the two events.
 func (t *draft) markUnknown(e *Effect, d events.Unknown) {
 	t.emitEffectEvent(e, events.SystemActor, d)
-	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[unknownCountKey(e.Tenant, e.Operation())]
+	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[tenantOperationKey(e.Tenant, e.Operation())]
 	key := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
 	if threshold == 0 || count < threshold || t.s.rules.pauses[key] != nil {
 		return

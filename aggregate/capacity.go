@@ -87,7 +87,7 @@ func (s *State) maxHeldBytes(c Command) int64 {
 		return math.MaxInt64
 	}
 	switch c.(type) {
-	case Prepare, Admit, Approve:
+	case Prepare, Admit, Approve, RetryByOperator:
 		return limit - limit/16
 	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these commands only end existing work
 		return math.MaxInt64

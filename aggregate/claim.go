@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -33,12 +34,11 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
-	if refusal := t.s.holdRefusal(e, t.in.At); refusal != nil {
+	if refusal := cmp.Or(t.s.delayRefusal(e, t.in.At), t.s.holdRefusal(e, t.in.At)); refusal != nil {
 		return refusal
 	}
 	if e.hasDifferentCredential(c.CredentialSHA256) {
-		t.terminateEffectWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "one of the operation's secrets changed "+
-			"after the permit was issued; submit a new request to get a permit for the new secret")
+		t.endForCredential(e)
 		return nil
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
@@ -174,7 +174,7 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 		settled.Statement, settled.Signature, settled.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		settled.WebAuthn = as.signed.WebAuthn
 	}
-	t.emitEffectEvent(e, actor, settled)
+	t.keepTrying(t.emitEffectEvent(e, actor, settled))
 	t.d.Repeat = false
 }
 

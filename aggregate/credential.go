@@ -49,3 +49,9 @@ func (t *draft) boundCredential(given Credential, contract *operation.Contract) 
 func (e *Effect) hasDifferentCredential(claimed events.Digest) bool {
 	return e.Permit.CredentialSHA256 != "" && e.Permit.CredentialSHA256 != claimed
 }
+
+// endForCredential ends an admitted effect whose permit is bound to other secrets than the current ones.
+func (t *draft) endForCredential(e *Effect) *Effect {
+	return t.terminateEffectWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "one of the operation's secrets changed "+
+		"after the permit was issued; a retry of the step gets a permit for the new secret")
+}

@@ -22,6 +22,8 @@ type Input struct {
 	// Buffer, if not nil, receives the encoded events, and [Decision.Encoded] points into it.
 	// Otherwise each event is allocated separately.
 	Buffer *[]byte
+	// IsFull is set if the log or the disk has no room for new work, so the ledger makes no retry.
+	IsFull bool
 }
 
 // Decision is the result of a command. It can have both Events and a Refusal, because refusing a

@@ -80,4 +80,12 @@
 //	    or an undoing. (Since log format 6.)
 //	A26 A rival is found under the key of every version, and as of the time of the request, so
 //	    neither a change of key nor waiting makes a duplicate acceptable. (Since log format 6.)
+//	A27 With keep_trying, the ledger retries only a claimed attempt that provably had no effect, in
+//	    the entry that records that, with the same request, expiry and secrets, and only if the
+//	    producer's retry would be admitted without an approval. A pause only holds that attempt.
+//	    (Since log format 6.)
+//	A28 An operator's retry is decided as the producer's, is not approved by that operator, and
+//	    extends no expiry that the producer set. (Since log format 6.)
+//	A29 Work that is not done, underway or decided needs attention, also after it has been
+//	    collected. (Since log format 6.)
 package aggregate

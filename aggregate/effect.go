@@ -68,10 +68,12 @@ type Effect struct {
 	AlreadySent bool `json:"already_sent,omitzero"`
 
 	// The fields in this group were added in log format 6.
-	AdoptedKey string          `json:"adopted_key,omitzero"` // see [State.foldAdoptedKey]
-	ReplacedBy events.EffectID `json:"replaced_by,omitzero"`
-	ReliedOn   bool            `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
-	MarkedIn   uint64          `json:"marked_in,omitzero"` // the entry that last set ReplacedBy or ReliedOn
+	AdoptedKey      string          `json:"adopted_key,omitzero"` // see [State.foldAdoptedKey]
+	ReplacedBy      events.EffectID `json:"replaced_by,omitzero"`
+	ReliedOn        bool            `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
+	MarkedIn        uint64          `json:"marked_in,omitzero"` // the entry that last set ReplacedBy or ReliedOn
+	Dismissed       *wire.Dismissal `json:"dismissed,omitzero"`
+	EarlierDelaysMS int64           `json:"earlier_delays_ms,omitzero"` // see [State.earlierDelaysMS]
 	// OpenInFormat6 is set if the effect is older than the upgrade to log format 6, but had not ended by then.
 	OpenInFormat6 bool `json:"open_in_format6,omitzero"`
 

@@ -153,6 +153,10 @@ func (c Prepare) evaluatePolicy(s *State, user events.User, e *Effect, contract 
 	}
 	seen := s.policyContext(e, contract)
 	seen.Payload, seen.Exposed = contract.Exposed(c.Payload), nil
+	return s.policyVerdict(user, contract, seen)
+}
+
+func (s *State) policyVerdict(user events.User, contract *operation.Contract, seen policy.Context) *verdict {
 	commit, request := s.authorize(policy.ActionCommit, user, contract, seen)
 	if commit.Allow {
 		return &verdict{commit: commit, request: request.JSON()}

@@ -52,7 +52,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 			s.head.Format5From = pos
 		}
 		if s.head.LedgerID != "" && s.Format() < 6 && d.Format >= 6 {
-			s.head.Format6From = pos
+			s.head.Format6From, s.head.Format6At = pos, ev.Time
 			s.head.Retractions++ // rivals now count under the key of every version
 		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
@@ -132,6 +132,11 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.EvidenceUnapplied, events.Acknowledged:
 		s.foldUnapplied(ev, pos)
 		s.applyEffectEvent(ev, pos, entryTime, size)
+	case events.DenialsDismissed:
+		s.head.DenialsDismissed = withEntry(s.head.DenialsDismissed, tenantOperationKey(ev.Tenant, ev.Operation), d.Through)
+	case events.Dismissed:
+		s.dismissCollected(ev.EffectID)
+		s.applyEffectEvent(ev, pos, entryTime, size)
 	case events.StepEnded:
 		s.endCollectedStep(ev.EffectID)
 		s.applyEffectEvent(ev, pos, entryTime, size)
@@ -182,6 +187,7 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 	if task := s.Task(e.Tenant, e.TaskID()); task != nil && task.Amended != nil {
 		e.TaskExpiresAt = task.ExpiresAt
 	}
+	e.EarlierDelaysMS = s.earlierDelaysMS(d.Binding.Retry)
 	e.SameCalls = s.openSameCalls(e, ev.Time)
 	s.causal.Set(e.causalKey(), e.causalRecord())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
@@ -286,6 +292,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.Corroborated = &d
 	case events.StepEnded:
 		e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: ev.Time}
+	case events.Dismissed:
+		e.Dismissed = &wire.Dismissal{By: ev.Actor, Reason: d.Reason, At: ev.Time}
+		e.UpdatedAt = old.UpdatedAt // it must still show when the attempt ended
 	case events.Retained:
 		e.TaskExpiresAt = d.Until
 	case events.EvidenceUnapplied: // the warning is a record of its own
@@ -305,6 +314,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.release(e.Tenant, e.TaskID(), d.Released)
 	default: // evolve handles the events that do not concern a single effect
 		return
+	}
+	if endsDismissal(ev.Data) {
+		e.Dismissed = nil
 	}
 	s.foldBusinessKey(old, &e, ev, pos)
 	s.foldAdoptedKey(old, &e, ev, pos)
@@ -421,6 +433,7 @@ func (s *State) collect(ids []events.EffectID) {
 			continue
 		}
 		s.keepNotDone(e)
+		s.keepConcern(e)
 		s.reindex(e, nil)
 		s.updateTotals(e, nil)
 		if s.snapshot == nil {

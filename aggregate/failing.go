@@ -77,7 +77,7 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	}
 	h.Failing[ev.Operation] = extend(h.Failing[ev.Operation])
 	share, hasFailed := h.FailingIn(was.Tenant, ev.Operation)
-	h.FailingShares[unknownCountKey(was.Tenant, ev.Operation)] = FailingShare{Failing: extend(share.Failing), Latest: was.ID, Producer: was.Principal,
+	h.FailingShares[tenantOperationKey(was.Tenant, ev.Operation)] = FailingShare{Failing: extend(share.Failing), Latest: was.ID, Producer: was.Principal,
 		HasSeveralProducers: share.HasSeveralProducers || hasFailed && share.Producer != was.Principal}
 }
 
@@ -125,6 +125,6 @@ func (h Head) FailingAt(at events.Instant) map[events.OperationName]Failing {
 // FailingIn returns a tenant's share of an operation's current run of failed sends. It returns
 // false if none of those sends belongs to the tenant.
 func (h Head) FailingIn(t events.Tenant, o events.OperationName) (FailingShare, bool) {
-	share, ok := h.FailingShares[unknownCountKey(t, o)]
+	share, ok := h.FailingShares[tenantOperationKey(t, o)]
 	return share, ok
 }

@@ -203,3 +203,15 @@ func (s *State) deduplicatedUntil(g *Gap, c *operation.Contract, requested event
 	}
 	return until
 }
+
+// checkRecognized refuses a new effect once the time that [State.Recognized] returns has passed.
+func (t *draft) checkRecognized(c *operation.Contract) *wire.Error {
+	recognized := t.s.Recognized(c)
+	if recognized <= t.in.At && t.s.keyContract(c).Unique != nil {
+		return wire.FieldError(wire.Unsupported, "operation", "cannot check for duplicate business keys, because part of the ledger's history is missing; the owner can run "+HowToUnblock(c.Name))
+	}
+	if recognized <= t.in.At {
+		return wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could duplicate an effect that was sent during the missing period; the owner can run "+HowToUnblock(c.Name))
+	}
+	return nil
+}

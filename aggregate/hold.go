@@ -25,6 +25,8 @@ type Hold struct {
 	// Failed has the claim positions of the failed sends that no later send has cleared, in order.
 	// Only the last `hold_after` of them are kept.
 	Failed []events.Position `json:"failed"`
+	// Credential is the fingerprint of the secrets of the last failed send, since log format 6.
+	Credential events.Digest `json:"credential,omitzero"`
 	// The other fields are zero unless the hold is in force.
 	Since   events.Instant  `json:"since,omitzero"`
 	ProbeAt events.Instant  `json:"probe_at,omitzero"` // earliest time of the next probe
@@ -92,8 +94,12 @@ func (s *State) trackHold(was, e *Effect, at events.Instant) {
 	case isUnknown && isNodeFault(e.Unknown.Reason): // no information about the service
 	case !isUnknown && !e.isSettledAsRetryable():
 		h.clearBefore(claim)
+	case !isUnknown && e.retriedBy() == events.SystemActor: // the step has been counted
 	case threshold > 0:
 		h.addFailure(claim, int(threshold), at)
+		if s.Format() >= 6 {
+			h.Credential = e.Claim.CredentialSHA256
+		}
 	}
 	s.head.setHold(name, h)
 }

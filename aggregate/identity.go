@@ -72,6 +72,14 @@ func (e *Effect) isOwnedBy(u events.User) bool {
 	return e.Tenant == u.Tenant && (e.Principal == u.Principal || e.Prepared.Context.Auth.UserID == u.Identity())
 }
 
+// wasRequestedBy reports whether u is the effect's producer, or the operator who requested the attempt.
+func (e *Effect) wasRequestedBy(u events.User) bool {
+	if r := e.Prepared.Binding.Retry; r != nil && r.ByUserID != "" {
+		return r.ByUserID == u.Identity() || r.By == events.ActorOf(u.Tenant, u.Principal) || e.isOwnedBy(u)
+	}
+	return e.isOwnedBy(u)
+}
+
 // Holds reports whether the user who currently has the given name is allowed to use the task.
 func (s *State) Holds(t *Task, name events.Actor) bool {
 	granted := t.grantPosition(name)

@@ -54,6 +54,19 @@ type NotDone struct {
 	// Revoked is set if the step was revoked after the effect had been collected.
 	Revoked bool `json:"revoked,omitzero"`
 
+	// The fields in this group were added in log format 6.
+	BeforeGap bool `json:"before_gap,omitzero"` // see [wire.NotDone]
+	// IsFree is set if the attempt itself does not stand, so that another step can take over its action.
+	IsFree bool `json:"is_free,omitzero"`
+	// Duplicates lists the effects that the attempt was approved to repeat.
+	Duplicates []events.EffectID `json:"duplicates,omitempty"`
+	// Cause and ConcernFrom are those of the [Concern] about the effect when it was collected. Unlisted is
+	// set if the record is kept only for that concern.
+	Cause       wire.AttentionCause `json:"cause,omitzero"`
+	ConcernFrom events.Instant      `json:"concern_from,omitzero"`
+	Unlisted    bool                `json:"unlisted,omitzero"`
+	Dismissed   bool                `json:"dismissed,omitzero"`
+
 	otherStepKeys []string // see [State.addStepKeys]
 	changed       uint64   // sequence number of the last change
 }
@@ -96,13 +109,19 @@ func (s *State) ifStillWanted(n *NotDone) *NotDone {
 // IsSuperseded reports whether another effect is responsible for the action: a later one that has
 // taken the business key, one that n duplicates, or one that the owner has recorded as already sent.
 // Only a change to [NotDone.Records] can change the result.
-func (s *State) IsSuperseded(n *NotDone) bool {
+func (s *State) IsSuperseded(n *NotDone) bool { return s.hasRivalOfStep(n, forList) }
+
+// hasRivalOfStep is like [State.hasRival], without the records of the effects.
+func (s *State) hasRivalOfStep(n *NotDone, q question) bool {
 	if s.hasSentKeys(n.Operation) && s.isAnySent(n.sentKeyIDs(), n.CreatedAt) {
 		return true
 	}
 	e := n.identity()
 	for _, key := range append(n.keys(), n.FormerKeys...) {
-		for _, r := range s.rivalsUnder(key, e, forList, n.Since) {
+		for _, r := range s.rivalsUnder(key, e, q, n.Since) {
+			if q == forAttention && slices.Contains(n.Duplicates, r.EffectID) {
+				continue
+			}
 			// Without the payloads, a former key counts only if it has been taken since the request.
 			isRetaken := s.Format() >= 6 && r.hasRetakenKey()
 			if !slices.Contains(n.FormerKeys, key) || r.record.hasLaterTaker(e) || isRetaken {
@@ -184,7 +203,7 @@ func (s *State) countKeyedVersions(o events.OperationName) (n int) {
 
 // identity returns an effect that has only the fields which identify n's producer and operation.
 func (n *NotDone) identity() *Effect {
-	return &Effect{ID: n.EffectID, Tenant: n.Tenant, Principal: n.Principal, PreparedIn: n.PreparedIn, CreatedAt: n.CreatedAt,
+	return &Effect{ID: n.EffectID, Tenant: n.Tenant, Principal: n.Principal, PreparedIn: n.PreparedIn, CreatedAt: n.CreatedAt, UpdatedAt: n.Since,
 		Prepared: &events.Prepared{Context: events.Context{Auth: events.Auth{UserID: n.UserID}},
 			Binding: events.Binding{Operation: n.Operation}}}
 }
@@ -200,19 +219,9 @@ func (s *State) notDoneOf(e *Effect, at events.Instant) *NotDone {
 	if attempts.latest().EffectID != e.ID || s.isDoubtedBySomeAttempt(e, attempts) {
 		return nil
 	}
-	b, c := &e.Prepared.Binding, &e.Prepared.Context
-	n := &NotDone{EffectID: e.ID, Tenant: e.Tenant, Principal: e.Principal, UserID: c.Auth.UserID, Operation: b.Operation, Version: b.OperationVersion,
-		TaskID: b.TaskID, RunID: c.RunID, CausalID: c.CausalID, Resource: b.Resource, Subject: c.Subject, BusinessKey: b.BusinessKey,
-		IdempotencyKey: b.IdempotencyKey, Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Reason: reason, Since: e.UpdatedAt}
-	if key := s.newestKey(e); key != b.BusinessKey {
-		n.NewestKey = key
-	}
-	for _, key := range s.possibleKeys(e) {
-		if key != n.BusinessKey && key != n.NewestKey {
-			n.FormerKeys = append(n.FormerKeys, key)
-		}
-	}
-	s.addStepKeys(n, attempts)
+	n := summarizeStep(e)
+	n.Reason, n.BeforeGap = reason, s.isSettledAcrossGap(e)
+	s.addKeys(n, e, attempts)
 	if e.isBeforeAdmission() {
 		n.Since = min(at, e.ExpiresAt())
 	}
@@ -223,7 +232,43 @@ func (s *State) notDoneOf(e *Effect, at events.Instant) *NotDone {
 	case e.Settled != nil && s.canHaveNextAttempt(attempts, e, at):
 		n.Interrupted, n.DroppedAt = true, n.Since.Add(time.Duration(e.Settled.RetryAfterMS)*time.Millisecond+retryGrace)
 	}
+	if e.Dismissed != nil {
+		n.DroppedAt = 0
+	}
 	return s.applyRunEnd(n)
+}
+
+// summarizeStep returns a record with the names and the amount of e.
+func summarizeStep(e *Effect) *NotDone {
+	b, c := &e.Prepared.Binding, &e.Prepared.Context
+	return &NotDone{EffectID: e.ID, Tenant: e.Tenant, Principal: e.Principal, UserID: c.Auth.UserID, Operation: b.Operation, Version: b.OperationVersion,
+		TaskID: b.TaskID, RunID: c.RunID, CausalID: c.CausalID, Resource: b.Resource, Subject: c.Subject, BusinessKey: b.BusinessKey,
+		IdempotencyKey: b.IdempotencyKey, Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Since: e.UpdatedAt}
+}
+
+// addKeys gives n everything that is needed to find the rivals of the ended effect e.
+func (s *State) addKeys(n *NotDone, e *Effect, attempts step) {
+	if key := s.newestKey(e); key != n.BusinessKey {
+		n.NewestKey = key
+	}
+	for _, key := range s.possibleKeys(e) {
+		if key != n.BusinessKey && key != n.NewestKey {
+			n.FormerKeys = append(n.FormerKeys, key)
+		}
+	}
+	s.addStepKeys(n, attempts)
+	if s.Format() >= 6 && !s.hasAlarm(e) {
+		n.IsFree, n.Duplicates = e.provablyDidNothing() || e.isKeyReleasedByOperator(), e.liftedControls().Holders
+	}
+}
+
+// isSettledAcrossGap reports whether e was open before the latest gap, and has since been shown to have
+// done nothing. Since log format 6, its step is listed with a warning.
+func (s *State) isSettledAcrossGap(e *Effect) bool {
+	if s.Format() < 6 || e.Unknown == nil || e.Settled == nil || !s.precedesGap(e) {
+		return false
+	}
+	return s.head.Gap.Position.Less(e.Position) && e.provablyDidNothing()
 }
 
 // notDoneReason returns why e did not perform its action. It returns "" if e may have performed it or
@@ -238,7 +283,7 @@ func (s *State) notDoneReason(e *Effect, at events.Instant) events.Reason {
 	}
 	st := s.standingOf(e, nil, at)
 	switch advice := st.advice(); {
-	case !st.State.Terminal(), advice == wire.AdviceAskOperator, advice == wire.AdviceAccepted, s.isReadOnly(e):
+	case !st.State.Terminal(), advice == wire.AdviceAskOperator && !s.isSettledAcrossGap(e), advice == wire.AdviceAccepted, s.isReadOnly(e):
 		return ""
 	case isDecision(st.reason):
 		return ""
@@ -297,5 +342,5 @@ func (n *NotDone) view(at events.Instant) *wire.NotDone {
 	if n == nil {
 		return nil
 	}
-	return &wire.NotDone{Reason: n.Reason, Since: n.Since, Dropped: n.IsDropped(at)}
+	return &wire.NotDone{Reason: n.Reason, Since: n.Since, Dropped: n.IsDropped(at), BeforeGap: n.BeforeGap}
 }

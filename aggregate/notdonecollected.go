@@ -32,7 +32,7 @@ func (s *State) setNotDone(n *NotDone) {
 // collectedNotDone is like [State.notDoneOf] for a collected effect.
 func (s *State) collectedNotDone(id events.EffectID) *NotDone {
 	kept := findRecord(s, s.notDone, KindNotDone, string(id))
-	if kept == nil || kept.Revoked {
+	if kept == nil || kept.Revoked || kept.Unlisted {
 		return nil
 	}
 	c := s.Causal(kept.Tenant, kept.RunID, kept.CausalID)
@@ -48,7 +48,7 @@ func (s *State) collectedNotDone(id events.EffectID) *NotDone {
 	if hasUnapplied || isDisputed {
 		return nil
 	}
-	if s.mayBeReplacedInGap(kept.identity()) {
+	if s.mayBeReplacedInGap(kept.identity()) && !kept.BeforeGap {
 		return nil
 	}
 	n := *kept
@@ -112,7 +112,7 @@ func (s *State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage {
 // revokeCollected ends an interrupted step whose latest attempt has been collected.
 func (c Revoke) revokeCollected(t *draft) *wire.Error {
 	n := findRecord(t.s, t.s.notDone, KindNotDone, string(c.EffectID))
-	if n == nil || n.Tenant != c.Tenant {
+	if n == nil || n.Unlisted || n.Tenant != c.Tenant {
 		return wire.NoSuchEffect()
 	}
 	if !n.Interrupted {

@@ -24,7 +24,7 @@ type Pause struct {
 }
 
 // Resume lifts the pause that has exactly the given scope. If the scope is an operation, it also
-// ends the operation's [Hold].
+// ends the operation's [Hold], and the delays of its retries.
 type Resume struct {
 	Caller
 	Scope  wire.PauseScope
@@ -67,7 +67,9 @@ func (c Resume) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if t.d.Repeat = t.s.rules.pauses[key] == nil && !t.s.HoldOf(key.scope.Operation).InForce(); t.d.Repeat {
+	o := key.scope.Operation
+	t.d.Repeat = t.s.rules.pauses[key] == nil && !t.s.HoldOf(o).InForce() && !t.s.hasDelayedAttempt(c.Tenant, o, t.in.At)
+	if t.d.Repeat {
 		return t.s.checkScopeExists(key)
 	}
 	t.emit(key.subject(c.Actor()), events.Resumed{Principal: key.scope.Principal, Reason: c.Reason})
@@ -214,6 +216,9 @@ func (s *State) applyResumed(ev *events.Event, d events.Resumed) {
 	s.setRules(n)
 	s.head.resetUnknownCount(ev.Tenant, ev.Operation)
 	s.head.setHold(ev.Operation, Hold{})
+	if s.Format() >= 6 && ev.Operation != "" {
+		s.head.Resumed = withEntry(s.head.Resumed, tenantOperationKey(ev.Tenant, ev.Operation), s.head.Last)
+	}
 }
 
 // withPauses returns a copy of the rules with the given pauses added. The copy does not share the

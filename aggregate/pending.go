@@ -45,7 +45,7 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 // ballotFor returns the ballot of e if e is waiting for approval and the caller may approve it.
 func (s *State) ballotFor(c Caller, e *Effect, at events.Instant) (approver events.User, votes ballot, isEligible bool) {
 	approver, known := s.User(c.Actor())
-	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.isOwnedBy(approver) || s.endReason(e, at) != "" {
+	if e == nil || e.State != wire.StatePrepared || e.Tenant != c.Tenant || !known || e.wasRequestedBy(approver) || s.endReason(e, at) != "" {
 		return approver, votes, false
 	}
 	votes = s.ballot(e, at)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
@@ -208,12 +207,8 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	if r.Subject != nil && t.s.Format() < 2 {
 		return nil, wire.FieldError(wire.Unsupported, "subject", "specifying a subject requires log format 2; run effectd ledger upgrade")
 	}
-	recognized := t.s.Recognized(op.Contract)
-	if recognized <= t.in.At && t.s.keyContract(op.Contract).Unique != nil {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "cannot check for duplicate business keys, because part of the ledger's history is missing; the owner can run "+HowToUnblock(op.Contract.Name))
-	}
-	if recognized <= t.in.At {
-		return nil, wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could duplicate an effect that was sent during the missing period; the owner can run "+HowToUnblock(op.Contract.Name))
+	if refusal := t.checkRecognized(op.Contract); refusal != nil {
+		return nil, refusal
 	}
 	if c.Queued != 0 && t.s.deduplicatedUntil(t.s.head.Gap, op.Contract, c.Queued) <= t.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was already in the queue when part of the "+
@@ -260,8 +255,9 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 			}
 		}
 	}
-	expires := min(c.expiry(t, user, contract.Lifetime(r.Precondition != nil), chain), recognized)
-	if expires <= t.in.At {
+	requested := c.requestedExpiry(t.in.At)
+	expires := min(limitExpiry(c.contractExpiry(contract, t.in.At), user, chain), cmp.Or(requested, Never), t.s.Recognized(contract))
+	if requested != 0 && requested <= t.in.At {
 		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
 	ctx := t.s.sealContext(user, c.TokenID, r.SealedContext)
@@ -292,43 +288,17 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	if t.s.Format() >= 3 {
 		prepared.Tracestate = c.Tracestate
 	}
+	if t.s.Format() >= 6 {
+		prepared.RequestedExpiry = requested
+	}
 	return prepared, nil
-}
-
-// expiry returns the earliest expiry among the request, the contract, the user and the tasks.
-func (c Prepare) expiry(t *draft, user events.User, longest time.Duration, chain []*Task) events.Instant {
-	at := t.in.At.Add(longest)
-	if ms := c.Request.ExpiresInMS; ms > 0 {
-		// The duration of a queued request is measured from the time when it was queued.
-		at = min(at, cmp.Or(c.Queued, t.in.At).Add(time.Duration(ms)*time.Millisecond))
-	} else if c.ExpiresAt != 0 {
-		at = min(at, c.ExpiresAt)
-	}
-	if user.ExpiresAt != 0 {
-		at = min(at, user.ExpiresAt)
-	}
-	for _, task := range chain {
-		at = min(at, task.ExpiresAt)
-	}
-	return at
 }
 
 // evaluateAndEmit evaluates the policy for a binding and emits the resulting events.
 func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	t.verdict = c.evaluatePolicy(t.s, user, about, t.s.contract(&p.Binding).Contract)
-	permit, approvalRequest := t.issuePolicyPermit(about, chain, c.Credential), t.verdict.approvalRequest
-	// `ends` is the reason for refusing the effect if it neither gets a permit nor waits for
-	// approval.
-	ends := events.ReasonPolicyDenied
-	if permit != nil || approvalRequest != nil {
-		if passage := t.applyControls(about, user); passage.refusal != "" {
-			permit, approvalRequest, ends = nil, nil, passage.refusal
-		} else if passage.waits {
-			_, request := t.s.evaluateApprovalRequest(about, user)
-			permit, approvalRequest = nil, &request
-		}
-	}
+	permit, approvalRequest, ends := t.authorizeNew(about, user, chain, c.Credential)
 	if permit != nil {
 		if refusal := t.checkUnreviewedCall(about); refusal != nil {
 			return refusal
@@ -354,8 +324,8 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		return nil
 	}
 	if p.PayloadRef != "" {
-		// A denied effect is never sent, so its payload is not needed.
-		denied := permit == nil && approvalRequest == nil
+		// A denied effect is never sent, so its payload is not needed. An expired one can be retried.
+		denied := ends != "" && ends != events.ReasonExpired
 		if t.d.Seal = !c.Sealing.Stored && !denied; t.d.Seal {
 			return nil
 		}
@@ -379,9 +349,28 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	t.push(permitted)
 	if c.Admit {
 		// The other admission checks have already passed above.
-		return t.consumePermit(t.s.Effect(e.ID))
+		return t.consumePermit(t.s.Effect(e.ID), e.Actor())
 	}
 	return nil
+}
+
+// authorizeNew applies the policy's verdict and the owner's controls to a new effect. It returns exactly
+// one of a permit, the request for an approval, and the reason for a refusal.
+func (t *draft) authorizeNew(e *Effect, producer events.User, chain []*Task, credential Credential) (*events.Permit, *policy.Request, events.Reason) {
+	permit := t.issuePolicyPermit(e, chain, credential)
+	if permit == nil && t.verdict.approvalRequest == nil {
+		return nil, nil, events.ReasonPolicyDenied
+	}
+	switch controls := t.applyControls(e, producer); {
+	case controls.refusal != "":
+		return nil, nil, controls.refusal
+	case e.ExpiresAt() <= t.in.At: // it has expired in the queue
+		return nil, nil, events.ReasonExpired
+	case controls.waits:
+		_, request := t.s.evaluateApprovalRequest(e, producer)
+		return nil, &request, ""
+	}
+	return permit, t.verdict.approvalRequest, ""
 }
 
 // checkCapacity checks that a new effect fits within the ledger's limits and quotas, given the

@@ -60,7 +60,8 @@ func (s *State) canHaveNextAttempt(p step, e *Effect, at events.Instant) bool {
 	if p.latest().EffectID != e.ID || e.StepEnded != nil || !s.hasRetryableOutcome(e, at) {
 		return false
 	}
-	if len(p.currentRequest()) >= events.MaxStepAttempts || len(p) == events.MaxAttemptNumber {
+	hasUsedRetries := len(p.currentRequest()) >= events.MaxStepAttempts && !s.keepsTrying(e)
+	if hasUsedRetries || len(p) == events.MaxAttemptNumber {
 		return false
 	}
 	return !s.precedesGap(e) && !s.isContradicted(p)
@@ -138,17 +139,27 @@ func (s *State) attemptToRetry(c Prepare, p step, at events.Instant) *Effect {
 	return e
 }
 
-// retry prepares the next attempt of a step. n is the number of the previous attempt.
-func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wire.Error {
-	name := AttemptName(previous.FirstCausalID(), n+1)
+// checkAttemptName checks that the attempt after `previous` can have its causal ID.
+func (s *State) checkAttemptName(previous *Effect) *wire.Error {
+	number := previous.nextRetry().Number
+	name := AttemptName(previous.FirstCausalID(), number)
 	if len(name) > events.MaxID {
 		return wire.FieldError(wire.InvalidRequest, "causal_id",
 			fmt.Sprintf("cannot retry the step: its name would exceed %d bytes with the attempt number appended", events.MaxID))
 	}
-	if t.s.Causal(c.Tenant, *c.Request.RunID, name) != nil {
+	if s.Causal(previous.Tenant, previous.Prepared.Context.RunID, name) != nil {
 		return wire.FieldError(wire.BindingMismatch, "causal_id",
-			fmt.Sprintf("cannot retry the step: another step in the run already has the name that attempt %d would use", n+1))
+			fmt.Sprintf("cannot retry the step: another step in the run already has the name that attempt %d would use", number))
 	}
+	return nil
+}
+
+// retry prepares the next attempt of a step. n is the number of the previous attempt.
+func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wire.Error {
+	if refusal := t.s.checkAttemptName(previous); refusal != nil {
+		return refusal
+	}
+	name := AttemptName(previous.FirstCausalID(), n+1)
 	c.previous = t.recordLapse(previous)
 	b := &previous.Prepared.Binding
 	c.Request.CausalID, c.Request.Version = &name, b.OperationVersion

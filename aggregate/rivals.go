@@ -50,6 +50,7 @@ const (
 	forAdvice                       // may its action not be requested again?
 	forUndoneAdvice                 // the same, after it was undone
 	forList                         // is another step responsible for the action?
+	forAttention                    // does another step stand for the work?
 	forApprover                     // which other requests does its approver see?
 	questions
 )
@@ -66,6 +67,7 @@ var rivalRules = [questions][rivalKinds]func(rival) bool{
 	forAdvice:       {rivalOpen: rival.overtakes, rivalDone: rival.overtakes, rivalDenied: rival.isDeniedAfterEnd},
 	forUndoneAdvice: {rivalOpen: always, rivalDone: always, rivalUndone: always, rivalDenied: rival.isDeniedAfterEnd},
 	forList:         {rivalOpen: always, rivalDone: always, rivalUndone: always},
+	forAttention:    {rivalOpen: always, rivalDone: always, rivalDenied: rival.isDeniedAfterEnd},
 	forApprover:     {rivalWaiting: always, rivalDenied: always},
 }
 

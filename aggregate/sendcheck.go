@@ -38,6 +38,9 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 			return events.ReasonRunFinished
 		}
 	}
+	if kind == byResubmission && e.StepEnded != nil {
+		return e.StepEnded.Reason
+	}
 	authorized := e
 	if kind == byRetry {
 		authorized = &Effect{Tenant: e.Tenant, Principal: e.Principal, Prepared: e.Prepared}

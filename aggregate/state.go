@@ -81,6 +81,7 @@ type Head struct {
 	Format5From events.Position `json:"format5_from,omitzero"`
 	// Format6From is the position at which an older log was upgraded to format 6 or later.
 	Format6From events.Position `json:"format6_from,omitzero"`
+	Format6At   events.Instant  `json:"format6_at,omitzero"` // the time of that upgrade
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
 	// Clock relates ledger time to the wall clock.
@@ -118,6 +119,10 @@ type Head struct {
 	// NextByRate has the time at which the `rate` of an operation allows the send after its latest claim.
 	// It is recorded since log format 5.
 	NextByRate map[events.OperationName]events.Instant `json:"next_by_rate,omitempty"`
+	// Resumed has the position at which each "tenant/operation" was last resumed, and DenialsDismissed the
+	// time through which its denied requests are dismissed. Both are recorded since log format 6.
+	Resumed          map[string]events.Position `json:"resumed,omitempty"`
+	DenialsDismissed map[string]events.Instant  `json:"denials_dismissed,omitempty"`
 	// Last is the position of the most recent event in the log. It is reported to clients in
 	// replies.
 	Last events.Position `json:"last"`
@@ -434,14 +439,16 @@ func Follows(s *State, e *events.Stored) error {
 
 // MostEvents returns the maximum number of events that a command can emit.
 func MostEvents(c Command) int {
-	if sweep, ok := c.(Sweep); ok {
-		return 2*sweep.Limit + 1
-	}
-	if _, ok := c.(Collect); ok {
+	switch c := c.(type) {
+	case Sweep:
+		return 2*c.Limit + 1
+	case Collect:
 		return maxRetained + 1
+	case LoseTrack:
+		return c.Limit
+	case Report, EndAttempt, RetryByOperator: // three of the events can be those of a retry
+		return 6
+	default:
+		return 4
 	}
-	if lost, ok := c.(LoseTrack); ok {
-		return lost.Limit
-	}
-	return 4
 }

@@ -66,6 +66,8 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	s.markRefusedIfLapsed(e, v, at)
 	s.addPauseToView(e, v)
+	s.addDelayToView(e, v, at)
+	v.RetriedBy, v.Dismissed = e.retriedBy(), e.Dismissed
 	s.addAdvice(e, v, at)
 	v.NotDone = s.ifStillWanted(s.notDoneOf(e, at)).view(at)
 	v.AlreadySent = e.AlreadySent

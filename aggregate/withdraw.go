@@ -35,10 +35,8 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	if refusal := checkReason(why); refusal != nil {
 		return refusal
 	}
-	// A step is usually named by its first attempt, but only its latest attempt can be retried.
 	attempts := t.s.step(e.causalRecord())
-	if latest := t.s.Effect(attempts.latest().EffectID); t.s.Format() >= 4 && latest != nil &&
-		(latest.StepEnded != nil || t.s.canHaveNextAttempt(attempts, latest, t.in.At) || t.s.isRevokedAfterExpiry(latest, reason)) {
+	if latest := t.s.Effect(attempts.latest().EffectID); latest != nil && t.standsForItsStep(latest, attempts, reason) {
 		e, t.d.EffectID = latest, latest.ID
 	}
 	e = t.recordLapse(e)
@@ -46,6 +44,11 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	case e.ReplacedBy != "":
 		return wire.NewError(wire.TooLate, "the effect has been replaced, so nothing was stopped; the step's latest attempt is effect "+
 			string(attempts.latest().EffectID))
+	case e.MayHaveBeenSent() && !e.State.Terminal() && t.s.keepsTrying(e):
+		if e.StepEnded == nil {
+			t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		}
+		return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, but the step will not be retried")
 	case e.State == wire.StateRefused && e.Refused.Reason == reason,
 		e.State == wire.StateSettled && e.Settled.Reason == reason,
 		e.StepEnded != nil && e.StepEnded.Reason == reason:
@@ -73,6 +76,16 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		return nil
 	}
 	return wire.NewError(wire.TooLate, message)
+}
+
+// standsForItsStep reports whether cancelling any attempt of a step acts on the latest. A step is usually
+// named by its first attempt, and its producer may not know of the others.
+func (t *draft) standsForItsStep(latest *Effect, attempts step, reason events.Reason) bool {
+	if t.s.Format() < 4 {
+		return false
+	}
+	return latest.StepEnded != nil || latest.retriedBy() != "" || t.s.keepsTrying(latest) ||
+		t.s.canHaveNextAttempt(attempts, latest, t.in.At) || t.s.isRevokedAfterExpiry(latest, reason)
 }
 
 // isRevokedAfterExpiry reports whether a cancellation for the given reason ends the step of the expired

@@ -218,6 +218,7 @@ func Types() []Data {
 		TaskAmended{},
 		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{}, AccountPinned{},
 		AlreadySent{}, ClockConfirmed{},
+		Dismissed{}, DenialsDismissed{},
 	}
 }
 
@@ -273,6 +274,8 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeAccountPinned:       newDataDecoder[AccountPinned](),
 	TypeConfigApplied:       newDataDecoder[ConfigApplied](),
 	TypeMarkForgotten:       newDataDecoder[MarkForgotten](),
+	TypeDismissed:           newDataDecoder[Dismissed](),
+	TypeDenialsDismissed:    newDataDecoder[DenialsDismissed](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),
 	TypeAlreadySent:         newDataDecoder[AlreadySent](),
 	TypeClockConfirmed:      newDataDecoder[ClockConfirmed](),

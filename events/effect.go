@@ -72,6 +72,12 @@ type Binding struct {
 // Retry links an effect to the earlier attempts of its step. Every earlier attempt was proven to
 // have had no effect, failed at no cost, or was undone.
 type Retry struct {
+	// By is the operator who requested the attempt, or [SystemActor] if the ledger did. It is empty if the
+	// producer did. ByUserID identifies the operator under any name. Both were added in log format 6.
+	By       Actor  `json:"by,omitzero"`
+	ByUserID string `json:"by_user_id,omitzero"`
+	// DelayMS is how long the ledger's own attempt waits before it may be claimed. Added in log format 6.
+	DelayMS       int64    `json:"delay_ms,omitzero"`
 	FirstCausalID CausalID `json:"first_causal_id"`
 	// FirstClaimAt is the time at which an attempt with this idempotency key was first claimed, or zero
 	// if no earlier attempt was. The period for which the service retains the key is measured from
@@ -100,7 +106,7 @@ func (r *Retry) SentEffectID() EffectID {
 
 const (
 	// MaxStepAttempts is the maximum number of attempts with one request: the first attempt or a
-	// replacement, and its retries.
+	// replacement, and its retries. It does not apply with `keep_trying`.
 	MaxStepAttempts = 10
 	// MaxAttemptNumber is the maximum number of attempts per step, since log format 6.
 	MaxAttemptNumber = 100
@@ -153,6 +159,8 @@ type Prepared struct {
 	// Previewed describes how the preview was obtained, or why it failed.
 	Previewed     *Previewed `json:"previewed,omitzero"`
 	RequestSHA256 Digest     `json:"request_sha256"`
+	// RequestedExpiry is the expiry that the producer set, if any. It was added in log format 6.
+	RequestedExpiry Instant `json:"requested_expiry,omitzero"`
 	// Require lists the guarantees that this request and its tasks require the contract to provide.
 	// It was added in log format 2.
 	Require []Guarantee `json:"require,omitempty"`

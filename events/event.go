@@ -65,6 +65,8 @@ const (
 	TypeMarkForgotten     Type = "mark-forgotten"     // added in log format 4
 	TypeConfigApplied     Type = "config-applied"     // added in log format 4
 	TypeAccountPinned     Type = "account-pinned"     // added in log format 4
+	TypeDismissed         Type = "dismissed"          // added in log format 6
+	TypeDenialsDismissed  Type = "denials-dismissed"  // added in log format 6
 	TypeStepEnded         Type = "step-ended"         // added in log format 4
 
 	TypeAlreadySent    Type = "already-sent"    // added in log format 5

@@ -79,7 +79,8 @@ func (l *Ledger) decideOne(t *batch, command aggregate.Command) Outcome {
 		command = aggregate.RefuseForRoom{Of: command, Why: full}
 	}
 	o, used := Outcome{At: t.at}, len(*t.buffer)
-	o.Decision = t.branch.Decide(command, aggregate.Input{At: t.at, ID: l.newID(t.at), Seq: t.base.Seq() + 1, Index: len(t.events), Buffer: t.buffer})
+	o.Decision = t.branch.Decide(command, aggregate.Input{At: t.at, ID: l.newID(t.at), Seq: t.base.Seq() + 1, Index: len(t.events), Buffer: t.buffer,
+		IsFull: l.hasNoRoomForRetry(t, command)})
 	t.events = append(t.events, o.Events...)
 	t.encoded = append(t.encoded, o.Encoded...)
 	for _, b := range o.Encoded {

@@ -1,6 +1,8 @@
 package ledger
 
 import (
+	"math"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -30,8 +32,7 @@ func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if l.cfg.Capacity == nil {
 		return nil
 	}
-	room := l.cfg.Capacity()
-	left := room.Free - (l.appended.Load() - room.Appended) - int64(t.bytes) - entryOverheadBytes - Kept(t.branch)
+	left := l.freeBytes(t)
 	// fast path: the command fits even in the worst case, so skip the lookups
 	if left >= maxCommandBytes(c) {
 		return nil
@@ -45,12 +46,48 @@ func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	return nil
 }
 
+// freeBytes returns the room in the log that is not reserved for accepted work.
+func (l *Ledger) freeBytes(t *batch) int64 {
+	room := l.cfg.Capacity()
+	return room.Free - (l.appended.Load() - room.Appended) - int64(t.bytes) - entryOverheadBytes - Kept(t.branch)
+}
+
+// hasNoRoomForRetry reports whether c is a result that could be retried, although new work is refused.
+func (l *Ledger) hasNoRoomForRetry(t *batch, c aggregate.Command) bool {
+	var id events.EffectID
+	var outcome events.Outcome
+	switch c := c.(type) {
+	case aggregate.Report:
+		id, outcome = c.EffectID, c.Result.Outcome
+	case aggregate.EndAttempt:
+		id, outcome = c.EffectID, c.Result.Outcome
+	default:
+	}
+	if outcome != events.OutcomeNoEffect {
+		return false
+	}
+	if l.Full() != "" {
+		return true
+	}
+	return l.cfg.Capacity != nil && l.freeBytes(t) < retryBytes(t.branch, id)+admittedReserveBytes
+}
+
+// retryBytes returns an upper bound on the events that admit the attempt after the given one.
+func retryBytes(s *aggregate.State, id events.EffectID) int64 {
+	if e := s.Effect(id); e != nil {
+		return 8<<10 + 2*int64(len(e.Prepared.Payload)+len(e.Prepared.Exposed))
+	}
+	return 0
+}
+
 // maxCommandBytes returns an upper bound on the space that a command can need.
 func maxCommandBytes(c aggregate.Command) int64 {
 	const small = 64 << 10
 	switch c := c.(type) {
 	case aggregate.Prepare:
 		return small + 2*int64(len(c.Request.Payload))
+	case aggregate.RetryByOperator:
+		return math.MaxInt64 // it depends on the effect
 	case aggregate.Approve:
 		return small + 2*int64(len(c.Signed.Statement))
 	case aggregate.SettleByOperator:
@@ -110,6 +147,10 @@ func estimateNewWork(s *aggregate.State, c aggregate.Command, at events.Instant)
 		if s.Task(c.Tenant, c.Request.TaskID) == nil {
 			return small, 0
 		}
+	case aggregate.RetryByOperator:
+		return retryBytes(s, c.EffectID), 1
+	case aggregate.Dismiss, aggregate.DismissDenials:
+		return small, 0
 	case aggregate.RecordAlreadySent:
 		return maxCommandBytes(c), 0
 	case aggregate.Collect:

@@ -70,6 +70,8 @@ type Contract struct {
 	// HoldAfter is the number of consecutive failed sends after which the other effects wait. It is
 	// 0 if they never do.
 	HoldAfter int64
+	// KeepTrying makes the ledger retry a send that provably had no effect.
+	KeepTrying bool
 	// pause after this many consecutive unknown outcomes; 0 means never
 	PauseAfterUnknown int64
 	ResponseKeep      time.Duration // how long a response is kept; see [Contract.ResponseLimit]
@@ -311,7 +313,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	keys := c.withFormat2Keys([]string{"name", "version", "description", "input", "resource", "exposes", "cost", "expires", "timeout",
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
 	keys = c.withFormat4Keys(keys, "conditions", "wrapped", "credential_identity")
-	keys = c.withFormat5Keys(keys, "hold_after")
+	keys = c.withFormat6Keys(c.withFormat5Keys(keys, "hold_after"), "keep_trying")
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{

@@ -38,6 +38,7 @@ func (r Rate) String() string {
 }
 
 const (
+	keepTryingHoldAfter  = 5
 	maxPauseAfterUnknown = 1_000_000
 	maxHoldAfter         = 1000 // the ledger's head stores a position for each of these sends
 )
@@ -58,12 +59,41 @@ func (c *compiler) parsePacing(out *Contract, s section) {
 	out.HoldAfter = c.parseIntValue(s.get("hold_after"), 1, maxHoldAfter, 0)
 	n := s.get("on_unreachable")
 	out.WaitsIfUnreachable = c.parseEnumValue(n, "fail", "wait") == "wait"
-	if out.WaitsIfUnreachable && out.Kind != KindHTTP && out.Kind != KindMCP && out.Kind != "" {
-		c.errorf(n, "\"wait\" requires the http or mcp adapter, because no other adapter connects to the service before the "+
+	if out.WaitsIfUnreachable && !c.canWaitForService(out) {
+		c.errorf(n, "\"wait\" requires the http, mcp or nats adapter, because no other adapter connects to the service before the "+
 			"effect is claimed")
 	}
+	c.parseKeepTrying(out, s)
 	out.hasRetryAfter = slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retryAfter != nil })
 	out.paced = out.Rate.Count > 0 || out.HoldAfter > 0 || out.WaitsIfUnreachable || out.hasRetryAfter
+}
+
+func (c *compiler) canWaitForService(out *Contract) bool {
+	if out.Kind == KindNATS {
+		return c.format >= 6 && !out.Guarded
+	}
+	return out.Kind == KindHTTP || out.Kind == KindMCP || out.Kind == ""
+}
+
+// parseKeepTrying parses `keep_trying`, and applies the defaults that it changes.
+func (c *compiler) parseKeepTrying(out *Contract, s section) {
+	n := s.get("keep_trying")
+	out.KeepTrying = c.parseBoolValue(n)
+	if !out.KeepTrying {
+		return
+	}
+	if s.get("expires") == nil {
+		c.errorf(n, "requires \"expires\", which is how long the action is worth sending; add a line such as \"expires: 24h\"")
+	}
+	if out.Guarded {
+		c.errorf(n, "cannot be combined with \"guarded\", because only the guard that requested a call can perform it")
+	}
+	if s.get("on_unreachable") == nil {
+		out.WaitsIfUnreachable = c.canWaitForService(out)
+	}
+	if out.HoldAfter == 0 {
+		out.HoldAfter = keepTryingHoldAfter
+	}
 }
 
 // HonorsRetryAfter reports whether the operation is paced, so that a Retry-After header delays its

@@ -20,6 +20,9 @@ func (c *compiler) parseReadOnly(out *Contract, s section) {
 		c.errorf(n, "cannot be combined with \"pause_after_unknown\", because a read-only effect never has an unknown "+
 			"outcome; remove one of the two settings")
 	}
+	if out.KeepTrying {
+		c.errorf(n, "cannot be combined with \"keep_trying\", because a read-only effect is never retryable; remove one of them")
+	}
 	if s.get("hold_after") != nil {
 		c.errorf(n, "cannot be combined with \"hold_after\", because a read-only effect is never unknown or retryable; "+
 			"remove one of the two settings")

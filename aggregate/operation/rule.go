@@ -21,6 +21,7 @@ type rule struct {
 	// inconclusive is true if a response that matches proves nothing. The outcome is then empty.
 	inconclusive bool
 	retry        bool
+	expected     bool     // the outcome needs nobody's attention
 	retryAfter   *program // nil if the rule does not set `retry_after`
 	result       *program // nil if the rule does not set `result`
 	providerRef  *program // nil if the rule does not set `provider_ref`
@@ -48,7 +49,7 @@ func (c *compiler) parseRules(n *node, l *exprCompiler, set ruleKind) []rule {
 
 func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind) rule {
 	keys := c.withFormat3Keys(c.withFormat2Keys([]string{"when", "outcome", "means", "provider_ref", "cost"}, "audit", "cleanup"), "retry", "result")
-	keys, vars := c.withFormat4Keys(keys, "retry_after"), ruleVars
+	keys, vars := c.withFormat6Keys(c.withFormat4Keys(keys, "retry_after"), "expected"), ruleVars
 	if set == ruleQuery {
 		keys, vars = append(keys, "not_found"), vars|queryVars
 		if c.format >= 4 {
@@ -74,7 +75,7 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 		if out.inconclusive {
 			kind = "an inconclusive"
 		}
-		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "retry_after", "result"} {
+		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "retry_after", "result", "expected"} {
 			if extra := s.get(key); extra != nil {
 				c.errorf(extra, "%s rule does not determine an outcome, so it cannot set %q", kind, key)
 			}
@@ -107,12 +108,24 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 	if after := s.get("retry_after"); after != nil && !out.retry {
 		c.errorf(after, "this setting requires \"retry: true\"")
 	}
+	c.parseExpected(&out, s.get("expected"))
 	out.result = c.compileExpression(s.get("result"), l, vars, jsonKinds...)
 	c.parseRuleRequirements(&out, s, l, vars)
 	if set == ruleWebhook {
 		c.checkWebhookRule(&out, s)
 	}
 	return out
+}
+
+func (c *compiler) parseExpected(out *rule, n *node) {
+	out.expected = c.parseBoolValue(n)
+	switch {
+	case !out.expected:
+	case out.outcome == events.OutcomeSucceeded, out.outcome == events.OutcomePartial:
+		c.errorf(n, "requires \"outcome: failed\" or \"outcome: no_effect\", because it states that nobody needs to hear of the refusal")
+	case out.retry:
+		c.errorf(n, "cannot be combined with \"retry: true\", because work that should be retried must not be left in silence")
+	}
 }
 
 func (c *compiler) parseMeans(n *node, outcome events.Outcome) events.Means {
@@ -245,6 +258,20 @@ func (c *Contract) allRules() []rule {
 // RuleRetries reports whether the named rule, such as "outcomes[2]", sets `retry: true`.
 func (c *Contract) RuleRetries(name string) bool {
 	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.retry })
+}
+
+// RuleIsExpected reports whether the named rule sets `expected: true`.
+func (c *Contract) RuleIsExpected(name string) bool {
+	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.expected })
+}
+
+// CanConfirmJob reports whether a query or a webhook can prove that an accepted job has succeeded.
+func (c *Contract) CanConfirmJob() bool {
+	completes := func(r rule) bool { return r.means == events.MeansCompleted }
+	if c.Reconcile != nil && slices.ContainsFunc(c.Reconcile.rules, completes) {
+		return true
+	}
+	return c.Webhook != nil && slices.ContainsFunc(c.Webhook.rules, completes)
 }
 
 // StatedUnits returns the units for which the named rule states a cost.

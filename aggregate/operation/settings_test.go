@@ -109,7 +109,7 @@ func TestInvalidSettings(t *testing.T) {
 	}
 	assertCompileError(t, execContractPrefix+"  secrets_in: argv\n", "9 adapter.secrets_in: must be one of env")
 	assertCompileError(t, execContractPrefix+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and names that start with EFFECTD_")
-	assertCompileError(t, execContractPrefix+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http or mcp adapter")
+	assertCompileError(t, execContractPrefix+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http, mcp or nats adapter")
 	// Invariant O4 also applies to fields that are accessed with CEL's optional syntax.
 	assertCompileError(t, strings.Replace(postContract("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
 }

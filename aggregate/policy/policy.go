@@ -27,9 +27,13 @@ const (
 	ActionSettle      = "settle"      // record an outcome with evidence
 	ActionAcknowledge = "acknowledge" // accept the risk of an unknown outcome, or close an alarm
 	ActionCorrect     = "correct"     // change the cost of a settled effect
+	// An operator who may observe an effect may retry or dismiss it, unless a policy forbids that.
+	ActionRetry   = "retry"
+	ActionDismiss = "dismiss"
 )
 
-var actions = []string{ActionCommit, ActionRequestApproval, ActionPreview, ActionObserve, ActionReconcile, ActionResubmit, ActionSettle, ActionAcknowledge, ActionCorrect}
+var actions = []string{ActionCommit, ActionRequestApproval, ActionPreview, ActionObserve, ActionReconcile, ActionResubmit, ActionSettle, ActionAcknowledge,
+	ActionCorrect, ActionRetry, ActionDismiss}
 
 // The Cedar entity types.
 const (

@@ -146,6 +146,9 @@ var credentialFingerprint = events.DigestBytes([]byte("credential"))
 // it. If the command issues a permit, the credential is recorded in that permit.
 func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.Command {
 	switch c := c.(type) {
+	case aggregate.RetryByOperator:
+		c.Credential = bound
+		return c
 	case aggregate.Prepare:
 		c.Credential = bound
 		return c

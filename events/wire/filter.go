@@ -27,6 +27,9 @@ type EffectFilter struct {
 	// amount that was requested.
 	NotDone bool `json:"not_done,omitzero"`
 	Dropped bool `json:"dropped,omitzero"`
+	// Attention selects the effects that need attention, and Cause those with one cause.
+	Attention bool           `json:"attention,omitzero"`
+	Cause     AttentionCause `json:"cause,omitzero"`
 	// ApprovedBy selects the effects for which one user has signed an approval.
 	ApprovedBy events.Principal `json:"approved_by,omitzero"`
 	// MinCost selects the effects that cost at least these amounts, in every listed unit. An effect

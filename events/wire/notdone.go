@@ -13,6 +13,9 @@ type NotDone struct {
 	Dropped bool `json:"dropped,omitzero"`
 	// Collected is set if the effect has been garbage-collected, so it cannot be retried.
 	Collected bool `json:"collected,omitzero"`
+	// BeforeGap is set if the step is older than a gap in the history, in which another attempt or step
+	// may have performed the action.
+	BeforeGap bool `json:"before_gap,omitzero"`
 }
 
 // The values of [NotDone.Reason] that no event records.

@@ -130,6 +130,12 @@ type Effect struct {
 	// NotDone is set if this is the latest attempt of a step that is not done. Versions before 0.5.0
 	// omit it.
 	NotDone *NotDone `json:"not_done,omitzero"`
+	// Attention is set in a list of the effects that need attention.
+	Attention *Concern `json:"attention,omitzero"`
+	// Dismissed is set if an operator has given up the effect.
+	Dismissed *Dismissal `json:"dismissed,omitzero"`
+	// RetriedBy is the operator who requested this attempt, or the ledger. It is absent if the producer did.
+	RetriedBy events.Actor `json:"retried_by,omitzero"`
 	// RetryAfterMS is the delay that the service requested before a retry.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 	// RetryNumber numbers the attempts of a step, so it is 2 for the first retry. It is absent for

@@ -31,6 +31,10 @@ const (
 	EffectWithdraw    Verb = "effect.withdraw"
 	LedgerConfirm     Verb = "ledger.confirm-clock"
 	LedgerPause       Verb = "ledger.pause"
+	LedgerAttention   Verb = "ledger.attention"
+	EffectRetry       Verb = "effect.retry"
+	EffectDismiss     Verb = "effect.dismiss"
+	DenialDismiss     Verb = "denial.dismiss"
 	LedgerReport      Verb = "ledger.report"
 	LedgerResume      Verb = "ledger.resume"
 	LedgerStatus      Verb = "ledger.status"
@@ -142,6 +146,14 @@ var verbTable = []VerbSpec{
 		"Correct the cost of a settled effect with a signed statement, and optionally release its business key."),
 	define[LogReadRequest, LogPage](LogRead, "log.read", byAuditor,
 		"Read entries exactly as they are stored, including archived ones.").exposingLog(),
+	define[EmptyRequest, Attention](LedgerAttention, "ledger.attention", byOperator|byAuditor,
+		"Show the work that is neither done, underway nor decided, grouped by cause and operation."),
+	define[RetryRequest, Effect](EffectRetry, "effect", byOperator,
+		"Make the next attempt of a step that can be retried, or admit a submitted effect, without its producer."),
+	define[DismissRequest, Effect](EffectDismiss, "effect", byOperator,
+		"Give up an effect that needs attention."),
+	define[DenialDismissRequest, DenialDismissReply](DenialDismiss, "denial.dismiss", byOperator,
+		"Give up the denied queued requests of an item that needs attention."),
 }
 
 // A VerbSpec describes a verb's request, its replies and the roles that may call it.

@@ -75,6 +75,23 @@ export interface Attempt {
 
 export type AttemptResult = "conclusive" | "inconclusive" | "superseded";
 
+export interface Attention {
+  items: AttentionItem[];
+  restricted?: boolean;
+  position: string;
+}
+
+export interface AttentionItem {
+  cause: string;
+  operation?: string;
+  count: number;
+  amounts?: Amounts;
+  since: string;
+  message: string;
+  remedy?: string;
+  through?: string;
+}
+
 export interface Auth {
   source: string;
   strength: string;
@@ -173,6 +190,13 @@ export interface Completion {
   cost_invalid?: boolean;
   provider_ref?: string;
   at: string;
+}
+
+export interface Concern {
+  cause: string;
+  since: string;
+  no_retry?: string;
+  no_dismissal?: string;
 }
 
 export interface Consistency {
@@ -288,6 +312,9 @@ export interface Decided {
   undone?: boolean;
   step_ended?: StepEnded;
   not_done?: NotDone;
+  attention?: Concern;
+  dismissed?: Dismissal;
+  retried_by?: string;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;
@@ -345,6 +372,17 @@ export interface Denial {
   shortfall?: Shortfall;
 }
 
+export interface DenialDismissReply {
+  position: string;
+  repeat: boolean;
+}
+
+export interface DenialDismissRequest {
+  operation?: string;
+  through: string;
+  reason: string;
+}
+
 export interface DenialList {
   items: Denial[];
   cursor?: string;
@@ -357,6 +395,18 @@ export interface DenialListRequest {
 }
 
 export type Difference = "outcome" | "provider_ref" | "cost";
+
+export interface DismissRequest {
+  effect_id: string;
+  reason: string;
+  unchanged_since?: string;
+}
+
+export interface Dismissal {
+  by: string;
+  reason: string;
+  at: string;
+}
 
 export interface Duplicate {
   effect_id: string;
@@ -436,6 +486,9 @@ export interface Effect {
   undone?: boolean;
   step_ended?: StepEnded;
   not_done?: NotDone;
+  attention?: Concern;
+  dismissed?: Dismissal;
+  retried_by?: string;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;
@@ -715,6 +768,8 @@ export interface ListRequest {
   contradicted?: boolean;
   not_done?: boolean;
   dropped?: boolean;
+  attention?: boolean;
+  cause?: string;
   approved_by?: string;
   min_cost?: Amounts;
   search?: string;
@@ -767,6 +822,7 @@ export interface NotDone {
   since: string;
   dropped?: boolean;
   collected?: boolean;
+  before_gap?: boolean;
 }
 
 export interface Operation {
@@ -1054,6 +1110,9 @@ export interface ResponseRequest {
 }
 
 export interface Retry {
+  by?: string;
+  by_user_id?: string;
+  delay_ms?: number;
   first_causal_id: string;
   first_claim_at?: string;
   first_effect_id: string;
@@ -1062,6 +1121,10 @@ export interface Retry {
   number: number;
   previous: string;
   replaces?: boolean;
+}
+
+export interface RetryRequest {
+  effect_id: string;
 }
 
 export interface Run {
@@ -1388,4 +1451,8 @@ export interface Verbs {
   "archive.status": { request: EmptyRequest; reply: Archive };
   "effect.correct": { request: CorrectRequest; reply: Effect };
   "log.read": { request: LogReadRequest; reply: LogPage };
+  "ledger.attention": { request: EmptyRequest; reply: Attention };
+  "effect.retry": { request: RetryRequest; reply: Effect };
+  "effect.dismiss": { request: DismissRequest; reply: Effect };
+  "denial.dismiss": { request: DenialDismissRequest; reply: DenialDismissReply };
 }

@@ -1,0 +1,318 @@
+package aggregate
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file decides what needs attention (invariant A29): everything that is not done, underway or
+// decided. The causes in attentioncause.go only put a name to it.
+
+const (
+	// AttentionGrace is how long work may wait for something that is not part of its normal course.
+	AttentionGrace = time.Minute
+	// jobGrace is how long a job that is never polled may wait for a webhook or an operator's query.
+	jobGrace = 24 * time.Hour
+	// Work is about to expire in the last fifth of its life, but for no longer than maxExpiryWarning.
+	maxExpiryWarning = time.Hour
+)
+
+// A Wait is what only the dispatcher knows about an admitted effect.
+type Wait struct {
+	HeldBy wire.HeldBy    // "" if nothing is known to hold the effect
+	Since  events.Instant // since when its operation has been held without progress
+	// WillExpire is set if the effect's turn comes after its expiry, at the pace that is observed.
+	WillExpire bool
+}
+
+// A Concern is work that needs attention.
+type Concern struct {
+	Cause wire.AttentionCause
+	// From is the time from which it needs attention, if nothing changes.
+	From events.Instant
+	// Step names the effect. Its Since is the time at which the trouble began.
+	Step *NotDone
+}
+
+// attentionFrom returns the time from which a live effect needs attention, or [Never]. For an effect
+// that has ended, it depends on neither the time nor the wait.
+func (s *State) attentionFrom(e *Effect, wait Wait, at events.Instant) events.Instant {
+	switch {
+	case s.hasAlarm(e):
+		return e.UpdatedAt
+	case s.isDone(e), s.isExempt(e, at), s.isDecided(e, at):
+		return Never
+	case e.State.Terminal() && s.step(e.causalRecord()).latest().EffectID != e.ID: // that attempt stands for the step
+		return Never
+	}
+	return s.underwayUntil(e, wait, at)
+}
+
+func (s *State) hasAlarm(e *Effect) bool {
+	return e.OpenContradictions() > 0 || s.openWarning(e.ID) != nil
+}
+
+// isDone reports whether e's action happened, and still stands. The acceptance of a job counts if the
+// contract has no way to learn of its success.
+func (s *State) isDone(e *Effect) bool {
+	if e.finalOutcome() != events.OutcomeSucceeded || e.isKeyReleasedByOperator() || e.isCorrectedToZero() {
+		return false
+	}
+	return !e.Accepted() || !s.contract(&e.Prepared.Binding).Contract.CanConfirmJob()
+}
+
+// isCorrectedToZero reports whether corrections have taken back everything that was charged.
+func (e *Effect) isCorrectedToZero() bool {
+	return slices.ContainsFunc(e.Corrections, func(c Correction) bool { return len(c.Released) > 0 }) && isZeroCost(e.currentCost())
+}
+
+// isExempt reports whether e is a read or a guarded call, whose caller has been told, or ended before
+// log format 6 and was not dropped at the upgrade.
+func (s *State) isExempt(e *Effect, at events.Instant) bool {
+	switch {
+	case e.State == wire.StateUnknown:
+		return s.IsGuardedToolError(e)
+	case s.isReadOnly(e), s.isGuarded(e):
+		return true
+	}
+	return e.State.Terminal() && e.Position.Less(s.head.Format6From) && !s.wasDroppedAtUpgrade(s.notDoneOf(e, at))
+}
+
+// wasDroppedAtUpgrade reports whether a step counted as dropped at the upgrade to log format 6, or was
+// about to. n may be nil.
+func (s *State) wasDroppedAtUpgrade(n *NotDone) bool {
+	if n == nil || n.DroppedAt == 0 || n.DroppedAt.Add(DroppedFor) <= s.head.Format6At || s.IsSuperseded(n) {
+		return false
+	}
+	return !slices.ContainsFunc(s.taskWithAncestors(n.Tenant, n.TaskID), func(t *Task) bool {
+		return t.Closed != nil && t.Closed.At <= s.head.Format6At
+	})
+}
+
+// isDecided reports whether a person or a rule has said no to e, or has accepted how it stands.
+func (s *State) isDecided(e *Effect, at events.Instant) bool {
+	switch {
+	case e.Dismissed != nil:
+		return true
+	case e.State == wire.StateUnknown:
+		return e.Acknowledged != nil
+	case e.isKeyReleasedByOperator(), e.isCorrectedToZero() && !e.failedWithoutCost():
+		return false
+	case isDecision(s.endingReason(e, at)):
+		return true
+	case !e.State.Terminal():
+		return false
+	}
+	if attempts := s.step(e.causalRecord()); s.isContradicted(attempts) {
+		return !s.isTakenBack(e, attempts) // the alarm is reported instead, until an operator closes it
+	}
+	if !e.provablyDidNothing() {
+		return false
+	}
+	return e.StepEnded != nil || s.isExpected(e) || s.isRunCancelled(e.Tenant, e.Prepared.Context.RunID)
+}
+
+// isTakenBack reports whether an operator has since taken back the action that put e's step in doubt.
+func (s *State) isTakenBack(e *Effect, attempts step) bool {
+	return s.isStepUndone(e, attempts) || slices.ContainsFunc(attempts, func(c *Causal) bool {
+		attempt := s.Effect(c.EffectID)
+		return attempt != nil && s.putsInDoubt(c, attempts.latest()) && attempt.isCorrectedToZero()
+	})
+}
+
+// endingReason returns why e was refused, was settled or has lapsed, or "".
+func (s *State) endingReason(e *Effect, at events.Instant) events.Reason {
+	switch {
+	case e.Refused != nil:
+		return e.Refused.Reason
+	case e.Settled != nil:
+		return e.Settled.Reason
+	case e.isBeforeAdmission():
+		return s.lapseReason(e, at)
+	}
+	return ""
+}
+
+// provablyDidNothing reports whether the ended effect e was refused, had no effect or failed at no cost.
+func (e *Effect) provablyDidNothing() bool {
+	if e.Settled == nil {
+		return true
+	}
+	isHarmless := e.finalOutcome() == events.OutcomeNoEffect || e.failedWithoutCost()
+	return isHarmless && !e.mayHaveHappened() && !e.isUnprovenAfterResubmission()
+}
+
+// isExpected reports whether the rule that determined e's final outcome has `expected: true`.
+func (s *State) isExpected(e *Effect) bool {
+	if e.Settled == nil {
+		return false
+	}
+	rule := e.Settled.Evidence.Rule
+	if e.Completion != nil {
+		rule = e.Completion.Evidence.Rule
+	}
+	return s.contract(&e.Prepared.Binding).Contract.RuleIsExpected(rule)
+}
+
+func (s *State) isRunCancelled(tenant events.Tenant, id events.RunID) bool {
+	run := s.Run(tenant, id)
+	if run == nil {
+		return false
+	}
+	return run.Cancelled || run.Outcome == events.RunOutcomeCancelled
+}
+
+// underwayUntil returns the time until which e is underway if nothing changes.
+func (s *State) underwayUntil(e *Effect, wait Wait, at events.Instant) events.Instant {
+	switch {
+	case s.HasLapsed(e, at):
+		return min(at, e.ExpiresAt())
+	case e.State == wire.StatePrepared:
+		return e.nearExpiryAt()
+	case e.State == wire.StatePermitted:
+		return min(e.UpdatedAt.Add(AttentionGrace), e.nearExpiryAt())
+	case e.State == wire.StateAdmitted && wait.WillExpire:
+		return e.UpdatedAt
+	case e.State == wire.StateAdmitted:
+		return min(s.heldTooLongAt(e, wait), e.nearExpiryAt())
+	case e.State == wire.StateDispatched:
+		return min(e.Claim.deadline().Add(AttentionGrace), e.retriedTooLongAt())
+	case e.State == wire.StateUnknown && s.isQueriedAutomatically(e):
+		return e.Unknown.Since.Add(AttentionGrace)
+	case e.Accepted() && !e.isCorrectedToZero():
+		return s.jobUnderwayUntil(e)
+	case e.isSettledAsRetryable() && s.awaitsProducersRetry(e):
+		return e.UpdatedAt.Add(time.Duration(e.Settled.RetryAfterMS)*time.Millisecond + AttentionGrace)
+	}
+	return e.UpdatedAt
+}
+
+func (e *Effect) nearExpiryAt() events.Instant {
+	return e.ExpiresAt().Add(-min(e.ExpiresAt().Sub(e.CreatedAt)/5, maxExpiryWarning))
+}
+
+// heldTooLongAt is [State.underwayUntil] for an admitted effect, apart from its expiry.
+func (s *State) heldTooLongAt(e *Effect, wait Wait) events.Instant {
+	switch {
+	case s.PauseOf(e) != nil:
+		return Never
+	case wait.HeldBy == wire.HeldByRate, wait.HeldBy == wire.HeldByConcurrency:
+		return e.retriedTooLongAt()
+	case wait.HeldBy != "" && wait.Since != 0:
+		return min(wait.Since.Add(AttentionGrace), e.retriedTooLongAt())
+	}
+	return min(max(e.UpdatedAt, wait.Since).Add(AttentionGrace), e.retriedTooLongAt())
+}
+
+// retriedTooLongAt returns the time at which the delays of the ledger's own attempts add up to the grace
+// period, or [Never]. The time that the attempts wait for their turn does not count.
+func (e *Effect) retriedTooLongAt() events.Instant {
+	left := AttentionGrace.Milliseconds() - e.EarlierDelaysMS
+	if r := e.Prepared.Binding.Retry; r == nil || r.DelayMS < left {
+		return Never
+	}
+	return e.CreatedAt.Add(time.Duration(left) * time.Millisecond)
+}
+
+func (s *State) isQueriedAutomatically(e *Effect) bool {
+	r := s.contract(&e.Prepared.Binding).Contract.Reconcile
+	return r != nil && r.Auto
+}
+
+func (s *State) jobUnderwayUntil(e *Effect) events.Instant {
+	switch r := s.contract(&e.Prepared.Binding).Contract.Reconcile; {
+	case e.Polling != nil:
+		return e.Polling.Until.Add(AttentionGrace)
+	case r != nil && r.AutoFor > 0: // the last poll has started
+		return e.SentAt().Add(r.AutoFor + AttentionGrace)
+	}
+	return e.SentAt().Add(jobGrace)
+}
+
+// awaitsProducersRetry reports whether the retryable attempt e is one that its producer usually retries.
+func (s *State) awaitsProducersRetry(e *Effect) bool {
+	return e.Claim != nil && !s.keepsTrying(e) && e.retriedBy() == "" && s.canHaveNextAttempt(s.step(e.causalRecord()), e, e.UpdatedAt)
+}
+
+// concernOf returns the concern about a live effect, or nil if it needs no attention by the time `by`.
+func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern {
+	if s.Format() < 6 || s.contract(&e.Prepared.Binding) == nil {
+		return nil
+	}
+	from := s.attentionFrom(e, wait, at)
+	if from == Never || from > by {
+		return nil
+	}
+	c := &Concern{Cause: s.attentionCause(e, wait, at), From: from, Step: summarizeStep(e)}
+	c.Step.Since = cmp.Or(e.stateEnteredAt(), e.UpdatedAt).Add(-time.Duration(e.EarlierDelaysMS) * time.Millisecond)
+	if e.State.Terminal() || s.HasLapsed(e, at) {
+		c.Step.Since = min(at, e.endedAt())
+		s.addKeys(c.Step, e, s.step(e.causalRecord()))
+	}
+	return c
+}
+
+// ConcernAt returns the concern about a live or collected effect that needs attention now, or nil.
+func (s *State) ConcernAt(id events.EffectID, wait Wait, at events.Instant) *Concern {
+	var c *Concern
+	if e := s.Effect(id); e != nil {
+		c = s.concernOf(e, wait, at, at)
+	} else {
+		c = cmp.Or(s.unappliedConcern(id), s.collectedConcern(id))
+	}
+	if c == nil || c.From > at || s.IsTakenOver(c) {
+		return nil
+	}
+	return c
+}
+
+// EndedConcern returns the concern about a refused, settled or collected effect without an alarm, or nil.
+// It counts from c.From, unless [State.IsTakenOver] is true. Both results change only in the cases that
+// [State.NotDone] and [State.IsSuperseded] list, so they can be indexed.
+func (s *State) EndedConcern(id events.EffectID) *Concern {
+	switch e := s.Effect(id); {
+	case e == nil:
+		return s.collectedConcern(id)
+	case e.State.Terminal() && !s.hasAlarm(e):
+		return s.concernOf(e, Wait{}, e.UpdatedAt, Never)
+	}
+	return nil
+}
+
+// EachOpenConcern calls f for the concerns at the given time that [State.EndedConcern] leaves out. Their
+// effects are in memory. waitOf is called for the admitted effects, in the order of their admission.
+func (s *State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
+	visit := func(id events.EffectID, wait Wait) bool {
+		if c := s.ConcernAt(id, wait, at); c != nil {
+			f(c)
+		}
+		return true
+	}
+	for _, state := range wire.States() {
+		s.Longest(state, func(e *Effect, _ events.Instant) bool {
+			if state == wire.StateAdmitted {
+				return visit(e.ID, waitOf(e))
+			}
+			return visit(e.ID, Wait{})
+		})
+	}
+	s.EachContradicted(func(e *Effect) bool { return visit(e.ID, Wait{}) })
+	s.EachUnapplied(func(u *Unapplied) bool {
+		e := s.Effect(u.EffectID)
+		isVisited := e.holdsReservation() || e.OpenContradictions() > 0
+		return isVisited || visit(u.EffectID, Wait{})
+	})
+}
+
+// IsTakenOver reports whether another step has performed the action of a step that is not done, is
+// performing it, or was denied. Unlike in [State.IsSuperseded], a step that came to nothing does not count.
+func (s *State) IsTakenOver(c *Concern) bool {
+	if !c.Step.IsFree {
+		return false
+	}
+	return s.hasRivalOfStep(c.Step, forAttention)
+}

@@ -1,0 +1,156 @@
+package aggregate_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func (w *billFixture) wantCause(id events.EffectID, wait aggregate.Wait, want wire.AttentionCause) {
+	w.t.Helper()
+	var got wire.AttentionCause
+	if c := w.State.ConcernAt(id, wait, w.At); c != nil {
+		got = c.Cause
+	}
+	if got != want {
+		w.t.Errorf("cause = %q, want %q", got, want)
+	}
+}
+
+func dismissal(id events.EffectID) aggregate.Dismiss {
+	return aggregate.Dismiss{Caller: rehearsal.Operator, EffectID: id, Reason: "paid by hand"}
+}
+
+// Invariant A29.
+func TestEndedWorkNeedsAttentionUntilItIsDismissed(t *testing.T) {
+	type id = events.EffectID
+	const kind = billRefusesDuplicates
+	decline := func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 0) }
+	for name, c := range map[string]struct {
+		then func(*billFixture, id)
+		want wire.AttentionCause
+	}{
+		"paid":      {func(w *billFixture, e id) { w.end(e, events.OutcomeSucceeded, 9) }, ""},
+		"withdrawn": {func(w *billFixture, e id) { w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: e}) }, ""},
+		"replaced": {func(w *billFixture, e id) {
+			decline(w, e)
+			w.end(w.mustDo(invoiceRequest(6, e)), events.OutcomeSucceeded, 6)
+		}, ""},
+		"paid by another step": {func(w *billFixture, e id) { decline(w, e); w.pay(kind) }, ""},
+		"declined":             {decline, "failed"},
+		"charged":              {func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 1) }, wire.AttentionCharged},
+		"partial":              {func(w *billFixture, e id) { w.end(e, events.OutcomePartial, 1) }, wire.AttentionPartial},
+		"rejected":             {func(w *billFixture, e id) { w.end(e, events.OutcomeNoEffect, -1) }, wire.AttentionRejected},
+		"throttled":            {func(w *billFixture, e id) { w.throttle(e) }, wire.AttentionNotRetried},
+		"unsendable":           {func(w *billFixture, e id) { w.mustDo(w.Abandon(e)) }, "unsendable"},
+		"undone":               {func(w *billFixture, e id) { w.release(w.end(e, events.OutcomeSucceeded, 9)) }, "key_released"},
+		"before a gap":         {func(w *billFixture, e id) { decline(w, e); w.loseHistory() }, "history_missing"},
+		"corrected to zero": {func(w *billFixture, e id) {
+			w.mustDo(w.Correct(rehearsal.Operator, w.end(e, events.OutcomeSucceeded, 9), usdCents(0), false))
+		}, wire.AttentionReturned},
+		"expired before its task was closed": {func(w *billFixture, e id) {
+			w.expire(e)
+			w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t"})
+		}, "expired"},
+		"another step came to nothing": {func(w *billFixture, e id) {
+			decline(w, e)
+			w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: w.mustDo(w.billCommand(rehearsal.Producer, 0, 5))})
+		}, "failed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newInvoiceFixture(t, kind)
+			e := w.mustDo(invoiceRequest(9, ""))
+			c.then(w, e)
+			w.Tick(2 * aggregate.AttentionGrace)
+			w.wantCause(e, aggregate.Wait{}, c.want)
+			w.Tick(30 * 24 * time.Hour)
+			w.mustDo(aggregate.Collect{Limit: 10})
+			if w.State.Effect(e) != nil {
+				t.Fatal("the effect is live, want it collected")
+			}
+			w.wantCause(e, aggregate.Wait{}, c.want)
+			if d := w.Do(dismissal(e)); (d.Refusal == nil) != (c.want != "") {
+				t.Errorf("the dismissal's refusal = %v, want one only without a cause", d.Refusal)
+			}
+			w.wantCause(e, aggregate.Wait{}, "")
+		})
+	}
+}
+
+func TestWaitingWorkHasOneMinute(t *testing.T) {
+	w := newKeepTryingFixture(t)
+	id := w.mustDo(invoiceRequest(9, ""))
+	waiting := w.mustDo(w.billCommand(rehearsal.Producer, 0, needsApproval))
+	down, paced := aggregate.Wait{HeldBy: wire.HeldByUnreachable, Since: w.At}, aggregate.Wait{HeldBy: wire.HeldByRate}
+	w.wantCause(id, down, "")
+	w.Tick(aggregate.AttentionGrace)
+	w.wantCause(id, down, "unreachable")
+	w.wantCause(id, aggregate.Wait{}, wire.AttentionStalled)
+	w.wantCause(id, paced, "")
+	wantRefusal(t, w.Do(dismissal(id)), wire.IllegalTransition)
+	for range 6 { // the last delay ends after 63 seconds
+		id = w.throttle(id)
+		w.wantCause(id, aggregate.Wait{}, "")
+	}
+	w.Tick(30 * time.Second)
+	w.wantCause(id, aggregate.Wait{}, wire.AttentionRetrying)
+	w.wantCause(waiting, aggregate.Wait{}, "")
+	w.At = w.view(waiting).ExpiresAt.Add(-time.Minute)
+	w.wantCause(waiting, aggregate.Wait{}, wire.AttentionExpiring)
+}
+
+func TestOnlyAFreeDeclineIsExpected(t *testing.T) {
+	w := newKeepTryingFixture(t)
+	for cents, want := range []wire.AttentionCause{"", wire.AttentionCharged} {
+		report := w.Report(w.mustDo(w.claimWithOwnSecret(w.mustDo(w.billCommand(rehearsal.Producer, 0, 5)))), events.OutcomeFailed, usdCents(int64(cents)))
+		report.Result.Evidence.Rule = "outcomes[3]"
+		w.wantCause(w.mustDo(report), aggregate.Wait{}, want)
+	}
+}
+
+func TestDismissalCoversNothingNewer(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.mustDo(dismissal(w.declineInvoice()))
+	w.wantCause(first, aggregate.Wait{}, "")
+	second := w.lose(w.mustDo(invoiceRequest(6, first)))
+	w.report(first, events.OutcomeSucceeded, "", 9)
+	w.Tick(aggregate.AttentionGrace)
+	for id, cause := range map[events.EffectID]wire.AttentionCause{first: wire.AttentionContradicted, second: wire.AttentionUnknown} {
+		wantRefusal(t, w.Do(dismissal(id)), wire.IllegalTransition)
+		w.wantCause(id, aggregate.Wait{}, cause)
+		mustSucceed(t, w.acknowledge(id))
+		w.wantCause(id, aggregate.Wait{}, "")
+	}
+}
+
+func TestUpgradeRaisesOnlyDroppedSteps(t *testing.T) {
+	for _, isCollected := range []bool{false, true} {
+		w := newBillFixtureInFormat(t, 5)
+		w.govern(billHasNoKey)
+		declined, expired := w.declineInvoice(), w.expire(w.mustDo(w.billCommand(rehearsal.Producer, 0, 5)))
+		if isCollected {
+			w.Tick(48 * time.Hour)
+			w.mustDo(aggregate.Collect{Limit: 10})
+		}
+		w.upgradeLog()
+		w.Tick(2 * aggregate.DroppedFor)
+		w.wantCause(declined, aggregate.Wait{}, "")
+		w.wantCause(expired, aggregate.Wait{}, "expired")
+	}
+}
+
+func TestStepThatWaitedAtABackupIsListedWithAWarning(t *testing.T) {
+	w := newInvoiceFixture(t, billRefusesDuplicates)
+	id := w.mustDo(invoiceRequest(9, ""))
+	w.loseHistory()
+	w.mustDo(aggregate.LoseTrack{Limit: 1})
+	w.wantAdvice(w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)), wire.AdviceAskOperator)
+	if n := w.view(id).NotDone; n == nil || !n.BeforeGap {
+		t.Errorf("not_done = %+v, want before_gap", n)
+	}
+	w.wantCause(id, aggregate.Wait{}, "history_missing")
+}

@@ -1,0 +1,141 @@
+package aggregate
+
+import (
+	"cmp"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Dismiss records that an operator gives up an effect that needs attention. It changes nothing else, so
+// the step's producer can still continue it.
+type Dismiss struct {
+	Caller
+	EffectID events.EffectID
+	Reason   string
+	// UnchangedSince is the position at which the operator reviewed the effect, or zero.
+	UnchangedSince events.Position
+}
+
+// DismissDenials records that an operator gives up denied queued requests; see [events.DenialsDismissed].
+type DismissDenials struct {
+	Caller
+	Operation events.OperationName
+	Through   events.Instant
+	Reason    string
+}
+
+func (c Dismiss) decide(t *draft) *wire.Error {
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+	if refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason)); refusal != nil {
+		return refusal
+	}
+	about, refusal := c.find(t, user)
+	if refusal != nil || t.d.Repeat {
+		return refusal
+	}
+	if why := t.s.dismissalObstacle(c.EffectID, t.in.At); why != "" {
+		return wire.NewError(wire.IllegalTransition, "the effect cannot be dismissed, because "+why)
+	}
+	if refusal := t.s.CheckUnchanged(c.EffectID, c.UnchangedSince); refusal != nil {
+		return refusal
+	}
+	concern := t.s.ConcernAt(c.EffectID, Wait{}, t.in.At)
+	if concern == nil {
+		return wire.NewError(wire.IllegalTransition, "the effect does not need attention")
+	}
+	about.effect = t.recordLapse(about.effect)
+	t.emit(about, events.Dismissed{Cause: string(concern.Cause), Reason: c.Reason})
+	return nil
+}
+
+// find returns the envelope for the live or collected effect, if the operator may dismiss it.
+func (c Dismiss) find(t *draft, user events.User) (eventEnvelope, *wire.Error) {
+	about := eventEnvelope{actor: c.Actor()}
+	n := findRecord(t.s, t.s.notDone, KindNotDone, string(c.EffectID))
+	if n == nil {
+		e, refusal := t.findOverseenEffect(user, c.EffectID, policy.ActionDismiss)
+		about.effect, t.d.Repeat = e, refusal == nil && e.Dismissed != nil && !t.s.hasAlarm(e)
+		return about, refusal
+	}
+	about.collected, about.operation = t.s.Causal(n.Tenant, n.RunID, n.CausalID), n.Operation
+	if about.collected == nil || t.s.NotDoneCoverage(c.Caller, n) != policy.CoversAll {
+		return about, wire.NoSuchEffect()
+	}
+	t.d.EffectID, t.d.Collected, t.d.Repeat = n.EffectID, about.collected, n.Dismissed && t.s.openWarning(n.EffectID) == nil
+	return about, t.s.checkMayDismissAny(user, t.s.Operation(n.Operation, n.Version).Contract)
+}
+
+// dismissalObstacle explains why an effect that needs attention cannot be dismissed, or returns "".
+func (s *State) dismissalObstacle(id events.EffectID, at events.Instant) string {
+	switch e := s.Effect(id); {
+	case s.openWarning(id) != nil, e.OpenContradictions() > 0:
+		return "there is new evidence about it; correct or acknowledge it instead"
+	case e == nil, e.State.Terminal(), e.State == wire.StatePermitted, s.HasLapsed(e, at):
+		return ""
+	case e.State == wire.StateUnknown:
+		return "it may have happened; settle or acknowledge it instead"
+	case e.State == wire.StateDispatched:
+		return "it is being sent"
+	}
+	return "the node can still send it; revoke it to give it up"
+}
+
+// endsDismissal reports whether an event is news that an earlier dismissal did not cover.
+func endsDismissal(data events.Data) bool {
+	switch data.(type) {
+	case events.Admitted, events.Unknown, events.Completed, events.Contradicted, events.Corrected:
+		return true
+	default:
+		return false
+	}
+}
+
+func (c DismissDenials) decide(t *draft) *wire.Error {
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+	if refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason)); refusal != nil {
+		return refusal
+	}
+	contract := &operation.Contract{} // only a policy for every operation applies
+	if versions := t.s.rules.versions[c.Operation]; len(versions) > 0 {
+		contract = versions[len(versions)-1].Contract
+	} else if c.Operation != "" {
+		return wire.FieldError(wire.UnknownOperation, "operation", "no such operation is registered")
+	}
+	if t.s.Observable(user, contract.Name, contract.Version, "") == policy.CoversNone {
+		return wire.NewError(wire.PolicyDenied, "the owner's policy does not allow you to observe this operation")
+	}
+	if refusal := t.s.checkMayDismissAny(user, contract); refusal != nil {
+		return refusal
+	}
+	if c.Through > t.in.At {
+		return wire.FieldError(wire.InvalidRequest, "through", "must not be later than the current ledger time")
+	}
+	t.d.Repeat = c.Through <= t.s.DenialsDismissedThrough(c.Tenant, c.Operation)
+	if !t.d.Repeat {
+		t.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), operation: c.Operation}, events.DenialsDismissed{Reason: c.Reason, Through: c.Through})
+	}
+	return nil
+}
+
+// DenialsDismissedThrough returns the time of the newest denial that an operator has given up, or zero.
+func (s *State) DenialsDismissedThrough(tenant events.Tenant, o events.OperationName) events.Instant {
+	return s.head.DenialsDismissed[tenantOperationKey(tenant, o)]
+}
+
+// checkMayDismissAny evaluates the policy for a request that the state does not have. A `forbid` that reads
+// the payload or the cost cannot be evaluated, and therefore applies.
+func (s *State) checkMayDismissAny(user events.User, contract *operation.Contract) *wire.Error {
+	versions := s.versions(contract.Name)
+	return s.checkNotForbidden(policy.ActionDismiss, user, contract, policy.Context{Version: contract.Version, Lacks: versions.Lack, Free: versions.Free})
+}
+
+// checkNotForbidden refuses an action that needs no `permit`, if a `forbid` applies.
+func (s *State) checkNotForbidden(action string, user events.User, contract *operation.Contract, seen policy.Context) *wire.Error {
+	if decision, _ := s.authorize(action, user, contract, seen); !decision.Allow && len(decision.Determining) > 0 {
+		return wire.NewError(wire.PolicyDenied, "the action \""+action+"\" is forbidden by "+formatPolicyNames(decision.Determining))
+	}
+	return nil
+}

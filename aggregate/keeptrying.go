@@ -1,0 +1,128 @@
+package aggregate
+
+import (
+	"maps"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file contains the ledger's own retries (invariant A27).
+
+// The delay before a retry starts at firstRetryDelay, and doubles up to maxRetryDelay.
+const (
+	firstRetryDelay = time.Second
+	maxRetryDelay   = 30 * time.Minute
+)
+
+func (s *State) keepsTrying(e *Effect) bool {
+	op := s.contract(&e.Prepared.Binding)
+	return op != nil && op.Contract.KeepTrying
+}
+
+// retriedBy returns the operator who requested the attempt e, the ledger, or "" for the producer.
+func (e *Effect) retriedBy() events.Actor {
+	if r := e.Prepared.Binding.Retry; r != nil {
+		return r.By
+	}
+	return ""
+}
+
+// keepTrying admits the next attempt of e, which has just been settled. It does nothing unless the
+// producer's own retry would be admitted without an approval, apart from a pause.
+func (t *draft) keepTrying(e *Effect) {
+	if e.Claim == nil || !e.isSettledAsRetryable() || !t.s.keepsTrying(e) || t.in.IsFull {
+		return
+	}
+	attempts := t.s.step(e.causalRecord())
+	if t.s.stepAdvice(attempts, t.in.At) != wire.AdviceRetry {
+		return
+	}
+	link := e.nextRetry()
+	link.By, link.DelayMS = events.SystemActor, retryDelay(e, attempts).Milliseconds()
+	// The secrets stay those of the first permit, so that another account's token ends the step.
+	credential := Credential{By: e.Prepared.Binding.OperationDigest, SHA256: e.Permit.CredentialSHA256, QuerySHA256: e.Permit.QueryCredentialSHA256}
+	next, refusal := t.planRetry(e, link, e.Prepared.Binding.ExpiresAt, credential)
+	if refusal != nil || next.effect.Permit == nil {
+		return
+	}
+	admitted, refusal := t.buildAdmittedEvent(next.effect)
+	if refusal == nil {
+		t.emitEffectEvent(t.emitRetry(next), e.Actor(), admitted)
+	}
+}
+
+// retryDelay returns how long the ledger's attempt after e waits.
+func retryDelay(e *Effect, attempts step) time.Duration {
+	if ms := e.Settled.RetryAfterMS; ms > 0 {
+		return time.Duration(ms) * time.Millisecond
+	}
+	delay := firstRetryDelay
+	for range attempts.ledgerRetries() {
+		delay = min(2*delay, maxRetryDelay)
+	}
+	return delay
+}
+
+// ledgerRetries returns the attempts that the ledger has made since a user last requested one.
+func (st step) ledgerRetries() step {
+	i := len(st)
+	for i > 1 && st[i-1].Retry.By == events.SystemActor {
+		i--
+	}
+	return st[i:]
+}
+
+// NotBefore returns the time until which the ledger's own attempt e is not claimed. It returns zero for
+// every other effect, and once an operator has resumed the operation.
+func (s *State) NotBefore(e *Effect) events.Instant {
+	r := e.Prepared.Binding.Retry
+	if r == nil || r.DelayMS == 0 || e.PreparedIn.Less(s.head.Resumed[tenantOperationKey(e.Tenant, e.Operation())]) {
+		return 0
+	}
+	return e.CreatedAt.Add(time.Duration(r.DelayMS) * time.Millisecond)
+}
+
+func (s *State) delayRefusal(e *Effect, at events.Instant) *wire.Error {
+	if at < s.NotBefore(e) {
+		return wire.NewError(wire.Paused, "the attempt's delay has not passed")
+	}
+	return nil
+}
+
+// hasDelayedAttempt reports whether resuming an operation would end a delay.
+func (s *State) hasDelayedAttempt(tenant events.Tenant, o events.OperationName, at events.Instant) (found bool) {
+	s.Longest(wire.StateAdmitted, func(e *Effect, _ events.Instant) bool {
+		found = e.Tenant == tenant && e.Operation() == o && at < s.NotBefore(e)
+		return !found
+	})
+	return found
+}
+
+// earlierDelaysMS returns the sum of the delays of the ledger's attempts that directly precede a new one.
+func (s *State) earlierDelaysMS(link *events.Retry) int64 {
+	if link == nil || link.By != events.SystemActor {
+		return 0
+	}
+	previous := s.Effect(link.Previous)
+	if previous == nil || previous.Prepared.Binding.Retry == nil {
+		return 0
+	}
+	return previous.EarlierDelaysMS + previous.Prepared.Binding.Retry.DelayMS
+}
+
+// addDelayToView shows the delay of an admitted attempt, unless a pause holds it.
+func (s *State) addDelayToView(e *Effect, v *wire.Effect, at events.Instant) {
+	if until := s.NotBefore(e); e.State == wire.StateAdmitted && v.HeldBy == "" && at < until {
+		v.HeldBy, v.HeldUntil = wire.HeldByRetryAfter, until
+	}
+}
+
+// withEntry returns a copy of a map of the head with one entry set. Branches share the original.
+func withEntry[V any](m map[string]V, key string, value V) map[string]V {
+	next := make(map[string]V, len(m)+1)
+	maps.Copy(next, m)
+	next[key] = value
+	return next
+}

@@ -1,0 +1,116 @@
+package wire
+
+import (
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
+
+// An AttentionCause is the reason why work needs attention (specification section 6). Besides these
+// constants, it can be the [NotDone.Reason] of an ended attempt, such as "expired" or "failed", the
+// [HeldBy] of an admitted effect, or the [Code] that refused an admission.
+type AttentionCause string
+
+// The causes that are neither a reason nor a code.
+const (
+	AttentionUnknown      AttentionCause = "unknown"
+	AttentionContradicted AttentionCause = "contradicted" // also evidence that could not be applied
+	AttentionInDoubt      AttentionCause = "in_doubt"     // the outcome does not prove that nothing happened
+	AttentionPartial      AttentionCause = "partial"
+	AttentionCharged      AttentionCause = "charged"     // the action failed at a cost
+	AttentionReturned     AttentionCause = "returned"    // a correction has taken back the whole cost
+	AttentionUnfinished   AttentionCause = "unfinished"  // a job has no result, and is not polled
+	AttentionRejected     AttentionCause = "rejected"    // it had no effect, and cannot be retried
+	AttentionNotRetried   AttentionCause = "not_retried" // it ended as retryable, and has no later attempt
+	AttentionRetrying     AttentionCause = "retrying"    // the node's own attempts keep failing
+	AttentionNotAdmitted  AttentionCause = "not_admitted"
+	AttentionExpiring     AttentionCause = "expiring"
+	AttentionStalled      AttentionCause = "stalled" // it does not move, for no known reason
+	AttentionDenied       AttentionCause = "denied"  // a queued request was denied, and has no effect
+	AttentionQueued       AttentionCause = "queued"  // a queued request has not been decided
+)
+
+// Attention is the reply to `ledger.attention`.
+type Attention struct {
+	Items []AttentionItem `json:"items"`
+	// Restricted is set if more work needs attention, which the policy hides from the caller.
+	Restricted bool            `json:"restricted,omitzero"`
+	Position   events.Position `json:"position"`
+}
+
+// An AttentionItem is the work of one operation that needs attention for one cause.
+type AttentionItem struct {
+	Cause     AttentionCause       `json:"cause"`
+	Operation events.OperationName `json:"operation,omitzero"`
+	Count     int64                `json:"count"`
+	Amounts   events.Amounts       `json:"amounts,omitempty"` // the sum of the maximum costs
+	Since     events.Instant       `json:"since"`
+	Message   string               `json:"message"`
+	Remedy    string               `json:"remedy,omitzero"` // a command that an operator can run as it is
+	// Through is the time of the newest denial, if the cause is [AttentionDenied].
+	Through events.Instant `json:"through,omitzero"`
+}
+
+// Concern describes why one effect needs attention, and what the two commands of an operator would do.
+type Concern struct {
+	Cause AttentionCause `json:"cause"`
+	Since events.Instant `json:"since"`
+	// NoRetry and NoDismissal explain why `effect.retry` or `effect.dismiss` would be refused, whoever the
+	// operator is. Each is absent if the command applies.
+	NoRetry     string `json:"no_retry,omitzero"`
+	NoDismissal string `json:"no_dismissal,omitzero"`
+}
+
+// A Dismissal records who gave up an effect that needed attention.
+type Dismissal struct {
+	By     events.Actor   `json:"by"`
+	Reason string         `json:"reason"`
+	At     events.Instant `json:"at"`
+}
+
+// A RetryRequest lets an operator continue a step without its producer. All copies of the request
+// together create at most one attempt.
+type RetryRequest struct {
+	EffectID events.EffectID `json:"effect_id"`
+}
+
+func (r *RetryRequest) check() *Error { return CheckID("effect_id", r.EffectID) }
+
+// A DismissRequest gives up an effect that needs attention.
+type DismissRequest struct {
+	EffectID events.EffectID `json:"effect_id"`
+	Reason   string          `json:"reason"`
+	// UnchangedSince is as in [SettleRequest].
+	UnchangedSince string `json:"unchanged_since,omitzero"`
+}
+
+func (r *DismissRequest) check() *Error {
+	return firstError(CheckID("effect_id", r.EffectID), checkDismissalReason(r.Reason), CheckPosition("unchanged_since", r.UnchangedSince))
+}
+
+// A DenialDismissRequest gives up the denied requests of one [AttentionItem], and no newer ones.
+type DenialDismissRequest struct {
+	Operation events.OperationName `json:"operation,omitzero"`
+	Through   events.Instant       `json:"through"`
+	Reason    string               `json:"reason"`
+}
+
+func (r *DenialDismissRequest) check() *Error {
+	if r.Through == 0 {
+		return FieldError(InvalidRequest, "through", "is required; copy it from the item")
+	}
+	return checkDismissalReason(r.Reason)
+}
+
+// DenialDismissReply is the reply to `denial.dismiss`.
+type DenialDismissReply struct {
+	Position events.Position `json:"position"`
+	Repeat   bool            `json:"repeat"`
+}
+
+func checkDismissalReason(reason string) *Error {
+	if strings.TrimSpace(reason) == "" {
+		return FieldError(InvalidRequest, "reason", "is required; explain why the work is given up")
+	}
+	return nil
+}
