@@ -107,7 +107,7 @@ func TestOnlyAFreeDeclineIsExpected(t *testing.T) {
 	w := newKeepTryingFixture(t)
 	for cents, want := range []wire.AttentionCause{"", wire.AttentionCharged} {
 		report := w.Report(w.mustDo(w.claimWithOwnSecret(w.mustDo(w.billCommand(rehearsal.Producer, 0, 5)))), events.OutcomeFailed, usdCents(int64(cents)))
-		report.Result.Evidence.Rule = "outcomes[3]"
+		report.Result.Evidence.Rule, report.Result.Evidence.Status = "outcomes[3]", 402
 		w.wantCause(w.mustDo(report), aggregate.Wait{}, want)
 	}
 }

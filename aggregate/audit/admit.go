@@ -13,7 +13,7 @@ func (a *Audit) checkAdmitted(ev *events.Event, e *effectRecord, d events.Admitt
 	first := !e.Admitted
 	a.checkFreshID(string(d.ReservationID), "the reservation ID")
 	a.checkIntent(ev, e, d, s)
-	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the effect was admitted by an actor other than its producer")
+	a.checkAdmitter(ev, e)
 	a.checkAuthority(e)
 	if r := a.lookupRun(e); r != nil {
 		a.check(ruleAuthority, r.Outcome == "", Unauthorized, "the effect was admitted after its run had finished")
@@ -79,6 +79,7 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	a.checkAuthority(e)
 	a.checkNotPaused(e, "claimed")
 	a.checkClaimDuringHold(e)
+	a.check(ruleAuthority, e.NotBefore <= a.now, PauseIgnored, "the ledger's retry was claimed before its delay had passed")
 	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "\"nonce_sha256\" is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {
 		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the secrets used to claim the effect differ "+

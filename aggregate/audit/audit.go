@@ -132,6 +132,7 @@ func (a *Audit) Next(d Digested) {
 		a.checkOlderFormat(ev)
 		a.checkEvent(ev, &d.sums[i])
 		a.checkAutomaticPauseRecorded(e, i)
+		a.checkLedgerRetryAdmitted(e, i)
 		apply(i)
 	}
 	folded()
@@ -189,6 +190,10 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 		a.checkUnapplied(ev, d)
 	case events.Acknowledged:
 		a.checkAcknowledged(ev, d)
+	case events.Dismissed:
+		a.checkDismissed(ev)
+	case events.DenialsDismissed:
+		a.checkDenialsDismissed(ev, d)
 	default:
 		a.checkEffectEvent(ev, s)
 	}

@@ -134,6 +134,11 @@ type effectRecord struct {
 	EndedInFormat int    `json:"ended_in_format,omitzero"`
 	AdoptedKey    string `json:"adopted_key,omitzero"` // see [Audit.moveAdoptedKey]
 
+	// BackoffMS is the delay of the ledger's own retry if the service requests none, and NotBefore the end
+	// of its actual delay.
+	BackoffMS int64          `json:"backoff_ms,omitzero"`
+	NotBefore events.Instant `json:"not_before,omitzero"`
+
 	// The fields from KeyVersion to HasTwin are set only if the effect has a business key.
 	KeyVersion  int64       `json:"key_version,omitzero"` // the version whose `unique` gave the key
 	Key         keyPhase    `json:"key,omitzero"`
@@ -209,7 +214,8 @@ var transitions = map[events.Type]struct {
 	events.TypeCorrected:        {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeCorroborated:     {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeRetained:         {[]stage{stageSettled}, stageSettled, ""},
-	events.TypeStepEnded:        {[]stage{stageSettled, stageRefused}, stageUnchanged, ""},
+	events.TypeStepEnded:        {[]stage{stageDispatched, stageUnknown, stageSettled, stageRefused}, stageUnchanged, ""},
+	events.TypeDismissed:        {[]stage{stagePermitted, stageSettled, stageRefused}, stageUnchanged, ""},
 }
 
 // advance moves the effect to the stage that follows an event of type t.

@@ -65,6 +65,7 @@ func (a *Audit) countHeldSendResult(ev *events.Event, e *effectRecord) {
 	case !concernsService:
 	case !hasFailed && len(earlier) > 0:
 		h = holdState{Failures: later}
+	case ev.Type == events.TypeSettled && e.isLedgerRetry(): // the step has been counted
 	case hasFailed && threshold > 0:
 		h.Failures = slices.Concat(earlier, []events.Position{e.ClaimedIn}, later)
 		if surplus := len(h.Failures) - threshold; surplus >= 0 {

@@ -146,8 +146,8 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkStepFields(ev, e)
 		return e
 	}
-	// An operator can revoke a step after its collection, when the ledger no longer has its task.
-	if ev.Type == events.TypeStepEnded && ev.TaskID == "" {
+	// An operator can revoke or dismiss a step after its collection, when the ledger no longer has its task.
+	if isGivenUp := ev.Type == events.TypeStepEnded || ev.Type == events.TypeDismissed; isGivenUp && ev.TaskID == "" {
 		a.checkStepFields(ev, e)
 	} else {
 		a.checkCommonFields(ev, e)

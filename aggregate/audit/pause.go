@@ -39,11 +39,12 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 	p.InForce[key] = true
 }
 
-// checkResumed checks that a resume was requested by an operator, and that the scope was paused or
-// held.
+// checkResumed checks that a resume was requested by an operator, and that the scope was paused,
+// was held or had a delayed retry.
 func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
 	p, key := &a.head.Pauses, a.checkPauseScope(ev, d.Principal)
-	a.check(ruleTransitions, p.InForce[key] || a.isHeld(ev.Operation), IllegalTransition, "the event resumes a scope that is not paused")
+	wasDelayed := a.endDelays(ev.Tenant, ev.Operation)
+	a.check(ruleTransitions, p.InForce[key] || a.isHeld(ev.Operation) || wasDelayed, IllegalTransition, "the event resumes a scope that is not paused")
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	delete(p.InForce, key)
 	delete(p.Unknowns, key)

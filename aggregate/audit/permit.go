@@ -30,6 +30,7 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 	a.check(ruleAuthority, p.QueryCredentialSHA256 == "" || c != nil && c.HasQuerySecrets(), Unauthorized, "the permit records the secrets "+
 		"of a query, but the operation's query has no secrets of its own")
 	a.checkPermitExpiry(e, &p)
+	a.checkLedgerRetryPermit(e, &p)
 	a.checkPermitOverrides(&p)
 	if len(auth.Lifts.OrZero().Limits) > 0 {
 		a.check(ruleBudget, a.rules.allows(policy.ActionRequestApproval, e.actor(), e), LimitOverdrawn, "the permit overrides a soft limit, but the "+
@@ -101,8 +102,8 @@ func (a *Audit) reevaluatePolicy(e *effectRecord, auth *events.Authorization, ac
 // covers exactly the effect's binding.
 func (a *Audit) checkApproval(ev *events.Event, e *effectRecord, p *events.Permit) {
 	u, ok := a.checkRole(p.Authorization.Approver, e.Tenant, events.RoleApprover)
-	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.isOwnedBy(u), Unauthorized, "the effect was approved by its own "+
-		"producer, or the event's actor is not the approver")
+	a.check(ruleAuthority, ev.Actor == p.Authorization.Approver && !e.wasRequestedBy(u), Unauthorized, "the effect was approved by its own "+
+		"producer or the operator who retried it, or the event's actor is not the approver")
 	a.check(ruleDigests, p.Authorization.StatementSHA256 == events.DigestBytes([]byte(p.Statement)), DigestMismatch, "\"statement_sha256\" does not match the "+
 		"digest of the signed statement")
 	if ok {

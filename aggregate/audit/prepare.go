@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,7 +26,9 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 		"\"causal_id\" has already been used by another effect")
 	a.checkBindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
-	a.checkNotPaused(e, "prepared")
+	if !e.isLedgerRetry() {
+		a.checkNotPaused(e, "prepared")
+	}
 	a.checkLaterAttempt(e)
 	if d.Tracestate != "" {
 		a.requireFormat3("a tracestate")
@@ -98,17 +101,23 @@ func (a *Audit) format1IdempotencyKey(b *events.Binding) events.IdempotencyKey {
 // checkProducer checks that the producer was allowed to make the request at the time of the event.
 func (a *Audit) checkProducer(ev *events.Event, e *effectRecord) {
 	b := &e.Prepared.Binding
-	a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the event's actor is not the producer recorded in the effect's binding")
-	u, _ := a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
+	a.check(ruleAuthority, ev.Actor == cmp.Or(e.link().By, e.actor()), Unauthorized, "the event's actor is not the producer or other requester recorded in the effect's binding")
+	u, _ := a.checkRole(e.actor(), ev.Tenant, events.RoleProducer)
 	a.check(ruleAuthority, e.Prepared.Context.Auth.UserID == a.rules.expectedUserID(u), Unauthorized, "\"user_id\" does not match the current user "+
 		"with this principal name")
-	a.checkAuth(ev.Actor, e.Prepared.Context.Auth)
+	if e.link().By == "" { // otherwise the context is that of the previous attempt
+		a.checkAuth(ev.Actor, e.Prepared.Context.Auth)
+	}
 	_, tasks := a.books.taskWithAncestors(ev.Tenant, b.TaskID)
-	a.check(ruleAuthority, len(tasks) > 0 && a.canUseTask(tasks[0], ev.Actor), Unauthorized, "the producer is not a holder of the task")
+	a.check(ruleAuthority, len(tasks) > 0 && a.canUseTask(tasks[0], e.actor()), Unauthorized, "the producer is not a holder of the task")
 	a.check(ruleAuthority, taskEndReason(tasks, a.now) == "", Unauthorized, "the task or one of its ancestors is closed or has expired")
 	a.check(ruleAuthority, b.PolicyRevision == a.rules.revision, Unauthorized, "the binding's policy revision is not the active revision")
-	a.check(ruleContracts, b.ExpiresAt > a.now, ContractMismatch, "the binding had already expired when it was created")
-	if u := a.rules.users[ev.Actor]; u.ExpiresAt != 0 {
+	mayHaveExpiredInQueue := a.keepsTrying(e) && e.link().By == ""
+	a.check(ruleContracts, b.ExpiresAt > a.now || mayHaveExpiredInQueue, ContractMismatch, "the binding had already expired when it was created")
+	if requested := e.Prepared.RequestedExpiry; requested != 0 {
+		a.check(ruleContracts, b.ExpiresAt <= requested, ContractMismatch, "the binding expires later than its producer requested")
+	}
+	if u.ExpiresAt != 0 {
 		a.check(ruleAuthority, b.ExpiresAt <= u.ExpiresAt, Unauthorized, "the binding expires after the requesting user's access does")
 	}
 	for _, t := range tasks {

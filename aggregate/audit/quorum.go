@@ -42,8 +42,8 @@ func (a *Audit) checkPartialApproval(ev *events.Event, e *effectRecord, d events
 	a.requireFormat3("an approval that does not immediately result in a permit")
 	a.checkAuthority(e)
 	if u, ok := a.checkRole(ev.Actor, e.Tenant, events.RoleApprover); ok {
-		a.check(ruleAuthority, d.UserID == u.Identity() && !e.isOwnedBy(u), Unauthorized, "the effect was approved by its own "+
-			"producer, or \"user_id\" does not match the approver")
+		a.check(ruleAuthority, d.UserID == u.Identity() && !e.wasRequestedBy(u), Unauthorized, "the effect was approved by its own "+
+			"producer or the operator who retried it, or \"user_id\" does not match the approver")
 		a.checkApproverEligible(e, u, parseApprovalLifts(d))
 		a.verifyStatement(e, u, extractSignedStatement(d), policy.DecisionApprove)
 		_, again := a.findValidApprovers(e, parseApprovalLifts(d))[u.Identity()]

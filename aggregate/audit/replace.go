@@ -12,17 +12,6 @@ import (
 
 // This file checks the rules under "Replacements" in section 5 of the specification.
 
-// checkReplacementFormat checks that an entry of an older format has no member of a replacement.
-func (a *Audit) checkReplacementFormat(ev *events.Event) {
-	d, isPrepared := ev.Data.(events.Prepared)
-	if !isPrepared || d.Binding.Retry == nil {
-		return
-	}
-	if r := d.Binding.Retry; r.Replaces || r.KeyChanges != 0 || r.KeyEffectID != "" {
-		a.check(ruleLedger, a.head.Format >= 6, UnknownVersion, "a replacement is not allowed before log format 6")
-	}
-}
-
 // checkReplacement checks that e may replace `previous`, and completes the link that e must have.
 func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) {
 	obstacle := cmp.Or(previous.endingObstacle(), a.historyObstacle(previous))

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"maps"
 	"reflect"
 
 	"github.com/effectd/effectd/aggregate"
@@ -65,6 +66,7 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	require(!previous.Retried, "the previous attempt has already been retried or replaced")
 	want := previous.link()
 	want.Previous, want.Number, want.Replaces = previous.ID, want.Number+1, false
+	want.By, want.ByUserID, want.DelayMS = "", "", 0
 	if want.FirstClaimAt == 0 {
 		want.FirstClaimAt = previous.Claimed
 	}
@@ -72,12 +74,14 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 		a.checkReplacement(e, previous, &want)
 	} else {
 		a.checkRetry(e, previous)
+		a.checkRetryForProducer(e, previous, &want)
 	}
 	previous.Retried = true
 	require(*link == want, "the link to the previous attempt is incorrect")
 	require(!a.isStepContradicted(e), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
 	require(previous.Gaps == a.head.Gaps, "the step cannot have another attempt, because it began before a gap in the ledger's history")
-	require(e.Retries < events.MaxStepAttempts && link.Number <= events.MaxAttemptNumber, "the step has too many attempts")
+	hasRetriesLeft := e.Retries < events.MaxStepAttempts || a.keepsTrying(e)
+	require(hasRetriesLeft && link.Number <= events.MaxAttemptNumber, "the step has too many attempts")
 	require(e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous) && e.Prepared.Context.RunID == previous.Prepared.Context.RunID &&
 		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the attempt has the wrong producer, run or "+
 		"causal ID for its step")
@@ -96,13 +100,38 @@ func (a *Audit) checkRetry(e, previous *effectRecord) {
 	e.ReliesOn, e.Retries = previous.ReliesOn, previous.Retries+1
 }
 
+// checkRetryForProducer checks a retry by the ledger or an operator, who can change nothing that the
+// producer chose.
+func (a *Audit) checkRetryForProducer(e, previous *effectRecord, want *events.Retry) {
+	switch e.link().By {
+	case "":
+		return
+	case events.SystemActor:
+		a.checkLedgerRetry(e, previous, want)
+	default:
+		a.checkOperatorRetry(e, previous, want)
+	}
+	p, before, require := &e.Prepared, &previous.Prepared, a.requireOfAttempt
+	context := before.Context
+	context.CausalID = p.Context.CausalID
+	require(p.Binding.ContextSHA256 == events.DigestOf(&context) && p.Binding.TaskID == before.Binding.TaskID,
+		"the retry's context or task differs from the previous attempt's")
+	require(bytes.Equal(p.Exposed, before.Exposed) && maps.Equal(p.Binding.MaxCost, before.Binding.MaxCost),
+		"the retry's exposed fields or maximum cost differ from the previous attempt's")
+	require(p.Previewed == nil, "only a producer's attempt can have a preview")
+	// Earlier log formats do not record the producer's expiry, so the binding's can stand in.
+	standsIn := previous.Format < 6 && p.RequestedExpiry == before.Binding.ExpiresAt
+	require(p.RequestedExpiry == before.RequestedExpiry || standsIn, "the retry changes the expiry that the producer set")
+}
+
 // checkStepEnded checks that the step could still have been retried or, since log format 5, was revoked
 // after it had expired. It also checks that the actor was allowed to revoke or withdraw it.
 func (a *Audit) checkStepEnded(ev *events.Event, e *effectRecord, d events.StepEnded) {
 	isSettledAsExpired := e.Settled != nil && e.Settled.Reason == events.ReasonExpired
 	hasExpired := e.Refused == events.ReasonExpired || isSettledAsExpired
 	isGivenUp := a.head.Format >= 5 && hasExpired && d.Reason == events.ReasonRevoked
-	canEnd := e.isRetryable() || isGivenUp
+	mayBeRetriedLater := !e.isFinished() && a.keepsTrying(e)
+	canEnd := e.isRetryable() || isGivenUp || mayBeRetriedLater
 	a.check(ruleTransitions, canEnd && !e.Retried && !e.StepEnded, IllegalTransition, "the event ends a step that could not be retried")
 	if a.check(ruleTransitions, d.By == ev.Actor && (d.Reason == events.ReasonRevoked || d.Reason == events.ReasonWithdrawn), ReasonUnfounded,
 		"a step can be ended only by the actor's revocation or withdrawal") {

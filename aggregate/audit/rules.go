@@ -259,6 +259,15 @@ func (r *rules) allows(action string, who events.Actor, e *effectRecord) bool {
 	return r.policy.DecideIn(r.format, r.buildPolicyRequest(action, who, e, c)).Allow
 }
 
+// forbids reports whether a `forbid` of the logged policy applies to a request.
+func (r *rules) forbids(request policy.Request) bool {
+	if r.policy == nil {
+		return false
+	}
+	d := r.policy.DecideIn(r.format, request)
+	return !d.Allow && len(d.Determining) > 0
+}
+
 // canCommit reports whether the policy allows committing an effect. The result is cached until the
 // rules change.
 func (r *rules) canCommit(e *effectRecord) bool {

@@ -246,6 +246,7 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	}
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
+	a.requireOfAttempt(!e.StepEnded, "the effect was resubmitted after its step had been revoked or withdrawn")
 	a.checkResubmittedKey(e)
 	a.checkResubmittedClock(e)
 	a.check(ruleTransitions, a.head.Format < 4 || !a.isStepContradicted(e), RetryUnfounded, "the effect was resubmitted after new evidence "+
