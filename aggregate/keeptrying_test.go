@@ -17,7 +17,7 @@ import (
 func newKeepTryingFixture(t *testing.T) *billFixture {
 	w := newBillFixture(t)
 	text := strings.NewReplacer("  method: POST\n", "  method: POST\n  headers: {Authorization: \"${secret.TOKEN}\"}\n",
-		"reconcile:\n", "  - {when: response.status == 402, outcome: failed, expected: true}\nreconcile:\n").Replace(rehearsal.Bill(billHasNoKey).Text)
+		"reconcile:\n", "  - {when: response.status == 402, outcome: failed, expected: true, cost: {usd_cents: response.json.fee}}\nreconcile:\n").Replace(rehearsal.Bill(billHasNoKey).Text)
 	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(text + "keep_trying: true\nsecrets: [TOKEN]\n")})
 	return w
 }

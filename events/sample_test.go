@@ -151,6 +151,8 @@ var sampleDataAfterFormat1 = []Data{
 	AlreadySent{BusinessKeys: []string{"invoice/9931"}, IdempotencyKeys: []string{"0f8fad5b-d9cb-869f-a165-70867728950e"}, Removed: true,
 		Until: mustParseInstant("2026-04-13T09:26:53Z")},
 	ClockConfirmed{OffsetMS: 28_800_000},
+	Dismissed{Cause: "expired", Reason: "paid by hand"},
+	DenialsDismissed{Reason: "published again", Through: mustParseInstant("2026-03-13T09:26:53Z")},
 }
 
 var (
