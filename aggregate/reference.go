@@ -35,6 +35,10 @@ func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (even
 		if !relies && !contract.ReadsReferences() {
 			continue
 		}
+		if later := t.s.RetriedAs(named.Tenant, named.Prepared.Context.RunID, named.Prepared.Context.CausalID); later != "" {
+			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an attempt that had no "+
+				"effect and has been retried; refer to the later attempt, "+string(later))
+		}
 		if all == nil {
 			all = events.References{}
 		}

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -49,6 +50,21 @@ func (s *State) LatestAttempt(tenant events.Tenant, run events.RunID, causal eve
 		return ""
 	}
 	return s.step(c).latest().EffectID
+}
+
+// RetriedAs returns the last of the attempts that the ledger or an operator has made directly after the
+// named one, or "" if there is none. They have the same request, and their producer may not know of them.
+func (s *State) RetriedAs(tenant events.Tenant, run events.RunID, causal events.CausalID) (last events.EffectID) {
+	named := s.Causal(tenant, run, causal)
+	if named == nil {
+		return ""
+	}
+	for _, c := range s.step(named)[1:] {
+		if c.Retry.By != "" && c.Retry.Previous == cmp.Or(last, named.EffectID) {
+			last = c.EffectID
+		}
+	}
+	return last
 }
 
 func (st step) has(id events.EffectID) bool {

@@ -11,7 +11,7 @@ import (
 )
 
 // get handles `effect.get` requests. If the request specifies a state to wait for, get blocks until
-// the effect reaches that state.
+// the effect, or the attempt with which it was retried for its producer, reaches that state.
 func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest) (any, *wire.Error) {
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()
@@ -26,10 +26,10 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	if refusal != nil {
 		return nil, refusal
 	}
-	wait := r.Wait
-	wait = cmp.Or(wait, wire.WaitNone)
+	wait := cmp.Or(r.Wait, wire.WaitNone)
 	done := wire.Awaited(wait)
-	if done(v) {
+	mayFollow := wait != wire.WaitNone && v.LatestAttempt != ""
+	if done(v) && !mayFollow {
 		return v, nil
 	}
 	later, err := q.projection.Await(ctx, v, done)

@@ -3,12 +3,14 @@ package projector
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -68,4 +70,53 @@ func TestGetFindsEachAttemptOfRetriedStep(t *testing.T) {
 	w.mustExecute(aggregate.Collect{Limit: 10})
 	mustApply(t, p, w.entries[len(w.entries)-1])
 	check(false)
+}
+
+// A read that waits follows the ledger's attempts, but not a replacement.
+func TestWaitFollowsLedgerRetries(t *testing.T) {
+	w := newSimulatedLedger(t)
+	text := strings.Replace(fmt.Sprintf(contractTemplate, "charge"), "version: 1", "version: 2\nkeep_trying: true", 1)
+	contract, err := operation.Compile("charge", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.mustExecute(aggregate.RegisterOperation{Contract: contract})
+	submit := w.newPrepareCommand(producer, "charge", "root", "r1", true).(aggregate.Prepare)
+	first := w.mustExecute(submit)[0].EffectID
+	p, q := newPopulatedProjection(t, w)
+	execute := func(c aggregate.Command) events.EffectID {
+		w.mustExecute(c)
+		mustApply(t, p, w.entries[len(w.entries)-1])
+		return w.state.LatestAttempt("main", "r1", *submit.Request.CausalID)
+	}
+	get := func(wait string) *wire.Effect {
+		return mustCall[*wire.Effect](t, q, producer, wire.EffectGet, fmt.Sprintf(`{"effect_id":%q,"wait":%q}`, first, wait))
+	}
+	seen, awaited := get(wire.WaitNone), make(chan *wire.Effect, 1)
+	go func() {
+		v, _ := p.Await(t.Context(), seen, wire.Awaited(wire.WaitTerminal))
+		awaited <- v
+	}()
+	latest := first
+	for range 2 {
+		execute(w.newClaimCommand(latest))
+		report := w.newReportCommand(latest, events.OutcomeNoEffect).(aggregate.Report)
+		report.Result.Reason = events.ReasonNotSent
+		latest = execute(report)
+		if v := get(wire.WaitAdmitted); v.EffectID != latest || v.State != wire.StateAdmitted {
+			t.Fatalf("got %s, which is %s, want the admitted retry", v.CausalID, v.State)
+		}
+		w.at = w.at.Add(time.Minute)
+	}
+	submit.Replaces, submit.Request.MaxCost = latest, events.Amounts{"usd_cents": 5}
+	submit.RequestSHA256 = submit.Request.Digest()
+	replacement := execute(submit)
+	for _, v := range []*wire.Effect{<-awaited, get(wire.WaitTerminal)} {
+		if v.EffectID != latest || v.ReplacedBy != replacement {
+			t.Errorf("got %+v, want the replaced attempt %s", v, latest)
+		}
+	}
+	if v := get(wire.WaitNone); v.EffectID != first {
+		t.Errorf("a read without a wait returned %s, want the first attempt", v.CausalID)
+	}
 }

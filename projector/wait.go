@@ -1,9 +1,11 @@
 package projector
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -94,7 +96,26 @@ func signal(ch chan struct{}) {
 // Await blocks until `done` returns true for an effect. The `seen` argument is an earlier view of
 // that effect, obtained from the projection or the writer, and the result is never older than
 // `seen`. If ctx is done first, Await returns the current view along with the context's error.
+//
+// If the ledger or an operator has retried the effect, Await continues with that attempt.
 func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
+	for {
+		v, err := p.awaitAttempt(ctx, seen, done)
+		if err != nil || v.LatestAttempt == "" {
+			return v, err
+		}
+		state := p.State().Reading()
+		later := state.RetriedAs(v.Tenant, v.RunID, v.CausalID)
+		if later == "" {
+			return v, state.Unread()
+		}
+		if seen, err = p.effectView(state, later); seen == nil {
+			return v, err
+		}
+	}
+}
+
+func (p *Projection) awaitAttempt(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	woken, leave := p.waiters.watchEffect(seen.EffectID)
 	defer leave()
 	for v := seen; ; {
@@ -139,12 +160,18 @@ func (p *Projection) latestEffectView(seen *wire.Effect) (*wire.Effect, error) {
 	if state.Head().Last.Less(seen.Position) {
 		return seen, nil
 	}
-	if e := state.Effect(seen.EffectID); e != nil {
+	v, err := p.effectView(state, seen.EffectID)
+	return cmp.Or(v, seen), err
+}
+
+// effectView returns the view of a live or collected effect, or nil.
+func (p *Projection) effectView(state *aggregate.State, id events.EffectID) (*wire.Effect, error) {
+	if e := state.Effect(id); e != nil {
 		return state.View(e, p.now(state)), nil
 	}
-	c, err := p.findCollectedRecord(state, seen.EffectID)
+	c, err := p.findCollectedRecord(state, id)
 	if err != nil || c == nil {
-		return seen, err
+		return nil, err
 	}
 	return state.CollectedView(c), nil
 }

@@ -8,7 +8,8 @@ import (
 )
 
 // A watcher monitors the projection and waits until an effect satisfies a condition. It never
-// returns an older version of the effect than the caller has already seen.
+// returns an older version of the effect than the caller has already seen. It continues with
+// the attempts that the ledger or an operator makes.
 type watcher interface {
 	Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error)
 }

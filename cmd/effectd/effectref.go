@@ -35,7 +35,8 @@ func validateEffectRef(effect, run, causal string) error {
 
 // namesLaterAttempts reports whether ref, which has found x, is the name of a step with several attempts.
 func (ref *effectRef) namesLaterAttempts(x *wire.Effect) bool {
-	return ref.Effect == "" && x.RetryNumber == 0 && x.LatestAttempt != ""
+	namesRetry := x.RetryNumber > 0 && string(x.CausalID) == ref.CausalID
+	return ref.Effect == "" && !namesRetry && x.LatestAttempt != ""
 }
 
 // resolveEnds returns the first and the latest attempt of the named step. Any other reference

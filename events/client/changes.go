@@ -24,6 +24,9 @@ const changesPageSize = 500
 // final state is then missed, unless a page is marked Incomplete. An effect appears again whenever
 // it changes, and a page without items is yielded only if it is incomplete.
 //
+// Each attempt of a step is an item. One with LatestAttempt is not the step's result, whatever its
+// state: the later attempt follows as an item of its own.
+//
 // Changes retries for as long as the ledger is unavailable. The sequence ends with an error if ctx
 // is done, the client is closed, or the ledger refuses the user or the cursor.
 func (c *Client) Changes(ctx context.Context, after string) iter.Seq2[wire.Changes, error] {

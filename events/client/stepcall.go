@@ -211,7 +211,7 @@ func (sc *stepCall) handleEffect(e *wire.Effect) Result {
 	}
 	// The ledger marks every resent request as a repeat, including this call's own polls, so keep
 	// the Repeat value from the first reply.
-	if sc.known != nil && sc.known.EffectID == e.EffectID {
+	if sc.known != nil && continues(e, sc.known) {
 		e.Repeat = sc.known.Repeat
 	}
 	sc.known = e
@@ -230,6 +230,9 @@ func (sc *stepCall) handleEffect(e *wire.Effect) Result {
 		return r
 	}
 }
+
+// continues reports whether e is the known attempt, or one that was made for the producer since.
+func continues(e, known *wire.Effect) bool { return e.EffectID == known.EffectID || e.RetriedBy != "" }
 
 // handleRefusal converts a refusal into a result, or returns nil if the request should be resent. A
 // request is resent if the error code indicates a retry, or if the refusal leaves open whether an

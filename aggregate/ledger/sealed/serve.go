@@ -1,6 +1,7 @@
 package sealed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -51,6 +52,9 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 		if refusal != nil || !ok {
 			return nil, refusal
 		}
+		if role == events.RoleProducer {
+			e = r.followRetries(e)
+		}
 		kept, err := r.read(ctx, request.Tenant, e)
 		switch {
 		case errors.Is(err, errNoResponse):
@@ -65,6 +69,19 @@ func (r Reader) ServeResponse(get endpoint.Serve) endpoint.Serve {
 		}
 		return kept.buildReply(), nil
 	}
+}
+
+// followRetries identifies the attempt whose response answers the request that created e.
+func (r Reader) followRetries(e *wire.Effect) *wire.Effect {
+	if e.LatestAttempt == "" {
+		return e
+	}
+	state := r.State()
+	id := cmp.Or(state.RetriedAs(e.Tenant, e.RunID, e.CausalID), e.EffectID)
+	if later := state.Effect(id); later != nil {
+		return state.View(later, r.Now())
+	}
+	return &wire.Effect{EffectID: id}
 }
 
 // read returns an effect's stored response. It waits briefly if another node may still be writing

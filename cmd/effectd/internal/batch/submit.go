@@ -65,7 +65,7 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 	case a == nil:
 		return p.ledger.Submit(ctx, request)
 	case r.skipped != "":
-		return p.ledger.Get(ctx, wire.GetRequest{EffectID: a.id})
+		return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
 	case r.replaces:
 		request.Replaces, request.NoRevert = a.id, true
 	case p.isRetry(r):
@@ -73,7 +73,7 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 	case p.isInOtherTask(a):
 		r.result.note = "exists under the task " + string(a.task)
 		if a.advice == wire.AdviceRepeat { // a repeat would spend a budget that nobody has reviewed
-			return p.ledger.Get(ctx, wire.GetRequest{EffectID: a.id})
+			return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
 		}
 		request.TaskID = a.task
 	}
@@ -82,7 +82,7 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 	case !hasCode(err, wire.BindingMismatch):
 	case a.isCollected():
 		r.result.note = "exists with another task or other values, which cannot be compared because the effect was collected"
-		return p.ledger.Get(ctx, wire.GetRequest{EffectID: a.id})
+		return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
 	case a.advice == wire.AdviceDone:
 		// A success is never retried, and with `retry_of` the ledger ignores flags such as --expires.
 		request.RetryOf = a.id
@@ -153,7 +153,7 @@ func (p *Plan) Wait(ctx context.Context, awaited string, patience time.Duration,
 			if left := time.Until(*deadline.Load()).Milliseconds(); left > 0 {
 				request.Wait, request.TimeoutMS = awaited, min(left, wire.MaxWait.Milliseconds())
 			}
-			x, err := p.ledger.Get(ctx, request)
+			x, err := p.getAttempt(ctx, request)
 			if hasCode(err, wire.WaitTimeout) {
 				continue
 			}
@@ -167,6 +167,21 @@ func (p *Plan) Wait(ctx context.Context, awaited string, patience time.Duration,
 		}
 	})
 	return len(slices.DeleteFunc(open, isOver)) == 0, err
+}
+
+// getAttempt reads a row's attempt, or the one with which the node has retried it since.
+func (p *Plan) getAttempt(ctx context.Context, r wire.GetRequest) (wire.Effect, error) {
+	x, err := p.ledger.Get(ctx, r)
+	if err != nil || x.LatestAttempt == "" {
+		return x, err
+	}
+	// Only a read that waits follows the step.
+	x, err = p.ledger.Get(ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: time.Second.Milliseconds()})
+	var timeout *wire.Error
+	if errors.As(err, &timeout) && timeout.Effect != nil {
+		return *timeout.Effect, nil
+	}
+	return x, err
 }
 
 func (r *row) needsApproval() bool { return r.result.state == wire.StatePrepared }
