@@ -108,6 +108,7 @@ func TestOnlyAFreeDeclineIsExpected(t *testing.T) {
 	for cents, want := range []wire.AttentionCause{"", wire.AttentionCharged} {
 		report := w.Report(w.mustDo(w.claimWithOwnSecret(w.mustDo(w.billCommand(rehearsal.Producer, 0, 5)))), events.OutcomeFailed, usdCents(int64(cents)))
 		report.Result.Evidence.Rule, report.Result.Evidence.Status = "outcomes[3]", 402
+		report.Result.Evidence.Named = events.CanonicalOf(map[string]events.Amounts{"cost": report.Result.Cost})
 		w.wantCause(w.mustDo(report), aggregate.Wait{}, want)
 	}
 }

@@ -178,6 +178,8 @@ var sampleDataWithNewerFields = map[string]Data{
 			TaskLimit: TaskLimit{Unit: "usd_cents", Max: 500, Window: WindowDay, Over: OverApproval, Approvers: "finance", Approvals: 2}}}}}}},
 	"prepared.token": Prepared{Binding: sampleBinding, Payload: samplePayload, OnPermit: OnPermitAdmit,
 		Context: Context{V: 1, Auth: Auth{Source: AuthToken, Strength: "bearer", TokenID: "0123456789abcdef", UserID: sampleUserKey}}},
+	"prepared.retried-by": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, RequestedExpiry: mustParseInstant("2026-04-13T09:26:53Z"), Context: Context{V: 1},
+		Binding: Binding{V: 1, Retry: &Retry{By: "main/operator", ByUserID: sampleUserKey, DelayMS: 2000, Number: 2, Previous: sampleEffectID}}},
 	"settled.stated": Settled{Outcome: OutcomeFailed, Reason: ReasonClassified, Cost: Amounts{"usd_cents": 0}, StatedCost: Amounts{"usd_cents": 0}, Evidence: sampleEvidence},
 	"completed.released": Completed{Outcome: OutcomeFailed, Reason: ReasonReconciled, Cost: Amounts{}, Released: Amounts{"usd_cents": 1999},
 		StatedCost: Amounts{"usd_cents": 0}, Evidence: sampleEvidence},

@@ -39,7 +39,7 @@ var admissionTamperCases = []tamperCase{
 		})
 	}},
 	{"an admission by another actor", audit.Unauthorized, func(d *tamperedLog) events.Position {
-		return editEvent(d, d.sent, func(ev *event, _ *events.Admitted) { ev.Actor = rehearsal.Operator.Actor() })
+		return editEvent(d, d.sent, func(ev *event, _ *events.Admitted) { ev.Actor = rehearsal.Other.Actor() })
 	}},
 	{"a lowered budget", audit.BudgetOverdrawn, func(d *tamperedLog) events.Position {
 		editNthEvent(d, "", 1, func(_ *event, o *events.TaskOpened) {
