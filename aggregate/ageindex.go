@@ -48,8 +48,13 @@ func ageIndexKey(s wire.State, at events.Instant, id events.EffectID) string {
 // Longest calls f for each effect that is in the given non-terminal state, starting with the effect
 // that has been in that state the longest. It stops when f returns false.
 func (s *State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) {
+	s.EnteredSince(in, 0, f)
+}
+
+// EnteredSince is like [State.Longest], but skips the effects that entered the state before `from`.
+func (s *State) EnteredSince(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
 	prefix := string(in) + "\x00"
-	s.since.Ascend(prefix, func(key string, id events.EffectID) bool {
+	s.since.Ascend(ageIndexKey(in, from, ""), func(key string, id events.EffectID) bool {
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}

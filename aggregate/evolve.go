@@ -253,6 +253,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.Polling = s.newPollingSchedule(&e, ev.Time)
 		s.head.trackFailure(old, ev, d.Reason, &d.Evidence)
 		s.head.countSettled(old)
+		s.trackProgress(old, &e, ev.Time)
 		s.trackHold(old, &e, ev.Time)
 	case events.Unknown:
 		e.State, e.Unknown = wire.StateUnknown, &Unknown{Unknown: d, Since: ev.Time}

@@ -15,6 +15,9 @@ const (
 	maxProbeDelay   = 5 * time.Minute
 )
 
+// maxFailedResources limits [Hold.Resources], because the head is stored with every entry.
+const maxFailedResources = 16
+
 // A Hold is the state of an operation's `hold_after` setting. All tenants share it, as they share
 // the service. Once enough sends in a row have failed, the hold is in force, and the ledger grants
 // one claim at a time, the probe, after a growing delay.
@@ -27,6 +30,8 @@ type Hold struct {
 	Failed []events.Position `json:"failed"`
 	// Credential is the fingerprint of the secrets of the last failed send, since log format 6.
 	Credential events.Digest `json:"credential,omitzero"`
+	// Resources has the resources of the latest failed sends, each once, since log format 6.
+	Resources []string `json:"resources,omitempty"`
 	// The other fields are zero unless the hold is in force.
 	Since   events.Instant  `json:"since,omitzero"`
 	ProbeAt events.Instant  `json:"probe_at,omitzero"` // earliest time of the next probe
@@ -36,6 +41,20 @@ type Hold struct {
 
 // InForce reports whether the operation's effects are being held.
 func (h Hold) InForce() bool { return h.Since != 0 }
+
+// ProbeTime returns the earliest time of a probe with the given resource. While only one resource has
+// failed, nothing is known against the others, so their delay does not grow.
+func (h Hold) ProbeTime(resource string) events.Instant {
+	if len(h.Resources) == 1 && h.Resources[0] != resource {
+		return h.ProbeAt.Add(firstProbeDelay - time.Duration(h.DelayMS)*time.Millisecond)
+	}
+	return h.ProbeAt
+}
+
+func (h *Hold) addResource(resource string) {
+	others := slices.DeleteFunc(slices.Clone(h.Resources), func(r string) bool { return r == resource })
+	h.Resources = append(others[max(0, len(others)+1-maxFailedResources):], resource)
+}
 
 // holdAfter returns the `hold_after` that applies to the effect, or 0.
 func (s *State) holdAfter(e *Effect) int64 {
@@ -57,7 +76,7 @@ func (s *State) IsHeld(e *Effect) bool {
 // holdRefusal refuses the claim of a held effect, unless the effect can be the next probe.
 func (s *State) holdRefusal(e *Effect, at events.Instant) *wire.Error {
 	h := s.HoldOf(e.Operation())
-	isProbeDue := h.Probe == "" && at >= h.ProbeAt
+	isProbeDue := h.Probe == "" && at >= h.ProbeTime(e.Prepared.Binding.Resource)
 	if !s.IsHeld(e) || isProbeDue {
 		return nil
 	}
@@ -90,6 +109,13 @@ func (s *State) trackHold(was, e *Effect, at events.Instant) {
 		h.delayProbe(at, min(2*time.Duration(h.DelayMS)*time.Millisecond, maxProbeDelay))
 	}
 	isUnknown := e.State == wire.StateUnknown
+	hasFailed := e.isSettledAsRetryable()
+	if isUnknown {
+		hasFailed = !isNodeFault(e.Unknown.Reason)
+	}
+	if hasFailed && s.Format() >= 6 {
+		h.addResource(e.Prepared.Binding.Resource)
+	}
 	switch {
 	case isUnknown && isNodeFault(e.Unknown.Reason): // no information about the service
 	case !isUnknown && !e.isSettledAsRetryable():

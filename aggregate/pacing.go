@@ -15,6 +15,8 @@ type Pacing struct {
 	// IsPaced is true if the effect can wait for the rate, a hold, a connection or a delay that the
 	// service requests. Only the leader sends such an effect.
 	IsPaced bool
+	// WaitsForService is true if `on_unreachable: wait` or a `hold_after` applies to the effect.
+	WaitsForService bool
 }
 
 // PacingOf returns the pacing of the effects that are bound to the contract version `own`. The
@@ -27,6 +29,7 @@ func (s *State) PacingOf(own *operation.Contract) Pacing {
 	}
 	p := Pacing{Rate: cmp.Or(newest.Rate, own.Rate), HoldAfter: cmp.Or(newest.HoldAfter, own.HoldAfter)}
 	p.IsPaced = own.HonorsRetryAfter() || p.Rate.Count > 0 || p.HoldAfter > 0
+	p.WaitsForService = own.WaitsIfUnreachable || p.HoldAfter > 0
 	return p
 }
 

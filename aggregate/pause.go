@@ -211,8 +211,10 @@ func (s *State) applyPaused(ev *events.Event, d events.Paused) {
 // applyResumed applies a Resumed event to the state. Resuming an operation also resets its count of
 // unknown outcomes, and ends its hold.
 func (s *State) applyResumed(ev *events.Event, d events.Resumed) {
+	key := pauseKey{ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}}
+	s.trackUnpaused(s.rules.pauses[key], ev.Time)
 	n := s.rules.withPauses()
-	delete(n.pauses, pauseKey{ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}})
+	delete(n.pauses, key)
 	s.setRules(n)
 	s.head.resetUnknownCount(ev.Tenant, ev.Operation)
 	s.head.setHold(ev.Operation, Hold{})

@@ -123,6 +123,10 @@ type Head struct {
 	// time through which its denied requests are dismissed. Both are recorded since log format 6.
 	Resumed          map[string]events.Position `json:"resumed,omitempty"`
 	DenialsDismissed map[string]events.Instant  `json:"denials_dismissed,omitempty"`
+	// Progress and Unpaused, the time at which a pause last stopped holding effects, are keyed by operation.
+	// They are recorded since log format 6, and forgotten once no effect is waiting.
+	Progress map[string]Progress       `json:"progress,omitempty"`
+	Unpaused map[string]events.Instant `json:"unpaused,omitempty"`
 	// Last is the position of the most recent event in the log. It is reported to clients in
 	// replies.
 	Last events.Position `json:"last"`

@@ -15,6 +15,8 @@ type holdState struct {
 	WaitSeconds int64           `json:"wait_seconds,omitzero"`
 	From        events.Instant  `json:"from,omitzero"`
 	Probe       events.EffectID `json:"probe,omitzero"` // claimed during the hold, and without a result
+	// Resources has the first two resources that have failed since failures were last cleared.
+	Resources []string `json:"resources,omitempty"`
 }
 
 func (a *Audit) isHeld(o events.OperationName) bool { return a.head.Holds[o].WaitSeconds > 0 }
@@ -39,7 +41,11 @@ func (a *Audit) checkClaimDuringHold(e *effectRecord) {
 		return
 	}
 	h := a.head.Holds[name]
-	isDue := h.Probe == "" && a.now.Sub(h.From) >= time.Duration(h.WaitSeconds)*time.Second
+	seconds := h.WaitSeconds
+	if len(h.Resources) == 1 && h.Resources[0] != e.Prepared.Binding.Resource {
+		seconds = 5
+	}
+	isDue := h.Probe == "" && a.now.Sub(h.From) >= time.Duration(seconds)*time.Second
 	a.check(ruleAuthority, isDue, PauseIgnored, "the effect was claimed while its operation was held by \"hold_after\", and no probe was due")
 	h.Probe = e.ID
 	a.head.Holds[name] = h
@@ -61,6 +67,10 @@ func (a *Audit) countHeldSendResult(ev *events.Event, e *effectRecord) {
 	later := slices.DeleteFunc(slices.Clone(h.Failures), isEarlier)
 	earlier := h.Failures[:len(h.Failures)-len(later)]
 	hasFailed, concernsService := judgeSend(ev.Data)
+	resource := e.Prepared.Binding.Resource
+	if a.head.Format >= 6 && hasFailed && concernsService && len(h.Resources) < 2 && !slices.Contains(h.Resources, resource) {
+		h.Resources = append(slices.Clip(h.Resources), resource)
+	}
 	switch threshold := a.rules.holdThreshold(e); {
 	case !concernsService:
 	case !hasFailed && len(earlier) > 0:
