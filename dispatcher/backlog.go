@@ -67,15 +67,17 @@ func (sch *scheduler) waitReason(id events.EffectID) (wire.Held, bool) {
 	sch.refreshPacing(e.queue)
 	isHeld := e.lane.hold.isInForce && !e.running
 	// A probe that is due but cannot connect is reported with the connection's error.
-	isProbeUnreachable := e.lane.backoff > 0 && !now.Before(e.lane.hold.probeAt)
+	isProbeUnreachable := e.lane.backoff > 0 && !now.Before(e.lane.hold.probeTime(e.resource))
 	var until time.Time
 	switch {
 	case isHeld && !isProbeUnreachable:
-		held.HeldBy, until = wire.HeldByFailing, e.queue.startTime(e.lane)
+		held.HeldBy, until = wire.HeldByFailing, e.queue.startTime(e)
 	case e.lane.isPaced && now.Before(e.queue.retryAfter):
 		held.HeldBy, until = wire.HeldByRetryAfter, e.queue.retryAfter
 	case e.lane.backoff > 0:
-		held.HeldBy, held.Detail, until = wire.HeldByUnreachable, e.lane.cause, e.lane.until
+		held.HeldBy, held.Detail, until = e.lane.heldBy, e.lane.cause, e.lane.until
+	case now.Before(e.notBefore):
+		held.HeldBy, until = wire.HeldByRetryAfter, e.notBefore
 	case e.running:
 		return wire.Held{}, false
 	case e.queue.running >= e.slots:

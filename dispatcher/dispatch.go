@@ -25,7 +25,7 @@ const (
 	actionRetry                   // retry after [Config.Retry]
 	// requeue the effect until the operation's pacing allows it to be sent
 	actionRequeue
-	// remove the effect from the scheduler until the pause is lifted
+	// remove the effect from the scheduler until the pause is lifted, or queue it again with its delay
 	actionPause
 )
 
@@ -51,6 +51,9 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 		// A paused effect stays admitted until the pause is lifted (invariant D10).
 		return actionPause
 	}
+	if d.remainingDelay(state, e) > 0 { // the ledger's clock has fallen behind the scheduler's
+		return actionPause
+	}
 	if d.cfg.Held() != "" {
 		return actionRetry
 	}
@@ -67,6 +70,10 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	if errors.Is(err, sealed.ErrAway) {
 		d.cfg.Logger.Warn("cannot read the payload; leaving the effect unclaimed and retrying later", "effect_id", e.ID, "error", err)
 		return actionRetry
+	}
+	var missing missingSecretError
+	if errors.As(err, &missing) && t.waitsForService {
+		return d.awaitSecret(t, missing)
 	}
 	if err != nil {
 		return d.abandon(ctx, e, err)
@@ -134,7 +141,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	ready.secrets, isBound = o.Contract.HoldBound(d.cfg.CredentialKey, ready.credential, d.cfg.Secret, s.DeclaresSecret)
 	for _, name := range o.Contract.OutgoingSecrets() {
 		if _, ok := ready.secrets[name]; !ok {
-			return ready, fmt.Errorf("secret %s is not available", name)
+			return ready, missingSecretError(name)
 		}
 	}
 	if !isBound && !d.cfg.Last() {
@@ -190,6 +197,9 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		return actionRetry
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
+		if t.paced && !t.isProbe && won.State.IsHeld(e) { // the hold has just begun, and may end as quickly
+			return actionRequeue
+		}
 		return d.chooseActionAfterPausedClaim(e)
 	}
 	if !won.Claimed {

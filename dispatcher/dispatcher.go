@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -171,17 +172,38 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 		return
 	}
 	state := d.ledger.State()
+	var unclaimed []*aggregate.Effect
 	state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
-		if e.UpdatedAt < before {
-			d.enqueue(state, e)
+		if e.UpdatedAt < before && !d.scheduler.hasUndelayed(e.ID) {
+			unclaimed = append(unclaimed, e)
 		}
 		return true
 	})
+	d.enqueue(state, unclaimed...)
+}
+
+// enqueueDelivered queues the effects of a delivered entry. If one is paced, the leader also queues the
+// paced effects admitted since `from`, which it would overtake if their entries went to a standby. The
+// result is the next `from`.
+func (d *Dispatcher) enqueueDelivered(s *aggregate.State, effects []*aggregate.Effect, from events.Instant) events.Instant {
+	isWaitingPaced := func(e *aggregate.Effect) bool { return isClaimable(s, e) && isPaced(s, e) }
+	if slices.ContainsFunc(effects, isWaitingPaced) && d.cfg.Last() {
+		s.EnteredSince(wire.StateAdmitted, from, func(e *aggregate.Effect, since events.Instant) bool {
+			from = since
+			if !d.scheduler.has(e.ID) && isPaced(s, e) {
+				effects = append(effects, e)
+			}
+			return true
+		})
+	}
+	d.enqueue(s, effects...)
+	return from
 }
 
 // consumeDeliveries queues the effects that are admitted in each delivered log entry, and then
 // acknowledges the entry.
 func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.Deliveries) error {
+	var queuedUntil events.Instant
 	for {
 		entry, err := deliveries.Next(ctx)
 		if err != nil {
@@ -194,14 +216,16 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 			return err
 		}
 		state := d.ledger.State()
+		var admitted []*aggregate.Effect
 		for i := range entry.Events {
 			switch ev := &entry.Events[i]; ev.Type {
 			case events.TypeAdmitted:
-				d.enqueue(state, state.Effect(ev.EffectID))
+				admitted = append(admitted, state.Effect(ev.EffectID))
 			case events.TypeResumed:
 				d.enqueueAdmittedEffects()
 			}
 		}
+		queuedUntil = d.enqueueDelivered(state, admitted, queuedUntil)
 		if err := entry.Ack(); err != nil {
 			d.cfg.Logger.Debug("cannot acknowledge an entry; it will be redelivered", "seq", entry.Seq, "error", err)
 		}
@@ -258,12 +282,15 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 func newDispatchTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
 	b, who := &e.Prepared.Binding, &e.Prepared.Context
 	t := dispatchTask{id: e.ID, operation: b.Operation, tenant: who.Tenant, principal: who.Principal, slots: 1}
-	t.route.version = b.OperationVersion
+	t.route.version, t.resource, t.admission = b.OperationVersion, b.Resource, e.Admission.Position
 	if e.Permit != nil {
 		t.route.credential = e.Permit.CredentialSHA256
 	}
 	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
 		t.slots, t.paced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
+		if o.Contract.Kind == operation.KindNATS {
+			t.route.tenant = who.Tenant
+		}
 	}
 	return t
 }

@@ -37,4 +37,9 @@
 //	    except for one probe at a time.
 //	D13 The writes of one wrapped MCP server are sent one at a time, by the leader, and the one that
 //	    was requested first goes first.
+//	D14 The ledger's own attempt waits for the delay that the log records. Meanwhile it occupies no
+//	    slot, causes no I/O and delays no other effect.
+//	D15 If an operation waits for its service, a producer's effects start in the order of their
+//	    admission, except that those whose resource has just failed go behind the others.
+//	D16 If an operation waits for its service, a missing secret holds its effects, in spite of D4.
 package dispatcher

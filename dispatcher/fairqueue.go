@@ -8,19 +8,23 @@ import (
 )
 
 // A fairQueue serves tenants in round-robin order. Within a tenant it serves principals in
-// round-robin order, and each principal's effects in arrival order.
+// round-robin order, and each principal's effects in the order of their admission.
 type fairQueue struct {
 	tenants roundRobin[events.Tenant, roundRobin[events.Principal, []*taskEntry]]
 }
 
 func (q *fairQueue) isEmpty() bool { return len(q.tenants.turns) == 0 }
 
-// push adds an entry to the queue. Each principal's entries are sorted by arrival order, so an
+// push adds an entry to the queue. Each principal's entries are sorted by admission, so an
 // entry that is requeued returns to its original position.
 func (q *fairQueue) push(e *taskEntry) {
 	entries := q.tenants.getOrCreate(e.tenant).getOrCreate(e.principal)
-	i, _ := slices.BinarySearchFunc(*entries, e, func(a, b *taskEntry) int { return cmp.Compare(a.arrival, b.arrival) })
+	i, _ := slices.BinarySearchFunc(*entries, e, compareAdmissions)
 	*entries = slices.Insert(*entries, i, e)
+}
+
+func compareAdmissions(a, b *taskEntry) int {
+	return cmp.Or(cmp.Compare(a.admission.Seq, b.admission.Seq), cmp.Compare(a.admission.Index, b.admission.Index), cmp.Compare(a.arrival, b.arrival))
 }
 
 // peek returns the next entry. The queue must not be empty.

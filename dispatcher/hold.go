@@ -13,6 +13,12 @@ type hold struct {
 	isInForce bool
 	isProbing bool      // a probe has been claimed, and has no result yet
 	probeAt   time.Time // on the dispatcher's clock
+	logged    aggregate.Hold
+}
+
+// probeTime is [aggregate.Hold.ProbeTime] on the dispatcher's clock.
+func (h hold) probeTime(resource string) time.Time {
+	return h.probeAt.Add(h.logged.ProbeTime(resource).Sub(h.logged.ProbeAt))
 }
 
 func (d *Dispatcher) holdOf(s *aggregate.State, name events.OperationName) hold {
@@ -21,7 +27,7 @@ func (d *Dispatcher) holdOf(s *aggregate.State, name events.OperationName) hold 
 		return hold{}
 	}
 	now := d.cfg.Now()
-	return hold{isInForce: true, isProbing: h.Probe != "", probeAt: now.Add(h.ProbeAt.Sub(d.ledgerTime(now)))}
+	return hold{isInForce: true, isProbing: h.Probe != "", probeAt: now.Add(h.ProbeAt.Sub(d.ledgerTime(now))), logged: h}
 }
 
 // ledgerTime returns the ledger's time, which can differ from the wall clock.

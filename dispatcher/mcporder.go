@@ -31,6 +31,9 @@ func (d *Dispatcher) enqueueNextWrites(s *aggregate.State, admitted map[string][
 	for server, writes := range admitted {
 		isQueued := slices.ContainsFunc(writes, func(e *aggregate.Effect) bool { return d.scheduler.has(e.ID) })
 		writes = slices.DeleteFunc(writes, func(e *aggregate.Effect) bool { return !isClaimable(s, e) })
+		claimable := len(writes)
+		writes = slices.DeleteFunc(writes, func(e *aggregate.Effect) bool { return d.remainingDelay(s, e) > 0 })
+		needsRescan = needsRescan || len(writes) < claimable
 		if len(writes) == 0 || len(listWrites(s, server, wire.StateDispatched)) > 0 {
 			continue
 		}

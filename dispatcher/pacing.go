@@ -21,9 +21,10 @@ const (
 
 // A pacing determines when the effects of one operation version may start.
 type pacing struct {
-	isPaced  bool          // see [aggregate.Pacing]
-	interval time.Duration // minimum time between sends; zero if there is no rate limit
-	hold     hold
+	isPaced         bool          // see [aggregate.Pacing]
+	interval        time.Duration // minimum time between sends; zero if there is no rate limit
+	hold            hold
+	waitsForService bool
 }
 
 // pacingOf returns the current pacing of an operation version. It changes when another version is
@@ -35,7 +36,7 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) pacing {
 		return pacing{}
 	}
 	settings := state.PacingOf(o.Contract)
-	p := pacing{isPaced: settings.IsPaced, interval: sendInterval(settings.Rate)}
+	p := pacing{isPaced: settings.IsPaced, interval: sendInterval(settings.Rate), waitsForService: settings.WaitsForService}
 	if settings.HoldAfter > 0 {
 		p.hold = d.holdOf(state, name)
 	}
@@ -58,19 +59,34 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 		scanned, delay = state.Seq(), pacedScanInterval
 		d.scheduler.reassign()
 		writes := map[string][]*aggregate.Effect{}
+		var unqueued []*aggregate.Effect
 		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 			if server := serverWrittenBy(state, e); server != "" {
 				writes[server] = append(writes[server], e)
-			} else if t := newDispatchTask(state, e); t.paced && isClaimable(state, e) {
-				d.scheduler.add(t)
+			} else if !d.scheduler.hasUndelayed(e.ID) && isPaced(state, e) {
+				unqueued = append(unqueued, e)
 			}
 			delay += pacedScanDelayPerEffect
 			return true
 		})
+		d.enqueue(state, unqueued...)
 		if d.enqueueNextWrites(state, writes) {
 			scanned = 0
 		}
 	}
+}
+
+func isPaced(s *aggregate.State, e *aggregate.Effect) bool {
+	o := s.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
+	return o != nil && s.PacingOf(o.Contract).IsPaced
+}
+
+// hasUndelayed reports whether an effect is running, or waits for something other than its own delay.
+func (sch *scheduler) hasUndelayed(id events.EffectID) bool {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	e := sch.known[id]
+	return e != nil && e.notBefore.IsZero()
 }
 
 // awaitUnscannedState blocks while there is nothing to scan, because this node is a standby or its
@@ -139,5 +155,12 @@ func (d *Dispatcher) applyBackoff(t dispatchTask, ready renderedSend, x Exchange
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)
+	}
+	switch {
+	case !t.waitsForService, x.Result.Reason == events.ReasonNotSent:
+	case x.Result.Outcome == events.OutcomeUnknown, x.Result.Retry:
+		d.scheduler.markFailed(t)
+	default:
+		d.scheduler.markAnswered(t)
 	}
 }

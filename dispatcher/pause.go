@@ -1,6 +1,8 @@
 package dispatcher
 
 import (
+	"time"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -10,12 +12,31 @@ import (
 // (invariant D10). When the pause is lifted, the node that receives the log entry for the resume
 // queues all admitted effects again.
 
-// enqueue queues an effect if it is admitted and not paused. It leaves the writes of wrapped servers
-// to [Dispatcher.enqueueNextWrites].
-func (d *Dispatcher) enqueue(s *aggregate.State, e *aggregate.Effect) {
-	if isClaimable(s, e) && serverWrittenBy(s, e) == "" {
-		d.scheduler.add(newDispatchTask(s, e))
+// enqueue queues those of the effects that are admitted and not paused. It leaves the writes of wrapped
+// servers to [Dispatcher.enqueueNextWrites], and delayed attempts to the leader.
+func (d *Dispatcher) enqueue(s *aggregate.State, effects ...*aggregate.Effect) {
+	var tasks []dispatchTask
+	for _, e := range effects {
+		if !isClaimable(s, e) || serverWrittenBy(s, e) != "" {
+			continue
+		}
+		t := newDispatchTask(s, e)
+		if delay := d.remainingDelay(s, e); delay > 0 {
+			t.notBefore = d.cfg.Now().Add(delay)
+		}
+		if t.notBefore.IsZero() || d.cfg.Last() {
+			tasks = append(tasks, t)
+		}
 	}
+	d.scheduler.add(tasks...)
+}
+
+// remainingDelay returns how long the ledger's own attempt must still wait (invariant D14).
+func (d *Dispatcher) remainingDelay(s *aggregate.State, e *aggregate.Effect) time.Duration {
+	if until := s.NotBefore(e); until != 0 {
+		return until.Sub(d.ledgerTime(d.cfg.Now()))
+	}
+	return 0
 }
 
 func isClaimable(s *aggregate.State, e *aggregate.Effect) bool {

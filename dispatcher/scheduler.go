@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // The delay between attempts to reach a service starts at minBackoff and doubles after each
@@ -40,9 +41,14 @@ type dispatchTask struct {
 	principal events.Principal
 	route     route
 	slots     int
+	resource  string
+	admission events.Position
+	notBefore time.Time // zero unless the effect waits for its own delay
 	// The scheduler copies these from the lane's [pacing] when it assigns a slot.
-	paced    bool
-	interval time.Duration
+	paced           bool
+	interval        time.Duration
+	isProbe         bool
+	waitsForService bool
 }
 
 // A route identifies a group of effects that connect to the service in the same way, so that a
@@ -50,6 +56,7 @@ type dispatchTask struct {
 type route struct {
 	version    int64
 	credential events.Digest
+	tenant     events.Tenant // set only for executors, which each tenant runs for itself
 }
 
 // A taskEntry tracks a task's progress through the scheduler.
@@ -66,15 +73,17 @@ type taskEntry struct {
 
 // An operationQueue holds the slots and pacing state that all versions of one operation share.
 type operationQueue struct {
-	name       events.OperationName
-	lanes      []*lane    // in round-robin order
-	probe      *taskEntry // the running effect that was started during a hold, if any
-	running    int
-	rate       rateLimiter
-	retryAfter time.Time   // paced effects are not sent before this time
-	timer      *time.Timer // calls [scheduler.assignFreeSlots] when a delay expires
-	wakeup     time.Time   // when the timer fires
-	turns      []*turn     // waiting queries and resubmissions
+	name        events.OperationName
+	lanes       []*lane    // in round-robin order
+	probe       *taskEntry // the running effect that was started during a hold, if any
+	running     int
+	rate        rateLimiter
+	failures    failedResources
+	secretCheck time.Time   // when the lanes that lack a secret look for it again
+	retryAfter  time.Time   // paced effects are not sent before this time
+	timer       *time.Timer // calls [scheduler.assignFreeSlots] when a delay expires
+	wakeup      time.Time   // when the timer fires
+	turns       []*turn     // waiting queries and resubmissions
 	// turnWasLast makes effects and turns alternate, so that neither can starve the other.
 	turnWasLast bool
 }
@@ -91,30 +100,31 @@ func (q *operationQueue) interval() (interval time.Duration) {
 	return interval
 }
 
-// A lane is the queue of effects that share a route. While the route is unreachable, the lane
-// starts only one effect at a time, to probe whether the service has recovered. Other lanes are not
-// affected.
-type lane struct {
-	route   route
-	pacing  // as of the last call to [scheduler.refreshPacing]
-	waiting fairQueue
-	running int
-	until   time.Time     // no effect starts before this time
-	backoff time.Duration // zero unless the route is unreachable
-	cause   string        // why the route is unreachable
-}
-
 func newScheduler(now func() time.Time, pacingOf func(events.OperationName, int64) pacing, start func(dispatchTask)) *scheduler {
 	return &scheduler{now: now, pacingOf: pacingOf, start: start, known: map[events.EffectID]*taskEntry{}, queues: map[events.OperationName]*operationQueue{}}
 }
 
-// add queues an effect unless it is already waiting or running.
-func (sch *scheduler) add(t dispatchTask) {
+// add queues the effects that are not waiting or running yet. None starts before all are queued.
+func (sch *scheduler) add(tasks ...dispatchTask) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	if sch.known[t.id] != nil {
-		return
+	changed := map[*operationQueue]bool{}
+	for _, t := range tasks {
+		switch e := sch.known[t.id]; {
+		case e == nil:
+			changed[sch.insert(t)] = true
+		case t.notBefore.IsZero() && !e.notBefore.IsZero(): // the operation was resumed
+			e.lane.endDelay(slices.Index(e.lane.delayed, e))
+			changed[e.queue] = true
+		}
 	}
+	for q := range changed {
+		sch.assignFreeSlots(q)
+	}
+}
+
+// insert queues a new effect, and returns its queue. The caller must hold sch.mu.
+func (sch *scheduler) insert(t dispatchTask) *operationQueue {
 	l := sch.queueOf(t.operation)
 	i := slices.IndexFunc(l.lanes, func(n *lane) bool { return n.route == t.route })
 	if i < 0 {
@@ -123,8 +133,8 @@ func (sch *scheduler) add(t dispatchTask) {
 	sch.arrivals++
 	e := &taskEntry{dispatchTask: t, queue: l, lane: l.lanes[i], arrival: sch.arrivals}
 	sch.known[t.id] = e
-	e.lane.waiting.push(e)
-	sch.assignFreeSlots(l)
+	e.lane.push(e)
+	return l
 }
 
 // queueOf returns an operation's queue. The caller must hold sch.mu.
@@ -166,7 +176,7 @@ func (sch *scheduler) done(t dispatchTask) {
 	sch.update(t, func(e *taskEntry) {
 		e.release()
 		delete(sch.known, t.id)
-		if e.lane.running == 0 && e.lane.waiting.isEmpty() {
+		if e.lane.isIdle() {
 			e.queue.lanes = slices.DeleteFunc(e.queue.lanes, func(n *lane) bool { return n == e.lane })
 		}
 	})
@@ -200,7 +210,8 @@ func (e *taskEntry) release() {
 func (sch *scheduler) markUnreachable(t dispatchTask, cause string) (first bool) {
 	sch.update(t, func(e *taskEntry) {
 		n, now := e.lane, sch.now()
-		n.cause, first = cause, n.backoff == 0
+		first = n.heldBy != wire.HeldByUnreachable
+		n.heldBy, n.cause = wire.HeldByUnreachable, cause
 		// failures that happen concurrently increase the backoff only once
 		if first || !now.Before(n.until) {
 			n.backoff = min(max(2*n.backoff, minBackoff), maxBackoff)
@@ -215,7 +226,7 @@ func (sch *scheduler) markUnreachable(t dispatchTask, cause string) (first bool)
 func (sch *scheduler) markReachable(t dispatchTask) {
 	sch.update(t, func(e *taskEntry) {
 		if n := e.lane; n.backoff > 0 {
-			n.until, n.backoff, n.cause = time.Time{}, 0, ""
+			n.until, n.backoff, n.heldBy, n.cause = time.Time{}, 0, "", ""
 		}
 	})
 }
@@ -267,9 +278,10 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 			return
 		}
 		l.turnWasLast = false
-		e.lane.waiting.pop()
+		e.lane.pop()
 		l.lanes = append(slices.DeleteFunc(l.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
-		if e.lane.hold.isInForce {
+		e.isProbe, e.waitsForService = e.lane.hold.isInForce, e.lane.waitsForService
+		if e.isProbe {
 			l.probe = e
 		}
 		if e.paced, e.interval = e.lane.isPaced, e.lane.interval; e.interval > 0 {
@@ -283,39 +295,38 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 	}
 }
 
-// next returns the next effect to start, skipping any route that is currently delayed. If every
-// route is delayed, it returns nil and sets the timer to fire when the earliest delay expires.
-func (sch *scheduler) next(l *operationQueue) *taskEntry {
-	var now, wake time.Time
+// next returns the next effect to start, or nil. It skips the routes and effects that are delayed, and
+// sets the timer to fire when the earliest delay expires.
+func (sch *scheduler) next(l *operationQueue) (first *taskEntry) {
 	for _, n := range l.lanes {
 		isConnecting := n.backoff > 0 && n.running > 0
-		if n.waiting.isEmpty() || isConnecting || l.awaitsProbe(n) {
+		if isConnecting || l.awaitsProbe(n) {
 			continue
 		}
-		e := n.waiting.peek()
-		if !n.isPaced {
-			return e
-		}
-		if now.IsZero() {
+		var now time.Time
+		if n.isPaced {
 			now = sch.now()
+			l.failures.observe(n.hold, now)
 		}
-		at := l.startTime(n)
-		if !at.After(now) {
-			return e
+		e := n.peek(&l.failures, now)
+		if len(n.delayed) > 0 {
+			sch.scheduleWakeup(l, now, n.delayed[0].notBefore)
 		}
-		if wake.IsZero() || at.Before(wake) {
-			wake = at
+		switch {
+		case e == nil:
+		case n.isPaced && l.startTime(e).After(now):
+			sch.scheduleWakeup(l, now, l.startTime(e))
+		case first == nil, e.precedes(first):
+			first = e
 		}
 	}
-	if !wake.IsZero() {
-		sch.scheduleWakeup(l, now, wake)
-	}
-	return nil
+	return first
 }
 
-// startTime returns the earliest time at which the next effect of a paced lane may start.
-func (q *operationQueue) startTime(n *lane) time.Time {
-	at := maxTime(maxTime(n.until, q.retryAfter), n.hold.probeAt)
+// startTime returns the earliest time at which a paced effect may start if it is the next of its lane.
+func (q *operationQueue) startTime(e *taskEntry) time.Time {
+	n := e.lane
+	at := maxTime(maxTime(n.until, q.retryAfter), n.hold.probeTime(e.resource))
 	if n.interval > 0 {
 		at = maxTime(at, q.rate.next(stageStart, q.interval()))
 	}
