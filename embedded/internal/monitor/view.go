@@ -209,8 +209,8 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 
 // oldestAge returns the longest time that any of the reader's effects has been in the given state,
 // and that effect's tenant. The age is 0 if there is no such effect. It ignores unknown effects
-// that an operator has acknowledged, and admitted effects that are paused. While an operation sends at
-// its rate, its backlog does not age.
+// that an operator has acknowledged, and admitted effects that are paused or delayed. A backlog that is
+// moving does not age.
 func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant events.Tenant) {
 	nextByRate := v.State.Head().NextByRate
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
@@ -218,7 +218,7 @@ func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant eve
 			return false
 		}
 		if in == wire.StateAdmitted {
-			since = max(since, nextByRate[e.Operation()])
+			since = max(since, nextByRate[e.Operation()], v.State.SendableFrom(e), v.State.RouteMovedAt(e))
 		}
 		if waited := v.Now.Sub(since); waited > age && !v.isExcused(e) && r.MayCount(v.State, e) {
 			age, tenant = waited, e.Tenant
