@@ -24,6 +24,9 @@ type NATS struct {
 func (n NATS) Render(s Send) (Shot, error) {
 	request := wire.ExecRequest{V: events.Format, EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Payload: s.Payload.Raw(),
 		Context: s.Context, Binding: s.Binding, Claim: s.Claim}
+	if s.Contract.WaitsIfUnreachable {
+		return n.waitingShot(s, request), nil
+	}
 	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {
 		if s.Contract.Guarded {
 			return n.callGuard(ctx, request, deadline)
@@ -33,10 +36,19 @@ func (n NATS) Render(s Send) (Shot, error) {
 }
 
 func (n NATS) roundTrip(ctx context.Context, subject string, r wire.ExecRequest, deadline time.Time) Exchange {
+	return n.toExchange(natscall.Do(ctx, newExecCall(ctx, subject, r, deadline), n.callOptions(deadline)))
+}
+
+func newExecCall(ctx context.Context, subject string, r wire.ExecRequest, deadline time.Time) natscall.Call {
 	r.Deadline = events.InstantOf(deadline)
-	call := natscall.Call{Subject: subject, EffectID: r.EffectID, Body: events.CanonicalOf(r)}
-	call.Header = tracecontext.Headers(ctx)
-	a := natscall.Do(ctx, call, natscall.Options{Connect: n.Connect, Deadline: deadline, Now: n.Now, Shutdown: ErrShutdown})
+	return natscall.Call{Subject: subject, EffectID: r.EffectID, Header: tracecontext.Headers(ctx), Body: events.CanonicalOf(r)}
+}
+
+func (n NATS) callOptions(deadline time.Time) natscall.Options {
+	return natscall.Options{Connect: n.Connect, Deadline: deadline, Now: n.Now, Shutdown: ErrShutdown}
+}
+
+func (n NATS) toExchange(a natscall.Answer) Exchange {
 	evidence := events.Evidence{Source: "adapter", At: events.InstantOf(n.Now()), Status: a.Status, Detail: a.Detail}
 	switch a.Sent {
 	case natscall.NotSent:

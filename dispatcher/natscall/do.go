@@ -22,6 +22,12 @@ var (
 // certain about the result. It returns by the deadline, or soon after ctx is canceled. The package
 // documentation lists its guarantees (invariants N1 to N7).
 func Do(ctx context.Context, call Call, opts Options) Answer {
+	return (*Conn)(nil).Do(ctx, call, opts)
+}
+
+// Do is like the function [Do], and closes c. It opens a new connection if c is nil or was lost.
+func (c *Conn) Do(ctx context.Context, call Call, opts Options) Answer {
+	defer c.Close()
 	if err := opts.Validate(); err != nil {
 		return newNotSentAnswer(err)
 	}
@@ -31,6 +37,10 @@ func Do(ctx context.Context, call Call, opts Options) Answer {
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
+	if c != nil && c.session.nc.IsConnected() {
+		defer context.AfterFunc(ctx, c.session.socket.abort)()
+		return c.session.request(ctx, call, opts)
+	}
 	l := &socket{}
 	defer context.AfterFunc(ctx, l.abort)()
 	s, err := openSession(ctx, l, opts)

@@ -246,3 +246,23 @@ func TestOptionsValidate(t *testing.T) {
 		t.Fatal("unexpected String values")
 	}
 }
+
+// Invariant N8.
+func TestConnectFindsExecutorWithoutDelivering(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	opts := newUserOptions(s, "asker")
+	if _, err := Connect(t.Context(), subject, opts); !errors.Is(err, errNoExecutor) {
+		t.Fatalf("without an executor: %v", err)
+	}
+	requests := startExecutor(t, s, replyWith(successReply))
+	conn, err := Connect(t.Context(), subject, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantResult(t, conn.Do(t.Context(), newTestCall(), opts), Answered, "", "")
+	wantRequests(t, requests, 1)
+	if canTrace("2.10.27") {
+		t.Error("a server without tracing would deliver the check")
+	}
+}

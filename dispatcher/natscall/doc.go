@@ -11,7 +11,7 @@
 //
 // The package maintains the following invariants:
 //
-//	N1  A call publishes at most once, on a connection that nothing else uses.
+//	N1  A call publishes its request at most once, on a connection that nothing else uses.
 //	N2  The deadline is checked on the monotonic clock immediately before publishing.
 //	N3  The result is NotSent only if it is certain that no subscriber received the request:
 //	    no byte was sent, the server refused the request, or there were no responders.
@@ -22,6 +22,7 @@
 //	N6  The inbox cannot be guessed, so an executor can reply only to requests it received.
 //	N7  [Answer.Detail] describes the error, but never includes values from the request or
 //	    the reply.
+//	N8  [Connect] learns whether there is an executor without delivering a message to one.
 //
 // The following table shows the result in each situation:
 //

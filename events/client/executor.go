@@ -16,8 +16,8 @@ import (
 )
 
 // Execute runs an executor for an operation that uses the `nats` adapter. When ctx is done, Execute
-// waits for the requests in progress to finish, and then returns. It returns [ErrUnreachable] if
-// the connection is closed permanently.
+// waits for the requests in progress to finish and their replies to leave, and then returns. It returns
+// [ErrUnreachable] if the connection is closed permanently.
 //
 // Each request is handled in its own goroutine. The handler's context expires at the request's
 // deadline, and carries the sender's trace context. A request that arrives after its deadline is
@@ -74,6 +74,11 @@ func (c *Client) execute(ctx context.Context, o events.OperationName, do func(co
 		return fmt.Errorf("execute %s: %w", o, classifyNATSError(err))
 	}
 	<-drained
+	running.Wait()
+	if c.conn.IsConnected() {
+		// The program may exit next. A reply that is lost all the same leaves its effect unknown.
+		_ = c.conn.FlushTimeout(Patience)
+	}
 	return nil
 }
 

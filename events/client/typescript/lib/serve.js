@@ -43,6 +43,8 @@ export async function serve(connection, operation, work) {
     async stop() {
       if (!subscription.isClosed()) await Promise.race([subscription.drain(), sleep(2000)]); // drain never resolves while disconnected
       await Promise.all(running);
+      // The program may exit next. A reply that is lost all the same leaves its effect unknown.
+      await Promise.race([connection.nats.flush().catch(() => {}), sleep(2000, undefined, { ref: false })]);
     },
   };
 }
