@@ -16,6 +16,9 @@ type Credential struct {
 	SHA256 events.Digest // empty if this node has no fingerprint key
 	// QuerySHA256 covers the secrets that only the query uses. It does not affect the send.
 	QuerySHA256 events.Digest
+	// Missing names a secret that is not available, if any. IsIncomplete is set if SHA256 lacks a value.
+	Missing      string
+	IsIncomplete bool
 }
 
 // requestCredential reports whether the permit needs a credential that the command did not supply,
@@ -35,6 +38,7 @@ func (t *draft) boundCredential(given Credential, contract *operation.Contract) 
 	if given.By != contract.Digest {
 		return bound
 	}
+	given = t.s.expectedCredential(given, contract)
 	if t.s.Format() >= 2 && contract.ShowsSecrets() {
 		bound.SHA256 = given.SHA256
 	}

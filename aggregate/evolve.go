@@ -232,6 +232,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		e.State, e.Permit, e.PermitSHA256 = wire.StatePermitted, &d.Permit, events.DigestOf(&d.Permit)
+		s.trackCredential(&e)
 		if s.Format() < 2 { // later formats record the refusal in an event
 			e.AdmitError = s.computeAdmitError(&e)
 		}

@@ -3,6 +3,7 @@ package aggregate
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -71,6 +72,23 @@ func (s *State) HoldOf(name events.OperationName) Hold { return s.head.Holds[nam
 // IsHeld reports whether a hold is in force and applies to the effect.
 func (s *State) IsHeld(e *Effect) bool {
 	return s.HoldOf(e.Operation()).InForce() && s.holdAfter(e) > 0
+}
+
+// RejectedCredential explains a hold after a 401, and how to send its backlog. It returns "" for any
+// other hold.
+func (s *State) RejectedCredential(name events.OperationName) string {
+	op := s.Operation(name, 0)
+	if op == nil || !op.Contract.ShowsSecrets() || !s.HoldOf(name).InForce() || s.head.Failing[name].Status != 401 {
+		return ""
+	}
+	cause := "the service responded with 401 to the credential in " + strings.Join(op.Contract.SentSecrets(), ", ")
+	switch {
+	case op.Contract.CredentialIdentity != "": // the permits stay valid
+		return cause + "; after you replace it, effectd resume --operation " + string(name) + " sends the backlog"
+	case s.Format() < 6:
+		return cause
+	}
+	return cause + "; after you replace it, effectd retry --operation " + string(name) + " sends the backlog with the new one"
 }
 
 // holdRefusal refuses the claim of a held effect, unless the effect can be the next probe.

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -42,7 +43,8 @@ func (t *draft) keepTrying(e *Effect) {
 	link := e.nextRetry()
 	link.By, link.DelayMS = events.SystemActor, retryDelay(e, attempts).Milliseconds()
 	// The secrets stay those of the first permit, so that another account's token ends the step.
-	credential := Credential{By: e.Prepared.Binding.OperationDigest, SHA256: e.Permit.CredentialSHA256, QuerySHA256: e.Permit.QueryCredentialSHA256}
+	credential := Credential{By: e.Prepared.Binding.OperationDigest, SHA256: cmp.Or(e.Permit.CredentialSHA256, e.Claim.CredentialSHA256),
+		QuerySHA256: e.Permit.QueryCredentialSHA256}
 	next, refusal := t.planRetry(e, link, e.Prepared.Binding.ExpiresAt, credential)
 	if refusal != nil || next.effect.Permit == nil {
 		return

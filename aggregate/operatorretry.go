@@ -14,8 +14,9 @@ import (
 type RetryByOperator struct {
 	Caller
 	// EffectID is the step's latest attempt, or one that only the ledger has retried since.
-	EffectID   events.EffectID
-	Credential Credential // the current secrets, to which the new permit is bound
+	EffectID      events.EffectID
+	Credential    Credential // the current secrets, to which the new permit is bound
+	IsPayloadGone bool       // the protected payload no longer exists
 }
 
 func (c RetryByOperator) decide(t *draft) *wire.Error {
@@ -41,6 +42,14 @@ func (c RetryByOperator) decide(t *draft) *wire.Error {
 	}
 	if why := t.s.RetryObstacle(e, c.Credential.SHA256, t.in.At); why != "" {
 		return wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because "+why)
+	}
+	if name := c.Credential.Missing; name != "" {
+		return wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because secret "+name+" is not available; "+
+			"put the secret back, and retry the effects that then still need attention")
+	}
+	if c.IsPayloadGone {
+		return wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because its protected payload was shredded, "+
+			"removed after payload_keep, or lost; only its producer can request it again")
 	}
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
@@ -122,6 +131,12 @@ func (s *State) RetryObstacle(e *Effect, credential events.Digest, at events.Ins
 		return "its run has finished"
 	}
 	return ""
+}
+
+// AwaitsOperatorRetry reports whether the ended effect e needs attention that [RetryByOperator] can give.
+func (s *State) AwaitsOperatorRetry(e *Effect, at events.Instant) bool {
+	c := s.EndedConcern(e.ID)
+	return c != nil && !s.IsTakenOver(c) && s.RetryObstacle(e, "", at) == ""
 }
 
 // findOverseenEffect returns an effect that the operator may observe, unless a policy forbids the action.

@@ -127,6 +127,8 @@ type Head struct {
 	// They are recorded since log format 6, and forgotten once no effect is waiting.
 	Progress map[string]Progress       `json:"progress,omitempty"`
 	Unpaused map[string]events.Instant `json:"unpaused,omitempty"`
+	// Credentials is keyed by the operations that wait for their service (since log format 6).
+	Credentials map[string]LastCredential `json:"credentials,omitempty"`
 	// Last is the position of the most recent event in the log. It is reported to clients in
 	// replies.
 	Last events.Position `json:"last"`

@@ -15,6 +15,9 @@ import (
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	held, ok := d.scheduler.waitReason(id)
 	held.Until = d.ledger.State().Head().Clock.LedgerTime(held.Until)
+	if held.HeldBy == wire.HeldByFailing {
+		held.Detail = d.ledger.State().RejectedCredential(held.Operation)
+	}
 	return held, ok && d.isWaiting(id)
 }
 

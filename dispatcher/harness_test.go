@@ -200,7 +200,7 @@ func (h *harness) do(who events.Actor, c aggregate.Command) ledger.Outcome {
 	h.Helper()
 	o, err := h.ledger.Do(h.Context(), who, c)
 	if k := o.Decision.Credential; k != nil { // add the credential, as the request handler does
-		c = rehearsal.WithCredential(c, aggregate.Credential{By: k.Digest, SHA256: k.Fingerprint(h.cfg.CredentialKey, h.cfg.Secret)})
+		c = rehearsal.WithCredential(c, aggregate.CurrentCredential(k, h.cfg.CredentialKey, h.cfg.Secret))
 		o, err = h.ledger.Do(h.Context(), who, c)
 	}
 	if err = errors.Join(err, refusalError(o)); err != nil {

@@ -44,12 +44,17 @@ type pacedHarness struct {
 
 	lock     sync.Mutex
 	requests []time.Duration // request times, relative to the start of the test
+	sends    []Send
 	connects int
 }
 
 func runWithPacedHarness(t *testing.T, settings string, test func(*testing.T, *pacedHarness)) {
+	runWithContract(t, pacedNoteContract(2, settings), test)
+}
+
+func runWithContract(t *testing.T, contract string, test func(*testing.T, *pacedHarness)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &pacedHarness{harness: newHarness(t, pacedNoteContract(2, settings)),
+		p := &pacedHarness{harness: newHarness(t, contract),
 			connect: func(Send) error { return nil },
 			respond: func(int) operation.Response { return operation.Response{Status: 200} }}
 		p.mu.Lock()
@@ -76,10 +81,11 @@ func (p *pacedHarness) Render(s Send) (Shot, error) {
 			}
 			p.lock.Lock()
 			n := len(p.requests)
+			p.sends = append(p.sends, s)
 			p.requests = append(p.requests, time.Since(p.epoch))
 			p.lock.Unlock()
 			r := p.respond(n)
-			return completedExchange(events.Evidence{Source: "adapter", At: events.InstantOf(p.currentTime())}, r.Status, r.Headers, nil)
+			return completedExchange(events.Evidence{Source: "adapter", At: events.InstantOf(p.currentTime()), Status: r.Status}, r.Status, r.Headers, nil)
 		}}, nil
 }
 

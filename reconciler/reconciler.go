@@ -121,6 +121,11 @@ func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
 	return c.Fingerprint(r.cfg.CredentialKey, r.cfg.Secret)
 }
 
+// CurrentCredential returns both fingerprints from one reading of the secrets, and names a missing one.
+func (r *Reconciler) CurrentCredential(c *operation.Contract) aggregate.Credential {
+	return aggregate.CurrentCredential(c, r.cfg.CredentialKey, r.cfg.Secret)
+}
+
 // QueryFingerprint is like [Reconciler.Fingerprint], for the secrets that only the query uses.
 func (r *Reconciler) QueryFingerprint(c *operation.Contract) events.Digest {
 	return c.QueryFingerprint(r.cfg.CredentialKey, r.cfg.Secret)

@@ -52,7 +52,11 @@ func (a *Audit) checkLedgerRetryPermit(e *effectRecord, p *events.Permit) {
 	}
 	a.requireOfAttempt(p.Authorization.Kind == events.AuthorizationPolicy, "the ledger retried a step that needs approval")
 	if previous := a.effects.get(string(e.link().Previous)); previous != nil && previous.Permit != nil {
-		a.requireOfAttempt(p.CredentialSHA256 == previous.Permit.CredentialSHA256 && p.QueryCredentialSHA256 == previous.Permit.QueryCredentialSHA256,
+		sent := previous.Permit.CredentialSHA256
+		if c := a.rules.lookupContract(&e.Prepared.Binding); sent == "" && previous.Claim != nil && c != nil && c.ShowsSecrets() {
+			sent = previous.Claim.CredentialSHA256
+		}
+		a.requireOfAttempt(p.CredentialSHA256 == sent && p.QueryCredentialSHA256 == previous.Permit.QueryCredentialSHA256,
 			"the ledger's retry is bound to other secrets than the previous attempt")
 	}
 }

@@ -13,7 +13,7 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 	if why := e.ledger.Full(); why != "" {
 		return nil, wire.NewError(wire.CapacityExhausted, why)
 	}
-	cmd := aggregate.RetryByOperator{Caller: c, EffectID: r.EffectID}
+	cmd := aggregate.RetryByOperator{Caller: c, EffectID: r.EffectID, IsPayloadGone: e.isPayloadGone(ctx, c, r.EffectID)}
 	for {
 		o, refusal := e.do(ctx, c, cmd)
 		switch {
@@ -24,6 +24,15 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 		}
 		cmd.Credential = e.credentialFingerprint(o.Decision.Credential)
 	}
+}
+
+func (e *Endpoints) isPayloadGone(ctx context.Context, c aggregate.Caller, id events.EffectID) bool {
+	store, ok := e.payloads.(interface {
+		IsGone(context.Context, *aggregate.Effect) bool
+	})
+	s := e.ledger.State()
+	effect := s.Effect(id)
+	return ok && s.MaySee(c, effect) && store.IsGone(ctx, effect)
 }
 
 func (e *Endpoints) dismiss(ctx context.Context, c aggregate.Caller, r wire.DismissRequest) (any, *wire.Error) {

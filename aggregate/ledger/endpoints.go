@@ -291,6 +291,11 @@ func (e *Endpoints) credentialFingerprint(c *operation.Contract) aggregate.Crede
 	if !c.ShowsSecrets() && !c.HasQuerySecrets() {
 		return aggregate.Credential{}
 	}
+	if r, ok := e.attempts.(interface {
+		CurrentCredential(*operation.Contract) aggregate.Credential
+	}); ok {
+		return r.CurrentCredential(c)
+	}
 	return aggregate.Credential{By: c.Digest, SHA256: e.attempts.Fingerprint(c), QuerySHA256: e.attempts.QueryFingerprint(c)}
 }
 

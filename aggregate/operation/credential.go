@@ -15,6 +15,9 @@ import (
 // ShowsSecrets reports whether sending an effect passes any secrets to the service.
 func (c *Contract) ShowsSecrets() bool { return len(c.sentSecrets()) > 0 }
 
+// SentSecrets returns the names of those secrets.
+func (c *Contract) SentSecrets() []string { return slices.Clone(c.sentSecrets()) }
+
 // sentSecrets returns the names of the secrets that are used to send an effect. The credential
 // fingerprint in a permit is computed from exactly these secrets.
 func (c *Contract) sentSecrets() []string {
@@ -112,6 +115,12 @@ func (c *Contract) Fingerprint(key []byte, secret func(name string) (string, boo
 		bound["role"] = c.send.transport.Auth.RoleARN
 	}
 	return computeMAC(key, bound)
+}
+
+// BindsSameSecrets reports whether the same secrets give both contracts the same [Contract.Fingerprint].
+func (c *Contract) BindsSameSecrets(other *Contract) bool {
+	key, none := []byte("any key"), Held{}
+	return c.Fingerprint(key, none.Value) == other.Fingerprint(key, none.Value)
 }
 
 // lookupValues maps each name to its secret's value, or to nil if the secret is missing.

@@ -50,9 +50,18 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 	return true, nil
 }
 
+// IsGone reports whether an effect has a protected payload that provably no longer exists.
+func (s *Store) IsGone(ctx context.Context, e *aggregate.Effect) bool {
+	if e.Prepared.PayloadRef == "" {
+		return false
+	}
+	_, err := s.unseal(ctx, e)
+	return errors.Is(err, ErrGone)
+}
+
 // Tidy removes payloads that are no longer needed. A payload is removed if its effect finished at
 // least `keep` ago, if its effect has been garbage-collected, or if its request never produced an
-// event.
+// event. It stays while its step needs attention and an operator can retry it.
 //
 // The `now` callback must return a state that is up to date with the log at the time of the call.
 func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.Context) (*aggregate.State, events.Instant, error)) (gone int, err error) {
@@ -74,7 +83,7 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now func(context.C
 	state.EachSealed(refs, func(e *aggregate.Effect) {
 		ref := e.Prepared.PayloadRef
 		refs[ref] = true
-		needed[ref] = needed[ref] || !e.State.Terminal() || e.Polling != nil || e.UpdatedAt.Add(keep) > instant
+		needed[ref] = needed[ref] || !e.State.Terminal() || e.Polling != nil || e.UpdatedAt.Add(keep) > instant || state.AwaitsOperatorRetry(e, instant)
 	})
 	if err := state.Unread(); err != nil {
 		return 0, err

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/effectd/effectd/aggregate"
@@ -12,9 +13,9 @@ import (
 // holdFinding reports effects that wait because of `hold_after`. It has no alert of its own, because
 // EffectdOperationFails and EffectdNothingSent fire if the hold lasts.
 func holdFinding(r Reader, held wire.Held) Finding {
+	advice := cmp.Or(held.Detail, "if the service works again, an operator can send them now with effectd resume --operation "+string(held.Operation))
 	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Warning: true, Listed: true,
-		Message: fmt.Sprintf("the latest sends of operation %s failed, so its effects are held and may expire; %s; "+
-			"if the service works again, an operator can send them now with effectd resume --operation %[1]s", held.Operation, words.DuringHold)}
+		Message: fmt.Sprintf("the latest sends of operation %s failed, so its effects are held and may expire; %s; %s", held.Operation, words.DuringHold, advice)}
 }
 
 // countHeldEffects counts each operation's admitted effects that a hold applies to.
