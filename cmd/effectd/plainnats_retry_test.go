@@ -30,7 +30,7 @@ type throttlingBank struct {
 
 // startThrottlingBank starts a bank, and writes a version of the operation "note" that pays through it.
 func startThrottlingBank(t *testing.T, data string) *throttlingBank {
-	const retryAfter = 2 // seconds, which is more than the programs' own first delay
+	const retryAfter = 2 // seconds, which is more than the node's own first delay
 	b := &throttlingBank{paid: map[string]int{}, notBefore: map[string]time.Time{}}
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b.mu.Lock()
@@ -43,8 +43,10 @@ func startThrottlingBank(t *testing.T, data string) *throttlingBank {
 			b.paid[name]++
 			return
 		}
-		b.notBefore[name] = time.Now().Add(retryAfter * time.Second)
-		w.Header().Set("Retry-After", fmt.Sprint(retryAfter))
+		if b.requests%1000 == 10 { // the header delays the whole operation
+			b.notBefore[name] = time.Now().Add(retryAfter * time.Second)
+			w.Header().Set("Retry-After", fmt.Sprint(retryAfter))
+		}
 		w.WriteHeader(http.StatusTooManyRequests)
 	}))
 	t.Cleanup(service.Close)
@@ -53,6 +55,8 @@ version: 1
 input: {type: object, required: [name, text], additionalProperties: false, properties: {name: {type: string}, text: {type: string}}}
 resource: payment/${payload.name}
 exposes: [name]
+expires: 1h
+keep_trying: true
 adapter: {kind: http, method: POST, url: "`+service.URL+`/${payload.name}"}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: completed}
@@ -91,7 +95,7 @@ func (l *plainLedger) wantAllPaid(p *plainProcess, b *throttlingBank, n int) (un
 			return false
 		}
 		for _, status := range state.Status {
-			if status == "queued" || status == "wait" || status == "retry" {
+			if status == "queued" || status == "wait" {
 				return false
 			}
 		}
@@ -119,7 +123,7 @@ func (l *plainLedger) wantAllPaid(p *plainProcess, b *throttlingBank, n int) (un
 	return unknown
 }
 
-// The sample programs wait while the queue is full, and retry throttled steps under their own names.
+// The sample programs wait while the queue is full, and follow the throttled steps that the node retries.
 func TestPlainNATSProducerWaitsAndRetries(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

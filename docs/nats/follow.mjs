@@ -1,4 +1,4 @@
-// Queues a note for each argument, retries where the ledger allows it, and prints what becomes of each step.
+// Queues a note for each argument, and prints what becomes of each step.
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { jetstream } from "@nats-io/jetstream";
@@ -17,14 +17,10 @@ const nc = await connect({
 // The cursor is stored together with the statuses, so that it is never ahead of them.
 const stored = existsSync("state.json") ? JSON.parse(readFileSync("state.json", "utf8")) : {};
 const statuses = new Map(Object.entries(stored.status ?? {}));
-const retries = new Map(); // for each step whose status is "retry": its latest attempt, and when to retry it
 const unpublished = new Set(process.argv.slice(2).filter((step) => !statuses.has(step) || statuses.get(step) === "repeat"));
 
-for (const [step, status] of statuses) {
-  if (status === "retry") await lookUp(step, false);
-}
 for (let cursor = stored.cursor; ; ) {
-  // Publishing in portions keeps a large burst from delaying the retries.
+  // Publishing in portions keeps a large burst from delaying the results.
   for (const step of [...unpublished].slice(0, 200)) await publish(step);
   const page = await call("effect.changes", { after: cursor, limit: 500, timeout_ms: 1000 });
   for (const effect of page.items) {
@@ -34,13 +30,10 @@ for (let cursor = stored.cursor; ; ) {
     if (unpublished.has(step)) continue;
     // Until the newest request is known to be accepted, the effect may belong to an earlier one.
     if (/^(queued|denied)/.test(statuses.get(step))) await lookUp(step, page.incomplete);
-    else recordEffect(step, effect);
+    else record(step, effect.advice);
   }
   for (const [step, status] of statuses) {
     if (page.incomplete || (page.items.length === 0 && status === "queued")) await lookUp(step, page.incomplete);
-  }
-  for (const [step, { of, at }] of retries) {
-    if (at <= Date.now()) await publish(step, of);
   }
   cursor = page.cursor;
   writeFileSync("state.new", JSON.stringify({ cursor, status: Object.fromEntries(statuses) }));
@@ -48,9 +41,9 @@ for (let cursor = stored.cursor; ; ) {
 }
 
 // Publishes until the queue has the request. A full queue or a lost reply is a reason to wait, and a second copy is harmless.
-async function publish(step, retryOf) {
+async function publish(step) {
   const request = {
-    task_id: "press", operation: "note", run_id: run, causal_id: step, retry_of: retryOf,
+    task_id: "press", operation: "note", run_id: run, causal_id: step,
     payload: { name: step, text: "Hello." },
   };
   for (;;) {
@@ -75,8 +68,7 @@ async function lookUp(step, incomplete) {
   if (request) return record(step, request.state === "denied" ? `denied: ${request.code}` : "queued");
   if (!effect && incomplete) return record(step, "ask_operator"); // the ledger may have lost its effect
   if (!effect) return publish(step); // nothing is proven
-  const latest = effect.latest_attempt;
-  recordEffect(step, latest ? await call("effect.get", { effect_id: latest, min_position: effect.position }) : effect);
+  record(step, effect.advice);
 }
 
 // Repeats a read until a node answers it.
@@ -93,17 +85,9 @@ async function call(verb, request) {
   }
 }
 
-function recordEffect(step, effect) {
-  record(step, effect.advice);
-  if (effect.advice !== "retry") return;
-  const delay = Math.max(effect.retry_after_ms ?? 0, 500 << (effect.retry_number ?? 1));
-  retries.set(step, { of: effect.effect_id, at: Date.now() + delay });
-}
-
 function record(step, status) {
   if (statuses.get(step) !== status) console.log(step, status);
   statuses.set(step, status);
-  retries.delete(step);
 }
 
 async function pause(reason) {

@@ -37,7 +37,7 @@ type Result struct {
 // A Payer pays invoices through effectd.
 type Payer struct {
 	Client *client.Client
-	Poll   time.Duration // the shortest delay between two calls for one invoice
+	Poll   time.Duration // the delay between two calls for one invoice
 }
 
 // Pay pays an invoice at most once, however often it is called with the same run.
@@ -46,7 +46,6 @@ func (p Payer) Pay(ctx context.Context, run string, invoice Invoice) Result {
 	defer cancel()
 	result, err := p.Client.Do(ctx, client.Request{
 		Task: "payables", Run: run, Step: "charge", Operation: "charge", Payload: invoice,
-		Retry: true, MaxAttempts: 1, // the engine waits between attempts
 	})
 	if errors.Is(err, client.ErrInvalid) {
 		return Result{Verdict: NeedsPerson, Detail: err.Error()}
@@ -54,11 +53,7 @@ func (p Payer) Pay(ctx context.Context, run string, invoice Invoice) Result {
 	if err != nil { // no reply, so the invoice may have been paid
 		return Result{Later, err.Error(), p.Poll}
 	}
-	delay := p.Poll
-	if e := result.Snapshot(); e != nil {
-		delay = max(delay, time.Duration(e.RetryAfterMS)*time.Millisecond)
-	}
-	return Result{judge(result), result.String(), delay}
+	return Result{judge(result), result.String(), p.Poll}
 }
 
 func judge(result client.Result) Verdict {

@@ -1,5 +1,4 @@
-// Follow queues a note for each argument, retries where the ledger allows it, and prints what becomes
-// of each step.
+// Follow queues a note for each argument, and prints what becomes of each step.
 package main
 
 import (
@@ -27,14 +26,13 @@ const (
 type request struct{ State, Code, Advice string }
 
 type effect struct {
-	ID               string `json:"effect_id"`
-	Run              string `json:"run_id"`
-	Step             string `json:"causal_id"`
-	RetryNumber      int    `json:"retry_number"`
-	RetryAfterMS     int64  `json:"retry_after_ms"`
-	LatestAttempt    string `json:"latest_attempt"`
-	Advice, Position string
-	Request          request
+	ID            string `json:"effect_id"`
+	Run           string `json:"run_id"`
+	Step          string `json:"causal_id"`
+	RetryNumber   int    `json:"retry_number"`
+	LatestAttempt string `json:"latest_attempt"`
+	Advice        string
+	Request       request
 }
 
 type reply struct {
@@ -55,15 +53,7 @@ var state = struct {
 	Status map[string]string `json:"status"`
 }{Status: map[string]string{}}
 
-// Each step whose status is "retry" has its latest attempt here, and the time to retry it.
-var retries = map[string]retry{}
-
 var unpublished []string
-
-type retry struct {
-	of    string
-	delay <-chan time.Time
-}
 
 func main() {
 	key, err := nats.NkeyOptionFromSeed("effectd-data/keys/producer.nk")
@@ -79,25 +69,13 @@ func main() {
 			unpublished = append(unpublished, step)
 		}
 	}
-	for step, status := range state.Status {
-		if status == "retry" {
-			lookUp(nc, step, false)
-		}
-	}
 	for {
-		// Publishing in portions keeps a large burst from delaying the retries.
+		// Publishing in portions keeps a large burst from delaying the results.
 		for range min(200, len(unpublished)) {
-			publish(nc, unpublished[0], "")
+			publish(nc, unpublished[0])
 			unpublished = unpublished[1:]
 		}
 		readChanges(nc)
-		for step, r := range retries {
-			select {
-			case <-r.delay:
-				publish(nc, step, r.of)
-			default:
-			}
-		}
 		check(os.WriteFile("state.new", encode(state), 0o600))
 		check(os.Rename("state.new", "state.json"))
 	}
@@ -121,7 +99,7 @@ func readChanges(nc *nats.Conn) {
 		case status == "queued", strings.HasPrefix(status, "denied"):
 			lookUp(nc, step, page.Incomplete)
 		default:
-			recordEffect(step, e)
+			record(step, e.Advice)
 		}
 	}
 	for step, status := range state.Status {
@@ -134,15 +112,12 @@ func readChanges(nc *nats.Conn) {
 
 // publish publishes until the queue has the request. A full queue or a lost reply is a reason to wait,
 // and a second copy is harmless.
-func publish(nc *nats.Conn, step, retryOf string) {
+func publish(nc *nats.Conn, step string) {
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(timeout))
 	check(err)
 	body := map[string]any{
 		"task_id": "press", "operation": "note", "run_id": run, "causal_id": step,
 		"payload": map[string]any{"name": step, "text": "Hello."},
-	}
-	if retryOf != "" {
-		body["retry_of"] = retryOf
 	}
 	for {
 		_, err := js.Publish(context.Background(), "effects.requests.main.producer", encode(body))
@@ -172,11 +147,9 @@ func lookUp(nc *nats.Conn, step string, incomplete bool) {
 	case e.ID == "" && incomplete: // the ledger may have lost its effect
 		record(step, "ask_operator")
 	case e.ID == "": // nothing is proven
-		publish(nc, step, "")
-	case e.LatestAttempt != "":
-		recordEffect(step, call(nc, "effect.get", map[string]any{"effect_id": e.LatestAttempt, "min_position": e.Position}).effect)
+		publish(nc, step)
 	default:
-		recordEffect(step, e)
+		record(step, e.Advice)
 	}
 }
 
@@ -201,20 +174,11 @@ func call(nc *nats.Conn, verb string, body any) reply {
 	}
 }
 
-func recordEffect(step string, e effect) {
-	record(step, e.Advice)
-	if e.Advice == "retry" {
-		delayMS := max(e.RetryAfterMS, 500<<max(e.RetryNumber, 1))
-		retries[step] = retry{e.ID, time.After(time.Duration(delayMS) * time.Millisecond)}
-	}
-}
-
 func record(step, status string) {
 	if state.Status[step] != status {
 		state.Status[step] = status
 		fmt.Println(step, status)
 	}
-	delete(retries, step)
 }
 
 func pause(reason string) {

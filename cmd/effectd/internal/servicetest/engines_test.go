@@ -149,7 +149,7 @@ forbid (principal, action == Action::"commit", resource == Operation::"charge") 
 				{invoice: "declined", cents: 1, status: 402, want: "not paid", requests: 1},
 				{invoice: "partial", cents: 1, status: 207, want: "needs a person: partial", requests: 1},
 				{invoice: "invalid", cents: 0, want: "needs a person: refused: input_schema_violation"},
-				{invoice: "throttled", cents: 1, status: 429, waits: "no_effect", want: "paid", requests: 2},
+				{invoice: "throttled", cents: 1, status: 429, want: "paid", requests: 2},
 				{invoice: "approved", cents: 777, waits: "waiting for approval", remedy: onEffect("approve", "--yes"), want: "paid", requests: 1},
 				{invoice: "denied", cents: 777, waits: "waiting for approval", remedy: onEffect("deny", "--yes"), want: "needs a person"},
 				{invoice: "lost", cents: 1, status: 500, waits: "unknown", remedy: onEffect("reconcile"), want: "paid", requests: 1},

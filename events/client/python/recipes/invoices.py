@@ -19,7 +19,6 @@ def payment(invoice: str) -> dict[str, Any] | None:
         "step": f"pay-{number}",  # one invoice is one step
         "operation": "charge",
         "payload": INVOICES[number],
-        "retry": True,  # try again only if the payment provably did not happen
     }
 
 

@@ -9,6 +9,8 @@ resource: invoice/${payload.invoice}
 exposes: [invoice, cents]
 unique: {key: "invoice/${payload.invoice}"}
 cost: {usd_cents: payload.cents}
+expires: 1h
+keep_trying: true
 timeout: 1m
 adapter:
   kind: http
