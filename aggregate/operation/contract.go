@@ -71,7 +71,8 @@ type Contract struct {
 	// 0 if they never do.
 	HoldAfter int64
 	// KeepTrying makes the ledger retry a send that provably had no effect.
-	KeepTrying bool
+	KeepTrying     bool
+	setsKeepTrying bool // the file has the key, even if it is false
 	// pause after this many consecutive unknown outcomes; 0 means never
 	PauseAfterUnknown int64
 	ResponseKeep      time.Duration // how long a response is kept; see [Contract.ResponseLimit]

@@ -78,7 +78,7 @@ func (c *compiler) canWaitForService(out *Contract) bool {
 // parseKeepTrying parses `keep_trying`, and applies the defaults that it changes.
 func (c *compiler) parseKeepTrying(out *Contract, s section) {
 	n := s.get("keep_trying")
-	out.KeepTrying = c.parseBoolValue(n)
+	out.KeepTrying, out.setsKeepTrying = c.parseBoolValue(n), n != nil
 	if !out.KeepTrying {
 		return
 	}
@@ -95,6 +95,9 @@ func (c *compiler) parseKeepTrying(out *Contract, s section) {
 		out.HoldAfter = keepTryingHoldAfter
 	}
 }
+
+// CouldKeepTrying reports whether the operation allows `keep_trying`, and its author has not decided.
+func (c *Contract) CouldKeepTrying() bool { return !c.setsKeepTrying && !c.ReadOnly && !c.Guarded }
 
 // HonorsRetryAfter reports whether the operation is paced, so that a Retry-After header delays its
 // subsequent sends on all nodes.

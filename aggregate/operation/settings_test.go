@@ -90,6 +90,15 @@ func TestInvalidSettings(t *testing.T) {
 		{"", strings.Replace(reconcileQueryYAML, "{url", "{next: '1', url", 1), "10 reconcile.query.next: CEL: the result has type int"},
 		{"", strings.Replace(reconcileQueryYAML, "{url", "{keep_alive: 1s, url", 1), "10 reconcile.query.keep_alive: unknown key"},
 		{"", strings.Replace(reconcileQueryYAML, "{url: 'https", "{tls: {ca: A}, url: 'http", 1) + secrets, "10 reconcile.query.tls: TLS settings have no effect"},
+		{"", "keep_trying: true", "9 keep_trying: requires \"expires\""},
+		{"", "expires: 1h\nkeep_trying: 3", "10 keep_trying: must be"},
+		{"", "expires: 1h\nkeep_tryng: true", "10 keep_tryng: unknown key"},
+		{"", "expected: true", "9 expected: unknown key"},
+		{"", "outcomes: [{when: 'true', outcome: failed, expect: true}]", "9 outcomes[0].expect: unknown key"},
+		{"", "outcomes:\n- when: 'true'\n  outcome: succeeded\n  expected: true", "12 outcomes[0].expected: requires \"outcome: failed"},
+		{"", "outcomes: [{when: 'true', outcome: partial, expected: true}]", "9 outcomes[0].expected: requires \"outcome: failed"},
+		{"", "outcomes: [{when: 'true', outcome: no_effect, retry: true, expected: true}]", "9 outcomes[0].expected: cannot be combined"},
+		{"", strings.Replace(reconcileQueryYAML, "not_found: true", "not_found: true, expected: true", 1), "11 reconcile.rules[0].expected: a not_found rule"},
 		{"", "reconcile: {auto_for: 1h}", "9 reconcile.auto_for: this setting requires a query"},
 		{"", "idempotency: {mismatch: ignored}", "9 idempotency.mismatch: must be one of"},
 		{"", "idempotency: {mismatch: replayed, mismatch_rejected: true}", "9 idempotency.mismatch_rejected: conflicts with"},
@@ -110,6 +119,7 @@ func TestInvalidSettings(t *testing.T) {
 	assertCompileError(t, execContractPrefix+"  secrets_in: argv\n", "9 adapter.secrets_in: must be one of env")
 	assertCompileError(t, execContractPrefix+"  secrets_in: env\nsecrets: [EFFECTD_EFFECT_ID]", "10 secrets[0]: PATH, LANG and names that start with EFFECTD_")
 	assertCompileError(t, execContractPrefix+"on_unreachable: wait\n", "9 on_unreachable: \"wait\" requires the http, mcp or nats adapter")
+	assertCompileError(t, execContractPrefix+"expires: 1h\nkeep_trying: true\nread_only: true\ncost: {}\n", "11 read_only: cannot be combined with \"keep_trying")
 	// Invariant O4 also applies to fields that are accessed with CEL's optional syntax.
 	assertCompileError(t, strings.Replace(postContract("", ""), "/ping\n", "/${payload.?a.orValue('x')}\n", 1), "8 adapter.url: payload.a is used here, so it must be listed in")
 }

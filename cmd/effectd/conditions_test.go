@@ -96,3 +96,42 @@ func TestRefundConditions(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 }
+
+// A producer that knows only its first attempt gets the result and the response of the node's retry, and
+// is told which effect to refund.
+func TestProducerKnowsOnlyFirstAttempt(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == 1 {
+			http.Error(w, "slow down", http.StatusTooManyRequests)
+			return
+		}
+		_, _ = io.WriteString(w, `{"id":"ch_1","status":"succeeded","amount":500}`)
+	}))
+	t.Cleanup(service.Close)
+	dir := newLedgerDir(t)
+	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFileInDir(t, dir, "secrets/PAYMENTS_KEY", "secret")
+	for _, name := range []string{"card-payment", "refund"} {
+		text := strings.ReplaceAll(contractText(t, name), "https://payments.example", service.URL)
+		writeFileInDir(t, dir, "operations/"+name+".yaml", text+"return_response: true\n")
+	}
+	serve(t, dir)
+	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
+	idOf := func(args ...string) string {
+		return string(decodeJSON[wire.Effect](t, do(append(args, "--run-id", "r", "--step", "s", "--json")...).want(t, 0)).EffectID)
+	}
+	do("task", "open", "bills", "-b", "usd_cents=100000", "--holder", "producer").want(t, 0)
+	paid := idOf("submit", "-t", "bills", "-o", "card-payment", "--wait", "terminal", `{"customer":"erin","amount":500}`)
+	first := idOf("get")
+	if awaited := idOf("get", "--wait", "terminal"); awaited != paid || first == paid {
+		t.Fatalf("the waits returned %s and %s, want the retry of %s", paid, awaited, first)
+	}
+	do("response", first, "--as", "producer").want(t, 0).wantStdout(t, "ch_1")
+	do("response", first).want(t, 0).wantStdout(t, "slow down")
+	do("submit", "-t", "bills", "-o", "refund", `{"charge":"`+first+`","amount":5}`).want(t, 1).wantStderr(t, "condition_unmet", paid)
+	do("submit", "-t", "bills", "-o", "refund", `{"charge":"`+paid+`","amount":5}`).want(t, 0)
+}

@@ -104,8 +104,8 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 	}
 }
 
-// Every shipped contract chooses its `expires`, which its permits can reach, and limits the cost of
-// an outage if it waits for its service. That includes the complete operation files in the manual.
+// Every shipped contract chooses its `expires`, which its permits can reach, and keeps trying until
+// then. That includes the complete operation files in the manual.
 func TestShippedContractsCanWait(t *testing.T) {
 	t.Parallel()
 	texts := map[string]string{"note": strings.Replace(noteContract, "ROOT", "/notes", 1)}
@@ -142,8 +142,9 @@ func TestShippedContractsCanWait(t *testing.T) {
 		if !strings.Contains(text, "\nexpires: ") {
 			t.Errorf("%s has no expires, want one that suits its action", name)
 		}
-		if strings.Contains(text, "\non_unreachable: wait") && !strings.Contains(text, "\nhold_after: ") {
-			t.Errorf("%s waits for its service, want hold_after too", name)
+		isExempt := strings.Contains(name, "specification") || strings.Contains(text, "\nread_only: true") || strings.Contains(text, "kind: caller")
+		if !isExempt && !strings.Contains(text, "\nkeep_trying: true") {
+			t.Errorf("%s leaves retries to its producer, want keep_trying", name)
 		}
 	}
 }

@@ -23,6 +23,7 @@ resource: note/${payload.name}
 exposes: [name]
 cost: {notes: "1"}
 expires: 1h
+keep_trying: true
 adapter:
   kind: file
   root: ROOT

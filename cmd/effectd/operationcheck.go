@@ -33,6 +33,8 @@ type checkResult struct {
 	Rules     int                  `json:"rules"`    // the number of outcome rules tested
 	Untried   []string             `json:"untried,omitzero"`
 	Found     []finding            `json:"found"`
+	// Suggestions are about a file that is correct as it is.
+	Suggestions []string `json:"suggestions,omitzero"`
 }
 
 type guaranteeReport struct {
@@ -167,6 +169,9 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 		return out
 	}
 	out.Operation, out.Version = c.Name, c.Version
+	if c.CouldKeepTrying() {
+		out.Suggestions = append(out.Suggestions, `add "keep_trying: true", which requires "expires", so that the node retries whenever that is provably safe`)
+	}
 	supports := c.Supports()
 	for _, g := range events.Guarantees() {
 		if supports[string(g)] {
@@ -214,6 +219,9 @@ func (r *checkResult) show(p *page) {
 		if len(r.Untried) > 0 {
 			p.line("These rules were not tested, because no matching response could be generated: " + strings.Join(r.Untried, ", ") + ".")
 		}
+	}
+	for _, s := range r.Suggestions {
+		p.line("Suggestion: " + s + ".")
 	}
 	for _, f := range r.Found {
 		kind := ""

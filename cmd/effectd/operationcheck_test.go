@@ -62,3 +62,15 @@ func TestOperationCheckReadsReferencedOperations(t *testing.T) {
 		t.Errorf("output = %s, want no advice about unknown outcomes for a read", r.out)
 	}
 }
+
+func TestOperationCheckSuggestsKeepTrying(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]bool{"": true, "keep_trying: true": false, "keep_trying: false": false} {
+		dir := t.TempDir()
+		writeFileInDir(t, dir, "note.yaml", strings.NewReplacer("ROOT", dir, "keep_trying: true", line).Replace(noteContract))
+		out := effectd(t, "operation", "check", filepath.Join(dir, "note.yaml")).want(t, 0).out
+		if strings.Contains(out, "keep_trying") != want || strings.Contains(out, "warning") {
+			t.Errorf("with %q, the output is %s\nwant no warning, and a suggestion: %t", line, out, want)
+		}
+	}
+}

@@ -194,7 +194,8 @@ func TestPayoutsContinueAfterBalanceRanOut(t *testing.T) {
 	b, files, text := &books{t: t, dir: newLedgerDir(t)}, t.TempDir(), "id,receiver,amount\n"
 	b.addService("", "")
 	writeFileInDir(t, b.dir, "secrets/PAYPAL_CLIENT_SECRET", "a-secret-for-tests")
-	writeFileInDir(t, b.dir, "operations/paypal-payout.yaml", strings.ReplaceAll(string(contract), "https://api-m.sandbox.paypal.com", service.URL))
+	final := strings.ReplaceAll(string(contract), "    retry: true\n", "") // as for a service that remembers its refusal
+	writeFileInDir(t, b.dir, "operations/paypal-payout.yaml", strings.ReplaceAll(final, "https://api-m.sandbox.paypal.com", service.URL))
 	serveInChildProcess(t, b.dir)
 	b.do("task", "open", "shop", "-b", "USD=5000", "--holder", "producer").want(t, 0)
 	for n := range 100 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -69,11 +70,14 @@ func renderRequestSpec(c *operation.Contract, payload, precondition events.Raw) 
 	return requestSpec{url: at, method: call.Method, key: c.KeyHeader(), omitsKey: omitsKey, bound: bound}, err
 }
 
+var keepTryingPattern = regexp.MustCompile(`(\bkeep_trying["']?\s*:\s*)(?i:true)`)
+
 // routeThroughGateway rewrites a contract to send its requests to the gateway instead of the
-// service.
+// service. It turns `keep_trying` off, because a trial counts the sends of one attempt by its key.
 func routeThroughGateway(text string, s requestSpec, payload, precondition events.Raw, gateway string) (string, error) {
 	origin := s.url.Scheme + "://" + s.url.Host
 	text = strings.ReplaceAll(text, origin, "http://"+gateway)
+	text = keepTryingPattern.ReplaceAllString(text, "${1}false")
 	if s.omitsKey {
 		text = withKeyHeader(text)
 	}

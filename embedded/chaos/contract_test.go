@@ -9,11 +9,14 @@ import (
 
 func TestGatewayReceivesKeyOfRequestWithoutBody(t *testing.T) {
 	const adapter = `adapter: {kind: http, method: DELETE, url: "https://shop.example/a", body: none}`
-	for _, text := range []string{"name: a\nversion: 1\ninput: {}\nresource: a\n" + adapter, "{name: a, version: 1, input: {}, resource: a, " + adapter + "}"} {
+	for _, text := range []string{"name: a\nversion: 1\ninput: {}\nresource: a\nexpires: 1h\nkeep_trying: true\n" + adapter, "{name: a, version: 1, input: {}, resource: a, " + adapter + "}"} {
 		for _, wantOmitted := range []bool{true, false} {
 			c, err := operation.Compile("a.yaml", []byte(text))
 			if err != nil {
 				t.Fatal(err)
+			}
+			if isRewritten := !wantOmitted; isRewritten && c.KeepTrying {
+				t.Errorf("%s keeps trying, want one attempt for each trial", text)
 			}
 			spec, err := renderRequestSpec(c, events.Raw(`{}`), nil)
 			if err != nil || spec.omitsKey != wantOmitted {

@@ -17,6 +17,7 @@ resource: customer/${payload.customer}
 exposes: [customer, amount]
 cost: {usd_cents: payload.amount}
 expires: 24h # The idempotency key's retention would end a longer permit.
+keep_trying: true
 timeout: 30s
 adapter:
   kind: http
@@ -44,6 +45,7 @@ outcomes:
       "insufficient_funds"])
     outcome: failed
     cost: {usd_cents: "0"}
+    expected: true # The customer sees the decline at the checkout. Remove this line if nobody does.
   # The service throttles before it acts. [assumed]
   - when: >-
       response.status == 429

@@ -16,6 +16,7 @@ resource: object/${payload.name}
 exposes: [name]
 cost: {}
 expires: 24h # The precondition protects an object that changes in the meantime.
+keep_trying: true
 timeout: 30s
 adapter:
   kind: http

@@ -18,6 +18,7 @@ resource: mailbox/${payload.to}
 exposes: [to, subject]
 cost: {emails: "1"}
 expires: 24h # The idempotency key's retention would end a longer permit.
+keep_trying: true
 timeout: 30s
 adapter:
   kind: http

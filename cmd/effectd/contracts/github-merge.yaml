@@ -24,9 +24,8 @@ resource: pull/${payload.owner}/${payload.repo}/${payload.number}
 exposes: [owner, repo, number, method]
 cost: {}
 expires: 8h # The precondition protects the head, but the base branch moves on.
+keep_trying: true
 timeout: 30s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: PUT

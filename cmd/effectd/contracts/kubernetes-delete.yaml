@@ -30,9 +30,8 @@ resource: pod/${payload.namespace}/${payload.name}
 exposes: [namespace, name]
 cost: {}
 expires: 1h # The reason for deleting a pod does not last.
+keep_trying: true
 timeout: 70s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: DELETE

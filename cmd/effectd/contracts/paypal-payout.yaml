@@ -26,9 +26,8 @@ resource: paypal/${payload.receiver}
 exposes: [receiver, amount]
 cost: {usd_cents: payload.amount}
 expires: 72h # A payout can wait through a weekend for its approval or for PayPal.
+keep_trying: true
 timeout: 60s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: POST
@@ -76,6 +75,15 @@ outcomes:
   - when: >-
       response.status == 401
       && (response.json.name == "AUTHENTICATION_FAILURE" || response.json.error in ["invalid_token", "invalid_client"])
+      && !response.text.lowerAscii().matches("sender_batch_id|duplicate|already|/v1/payments/payouts/")
+    outcome: no_effect
+    retry: true
+  # Your balance is too low, and the payout can be made once you have added money. [errors]
+  - when: >-
+      response.status in [400, 403, 422] && response.text.matches('"(INSUFFICIENT_FUNDS|NEGATIVE_BALANCE)"')
+      && ([response.json.name] + response.json.?details.orValue([]).map(d, d.?issue.orValue(""))
+      .filter(issue, issue.matches("^[A-Z0-9_]+$"))).all(code, code in ["UNPROCESSABLE_ENTITY", "USER_BUSINESS_ERROR",
+      "INSUFFICIENT_FUNDS", "NEGATIVE_BALANCE"])
       && !response.text.lowerAscii().matches("sender_batch_id|duplicate|already|/v1/payments/payouts/")
     outcome: no_effect
     retry: true

@@ -24,6 +24,7 @@ conditions:
     message: A refund cannot be larger than its payment.
 cost: {usd_cents: payload.amount}
 expires: 24h # The idempotency key's retention would end a longer permit.
+keep_trying: true
 timeout: 30s
 adapter:
   kind: http

@@ -26,10 +26,9 @@ resource: mailbox/${payload.to}
 exposes: [to, subject]
 cost: {emails: "1"}
 expires: 24h # The idempotency key's retention would end a longer permit.
+keep_trying: true
 timeout: 30s
 rate: 2/s # This is Resend's default rate limit. Raise it to match your account's limit. [guide]
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: POST

@@ -25,9 +25,8 @@ resource: object/${payload.key}
 exposes: [key]
 cost: {}
 expires: 24h # The precondition protects an object that changes in the meantime.
+keep_trying: true
 timeout: 60s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: DELETE

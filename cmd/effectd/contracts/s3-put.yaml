@@ -22,9 +22,8 @@ resource: object/${payload.key}
 exposes: [key]
 cost: {objects: "1"}
 expires: 24h
+keep_trying: true
 timeout: 60s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: PUT

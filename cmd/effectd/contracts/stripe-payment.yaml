@@ -7,6 +7,7 @@
 # [statuses]    https://docs.stripe.com/api/errors
 # [limits]      https://docs.stripe.com/rate-limits
 # [codes]       https://github.com/stripe/stripe-go at a1e3932f6, error.go
+# [nginx]       https://nginx.org/en/docs/http/ngx_http_limit_req_module.html
 # [approvals]   https://docs.stripe.com/account/approvals
 name: stripe-payment
 version: 1
@@ -25,9 +26,8 @@ resource: customer/${payload.customer}
 exposes: [customer, payment_method, amount]
 cost: {usd_cents: payload.amount}
 expires: 24h # The idempotency key's retention would end a longer permit.
+keep_trying: true
 timeout: 80s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: POST
@@ -61,6 +61,8 @@ outcomes:
     cost: {usd_cents: "0"}
   # The card was declined. [statuses card_error] The PaymentIntent remains, so that you can cancel it, or let
   # the customer finish it after authentication_required. Its webhook then contradicts this outcome.
+  # The payment is off-session, so a decline needs attention. If your program tells the customer, add
+  # "expected: true" to this rule and the next.
   - when: >-
       response.status == 402 && response.json.error.type == "card_error"
       && response.json.error.payment_intent.?status.orValue(null) in [null, "requires_payment_method",
@@ -122,6 +124,11 @@ outcomes:
       "payment_method_currency_mismatch", "payment_method_invalid_parameter", "payment_method_unactivated",
       "payment_method_unexpected_state", "payment_method_unsupported_type"]
     outcome: no_effect
+  # This is the page with which nginx refuses a request instead of passing it on. [nginx]
+  - when: >-
+      response.status == 429 && response.text.matches("(?s)^<html>.*<hr><center>nginx[^<]*</center>")
+    outcome: no_effect
+    retry: true
 reconcile:
   # The query lists the customer's payments, because Stripe's search results can lag by an hour. [api]
   query:

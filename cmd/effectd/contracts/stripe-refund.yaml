@@ -8,6 +8,7 @@
 # [statuses]    https://docs.stripe.com/api/errors
 # [limits]      https://docs.stripe.com/rate-limits
 # [codes]       https://github.com/stripe/stripe-go at a1e3932f6, error.go
+# [nginx]       https://nginx.org/en/docs/http/ngx_http_limit_req_module.html
 # [approvals]   https://docs.stripe.com/account/approvals
 # [refunds]     https://docs.stripe.com/refunds
 name: stripe-refund
@@ -30,9 +31,8 @@ conditions:
     message: A refund cannot be larger than its payment.
 cost: {usd_cents: payload.amount}
 expires: 24h # The idempotency key's retention would end a longer permit.
+keep_trying: true
 timeout: 80s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: POST
@@ -85,6 +85,11 @@ outcomes:
       "charge_invalid_parameter", "invalid_charge_amount", "payment_intent_unexpected_state", "charge_already_refunded",
       "charge_disputed", "charge_not_refundable", "insufficient_funds", "refund_disputed_payment"]
     outcome: no_effect
+  # This is the page with which nginx refuses a request instead of passing it on. [nginx]
+  - when: >-
+      response.status == 429 && response.text.matches("(?s)^<html>.*<hr><center>nginx[^<]*</center>")
+    outcome: no_effect
+    retry: true
 reconcile:
   # Refunds cannot be searched by metadata, so the query lists the payment's refunds. [api]
   query:

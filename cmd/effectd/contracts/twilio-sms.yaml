@@ -21,9 +21,8 @@ resource: phone/${payload.to}
 exposes: [to, text]
 cost: {messages: "1"} # Twilio bills a long message as several segments. [api]
 expires: 4h # A text message that is a day late does more harm than good.
+keep_trying: true
 timeout: 30s
-on_unreachable: wait
-hold_after: 5
 adapter:
   kind: http
   method: POST

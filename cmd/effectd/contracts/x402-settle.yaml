@@ -26,6 +26,7 @@ exposes: [pay_to, amount]
 payload: protected # Anybody who has the signed authorization can broadcast it.
 cost: {usd_millionths: payload.amount}
 expires: 10m # A signed authorization is short-lived. If it ends sooner, give the request that expiry.
+keep_trying: true
 timeout: 90s
 adapter:
   kind: http

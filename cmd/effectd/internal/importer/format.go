@@ -13,7 +13,8 @@ const (
 	loosenedSchemaComment = `# Parts of the service's schema are recursive, too large or not supported, so the "input" schema
 # is less strict than the service's own.
 `
-	readOnlyHintComment = `# The service describes this operation as read-only. If you have checked that it changes nothing, add:
+	readOnlyHintComment = `# The service describes this operation as read-only. If you have checked that it changes nothing,
+# remove any "keep_trying" line, and add:
 #   read_only: true
 #   cost: {}
 `
@@ -21,6 +22,7 @@ const (
 `
 	errorOutcomeComment = `  # An error alone does not prove what happened, so the effect stays unknown. Add a rule with the
   # outcome "no_effect" or "failed" only for the error codes that you have checked, and list them.
+  # Add "retry: true" to a "no_effect" rule for a temporary refusal, such as throttling.
 `
 	optionalSettingsComment = `
 # Add the settings below after you have checked them against the service. Until you declare "cost",
@@ -68,7 +70,11 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 		// A person needs time to approve, and the tool had no timeout before it was wrapped.
 		w.WriteString("expires: 1h\ntimeout: 5m\nadapter:\n")
 	} else {
-		w.WriteString("expires: 1h\ntimeout: 30s\nadapter:\n")
+		w.WriteString("expires: 1h\n")
+		if !c.ReadOnly && slices.Contains(d.adapter, member{"kind", "http"}) {
+			w.WriteString("keep_trying: true\n")
+		}
+		w.WriteString("timeout: 30s\nadapter:\n")
 	}
 	w.writeMembers(1, d.adapter)
 	if len(d.secrets) > 0 {

@@ -28,7 +28,7 @@ func TestNginxOutageCostsFewPayments(t *testing.T) {
 	installedPath(t, "debian/usr/sbin/nginx")
 	front, upstream := freeAddress(), freeAddress()
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": cardServiceAPIKey}, editContract(t, disableAutoReconcile(readBundledContract(t, "card-payment")),
-		cardServiceURL, "http://"+front, "secrets: [PAYMENTS_KEY]\n", "secrets: [PAYMENTS_KEY]\non_unreachable: wait\nhold_after: 5\n"))
+		cardServiceURL, "http://"+front))
 	n.mustRun("task", "open", "batch", "--holder", "main/producer", "--expires", "1h", "--budget", "usd_cents=1000000", "--budget", "effects=5000")
 	admitPayments(t, n, payments)
 

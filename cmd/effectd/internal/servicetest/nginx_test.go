@@ -135,8 +135,7 @@ func TestNginxMutualTLS(t *testing.T) {
 }
 
 // When the contract declares the service's rate limit, each of 100 concurrently submitted payments
-// succeeds exactly once. If nginx rejects a request with status 429 anyway, the client retries it
-// with the same step name.
+// succeeds exactly once. If nginx rejects a request with status 429 anyway, the node retries it.
 func TestNginxRateLimit(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -151,7 +150,7 @@ func TestNginxRateLimit(t *testing.T) {
 	for range 100 {
 		group.Go(func() {
 			r, err := producer.Do(ctx, client.Request{Task: "work", Run: "run", Step: n.nextStepName(), Operation: "card-payment",
-				Payload: map[string]any{"customer": "erin", "amount": 5}, Retry: true})
+				Payload: map[string]any{"customer": "erin", "amount": 5}})
 			if settled, _ := r.(client.Settled); err != nil || settled.Outcome != "succeeded" {
 				t.Errorf("%+v, error %v", r, err)
 			}
@@ -163,14 +162,14 @@ func TestNginxRateLimit(t *testing.T) {
 	}
 }
 
-// When the contract does not declare a rate limit, a payment that is rejected with status 429
+// Without `keep_trying` and `rate`, a payment that is rejected with status 429
 // succeeds when it is retried with the same step name.
 func TestNginxRetryAfter(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	g := newGateway(t)
 	g.start(t, "1r/m")
-	n := startNode(t, g.secrets(), g.buildContract(t, g.address, ""))
+	n := startNode(t, g.secrets(), editContract(t, g.buildContract(t, g.address, ""), "keep_trying: true\n", ""))
 	limited := n.submit("card-payment", cardPayload)
 	for limited.summary() == "completed" {
 		limited = n.submit("card-payment", cardPayload)
@@ -203,7 +202,7 @@ func TestPaymentsSurviveNginxOutageAndKeyRotation(t *testing.T) {
 		g.cards.ServeHTTP(w, r)
 	}), nil)
 	installedPath(t, "debian/usr/sbin/nginx")
-	n := startNode(t, g.secrets(), g.buildContract(t, g.address, "on_unreachable: wait\n"))
+	n := startNode(t, g.secrets(), g.buildContract(t, g.address, ""))
 
 	var waiting []effect
 	for i := range 10 {

@@ -1002,6 +1002,13 @@ lost anchor is ignored:
   new: "case e.AnchorErr != nil && e.IsShared:"
   test: embedded/internal/trust.TestEveryCombinationOfEvidence
 
+wait follows a replacement:
+  guarantee: A wait follows the node's own attempts
+  file: aggregate/step.go
+  old: "c.Retry.By != \"\" && c.Retry.Previous"
+  new: "c.Retry.Previous"
+  test: projector.TestWaitFollowsLedgerRetries
+
 anchor of another store is accepted:
   guarantee: The ledger detects a log that was damaged
   file: embedded/internal/trust/anchor.go
