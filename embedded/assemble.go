@@ -108,6 +108,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	}
 	n.queue.intake = intake.New(ctx, n.js, queue, commands, denials, n.logger)
 	n.queue.indexRestoredRequests()
+	n.loadRefusals()
 	if off := n.queue.intake.Off(); off != "" {
 		n.logger.Warn("the request queue is disabled", "reason", off)
 	}
@@ -192,6 +193,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	reads := n.queries.Serve()
 	reads[wire.EffectChanges] = n.markIncompleteIfUntrusted(reads[wire.EffectChanges])
 	reads[wire.DenialsRead] = n.withProjectionCatchUp(n.queue.listDenials)
+	reads[wire.LedgerAttention] = n.withProjectionCatchUp(endpoint.Decoded(n.serveAttention))
 	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.Config.DisplayUnits())
 	reads[wire.LedgerUsage] = n.withProjectionCatchUp(n.capacity.serveUsage)
 	proofs := map[wire.Verb]endpoint.Serve{

@@ -36,6 +36,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 		n.logger.Error("the ledger has open contradictions; run effectd list --contradicted", "count", v.OpenContradictions())
 	}
 	n.logUnfinishedRestore()
+	defer n.saveRefusals()
 	for before := read(); wait.For(ctx, wait.UntilTick(site.HealthInterval)); {
 		if now := read(); now != before {
 			before = now
@@ -43,6 +44,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 			n.monitor.Refusals.Forget()
 		}
 		n.checkHeadSigning()
+		n.saveRefusals()
 		v := n.healthSnapshot()
 		if v.ExplainsRefusals() {
 			n.monitor.Refusals.Explain()

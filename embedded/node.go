@@ -207,6 +207,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 func (n *Node) serve(ctx context.Context) error {
 	n.spawn(ctx, n.queue.denials.Run)
 	n.spawn(ctx, n.queue.intake.IndexDenials)
+	n.spawn(ctx, n.watchQueue)
 	if err := n.serveMarks(ctx); err != nil {
 		return err
 	}

@@ -49,6 +49,8 @@ func (r *fixture) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]an
 		wire.RunFinish:     wire.RunRequest{RunID: "r", Outcome: events.RunOutcomeCancelled},
 		wire.OperationList: wire.EmptyRequest{}, wire.LedgerStatus: wire.EmptyRequest{}, wire.LedgerConfirm: wire.EmptyRequest{}, wire.LedgerUpgrade: wire.EmptyRequest{},
 		wire.DenialsRead: wire.DenialListRequest{}, wire.PayloadShred: named, wire.LedgerUsage: wire.EmptyRequest{},
+		wire.LedgerAttention: wire.EmptyRequest{}, wire.EffectRetry: wire.RetryRequest{EffectID: held.EffectID},
+		wire.EffectDismiss: wire.DismissRequest{EffectID: held.EffectID, Reason: "test"}, wire.DenialDismiss: wire.DenialDismissRequest{Through: held.CreatedAt, Reason: "test"},
 		wire.ProofInclusion: wire.InclusionRequest{EffectID: held.EffectID}, wire.ProofConsistency: wire.ConsistencyRequest{},
 	}
 }

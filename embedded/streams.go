@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/natsserver"
@@ -27,6 +28,8 @@ type requestQueue struct {
 	projection *projector.Projection
 	intake     *intake.Intake
 	denials    *intake.Denials
+	watch      attention.QueueWatch
+	refusals   refusalMemory
 }
 
 // HasDenials implements [rulesync.Queue].

@@ -54,6 +54,8 @@
 //	    longer contains the entry from which the cursor was made.
 //	P13 A step has a row in table L if, and only if, it is not done or only a decision about its
 //	    task says otherwise. Lists and counts of such steps read no other step's rows.
+//	P14 An effect has a row in table ! if, and only if, it has ended without an alarm, and needs
+//	    attention now or will if nothing changes. The table is empty before log format 6.
 //
 // Entries are not synced individually, and Pebble's write-ahead log is disabled. A crash loses the
 // backlog and any unflushed data, which are then replayed from the log.
@@ -73,7 +75,8 @@
 //	G tenant, effect                      live effects that were contradicted; no value
 //	L tenant, effect                      → producer, task and amounts of a step that is not done
 //	@ time, effect                        → the same, by the time from which the step is dropped
-//	M kind, ID, effect                    a record that those two rows depend on; no value
+//	! tenant, effect                      → cause and time from which it needs attention, then as in L
+//	M kind, ID, effect                    a record that those three rows depend on; no value
 //	P effect, sequence, index             position of an event of the effect, big-endian → later positions
 //	                                      from the same batch: sequence delta, index (uvarint)
 //	J tenant, task, sequence, index       position of an event that changed the task; no value

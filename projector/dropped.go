@@ -6,12 +6,10 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 )
 
@@ -28,73 +26,22 @@ func (p *Projection) Dropped(ctx context.Context, c *aggregate.Caller) ([]aggreg
 			return nil, nil
 		}
 	}
-	var err error
-	done := make(chan error, 1)
-	select {
-	case p.dropped.counting <- struct{}{}:
-		go func() {
-			defer func() { <-p.dropped.counting }()
-			done <- p.refreshDropped(reader)
-		}()
-		select {
-		case err = <-done:
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
+	err := p.dropped.run(ctx, func() error { return p.refreshDropped(reader) })
 	return p.dropped.get(reader).totals, err
-}
-
-// droppedCache holds the latest count for each reader.
-type droppedCache struct {
-	counting chan struct{} // holds a value while a count is running
-
-	mu     sync.Mutex
-	counts map[aggregate.Caller]droppedCount
-}
-
-func (c *droppedCache) get(reader aggregate.Caller) droppedCount {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.counts[reader]
-}
-
-func (c *droppedCache) set(reader aggregate.Caller, count droppedCount) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.counts[reader] = count
-}
-
-// A droppedCount is valid in the period [from, until), for as long as its basis stays the same.
-type droppedCount struct {
-	totals      []aggregate.DroppedSteps // sorted by tenant
-	basis       droppedBasis
-	from, until events.Instant
-}
-
-func (c droppedCount) isValid(basis droppedBasis, now events.Instant) bool {
-	return c.basis == basis && c.from <= now && now < c.until
-}
-
-type droppedBasis struct {
-	rows        uint64 // see [Projection.droppedChanges]
-	retractions int64  // counts the changes to the policy, to users, and to who may use a task
 }
 
 func (p *Projection) refreshDropped(reader aggregate.Caller) error {
 	return p.withSnapshot(func(s snapshot) error {
 		s.state = s.state.Reading()
-		now, basis := p.now(s.state), droppedBasis{s.droppedChanges, s.state.Head().Retractions}
+		now, basis := p.now(s.state), countBasis{s.droppedChanges, s.state.Head().Retractions}
 		// Between an effect's expiry and the sweep that records it, only the state shows the step.
 		due := s.state.NextDue()
 		isSweepDue := due != 0 && due <= now
 		if old := p.dropped.get(reader); old.isValid(basis, now) && !isSweepDue {
 			return nil
 		}
-		x := &droppedCounter{snapshot: s, reader: reader, decoder: newNotDoneDecoder(s.state), coverage: map[droppedKind]policy.Coverage{},
-			count: droppedCount{basis: basis, from: now, until: math.MaxInt64}}
+		x := &droppedCounter{stepAccess: newStepAccess(s, reader), decoder: newNotDoneDecoder(s.state),
+			count: cachedCount[aggregate.DroppedSteps]{basis: basis, from: now, until: math.MaxInt64}}
 		if err := errors.Join(x.run(now), s.state.Unread()); err != nil {
 			return err
 		}
@@ -105,20 +52,9 @@ func (p *Projection) refreshDropped(reader aggregate.Caller) error {
 
 // A droppedCounter is one count of the dropped steps.
 type droppedCounter struct {
-	snapshot
-	reader   aggregate.Caller
-	decoder  *notDoneDecoder
-	coverage map[droppedKind]policy.Coverage
-	records  int // number of records that were read to check the reader's access
-	count    droppedCount
-}
-
-// A droppedKind contains everything about a step, apart from its request, that decides who may see it.
-type droppedKind struct {
-	principal events.Principal
-	userID    string
-	operation events.OperationName
-	version   int64
+	stepAccess
+	decoder *notDoneDecoder
+	count   cachedCount[aggregate.DroppedSteps]
 }
 
 func (x *droppedCounter) run(now events.Instant) error {
@@ -164,24 +100,4 @@ func (x *droppedCounter) totalOf(t events.Tenant) *aggregate.DroppedSteps {
 		x.count.totals = slices.Insert(x.count.totals, i, aggregate.DroppedSteps{Tenant: t})
 	}
 	return &x.count.totals[i]
-}
-
-// isVisible reports whether the reader is known to be allowed to see a step.
-func (x *droppedCounter) isVisible(n *aggregate.NotDone, id []byte) bool {
-	if coverage := x.coverageOf(n); coverage != policy.CoversSome {
-		return coverage == policy.CoversAll
-	}
-	x.records++
-	return x.records <= maxSurveyedRecords && x.state.MaySee(x.reader, x.state.Effect(events.EffectID(id)))
-}
-
-// coverageOf returns which of the steps that are like n the reader may see.
-func (x *droppedCounter) coverageOf(n *aggregate.NotDone) policy.Coverage {
-	kind := droppedKind{n.Principal, n.UserID, n.Operation, n.Version}
-	coverage, known := x.coverage[kind]
-	if !known {
-		coverage = x.state.NotDoneCoverage(x.reader, n)
-		x.coverage[kind] = coverage
-	}
-	return coverage
 }

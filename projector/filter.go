@@ -37,6 +37,9 @@ func (q *Queries) newListFilter(c aggregate.Caller, r wire.ListRequest) (filter,
 func (q *Queries) newFilterInZone(c aggregate.Caller, r wire.ListRequest, zone *time.Location) (filter, *wire.Error) {
 	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter,
 		search: aggregate.SearchFor(r.Search)}
+	if f.selectsConcerns() && q.projection.State().Format() < 6 {
+		return f, wire.FieldError(wire.Unsupported, "attention", "requires log format 6; run effectd ledger upgrade")
+	}
 	for _, bound := range []struct {
 		field, text string
 		at          *events.Instant

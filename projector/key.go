@@ -28,6 +28,7 @@ const (
 	tableContradicted   byte = 'G'
 	tableNotDone        byte = 'L'
 	tableDropped        byte = '@'
+	tableConcern        byte = '!'
 	tableDependent      byte = 'M'
 	tablePosition       byte = 'P'
 	tableTaskEvent      byte = 'J'
@@ -179,6 +180,7 @@ var tableNames = map[byte]string{
 	byte(aggregate.KindBusinessKey): "business key", byte(aggregate.KindCounter): "limit counter",
 	byte(aggregate.KindUnapplied): "unapplied evidence",
 	byte(aggregate.KindNotDone):   "collected step that is not done",
+	tableConcern:                  "ended effects that need attention",
 	tableNotDone:                  "steps that are not done", tableDropped: "dropped steps", tableDependent: "records of steps that are not done",
 }
 
@@ -213,7 +215,7 @@ func newRowDifference(key []byte, how string) RowDifference {
 		if p, bad := parsePositionKey(at); err == nil && bad == nil {
 			d.ID = id + " " + p.String()
 		}
-	case tableByCreation, tableState, tableOperation, tableTask, tableContradicted, tableNotDone, tableName, tableNameByEffect, tableIntent, tableIdempotency:
+	case tableByCreation, tableState, tableOperation, tableTask, tableContradicted, tableNotDone, tableConcern, tableName, tableNameByEffect, tableIntent, tableIdempotency:
 		var names []string
 		for len(rest) > 0 {
 			name, behind, err := cutName(rest)

@@ -45,6 +45,9 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 		return nil, wire.NotInTable()
 	}
 	f.ownOnly = user.Role == events.RoleProducer
+	if f.selectsConcerns() {
+		return q.listConcerns(&f, before, limit)
+	}
 	var out *page[*wire.Effect]
 	refusal = q.fillPage(&f, before, func(s *aggregate.State) pageBuilder {
 		at := q.projection.now(s)

@@ -37,7 +37,7 @@ func notDoneInState(w *rehearsal.World, t events.Tenant) (all []*aggregate.NotDo
 }
 
 // The list, the survey and the count agree with the state at every point of a random log, and the rows
-// do not depend on when they were stored (invariants P2 and P13).
+// do not depend on when they were stored (invariants P2, P13 and P14).
 func TestNotDoneIndexMatchesState(t *testing.T) {
 	seed, seen := tiertest.Seed(t), map[string]int{}
 	for n := range uint64(tiertest.Pick(6, 12, 300)) {
@@ -57,6 +57,10 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 				if all := notDoneInState(w.World, "main"); len(all) > 0 {
 					w.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: all[w.Pick(len(all))].EffectID})
 				}
+			case step%40 == 19:
+				if all := concernsInState(w.World); len(all) > 0 {
+					w.Do(aggregate.Dismiss{Caller: rehearsal.Operator, EffectID: all[w.Pick(len(all))].Step.EffectID, Reason: "given up"})
+				}
 			case step%3 == 0:
 				w.Do(w.Billing())
 			default:
@@ -65,6 +69,7 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 			if w.Pick(8) == 0 || step == 399 {
 				mustApply(t, p, w.Entries[p.State().Seq():]...)
 				checkNotDone(t, w.World, p, seen)
+				checkConcerns(t, w.World, p)
 			}
 		}
 		rebuilt := mustOpen(t, "p", vfs.NewMem())

@@ -41,13 +41,14 @@ func (x suspects) addEvent(ev *events.Event) {
 			x.effects[r.Previous] = struct{}{}
 		}
 	case events.Settled:
-		if d.Outcome != events.OutcomeSucceeded {
+		if d.Outcome != events.OutcomeSucceeded || d.Means == events.MeansAccepted {
 			x.effects[ev.EffectID] = struct{}{}
 		}
 	case events.Refused, events.StepEnded:
 		x.effects[ev.EffectID] = struct{}{}
 	default: // evidence about one attempt can put the latest attempt in doubt
 		if ev.EffectID != "" {
+			x.effects[ev.EffectID] = struct{}{}
 			x.steps[Name{ev.Tenant, ev.RunID, ev.CausalID}] = struct{}{}
 		}
 	}
@@ -66,11 +67,14 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 	for id := range ids {
 		var old []row
 		if _, fresh := p.fresh[id]; !fresh {
-			old = notDoneRows(from, id)
+			old = stepRows(from, id)
 		}
-		now := notDoneRows(to, id)
+		now := stepRows(to, id)
 		if err := replaceRows(b, old, now); err != nil {
 			return false, err
+		}
+		if !bytes.Equal(concernValue(old), concernValue(now)) {
+			p.concernChanges++
 		}
 		affectsDropped = affectsDropped || slices.ContainsFunc(slices.Concat(old, now), func(r row) bool { return r.key[0] == tableDropped })
 	}
@@ -139,9 +143,13 @@ func droppedPrefix(at events.Instant) []byte {
 
 type row struct{ key, value []byte }
 
-// notDoneRows returns the rows of an effect whose step may be not done.
-func notDoneRows(s *aggregate.State, id events.EffectID) (all []row) {
+// stepRows returns the rows of an effect whose step may be not done, or may need attention.
+func stepRows(s *aggregate.State, id events.EffectID) []row {
 	n := s.NotDone(id)
+	return appendConcernRows(notDoneRows(s, id, n), s, id, n)
+}
+
+func notDoneRows(s *aggregate.State, id events.EffectID, n *aggregate.NotDone) (all []row) {
 	if n == nil {
 		return nil
 	}
@@ -179,13 +187,13 @@ func checkNotDoneRows(db pebble.Reader, s *aggregate.State) error {
 	want := map[string][]byte{}
 	s.EachRecord(func(k aggregate.Key, _ []byte) {
 		if k.Kind == aggregate.KindEffect || k.Kind == aggregate.KindNotDone {
-			for _, r := range notDoneRows(s, events.EffectID(k.ID)) {
+			for _, r := range stepRows(s, events.EffectID(k.ID)) {
 				want[string(r.key)] = r.value
 			}
 		}
 	})
 	found := map[string][]byte{}
-	for _, table := range []byte{tableNotDone, tableDropped, tableDependent} {
+	for _, table := range []byte{tableNotDone, tableDropped, tableConcern, tableDependent} {
 		err := scan(db, []byte{table}, func(rest, value []byte) error {
 			found[string(table)+string(rest)] = bytes.Clone(value)
 			return nil

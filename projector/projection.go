@@ -70,10 +70,11 @@ type Projection struct {
 	catchingUp atomic.Bool   // set during CatchUp
 	state      atomic.Pointer[aggregate.State]
 	// the newest view from which evicted records are read; nil at first
-	latest  atomic.Pointer[view]
-	waiters waiters
-	recent  *recentChanges
-	dropped droppedCache
+	latest   atomic.Pointer[view]
+	waiters  waiters
+	recent   *recentChanges
+	dropped  countCache[aggregate.DroppedSteps]
+	concerns countCache[ConcernGroup]
 	// set once the log is found to be untrusted, which stops further entries from being applied
 	stopped atomic.Bool
 
@@ -94,6 +95,7 @@ type Projection struct {
 	reopenDelay   time.Duration // defaults to minReopenDelay; shorter in tests
 	// droppedChanges counts the batches that have changed a dropped step.
 	droppedChanges uint64
+	concernChanges uint64 // the same for the rows of the effects that need attention
 	// number of events that have been stored but not yet flushed to disk
 	unflushed int
 	unviewed  int // number of events stored since the latest view was published
@@ -122,7 +124,8 @@ func Open(dir string, opts Options) (*Projection, error) {
 	}
 	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, windowEffects: catchUpEffects, fewEffects: fewEffects, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
 		recent: newRecentChanges(state.Head()), batch: db.NewBatch(pebble.WithInitialSizeBytes(initialBatchBytes), pebble.WithMaxRetainedSizeBytes(2*storeThresholdBytes))}
-	p.dropped.counting, p.dropped.counts = make(chan struct{}, 1), map[aggregate.Caller]droppedCount{}
+	p.dropped.init()
+	p.concerns.init()
 	p.state.Store(p.stored)
 	return p, nil
 }

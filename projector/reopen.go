@@ -90,6 +90,7 @@ func (p *Projection) swapStore(ctx context.Context, l log, next *Projection) err
 	p.batch, p.gathered, p.changed, p.fresh, p.positions, p.unflushed = next.batch, next.gathered, next.changed, next.fresh, next.positions, next.unflushed
 	p.charges, p.lastChanges, p.suspects = next.charges, next.lastChanges, next.suspects
 	p.droppedChanges++
+	p.concernChanges++
 	p.publishView(p.db)
 	// switch to the new view, because the previous one has been closed
 	p.base.Evict(p.latest.Load(), p.opts.Resident)

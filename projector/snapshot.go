@@ -14,6 +14,7 @@ type snapshot struct {
 	rows  *pebble.Snapshot
 
 	droppedChanges uint64 // see [Projection.droppedChanges]
+	concernChanges uint64
 }
 
 // withSnapshot calls f with a consistent snapshot of the state and the stored rows. The snapshot is
@@ -37,5 +38,5 @@ func (p *Projection) takeSnapshot(db *pebble.DB) (snapshot, error) {
 	if err := p.storeLocked(db); err != nil {
 		return snapshot{}, err
 	}
-	return snapshot{state: p.stored, rows: db.NewSnapshot(), droppedChanges: p.droppedChanges}, nil
+	return snapshot{state: p.stored, rows: db.NewSnapshot(), droppedChanges: p.droppedChanges, concernChanges: p.concernChanges}, nil
 }

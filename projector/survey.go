@@ -48,6 +48,10 @@ func (q *Queries) Survey(ctx context.Context, c aggregate.Caller, r wire.ListReq
 	err := q.projection.withSnapshot(func(s snapshot) (err error) {
 		f.subtree.load(s.state)
 		x := &survey{snapshot: s, filter: &f, now: q.projection.now(s.state), visit: visit, open: ObservableOperations(s.state, user)}
+		if f.selectsConcerns() {
+			complete, err = x.surveyConcerns(q.newConcernList(s, &f))
+			return err
+		}
 		if f.unindexed.SelectsNotDone() {
 			complete, err = x.surveyNotDone()
 			return err

@@ -36,6 +36,7 @@ adapter: {kind: http, method: POST, url: URL/charges}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: completed}
   - {when: response.status == 402, outcome: failed}
+  - {when: response.status == 429, outcome: no_effect, retryable: true}
 reconcile:
   query: {url: URL/charges}
   rules: [{when: response.status == 200, outcome: succeeded, means: completed}]
@@ -102,6 +103,16 @@ var verbRequests = map[wire.Verb]func(*verbRound) (user string, request any){
 	},
 	wire.EffectAcknowledge: func(r *verbRound) (string, any) {
 		return "operator", wire.EffectReasonRequest{EffectID: r.submit("lose").EffectID, Reason: "investigating"}
+	},
+	wire.LedgerAttention: emptyOperatorRequest,
+	wire.EffectRetry: func(r *verbRound) (string, any) {
+		return "operator", wire.RetryRequest{EffectID: r.submit("throttle").EffectID}
+	},
+	wire.EffectDismiss: func(r *verbRound) (string, any) {
+		return "operator", wire.DismissRequest{EffectID: r.submit("decline").EffectID, Reason: "paid by hand"}
+	},
+	wire.DenialDismiss: func(r *verbRound) (string, any) {
+		return "operator", wire.DenialDismissRequest{Operation: "pay", Through: r.prepare("").CreatedAt, Reason: "not needed"}
 	},
 	wire.PermitPending: func(r *verbRound) (string, any) { r.prepare("approval"); return "approver", wire.PendingRequest{} },
 	wire.PermitApprove: func(r *verbRound) (string, any) {
@@ -232,6 +243,10 @@ func TestLogVerifiesAfterEveryVerbRanBesidePayments(t *testing.T) {
 	var charged sync.Map
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
+		if strings.Contains(string(body), `"throttle"`) {
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
 		if _, again := charged.LoadOrStore(string(body), true); again && r.Method == http.MethodPost {
 			t.Errorf("the service received %s twice, want it at most once", body)
 		}

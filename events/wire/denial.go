@@ -30,6 +30,11 @@ type Denial struct {
 	RetryOf events.EffectID `json:"retry_of,omitzero"`
 	// Replaces is the `replaces` of a queued request.
 	Replaces events.EffectID `json:"replaces,omitzero"`
+	// Operation is the operation that a queued request named. Versions before 0.6.0 did not set it.
+	Operation events.OperationName `json:"operation,omitzero"`
+	// LatestAttempt and Superseded are those of the [Mismatch] of a queued request.
+	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
+	Superseded    bool            `json:"superseded,omitzero"`
 	// Advice is [AdviceAskOperator] if a queued request may have taken effect in history that the
 	// log lacks. It is set by `denial.list`, and is never stored.
 	Advice Advice `json:"advice,omitzero"`

@@ -26,6 +26,7 @@ const (
 // A denialIndex maps each step to the newest denial of a queued request for it.
 type denialIndex struct {
 	tail tail
+	open openDenials
 
 	mu       sync.Mutex
 	newest   map[stepKey]indexedDenial
@@ -46,10 +47,10 @@ func newDenialIndex(r *streamReader) *denialIndex {
 	return x
 }
 
-// parseQueuedDenial returns nil unless body is the denial of a queued request that names its step.
+// parseQueuedDenial returns nil unless body is the denial of a queued request.
 func parseQueuedDenial(body []byte) (*wire.Denial, stepKey) {
 	var d wire.Denial
-	if json.Unmarshal(body, &d) != nil || d.RequestSeq == 0 || d.RunID == "" || d.CausalID == "" {
+	if json.Unmarshal(body, &d) != nil || d.RequestSeq == 0 {
 		return nil, stepKey{}
 	}
 	return &d, newStepKey(aggregate.Caller{Tenant: d.Tenant, Principal: d.Principal}, d.RunID, d.CausalID)
@@ -61,6 +62,10 @@ func (x *denialIndex) add(m *jetstream.RawStreamMsg) {
 	}
 	d, key := parseQueuedDenial(m.Data)
 	if d == nil {
+		return
+	}
+	x.open.add(d, m.Sequence)
+	if !namesStep(d) {
 		return
 	}
 	x.mu.Lock()
@@ -148,6 +153,7 @@ func (i *Intake) IndexDenials(ctx context.Context) {
 		// Errors are ignored, because the next round continues where this one stopped.
 		if i.Off() == "" && x.tail.catchUp(ctx) == nil {
 			_ = x.prune(ctx)
+			_ = x.findDiscarded(ctx)
 		}
 		if !wait.For(ctx, wait.UntilTick(denialIndexInterval)) {
 			return

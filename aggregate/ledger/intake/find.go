@@ -45,13 +45,15 @@ func parseStep(body []byte) (run events.RunID, step events.CausalID) {
 	}
 	// After a syntax error, the members that precede it are kept.
 	_ = json.Unmarshal(body, &ids, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	valid := func(v any) string {
-		if id, _ := v.(string); wire.CheckID("id", id) == nil {
-			return id
-		}
-		return ""
+	return events.RunID(validID(ids.RunID)), events.CausalID(validID(ids.CausalID))
+}
+
+// validID returns v if it is a valid ID, and otherwise "".
+func validID(v any) string {
+	if id, _ := v.(string); wire.CheckID("id", id) == nil {
+		return id
 	}
-	return events.RunID(valid(ids.RunID)), events.CausalID(valid(ids.CausalID))
+	return ""
 }
 
 // indexes contains a node's indexes of the two streams by step. They are only in memory, and are

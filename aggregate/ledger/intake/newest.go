@@ -61,6 +61,7 @@ func (x *denialIndex) addAcceptance(m *jetstream.RawStreamMsg) bool {
 	if d := x.newest[a.Step]; d.isReported && d.seq == a.Supersedes {
 		d.isReported = false
 		x.newest[a.Step] = d
+		x.open.accept(a.Step)
 	}
 	return true
 }

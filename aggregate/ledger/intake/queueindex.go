@@ -29,6 +29,9 @@ type queuedRequest struct {
 	step    stepKey
 	queued  events.Instant
 	removed chan struct{}
+
+	operation events.OperationName
+	task      events.TaskID
 }
 
 func newQueueIndex(r *streamReader, c aggregate.Caller) *queueIndex {
@@ -36,7 +39,8 @@ func newQueueIndex(r *streamReader, c aggregate.Caller) *queueIndex {
 	x.tail = tail{streamReader: r, stream: wire.RequestStream, subject: wire.RequestsSubject(c.Tenant, c.Principal), turn: make(chan struct{}, 1),
 		add: func(m *jetstream.RawStreamMsg) {
 			run, step := parseStep(m.Data)
-			request := &queuedRequest{m.Sequence, newStepKey(c, run, step), events.InstantOf(m.Time), make(chan struct{})}
+			operation, task := parseTarget(m.Data)
+			request := &queuedRequest{m.Sequence, newStepKey(c, run, step), events.InstantOf(m.Time), make(chan struct{}), operation, task}
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			x.requests, x.byStep[request.step] = append(x.requests, request), append(x.byStep[request.step], request)

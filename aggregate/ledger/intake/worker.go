@@ -184,6 +184,10 @@ func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Erro
 	d.RequestSeq, d.QueuedAt = seq, at
 	d.RunID, d.CausalID = parseStep(body)
 	d.RetryOf, d.Replaces = parseNamedAttempts(body)
+	d.Operation, _ = parseTarget(body)
+	if m := refusal.Mismatch; m != nil {
+		d.LatestAttempt, d.Superseded = m.LatestAttempt, m.Superseded
+	}
 	return d
 }
 

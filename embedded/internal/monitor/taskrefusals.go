@@ -146,6 +146,13 @@ func chainOf(s *aggregate.State, tenant events.Tenant, id events.TaskID) (chain 
 	return chain
 }
 
+// Restore adds the result of [TaskRefusals.Recent] from before a restart.
+func (r *TaskRefusals) Restore(recent []TaskRefusal) {
+	for _, x := range slices.Backward(recent) {
+		r.add(x)
+	}
+}
+
 func (r *TaskRefusals) add(x TaskRefusal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -206,7 +213,9 @@ func (r *TaskRefusals) Recent(now events.Instant) (recent []TaskRefusal) {
 			}
 		}
 	}
-	newestFirst := func(a, b TaskRefusal) int { return cmp.Compare(b.At, a.At) }
+	newestFirst := func(a, b TaskRefusal) int {
+		return cmp.Or(cmp.Compare(b.At, a.At), cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Task, b.Task), cmp.Compare(a.Unit, b.Unit))
+	}
 	slices.SortFunc(recent, newestFirst)
 	slices.SortFunc(children, newestFirst)
 	recent = append(recent, children...)

@@ -11,8 +11,8 @@ import (
 )
 
 // kept lists the members that are not converted: those that report ledger time as such, those that
-// are signed, and those that are wall-clock times already.
-var kept = []string{"Status.Time", "ClockReply.Time", "Included.EntryTime", "Denial.QueuedAt"}
+// are signed or sent back, and those that are wall-clock times already.
+var kept = []string{"Status.Time", "ClockReply.Time", "Included.EntryTime", "Denial.QueuedAt", "AttentionItem.Through"}
 
 var wirePackage = reflect.TypeFor[wire.Effect]().PkgPath()
 

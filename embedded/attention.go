@@ -1,0 +1,81 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/embedded/internal/attention"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// attentionTimeout limits how long `ledger.attention` waits for the streams and the projection's store.
+const attentionTimeout = 10 * time.Second
+
+// findAttention returns what needs the attention of a user, or of the owner if the caller is nil. After an
+// error, the report contains what is known.
+func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout time.Duration) (attention.Report, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.reconciler.Fingerprint}
+	queueErr := n.addRequests(ctx, &x, timeout/2)
+	report, err := x.Report(ctx, c)
+	return report, errors.Join(queueErr, err)
+}
+
+// addRequests adds the queued and the denied requests to x.
+func (n *Node) addRequests(ctx context.Context, x *attention.Sources, timeout time.Duration) error {
+	isSilent := n.ledger.Distrusted() == "" && n.store.health.sinceLastResponse() > attentionTimeout
+	if isSilent || !n.connections.Ledger.IsConnected() {
+		timeout = 0 // do not delay the report of that fault
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var queueErr, denialErr error
+	x.Stuck, queueErr = n.queue.watch.Stuck(ctx, n.queue.intake, x.Projection.State(), x.Now)
+	x.Denials, denialErr = n.queue.intake.OpenDenials(ctx)
+	x.Close, x.Losses = n.queue.intake.CloseDenial, n.lostDenials()
+	return errors.Join(queueErr, denialErr)
+}
+
+// serveAttention handles `ledger.attention`.
+func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+	s := n.store.projection.State()
+	if user, _ := s.User(c.Actor()); !canReadDenials(user.Role) {
+		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read what needs attention")
+	}
+	if s.Format() < 6 {
+		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; run effectd ledger upgrade")
+	}
+	report, err := n.findAttention(ctx, &c, attentionTimeout)
+	if err != nil {
+		n.logger.Warn("cannot determine what needs attention", "error", err)
+		return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read everything that may need attention; run effectd ledger status, and retry the request")
+	}
+	return report.Reply(), nil
+}
+
+// watchQueue observes whether the queue moves, until ctx is canceled.
+func (n *Node) watchQueue(ctx context.Context) {
+	for {
+		// The next round tries again after an error.
+		_, _ = n.queue.watch.Stuck(ctx, n.queue.intake, n.store.projection.State(), n.ledger.Instant())
+		if !wait.For(ctx, wait.UntilTick(attention.WatchInterval)) {
+			return
+		}
+	}
+}
+
+// Waits tells the projection's lists why admitted effects wait.
+func (n sharedStanding) Waits(s *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
+	return n.waits(s, now)
+}
+
+// Fingerprint tells the projection's lists with which secrets an effect would be sent.
+func (n sharedStanding) Fingerprint(c *operation.Contract) events.Digest {
+	return n.sending.reconciler.Fingerprint(c)
+}

@@ -1,0 +1,131 @@
+// Package attention lists the work that needs attention. The API, the status, the metrics and the
+// notifications all use [Sources.Report].
+package attention
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
+)
+
+// Sources are the places in which a node can have work. Only Projection and Now are required.
+type Sources struct {
+	Projection *projector.Projection
+	Now        events.Instant
+	// Waits tells why admitted effects wait, and Fingerprint with which secrets they would be sent.
+	Waits       func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
+	Fingerprint func(*operation.Contract) events.Digest
+	// Denials are the retained denials of queued requests. Close is called for those that will never count.
+	Denials []*wire.Denial
+	Close   func(*wire.Denial)
+	Losses  []Loss
+	Stuck   []Stuck
+}
+
+// An Item is a [wire.AttentionItem] of one tenant. Its message has neither amounts nor a service's text.
+type Item struct {
+	wire.AttentionItem
+	Tenant    events.Tenant
+	IsDropped bool              // all of its effects count as dropped steps
+	IsOverdue bool              // some of its requests expired in the queue
+	Samples   []events.EffectID // some of its effects
+}
+
+// A Report is everything that needs the attention of one reader.
+type Report struct {
+	Items      []Item // sorted by tenant, operation and cause
+	Losses     []Loss
+	Restricted bool // see [wire.Attention]
+	Position   events.Position
+}
+
+// Report returns what an operator or auditor may see, or everything if the caller is nil. It is empty before
+// log format 6. After an error, it contains what is known.
+func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error) {
+	if x.Projection.State().Format() < 6 {
+		return Report{}, nil
+	}
+	groups, s, err := x.Projection.Concerns(ctx, c, x.Waits)
+	b := &builder{Sources: x, state: s, report: Report{Position: s.Head().Last}}
+	for _, g := range groups {
+		if g.Cause == "" {
+			b.report.Restricted = true
+		} else {
+			b.report.Items = append(b.report.Items, b.describeEffects(g))
+		}
+	}
+	denied := b.deniedItems()
+	for _, item := range append(b.queuedItems(), denied...) {
+		if b.maySeeRequests(c, scope{item.Tenant, item.Operation}) {
+			b.report.Items = append(b.report.Items, item)
+		}
+	}
+	for _, l := range x.Losses {
+		if l.isReported(s, x.Now, denied) && b.maySeeRequests(c, scope{l.Tenant, l.Operation}) {
+			b.report.Losses = append(b.report.Losses, l)
+		}
+	}
+	slices.SortFunc(b.report.Items, func(a, b Item) int {
+		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))
+	})
+	return b.report, cmp.Or(err, s.Unread())
+}
+
+// Reply returns the reply to `ledger.attention`.
+func (r Report) Reply() *wire.Attention {
+	reply := &wire.Attention{Items: []wire.AttentionItem{}, Restricted: r.Restricted, Position: r.Position}
+	for _, item := range r.Items {
+		reply.Items = append(reply.Items, item.AttentionItem)
+	}
+	return reply
+}
+
+// A builder is one call of [Sources.Report].
+type builder struct {
+	Sources
+	state  *aggregate.State
+	report Report
+}
+
+// A scope groups requests. Its operation is empty for all names that are not registered.
+type scope struct {
+	tenant    events.Tenant
+	operation events.OperationName
+}
+
+// A registry has the newest version of each operation.
+type registry map[events.OperationName]int64
+
+func newRegistry(s *aggregate.State) registry {
+	r := registry{}
+	for _, o := range s.Operations() {
+		r[o.Contract.Name] = max(r[o.Contract.Name], o.Contract.Version)
+	}
+	return r
+}
+
+func (r registry) scope(t events.Tenant, name events.OperationName) scope {
+	if r[name] == 0 {
+		name = ""
+	}
+	return scope{t, name}
+}
+
+// maySeeRequests reports whether the caller may count requests that have no effect, by the same rule as
+// `denial.dismiss`. It marks the report if the policy hides them.
+func (b *builder) maySeeRequests(c *aggregate.Caller, of scope) bool {
+	if c == nil || c.Tenant != of.tenant {
+		return c == nil
+	}
+	user, _ := b.state.User(c.Actor())
+	isHidden := b.state.Observable(user, of.operation, newRegistry(b.state)[of.operation], "") == policy.CoversNone
+	b.report.Restricted = b.report.Restricted || isHidden
+	return !isHidden
+}

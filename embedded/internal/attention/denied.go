@@ -1,0 +1,83 @@
+package attention
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// decisionCodes are the codes with which a person or a rule says no to a request.
+var decisionCodes = []wire.Code{wire.PolicyDenied, wire.DuplicateEffect, wire.TaskClosed, wire.RunCancelled, wire.Revoked}
+
+func (r registry) scopeOfDenial(d *wire.Denial) scope {
+	if d.Code == wire.UnknownOperation { // registering it later must not undo a dismissal
+		return scope{tenant: d.Tenant}
+	}
+	return r.scope(d.Tenant, d.Operation)
+}
+
+// isOpen reports whether a denied request needs attention. Once it does not, it never does again.
+func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
+	switch {
+	case d.Time < s.Head().Format6At, d.Time <= s.DenialsDismissedThrough(in.tenant, in.operation):
+		return false
+	case d.Superseded, slices.Contains(decisionCodes, d.Code):
+		return false
+	}
+	step := s.Causal(d.Tenant, d.RunID, d.CausalID)
+	if step == nil || step.Principal != d.Principal {
+		return true
+	}
+	if outdated := cmp.Or(d.LatestAttempt, d.Replaces); outdated != "" {
+		return !s.HasSuperseded(step, outdated)
+	}
+	return d.Code == wire.BindingMismatch && d.Field != "retry_of" // otherwise the effect stands for the request
+}
+
+func (b *builder) deniedItems() (all []Item) {
+	registered, groups := newRegistry(b.state), map[scope][]*wire.Denial{}
+	for _, d := range b.Denials {
+		if in := registered.scopeOfDenial(d); isOpen(b.state, d, in) {
+			groups[in] = append(groups[in], d)
+		} else if b.Close != nil && b.state.Unread() == nil {
+			b.Close(d)
+		}
+	}
+	for in, denials := range groups {
+		all = append(all, b.describeDenials(in, denials))
+	}
+	return all
+}
+
+func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
+	item := Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionDenied, Operation: in.operation,
+		Count: int64(len(denials)), Since: aggregate.Never, Remedy: "effectd denials"}}
+	codes, next := map[string]bool{}, "the producer has to correct and publish such a request again"
+	head, isBeforeGap := b.state.Head(), false
+	for _, d := range denials {
+		item.Since, item.Through, codes[string(d.Code)] = min(item.Since, d.Time), max(item.Through, d.Time), true
+		if d.Code == wire.Expired && d.Field == "expires_at" {
+			item.IsOverdue = true
+		}
+		if head.Gap != nil && min(head.Clock.PastLedgerTime(d.QueuedAt, d.Time), d.Time) < head.Gap.Since {
+			isBeforeGap = true
+		}
+	}
+	switch {
+	case isBeforeGap:
+		next = "the log has a gap, so check what the service did before anything is requested again"
+	case codes[string(wire.BindingMismatch)]:
+		next = "a step that has a different request changes only if its producer can replace it (effectd submit --replace)"
+	case item.IsOverdue:
+		next = "a queued request expired before it was decided, and only its producer can publish it again"
+	}
+	item.Message = fmt.Sprintf("%s denied (%s); %s", words.Count(len(denials), "queued request was", "queued requests were"),
+		strings.Join(slices.Sorted(maps.Keys(codes)), ", "), next)
+	return item
+}

@@ -1,0 +1,125 @@
+package attention
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
+)
+
+// troubles has, for each cause, what follows the number of effects in a message.
+var troubles = map[wire.AttentionCause]string{
+	wire.AttentionUnknown:      "may have happened; reconcile, settle or acknowledge each",
+	wire.AttentionContradicted: "received later evidence that the record does not reflect; correct or acknowledge each",
+	wire.AttentionInDoubt:      "ended without proof that nothing happened; check the service's records",
+	wire.AttentionPartial:      "happened only in part; check the service's records",
+	wire.AttentionCharged:      "failed at a cost; check the service's records",
+	wire.AttentionReturned:     "had the whole cost taken back by a correction",
+	wire.AttentionUnfinished:   "started a job whose result is still missing; reconcile or settle each",
+	wire.AttentionRejected:     "ended without the action",
+	wire.AttentionNotRetried:   "ended without the action, and got no further attempt",
+	wire.AttentionRetrying:     "waiting: the node's own attempts keep failing",
+	wire.AttentionNotAdmitted:  "got a permit, but no admission",
+	wire.AttentionExpiring:     "may expire before being sent",
+	wire.AttentionStalled:      "made no progress for over a minute",
+
+	wire.AttentionCause(events.ReasonExpired):           "expired",
+	wire.AttentionCause(events.ReasonCredentialChanged): "ended unsent, because the credential changed",
+	wire.AttentionCause(events.ReasonHistoryMissing): "did not happen according to the log, but the log has a gap; " +
+		"check what the service did before anything is requested again",
+	wire.AttentionCause(wire.NotDoneFailed):      "failed at no cost",
+	wire.AttentionCause(wire.NotDoneKeyReleased): "had the action undone and the business key released",
+	wire.AttentionCause(wire.BudgetExceeded):     "did not fit in the task's budget; raise it first with effectd task amend",
+	wire.AttentionCause(wire.LimitExceeded):      "exceeded a limit, which must have room for another attempt",
+	wire.AttentionCause(wire.HeldByUnreachable):  "waiting: the service is unreachable",
+	wire.AttentionCause(wire.HeldByRetryAfter):   "waiting: the service has asked for a delay, or keeps failing",
+	wire.AttentionCause(wire.HeldByFailing):      "waiting: the latest sends failed",
+	wire.AttentionCause(wire.HeldByCredential):   "waiting: the credential is missing or cannot be used",
+}
+
+// traits are the properties that at least one of a group's samples has.
+type traits struct {
+	canRetry, canReplace, canDismiss, hasKey bool
+	isHeld, awaitsApproval                   bool
+	pause                                    *wire.Pause
+}
+
+func (b *builder) examine(samples []events.EffectID) (t traits) {
+	s := b.state
+	for _, id := range samples {
+		e := s.Effect(id)
+		if e == nil {
+			t.canDismiss = true
+			continue
+		}
+		v := s.View(e, b.Now)
+		t.canRetry = t.canRetry || s.RetryObstacle(e, b.credential(e), b.Now) == ""
+		t.canDismiss = t.canDismiss || v.State.Terminal() || v.State == wire.StatePermitted
+		t.canReplace = t.canReplace || v.Replaceable
+		t.hasKey = t.hasKey || e.BusinessKey() != ""
+		t.awaitsApproval = t.awaitsApproval || v.State == wire.StatePrepared
+		t.pause = cmp.Or(t.pause, s.PauseOf(e))
+		if e.State == wire.StateAdmitted && s.IsHeld(e) {
+			t.isHeld = true
+		}
+	}
+	return t
+}
+
+// credential returns the fingerprint of the secrets with which an admitted effect would be sent, or "".
+func (b *builder) credential(e *aggregate.Effect) events.Digest {
+	o := b.state.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
+	if b.Fingerprint == nil || o == nil || e.State != wire.StateAdmitted {
+		return ""
+	}
+	return b.Fingerprint(o.Contract)
+}
+
+func (b *builder) describeEffects(g projector.ConcernGroup) Item {
+	t := b.examine(g.Samples)
+	parts := []string{words.Count(int(g.Count), "effect", "effects") + " " + cmp.Or(troubles[g.Cause], "could not be sent ("+string(g.Cause)+")")}
+	hint, remedy := b.advise(g, t)
+	if hint != "" {
+		parts = append(parts, hint)
+	}
+	if g.ExpiresAt != 0 {
+		parts = append(parts, "the first expires at "+b.state.Head().Clock.WallTime(g.ExpiresAt).Time().UTC().Format(time.RFC3339))
+	}
+	if t.canDismiss && !t.canRetry && g.Cause != wire.AttentionContradicted {
+		parts = append(parts, fmt.Sprintf("to give up the work, run effectd dismiss --cause %s --operation %s --reason TEXT", g.Cause, g.Operation))
+	}
+	remedy = cmp.Or(remedy, fmt.Sprintf("effectd list --attention --cause %s --operation %s", g.Cause, g.Operation))
+	return Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, Samples: g.Samples, AttentionItem: wire.AttentionItem{Cause: g.Cause,
+		Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since, Message: strings.Join(parts, "; "), Remedy: remedy}}
+}
+
+// advise returns the next step for a group, and the command that finishes its work. Either can be "".
+func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy string) {
+	retry := "effectd retry --operation " + string(g.Operation)
+	switch {
+	case t.pause != nil && t.canRetry, t.pause != nil && g.ExpiresAt != 0:
+		return t.pause.Describe() + " is paused, so nothing is sent before effectd resume", ""
+	case t.isHeld && t.canRetry:
+		return "the credential has changed, and a retry sends the backlog with the new one", retry
+	case t.isHeld && b.state.Head().Failing[g.Operation].Status == http.StatusUnauthorized:
+		return "the service rejects the credential (401); replace it first, and effectd retry then sends the backlog with the new one", retry
+	case t.canRetry:
+		return "", retry + " --cause " + string(g.Cause)
+	case g.Cause == wire.AttentionReturned && t.hasKey:
+		return "to allow the action again, run effectd correct with --release-key", ""
+	case t.canReplace:
+		return "only the producer can request the action again, with effectd submit --replace", ""
+	case t.awaitsApproval:
+		return "an approver has to decide, and finds the requests with effectd pending", ""
+	case g.Cause == wire.AttentionExpiring:
+		return `the operation's "rate" or "concurrency" limits the pace`, ""
+	}
+	return "", ""
+}

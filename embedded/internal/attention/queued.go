@@ -1,0 +1,112 @@
+package attention
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// WatchInterval is how often a node calls [QueueWatch.Stuck]. After its start, that is also how long an
+// old queue has to begin moving.
+const WatchInterval = 10 * time.Second
+
+// A Stuck is a queued request that has waited too long, and not for a pause of its own.
+type Stuck struct {
+	intake.Undecided
+	Behind *wire.Pause // the pause of the producer's oldest request, if it has one
+}
+
+// A Queue reads the queued requests, like [intake.Intake].
+type Queue interface {
+	Oldest(context.Context) ([]intake.Undecided, error)
+	QueueOf(context.Context, aggregate.Caller) ([]intake.Undecided, error)
+}
+
+// A QueueWatch tells a queue that is long from one that does not move. It reads only the stream, so it also
+// works on a standby. The zero value is ready for use. It is safe for concurrent use.
+type QueueWatch struct {
+	mu       sync.Mutex
+	lookedAt events.Instant
+	since    map[uint64]events.Instant // since when each producer's oldest request could have been decided
+}
+
+// Stuck returns the queued requests that need attention.
+func (w *QueueWatch) Stuck(ctx context.Context, q Queue, s *aggregate.State, now events.Instant) (all []Stuck, _ error) {
+	oldest, err := q.Oldest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s = s.Reading()
+	for _, first := range w.standing(oldest, s, now) {
+		requests, err := q.QueueOf(ctx, first.Caller)
+		if err != nil {
+			return all, err
+		}
+		for _, r := range requests {
+			if now.Sub(queuedAt(s, r, now)) >= aggregate.AttentionGrace && pauseOf(s, r) == nil {
+				all = append(all, Stuck{r, first.Behind})
+			}
+		}
+	}
+	return all, nil
+}
+
+// standing records the producers' oldest requests, and returns those that have stood for too long.
+func (w *QueueWatch) standing(oldest []intake.Undecided, s *aggregate.State, now events.Instant) (all []Stuck) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	previous, earliest := w.since, max(w.lookedAt, now.Add(WatchInterval-aggregate.AttentionGrace))
+	w.since, w.lookedAt = map[uint64]events.Instant{}, now
+	for _, r := range oldest {
+		since, pause := cmp.Or(previous[r.Seq], max(earliest, queuedAt(s, r, now))), pauseOf(s, r)
+		if pause == nil {
+			w.since[r.Seq] = since
+		} else {
+			since = pause.Since
+		}
+		if now.Sub(since) >= aggregate.AttentionGrace {
+			all = append(all, Stuck{r, pause})
+		}
+	}
+	return all
+}
+
+func queuedAt(s *aggregate.State, r intake.Undecided, now events.Instant) events.Instant {
+	return s.Head().Clock.PastLedgerTime(r.QueuedAt, now)
+}
+
+// pauseOf returns the pause that would apply to the effect of a request, or nil.
+func pauseOf(s *aggregate.State, r intake.Undecided) *wire.Pause {
+	return s.PauseOf(&aggregate.Effect{Tenant: r.Tenant, Principal: r.Principal,
+		Prepared: &events.Prepared{Binding: events.Binding{Operation: r.Operation, TaskID: r.TaskID}}})
+}
+
+func (b *builder) queuedItems() (all []Item) {
+	registered, groups := newRegistry(b.state), map[scope][]Stuck{}
+	for _, r := range b.Stuck {
+		in := registered.scope(r.Tenant, r.Operation)
+		groups[in] = append(groups[in], r)
+	}
+	for in, requests := range groups {
+		first := slices.MinFunc(requests, func(a, b Stuck) int { return cmp.Compare(a.Seq, b.Seq) })
+		why, remedy := "the ledger has not decided the oldest request of "+string(first.Principal)+"; the leader's log output has the reason", "effectd ledger usage"
+		if p := first.Behind; p != nil {
+			kind, name := p.Selector() // a pause of the tenant would be the request's own
+			why = fmt.Sprintf("the requests of %s are decided in order, and an earlier one waits because %s is paused", first.Principal, p.Describe())
+			remedy = "effectd resume --" + kind + " " + words.ShellWord(name)
+		}
+		all = append(all, Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionQueued, Operation: in.operation,
+			Count: int64(len(requests)), Since: queuedAt(b.state, first.Undecided, b.Now), Remedy: remedy,
+			Message: words.Count(len(requests), "request is", "requests are") + " stuck in the queue: " + why}})
+	}
+	return all
+}

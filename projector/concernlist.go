@@ -1,0 +1,183 @@
+package projector
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A sendingNode is a [node] that also knows why effects wait, and with which secrets it would send them.
+type sendingNode interface {
+	Waits(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
+	Fingerprint(*operation.Contract) events.Digest
+}
+
+func (f *filter) selectsConcerns() bool { return f.unindexed.Attention || f.unindexed.Cause != "" }
+
+// A concernList is one list or survey of the effects that need attention.
+type concernList struct {
+	snapshot
+	filter      *filter
+	now         events.Instant
+	node        sendingNode // may be nil
+	open        map[events.EffectID]*aggregate.Concern
+	credentials map[events.Digest]events.Digest // by contract
+}
+
+func (q *Queries) newConcernList(s snapshot, f *filter) *concernList {
+	x := &concernList{snapshot: s, filter: f, now: q.projection.now(s.state), open: map[events.EffectID]*aggregate.Concern{},
+		credentials: map[events.Digest]events.Digest{}}
+	var waits waitSource
+	if n, isSending := q.node.(sendingNode); isSending {
+		x.node, waits = n, n.Waits
+	}
+	s.state.EachOpenConcern(x.now, askOnce(waits, s.state, x.now), func(c *aggregate.Concern) {
+		if x.mayMatch(c.Cause, c.Step) {
+			x.open[c.Step.EffectID] = c
+		}
+	})
+	return x
+}
+
+func (x *concernList) mayMatch(cause wire.AttentionCause, n *aggregate.NotDone) bool {
+	f := x.filter
+	return n.Tenant == f.caller.Tenant && cmp.Or(f.unindexed.Cause, cause) == cause && cmp.Or(f.operation, n.Operation) == n.Operation
+}
+
+// each calls f for the candidates that are older than `before`, newest first, until f returns false. If it
+// has the summary of a live effect, it passes that too, and has applied the filter.
+func (x *concernList) each(before events.EffectID, f func(id events.EffectID, summary *wire.Effect) bool) error {
+	open := slices.DeleteFunc(slices.Sorted(maps.Keys(x.open)), func(id events.EffectID) bool { return before != "" && id >= before })
+	wantsMore, decoder := true, newNotDoneDecoder(x.state)
+	visitOpenAfter := func(id events.EffectID) {
+		for ; wantsMore && len(open) > 0 && open[len(open)-1] > id; open = open[:len(open)-1] {
+			wantsMore = f(open[len(open)-1], nil)
+		}
+	}
+	var rowErr error
+	err := scanNewestFirst(x.rows, []span{x.filter.span(concernPrefix(x.filter.caller.Tenant), before)}, func(id events.EffectID, value []byte) bool {
+		visitOpenAfter(id)
+		summary, isCandidate, err := x.screen(decoder, id, value)
+		if wantsMore && isCandidate {
+			wantsMore = f(id, summary)
+		}
+		rowErr = err
+		return wantsMore && err == nil
+	})
+	visitOpenAfter("")
+	return errors.Join(err, rowErr)
+}
+
+// screen rules out a row without reading its record.
+func (x *concernList) screen(d *notDoneDecoder, id events.EffectID, value []byte) (summary *wire.Effect, isCandidate bool, _ error) {
+	f := x.filter
+	r, err := d.decodeConcern(value, x.now)
+	if r.step == nil || !x.mayMatch(r.cause, &r.step.NotDone) || f.excludesNotDone(&r.step.NotDone, x.now) {
+		return nil, false, err
+	}
+	encoded, err := getOptional(x.rows, append(creationIndexPrefix(f.caller.Tenant), id...))
+	if len(encoded) == 0 || f.unindexed.SelectsNotDone() {
+		return nil, err == nil, err
+	}
+	v, err := f.summaries.decode(f.caller.Tenant, encoded)
+	if err != nil {
+		return nil, false, err
+	}
+	v.EffectID, v.MaxCost, v.Attention = id, r.step.Requested, &wire.Concern{Cause: r.cause, Since: r.step.Since}
+	return v, f.selects(v), nil
+}
+
+// view returns a candidate with its concern, or nil if it does not match or the caller may not see it.
+func (x *concernList) view(id events.EffectID) (v *wire.Effect) {
+	s, c := x.state, x.open[id]
+	if c == nil {
+		c = s.EndedConcern(id)
+	}
+	switch e := s.Effect(id); {
+	case c == nil:
+	case e == nil:
+		v = x.collectedView(*c.Step)
+	case s.MaySee(x.filter.caller, e):
+		v = s.View(e, x.now)
+	}
+	if v == nil {
+		return nil
+	}
+	v.Attention = s.ConcernView(c, x.credential(v), x.now)
+	if !x.filter.selects(v) {
+		return nil
+	}
+	return v
+}
+
+func (x *concernList) collectedView(n aggregate.NotDone) *wire.Effect {
+	s := x.state
+	n.Version = leastVisibleVersion(s, x.filter.caller, n)
+	if s.NotDoneCoverage(x.filter.caller, &n) != policy.CoversAll {
+		return nil
+	}
+	if listed := s.NotDoneAt(n.EffectID, x.now); listed != nil {
+		return s.CollectedNotDoneView(listed, x.now)
+	}
+	v := s.CollectedNotDoneView(&n, x.now)
+	if v != nil {
+		v.NotDone = nil
+	}
+	return v
+}
+
+// credential returns the fingerprint of the secrets with which an admitted effect would be sent, or "".
+func (x *concernList) credential(v *wire.Effect) events.Digest {
+	o := x.state.Operation(v.Operation, v.Version)
+	if x.node == nil || o == nil || v.State != wire.StateAdmitted {
+		return ""
+	}
+	if _, isKnown := x.credentials[o.Contract.Digest]; !isKnown {
+		x.credentials[o.Contract.Digest] = x.node.Fingerprint(o.Contract)
+	}
+	return x.credentials[o.Contract.Digest]
+}
+
+// listConcerns is [Queries.list] for the effects that need attention.
+func (q *Queries) listConcerns(f *filter, before events.EffectID, limit int) (any, *wire.Error) {
+	var out *page[*wire.Effect]
+	err := q.projection.withSnapshot(func(s snapshot) error {
+		f.subtree.load(s.state)
+		x := q.newConcernList(s, f)
+		out = newPage(s.state, f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) { return x.view(e.ID), e.Size })
+		out.renderCollected = func(id events.EffectID) (*wire.Effect, int64) {
+			if v := x.view(id); v != nil {
+				return v, int64(len(events.CanonicalOf(v)))
+			}
+			return nil, 0
+		}
+		return x.each(before, func(id events.EffectID, _ *wire.Effect) bool { return out.add(id) })
+	})
+	if err != nil {
+		return nil, newUnavailableError(err)
+	}
+	return &out.List, nil
+}
+
+// surveyConcerns is [Queries.Survey] for the effects that need attention.
+func (x *survey) surveyConcerns(list *concernList) (complete bool, _ error) {
+	candidates := 0
+	isWithinLimits := func() bool { return x.records <= maxSurveyedRecords && candidates <= 2*maxSurveyedLookups }
+	err := list.each("", func(id events.EffectID, summary *wire.Effect) bool {
+		candidates++
+		if summary != nil {
+			x.visitIfVisible(summary, true)
+		} else if v := list.view(id); v != nil {
+			x.visit(v)
+		}
+		return isWithinLimits()
+	})
+	return isWithinLimits(), err
+}

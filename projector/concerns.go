@@ -1,0 +1,194 @@
+package projector
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// maxConcernSamples limits [ConcernGroup.Samples].
+const maxConcernSamples = 16
+
+// A ConcernGroup is the effects of one operation in one tenant that need attention for one cause. A group
+// without a cause stands for the effects that the reader may not see, and has only its tenant.
+type ConcernGroup struct {
+	Tenant    events.Tenant
+	Operation events.OperationName
+	Cause     wire.AttentionCause
+	Count     int64
+	Dropped   int64 // how many of them [Projection.Dropped] counts too
+	Amounts   events.Amounts
+	Since     events.Instant
+	ExpiresAt events.Instant    // the first expiry of those that wait, or zero
+	Samples   []events.EffectID // the first of the effects, and the last few
+}
+
+// Concerns groups the effects that need attention and that a user may see, or all of them if the caller is
+// nil. It also returns the state that it describes. `waits` tells why admitted effects wait, and may be nil.
+//
+// If the store has failed, or does not respond before ctx ends, Concerns returns an error together with
+// groups whose ended effects are those of the previous call.
+func (p *Projection) Concerns(ctx context.Context, c *aggregate.Caller,
+	waits func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait) ([]ConcernGroup, *aggregate.State, error) {
+	var reader aggregate.Caller // the zero value stands for the owner
+	if c != nil {
+		if reader = *c; reader == (aggregate.Caller{}) {
+			return nil, p.State(), nil
+		}
+	}
+	s, ended, err := p.endedConcerns(ctx, reader)
+	s = s.Reading()
+	x, now := &concernCounter{stepAccess: newStepAccess(snapshot{state: s}, reader)}, p.now(s)
+	for _, g := range ended {
+		g.Amounts, g.Samples = maps.Clone(g.Amounts), slices.Clone(g.Samples)
+		x.groups = append(x.groups, g)
+	}
+	s.EachOpenConcern(now, askOnce(waits, s, now), func(c *aggregate.Concern) { x.addOpen(c, now) })
+	return x.groups, s, errors.Join(err, s.Unread())
+}
+
+type waitSource = func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
+
+// askOnce calls `waits` only when an effect is admitted, because a standby has to ask the leader.
+func askOnce(waits waitSource, s *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
+	if waits == nil {
+		return func(*aggregate.Effect) aggregate.Wait { return aggregate.Wait{} }
+	}
+	waitOf := sync.OnceValue(func() func(*aggregate.Effect) aggregate.Wait { return waits(s, now) })
+	return func(e *aggregate.Effect) aggregate.Wait { return waitOf()(e) }
+}
+
+// endedConcerns returns the groups of the rows, which must not be modified, and their state.
+func (p *Projection) endedConcerns(ctx context.Context, reader aggregate.Caller) (*aggregate.State, []ConcernGroup, error) {
+	var state *aggregate.State
+	var count cachedCount[ConcernGroup]
+	err := p.concerns.run(ctx, func() error {
+		return p.withSnapshot(func(s snapshot) error {
+			state, count = s.state, p.concerns.get(reader)
+			now, basis := p.now(state), countBasis{s.concernChanges, state.Head().Retractions}
+			if count.isValid(basis, now) {
+				return nil
+			}
+			s.state = state.Reading()
+			x := &concernCounter{stepAccess: newStepAccess(s, reader)}
+			until, err := x.addRows(now)
+			if err = errors.Join(err, s.state.Unread()); err != nil {
+				return err
+			}
+			if x.records > 0 { // collection can hide such an effect without changing its row
+				until = min(until, now.Add(aggregate.AttentionGrace))
+			}
+			count = cachedCount[ConcernGroup]{totals: x.groups, basis: basis, from: now, until: until}
+			p.concerns.set(reader, count)
+			return nil
+		})
+	})
+	if err != nil {
+		return p.State(), p.concerns.get(reader).totals, err
+	}
+	return state, count.totals, nil
+}
+
+// A concernCounter is one count of the effects that need attention.
+type concernCounter struct {
+	stepAccess
+	groups []ConcernGroup // sorted by tenant, operation and cause
+}
+
+// addRows counts the ended effects, and returns the time at which the count changes by itself.
+func (x *concernCounter) addRows(now events.Instant) (until events.Instant, err error) {
+	decoder, until := newNotDoneDecoder(x.state), aggregate.Never
+	changesAt := func(at events.Instant) {
+		if at > now {
+			until = min(until, at)
+		}
+	}
+	err = scan(x.rows, []byte{tableConcern}, func(key, value []byte) error {
+		r, err := decoder.decodeConcern(value, now)
+		changesAt(r.from)
+		if r.step == nil {
+			return err
+		}
+		changesAt(r.step.DroppedAt)
+		changesAt(r.step.DroppedAt.Add(aggregate.DroppedFor))
+		_, id, _ := cutBytes(key)
+		if g := x.add(r.cause, &r.step.NotDone, id); g != nil && r.step.IsDropped(now) && !r.step.isCalledOff() {
+			g.Dropped++
+		}
+		return nil
+	})
+	return until, err
+}
+
+func (x *concernCounter) addOpen(c *aggregate.Concern, now events.Instant) {
+	x.records = 0 // these records are in memory
+	e := x.state.Effect(c.Step.EffectID)
+	if e == nil {
+		c.Step.Version = leastVisibleVersion(x.state, x.reader, *c.Step)
+	}
+	switch g := x.add(c.Cause, c.Step, []byte(c.Step.EffectID)); {
+	case g == nil, e == nil:
+	case x.state.HasLapsed(e, now):
+		if n := x.state.NotDoneAt(e.ID, now); n != nil && n.IsDropped(now) {
+			g.Dropped++
+		}
+	case e.Claim == nil && !e.State.Terminal() && e.State != wire.StateUnknown:
+		g.ExpiresAt = min(cmp.Or(g.ExpiresAt, aggregate.Never), e.ExpiresAt())
+	}
+}
+
+// leastVisibleVersion returns the version of n. If that is no longer known, it prefers one that the reader
+// may not fully see.
+func leastVisibleVersion(s *aggregate.State, reader aggregate.Caller, n aggregate.NotDone) int64 {
+	if n.Version != 0 {
+		return n.Version
+	}
+	for _, o := range s.Operations() {
+		n.Version = o.Contract.Version
+		if o.Contract.Name == n.Operation && s.NotDoneCoverage(reader, &n) != policy.CoversAll {
+			return n.Version
+		}
+	}
+	return 0
+}
+
+// add counts an effect and returns its group, or nil if the reader may not see it.
+func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id []byte) *ConcernGroup {
+	switch {
+	case x.reader == aggregate.Caller{}:
+	case n.Tenant != x.reader.Tenant:
+		return nil
+	case !x.isVisible(n, id):
+		x.group(ConcernGroup{Tenant: n.Tenant})
+		return nil
+	}
+	g := x.group(ConcernGroup{Tenant: n.Tenant, Operation: n.Operation, Cause: cause, Since: n.Since})
+	g.Count, g.Since = g.Count+1, min(g.Since, n.Since)
+	for u, amount := range n.Requested {
+		g.Amounts[u] = min(g.Amounts[u]+amount, events.MaxAmount)
+	}
+	if len(g.Samples) == maxConcernSamples {
+		g.Samples = slices.Delete(g.Samples, 1, 2)
+	}
+	g.Samples = append(g.Samples, events.EffectID(id))
+	return g
+}
+
+func (x *concernCounter) group(empty ConcernGroup) *ConcernGroup {
+	i, found := slices.BinarySearchFunc(x.groups, empty, func(a, b ConcernGroup) int {
+		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))
+	})
+	if !found {
+		empty.Amounts = events.Amounts{}
+		x.groups = slices.Insert(x.groups, i, empty)
+	}
+	return &x.groups[i]
+}

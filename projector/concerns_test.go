@@ -1,0 +1,58 @@
+package projector
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// concernsInState returns the concerns of the main tenant, newest first, by asking about every effect.
+func concernsInState(w *rehearsal.World) (all []*aggregate.Concern) {
+	for _, entry := range slices.Backward(w.Entries) {
+		for _, ev := range slices.Backward(entry.Events) {
+			if ev.Type != events.TypePrepared || ev.Tenant != "main" {
+				continue
+			}
+			if c := w.State.ConcernAt(ev.EffectID, aggregate.Wait{}, w.At); c != nil {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+func checkConcerns(t *testing.T, w *rehearsal.World, p *Projection) {
+	t.Helper()
+	if w.State.Format() < 6 {
+		return
+	}
+	var want, listed, surveyed []string
+	total, counted := map[wire.AttentionCause]int64{}, map[wire.AttentionCause]int64{}
+	for _, c := range concernsInState(w) {
+		want = append(want, fmt.Sprint(c.Step.EffectID, " ", c.Cause))
+		total[c.Cause]++
+	}
+	q, r := NewQueries(p, nil, fakeNode(0)), wire.ListRequest{Limit: 7, EffectFilter: wire.EffectFilter{Attention: true}}
+	for _, x := range readAllPages(t, q, rehearsal.Operator, r, func() {}) {
+		listed = append(listed, fmt.Sprint(x.EffectID, " ", x.Attention.Cause))
+	}
+	complete, refusal := q.Survey(t.Context(), rehearsal.Operator, r, func(x *wire.Effect) {
+		surveyed = append(surveyed, fmt.Sprint(x.EffectID, " ", x.Attention.Cause))
+	})
+	if !slices.Equal(listed, want) || !slices.Equal(surveyed, want) || !complete {
+		t.Fatalf("at entry %d: listed %v\nsurveyed %v (%v)\nwant %v", w.State.Seq(), listed, surveyed, refusal, want)
+	}
+	groups, _, err := p.Concerns(t.Context(), &rehearsal.Operator, nil)
+	for _, g := range groups {
+		counted[g.Cause] += g.Count
+	}
+	if err != nil || !maps.Equal(counted, total) {
+		t.Fatalf("at entry %d: counted %v, %v, want %v", w.State.Seq(), counted, err, total)
+	}
+}
