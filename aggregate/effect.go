@@ -68,7 +68,7 @@ type Effect struct {
 	AlreadySent bool `json:"already_sent,omitzero"`
 
 	// The fields in this group were added in log format 6.
-	AdoptedKey      string          `json:"adopted_key,omitzero"` // see [State.foldAdoptedKey]
+	AdoptedKeys     []string        `json:"adopted_keys,omitempty"` // see [State.foldAdoptedKeys]
 	ReplacedBy      events.EffectID `json:"replaced_by,omitzero"`
 	ReliedOn        bool            `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
 	MarkedIn        uint64          `json:"marked_in,omitzero"` // the entry that last set ReplacedBy or ReliedOn

@@ -321,7 +321,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.Dismissed = nil
 	}
 	s.foldBusinessKey(old, &e, ev, pos)
-	s.foldAdoptedKey(old, &e, ev, pos)
+	s.foldAdoptedKeys(old, &e, ev, pos)
 	s.updateLimitCounters(old, &e, ev.Data)
 	s.replaceEffect(old, &e, size)
 }

@@ -346,3 +346,11 @@ func TestReplacingAWaitingDuplicateDoesNotOutwaitTheKey(t *testing.T) {
 	w.Tick(2 * rehearsal.BillWithin)
 	w.wantUnchanged(invoiceRequest(6, waiting), wire.BindingMismatch, "another effect")
 }
+
+func TestEvidenceUnderASharedKeyProtectsEveryPayload(t *testing.T) {
+	w := newInvoiceFixture(t, billRefusesDuplicates)
+	first := w.mustDo(w.Settle(rehearsal.Operator, w.lose(w.mustDo(invoiceRequest(9, ""))), events.OutcomeNoEffect))
+	second := w.mustDo(invoiceRequest(0, first, func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"account":"b","amount":9}`) }))
+	w.report(w.end(second, events.OutcomeNoEffect, -1), events.OutcomeSucceeded, "", 9)
+	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 9)), wire.DuplicateEffect)
+}

@@ -94,6 +94,18 @@ func (st step) withKeyOf(c *Causal) step {
 	return slices.DeleteFunc(slices.Clone(st), func(other *Causal) bool { return other.keyChanges() != c.keyChanges() })
 }
 
+// previousAttempt returns the attempt before e, or nil if there is none or it has been collected.
+func (s *State) previousAttempt(e *Effect) *Effect {
+	r := e.Prepared.Binding.Retry
+	if r == nil {
+		return nil
+	}
+	if previous := s.Effect(r.Previous); previous != nil && previous.PreparedIn.Less(e.PreparedIn) {
+		return previous
+	}
+	return nil
+}
+
 func (c *Causal) isReplacement() bool { return c.Retry != nil && c.Retry.Replaces }
 
 func (c *Causal) keyChanges() int {

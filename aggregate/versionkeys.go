@@ -65,23 +65,23 @@ func (s *State) isKeyRetired(e *Effect, key string) bool {
 	})
 }
 
-// foldAdoptedKey makes e hold the newest key too, if evidence disputes its outcome after that key was
-// declared or changed. A new request may have no other key in common with e. The hold lasts until
-// `within` has passed after a success, or until a correction releases the key.
-func (s *State) foldAdoptedKey(old, e *Effect, ev *events.Event, pos events.Position) {
+// foldAdoptedKeys makes e hold its [State.adoptableKeys] too, if evidence disputes its outcome. A new
+// request for that work may have no other key in common with e. The holds last until `within` has passed
+// after a success, or until a correction releases the key.
+func (s *State) foldAdoptedKeys(old, e *Effect, ev *events.Event, pos events.Position) {
 	if s.Format() < 6 || old.Settled == nil {
 		return
 	}
 	if d, isCorrection := ev.Data.(events.Corrected); isCorrection && d.ReleaseKey {
-		s.dropAdoptedKey(e)
+		s.dropAdoptedKeys(e)
 		return
 	}
 	becameDisputed := e.isDisputed() && !old.isDisputed()
 	if !becameDisputed && s.keyNewsOf(old, e, ev.Data) != newsDoubt {
 		return
 	}
-	key := s.newestKey(e)
-	if key == "" || key == e.BusinessKey() {
+	keys := s.adoptableKeys(e)
+	if len(keys) == 0 {
 		return
 	}
 	h := e.newHolder()
@@ -89,18 +89,31 @@ func (s *State) foldAdoptedKey(old, e *Effect, ev *events.Event, pos events.Posi
 	if within := s.keyRetention(e); within > 0 && e.hasSucceeded() {
 		h.Since, h.Until = ev.Time, ev.Time.Add(within)
 	}
-	s.dropAdoptedKey(e)
-	e.AdoptedKey = key
-	s.updateKeyRecord(e.keyRecordID(key), func(k *businessKey) { k.Holders = append(k.Holders, h) })
+	s.dropAdoptedKeys(e)
+	e.AdoptedKeys = keys
+	for _, key := range keys {
+		s.updateKeyRecord(e.keyRecordID(key), func(k *businessKey) { k.Holders = append(k.Holders, h) })
+	}
 	s.head.Retractions++
 }
 
-func (s *State) dropAdoptedKey(e *Effect) {
-	if e.AdoptedKey == "" {
-		return
+// adoptableKeys returns the newest keys of the payloads that evidence about e can describe, apart from
+// e's own key. Those are the payloads that were sent with e's idempotency key, up to e.
+func (s *State) adoptableKeys(e *Effect) (keys []string) {
+	for attempt := e; attempt != nil && attempt.SentID() == e.SentID(); attempt = s.previousAttempt(attempt) {
+		key := s.newestKey(attempt)
+		if attempt.MayHaveBeenSent() && key != "" && key != e.BusinessKey() && !slices.Contains(keys, key) {
+			keys = append(keys, key)
+		}
 	}
-	s.updateKeyRecord(e.keyRecordID(e.AdoptedKey), func(k *businessKey) {
-		k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == e.ID })
-	})
-	e.AdoptedKey = ""
+	return keys
+}
+
+func (s *State) dropAdoptedKeys(e *Effect) {
+	for _, key := range e.AdoptedKeys {
+		s.updateKeyRecord(e.keyRecordID(key), func(k *businessKey) {
+			k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == e.ID })
+		})
+	}
+	e.AdoptedKeys = nil
 }

@@ -201,7 +201,7 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 		a.auditTwin(ev, e)
 		a.moveKey(e, cause)
 	}
-	a.moveAdoptedKey(e, cause, isNewDoubt)
+	a.moveAdoptedKeys(e, cause, isNewDoubt)
 }
 
 // loadKey returns the record of a business key, and creates it if needed. Before log format 5, it

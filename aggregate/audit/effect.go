@@ -130,9 +130,9 @@ type effectRecord struct {
 	StepRevoked bool `json:"step_revoked,omitzero"`
 	ReliedOn    bool `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
 	// EndedIn is the entry that refused the effect or gave it a final outcome.
-	EndedIn       uint64 `json:"ended_in,omitzero"`
-	EndedInFormat int    `json:"ended_in_format,omitzero"`
-	AdoptedKey    string `json:"adopted_key,omitzero"` // see [Audit.moveAdoptedKey]
+	EndedIn       uint64   `json:"ended_in,omitzero"`
+	EndedInFormat int      `json:"ended_in_format,omitzero"`
+	AdoptedKeys   []string `json:"adopted_keys,omitempty"` // see [Audit.moveAdoptedKeys]
 
 	// BackoffMS is the delay of the ledger's own retry if the service requests none, and NotBefore the end
 	// of its actual delay.

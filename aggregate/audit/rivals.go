@@ -118,32 +118,42 @@ func (a *Audit) mayHaveRemovedRival(e *effectRecord) bool {
 	})
 }
 
-// moveAdoptedKey gives a settled effect the newest key of its payload if the current event has put it in
-// doubt, and takes that key away if a correction releases it.
-func (a *Audit) moveAdoptedKey(e *effectRecord, cause keyCause, isNewDoubt bool) {
+// moveAdoptedKeys gives a settled effect the newest keys of the payloads that were sent with its idempotency
+// key, if the current event has put it in doubt. It takes them away if a correction releases the key.
+func (a *Audit) moveAdoptedKeys(e *effectRecord, cause keyCause, isNewDoubt bool) {
 	if a.head.Format < 6 || e.Stage != stageSettled {
 		return
 	}
 	if cause == causeRelease {
-		a.dropAdoptedKey(e)
+		a.dropAdoptedKeys(e)
 	}
 	if cause != causeDoubt && !isNewDoubt {
 		return
 	}
-	key := a.newestKey(e)
-	if key == "" || key == e.Prepared.Binding.BusinessKey {
+	var keys []string
+	for attempt := range a.attemptsUpTo(e) {
+		wasSent := attempt == e || attempt.Claim != nil
+		key := a.newestKey(attempt)
+		if wasSent && attempt.link().KeyChanges == e.link().KeyChanges && key != "" && key != e.Prepared.Binding.BusinessKey {
+			keys = append(keys, key)
+		}
+	}
+	if len(keys) == 0 {
 		return
 	}
-	a.dropAdoptedKey(e)
-	k, h := a.loadKey(e.qualify(key)), a.newHold(e)
-	h.Contradicted = a.at
-	k.Holds[e.ID], e.AdoptedKey = h, key
-	a.keys.markChanged(e.qualify(key), k)
+	a.dropAdoptedKeys(e)
+	e.AdoptedKeys = keys
+	for _, key := range keys {
+		k, h := a.loadKey(e.qualify(key)), a.newHold(e)
+		h.Contradicted = a.at
+		k.Holds[e.ID] = h
+		a.keys.markChanged(e.qualify(key), k)
+	}
 }
 
-func (a *Audit) dropAdoptedKey(e *effectRecord) {
-	if e.AdoptedKey != "" {
-		delete(a.loadKey(e.qualify(e.AdoptedKey)).Holds, e.ID)
-		e.AdoptedKey = ""
+func (a *Audit) dropAdoptedKeys(e *effectRecord) {
+	for _, key := range e.AdoptedKeys {
+		delete(a.loadKey(e.qualify(key)).Holds, e.ID)
 	}
+	e.AdoptedKeys = nil
 }

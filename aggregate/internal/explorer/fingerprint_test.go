@@ -49,7 +49,7 @@ func (w *world) fingerprint() fingerprint {
 
 func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
 	b = fmt.Appendln(b, e.State, e.BusinessKey(), e.KeyState, minute(e.CreatedAt), len(e.Corrections), e.ContradictionsClosed)
-	b = fmt.Appendln(b, e.AdoptedKey, e.ReplacedBy != "")
+	b = fmt.Appendln(b, e.AdoptedKeys, e.ReplacedBy != "")
 	switch {
 	case e.Refused != nil:
 		b = fmt.Appendln(b, e.Refused.Reason)
