@@ -172,9 +172,10 @@ type (
 		// another attempt.
 		Decided bool
 
-		previous   *Effect     // the attempt being retried; set while the command is being decided
-		replaced   *Effect     // likewise, the attempt being replaced
-		evaluation *evaluation // set by [State.Evaluate]
+		previous     *Effect     // the attempt being retried; set while the command is being decided
+		replaced     *Effect     // likewise, the attempt being replaced
+		ignoresPause bool        // see [Prepare.replace]
+		evaluation   *evaluation // set by [State.Evaluate]
 	}
 	// Admit consumes the permit of a prepared effect.
 	Admit struct {

@@ -44,8 +44,8 @@
 //	    that the approval lifts. The usage is the maximum cost of all unsettled effects
 //	    plus the settled cost of the effects sent within the limit's window.
 //	    (Since log format 3.)
-//	A14 While a pause covers an effect, the effect is not prepared, claimed or resubmitted.
-//	    (Since log format 3.)
+//	A14 While a pause covers an effect, the effect is not claimed or resubmitted, and is prepared only
+//	    as the ledger's retry or in place of an open attempt. (Since log format 3.)
 //	A15 When an approved effect is permitted, admitted or claimed, it has as many distinct
 //	    approvers from each group as the policy and the lifted controls require at that
 //	    moment. (Since log format 3.)

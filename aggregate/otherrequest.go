@@ -39,9 +39,8 @@ func (s *State) waitingRequests(c Caller, e *Effect, at events.Instant) (all []w
 }
 
 func (s *State) otherRequest(c Caller, e, other *Effect, at events.Instant) *wire.OtherRequest {
-	fields := func(x *Effect) map[string]any { return s.contract(&x.Prepared.Binding).Contract.ExposedOf(x.Prepared) }
 	v := &wire.OtherRequest{EffectID: other.ID, Principal: other.Principal, Newer: e.PreparedIn.Less(other.PreparedIn),
-		Changes: compareFields(fields(e), fields(other)), MaxCost: other.Prepared.Binding.MaxCost}
+		Changes: s.changedFields(e, other), MaxCost: other.Prepared.Binding.MaxCost}
 	approver, _ := s.User(c.Actor())
 	hasWaited := other.Permit == nil || other.Permit.Authorization.Kind == events.AuthorizationApproval
 	wasShown := hasWaited && s.ballot(other, at).isEligible(approver)
@@ -53,6 +52,33 @@ func (s *State) otherRequest(c Caller, e, other *Effect, at events.Instant) *wir
 		v.Changes[i].Other = nil
 	}
 	return v
+}
+
+func (s *State) changedFields(e, other *Effect) []wire.FieldChange {
+	fields := func(x *Effect) map[string]any {
+		return s.contract(&x.Prepared.Binding).Contract.ExposedOf(x.Prepared)
+	}
+	return compareFields(fields(e), fields(other))
+}
+
+// describeEarlierChanges names the fields that earlier replacements have changed, so that a second
+// replacement cannot hide them from the approver. It returns "" if there are none.
+func (s *State) describeEarlierChanges(e *Effect, last *wire.OtherRequest) string {
+	if last == nil {
+		return ""
+	}
+	all := slices.Clone(last.Changes)
+	for earlier := s.previousAttempt(e); earlier != nil; earlier = s.previousAttempt(earlier) {
+		for _, change := range s.changedFields(e, earlier) {
+			if !slices.ContainsFunc(all, func(c wire.FieldChange) bool { return c.Field == change.Field }) {
+				all = append(all, change)
+			}
+		}
+	}
+	if len(all) == len(last.Changes) {
+		return ""
+	}
+	return "an earlier attempt also differed in " + listChangedFields(all[len(last.Changes):])
 }
 
 // compareFields returns the fields that differ, ordered by name.

@@ -36,7 +36,7 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	if p.Tool, p.Guarded = s.toolOf(e); p.Tool != "" && contract.MCP != nil {
 		p.Directory = contract.MCP.Dir
 	}
-	reasons := slices.DeleteFunc([]string{describeDenial(p), describeDuplicate(p), describeOtherRequests(p),
+	reasons := slices.DeleteFunc([]string{describeDenial(p), describeDuplicate(p), describeOtherRequests(p), s.describeEarlierChanges(e, p.Replaces),
 		formatExceededLimits(p), describeEarlierCalls(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
 	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
 	return p

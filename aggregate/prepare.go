@@ -104,7 +104,7 @@ func (c Prepare) create(t *draft, user events.User) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := pausedError(t.s.findApplicablePause(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil {
+	if refusal := pausedError(t.s.findApplicablePause(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil && !c.ignoresPause {
 		return refusal
 	}
 	prepared, refusal := c.buildBinding(t, user, chain)

@@ -141,20 +141,21 @@ func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *E
 func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Error {
 	name := AttemptName(previous.FirstCausalID(), previous.nextRetry().Number)
 	c.Request.CausalID, c.replaced = &name, t.recordLapse(previous)
-	if !c.replaced.isBeforeClaim() {
-		return c.create(t, user)
+	// An open attempt's reservation and business key must be free for the new one, so its withdrawal comes
+	// first. A refusal rolls everything back, because a refused attempt would end the step for a typo.
+	state, decision, isOpen := t.s.fork(), t.d, c.replaced.isBeforeClaim()
+	if isOpen {
+		c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
+		// If the request waited in the queue, the open attempt could be sent first when the pause ends.
+		c.ignoresPause = c.Queued != 0
 	}
-	// The open attempt's reservation and business key must be free for the new one, so the withdrawal
-	// comes first, and is rolled back unless the request is accepted.
-	state, decision := t.s.fork(), t.d
-	c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
 	refusal := c.create(t, user)
-	next := t.s.Effect(t.d.EffectID)
-	if next != nil && next.State == wire.StateRefused {
+	switch next := t.s.Effect(t.d.EffectID); {
+	case next == nil:
+	case next.State == wire.StateRefused:
 		refusal = t.s.View(next, t.in.At).RefusalError()
-	}
-	if next != nil && refusal == nil {
-		return nil
+	case refusal == nil, !isOpen:
+		return refusal
 	}
 	*t.s = state
 	t.d.Events, t.d.Encoded, t.d.EffectID = decision.Events, decision.Encoded, ""
@@ -162,8 +163,12 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 		return nil
 	}
 	explained := *refusal
-	explained.Effect, explained.NotReplaced = nil, previous.ID
-	explained.Message += "; effect " + string(previous.ID) + " was not replaced, and can still be sent unless you withdraw it"
+	explained.Effect = nil
+	explained.Message += "; effect " + string(previous.ID) + " was not replaced"
+	if isOpen {
+		explained.NotReplaced = previous.ID
+		explained.Message += ", and can still be sent unless you withdraw it"
+	}
 	return &explained
 }
 

@@ -354,3 +354,32 @@ func TestEvidenceUnderASharedKeyProtectsEveryPayload(t *testing.T) {
 	w.report(w.end(second, events.OutcomeNoEffect, -1), events.OutcomeSucceeded, "", 9)
 	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 9)), wire.DuplicateEffect)
 }
+
+func TestMistypedCorrectionLeavesTheStepAsItWas(t *testing.T) {
+	w := newInvoiceFixture(t, billRefusesDuplicates)
+	w.mustDo(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"b","amount":1}`, "run", "INV-8"))
+	declined := w.declineInvoice()
+	mistyped := invoiceRequest(0, declined, func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"account":"b","amount":1}`) })
+	w.wantUnchanged(mistyped, wire.DuplicateEffect, "was not replaced")
+	w.mustDo(invoiceRequest(6, declined))
+}
+
+func TestQueuedCorrectionDoesNotWaitForAPause(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	correction := invoiceRequest(6, w.mustDo(invoiceRequest(9, "")))
+	w.mustDo(aggregate.Pause{Caller: rehearsal.Operator, Reason: "check"})
+	w.wantUnchanged(correction, wire.Paused, "can still be sent")
+	correction.Queued = w.At
+	wantRefusal(t, w.Do(w.Claim(w.mustDo(correction))), wire.Paused)
+}
+
+func TestSecondReplacementDoesNotHideAChange(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	id := w.mustDo(invoiceRequest(900, ""))
+	for _, payload := range []string{`{"account":"b","amount":900}`, `{"account":"b","amount":901}`} {
+		id = w.mustDo(invoiceRequest(0, id, func(r *wire.PrepareRequest) { r.Payload = events.Raw(payload) }))
+	}
+	if got := w.pendingApproval(id).Reason; !strings.Contains(got, "also differed in account") {
+		t.Errorf("reason = %q, want it to name the account", got)
+	}
+}

@@ -26,6 +26,15 @@ func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) 
 	a.markRevised(previous)
 }
 
+// replacesOpenAttempt reports whether e replaces an unclaimed attempt that has ended in the current entry.
+func (a *Audit) replacesOpenAttempt(e *effectRecord) bool {
+	if !e.link().Replaces {
+		return false
+	}
+	previous := a.effects.get(string(e.link().Previous))
+	return previous != nil && previous.Claim == nil && previous.EndedIn == a.at.Seq
+}
+
 // attemptsUpTo yields e and the attempts before it, latest first, until one has been collected.
 func (a *Audit) attemptsUpTo(e *effectRecord) iter.Seq[*effectRecord] {
 	return func(yield func(*effectRecord) bool) {

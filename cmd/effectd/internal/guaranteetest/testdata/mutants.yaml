@@ -503,9 +503,9 @@ attempt in flight is replaced:
 refused replacement withdraws the open attempt:
   guarantee: A refused replacement withdraws nothing
   file: aggregate/replace.go
-  old: "if next != nil && refusal == nil {\n\t\treturn nil"
-  new: "if next != nil {\n\t\treturn refusal"
-  test: aggregate/internal/explorer.TestEveryShortHistory
+  old: "case refusal == nil, !isOpen:"
+  new: "case true:"
+  test: aggregate.TestRefusedReplacementWithdrawsNothing
 
 replacement keeps a declined key:
   guarantee: A replacement gets a new idempotency key
