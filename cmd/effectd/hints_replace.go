@@ -17,10 +17,8 @@ const checkBeforeNewStep = "do not request the action in another way until an op
 func nextAttemptHint(x *wire.Effect) string {
 	replace := "fix the cause and submit it with --replace " + formatStepFlags(string(x.RunID), originalCausalID(x))
 	switch {
-	case x.Replaceable && x.BusinessKey == "":
+	case x.Replaceable: // another step may also have had another business key
 		return "if you still need the action, and have not requested it elsewhere, " + replace
-	case x.Replaceable:
-		return "if you still need the action, " + replace
 	case x.NotReplaceable != "":
 		return "the effect cannot be replaced, because " + x.NotReplaceable + "; " + checkBeforeNewStep
 	}

@@ -131,6 +131,8 @@ func (e *Effect) describeAdvice() string {
 		return "if you still need the action, fix the cause and submit it under the same step with replaces set to " + string(e.EffectID)
 	case advice == AdviceRetry && e.Replaceable:
 		return advice.Meaning() + "; to correct the request instead, set replaces to " + string(e.EffectID)
+	case advice == AdviceNewStep && e.NotReplaceable != "":
+		return "the effect cannot be replaced, because " + e.NotReplaceable + "; " + noOtherStep + " until an operator has confirmed that no step has performed it"
 	case e.NotReplaceable != "":
 		return advice.Meaning() + "; the effect cannot be replaced, because " + e.NotReplaceable
 	default:

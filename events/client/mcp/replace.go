@@ -40,7 +40,8 @@ func adviceForEnded(x *wire.Effect) string {
 	case x.Replaceable:
 		return adviceReplaceEnded(x.EffectID)
 	case x.NotReplaceable != "":
-		return "The effect cannot be replaced, because " + x.NotReplaceable + ". " + adviceNewStep
+		return "The effect cannot be replaced, because " + x.NotReplaceable + ". Do not use another step, unless the user confirms that the action " +
+			"has not been performed in any other way."
 	}
 	return adviceNewStep
 }

@@ -82,5 +82,8 @@ export function advise(effect) {
 function describe(advice, { effect_id, replaceable, not_replaceable }) {
   if (replaceable && advice === "new_step") return `if you still need the action, fix the cause and submit it under the same step with replaces set to ${effect_id}`;
   if (replaceable && advice === "retry") return `${meanings.retry}; to correct the request instead, set replaces to ${effect_id}`;
+  if (not_replaceable && advice === "new_step") {
+    return `the effect cannot be replaced, because ${not_replaceable}; do not submit the action under another step until an operator has confirmed that no step has performed it`;
+  }
   return not_replaceable ? `${meanings[advice]}; the effect cannot be replaced, because ${not_replaceable}` : meanings[advice];
 }

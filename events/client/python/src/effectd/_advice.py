@@ -189,6 +189,11 @@ def _describe(advice: Advice, effect: dict[str, Any]) -> str:
     if effect.get("replaceable") and advice == "retry":
         return f"{words}; to correct the request instead, set replaces to {effect['effect_id']}"
     if why := effect.get("not_replaceable"):
+        if advice == "new_step":
+            return (
+                f"the effect cannot be replaced, because {why}; do not submit the action under another step "
+                "until an operator has confirmed that no step has performed it"
+            )
         return f"{words}; the effect cannot be replaced, because {why}"
     return words
 
