@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"unicode"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -49,7 +48,7 @@ func (p *Plan) compareWithLedger(ctx context.Context) error {
 func (p *Plan) newComparison() *comparison {
 	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}}
 	for _, r := range p.rows {
-		c.noteSuccessor(r.step)
+		c.noteSuccessor(successor{step: r.step})
 		key := fold(r.step)
 		c.byFold[key] = append(c.byFold[key], r)
 		for _, t := range tracesOf(r.step) {
@@ -87,7 +86,7 @@ func (c *comparison) add(a *attempt) {
 	if a.advice == wire.AdviceNewStep {
 		return
 	}
-	c.noteSuccessor(a.step)
+	c.noteSuccessor(successor{a.step, a})
 	if isInRun && a.cost != nil {
 		c.rememberAbsent(a)
 	}
@@ -123,19 +122,6 @@ func (r *row) lookalike() (found *attempt) {
 	return found
 }
 
-// noteSuccessor marks the rows whose step another step extends, as INV-1b extends INV-1. People name a
-// replacement that way.
-func (c *comparison) noteSuccessor(step string) {
-	if !c.options.Retry && !c.options.Replace {
-		return
-	}
-	for i, next := range step {
-		if r := c.byStep[step[:i]]; r != nil && !unicode.IsDigit(next) {
-			r.successor = step
-		}
-	}
-}
-
 // rememberAbsent evicts an arbitrary step if the sample is full, so that recent steps are in it.
 func (c *comparison) rememberAbsent(a *attempt) {
 	for step := range c.absent {
@@ -156,6 +142,10 @@ func (c *comparison) check() error {
 	for _, r := range c.rows {
 		c.problems.add(c.checkUnchanged(r))
 		if !c.maySend(r) {
+			continue
+		}
+		if r.found != nil && r.found.isDismissed {
+			r.skip(dismissedNote)
 			continue
 		}
 		switch doubt, remedy, other := c.describeDoubt(r); {
@@ -230,10 +220,8 @@ func (c *comparison) describeDoubt(r *row) (doubt, remedy string, other *attempt
 	default:
 		return "already exists in " + a.describePlace(), "use that --run-id, or remove the row", a
 	}
-	if r.successor != "" && r.found != nil {
-		if r.replaces || c.isRetry(r) {
-			return fmt.Sprintf("may have been replaced by %q", r.successor), "remove the row", nil
-		}
+	if step := c.findSuccessor(r); step != "" {
+		return fmt.Sprintf("may have been replaced by %q (if that is other work, submit this row alone, with --replace and --step)", step), "remove the row", nil
 	}
 	for _, twin := range c.byFold[fold(r.step)] {
 		if twin != r {

@@ -25,10 +25,13 @@ type attempt struct {
 	version   int64
 	advice    wire.Advice
 	cost      cost
+	resource  string
 	createdAt events.Instant
+	updatedAt events.Instant
 	obstacle  string // see [wire.Effect.NotReplaceable]
 
 	isReplaceable, isWithdrawn bool
+	isDismissed                bool
 	isDuplicate                bool // refused because of its business key, and never sent
 }
 
@@ -43,6 +46,7 @@ func (a *attempt) isCollected() bool { return a.operation == "" }
 func (t *terms) newAttempt(x *wire.Effect) *attempt {
 	a := &attempt{id: x.EffectID, producer: x.Principal, run: x.RunID, step: string(x.CausalID), number: x.RetryNumber,
 		task: x.TaskID, operation: x.Operation, version: x.Version, advice: x.AdviceOrFallback(), createdAt: x.CreatedAt,
+		resource: x.Resource, updatedAt: x.UpdatedAt, isDismissed: x.Dismissed != nil,
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
 	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent
 	if a.number > 0 {

@@ -77,9 +77,9 @@ type row struct {
 	step       string
 	payload    events.Raw
 	cost       cost
-	found      *attempt   // the step's latest attempt at the time of the check
-	lookalikes []*attempt // the latest attempts of other steps that may be the same action
-	successor  string     // a step that may have replaced this one
+	found      *attempt    // the step's latest attempt at the time of the check
+	lookalikes []*attempt  // the latest attempts of other steps that may be the same action
+	successors []successor // steps whose names extend this one
 	replaces   bool
 	isChanged  bool   // the payload is known to differ from that of found
 	skipped    string // why Replace leaves the step as it is

@@ -29,6 +29,8 @@ type Remark struct {
 
 const supersededNote = "the row has values that a correction has superseded, so this seems to be an old copy of the file; use the corrected file"
 
+const dismissedNote = "an operator has given the step up, and may have done it in another way; remove the row, or submit it alone with --step"
+
 func (p *Plan) selectReplacements(ctx context.Context) error {
 	if !p.options.Replace {
 		return nil

@@ -58,3 +58,17 @@ func TestRecheckSkipsRowThatWasPaidDuringTheQuestion(t *testing.T) {
 		t.Errorf("advice = %s, want %s", got, NotReplaced)
 	}
 }
+
+func TestReplaceTellsSeparateInvoicesFromRenamedOnes(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	const file = head + "12;1\n12A;2\n13;3\n13b;3\n"
+	f.submit(head+"12A;2\n", "done:1")
+	f.setBusy(true)
+	f.submit(head+"12;1\n13;3\n", "retry:2")
+	f.setBusy(false)
+	f.submit(head+"13b;3\n", "done:1")
+	if got := f.submit(file, "done:3 not_replaced:1", replace).byStep["13"].result.note; !strings.Contains(got, "13b") {
+		t.Errorf("message = %q, want it to name 13b", got)
+	}
+}
