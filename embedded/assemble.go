@@ -262,7 +262,9 @@ func newDecisionObserver(opts site.Options, m *monitor.Monitor) leadership.Obser
 			}
 		}
 		m.Tasks.Decided(o.State, c, &o.Decision, o.At)
-		m.Queue.Decided(c, &o.Decision, o.At)
+		if o.State != nil && o.State.Format() < 6 {
+			m.Queue.Decided(c, &o.Decision, o.At)
+		}
 		if spans == nil {
 			return
 		}

@@ -27,6 +27,10 @@ func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout t
 	return report, errors.Join(queueErr, err)
 }
 
+func (n *Node) findAttentionForHealth(c *aggregate.Caller) (attention.Report, error) {
+	return n.findAttention(context.Background(), c, droppedTimeout)
+}
+
 // addRequests adds the queued and the denied requests to x.
 func (n *Node) addRequests(ctx context.Context, x *attention.Sources, timeout time.Duration) error {
 	isSilent := n.ledger.Distrusted() == "" && n.store.health.sinceLastResponse() > attentionTimeout

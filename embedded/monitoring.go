@@ -181,7 +181,7 @@ func (n *Node) healthSnapshot() monitor.View {
 	if cert := n.certificate(); cert != nil {
 		v.Certificate = cert.Current.Load().NotAfter
 	}
-	v.CountDropped = n.countDropped
+	v.CountDropped, v.FindAttention = n.countDropped, n.findAttentionForHealth
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)
 	for _, r := range n.peerReports() {
 		v.TaskRefusals = append(v.TaskRefusals, r.TaskRefusals...)

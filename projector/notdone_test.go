@@ -220,11 +220,11 @@ func TestOutcomeFilterUsesFinalOutcome(t *testing.T) {
 	}
 }
 
-// BenchmarkNotDone reads the first page of the steps that are not done, and counts the dropped ones,
-// among 100,000 effects of which few or all have expired.
+// BenchmarkNotDone reads the first page of the steps that are not done, and counts the dropped ones and
+// those that need attention, among 100,000 effects of which few, a tenth or all have expired.
 func BenchmarkNotDone(b *testing.B) {
 	const effects, batch = 100_000, 100
-	for _, expired := range []int{batch, effects} {
+	for _, expired := range []int{batch, effects / 10, effects} {
 		w, dir := newSimulatedLedger(b), b.TempDir()
 		task := w.newOpenTaskCommand("large", 100*time.Hour).(aggregate.OpenTask)
 		task.Request.Budgets["usd_cents"] = 5 * effects
@@ -275,6 +275,13 @@ func BenchmarkNotDone(b *testing.B) {
 		measure("no match", func() { mustCall[any](b, q, operator, wire.EffectList, `{"not_done":true,"resource":"nobody"}`) })
 		measure("count after a change", func() { clear(p.dropped.counts); count() })
 		measure("count", count)
+		measure("attention after a change", func() {
+			clear(p.concerns.counts)
+			if groups, _, err := p.Concerns(b.Context(), &operator, nil); err != nil || len(groups) != 1 || groups[0].Count != int64(expired) {
+				b.Fatalf("groups = %+v, %v, want one of %d", groups, err, expired)
+			}
+		})
+		measure("attention list", func() { mustCall[any](b, q, operator, wire.EffectList, `{"attention":true}`) })
 		mustClose(b, p)
 	}
 }

@@ -22,11 +22,12 @@ const (
 	NotifyContradicted = "contradicted" // evidence contradicts the record of a settled effect
 	NotifyUnsent       = "unsent"       // an approved effect was not sent
 	NotifyDropped      = "dropped"      // steps expired, or were not retried
+	NotifyAttention    = "attention"    // an item or a finding that no other subscribed kind reports
 )
 
 // NotifyKinds returns all notification kinds.
 func NotifyKinds() []string {
-	return []string{NotifyApproval, NotifyUnknown, NotifyRefused, NotifyDistrust, NotifyBudget, NotifyPause, NotifyContradicted, NotifyUnsent, NotifyDropped}
+	return []string{NotifyApproval, NotifyUnknown, NotifyRefused, NotifyDistrust, NotifyBudget, NotifyPause, NotifyContradicted, NotifyUnsent, NotifyDropped, NotifyAttention}
 }
 
 // Notification formats.

@@ -97,7 +97,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # notify:
 #   url:                           # default: no notifications
 #   format: json                   # or ntfy, slack
-#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent, dropped]
+#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent, dropped, attention]
 #   min_age:                       # how long an effect waits before you are notified; default: no delay
 #   details: false                 # whether messages show the amount and the resource
 # TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.

@@ -79,6 +79,13 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Accepted work has not been done (dropped steps: {{ $value }}). Run: effectd list --not-done --dropped"
+      # Accepted work is neither done, underway nor decided.
+      # Action: Run `effectd attention`.
+      - alert: EffectdNeedsAttention
+        expr: effectd_attention{cause!~"unknown|contradicted"} > 0 unless (effectd_attention{cause=~"expired|not_retried"} and on (job, instance) effectd_steps_dropped > 0) unless (effectd_attention{cause=~"stalled|unreachable|failing|credential|retry_after"} and on (job, instance) effectd_admitted_oldest_seconds > 60)
+        labels: {severity: ticket}
+        annotations:
+          summary: "Work needs attention ({{ $labels.operation }} {{ $labels.cause }}: {{ $value }}). Run: effectd attention"
       # The disk or a limit in `effectd.yaml` is exhausted, and requests are refused.
       # Action: Free space. See docs/operations/troubleshooting.md#out-of-space.
       - alert: EffectdLimitReached

@@ -119,7 +119,7 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 	case t.awaitsApproval:
 		return "an approver has to decide, and finds the requests with effectd pending", ""
 	case g.Cause == wire.AttentionExpiring:
-		return `the operation's "rate" or "concurrency" limits the pace`, ""
+		return `effectd ledger status shows whether "rate" or "concurrency" limits the pace`, ""
 	}
 	return "", ""
 }

@@ -36,7 +36,7 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 		f := Problem{Check: "backlog", Warning: true, Message: fmt.Sprintf("operation %s cannot clear its backlog at %s, so about %d of %d "+
 			"waiting effects will expire; %s in a new version of the operation and run effectd policy apply; %s",
 			name, pace, late, effects, advice, afterward)}.toFinding()
-		f.Tenant = tenant
+		f.Tenant, f.Operation = tenant, name
 		all = append(all, f)
 	}
 	return all

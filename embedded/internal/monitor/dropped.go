@@ -57,5 +57,8 @@ func (v *View) describeDropped(d aggregate.DroppedSteps) string {
 	if v.State.Format() < 5 {
 		return text + ": run effectd ledger upgrade, then effectd revoke --dropped"
 	}
-	return text + " with effectd revoke --dropped"
+	if text += " with effectd revoke --dropped"; v.State.Format() >= 6 {
+		text += "; effectd attention shows what an operator can retry"
+	}
+	return text
 }

@@ -28,6 +28,8 @@ type Finding struct {
 	Dedicated bool                    // ledger.status has a dedicated field for the problem
 	Local     bool                    // only this node can observe the problem
 	Listed    bool                    // true if the console already lists the affected effects or operations
+	HasItem   bool                    // true if an item that needs attention is about the same work
+	Operation events.OperationName    // set if the problem is about the waiting work of one operation
 	Failure   *Failure                // set if the problem is a failing operation
 	Dropped   *aggregate.DroppedSteps // set if the problem is that steps were dropped
 	Notice    *Notice                 // set if a notification is sent for as long as the problem lasts
@@ -85,7 +87,7 @@ func List(all []Finding, node string) []wire.Finding {
 		if listed[k]++; listed[k] > maxLinesPerKind {
 			continue
 		}
-		item := wire.Finding{ID: f.id(), Severity: wire.SeverityFault, Message: f.Line(), Remedy: f.Remedy}
+		item := wire.Finding{ID: f.Name(), Severity: wire.SeverityFault, Message: f.Line(), Remedy: f.Remedy}
 		if f.Warning {
 			item.Severity = wire.SeverityWarning
 		}
@@ -102,8 +104,8 @@ func List(all []Finding, node string) []wire.Finding {
 
 var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
 
-// id returns the finding's ID or check, or else its alert in snake case, such as "not_trusted".
-func (f Finding) id() string {
+// Name returns the finding's ID or check, or else its alert in snake case, such as "not_trusted".
+func (f Finding) Name() string {
 	alert := wordBoundary.ReplaceAllString(strings.TrimPrefix(f.Alert, "Effectd"), "${1}_$2")
 	return cmp.Or(f.ID, f.Check, strings.ToLower(alert), "other")
 }
@@ -124,6 +126,11 @@ const (
 // Findings returns the current problems that the reader may see. Every health report is derived
 // from these findings (invariants O3 and O5).
 func (v *View) Findings(r Reader) []Finding {
+	all, _ := v.Assess(r)
+	return all
+}
+
+func (v *View) specificFindings(r Reader) []Finding {
 	reading := *v
 	reading.State = v.State.Reading() // a record that cannot be read must not affect the node's state
 	return slices.Concat(v.LocalFindings(), reading.ledgerFindings(r), reading.evidenceFindings(r), reading.droppedFindings(r), reading.waitFindings(r), reading.budgetFindings(r),
@@ -289,7 +296,7 @@ func (v *View) waitFindings(r Reader) (all []Finding) {
 	}
 	for _, held := range v.Backlog {
 		if held.HeldBy == wire.HeldByUnreachable { // no alert, because EffectdNothingSent fires if the wait lasts
-			all = append(all, Finding{Tenant: r.user.Tenant, ID: "service_unreachable", Warning: true, Listed: true,
+			all = append(all, Finding{Tenant: r.user.Tenant, ID: "service_unreachable", Operation: held.Operation, Warning: true, Listed: true,
 				Message: fmt.Sprintf("cannot connect to the service for operation %s, so its effects are waiting and may expire: %s", held.Operation, held.Detail)})
 		}
 		if held.HeldBy == wire.HeldByFailing {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
@@ -216,6 +217,14 @@ func newAlertScenarios() []alertScenario {
 				return monitor.DroppedCount{Totals: []aggregate.DroppedSteps{{Tenant: "main", Count: 1}}}
 			}
 		}, isPerUser: true},
+		{alert: "EffectdNeedsAttention", setupView: func(v *monitor.View, wrong bool) {
+			v.FindAttention = func(c *aggregate.Caller) (r attention.Report, _ error) {
+				if isMain := c == nil || c.Tenant == "main"; isMain && wrong {
+					r.Items = []attention.Item{{Tenant: "main", AttentionItem: wire.AttentionItem{Cause: "failed", Operation: "charge", Count: 1}}}
+				}
+				return r, nil
+			}
+		}, isPerUser: true},
 		{alert: "EffectdContradicted", setupLog: func(w *monitoredLedger, wrong bool) {
 			if id := w.contradict("declined"); !wrong {
 				w.apply(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: id, Reason: "refunded"})
@@ -251,6 +260,7 @@ func TestEveryKindOfFindingIsDisplayed(t *testing.T) {
 		"EffectdTaskRefuses":       {notification: "budget"},
 		"EffectdContradicted":      {consoleCard: "contradictions"},
 		"EffectdStepsDropped":      {consoleCard: "dropped"},
+		"EffectdNeedsAttention":    {consoleCard: "attention"},
 		"EffectdWarning evidence":  {consoleCard: "unapplied evidence"},
 	}
 	rules, err := os.ReadFile("../../../cmd/effectd/monitoring/alerts.yaml")

@@ -14,7 +14,7 @@ import (
 // EffectdOperationFails and EffectdNothingSent fire if the hold lasts.
 func holdFinding(r Reader, held wire.Held) Finding {
 	advice := cmp.Or(held.Detail, "if the service works again, an operator can send them now with effectd resume --operation "+string(held.Operation))
-	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Warning: true, Listed: true,
+	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Operation: held.Operation, Warning: true, Listed: true,
 		Message: fmt.Sprintf("the latest sends of operation %s failed, so its effects are held and may expire; %s; %s", held.Operation, words.DuringHold, advice)}
 }
 

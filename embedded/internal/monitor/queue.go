@@ -10,11 +10,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+const queueCheck = "queue"
+
 // queueExpiryTTL is how long a request that expired in the queue is reported.
 const queueExpiryTTL = time.Hour
 
 // QueueExpiries remembers that queued requests have expired before they were decided. Such a request
-// creates no effect, so it is never a dropped step.
+// creates no effect, so it is never a dropped step. Since log format 6, it needs attention instead.
 //
 // The zero value is ready for use. QueueExpiries is safe for concurrent use.
 type QueueExpiries struct {
@@ -42,6 +44,6 @@ func (q *QueueExpiries) Problems(now events.Instant) []Problem {
 	if q.last == 0 || now.Sub(q.last) >= queueExpiryTTL {
 		return nil
 	}
-	return []Problem{{Check: "queue", Warning: true, Message: fmt.Sprintf("a queued request expired before it was decided, most recently at %s, "+
+	return []Problem{{Check: queueCheck, Warning: true, Message: fmt.Sprintf("a queued request expired before it was decided, most recently at %s, "+
 		"and had no effect; to list such requests, run effectd denials", formatTime(q.last.Time()))}}
 }

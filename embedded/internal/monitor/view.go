@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -44,6 +45,8 @@ type View struct {
 	// CountDropped returns the totals of the dropped steps that a user may see, or all of them for nil.
 	// It reads the projection's store, so it is called only for the reports that need it.
 	CountDropped func(*aggregate.Caller) DroppedCount
+	// FindAttention is like CountDropped for what needs attention. It also reads the queue and the denials.
+	FindAttention func(*aggregate.Caller) (attention.Report, error)
 }
 
 // A Limit reports the usage of one resource limit.
@@ -85,6 +88,7 @@ var (
 		"outcome; 0 if there is none.")
 	descContradictions    = newDesc("contradictions_open", "Number of contradictions that no operator has corrected or acknowledged.")
 	descStepsDropped      = newDesc("steps_dropped", "Number of steps that expired or were not retried in the last seven days, and are still not done.")
+	descAttention         = newDesc("attention", "Number of effects and queued requests that need attention.", "cause", "operation")
 	descApprovalsWaiting  = newDesc("approvals_waiting", "Number of effects that are awaiting approval.")
 	descOldestApprovalAge = newDesc("approval_oldest_seconds", "How long the oldest pending effect has been waiting for "+
 		"approval; 0 if there is none.")
@@ -118,7 +122,7 @@ var (
 		"node does not have a certificate.")
 	descLedgerInfo = newDesc("ledger_info", "Always 1. The ledger label identifies the ledger that this node belongs to.", "ledger")
 	descProblem    = newDesc("problem", "1 while a health check on this node is failing. To see the cause, run effectd ledger status.", "check", "level")
-	descriptions   = []*prometheus.Desc{descEffects, descOldestUnknownAge, descContradictions, descStepsDropped, descApprovalsWaiting, descOldestApprovalAge, descOldestAdmittedAge, descBudget, descTaskLimit, descTasksExpiring, descTasksRefusing, descLimit, descLogBytes, descLogSilentSeconds, descTrusted,
+	descriptions   = []*prometheus.Desc{descEffects, descOldestUnknownAge, descContradictions, descStepsDropped, descAttention, descApprovalsWaiting, descOldestApprovalAge, descOldestAdmittedAge, descBudget, descTaskLimit, descTasksExpiring, descTasksRefusing, descLimit, descLogBytes, descLogSilentSeconds, descTrusted,
 		descClockTrusted, descDispatching, descSendsHeld, descLeader, descReady, descFeedBehindEvents, descFeedBehindSeconds, descBackupFailingSeconds, descFailingSends, descHeldEffects, descPaused, descCertificateExpiry, descProblem, descLedgerInfo}
 )
 
@@ -170,7 +174,11 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(descLimit, ratio, name)
 	}
 	checks, byAlert := map[string]bool{}, map[string]float64{}
-	for _, f := range v.Findings(Owner()) {
+	findings, items := v.Assess(Owner())
+	for labels, n := range countItems(items) {
+		gauge(descAttention, float64(n), labels[:]...)
+	}
+	for _, f := range findings {
 		byAlert[f.Alert]++
 		if f.Check != "" && !checks[f.Check] {
 			checks[f.Check] = true

@@ -1,9 +1,9 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,6 +12,9 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -27,7 +30,7 @@ type notificationHistory map[string]time.Time
 func readNotificationHistory(file string) (notificationHistory, error) {
 	t := notificationHistory{}
 	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) {
 		return t, nil
 	}
 	if err == nil {
@@ -55,18 +58,10 @@ func (n *subscriber) reportConditions(ctx context.Context) {
 		notified = notificationHistory{}
 	}
 	drops := &dropReporter{notice: n.noticeForDropped, post: n.post, bursts: map[events.Tenant]*dropBurst{}}
+	conditions := &conditionReporter{post: n.post}
 	for ; ctx.Err() == nil; wait.For(ctx, pollInterval) {
 		changed := drops.poll(ctx, n.droppedTotals(), notified)
-		for key, notice := range n.currentConditions() {
-			if time.Since(notified[key]) < repeatInterval {
-				continue
-			}
-			if n.post(ctx, notice) != nil {
-				continue
-			}
-			notified[key], changed = time.Now(), true
-		}
-		if changed {
+		if conditions.poll(ctx, n.currentConditions(), notified) || changed {
 			maps.DeleteFunc(notified, isOutdated)
 			if err := notified.write(file); err != nil {
 				n.Logger.Warn("cannot save the notification history; notifications may be repeated after a restart", "error", err)
@@ -75,13 +70,91 @@ func (n *subscriber) reportConditions(ctx context.Context) {
 	}
 }
 
-// currentConditions returns a notice for each ongoing condition, keyed by a stable identifier.
-func (n *subscriber) currentConditions() map[string]*Notice {
-	all, v := map[string]*Notice{}, n.View()
-	for _, f := range v.Findings(monitor.Owner()) {
-		if c := f.Notice; c != nil && n.isEnabled(c.On) && (f.Local || v.Leads && v.Distrusted == "") {
-			all[strings.TrimSpace(c.On+" "+c.Subject)] = &Notice{On: c.On, Title: c.Title, Text: c.Text, Operation: c.Operation, Link: n.Link(c.Path), At: v.Now}
+// A condition is something that is reported for as long as it lasts.
+type condition struct {
+	notice *Notice
+	key    string        // a stable identifier
+	after  time.Duration // how long it must have been seen
+	every  time.Duration
+	// outage is a second key, shared by the symptoms of one operation's outage, of which one is reported.
+	outage string
+}
+
+// outageGap is how long an outage must have been over before the next one counts as new.
+const outageGap = time.Minute
+
+// A conditionReporter posts the conditions that are due to one receiver.
+type conditionReporter struct {
+	post      func(context.Context, *Notice) error
+	firstSeen map[string]time.Time // for the current conditions
+	lastSeen  map[string]time.Time // for each outage
+}
+
+// poll posts the conditions that are due, and reports whether it has changed the history.
+func (r *conditionReporter) poll(ctx context.Context, current []condition, notified notificationHistory) (changed bool) {
+	earlier := r.firstSeen
+	r.firstSeen = map[string]time.Time{}
+	r.forgetEndedOutages(current, notified)
+	for _, c := range current {
+		r.firstSeen[c.key] = cmp.Or(earlier[c.key], time.Now())
+		isDue := time.Since(r.firstSeen[c.key]) >= c.after && time.Since(notified[c.key]) >= c.every
+		if !isDue || time.Since(notified[c.outage]) < c.every || r.post(ctx, c.notice) != nil {
+			continue
 		}
+		notified[c.key], changed = time.Now(), true
+		if c.outage != "" {
+			notified[c.outage] = time.Now()
+		}
+	}
+	return changed
+}
+
+func (r *conditionReporter) forgetEndedOutages(current []condition, notified notificationHistory) {
+	previous := r.lastSeen
+	r.lastSeen = map[string]time.Time{}
+	for _, c := range current {
+		r.lastSeen[c.outage] = time.Now()
+	}
+	for key := range notified {
+		if !strings.HasPrefix(key, outageKeyPrefix) {
+			continue
+		}
+		r.lastSeen[key] = cmp.Or(r.lastSeen[key], previous[key], time.Now())
+		if time.Since(r.lastSeen[key]) >= outageGap {
+			delete(notified, key)
+		}
+	}
+}
+
+// currentConditions returns the conditions that this node has to report to the receiver.
+func (n *subscriber) currentConditions() (all []condition) {
+	v, wantsRest := n.View(), n.isEnabled(home.NotifyAttention)
+	if !wantsRest {
+		v.FindAttention = nil
+	}
+	findings := v.LocalFindings()
+	if v.Leads && v.Distrusted == "" {
+		var items []attention.Item
+		findings, items = v.Assess(monitor.Owner())
+		all = append(n.itemConditions(&v, items, findings), n.absenceConditions(&v)...)
+	}
+	for _, f := range findings {
+		var c condition
+		switch own := f.Notice; {
+		case mayBeBrief(&v, f) && v.Now.Sub(f.Failure.Since) < aggregate.AttentionGrace:
+			continue
+		case own != nil && n.isEnabled(own.On):
+			c = condition{key: strings.TrimSpace(own.On + " " + own.Subject), every: repeatInterval,
+				notice: &Notice{On: own.On, Title: own.Title, Text: own.Text, Operation: own.Operation, Link: n.Link(own.Path), At: v.Now}}
+		case wantsRest && !n.isFindingReported(&v, f):
+			c = n.findingCondition(&v, f)
+		default:
+			continue
+		}
+		if f.Failure != nil && wantsRest && !n.isFailureReportedAtOnce(&v, f) {
+			c.outage = outageKeyPrefix + string(f.Failure.Operation)
+		}
+		all = append(all, c)
 	}
 	return all
 }

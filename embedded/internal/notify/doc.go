@@ -8,7 +8,8 @@
 //	N1  Notifications are delivered at least once, even across restarts. A feed message is
 //	    acknowledged, or a condition is marked as reported, only after the receiver has accepted
 //	    the notification.
-//	N2  The notification for an ongoing condition is repeated after a day, but no sooner.
+//	N2  The notification for an ongoing condition is repeated after a day, but no sooner. One of
+//	    the kind "attention" can be repeated after an hour.
 //	N3  A notification never contains a payload, a secret or anything that is sufficient to approve
 //	    an effect. It has an effect's amount and resource only if the receiver asks for details.
 //	N4  After a failed post, nothing is posted to that receiver until the backoff or
@@ -18,4 +19,5 @@
 //	N7  A receiver with groups learns only about effects that a member can approve or has approved.
 //	N8  Users' text is never interpreted as markup.
 //	N9  Steps that are dropped together produce one summary, with the total of their tenant.
+//	N10 The kind "attention" covers every item and finding that no other subscribed kind reports.
 package notify

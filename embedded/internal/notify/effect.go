@@ -143,6 +143,7 @@ func (n *subscriber) describeWaiting(s *aggregate.State, e *aggregate.Effect, wh
 func describeUnsent(s *aggregate.State, e *aggregate.Effect, event events.Type) string {
 	switch {
 	case e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval:
+	case event == events.TypeSettled && isRoutineEnd(s, e):
 	case event == events.TypePermitted && e.State == wire.StateAdmitted && s.PauseOf(e) != nil:
 		return fmt.Sprintf("has not been sent (paused). The approval expires at %s, unless an operator resumes sending before then",
 			s.Head().Clock.WallTime(e.ExpiresAt()).Time().Format(timeLayout))
@@ -159,6 +160,16 @@ func describeUnsent(s *aggregate.State, e *aggregate.Effect, event events.Type) 
 		return "its outcome was unknown, and evidence has now shown that it had no effect"
 	}
 	return ""
+}
+
+// isRoutineEnd reports whether the contract expects the way in which e was settled, or keeps trying its step.
+func isRoutineEnd(s *aggregate.State, e *aggregate.Effect) bool {
+	o, c := s.Operation(e.Operation(), e.Prepared.Binding.OperationVersion), &e.Prepared.Context
+	if o == nil || e.Settled == nil {
+		return false
+	}
+	isContinued := o.Contract.KeepTrying && s.LatestAttempt(e.Tenant, c.RunID, c.CausalID) != e.ID
+	return isContinued || o.Contract.RuleIsExpected(e.Settled.Evidence.Rule)
 }
 
 // hasMember reports whether u belongs to one of the receiver's groups. Groups of the same name in

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A Notice is a single notification. It never includes an effect's payload (invariant N3).
@@ -17,6 +18,7 @@ type Notice struct {
 	Link      string               `json:"link,omitzero"`
 	EffectID  events.EffectID      `json:"effect_id,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
+	Cause     wire.AttentionCause  `json:"cause,omitzero"`
 	Amount    string               `json:"amount,omitzero"`   // the maximum cost as people read it; only with details
 	Resource  string               `json:"resource,omitzero"` // only with details
 	Count     int                  `json:"count,omitzero"`    // number of effects in a summary

@@ -34,6 +34,9 @@ type Config struct {
 	Link      func(path string) string // returns a console URL, or "" if there is no console
 	Problems  *monitor.Problems
 	Logger    *slog.Logger
+
+	Node        string          // this node's name
+	AbsentNodes func() []string // the nodes that are not reporting
 }
 
 // A Notifier sends notifications.
@@ -74,7 +77,7 @@ func New(c Config) *Notifier {
 func (n *Notifier) Effects(ctx context.Context) { n.runEach(ctx, (*subscriber).reportEffects) }
 
 // Conditions sends notifications about ongoing conditions until ctx is canceled. Every node reports
-// an untrusted ledger. Only the leader reports budgets, failing operations and dropped steps.
+// its own problems. Only the leader reports those of the ledger.
 func (n *Notifier) Conditions(ctx context.Context) { n.runEach(ctx, (*subscriber).reportConditions) }
 
 func (n *Notifier) runEach(ctx context.Context, run func(*subscriber, context.Context)) {

@@ -472,10 +472,31 @@ dropped step vanishes at collection:
 
 dropped steps are counted from a stale cache:
   guarantee: A step that ends without its action
-  file: projector/dropped.go
+  file: projector/countcache.go
   old: c.basis == basis && c.from
   new: c.from
   test: projector.TestNotDoneIndexMatchesState
+
+attention is counted from a stale cache:
+  guarantee: The list of what needs attention
+  file: projector/notdoneindex.go
+  old: p.concernChanges++
+  new: p.concernChanges = 0
+  test: projector.TestNotDoneIndexMatchesState
+
+denied correction is hidden by its effect:
+  guarantee: A queued request that is denied or stuck
+  file: embedded/internal/attention/denied.go
+  old: cmp.Or(d.LatestAttempt, d.Replaces)
+  new: cmp.Or(d.LatestAttempt)
+  test: embedded/internal/attention.TestWhichDenialsNeedAttention
+
+unknown effect is left to a kind without a subscriber:
+  guarantee: A receiver of attention
+  file: embedded/internal/notify/attention.go
+  old: "wire.AttentionUnknown:\n\t\treturn n.isEnabled(home.NotifyUnknown)"
+  new: "wire.AttentionUnknown:\n\t\treturn true"
+  test: embedded/internal/notify.TestAttentionReportsWhatNoOtherKindDoes
 
 paid invoice is listed as not done:
   guarantee: A step that may have happened, or whose business key

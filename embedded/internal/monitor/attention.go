@@ -1,0 +1,99 @@
+package monitor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/internal/attention"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const alertNeedsAttention = "EffectdNeedsAttention"
+
+// Assess returns the result of [View.Findings], and the items that need the reader's attention. Each item
+// has a finding, unless a more specific one reports it.
+func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
+	all := v.specificFindings(r)
+	mayAsk := r.isOwner || r.user.Role == events.RoleOperator || r.user.Role == events.RoleAuditor
+	if v.FindAttention == nil || v.State.Format() < 6 || !mayAsk {
+		return all, nil
+	}
+	report, err := v.FindAttention(r.Caller())
+	var more []Finding
+	for _, item := range report.Items {
+		if i := slices.IndexFunc(all, func(f Finding) bool { return f.reports(item) }); i >= 0 {
+			all[i].HasItem, all[i].Remedy = true, cmp.Or(all[i].Remedy, item.Remedy)
+		} else {
+			more = append(more, v.itemFinding(item))
+		}
+	}
+	for _, l := range report.Losses {
+		more = append(more, lossFinding(l))
+	}
+	if report.Restricted {
+		more = append(more, Finding{Tenant: r.user.Tenant, Alert: alertNeedsAttention, Warning: true, Listed: true,
+			Message: "work that you may not be allowed to read needs attention; an operator who may read it can run effectd attention"})
+	}
+	if err != nil && !v.ExplainsRefusals() {
+		more = append(more, Finding{ID: "attention_uncounted", Warning: true, Remedy: "effectd attention",
+			Message: "the node could not read everything that may need attention; run effectd attention"})
+	}
+	return append(all, more...), report.Items
+}
+
+// reports reports whether the finding is about the work of an item.
+func (f Finding) reports(item attention.Item) bool {
+	if f.Local || cmp.Or(f.Tenant, item.Tenant) != item.Tenant || cmp.Or(f.Operation, item.Operation) != item.Operation {
+		return false
+	}
+	switch f.Name() {
+	case "steps_dropped":
+		return item.IsDropped
+	case "contradicted", "evidence":
+		return item.Cause == wire.AttentionContradicted
+	case "unknown_for_long":
+		return item.Cause == wire.AttentionUnknown
+	case "nothing_sent":
+		return item.Cause == wire.AttentionStalled
+	case "backlog":
+		return item.Cause == wire.AttentionExpiring
+	case "service_unreachable":
+		return wire.HeldBy(item.Cause) == wire.HeldByUnreachable
+	case "sends_held":
+		return wire.HeldBy(item.Cause) == wire.HeldByFailing
+	}
+	return false
+}
+
+func (v *View) itemFinding(item attention.Item) Finding {
+	about := cmp.Or(string(item.Operation), "no registered operation")
+	if !words.IsFree(item.Amounts) {
+		about += " (" + v.Units.FormatCost(item.Amounts) + ")"
+	}
+	f := Finding{Tenant: item.Tenant, Operation: item.Operation, Alert: alertNeedsAttention, Warning: true, Listed: true, HasItem: true,
+		Message: about + ": " + item.Message + "; run " + item.Remedy, Remedy: item.Remedy}
+	if item.IsOverdue {
+		f.Check = queueCheck
+	}
+	return f
+}
+
+func lossFinding(l attention.Loss) Finding {
+	f := Problem{Check: "denials_lost", Warning: true, Message: fmt.Sprintf("the denial stream reached a limit, and discarded %s that nobody "+
+		"had dismissed (%s); have the producers check which of their steps have no effect",
+		words.Count(l.Count, "denial of a queued request", "denials of queued requests"), cmp.Or(l.Operation, "no registered operation"))}.toFinding()
+	f.Tenant, f.Operation = l.Tenant, l.Operation
+	return f
+}
+
+// countItems adds up the items of all tenants, by cause and operation.
+func countItems(items []attention.Item) map[[2]string]int64 {
+	counts := map[[2]string]int64{}
+	for _, item := range items {
+		counts[[2]string{string(item.Cause), string(item.Operation)}] += item.Count
+	}
+	return counts
+}

@@ -1,0 +1,64 @@
+package notify
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/attention"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Invariants N2 and N10.
+func TestAttentionReportsWhatNoOtherKindDoes(t *testing.T) {
+	items := func(causes ...wire.AttentionCause) (all []attention.Item) {
+		for _, c := range causes {
+			all = append(all, attention.Item{Tenant: "main", IsDropped: c == "expired", AttentionItem: wire.AttentionItem{Cause: c, Operation: "charge", Count: 2}})
+		}
+		return all
+	}
+	for name, c := range map[string]struct {
+		on       home.Names
+		items    []attention.Item
+		problems []monitor.Problem
+		absent   []string
+		want     [2]int // after a minute, and an hour later
+	}{
+		"healthy":           {on: "attention"},
+		"not subscribed":    {on: "unknown", items: items("failed"), absent: []string{"b"}},
+		"only attention":    {on: "attention", items: items("failed", "unknown", "expired"), want: [2]int{3, 6}},
+		"with other kinds":  {on: "attention unknown dropped", items: items("failed", "unknown", "expired"), want: [2]int{1, 2}},
+		"one outage":        {on: "attention", items: items("failing", "retrying"), want: [2]int{1, 2}},
+		"a node's warning":  {on: "attention", problems: []monitor.Problem{{Check: "backup", Message: "s3cr3t"}}, want: [2]int{1, 2}},
+		"a standby is dead": {on: "attention", absent: []string{"b"}, want: [2]int{1, 1}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w, posts, history := rehearsal.New(), 0, notificationHistory{}
+			v := monitor.View{State: w.State, Now: w.At, Leads: true, ClockTrusted: true, Problems: c.problems,
+				FindAttention: func(*aggregate.Caller) (attention.Report, error) { return attention.Report{Items: c.items}, nil }}
+			s := New(Config{Receivers: []home.NotifyConfig{{On: c.on}}, View: func() monitor.View { return v },
+				Link: func(string) string { return "" }, AbsentNodes: func() []string { return c.absent }}).subscribers[0]
+			r := &conditionReporter{post: func(_ context.Context, n *Notice) error {
+				if posts++; strings.Contains(n.Text, "s3cr3t") {
+					t.Errorf("%s: text = %q, want no error text", name, n.Text)
+				}
+				return nil
+			}}
+			for i, period := range []time.Duration{time.Minute, time.Hour} {
+				for range 12 {
+					time.Sleep(period / 12)
+					r.poll(t.Context(), s.currentConditions(), history)
+				}
+				if posts != c.want[i] {
+					t.Errorf("%s: %d notifications after %s, want %d", name, posts, period, c.want[i])
+				}
+			}
+		})
+	}
+}
