@@ -27,6 +27,8 @@ type Wait struct {
 	Since  events.Instant // since when its operation has been held without progress
 	// WillExpire is set if the effect's turn comes after its expiry, at the pace that is observed.
 	WillExpire bool
+	// HasOldSecrets is set if the service rejects the secrets of the permit, and they have been replaced.
+	HasOldSecrets bool
 }
 
 // A Concern is work that needs attention.
@@ -175,7 +177,7 @@ func (s *State) underwayUntil(e *Effect, wait Wait, at events.Instant) events.In
 		return e.nearExpiryAt()
 	case e.State == wire.StatePermitted:
 		return min(e.UpdatedAt.Add(AttentionGrace), e.nearExpiryAt())
-	case e.State == wire.StateAdmitted && wait.WillExpire:
+	case e.State == wire.StateAdmitted && wait.WillExpire, e.State == wire.StateAdmitted && wait.HasOldSecrets:
 		return e.UpdatedAt
 	case e.State == wire.StateAdmitted:
 		return min(s.heldTooLongAt(e, wait), e.nearExpiryAt())

@@ -86,7 +86,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 		return nil, err
 	}
 	n.held = &holdreason.Annotator{Dispatcher: n.sending.effects, State: n.newestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,
-		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger}
+		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger, Fingerprint: n.sending.currentFingerprint}
 	if n.connections.IsShared() {
 		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
 			self: n.self.Incarnation, own: n.buildReport, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),

@@ -89,6 +89,14 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	return s, nil
 }
 
+// currentFingerprint identifies a contract's secrets. It returns "" while one is missing, which is no change.
+func (s *sender) currentFingerprint(c *operation.Contract) events.Digest {
+	if current := s.reconciler.CurrentCredential(c); current.Missing == "" {
+		return current.SHA256
+	}
+	return ""
+}
+
 // Replay implements [leadership.Dispatcher].
 func (s *sender) Replay(ctx context.Context) error { return s.effects.Replay(ctx) }
 

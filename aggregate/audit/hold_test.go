@@ -16,7 +16,8 @@ import (
 )
 
 func heldContract(version, holdAfter int) aggregate.RegisterOperation {
-	text := fmt.Sprintf("name: pay\nversion: %d\ninput: {type: object}\nresource: payments\nexpires: 24h\nadapter: {kind: nats}\n", version)
+	text := fmt.Sprintf("name: pay\nversion: %d\ninput: {type: object, properties: {to: {type: string}}}\n"+
+		"resource: to/${payload.to}\nexposes: [to]\nexpires: 24h\nadapter: {kind: nats}\n", version)
 	if holdAfter > 0 {
 		text += fmt.Sprintf("hold_after: %d\n", holdAfter)
 	}
@@ -33,7 +34,7 @@ func newHeldWorld(holdAfter int) *rehearsal.World {
 var resumePay = aggregate.Resume{Caller: rehearsal.Operator, Scope: wire.PauseScope{Operation: "pay"}}
 
 func submitPayment(w *rehearsal.World, step int) events.EffectID {
-	return w.Do(rehearsal.Submit(rehearsal.Producer, "pay", `{}`, "run", events.CausalID(fmt.Sprint(step)))).EffectID
+	return w.Do(rehearsal.Submit(rehearsal.Producer, "pay", fmt.Sprintf(`{"to":"%d"}`, step/50), "run", events.CausalID(fmt.Sprint(step)))).EffectID
 }
 
 // The audit accepts every claim and resume that the ledger grants, in any order of results.
@@ -107,5 +108,21 @@ func TestAuditDetectsIgnoredHold(t *testing.T) {
 			want := c.do(d)
 			wantFinding(t, runAudit(d.rebuildHashChain()).First, c.code, want)
 		})
+	}
+}
+
+func TestOtherResourceGetsOneEarlyProbe(t *testing.T) {
+	w := newHeldWorld(1)
+	for i, step := range []int{0, 1, 2, 50, 100} { // 50 steps share a resource
+		id := submitPayment(w, step)
+		if want := i != 2 && i != 4; w.Do(w.Claim(id)).Claimed != want {
+			t.Fatalf("step %d: want claimed = %t", step, want)
+		} else if want {
+			w.Do(w.Report(id, events.OutcomeUnknown, nil))
+			w.Tick(5 * time.Second)
+		}
+	}
+	if r := runAudit(w.Entries); r.First != nil {
+		t.Errorf("finding: %+v", r.First)
 	}
 }

@@ -176,6 +176,19 @@ func BenchmarkBackup(b *testing.B) {
 	})
 }
 
+// BenchmarkKeepTrying is like BenchmarkFeed, but compares an HTTP operation with and without `keep_trying`.
+func BenchmarkKeepTrying(b *testing.B) {
+	compareRounds(b, func(b *testing.B, inFlight int, keepsTrying bool) roundResult {
+		web, err := startWebService(plainHTTP)
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer web.close()
+		web.contract += fmt.Sprintf("expires: 1h\nkeep_trying: %t\n", keepsTrying)
+		return runRoundOn(b, inFlight, &ledgerPipeline{service: &web.stubAdapter, web: web})
+	})
+}
+
 func compareWithDefaults(b *testing.B, without embedded.Options) {
 	compareRounds(b, func(b *testing.B, inFlight int, withFeature bool) roundResult {
 		if withFeature {
@@ -226,8 +239,12 @@ type roundResult struct {
 }
 
 // runRound measures one ledger after a warm-up. Each of the tasks runs until the round ends.
-func runRound(b *testing.B, inFlight int, without embedded.Options, settings string, tasks ...func(context.Context, *ledgerPipeline)) (out roundResult) {
-	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, without: without, settings: settings})
+func runRound(b *testing.B, inFlight int, without embedded.Options, settings string, tasks ...func(context.Context, *ledgerPipeline)) roundResult {
+	return runRoundOn(b, inFlight, &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, without: without, settings: settings}, tasks...)
+}
+
+func runRoundOn(b *testing.B, inFlight int, unopened *ledgerPipeline, tasks ...func(context.Context, *ledgerPipeline)) (out roundResult) {
+	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), unopened)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -244,12 +261,12 @@ func runRound(b *testing.B, inFlight int, without embedded.Options, settings str
 		running.Go(func() { task(ctx, r) })
 	}
 	settleEffects(b, r, inFlight, "warm-up", max(inFlight, 100))
-	waitForFeed(b, r, !without.NoFeed)
+	waitForFeed(b, r, !r.without.NoFeed)
 	runtime.GC() // collect earlier garbage so that it does not affect this round
 	began, before := time.Now(), cpuTime(b)
 	settleEffects(b, r, inFlight, "b", b.N)
 	out.elapsed = time.Since(began)
-	out.behind = waitForFeed(b, r, !without.NoFeed)
+	out.behind = waitForFeed(b, r, !r.without.NoFeed)
 	out.spent = cpuTime(b) - before
 	return out
 }

@@ -249,3 +249,18 @@ func TestMissingStreamIsReported(t *testing.T) {
 		t.Error(refusal)
 	}
 }
+
+func TestTidyKeepsPayloadThatNeedsAttention(t *testing.T) {
+	t.Parallel()
+	b := newFixture(t, Config{})
+	e := b.submitLetter("unsent")
+	now := func(context.Context) (*aggregate.State, events.Instant, error) { return b.State, b.At, nil }
+	for want, c := range []aggregate.Command{b.Abandon(e.ID), aggregate.Dismiss{Caller: rehearsal.Operator, EffectID: e.ID, Reason: "too late"}} {
+		if d := b.Do(c); d.Refusal != nil {
+			t.Fatal(d.Refusal)
+		}
+		if gone, err := b.Tidy(t.Context(), 0, now); err != nil || gone != want {
+			t.Errorf("after %T: removed %d, want %d: %v", c, gone, want, err)
+		}
+	}
+}

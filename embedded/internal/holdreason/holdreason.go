@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -53,6 +54,8 @@ type Annotator struct {
 	Conn      *nats.Conn
 	Subject   string
 	Logger    *slog.Logger
+	// Fingerprint identifies the current secrets of a contract. It returns "" if one is missing.
+	Fingerprint func(*operation.Contract) events.Digest
 }
 
 // Annotate is middleware that adds the reasons why effects are waiting to any reply that contains

@@ -38,6 +38,7 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 		isMoving := w.HeldBy == wire.HeldByRate || w.HeldBy == wire.HeldByConcurrency
 		isBrief := now.Sub(w.Since) < aggregate.AttentionGrace
 		switch {
+		case w.HasOldSecrets:
 		case w.HeldBy == "", from > now && isMoving, from > now && isBrief:
 			w = aggregate.Wait{Since: max(w.Since, from)}
 		case isBrief && w.HeldBy == wire.HeldByRetryAfter: // throttling must not rename another trouble
@@ -66,9 +67,20 @@ func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now even
 	reasons, inFlight := h.lookUpReasons(ctx, query).Effects, monitor.CountInFlight(s)
 	waits := map[route]aggregate.Wait{}
 	for r, e := range oldest {
-		waits[r] = waitOf(s, e, reasons[e.ID].HeldBy, inFlight[r.operation] > 0, now)
+		w := waitOf(s, e, reasons[e.ID].HeldBy, inFlight[r.operation] > 0, now)
+		w.HasOldSecrets = h.hasOldSecrets(s, r)
+		waits[r] = w
 	}
 	return waits
+}
+
+func (h *Annotator) hasOldSecrets(s *aggregate.State, r route) bool {
+	op := s.Operation(r.operation, r.version)
+	if op == nil || r.credential == "" || s.RejectedCredential(r.operation) == "" {
+		return false
+	}
+	current := h.Fingerprint(op.Contract)
+	return current != "" && current != r.credential
 }
 
 // waitOf returns the wait of the route whose oldest effect is e. A route counts as moving only if the

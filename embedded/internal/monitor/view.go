@@ -93,7 +93,7 @@ var (
 	descOldestApprovalAge = newDesc("approval_oldest_seconds", "How long the oldest pending effect has been waiting for "+
 		"approval; 0 if there is none.")
 	descOldestAdmittedAge = newDesc("admitted_oldest_seconds", "How long the oldest admitted effect has been waiting to be sent, "+
-		"excluding paused effects and a backlog that is being sent at its rate; 0 if there is none.")
+		"excluding paused or delayed effects and a backlog that is moving; 0 if there is none.")
 	descBudget = newDesc("budget_ratio", "Fraction of a root task's budget that is reserved or spent. Reported only for "+
 		"the tasks with the highest usage.", "task", "unit")
 	descTaskLimit = newDesc("task_limit_ratio", "Used fraction of a time-window limit. Covers only limits that apply to an "+

@@ -15,6 +15,69 @@ claimed twice:
   new: "if e.State.Terminal() {\n\t\tt.d.Repeat = true"
   test: aggregate.TestEveryCommandInEveryState
 
+delayed attempt blocks others:
+  guarantee: The ledger's retry waits for its delay without holding other effects
+  file: dispatcher/lane.go
+  old: "\tn.delayed = slices.Insert(n.delayed, i, e)"
+  new: "\tn.delayed, n.until = slices.Insert(n.delayed, i, e), e.notBefore"
+  test: dispatcher.TestDelayedAttemptWaitsApart
+
+versions overtake each other:
+  guarantee: A producer's waiting effects leave in the order of their admission
+  file: dispatcher/lane.go
+  old: "compareAdmissions(e, other) < 0"
+  new: "false"
+  test: dispatcher.TestBacklogKeepsItsOrderThroughRestart
+
+failed resource stays in front:
+  guarantee: A failing resource does not hold the effects of others
+  file: dispatcher/behind.go
+  old: "for n.waitsForService &&"
+  new: "for false &&"
+  test: dispatcher.TestFailedResourceGoesBehind
+
+missing secret ends effects:
+  guarantee: A missing secret holds the effects that wait for their service
+  file: dispatcher/dispatch.go
+  old: "&& t.waitsForService"
+  new: "&& false"
+  test: dispatcher.TestMissingSecretHoldsEffects
+
+missing secret unbinds permits:
+  guarantee: A permit that is issued while a secret is missing keeps the operation's account
+  file: aggregate/missingsecret.go
+  old: "given.SHA256 = last.SHA256"
+  new: "given.SHA256 = \"\""
+  test: dispatcher.TestMissingSecretHoldsEffects
+
+executor receives the check:
+  guarantee: The check for an executor delivers nothing to one
+  file: dispatcher/natscall/connect.go
+  old: "{\"true\"}"
+  new: "{\"false\"}"
+  test: dispatcher/natscall.TestConnectFindsExecutorWithoutDelivering
+
+progress is ignored:
+  guarantee: A backlog's wait counts from its latest progress
+  file: embedded/internal/holdreason/waits.go
+  old: "max(from, moved.Add(interval))"
+  new: "min(from, moved.Add(interval))"
+  test: embedded/internal/holdreason.TestWaitCountsFromLatestProgress
+
+forecast ignores the pace:
+  guarantee: The forecast of expiries uses the observed pace
+  file: embedded/internal/monitor/forecast.go
+  old: "p.Sends >= minObservedSends"
+  new: "false"
+  test: embedded/internal/holdreason.TestForecastUsesObservedPace
+
+payload of a retry is tidied:
+  guarantee: The payload of a step that awaits an operator's retry is kept
+  file: aggregate/ledger/sealed/shred.go
+  old: "state.AwaitsOperatorRetry(e, instant)"
+  new: "false"
+  test: aggregate/ledger/sealed.TestTidyKeepsPayloadThatNeedsAttention
+
 sleeping sweep ignores deadlines:
   guarantee: An idle node records an expiry when it is due
   file: aggregate/ledger/sweep.go
@@ -866,8 +929,8 @@ automatic pause comes one send late:
 hold grants two probes at once:
   guarantee: After `hold_after` failed sends in a row
   file: aggregate/hold.go
-  old: h.Probe == "" && at >= h.ProbeAt
-  new: at >= h.ProbeAt
+  old: h.Probe == "" && at >= h.ProbeTime(e.Prepared.Binding.Resource)
+  new: at >= h.ProbeTime(e.Prepared.Binding.Resource)
   test: aggregate.TestHoldGrantsOnlyProbes
 
 hold is ended by a success from before the outage:
@@ -942,9 +1005,9 @@ second task hides refusals:
 
 backlog ignores the rate:
   guarantee: The status warns when a backlog
-  file: embedded/internal/monitor/backlog.go
-  old: now.Add(b.rate.Interval())
-  new: now.Add(0)
+  file: embedded/internal/monitor/forecast.go
+  old: "b.interval = b.rate.Interval()"
+  new: "b.interval = 0"
   test: embedded/internal/monitor.TestBacklogWarnsOnceItCannotClear
 
 quorum is not rechecked:

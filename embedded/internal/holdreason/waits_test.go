@@ -1,0 +1,137 @@
+package holdreason
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A backlog is a ledger with waiting effects, and a dispatcher that gives one reason for all of them.
+type backlog struct {
+	*testing.T
+	*rehearsal.World
+	waiting []events.EffectID
+	heldBy  wire.HeldBy
+	secrets events.Digest
+}
+
+func (b *backlog) HeldBy(events.EffectID) (wire.Held, bool) { return wire.Held{HeldBy: b.heldBy}, true }
+
+func newBacklog(t *testing.T, effects int, settings string) *backlog {
+	b := &backlog{T: t, World: rehearsal.New()}
+	b.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: note
+version: 2
+input: {type: object}
+resource: notes
+secrets: [TOKEN]
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/", headers: {Authorization: "${secret.TOKEN}"}}
+outcomes: [{when: response.status == 200, outcome: succeeded}, {when: response.status >= 400, outcome: no_effect, retry: true}]
+` + settings)})
+	for i := range effects {
+		b.waiting = append(b.waiting, b.do(rehearsal.Submit(rehearsal.Producer, "note", "{}", "r", events.CausalID(fmt.Sprint(i)))))
+	}
+	return b
+}
+
+func (b *backlog) do(c aggregate.Command) events.EffectID {
+	b.Helper()
+	d := b.Do(c)
+	if d.Refusal != nil {
+		b.Fatal(d.Refusal)
+	}
+	return d.EffectID
+}
+
+func (b *backlog) send(takes time.Duration, status int64) {
+	id := b.waiting[0]
+	b.waiting = b.waiting[1:]
+	b.do(b.Claim(id))
+	b.Tick(takes)
+	report := b.Report(id, events.OutcomeSucceeded, nil)
+	if status != 200 {
+		report = b.Report(id, events.OutcomeNoEffect, nil)
+		report.Result.Retry, report.Result.RetryAfterMS, report.Result.Evidence.Status = true, 90_000, status
+		report.Result.Evidence.Rule = "outcomes[1]"
+	}
+	b.do(report)
+}
+
+// want checks the causes of attention as a node sees them that has just started.
+func (b *backlog) want(causes string) {
+	b.Helper()
+	h := Annotator{Dispatcher: b, HasWriter: func() bool { return true }, Fingerprint: func(*operation.Contract) events.Digest { return b.secrets }}
+	counts := map[wire.AttentionCause]int{}
+	b.State.EachOpenConcern(b.At, h.Waits(b.Context(), b.State, b.At), func(c *aggregate.Concern) { counts[c.Cause]++ })
+	if got := fmt.Sprint(counts); got != "map["+causes+"]" {
+		b.Errorf("got %s, want %q", got, causes)
+	}
+}
+
+func (b *backlog) hasFinding(text string) bool {
+	v := monitor.View{State: b.State, Now: b.At}
+	return slices.ContainsFunc(v.Findings(monitor.Owner()), func(f monitor.Finding) bool { return strings.Contains(f.Alert+f.Message, text) })
+}
+
+func TestWaitCountsFromLatestProgress(t *testing.T) {
+	b := newBacklog(t, 10, "keep_trying: true\nexpires: 1h")
+	for range 7 {
+		b.send(10*time.Second, 200)
+	}
+	b.send(0, 429)
+	b.heldBy = wire.HeldByRetryAfter
+	b.Tick(59 * time.Second)
+	b.want("")
+	b.heldBy = wire.HeldByUnreachable
+	b.Tick(2 * time.Second)
+	b.want("unreachable:3")
+}
+
+func TestDelayAndPauseAreNoStall(t *testing.T) {
+	b := newBacklog(t, 1, "keep_trying: true\nexpires: 1h")
+	scope := wire.PauseScope{Operation: "note"}
+	b.do(aggregate.Pause{Caller: rehearsal.Operator, Scope: scope, Reason: "review"})
+	b.Tick(70 * time.Second)
+	b.do(aggregate.Resume{Caller: rehearsal.Operator, Scope: scope})
+	b.want("")
+	b.send(0, 429)
+	b.heldBy = wire.HeldByRetryAfter
+	b.Tick(80 * time.Second)
+	b.want("retrying:1")
+	if b.hasFinding("EffectdNothingSent") {
+		t.Error("the delay counts as a failure to send")
+	}
+}
+
+func TestNewCredentialCanBeRetriedAtOnce(t *testing.T) {
+	b := newBacklog(t, 3, "keep_trying: true\nexpires: 1h\nhold_after: 1")
+	b.send(0, 401)
+	b.want("")
+	b.secrets = events.DigestBytes([]byte("new"))
+	b.want("failing:3")
+}
+
+func TestForecastUsesObservedPace(t *testing.T) {
+	slow := newBacklog(t, 30, "concurrency: 1\nexpires: 49s")
+	slow.want("")
+	slow.send(2*time.Second, 200)
+	slow.want("expiring:5")
+	polled := newBacklog(t, 30, "rate: 1/s\nexpires: 49s")
+	polled.want("")
+	for range 7 {
+		polled.send(0, 200)
+		polled.Tick(2 * time.Second)
+	}
+	polled.want("expiring:5")
+	if !slow.hasFinding("its concurrency of 1") || !polled.hasFinding("its rate of 1/s, toward which polls") {
+		t.Error("the warning does not name the setting")
+	}
+}
