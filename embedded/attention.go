@@ -21,7 +21,7 @@ const attentionTimeout = 10 * time.Second
 func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout time.Duration) (attention.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.reconciler.Fingerprint}
+	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.currentFingerprint}
 	queueErr := n.addRequests(ctx, &x, timeout/2)
 	report, err := x.Report(ctx, c)
 	return report, errors.Join(queueErr, err)
@@ -81,5 +81,5 @@ func (n sharedStanding) Waits(s *aggregate.State, now events.Instant) func(*aggr
 
 // Fingerprint tells the projection's lists with which secrets an effect would be sent.
 func (n sharedStanding) Fingerprint(c *operation.Contract) events.Digest {
-	return n.sending.reconciler.Fingerprint(c)
+	return n.sending.currentFingerprint(c)
 }

@@ -3,7 +3,6 @@ package attention
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -108,8 +107,11 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 		return t.pause.Describe() + " is paused, so nothing is sent before effectd resume", ""
 	case t.isHeld && t.canRetry:
 		return "the credential has changed, and a retry sends the backlog with the new one", retry
-	case t.isHeld && b.state.Head().Failing[g.Operation].Status == http.StatusUnauthorized:
-		return "the service rejects the credential (401); replace it first, and effectd retry then sends the backlog with the new one", retry
+	case t.isHeld && b.state.RejectedCredential(g.Operation) != "":
+		if b.state.Operation(g.Operation, 0).Contract.CredentialIdentity != "" { // the permits stay valid
+			retry = "effectd resume --operation " + string(g.Operation)
+		}
+		return b.state.RejectedCredential(g.Operation), retry
 	case t.canRetry:
 		return "", retry + " --cause " + string(g.Cause)
 	case g.Cause == wire.AttentionReturned && t.hasKey:
