@@ -48,7 +48,7 @@ func (s *State) attentionFrom(e *Effect, wait Wait, at events.Instant) events.In
 		return e.UpdatedAt
 	case s.isDone(e), s.isExempt(e, at), s.isDecided(e, at):
 		return Never
-	case e.State.Terminal() && s.step(e.causalRecord()).latest().EffectID != e.ID: // that attempt stands for the step
+	case e.State.Terminal() && !e.StandsForStep && s.step(e.causalRecord()).latest().EffectID != e.ID: // that attempt stands for the step
 		return Never
 	}
 	return s.underwayUntil(e, wait, at)

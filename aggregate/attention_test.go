@@ -128,6 +128,19 @@ func TestDismissalCoversNothingNewer(t *testing.T) {
 	}
 }
 
+func TestReturnNeedsAttentionAfterTheLatestAttemptIsCollected(t *testing.T) {
+	w := newInvoiceFixture(t, billRefusesDuplicates)
+	first := w.declineInvoice()
+	second := w.mustDo(invoiceRequest(6, first))
+	w.report(first, events.OutcomeSucceeded, "", 9)
+	w.Do(w.Claim(second))
+	w.Tick(48 * time.Hour)
+	w.mustDo(aggregate.Collect{Limit: 10})
+	w.release(first)
+	w.wantCause(first, aggregate.Wait{}, "key_released")
+	w.wantCause(w.mustDo(dismissal(first)), aggregate.Wait{}, "")
+}
+
 func TestUpgradeRaisesOnlyDroppedSteps(t *testing.T) {
 	for _, isCollected := range []bool{false, true} {
 		w := newBillFixtureInFormat(t, 5)

@@ -24,6 +24,20 @@ func (s *State) keepConcern(e *Effect) {
 	s.setNotDone(&n)
 }
 
+// isLastWitness reports whether only the corrected attempt e can still report that its step is not done.
+// While e seemed to have done the work, the latest attempt ended as a duplicate, or was collected without a
+// concern.
+func (s *State) isLastWitness(e *Effect) bool {
+	if s.Format() < 6 {
+		return false
+	}
+	latest := s.step(e.causalRecord()).latest()
+	if live := s.Effect(latest.EffectID); live != nil {
+		return live.State.Terminal() && s.endingReason(live, live.UpdatedAt) == events.ReasonDuplicate
+	}
+	return latest.Outcome != events.OutcomeSucceeded && s.collectedConcern(latest.EffectID) == nil
+}
+
 // collectedConcern is [State.EndedConcern] for a collected effect.
 func (s *State) collectedConcern(id events.EffectID) *Concern {
 	kept := findRecord(s, s.notDone, KindNotDone, string(id))

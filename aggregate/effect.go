@@ -74,6 +74,7 @@ type Effect struct {
 	MarkedIn        uint64          `json:"marked_in,omitzero"` // the entry that last set ReplacedBy or ReliedOn
 	Dismissed       *wire.Dismissal `json:"dismissed,omitzero"`
 	EarlierDelaysMS int64           `json:"earlier_delays_ms,omitzero"` // see [State.earlierDelaysMS]
+	StandsForStep   bool            `json:"stands_for_step,omitzero"`   // see [State.isLastWitness]
 	// OpenInFormat6 is set if the effect is older than the upgrade to log format 6, but had not ended by then.
 	OpenInFormat6 bool `json:"open_in_format6,omitzero"`
 

@@ -286,6 +286,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.spend(e.Tenant, e.TaskID(), d.Charged, d.Charged)
 		s.release(e.Tenant, e.TaskID(), d.Released)
 		s.noteRevision()
+		e.StandsForStep = s.isLastWitness(&e)
 		if d.JobFinished {
 			e.finishLateJobs()
 		}

@@ -23,7 +23,7 @@ func (a *Audit) checkDismissed(ev *events.Event) {
 	a.checkCommonFields(ev, e)
 	a.checkTransition(ev, e)
 	a.check(ruleTransitions, !e.Alarm, IllegalTransition, "the effect was dismissed with an open contradiction")
-	a.check(ruleTransitions, !e.Retried, IllegalTransition, "the dismissed effect is not the latest attempt of its step")
+	a.check(ruleTransitions, !e.Retried || e.Corrections > 0, IllegalTransition, "the dismissed effect is not the latest attempt of its step")
 	a.checkOverseer(ev.Actor, e, policy.ActionDismiss)
 }
 
