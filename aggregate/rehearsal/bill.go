@@ -52,7 +52,11 @@ func (w *Walker) Billing() aggregate.Command {
 	}
 	// The versions that allow duplicates stay the newest for longest, because they have the most cases.
 	if newest < 2 || w.Pick(map[bool]int{true: 64, false: 12}[newest%BillKinds == 2]) == 0 {
-		return aggregate.RegisterOperation{Contract: Bill(newest + 1)}
+		next := Bill(newest + 1)
+		if w.State.Format() >= 6 && w.Pick(2) == 0 {
+			next = Contract(next.Text + "keep_trying: true\n")
+		}
+		return aggregate.RegisterOperation{Contract: next}
 	}
 	if text, _, _ := w.State.Policy(); strings.HasPrefix(text, Policy) && !strings.Contains(text, billPolicies) {
 		return aggregate.ChangePolicy{Text: text + billPolicies}
