@@ -121,9 +121,14 @@ func (s *State) isDecided(e *Effect, at events.Instant) bool {
 // isTakenBack reports whether an operator has since taken back the action that put e's step in doubt.
 func (s *State) isTakenBack(e *Effect, attempts step) bool {
 	return s.isStepUndone(e, attempts) || slices.ContainsFunc(attempts, func(c *Causal) bool {
-		attempt := s.Effect(c.EffectID)
-		return attempt != nil && s.putsInDoubt(c, attempts.latest()) && attempt.isCorrectedToZero()
+		isCleared := c.Cleared || s.Effect(c.EffectID).isCleared()
+		return isCleared && s.putsInDoubt(c, attempts.latest())
 	})
+}
+
+// isCleared reports whether e has been corrected, and costs nothing. e may be nil.
+func (e *Effect) isCleared() bool {
+	return e != nil && len(e.Corrections) > 0 && isZeroCost(e.currentCost())
 }
 
 // endingReason returns why e was refused, was settled or has lapsed, or "".

@@ -141,6 +141,17 @@ func TestReturnNeedsAttentionAfterTheLatestAttemptIsCollected(t *testing.T) {
 	w.wantCause(w.mustDo(dismissal(first)), aggregate.Wait{}, "")
 }
 
+func TestReturnOfAnEarlierAttemptSurvivesCollection(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.declineInvoice()
+	second := w.end(w.mustDo(invoiceRequest(6, first)), events.OutcomeFailed, 0)
+	w.report(first, events.OutcomeSucceeded, "", 9)
+	w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(0), false))
+	w.Tick(48 * time.Hour)
+	w.mustDo(aggregate.Collect{Limit: 10})
+	w.wantCause(second, aggregate.Wait{}, wire.AttentionInDoubt)
+}
+
 func TestUpgradeRaisesOnlyDroppedSteps(t *testing.T) {
 	for _, isCollected := range []bool{false, true} {
 		w := newBillFixtureInFormat(t, 5)

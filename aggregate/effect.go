@@ -307,6 +307,8 @@ type Causal struct {
 	Revised bool `json:"revised,omitzero"`
 	// Undone means that an operator had released the key of a collected effect, in log format 5.
 	Undone bool `json:"undone,omitzero"`
+	// Cleared means that a collected effect had been corrected and cost nothing, since log format 6.
+	Cleared bool `json:"cleared,omitzero"`
 	// SupersededPayload is the digest of the payload of a collected effect that had been replaced.
 	SupersededPayload events.Digest `json:"superseded_payload,omitzero"`
 	changed           uint64

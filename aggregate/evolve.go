@@ -457,6 +457,7 @@ func (s *State) collect(ids []events.EffectID) {
 		if s.Format() >= 4 {
 			c.Contradicted, c.Operation, c.Free = left.Disputed, e.Operation(), e.Settled != nil && e.failedWithoutCost()
 			c.Revised, c.Undone = e.isRevised(), e.isUndone()
+			c.Cleared = s.Format() >= 6 && e.isCleared()
 			if s.Format() >= 5 && e.hasLateJob() && e.finalOutcome() != events.OutcomeSucceeded {
 				c.Contradicted = true // the job may have paid, so the advice stays ask_operator
 			}
