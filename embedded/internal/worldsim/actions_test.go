@@ -14,23 +14,24 @@ type action struct {
 
 var actions = []action{
 	{(*world).payInvoice, 40, everyTheme},
-	{(*world).followAdvice, 24, everyTheme},
+	{ifAttended((*world).followAdvice), 24, everyTheme},
 	{(*world).review, 30, everyTheme},
-	{(*world).repeatBlindly, 6, dishonesty},
-	{(*world).withdraw, 3, delegation},
-	{(*world).endRun, 1, congestion},
+	{ifAttended((*world).repeatBlindly), 6, dishonesty},
+	{ifAttended((*world).withdraw), 3, delegation},
+	{ifAttended((*world).endRun), 1, congestion},
 
-	{(*world).query, 6, noTheme},
+	{ifAttended((*world).query), 6, noTheme},
 	{(*world).resubmit, 22, outage},
-	{(*world).settleByHand, 5, noTheme},
-	{(*world).acknowledge, 3, dishonesty},
-	{(*world).correctByHand, 5, noTheme},
+	{ifAttended((*world).settleByHand), 5, noTheme},
+	{ifAttended((*world).acknowledge), 3, dishonesty},
+	{ifAttended((*world).correctByHand), 5, noTheme},
 	{(*world).revoke, 2, dishonesty},
 	{(*world).shred, 9, dishonesty},
 	{(*world).collect, 4, noTheme},
 	{(*world).pause, 3, congestion},
 	{(*world).resumeOperation, 2, noTheme},
 	{(*world).listNotDone, 2, everyTheme},
+	{(*world).attend, 2, noTheme},
 
 	{(*world).openTask, 1, slowJobs},
 	{onOpenTask((*world).openSubtask), 3, delegation},
@@ -69,7 +70,7 @@ var longWaitActions = []action{
 	{(*world).takeServiceDown, 20, everyTheme},
 	{(*world).takeBreak, 4, everyTheme},
 	{(*world).lowerRate, 60, everyTheme},
-	{(*world).correctByHand, 10, everyTheme},
+	{ifAttended((*world).correctByHand), 10, everyTheme},
 }
 
 // repairActions are added to the runs in which the owner repairs the results of an accident.
@@ -106,6 +107,9 @@ func (w *world) newActionPicker() func() func(*world) {
 	}
 	if w.traits.hasRepairs {
 		added = append(added, repairActions...)
+	}
+	if w.traits.isUnattended {
+		added = append(added, unattendedActions...)
 	}
 	for _, a := range added {
 		urn = append(urn, slices.Repeat([]action{a}, a.weight)...)

@@ -101,16 +101,20 @@ func (w *world) stopFaults() {
 // repairBooks lets an operator bring every effect to the truth.
 func (w *world) repairBooks() {
 	for _, e := range w.effects {
-		if w.isUnresolved(e) {
-			w.settleTruthfully(e)
-		}
-		// A correction to zero does not release the key unless the operator says so.
-		if w.needsCorrection(e) || w.isIn(wire.StateSettled)(e) && e.taken() == 0 && !e.isKeyReleased && len(w.view(e).Corrections) > 0 {
-			w.correctTruthfully(e)
-		}
-		if w.hasAlarm(e) {
-			w.acknowledgeAlarm(e)
-		}
+		w.repair(e)
+	}
+}
+
+func (w *world) repair(e *effect) {
+	if w.isUnresolved(e) {
+		w.settleTruthfully(e)
+	}
+	// A correction to zero does not release the key unless the operator says so.
+	if w.needsCorrection(e) || w.isIn(wire.StateSettled)(e) && e.taken() == 0 && !e.isKeyReleased && len(w.view(e).Corrections) > 0 {
+		w.correctTruthfully(e)
+	}
+	if w.hasAlarm(e) {
+		w.acknowledgeAlarm(e)
 	}
 }
 

@@ -17,7 +17,10 @@ func (w *world) takeServiceDown() {
 	if w.service.isDown {
 		return
 	}
-	length, isCutOff := pick(w, time.Minute, longWait, longWait)-w.upTo(time.Minute), w.chance(0.5)
+	w.beginOutage(pick(w, time.Minute, longWait, longWait)-w.upTo(time.Minute), w.chance(0.5))
+}
+
+func (w *world) beginOutage(length time.Duration, isCutOff bool) {
 	w.tell("the service goes down for %v, refusing connections: %v", length, isCutOff)
 	w.service.isDown = true
 	w.site.isCutOff.Store(isCutOff)

@@ -162,13 +162,14 @@ func (w *world) checkAuthority(d *departure) {
 		return (scope.Principal == "" || scope.Principal == s.producer.name) && (scope.Operation == "" || scope.Operation == s.request.Operation) &&
 			slices.ContainsFunc(s.task.chain(), func(t *task) bool { return scope.TaskID == "" || scope.TaskID == t.id })
 	})
+	wasTooLate := e.isStoppedInFlight && !d.isResubmission
 	for _, objection := range []struct {
 		applies bool
 		text    string
 	}{
 		{e.wasSent && !d.isResubmission, "it had left before"},
 		{e.admitted == 0, "it was never admitted"},
-		{s.isStopped, "a person had stopped the step"},
+		{s.isStopped && !wasTooLate, "a person had stopped the step"},
 		{s.producer.isGone || !s.task.isHeldBy(s.producer), "its producer no longer held the task"},
 		{!w.isOpen(s.task), "its task had ended"},
 		{!s.invoice.isRefund() && w.rules.versions[e.version-1].isRetired, "its version was retired"},

@@ -1,32 +1,15 @@
 package worldsim
 
 import (
-	"context"
 	"slices"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/wire/endpoint"
-	"github.com/effectd/effectd/projector"
 )
 
 // This file checks that somebody is told about the work that was not done (invariant X10).
-
-// A listing is an operator's request for the steps that are not done, with the reply that the world
-// expects. The request is made after the run, because the projection's store cannot run on fake
-// time.
-type listing struct {
-	entries int // the length of the log
-	at      time.Time
-	by      *person
-	steps   map[events.EffectID]expectation // for the latest attempt of every step
-	// unaccounted holds the invoices that only the list can report.
-	unaccounted []*invoice
-}
 
 type expectation struct{ isListed, isDropped answer }
 
@@ -42,28 +25,34 @@ const (
 
 func (a answer) allows(got bool) bool { return a == open || got == (a == yes) }
 
-// listNotDone records the list that an operator should get now.
-func (w *world) listNotDone() {
+func (w *world) listNotDone() { w.checkNotDone() }
+
+// checkNotDone compares an operator's list with the world's, and returns the invoices on it.
+func (w *world) checkNotDone() map[*invoice]bool {
 	w.mustCommand(aggregate.Sweep{Limit: len(w.effects) + 1, Recheck: true})
 	w.tell("an operator lists the steps that are not done")
-	l := &listing{entries: w.observed, at: w.now(), by: w.operator(), steps: map[events.EffectID]expectation{}}
+	expected := map[events.EffectID]expectation{}
 	for _, s := range filter(w.steps, (*step).isAccepted) {
 		e := s.latest()
 		w.checkAdvice(s, w.advice(e))
-		l.steps[e.id] = expectation{w.isNotDone(e), w.isDropped(e)}
+		expected[e.id] = expectation{w.isNotDone(e), w.isDropped(e)}
 	}
-	w.listings = append(w.listings, l)
+	return w.compare(expected, w.list(wire.EffectFilter{NotDone: true}))
 }
 
 // isNotDone applies the manual's definition to the latest attempt of a step.
 func (w *world) isNotDone(e *effect) answer {
 	switch {
+	case e.isProvablyUndone() && e.wasClaimed && e.prepared < w.rules.gapDeclared && w.format() >= 6:
+		return open // it is listed with a warning if it was settled after the gap
 	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e), e.isForgotten:
 		return no
 	case e.isRefused(), e.reason == events.ReasonDuplicate, w.advice(e) == wire.AdviceAskOperator:
 		return no
 	case w.isCalledOff(e) && slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a.isRevised }):
 		return open // a revision may have ended the step before that
+	case w.isCalledOff(e) && len(e.step.attempts) >= events.MaxStepAttempts:
+		return open // it may have run out of attempts before that
 	case w.isCalledOff(e):
 		return no
 	}
@@ -140,6 +129,8 @@ func (e *effect) supersedes(rival *effect) bool {
 // isDropped reports whether a step that is not done also counts as dropped.
 func (w *world) isDropped(e *effect) answer {
 	switch {
+	case e.isDismissed: // until there is news
+		return open
 	case e.reason == events.ReasonExpired:
 		return yes
 	case !e.isInterrupted, w.now().Sub(e.endedAt) < time.Minute:
@@ -150,14 +141,13 @@ func (w *world) isDropped(e *effect) answer {
 	return open
 }
 
-// listUnaccounted records which invoices must be listed, now that the faults have stopped.
+// listUnaccounted checks that no invoice is missing from the list, now that the faults have stopped.
 func (w *world) listUnaccounted() {
-	w.listNotDone()
-	l := w.listings[len(w.listings)-1]
+	isListed := w.checkNotDone()
 	for _, inv := range w.invoices {
 		steps := filter(w.steps, func(s *step) bool { return s.invoice == inv && s.isAccepted() })
-		if len(steps) > 0 && !slices.ContainsFunc(steps, w.isAccountedFor) {
-			l.unaccounted = append(l.unaccounted, inv)
+		if len(steps) > 0 && !isListed[inv] && !slices.ContainsFunc(steps, w.isAccountedFor) {
+			w.violate("X10", "%s is not paid, refused or unknown when the faults have stopped, want it listed as not done", inv.id)
 		}
 	}
 }
@@ -175,40 +165,11 @@ func (w *world) isAccountedFor(s *step) bool {
 	return s.taken() > 0 || isBelievedPaid || isOpen || isDecided || isUnknown || e.isForgotten
 }
 
-// checkListings builds the projection from the log, and makes the requests on the way.
-func (w *world) checkListings() {
-	// Few records stay in memory, so that the list also reads from the store.
-	p := must(projector.Open("projection", projector.Options{FS: vfs.NewMem(), Resident: 4, Now: func() events.Instant { return events.InstantOf(w.now()) }}))
-	defer p.Close()
-	list := projector.NewQueries(p, w.site.log, idleNode{}).Serve()[wire.EffectList]
-	for _, l := range w.listings {
-		if err := p.ApplyMany(context.Background(), w.site.log.entries[p.State().Seq():l.entries]); err != nil {
-			w.t.Fatalf("building the projection: %v", err)
-		}
-		w.recalled = l.at
-		w.compare(l, w.readPages(list, l.by))
-	}
-}
-
-func (w *world) readPages(list endpoint.Serve, by *person) (all []*wire.Effect) {
-	r := wire.ListRequest{EffectFilter: wire.EffectFilter{NotDone: true}, Limit: 5}
-	for {
-		reply, refusal := list(context.Background(), endpoint.Request{Caller: endpoint.Caller(by.caller()), Verb: wire.EffectList, Body: events.CanonicalOf(r)})
-		if refusal != nil {
-			w.t.Fatalf("effect.list is refused: %v", refusal)
-		}
-		page := reply.(*wire.List[*wire.Effect])
-		if all, r.Cursor = append(all, page.Items...), page.Cursor; r.Cursor == "" {
-			return all
-		}
-	}
-}
-
-func (w *world) compare(l *listing, got []*wire.Effect) {
+func (w *world) compare(expected map[events.EffectID]expectation, got []*wire.Effect) map[*invoice]bool {
 	rows, invoices := map[events.EffectID]bool{}, map[*invoice]bool{}
 	for _, v := range got {
 		e := w.byID[v.EffectID]
-		switch want := l.steps[e.id]; {
+		switch want := expected[e.id]; {
 		case rows[e.id] || !want.isListed.allows(true):
 			w.violate("X10", "the list has an extra row for %v (%s), want only the steps that are not done, once each", e, v.NotDone.Reason)
 		case !want.isDropped.allows(v.NotDone.Dropped):
@@ -222,20 +183,9 @@ func (w *world) compare(l *listing, got []*wire.Effect) {
 		w.countIf(v.NotDone.Dropped && v.NotDone.Reason != events.ReasonExpired, retryDropped)
 	}
 	for _, e := range w.effects {
-		if !rows[e.id] && l.steps[e.id].isListed == yes {
+		if !rows[e.id] && expected[e.id].isListed == yes {
 			w.violate("X10", "the list lacks %v (%s), want it listed as not done", e, e.reason)
 		}
 	}
-	for _, inv := range l.unaccounted {
-		if !invoices[inv] {
-			w.violate("X10", "%s is not paid, refused or unknown when the faults have stopped, want it listed as not done", inv.id)
-		}
-	}
+	return invoices
 }
-
-// An idleNode is a node that has acknowledged nothing, so that a query never waits.
-type idleNode struct{}
-
-func (idleNode) Standing() projector.Standing { return projector.Standing{} }
-func (idleNode) Acknowledged() uint64         { return 0 }
-func (idleNode) Distrust(reason string)       { panic(reason) }

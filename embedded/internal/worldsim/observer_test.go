@@ -16,6 +16,10 @@ func (w *world) observe(ev *events.Event) {
 	switch d := ev.Data.(type) {
 	case events.Prepared:
 		w.addEffect(ev, &d.Binding)
+	case events.Resumed: // also by a retry with a new credential
+		if ev.Operation == payOperation {
+			w.pacing.endHold()
+		}
 	case events.Collected:
 		for _, id := range d.Effects {
 			w.byID[id].isForgotten = w.format() < 5
@@ -27,6 +31,7 @@ func (w *world) observe(ev *events.Event) {
 		w.tell("  log: %s %s", ev.Type, ev.TaskID)
 		return
 	}
+	e.changedAt = ev.Time.Time()
 	w.observeProgress(e, ev.Data, ev.Time.Time())
 	w.observeRevision(e, ev.Data)
 	if record := w.node.ledger.State().Effect(e.id); record != nil {
@@ -73,7 +78,8 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		if e.hadWrongClock && d.Evidence.Status == http.StatusNotFound {
 			w.violate("X17", "%v was concluded to be absent, want it to stay unknown", e)
 		}
-		if e.isInFlight {
+		isCounted := e.isInterrupted && e.retriedBy == events.SystemActor // a hold counts a step once
+		if e.isInFlight && !isCounted {
 			w.noteResult(e, e.isInterrupted)
 		}
 		if e.isInFlight = false; !e.wasClaimed {
@@ -93,6 +99,7 @@ var interruptions = []events.Reason{events.ReasonExpired, events.ReasonNotSent, 
 
 func (w *world) noteEnd(e *effect, reason events.Reason, at time.Time) {
 	e.reason, e.ended, e.endedAt, e.isInterrupted = reason, w.nextMoment(), at, slices.Contains(interruptions, reason)
+	e.endedIn = w.format()
 	if reason == events.ReasonLimitExceeded && e.admitted != 0 { // a corrected clock has stopped it
 		e.isInterrupted = true
 	}
@@ -111,7 +118,7 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	switch d := data.(type) {
 	case events.Corrected:
 		e.step.corrected += d.Charged[cents] - d.Released[cents]
-		e.isKeyReleased, e.isRevised = d.ReleaseKey, true
+		e.isKeyReleased, e.isRevised, e.isAcknowledged = d.ReleaseKey, true, false
 		if d.ReleaseKey && e.hasKey {
 			e.released, e.releasedIn = w.nextMoment(), w.format()
 		} else if d.Cost[cents] > 0 {
@@ -120,6 +127,8 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	case events.Contradicted:
 		w.checkContradiction(e, d)
 		e.isKeyReleased, e.isRevised, e.released = false, true, 0
+	case events.Acknowledged:
+		e.isAcknowledged = true
 	case events.Corroborated:
 		e.isKeyReleased = false
 	case events.EvidenceUnapplied:
@@ -141,6 +150,12 @@ func (w *world) addEffect(ev *events.Event, b *events.Binding) {
 		key: b.IdempotencyKey, amount: b.MaxCost[cents],
 		prepared: w.nextMoment(), format: w.format(), expires: ev.Time.Time().Add(w.traits.contract.lifetime())}
 	e.noteTaskExpiry()
+	if b.Retry != nil {
+		e.retriedBy = b.Retry.By
+	}
+	if e.retriedBy == events.SystemActor {
+		e.expireBy(s.latest().expires)
+	}
 	w.checkTwins(e)
 	w.effects, w.byID[e.id], s.attempts = append(w.effects, e), e, append(s.attempts, e)
 	if s.invoice.isRefund() {

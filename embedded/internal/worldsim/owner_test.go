@@ -79,6 +79,9 @@ func (w *world) upgrade() {
 		w.checkUpgrade(before)
 	})
 	w.addRefundOperation()
+	if w.traits.contract.keepsTrying {
+		w.addVersion()
+	}
 	for _, e := range w.effects { // an earlier release keeps its advice, so the upgrade notes have it repeated
 		e.isKeyReleased = false
 	}
@@ -183,6 +186,7 @@ func (w *world) register(v version) {
 	if w.format() >= 5 {
 		v.holdAfter = w.traits.contract.holdAfter
 	}
+	v.keepsTrying = w.traits.contract.keepsTrying && w.format() >= 6
 	number := len(w.rules.versions) + 1
 	w.tell("the owner adds version %d with %+v", number, v)
 	w.mustCommand(aggregate.RegisterOperation{Contract: w.traits.contract.compile(number, v)})

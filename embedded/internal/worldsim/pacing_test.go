@@ -2,6 +2,7 @@ package worldsim
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events/wire"
@@ -15,6 +16,7 @@ type pacing struct {
 	failures int        // the number of sends in a row that have failed
 	probes   int        // the number of claims since those failures reached hold_after
 	probedAt time.Time
+	vendors  []string // of those failures
 }
 
 // pacingOf returns the `rate` and `hold_after` that apply to e.
@@ -50,12 +52,13 @@ func (w *world) noteResult(e *effect, isFailure bool) {
 	case e.step.invoice.isRefund():
 	case isFailure && holdAfter > 0:
 		w.pacing.failures++
+		w.pacing.vendors = append(w.pacing.vendors, e.step.invoice.vendor)
 	default:
 		w.pacing.endHold()
 	}
 }
 
-func (p *pacing) endHold() { p.failures, p.probes = 0, 0 }
+func (p *pacing) endHold() { p.failures, p.probes, p.vendors = 0, 0, nil }
 
 // checkHold checks that the claims slow down while the sends keep failing.
 func (w *world) checkHold(e *effect, at time.Time) {
@@ -63,7 +66,7 @@ func (w *world) checkHold(e *effect, at time.Time) {
 	if _, holdAfter := w.rules.pacingOf(e); holdAfter == 0 || p.failures < holdAfter {
 		return
 	}
-	if p.probes > 0 {
+	if p.probes > 0 && slices.Contains(p.vendors, e.step.invoice.vendor) { // nothing is known against another vendor
 		if got, want := at.Sub(p.probedAt), min(5*time.Second<<min(p.probes, 10), 5*time.Minute); got < want {
 			w.violate("X13", "%v was claimed %v after the last probe, want %v after %d failed sends", e, got, want, p.failures)
 		}

@@ -79,7 +79,10 @@ func (w *world) startStep(inv *invoice) *step {
 	switch {
 	case w.usesQueue():
 		w.publish(s, "")
-	case w.strays(0.15):
+	case w.traits.hasRetryLoops:
+		w.submit(s, false)
+		w.retryBriefly(s, 20)
+	case !w.traits.isUnattended && w.strays(0.15):
 		w.succeeds(p, wire.EffectPrepare, s.request)
 	default:
 		w.submit(s, false)
@@ -186,8 +189,12 @@ func (w *world) withdraw() {
 // stopStep withdraws or revokes the latest attempt of a step.
 func (w *world) stopStep(p *person, verb wire.Verb, s *step) {
 	w.tell("%s sends %s for %v", p.name, verb, s.latest())
-	if w.succeeds(p, verb, wire.EffectReasonRequest{EffectID: s.latest().id, Reason: "a mistake"}) {
+	e := s.latest()
+	switch _, refusal := w.request(p, verb, wire.EffectReasonRequest{EffectID: e.id, Reason: "a mistake"}); {
+	case refusal == nil:
 		s.isStopped = true
+	case refusal.Code == wire.TooLate && e.ended == 0 && w.keepsTrying(e):
+		s.isStopped, e.isStoppedInFlight = true, true
 	}
 }
 

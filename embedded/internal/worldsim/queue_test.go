@@ -25,9 +25,9 @@ var (
 // queueActions are added to the runs whose producers use the queue.
 var queueActions = []action{
 	{(*world).queueBurst, 6, everyTheme},
-	{(*world).republish, 10, everyTheme},
-	{(*world).retryFirstAttempts, 25, everyTheme},
-	{(*world).reuseStep, 3, everyTheme},
+	{ifAttended((*world).republish), 10, everyTheme},
+	{ifAttended((*world).retryFirstAttempts), 25, everyTheme},
+	{ifAttended((*world).reuseStep), 3, everyTheme},
 }
 
 // addQueue lets the producers of a run queue most of their requests, many of which need a retry.
@@ -45,6 +45,21 @@ type published struct {
 	ledger.QueuedRequest
 	step     *step
 	isReused bool // the request is for another action than its step
+}
+
+// A denial is the record that the intake keeps of a refused request.
+type denial struct {
+	wire.Denial
+	step   *step
+	isOwed bool // nobody has said no to the request, or has given it up
+}
+
+func (w *world) recordDenial(r *published, refusal *wire.Error) {
+	s := r.step
+	isRefused := s.task.hasBeenClosed() || w.hasRunEnded(s) || s.wasSentElsewhere() || s.lostTask > 0 || s.producer.isGone
+	w.denials = append(w.denials, &denial{step: s, isOwed: !isRefused && w.format() >= 6, Denial: wire.Denial{
+		Time: events.InstantOf(w.now()), QueuedAt: r.Since, Tenant: tenant, Principal: s.producer.name, Operation: s.request.Operation,
+		RunID: *s.request.RunID, CausalID: *s.request.CausalID, Code: refusal.Code, Field: refusal.Field}})
 }
 
 // usesQueue reports whether a producer queues its next request.
@@ -140,6 +155,7 @@ func (w *world) serve(q *queue) {
 			return
 		}
 		w.countIf(r.isReused && refusal.Code == wire.BindingMismatch, reusedStepDenied)
+		w.recordDenial(r, refusal)
 		q.waiting = q.waiting[1:]
 	}
 }
@@ -189,6 +205,9 @@ func (w *world) decideBatch(waiting []*published) (accepted int, refusal *wire.E
 		if i < 0 {
 			w.violate("X15", "the queue created %v, want only the attempts that its requests ask for, in their order", e)
 			break
+		}
+		if w.keepsTrying(e) { // the time in the queue counts
+			e.expireBy(decided[i].Since.Time().Add(w.traits.contract.lifetime()))
 		}
 		w.countIf(e != e.step.attempts[0], queuedRetry)
 		decided = decided[i+1:]

@@ -96,6 +96,13 @@ type effect struct {
 	released                            int // the moment at which a correction released the key, unless the effect took it back
 	releasedIn                          int // the log format at that moment
 
+	changedAt time.Time    // of its latest event
+	endedIn   int          // the log format at its end
+	retriedBy events.Actor // empty if the producer requested it
+
+	isDismissed         bool
+	isAcknowledged      bool // an operator has accepted its alarm, and has not corrected it since
+	isStoppedInFlight   bool
 	isSuperseded        bool // the next attempt has replaced it
 	mayHaveAdoptedKey   bool // it has no business key, and was revised after one had been declared
 	wasPermitted        bool

@@ -108,6 +108,9 @@ func (w *world) checkPreparedRefund(e *effect) {
 // checkRefusedRefund checks that a refusal with condition_unmet is founded, and gives the reason.
 func (w *world) checkRefusedRefund(s *step, refusal *wire.Error) {
 	objection := s.invoice.objection()
+	if p := s.invoice.payment; p != p.step.latest() && strings.Contains(refusal.Message, "refer to the later attempt") {
+		return
+	}
 	if objection == "" || !strings.Contains(refusal.Message, objection) {
 		w.violate("X8", "%v was refused with %q, want the objection %q", s, refusal.Message, objection)
 	}

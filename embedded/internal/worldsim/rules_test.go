@@ -37,10 +37,11 @@ type rules struct {
 }
 
 type version struct {
-	unique    uniqueness
-	perMinute int // the rate; zero means none
-	holdAfter int
-	isRetired bool
+	unique      uniqueness
+	perMinute   int // the rate; zero means none
+	holdAfter   int
+	isRetired   bool
+	keepsTrying bool
 }
 
 // uniqueness is the `unique` section of a version.
@@ -74,6 +75,10 @@ func (r *rules) newest() version {
 	return current[len(current)-1]
 }
 
+func (w *world) keepsTrying(e *effect) bool {
+	return !e.step.invoice.isRefund() && w.rules.versions[e.version-1].keepsTrying
+}
+
 // contractTraits are the properties that all versions of the operation share in a run.
 type contractTraits struct {
 	isProtected bool
@@ -85,7 +90,8 @@ type contractTraits struct {
 	keyRetention       time.Duration
 	isPaced            bool // every version has a rate
 	waitsIfUnreachable bool
-	holdAfter          int // of the versions that are added in log format 5
+	holdAfter          int  // of the versions that are added in log format 5
+	keepsTrying        bool // in the versions that are added in log format 6
 }
 
 // lifetime returns how long the manual says that a request of the operation lives.
@@ -151,14 +157,17 @@ func (c contractTraits) compile(number int, v version) *operation.Contract {
 	if c.isProtected {
 		text += "payload: protected\n"
 	}
-	if c.expires > 0 {
-		text += fmt.Sprintf("expires: %v\n", c.expires)
+	if c.expires > 0 || v.keepsTrying {
+		text += fmt.Sprintf("expires: %v\n", c.lifetime())
 	}
 	if v.perMinute > 0 {
 		text += fmt.Sprintf("rate: %d/m\n", v.perMinute)
 	}
 	if v.holdAfter > 0 {
 		text += fmt.Sprintf("hold_after: %d\n", v.holdAfter)
+	}
+	if v.keepsTrying {
+		text += "keep_trying: true\n"
 	}
 	if c.waitsIfUnreachable {
 		text += "on_unreachable: wait\n"

@@ -152,6 +152,8 @@ func (w *world) charge(d *departure, initial status) *charge {
 	if c.isLive() {
 		w.countIf(d.isResubmission, resubmissionCharged)
 		w.countIf(s.taken() > c.amount, stepChargedTwice)
+		w.countIf(d.effect.retriedBy == events.SystemActor, paidByLedgerRetry)
+		w.countIf(d.effect.retriedBy != events.SystemActor && d.effect.retriedBy != "", paidByOperatorRetry)
 		w.noteChargedReplacement(d.effect)
 		w.checkOutcome(d.effect)
 		w.checkDuplicates(c)

@@ -19,6 +19,8 @@ type traits struct {
 	hasRepairs      bool // see repairActions
 	hasReplacements bool
 	hasQueue        bool
+	isUnattended    bool // see leaveUnattended
+	hasRetryLoops   bool
 	// hasFixedNames is set if the producers name each step after its invoice. A new step then needs
 	// a person, who gets involved only if there is a cause to fix.
 	hasFixedNames bool

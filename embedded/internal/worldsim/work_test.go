@@ -57,7 +57,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 }
 
 // longestSilence exceeds every delay that a node may put between two sends to a healthy service.
-const longestSilence = 6 * time.Minute
+const longestSilence = 31 * time.Minute
 
 // drain waits until every admitted effect has been sent, and the service has reported on it
 // (invariant X9).
@@ -86,12 +86,7 @@ const maxRounds = 20
 // ample budgets. Every payable invoice must then be paid (invariant X11).
 func (w *world) finishWork() {
 	w.tell("everybody follows the advice")
-	w.resumeOperation()
-	for _, t := range filter(w.tasks, w.isOpen) {
-		if w.amend(t, wire.TaskAmendRequest{Budgets: events.Amounts{cents: ampleBudget}, Limits: &[]events.TaskLimit{}}) != nil {
-			t.budget, t.limits = ampleBudget, nil
-		}
-	}
+	w.makeRoom()
 	for range maxRounds {
 		before := w.observed
 		for _, s := range filter(w.steps, (*step).isWanted) {
@@ -111,6 +106,17 @@ func (w *world) finishWork() {
 			w.violate("X11", "%s is unpaid, want the advice to get it paid: %s", s.invoice.id, w.describe(s))
 		}
 		w.countIf(s.taken() > 0 && s.origin != s && slices.ContainsFunc(s.origin.charges, (*charge).isReturned), returnRepaid)
+	}
+}
+
+// makeRoom ends a hold, and lifts the budgets and limits.
+func (w *world) makeRoom() {
+	w.hasAmpleRoom = true
+	w.resumeOperation()
+	for _, t := range filter(w.tasks, w.isOpen) {
+		if w.amend(t, wire.TaskAmendRequest{Budgets: events.Amounts{cents: ampleBudget}, Limits: &[]events.TaskLimit{}}) != nil {
+			t.budget, t.limits = ampleBudget, nil
+		}
 	}
 }
 

@@ -35,6 +35,10 @@
 //	X17 A payment that was claimed under a wrong clock is not resubmitted, or concluded to be absent.
 //	X18 A replacement creates an attempt only in place of the latest one, if that was reported as
 //	    replaceable. A refused replacement withdraws nothing.
+//	X19 Every requested invoice that the service has not paid is underway, was refused by somebody,
+//	    or needs attention. Paid work needs none.
+//	X20 Without any producer, an operator who follows the remedies clears every item, and has to
+//	    give up no request that is still good.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -57,15 +61,15 @@ import (
 
 // A world is one run of the simulation.
 type world struct {
-	t        *testing.T
-	random   *rand.Rand
-	entropy  *rand.ChaCha8 // for the writer's IDs
-	traits   traits
-	began    time.Time
-	recalled time.Time    // after the run, the time of the listing that is being checked
-	setBack  atomic.Int64 // the total duration by which the clock was corrected
-	agenda   []appointment
-	isCalm   bool // the faults have stopped
+	t            *testing.T
+	random       *rand.Rand
+	entropy      *rand.ChaCha8 // for the writer's IDs
+	traits       traits
+	began        time.Time
+	setBack      atomic.Int64 // the total duration by which the clock was corrected
+	agenda       []appointment
+	isCalm       bool // the faults have stopped
+	hasAmpleRoom bool // see makeRoom
 
 	site    *site
 	node    *node
@@ -80,8 +84,9 @@ type world struct {
 	byID      map[events.EffectID]*effect
 	endedRuns map[events.RunID]events.RunOutcome
 	queues    map[events.Principal]*queue
+	denials   []*denial
+	reader    *reader
 	pacing    pacing
-	listings  []*listing
 	observed  int // number of log entries that have been observed
 	moment    int // orders admissions, departures and changes of limits
 
@@ -100,8 +105,11 @@ type result struct {
 // simulate runs the world of one seed.
 func simulate(t *testing.T, seed uint64) result {
 	var w *world
+	r := startReader()
+	defer r.stop()
 	synctest.Test(t, func(t *testing.T) {
 		w = newWorld(t, seed)
+		w.reader = r
 		w.found()
 		defer func() { w.node.stop() }()
 		next := w.newActionPicker()
@@ -118,14 +126,19 @@ func simulate(t *testing.T, seed uint64) result {
 		}
 		w.stopFaults()
 		w.listUnaccounted()
-		w.repairBooks()
-		w.listNotDone()
-		w.finishWork()
+		if w.traits.isUnattended {
+			w.finishUnattended()
+			w.repairBooks()
+		} else {
+			w.checkAttention()
+			w.repairBooks()
+			w.listNotDone()
+			w.finishWork()
+			w.checkAttention()
+		}
 		w.closeBooks()
 		w.checkLog()
 	})
-	w.t = t
-	w.checkListings()
 	return w.result
 }
 
@@ -152,6 +165,10 @@ func newWorld(t *testing.T, seed uint64) *world {
 	if seed%7 == 0 {
 		w.traits.addQueue()
 	}
+	w.traits.contract.keepsTrying = seed%13 == 0
+	if seed%4 == 1 {
+		w.leaveUnattended()
+	}
 	return w
 }
 
@@ -159,9 +176,6 @@ func newWorld(t *testing.T, seed uint64) *world {
 var epoch = time.Date(2026, 1, 1, 0, 59, 20, 0, time.UTC)
 
 func (w *world) now() time.Time {
-	if !w.recalled.IsZero() {
-		return w.recalled
-	}
 	return epoch.Add(time.Since(w.began))
 }
 
