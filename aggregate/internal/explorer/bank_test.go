@@ -1,6 +1,9 @@
 package explorer
 
 import (
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -16,6 +19,7 @@ type model struct {
 	period     int // grows whenever more than `within` passes
 	hasNewKey  bool
 	hasDayGone bool
+	wasDenied  bool // by an approver
 }
 
 type attempt struct {
@@ -146,4 +150,18 @@ func (w *world) judgeAdvice() {
 			w.fail("the advice is `done`, but the step is not paid")
 		}
 	}
+}
+
+// judgeAttention checks that an unpaid invoice is underway, was denied, or soon needs attention.
+func (w *world) judgeAttention() {
+	if w.wasDenied || slices.ContainsFunc(w.transfers[:], transfer.stands) {
+		return
+	}
+	isUnderway := is(wire.StatePrepared, wire.StateAdmitted, wire.StateDispatched)
+	for i, id := range w.ids[:w.used.attempts] {
+		if isUnderway(w, i) || w.State.ConcernAt(id, aggregate.Wait{}, w.At.Add(2*aggregate.AttentionGrace)) != nil {
+			return
+		}
+	}
+	w.fail("the invoice is unpaid, and nobody is told")
 }

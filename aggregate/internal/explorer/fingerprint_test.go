@@ -31,7 +31,7 @@ func (w *world) fingerprint() fingerprint {
 		}
 		c := w.State.CausalOf(id)
 		_, hasUnapplied := w.State.Record(aggregate.Key{Kind: aggregate.KindUnapplied, ID: string(id)})
-		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, hasUnapplied)
+		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, c.Cleared, hasUnapplied)
 	}
 	for _, key := range []string{"old/inv-7", "new/inv-7"} {
 		w.State.UseRecord(aggregate.Key{Kind: aggregate.KindBusinessKey, ID: "main\x00pay\x00" + key}, func(record []byte) {
@@ -50,6 +50,7 @@ func (w *world) fingerprint() fingerprint {
 func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
 	b = fmt.Appendln(b, e.State, e.BusinessKey(), e.KeyState, minute(e.CreatedAt), len(e.Corrections), e.ContradictionsClosed)
 	b = fmt.Appendln(b, e.AdoptedKeys, e.ReplacedBy != "")
+	b = fmt.Appendln(b, e.StandsForStep, w.State.NotBefore(e) != 0)
 	switch {
 	case e.Refused != nil:
 		b = fmt.Appendln(b, e.Refused.Reason)

@@ -32,15 +32,16 @@ type move struct {
 var free, creates, rare, change = bounds{}, bounds{attempts: 1}, bounds{rare: 1}, bounds{changes: 1}
 
 var moves = append([]move{
-	{"request 900 as a new step", creates, isNext, request(large)},
-	{"request 60 as a new step", creates, isNextButNotFirst, request(small)},
+	{"request 900 as a new step", creates, canRequest(large), request(large)},
+	{"request 60 as a new step", creates, canRequest(small), request(small)},
 	{"retry", creates, isLatest, retry},
+	{"an operator retries", creates, exists, retryAsOperator},
 	{"replace with 900", creates, isLatest, replace(large)},
 	{"replace with 60", creates, isLatest, replace(small)},
 	{"replace with more than the budget", creates, is(wire.StatePrepared, wire.StateAdmitted), replace(overBudget)},
 	{"replace again, from a stale message", free, isSuperseded, redeliver},
 	{"approve", free, is(wire.StatePrepared), approve},
-	{"deny", rare, is(wire.StatePrepared), func(w *world, i int) { w.must(w.Deny(rehearsal.Approver, w.ids[i])) }},
+	{"deny", rare, is(wire.StatePrepared), deny},
 	{"claim", free, is(wire.StateAdmitted), claim},
 	{"settle as no_effect", free, is(wire.StateUnknown), settle(events.OutcomeNoEffect)},
 	{"settle as failed", free, is(wire.StateUnknown), settle(declined)},
@@ -58,7 +59,8 @@ var moves = append([]move{
 var results = []move{
 	{"the bank pays", free, is(wire.StateDispatched), answer(paid)},
 	{"the bank declines", free, is(wire.StateDispatched), answer(declined)},
-	{"the bank throttles", free, is(wire.StateDispatched), func(w *world, i int) { w.must(w.RateLimited(w.ids[i])) }},
+	{"the bank throttles", free, isSentWithKeepTrying(false), throttle},
+	{"the bank throttles, and the ledger may retry", creates, isSentWithKeepTrying(true), throttle},
 	{"the request is lost", rare, is(wire.StateDispatched), timeOut},
 	{"the bank pays, and the response is lost", rare, is(wire.StateDispatched), loseAnswer(paid)},
 	{"the bank declines, and the response is lost", rare, is(wire.StateDispatched), loseAnswer(declined)},
@@ -68,15 +70,26 @@ func is(states ...wire.State) func(*world, int) bool {
 	return func(w *world, i int) bool { return w.effect(i) != nil && slices.Contains(states, w.effect(i).State) }
 }
 
-func isNext(w *world, i int) bool            { return i == w.used.attempts }
-func isNextButNotFirst(w *world, i int) bool { return isNext(w, i) && i > 0 }
-func isNewest(w *world, i int) bool          { return i == w.used.attempts-1 }
-func isLatest(w *world, i int) bool          { return i < w.used.attempts && !isSuperseded(w, i) }
-func isSuperseded(w *world, i int) bool      { return w.attempts[i].isSuperseded }
-func isReported(w *world, i int) bool        { return w.transfers[i].isReported }
-func isUnreported(w *world, i int) bool      { return w.transfers[i].outcome != "" && !isReported(w, i) }
-func canChangeKey(w *world, i int) bool      { return isNewest(w, i) && !w.hasNewKey }
-func canOutwaitKey(w *world, i int) bool     { return canWait(w, i) && w.hasWithin && w.period == 0 }
+// canRequest lets a history begin with an approval, except with keep_trying, which an approval rules out.
+func canRequest(amount int64) func(*world, int) bool {
+	return func(w *world, i int) bool {
+		isAllowed := i > 0 || w.keepsTrying == (amount == small)
+		return i == w.used.attempts && isAllowed
+	}
+}
+
+func isSentWithKeepTrying(want bool) func(*world, int) bool {
+	return func(w *world, i int) bool { return is(wire.StateDispatched)(w, i) && w.keepsTrying == want }
+}
+
+func exists(w *world, i int) bool        { return i < w.used.attempts }
+func isNewest(w *world, i int) bool      { return i == w.used.attempts-1 }
+func isLatest(w *world, i int) bool      { return exists(w, i) && !isSuperseded(w, i) }
+func isSuperseded(w *world, i int) bool  { return w.attempts[i].isSuperseded }
+func isReported(w *world, i int) bool    { return w.transfers[i].isReported }
+func isUnreported(w *world, i int) bool  { return w.transfers[i].outcome != "" && !isReported(w, i) }
+func canChangeKey(w *world, i int) bool  { return isNewest(w, i) && !w.hasNewKey }
+func canOutwaitKey(w *world, i int) bool { return canWait(w, i) && w.hasWithin && w.period == 0 }
 
 func isUnknownButPaid(w *world, i int) bool {
 	return is(wire.StateUnknown)(w, i) && w.transfers[w.attempts[i].key].stands()
@@ -104,13 +117,14 @@ func submission(step int, amount int64) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "pay", payload, "run", events.CausalID(fmt.Sprint("step-", step)))
 }
 
-// submit sends a request, and adds the attempt that it creates, if any, to the model.
-func (w *world) submit(c aggregate.Prepare, step int, amount int64) aggregate.Decision {
+// submit decides a command, and adds the attempt that it creates, if any, to the model.
+func (w *world) submit(c aggregate.Command, step int, amount int64) aggregate.Decision {
 	d, n := w.Do(c), w.used.attempts
-	if d.EffectID == "" || slices.Contains(w.ids[:], d.EffectID) {
+	created := slices.IndexFunc(d.Events, func(ev events.Event) bool { return ev.Type == events.TypePrepared })
+	if created < 0 {
 		return d
 	}
-	e := w.State.Effect(d.EffectID)
+	e := w.State.Effect(d.Events[created].EffectID)
 	w.ids[n], w.keys[n], w.preparedIn[n] = e.ID, e.Prepared.Binding.IdempotencyKey, e.PreparedIn
 	a := attempt{step: step, key: slices.Index(w.keys[:], w.keys[n]), amount: amount, hasUnique: w.unique != "" || w.hasNewKey}
 	for i, t := range w.transfers[:n] {
@@ -133,6 +147,31 @@ func retry(w *world, i int) {
 	c := submission(a.step, a.amount)
 	c.Retry = true
 	w.submit(c, a.step, a.amount)
+}
+
+func retryAsOperator(w *world, i int) {
+	w.continueStep(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: w.ids[i]}, i, "an operator makes an attempt")
+}
+
+func throttle(w *world, i int) {
+	c := w.RateLimited(w.ids[i])
+	c.Result.RetryAfterMS = 1 // over by the next command
+	w.continueStep(c, i, "the ledger makes an attempt")
+}
+
+// continueStep decides a command that may repeat the request of attempt i without its producer. That is no
+// new request, so the end of `within` excuses no further payment.
+func (w *world) continueStep(c aggregate.Command, i int, situation string) {
+	a, n := w.attempts[i], w.used.attempts
+	w.submit(c, a.step, a.amount)
+	if w.used.attempts == n {
+		return
+	}
+	w.count(situation)
+	w.attempts[n].lapsed = a.lapsed
+	if w.attempts[n].key != a.key || w.effect(n).Prepared.Binding.MaxCost["usd_cents"] != a.amount {
+		w.fail("a retry has another key or amount")
+	}
 }
 
 func replace(amount int64) func(*world, int) {
@@ -167,6 +206,11 @@ func approve(w *world, i int) {
 	for _, id := range shown.Lifts.OrZero().Holders {
 		w.attempts[i].approved[w.attempts[w.number(id)].key] = true
 	}
+}
+
+func deny(w *world, i int) {
+	w.wasDenied = true
+	w.must(w.Deny(rehearsal.Approver, w.ids[i]))
 }
 
 func claim(w *world, i int) {

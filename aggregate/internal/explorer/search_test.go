@@ -24,11 +24,15 @@ func TestEveryLongHistory(t *testing.T) {
 	explore(t, bounds{attempts: 2, rare: 2, changes: 2}, bounds{attempts: 3, rare: 2})
 }
 
-var configurations = []struct{ name, unique string }{
-	{"no unique", ""},
-	{"refuse", "duplicate: refuse"},
-	{"refuse within", "duplicate: refuse, within: 1m"},
-	{"approval within", "duplicate: approval, within: 1m"},
+var configurations = []struct {
+	name, unique string
+	keepsTrying  bool
+}{
+	{"no unique", "", false},
+	{"refuse", "duplicate: refuse", false},
+	{"refuse within", "duplicate: refuse, within: 1m", false},
+	{"approval within", "duplicate: approval, within: 1m", false},
+	{"keep_trying", "duplicate: refuse, within: 1m", true},
 }
 
 // Each situation must occur, and each move must change something. A move that must be refused counts itself.
@@ -38,12 +42,14 @@ var situations = []string{
 	"a returned payment is made again in its step",
 	"a settlement is refuted after a change of key",
 	"a webhook names a collected effect",
+	"an operator makes an attempt",
 	"paid twice, on a request after `within`",
 	"paid twice, with an approval",
 	"paid twice, without a business key",
 	"paid twice, without evidence of the first payment",
 	"the bank rejects a known key with another amount",
 	"the bank replays its answer",
+	"the ledger makes an attempt",
 }
 
 func explore(t *testing.T, limits ...bounds) {
@@ -51,7 +57,7 @@ func explore(t *testing.T, limits ...bounds) {
 	for _, limit := range limits {
 		for _, c := range configurations {
 			t.Run(fmt.Sprintf("%s %d-%d-%d", c.name, limit.attempts, limit.rare, limit.changes), func(t *testing.T) {
-				s := search{t: t, limit: limit, counts: counts, unique: c.unique, hasWithin: strings.Contains(c.unique, "within")}
+				s := search{t: t, limit: limit, counts: counts, unique: c.unique, keepsTrying: c.keepsTrying, hasWithin: strings.Contains(c.unique, "within")}
 				s.run()
 				finished++
 			})
@@ -74,12 +80,13 @@ func explore(t *testing.T, limits ...bounds) {
 
 // A search explores one configuration.
 type search struct {
-	t         *testing.T
-	limit     bounds
-	counts    map[string]int
-	unique    string
-	hasWithin bool
-	version2  *operation.Contract
+	t           *testing.T
+	limit       bounds
+	counts      map[string]int
+	unique      string
+	hasWithin   bool
+	keepsTrying bool
+	version2    *operation.Contract
 }
 
 // A world is the ledger and the model after one history. A copy is independent of the original.
@@ -124,13 +131,16 @@ const policy = rehearsal.ApproveAll + `
 permit(principal in Role::"operator", action == Action::"resubmit", resource);
 permit(principal in Role::"producer", action == Action::"commit", resource) when { context.max_cost.usd_cents != 900 };`
 
-func contract(version, prefix, unique string) *operation.Contract {
+func (s *search) contract(version, prefix, unique string) *operation.Contract {
 	text := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: "+version, 1) + `secrets: [HOOK]
 webhook:
   verify: {scheme: stripe, secret: HOOK}
   key: request.json.key
   rules: [{when: request.json.failed, outcome: failed, final: true}, {when: request.json.paid, outcome: succeeded}]
 `
+	if s.keepsTrying {
+		text += "keep_trying: true\n"
+	}
 	if unique != "" {
 		text += `unique: {key: "` + prefix + `/${payload.account}", ` + unique + "}\n"
 	}
@@ -139,9 +149,9 @@ webhook:
 
 // run searches breadth first, so the first fault that it finds has a shortest history.
 func (s *search) run() {
-	s.version2 = contract("2", "new", cmp.Or(s.unique, "duplicate: refuse"))
+	s.version2 = s.contract("2", "new", cmp.Or(s.unique, "duplicate: refuse"))
 	start := &world{search: s, World: *rehearsal.New()}
-	start.must(aggregate.RegisterOperation{Contract: contract("1", "old", s.unique)})
+	start.must(aggregate.RegisterOperation{Contract: s.contract("1", "old", s.unique)})
 	start.must(aggregate.ChangePolicy{Text: policy})
 	seen, merges := map[fingerprint]bool{}, 0
 	for level := []*world{start}; len(level) > 0; {
@@ -152,6 +162,7 @@ func (s *search) run() {
 				switch f := next.fingerprint(); {
 				case !seen[f]:
 					next.judgeAdvice()
+					next.judgeAttention()
 					seen[f], recent[f], nextLevel = true, next, append(nextLevel, next)
 				case recent[f] != nil:
 					if merges++; merges%mergeSample == 0 {

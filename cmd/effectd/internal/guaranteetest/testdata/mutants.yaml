@@ -447,6 +447,13 @@ no_effect is stated without a signature:
   new: if false {
   test: embedded.TestOperatorCanSettleUnknownEffect
 
+unlisted error proves no effect:
+  guarantee: "An error code that a bundled contract"
+  file: aggregate/operation/classify.go
+  old: "verdict, ok := c.applyRules(rules, v)"
+  new: "verdict, ok := c.applyRules(rules, v)\n\tif !ok && v.response.Status == 400 {\n\t\tverdict.Outcome, ok = \"no_effect\", true\n\t}"
+  test: cmd/effectd/internal/servicetest.TestUnlistedErrorCodesProveNothing
+
 # Retries
 
 late result allows a retry after a resubmission:
@@ -455,6 +462,48 @@ late result allows a retry after a resubmission:
   old: e.Settled.AttemptID == "" && e.wasResubmitted()
   new: 'false'
   test: aggregate.TestOutcomeDeterminesRetryability
+
+ledger retry extends the expiry:
+  guarantee: "The ledger's own retry has the same"
+  file: aggregate/keeptrying.go
+  old: "link, e.Prepared.Binding.ExpiresAt, credential"
+  new: "link, t.s.operatorExpiry(e, t.in.At), credential"
+  test: aggregate.TestLedgerRetriesWithTheSameRequest
+
+ledger retry ignores the advice:
+  guarantee: "The ledger never retries past an approval,"
+  file: aggregate/keeptrying.go
+  old: "t.s.stepAdvice(attempts, t.in.At) != wire.AdviceRetry"
+  new: "false"
+  test: aggregate.TestLedgerDoesNotRetryPastAControl
+
+operator approves own retry:
+  guarantee: "An operator retries only what the producer"
+  file: aggregate/identity.go
+  old: "r != nil && r.ByUserID != \"\""
+  new: "r != nil && false"
+  test: aggregate.TestOperatorRetriesOnlyWhatTheProducerCould
+
+operator retry extends the expiry:
+  guarantee: "An operator's retry never outlives the expiry"
+  file: aggregate/operatorretry.go
+  old: "cmp.Or(s.requestedExpiry(e), Never)"
+  new: "Never"
+  test: aggregate.TestOperatorNeverExtendsTheProducersExpiry
+
+collection ends the need for attention:
+  guarantee: "Work that is not done, underway or"
+  file: aggregate/attentioncollected.go
+  old: "n.Cause, n.ConcernFrom = c.Cause, c.From"
+  new: "n.ConcernFrom = c.From"
+  test: aggregate.TestEndedWorkNeedsAttentionUntilItIsDismissed
+
+audit lets the ledger retry anything:
+  guarantee: "`verify` finds a retry by the ledger"
+  file: aggregate/audit/keeptrying.go
+  old: "require(a.keepsTrying(previous),"
+  new: "require(true,"
+  test: aggregate/audit.TestAuditDetectsForgedRetriesByAnOperator
 
 retry gets a new key:
   guarantee: Every retry sends the same request
