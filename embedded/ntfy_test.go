@@ -53,7 +53,7 @@ func TestOnlyAnOutageIsNotifiedAndOnlyOnce(t *testing.T) {
 	start := func(s *fakePaymentService) func() []string {
 		topic, messages := startNtfy(t)
 		r := newFixture(t, s, "timeout: 60s", "timeout: 60s\nkeep_trying: true\nexpires: 30m", "  - {when: response.status == 402,",
-			"  - {when: \"response.status in [429, 503]\", outcome: no_effect, retryable: true}\n  - {when: response.status == 402, expected: true,")
+			"  - {when: \"response.status in [429, 503]\", outcome: no_effect, retry: true}\n  - {when: response.status == 402, expected: true,")
 		r.writeFile("effectd.yaml", "notify: {url: \""+topic+"\", format: ntfy}\n")
 		r.start()
 		r.openTask("shop", 1_000_000)

@@ -42,6 +42,9 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 	seed, seen := tiertest.Seed(t), map[string]int{}
 	for n := range uint64(tiertest.Pick(6, 12, 300)) {
 		w := &rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: rand.New(rand.NewPCG(seed, n)).IntN}
+		if n%3 == 1 {
+			w.World = rehearsal.NewInFormat(5)
+		}
 		p, err := Open("p", Options{FS: vfs.NewMem(), Resident: 8, Now: func() events.Instant { return w.At }})
 		if err != nil {
 			t.Fatal(err)
@@ -50,6 +53,10 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 			switch {
 			case step == 250 && n%3 == 0:
 				w.Restore(len(w.Entries))
+			case step == 200+150*int(n%2) && n%3 == 1: // before or after the collection
+				open := w.Takeover().(aggregate.OpenLedger)
+				open.Upgrade = true
+				w.Do(open)
 			case step == 330:
 				w.Tick(49 * time.Hour)
 				w.Do(aggregate.Collect{Limit: aggregate.MaxCollected})

@@ -36,7 +36,7 @@ adapter: {kind: http, method: POST, url: URL/charges}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: completed}
   - {when: response.status == 402, outcome: failed}
-  - {when: response.status == 429, outcome: no_effect, retryable: true}
+  - {when: response.status == 429, outcome: no_effect, retry: true}
 reconcile:
   query: {url: URL/charges}
   rules: [{when: response.status == 200, outcome: succeeded, means: completed}]

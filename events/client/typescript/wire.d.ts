@@ -368,6 +368,9 @@ export interface Denial {
   queued_at?: string;
   retry_of?: string;
   replaces?: string;
+  operation?: string;
+  latest_attempt?: string;
+  superseded?: boolean;
   advice?: Advice;
   shortfall?: Shortfall;
 }
