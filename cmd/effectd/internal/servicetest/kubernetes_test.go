@@ -53,7 +53,7 @@ func TestPodDeletionAgainstKubernetes(t *testing.T) {
 	relay := newRelay(t, newForwardingHandler(t, cluster.base, certificates.clientConfig()), certificates.serverConfig())
 	const server, pods = "https://kubernetes.default.svc", "/api/v1/namespaces/default/pods"
 	const header = `headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}` + "\n"
-	contract := readBundledContract(t, "kubernetes-delete")
+	contract := readSingleAttemptContract(t, "kubernetes-delete")
 	n := startNode(t,
 		map[string]string{"KUBE_TOKEN": kubeToken, "KUBE_CA": certificates.ca.certPEM,
 			"KUBE_CERT": certificates.client.certPEM, "KUBE_KEY": certificates.client.keyPEM},
@@ -160,7 +160,7 @@ func TestPodDeletionErrorsAgainstKubernetes(t *testing.T) {
 		})
 	}
 
-	contract := editContract(t, disableAutoReconcile(readBundledContract(t, "kubernetes-delete")),
+	contract := editContract(t, disableAutoReconcile(readSingleAttemptContract(t, "kubernetes-delete")),
 		"https://kubernetes.default.svc", cluster.base, "settling_window: 5m", "settling_window: 0s")
 	withToken := func(name, secret string) string {
 		return editContract(t, contract, "name: kubernetes-delete", "name: "+name, "KUBE_TOKEN", secret)

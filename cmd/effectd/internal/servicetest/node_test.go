@@ -51,6 +51,13 @@ func readBundledContract(t *testing.T, name string) string {
 	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
 }
 
+// readSingleAttemptContract returns a bundled contract without `keep_trying`, for tests that examine a
+// retryable outcome.
+func readSingleAttemptContract(t *testing.T, name string) string {
+	t.Helper()
+	return editContract(t, readBundledContract(t, name), "keep_trying: true\n", "")
+}
+
 func readTestdata(t *testing.T, name string) string {
 	t.Helper()
 	return string(must(os.ReadFile(filepath.Join("testdata", name)))(t))

@@ -80,7 +80,7 @@ func TestOAuthTokenReuseAndRevocation(t *testing.T) {
 	oauth, service := startOAuth(t), &cardService{}
 	relay := newRelay(t, oauth.requireActiveToken(service), nil)
 	const header = `headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}` + "\n"
-	contract := editContract(t, readBundledContract(t, "card-payment"), cardServiceURL, relay.url, "    "+header, "", header,
+	contract := editContract(t, readSingleAttemptContract(t, "card-payment"), cardServiceURL, relay.url, "    "+header, "", header,
 		fmt.Sprintf("auth: {kind: oauth2, token_url: %q, client_id: billing, client_secret: PAYMENTS_KEY, scopes: [payouts]}\n", oauth.base+"/token"))
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": oauthSecret}, contract)
 	checkChargesWithNetworkFaults(t, n, relay, service)
@@ -128,7 +128,7 @@ func TestOAuthPayout(t *testing.T) {
 		w.WriteHeader(http.StatusCreated)
 		io.WriteString(w, `{"batch_header": {"payout_batch_id": "B1", "batch_status": "PENDING"}}`)
 	})), nil)
-	n := startNode(t, map[string]string{"PAYPAL_CLIENT_SECRET": oauthSecret}, editContract(t, disableAutoReconcile(readBundledContract(t, "paypal-payout")),
+	n := startNode(t, map[string]string{"PAYPAL_CLIENT_SECRET": oauthSecret}, editContract(t, disableAutoReconcile(readSingleAttemptContract(t, "paypal-payout")),
 		"https://api-m.sandbox.paypal.com/v1/oauth2", oauth.base, "https://api-m.sandbox.paypal.com", relay.url, "your-client-id", "billing"))
 	const payload = `{"receiver":"erin@example.com","amount":1205}`
 

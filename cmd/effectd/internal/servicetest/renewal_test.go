@@ -94,7 +94,7 @@ func TestRenewedTokenKeepsReconciliationWorking(t *testing.T) {
 			service.ServeHTTP(w, r)
 		}
 	}), nil)
-	contract := editContract(t, disableAutoReconcile(readBundledContract(t, "card-payment")), cardServiceURL, relay.url) + "\ncredential_identity: shop\n"
+	contract := editContract(t, disableAutoReconcile(readSingleAttemptContract(t, "card-payment")), cardServiceURL, relay.url) + "\ncredential_identity: shop\n"
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": formatRenewedToken(0)}, contract,
 		editContract(t, contract, "name: card-payment", "name: echo", "/v1/charges", "/echo"),
 		editContract(t, contract, "name: card-payment", "name: conclusive", "not_found_is_conclusive: false", "not_found_is_conclusive: true\n  settling_window: 0s"),
@@ -187,7 +187,7 @@ func TestWebIdentityAtMinIO(t *testing.T) {
 	}))
 	t.Cleanup(sts.Close)
 	relay := newRelay(t, forward, nil)
-	withKeys := disableAutoReconcile(editContract(t, readBundledContract(t, "s3-put"), s3BucketURL, relay.url+"/private"))
+	withKeys := disableAutoReconcile(editContract(t, readSingleAttemptContract(t, "s3-put"), s3BucketURL, relay.url+"/private"))
 	withRole := accessKeysPattern.ReplaceAllString(withKeys, fmt.Sprintf("role_arn: %q${1}web_identity_token: TOKEN${1}sts_url: %q", role, sts.URL))
 	withRole = editContract(t, withRole, "[S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY]", "[TOKEN]")
 	n := newNode(t, map[string]string{"TOKEN": "not.a.token"}, withRole,

@@ -21,7 +21,7 @@ func TestEffectsAreSentThroughTinyproxy(t *testing.T) {
 		port, must(url.Parse(relay.url))(t).Port()))
 	stop := startServer(t, newServerCommand(dir, installedPath(t, "debian/usr/bin/tinyproxy"), "-d", "-c", config), acceptsConnections(address))
 
-	contract := editContract(t, readBundledContract(t, "card-payment"), cardServiceURL, relay.url,
+	contract := editContract(t, readSingleAttemptContract(t, "card-payment"), cardServiceURL, relay.url,
 		"  kind: http\n", "  kind: http\n  tls: {ca: CA}\n  proxy: http://"+address+"\n  proxy_auth: PROXY\n",
 		"[PAYMENTS_KEY]", "[PAYMENTS_KEY, CA, PROXY]")
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": cardServiceAPIKey, "CA": certificates.ca.certPEM, "PROXY": "effectd:proxypassword"}, contract)
