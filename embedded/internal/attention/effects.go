@@ -61,7 +61,9 @@ func (b *builder) examine(samples []events.EffectID) (t traits) {
 		v := s.View(e, b.Now)
 		t.canRetry = t.canRetry || s.RetryObstacle(e, b.credential(e), b.Now) == ""
 		t.canDismiss = t.canDismiss || v.State.Terminal() || v.State == wire.StatePermitted
-		t.canReplace = t.canReplace || v.Replaceable
+		if v.Replaceable && v.State.Terminal() {
+			t.canReplace = true
+		}
 		t.hasKey = t.hasKey || e.BusinessKey() != ""
 		t.awaitsApproval = t.awaitsApproval || v.State == wire.StatePrepared
 		t.pause = cmp.Or(t.pause, s.PauseOf(e))
