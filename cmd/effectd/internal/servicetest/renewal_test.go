@@ -187,11 +187,11 @@ func TestWebIdentityAtMinIO(t *testing.T) {
 	}))
 	t.Cleanup(sts.Close)
 	relay := newRelay(t, forward, nil)
-	withKeys := disableAutoReconcile(editContract(t, readSingleAttemptContract(t, "s3-put"), s3BucketURL, relay.url+"/private"))
+	withKeys := disableAutoReconcile(editContract(t, readBundledContract(t, "s3-put"), s3BucketURL, relay.url+"/private"))
 	withRole := accessKeysPattern.ReplaceAllString(withKeys, fmt.Sprintf("role_arn: %q${1}web_identity_token: TOKEN${1}sts_url: %q", role, sts.URL))
 	withRole = editContract(t, withRole, "[S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY]", "[TOKEN]")
 	n := newNode(t, map[string]string{"TOKEN": "not.a.token"}, withRole,
-		editContract(t, withKeys, "name: s3-put", "name: borrower", "S3_", "AWS_"))
+		editContract(t, withKeys, "name: s3-put", "name: borrower", "S3_", "AWS_", "keep_trying: true\n", ""))
 	writeFile(t, n.dir, "effectd.yaml", "backup: s3://private/backup\nbackup_every: 10ms\n")
 	environment := []string{"AWS_EC2_METADATA_DISABLED=true", "AWS_ENDPOINT_URL=" + store.base}
 	n.env = append(slices.Clone(environment), "AWS_ROLE_ARN="+role, "AWS_WEB_IDENTITY_TOKEN_FILE="+writeFile(t, t.TempDir(), "token", issueToken()))
