@@ -77,6 +77,8 @@ func (w *world) checkBooks() {
 		case s.isOld, !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
 		case s.hasPendingCharge() && s.latest().lowestStated != nil:
 			// An acceptance may be older than the operator's information. The job's result will tell.
+		case s.isPromiseBroken && !w.traits.contract.statesCost && !s.differsInOutcome() && s.attempts[0].amount != s.latest().amount:
+			// A replacement was credited with the charge of a rejected request, whose amount no rule reads.
 		case slices.ContainsFunc(s.attempts, w.hasAlarm):
 			w.count(differenceAlarmed)
 		default:

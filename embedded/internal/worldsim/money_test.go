@@ -162,6 +162,7 @@ func (w *world) checkAuthority(d *departure) {
 		return (scope.Principal == "" || scope.Principal == s.producer.name) && (scope.Operation == "" || scope.Operation == s.request.Operation) &&
 			slices.ContainsFunc(s.task.chain(), func(t *task) bool { return scope.TaskID == "" || scope.TaskID == t.id })
 	})
+	wasClaimedInTime := !d.isResubmission && e.wasTaskOpenAtClaim // a paced request leaves a moment later
 	wasTooLate := e.isStoppedInFlight && !d.isResubmission
 	for _, objection := range []struct {
 		applies bool
@@ -171,7 +172,7 @@ func (w *world) checkAuthority(d *departure) {
 		{e.admitted == 0, "it was never admitted"},
 		{s.isStopped && !wasTooLate, "a person had stopped the step"},
 		{s.producer.isGone || !s.task.isHeldBy(s.producer), "its producer no longer held the task"},
-		{!w.isOpen(s.task), "its task had ended"},
+		{!w.isOpen(s.task) && !wasClaimedInTime, "its task had ended"},
 		{!s.invoice.isRefund() && w.rules.versions[e.version-1].isRetired, "its version was retired"},
 		{isPaused, "it was paused"},
 		{p.blockedVendor == s.invoice.vendor, "the policy blocked its vendor"},

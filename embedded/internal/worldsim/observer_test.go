@@ -58,7 +58,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.admitted, e.admittedAt, e.terms, e.predatesUpgrade = w.nextMoment(), at, w.termsOf(e), w.isInFormat3()
 		w.noteKeyTaken(e)
 	case events.Dispatched:
-		e.wasClaimed, e.isInFlight = true, true
+		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
 		w.checkHold(e, at)
 	case events.Unknown:
 		if e.isInFlight && !slices.Contains(nodeFaults, d.Reason) {

@@ -100,6 +100,7 @@ type effect struct {
 	endedIn   int          // the log format at its end
 	retriedBy events.Actor // empty if the producer requested it
 
+	wasTaskOpenAtClaim  bool
 	isDismissed         bool
 	isAcknowledged      bool // an operator has accepted its alarm, and has not corrected it since
 	isStoppedInFlight   bool
