@@ -149,3 +149,22 @@ func (t *draft) findOverseenEffect(user events.User, id events.EffectID, action 
 	contract := t.s.contract(&e.Prepared.Binding).Contract
 	return e, t.s.checkNotForbidden(action, user, contract, t.s.policyContext(e, contract))
 }
+
+// EachStuckEffect calls f for the effects that will not be sent without a retry, even if they do not need
+// attention yet: those whose admission was refused, and the admitted ones whose secrets have changed.
+func (s *State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
+	visit := func(e *Effect, _ events.Instant) bool {
+		if s.RetryObstacle(e, credential(e), at) != "" || s.HasLapsed(e, at) || e.Dismissed != nil || s.isExempt(e, at) {
+			return true
+		}
+		c := &Concern{Cause: wire.AttentionCause(events.ReasonCredentialChanged), From: at, Step: summarizeStep(e)}
+		c.Step.Since = e.UpdatedAt
+		if e.State == wire.StatePermitted {
+			c.Cause = s.attentionCause(e, Wait{}, at)
+		}
+		f(c)
+		return true
+	}
+	s.Longest(wire.StatePermitted, visit)
+	s.Longest(wire.StateAdmitted, visit)
+}

@@ -38,11 +38,15 @@ func (q *Queries) newConcernList(s snapshot, f *filter) *concernList {
 	if n, isSending := q.node.(sendingNode); isSending {
 		x.node, waits = n, n.Waits
 	}
-	s.state.EachOpenConcern(x.now, askOnce(waits, s.state, x.now), func(c *aggregate.Concern) {
+	add := func(c *aggregate.Concern) {
 		if x.mayMatch(c.Cause, c.Step) {
 			x.open[c.Step.EffectID] = c
 		}
-	})
+	}
+	s.state.EachOpenConcern(x.now, askOnce(waits, s.state, x.now), add)
+	if f.unindexed.ForRetry {
+		s.state.EachStuckEffect(x.now, x.credential, add)
+	}
 	return x
 }
 
@@ -78,9 +82,16 @@ func (x *concernList) each(before events.EffectID, f func(id events.EffectID, su
 // screen rules out a row without reading its record.
 func (x *concernList) screen(d *notDoneDecoder, id events.EffectID, value []byte) (summary *wire.Effect, isCandidate bool, _ error) {
 	f := x.filter
-	r, err := d.decodeConcern(value, x.now)
+	by := x.now
+	if f.unindexed.ForRetry {
+		by = aggregate.Never
+	}
+	r, err := d.decodeConcern(value, by)
 	if r.step == nil || !x.mayMatch(r.cause, &r.step.NotDone) || f.excludesNotDone(&r.step.NotDone, x.now) {
 		return nil, false, err
+	}
+	if r.from > x.now && r.cause != wire.AttentionNotRetried { // a job that is still running
+		return nil, false, nil
 	}
 	encoded, err := getOptional(x.rows, append(creationIndexPrefix(f.caller.Tenant), id...))
 	if len(encoded) == 0 || f.unindexed.SelectsNotDone() {
@@ -110,7 +121,7 @@ func (x *concernList) view(id events.EffectID) (v *wire.Effect) {
 	if v == nil {
 		return nil
 	}
-	v.Attention = s.ConcernView(c, x.credential(v), x.now)
+	v.Attention = s.ConcernView(c, x.credential(s.Effect(id)), x.now)
 	if !x.filter.selects(v) {
 		return nil
 	}
@@ -134,9 +145,12 @@ func (x *concernList) collectedView(n aggregate.NotDone) *wire.Effect {
 }
 
 // credential returns the fingerprint of the secrets with which an admitted effect would be sent, or "".
-func (x *concernList) credential(v *wire.Effect) events.Digest {
-	o := x.state.Operation(v.Operation, v.Version)
-	if x.node == nil || o == nil || v.State != wire.StateAdmitted {
+func (x *concernList) credential(e *aggregate.Effect) events.Digest {
+	if x.node == nil || e == nil || e.State != wire.StateAdmitted {
+		return ""
+	}
+	o := x.state.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
+	if o == nil {
 		return ""
 	}
 	if _, isKnown := x.credentials[o.Contract.Digest]; !isKnown {

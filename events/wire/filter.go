@@ -30,6 +30,9 @@ type EffectFilter struct {
 	// Attention selects the effects that need attention, and Cause those with one cause.
 	Attention bool           `json:"attention,omitzero"`
 	Cause     AttentionCause `json:"cause,omitzero"`
+	// ForRetry widens Attention and Cause to the effects that do not need attention yet, but that only a retry
+	// would send. An admitted effect with outdated secrets then also matches "credential_changed".
+	ForRetry bool `json:"for_retry,omitzero"`
 	// ApprovedBy selects the effects for which one user has signed an approval.
 	ApprovedBy events.Principal `json:"approved_by,omitzero"`
 	// MinCost selects the effects that cost at least these amounts, in every listed unit. An effect
