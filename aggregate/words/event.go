@@ -66,6 +66,8 @@ func (u Units) Event(ev *events.Event) string {
 		return u.describeCorrection(ev.Actor, d)
 	case events.StepEnded:
 		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), d.Detail)
+	case events.Dismissed:
+		return joinNonEmpty(d.Cause, "given up by "+string(ev.Actor), d.Reason)
 	case events.Retained:
 		return "until " + d.Until.Time().Format(time.RFC3339) + ", for the job's result"
 	case events.EvidenceUnapplied:
@@ -132,6 +134,8 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 		return wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}.Describe() + ": " + d.Reason
 	case events.Resumed:
 		return joinNonEmpty(wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}.Describe(), d.Reason)
+	case events.DenialsDismissed:
+		return joinNonEmpty(string(ev.Operation), "through "+d.Through.Time().Format(time.RFC3339), "given up by "+string(ev.Actor), d.Reason)
 	case events.RunFinished:
 		return string(d.Outcome)
 	case events.RunCancelled:
@@ -183,7 +187,14 @@ func describeRetry(r *events.Retry) string {
 	if r.Replaces {
 		return ", attempt " + strconv.Itoa(r.Number) + ", which replaces " + string(r.Previous)
 	}
-	return ", attempt " + strconv.Itoa(r.Number) + " after " + string(r.Previous)
+	text := ", attempt " + strconv.Itoa(r.Number) + " after " + string(r.Previous)
+	switch r.By {
+	case "":
+		return text
+	case events.SystemActor:
+		return text + ", retried by the node with a delay of " + Duration(time.Duration(r.DelayMS)*time.Millisecond)
+	}
+	return text + ", retried by " + string(r.By)
 }
 
 func describeRefusal(r *events.Refusal) string {

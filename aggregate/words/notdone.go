@@ -33,3 +33,7 @@ func describeNotDoneStatus(x *wire.Effect) string {
 
 // KeylessWarning explains what a list of steps that are not done cannot show without business keys.
 const KeylessWarning = "another step may have done the same work, so check before you request it again"
+
+// GapWarning follows "the step is", for a step with [wire.NotDone.BeforeGap].
+const GapWarning = "older than a gap in the ledger's history, in which another attempt or step may have performed the action; " +
+	"check the service's records before you request it again"

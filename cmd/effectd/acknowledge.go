@@ -19,7 +19,7 @@ type acknowledgeCmd struct {
 // Run implements the command.
 func (c *acknowledgeCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.resolveForEvidence(e, l)
+		id, err := c.resolveForEvidence(e, l, nil)
 		if err != nil {
 			return err
 		}

@@ -37,6 +37,9 @@ type cli struct {
 	MCP      mcpCmd      `cmd:"" name:"mcp" group:"effects" help:"Run a Model Context Protocol server that exposes a task's operations to an agent."`
 
 	Console     consoleCmd     `cmd:"" group:"people" users:"any user" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
+	Attention   attentionCmd   `cmd:"" group:"people" users:"operator, auditor" help:"Show the work that is not done, not underway and not decided. Exits with 1 if there is any."`
+	Retry       retryCmd       `cmd:"" group:"people" help:"Send work that provably did not happen, without its producer."`
+	Dismiss     dismissCmd     `cmd:"" group:"people" help:"Give up work that needs attention, so that it is no longer reported."`
 	Pending     pendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
 	Approve     approveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
 	Deny        denyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`

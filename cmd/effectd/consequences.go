@@ -81,6 +81,16 @@ func (e *env) printGivenUp(p *page, l *client.Client, r wire.ListRequest) {
 	}
 }
 
+// printUnfinished names the steps of a task that have ended without being done.
+func (e *env) printUnfinished(p *page, l *client.Client, id events.TaskID) {
+	// If the lookup fails, `attention` still reports them.
+	all, _ := e.listBacklog(l, wire.ListRequest{TaskID: id, Subtasks: true, EffectFilter: wire.EffectFilter{Attention: true, ForRetry: true}})
+	if ended := all.where(func(s *backlogStep) bool { return s.hasEnded }); len(ended) > 0 {
+		p.field("unfinished", ended.describe(p)+", which closing the task does not give up; an operator cannot retry the steps of a closed task")
+		ended.printNames(p, p.addConnectionFlags("see effectd list --attention --subtasks --task "+shellQuote(string(id))))
+	}
+}
+
 // printClosure shows what closing a task does.
 func (e *env) printClosure(p *page, l *client.Client, id events.TaskID) {
 	p.field("closes", "the task "+string(id)+" and its subtasks; a closed task cannot be opened again")
@@ -98,7 +108,11 @@ func (e *env) printClosure(p *page, l *client.Client, id events.TaskID) {
 	p.field("subtasks", strings.Join(open, ", "))
 	r := wire.ListRequest{TaskID: id, Subtasks: true}
 	e.printCanceled(p, l, r)
-	e.printGivenUp(p, l, r)
+	if checkAttentionSupport(e.ctx, l) == nil {
+		e.printUnfinished(p, l, id)
+	} else {
+		e.printGivenUp(p, l, r)
+	}
 	sent, _ := listInStates(e.ctx, l, r, wire.StateDispatched, wire.StateUnknown)
 	if text := p.describeEffects(sent, "effect", "effects"); text != "" {
 		p.field("unresolved", text+", which may have happened and can no longer be resubmitted")

@@ -57,7 +57,9 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		return clierr.Hint(wire.NewError(wire.Unsupported, "corrections require log format 4"), "once every node is running this "+
 			"version, run effectd ledger upgrade")
 	}
-	id, err := c.resolveForEvidence(e, l)
+	operator := events.ActorOf(who.Tenant, who.Principal)
+	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()
+	id, err := c.resolveForEvidence(e, l, evidence)
 	if err != nil {
 		return err
 	}
@@ -65,9 +67,7 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 	if err != nil {
 		return err
 	}
-	operator := events.ActorOf(who.Tenant, who.Principal)
-	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished,
-		Evidence: wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()}
+	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence}
 	if len(r.Cost) == 0 { // the other flags alone confirm the current cost
 		r.Cost = events.Amounts{}
 		for unit := range x.MaxCost {

@@ -67,6 +67,11 @@ func printRetryInfo(p *page, x *wire.Effect) {
 	if x.RetryNumber > 0 {
 		p.field("retry number", strconv.Itoa(x.RetryNumber))
 	}
+	if x.RetriedBy == events.SystemActor {
+		p.field("retried by", "the node (keep_trying)")
+	} else {
+		p.field("retried by", string(x.RetriedBy))
+	}
 	p.field("replaces", string(x.Replaces))
 	p.field("replaced by", string(x.ReplacedBy))
 	p.field("latest attempt", string(x.LatestAttempt))
@@ -77,6 +82,9 @@ func printRetryInfo(p *page, x *wire.Effect) {
 		p.field("retryable", "yes")
 	}
 	p.field("not done", describeNotDone(x))
+	if d := x.Dismissed; d != nil {
+		p.field("dismissed", "by "+string(d.By)+": "+d.Reason)
+	}
 	if end := x.StepEnded; end != nil {
 		text := string(end.Reason) + " by " + string(end.By) + ", so it cannot be retried"
 		if end.Detail != "" {
@@ -264,6 +272,12 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 		state := describeState(withFinalOutcome(x))
 		if x.State == wire.StateSettled && x.Reason == events.ReasonExpired {
 			state += ", expired"
+		}
+		switch {
+		case x.LatestAttempt != "" && x.ReplacedBy == "":
+			state += ", retried"
+		case x.Dismissed != nil:
+			state += ", dismissed"
 		}
 		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), p.amounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
 		cells = append(cells[:beforeKey], x.BusinessKey)

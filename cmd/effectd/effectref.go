@@ -59,16 +59,6 @@ func (ref *effectRef) resolveLatest(ctx context.Context, l *client.Client) (even
 	return latest, err
 }
 
-// resolveForEvidence is like [effectRef.resolveLatest], but reports its choice, because evidence can
-// concern any attempt.
-func (ref *effectRef) resolveForEvidence(e *env, l *client.Client) (events.EffectID, error) {
-	first, latest, err := ref.resolveEnds(e.ctx, l)
-	if first != latest {
-		e.note("the step has several attempts, and this command concerns the latest, %s; for an earlier one, pass its effect ID", latest)
-	}
-	return latest, err
-}
-
 // resolveAll returns the named effect, or every attempt of the named step, oldest first.
 func (ref *effectRef) resolveAll(ctx context.Context, l *client.Client) ([]events.EffectID, error) {
 	first, latest, err := ref.resolveEnds(ctx, l)

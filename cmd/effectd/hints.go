@@ -199,7 +199,7 @@ var roleByCommand = map[string]events.Role{
 	"run cancel": events.RoleProducer, "run finish": events.RoleProducer, "mcp": events.RoleProducer,
 	"pending": events.RoleApprover, "approve": events.RoleApprover, "deny": events.RoleApprover,
 	"task open": events.RoleOperator, "task amend": events.RoleOperator, "task close": events.RoleOperator, "revoke": events.RoleOperator, "reconcile": events.RoleOperator,
-	"match":  events.RoleOperator,
+	"match": events.RoleOperator, "retry": events.RoleOperator, "dismiss": events.RoleOperator,
 	"settle": events.RoleOperator, "correct": events.RoleOperator, "acknowledge": events.RoleOperator, "ledger confirm-clock": events.RoleOperator,
 	"ledger upgrade": events.RoleOperator, "payload shred": events.RoleOperator,
 	"pause": events.RoleOperator, "resume": events.RoleOperator, "archive run": events.RoleOperator,

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -201,9 +202,35 @@ func (e *env) printEffectHints(x *wire.Effect) {
 	default:
 		e.note("  → %s", sanitize(adviceHint(e.restateBlocker(x))))
 	}
+	if x.NotDone != nil && x.NotDone.BeforeGap {
+		e.note("warning: the step is %s", words.GapWarning)
+	}
+	if hint := operatorHint(x); hint != "" {
+		e.note("  → %s", sanitize(hint))
+	}
 	if !e.json && !x.Guarded && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
 		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
 	}
+}
+
+// operatorHint tells what an operator can do about a step that its producer has left, or returns "".
+func operatorHint(x *wire.Effect) string {
+	id := shellQuote(string(x.EffectID))
+	isOverLimit := x.Advice == wire.AdviceRepeat && x.AdmitError != nil && x.AdmitError.Shortfall != nil
+	isZeroed := len(x.Corrections) > 0 && !x.HasCost() && !words.IsFree(x.MaxCost)
+	hasLogFormat6 := x.Replaceable || x.NotReplaceable != ""
+	switch {
+	case x.Guarded, x.LatestAttempt != "":
+	case isZeroed && x.Advice == wire.AdviceDone && x.BusinessKey != "":
+		return "the cost is zero, but the business key is still held; if the payment was returned and must be made again, run: effectd correct " +
+			id + " --release-key --source TEXT --reference TEXT"
+	case !hasLogFormat6:
+	case isOverLimit:
+		return "once there is room, an operator can also send it: effectd retry " + id
+	case x.Retryable && x.Receipt != nil:
+		return "unless the producer's own expiry has passed, an operator can also send it: effectd retry " + id
+	}
+	return ""
 }
 
 // restateBlocker returns x, or a copy in which the amounts of BlockedBy are formatted for people.

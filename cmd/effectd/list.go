@@ -36,11 +36,13 @@ type listCmd struct {
 	Until      string      `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
 	Timezone   string      `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin. With --csv, it adds the local time of each effect (default: UTC)."`
 	// Token is a pointer so that an empty value is rejected instead of selecting every effect.
-	Token        *string `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
-	Contradicted bool    `help:"Show only effects with an open contradiction."`
-	NotDone      bool    `help:"Show each step whose action did not happen although nobody decided that, with the reason and the amount requested."`
-	Dropped      bool    `help:"Like --not-done, but show only the steps that expired or were not retried in the last seven days."`
-	CSV          bool    `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
+	Token        *string             `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
+	Contradicted bool                `help:"Show only effects with an open contradiction."`
+	Attention    bool                `help:"Show only effects that need attention, with the cause."`
+	Cause        wire.AttentionCause `placeholder:"CAUSE" help:"Like --attention, but for one cause, as shown by effectd attention."`
+	NotDone      bool                `help:"Show each step whose action did not happen although nobody decided that, with the reason and the amount requested."`
+	Dropped      bool                `help:"Like --not-done, but show only the steps that expired or were not retried in the last seven days."`
+	CSV          bool                `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
 	pagingFlags
 	asOfFlag
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
@@ -65,6 +67,9 @@ func (c *listCmd) Run(e *env) error {
 		return c.runAsOf(e, r)
 	}
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		if err := e.checkAttentionFilter(l, r); err != nil {
+			return err
+		}
 		var unknown []wire.Effect
 		contradicted := false
 		gap := c.newExportGap(ctx, l, r)
@@ -88,6 +93,7 @@ func (c *listCmd) Run(e *env) error {
 			e.explainEmptyList(r, c.tenant(), c.lookUpFacts(ctx, l, r))
 		}
 		e.noteOmittedSubtasks(l, r)
+		e.noteRequestsWithoutEffects(l, r)
 		gap.note(e)
 		if len(unknown) > 0 {
 			e.printUnknownListingHint(unknown...)
@@ -111,13 +117,16 @@ type listedPage struct {
 func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (isEmpty bool, _ error) {
 	isEmpty = c.Cursor == ""
 	printTable, notes := printEffectTable, &notDoneNotes{}
-	if c.selectsNotDone() {
+	if c.selectsNotDone() || c.selectsAttention() {
 		printTable = printNotDoneTable
 		defer func() {
 			if notes.printWarnings(e); !c.CSV && !e.json && c.AsOf == "" {
 				notes.printHints(e)
 			}
 		}()
+	}
+	if c.selectsAttention() {
+		printTable = printAttentionTable
 	}
 	each := func(use func(listedPage) error) error {
 		return c.forEachPage(e, func(cursor string) (string, error) {
@@ -168,11 +177,16 @@ func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (i
 
 func (c *listCmd) selectsNotDone() bool { return c.NotDone || c.Dropped }
 
+func (c *listCmd) selectsAttention() bool { return c.Attention || c.Cause != "" }
+
 func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
 	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
 		Subtasks: c.Subtasks, Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
 			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: c.principal(c.User), Subject: c.Subject, Contradicted: c.Contradicted,
-			NotDone: c.NotDone, Dropped: c.Dropped}}
+			NotDone: c.NotDone, Dropped: c.Dropped, Attention: c.selectsAttention(), Cause: c.Cause}}
+	if r.Attention && c.AsOf != "" {
+		return r, clierr.Usage("--attention and --cause cannot be used with --as-of, because the log does not record every wait", "for a past state, use --not-done")
+	}
 	if c.Token != nil {
 		r.TokenID = *c.Token
 		if _, _, isSecret := wire.UserOfToken(r.TokenID); isSecret || r.TokenID == "" {

@@ -30,6 +30,8 @@ func describeNotDone(x *wire.Effect) string {
 	switch n := x.NotDone; {
 	case n == nil:
 		return ""
+	case n.BeforeGap:
+		return words.NotDone(x) + " (before a gap)"
 	case n.Dropped && n.Collected:
 		return words.NotDone(x) + " (dropped, collected)"
 	case n.Dropped:
@@ -45,6 +47,7 @@ type notDoneNotes struct {
 	keyless                                map[string]bool // the operations of the steps without a business key
 	hasRetryable, hasCollected, hasDropped bool
 	hasAny, hasReplaceable, hasObstacle    bool
+	beforeGap                              int
 }
 
 func (n *notDoneNotes) add(items []wire.Effect) {
@@ -58,6 +61,9 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 		if x.BusinessKey == "" {
 			n.keyless[string(x.Operation)] = true
 		}
+		if x.NotDone.BeforeGap {
+			n.beforeGap++
+		}
 		n.hasAny, n.hasRetryable = true, n.hasRetryable || x.Retryable
 		n.hasReplaceable, n.hasObstacle = n.hasReplaceable || x.Replaceable, n.hasObstacle || x.NotReplaceable != ""
 		n.hasCollected, n.hasDropped = n.hasCollected || x.NotDone.Collected, n.hasDropped || x.NotDone.Dropped
@@ -65,6 +71,9 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 }
 
 func (n *notDoneNotes) printWarnings(e *env) {
+	if n.beforeGap > 0 {
+		e.note("warning: %s %s", formatCount(n.beforeGap, "step is", "steps are"), words.GapWarning)
+	}
 	if len(n.keyless) > 0 {
 		e.note("warning: steps of %s were requested without a business key (\"unique\" in the operation file); %s",
 			sanitize(strings.Join(slices.Sorted(maps.Keys(n.keyless)), ", ")), words.KeylessWarning)
@@ -73,7 +82,7 @@ func (n *notDoneNotes) printWarnings(e *env) {
 
 func (n *notDoneNotes) printHints(e *env) {
 	if n.hasRetryable {
-		e.note("  → where the advice is retry, the producer can submit the same request with the same --run-id and --step, and with --retry (or --queue --retry-of EFFECT)")
+		e.note("  → where the advice is retry, an operator can run effectd retry EFFECT; or the producer can submit the same request with the same --run-id and --step, and with --retry (or --queue --retry-of EFFECT)")
 	}
 	if n.hasReplaceable {
 		e.note("  → once the cause is fixed, the producer can submit the request or its file with the same --run-id and step, and with --replace")
@@ -88,7 +97,7 @@ func (n *notDoneNotes) printHints(e *env) {
 		e.note("  → to see a step's details and what to do next, run: effectd get EFFECT")
 	}
 	if n.hasDropped {
-		e.note("  → an operator can give up one dropped step with effectd revoke EFFECT, or all of them with effectd revoke --dropped")
+		e.note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT; to end every dropped step for good, run: effectd revoke --dropped")
 	}
 }
 

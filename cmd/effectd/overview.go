@@ -15,7 +15,7 @@ A gateway for actions that cannot be undone. Each effect is sent at most once.
   list        List effects, newest first
   get         Show one effect and its outcome
   approve     Approve a pending effect
-  reconcile   Query the service for an unknown outcome
+  attention   See unfinished work, and how to finish it
   console     Open the web console
   doctor      Find problems and suggest fixes
 

@@ -112,6 +112,9 @@ func (r *exampleResult) summary() string {
 // formatReasons describes which policies decided each action, for example "commit: forbidden by
 // no-charges (line 3)".
 func (r *exampleResult) formatReasons() string {
+	if len(r.Asked) == 0 && r.Err == "" {
+		return "only an operator has this action"
+	}
 	var out []string
 	for _, s := range r.Asked {
 		by := "no policy permits it"

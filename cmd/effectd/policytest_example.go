@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,11 +59,18 @@ func (ev *evaluator) evaluate(q example) exampleResult {
 	if q.Action == "" {
 		steps = ev.policy.Steps(request)
 	}
+	if q.Action == policy.ActionRetry || q.Action == policy.ActionDismiss {
+		if request.Role != events.RoleOperator {
+			a.Got, a.OK = expectDeny, q.Expect == expectDeny
+			return a
+		}
+		steps = ev.decideOversight(request)
+	}
 	a.Got = expectDeny
 	for _, s := range steps {
 		a.Asked = append(a.Asked, actionDecision{s.Action, s.Allow, ev.citePolicies(s.Determining), ev.citeErrors(s.Failed)})
 		if s.Allow {
-			a.Got = s.Action
+			a.Got = cmp.Or(q.Action, s.Action)
 		}
 	}
 	if q.Action != "" && a.Got != expectDeny && q.Expect == expectAllow {
@@ -70,6 +78,15 @@ func (ev *evaluator) evaluate(q example) exampleResult {
 	}
 	a.OK = a.Got == q.Expect
 	return a
+}
+
+// decideOversight decides an action that needs no `permit`: unless it is forbidden, `observe` decides.
+func (ev *evaluator) decideOversight(r policy.Request) []policy.Step {
+	if d := ev.policy.Decide(r); !d.Allow && len(d.Determining) > 0 {
+		return []policy.Step{{Action: r.Action, Decision: d}}
+	}
+	r.Action = policy.ActionObserve
+	return []policy.Step{{Action: r.Action, Decision: ev.policy.Decide(r)}}
 }
 
 func (ev *evaluator) citePolicies(ids []string) []policyCitation {

@@ -33,6 +33,19 @@ func (e *env) confirm(yes bool, show func(*page)) error {
 	return checkAnswer(answer, "nothing was signed")
 }
 
+// requireConsent shows what a command would do, and asks unless --yes is set. Empty input is not consent.
+func (e *env) requireConsent(yes bool, question string, show func(*page)) error {
+	e.notePage(show)
+	if yes {
+		return nil
+	}
+	answer, err := e.prompt(question)
+	if err != nil {
+		e.note("")
+	}
+	return checkAnswer(answer, "nothing was changed")
+}
+
 // yesFlag is the flag of a command that asks before it does something that cannot be undone.
 type yesFlag struct {
 	Yes bool `short:"y" help:"Do not ask for confirmation on a terminal."`

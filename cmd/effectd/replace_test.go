@@ -67,3 +67,34 @@ func TestApproverSeesReplacementsAndRivals(t *testing.T) {
 	}
 	b.wantSpent(1300)
 }
+
+func TestOldEvidenceDoesNotReachTheReplacement(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	byStep := func(reference, command string) cmdResult {
+		return b.do(withEvidence(reference, append(strings.Fields(command), "--run-id", "r", "--step", "a", "--yes")...)...)
+	}
+	const decline, release = "settle --outcome failed --cost USD=0", "correct --cost USD=0 --release-key"
+	b.pay("a", "A", http.StatusInternalServerError)
+	byStep("declined", decline).want(t, 0)
+	second := b.pay("a", "A", http.StatusInternalServerError, "--replace")
+	byStep("declined", decline).want(t, 1).wantStderr(t, "effect ID "+second)
+	byStep("paid", "settle --outcome succeeded").want(t, 0)
+	byStep("returned", "correct --cost USD=0").want(t, 0).wantStderr(t, "--release-key")
+	byStep("returned", release).want(t, 0)
+	third := b.pay("a", "A", http.StatusCreated, "--replace")
+	byStep("returned", release).want(t, 1).wantStderr(t, "effect ID "+third)
+	b.wantSpent(5000)
+}
+
+func TestWaitingSubmitFailsWhenItsAttemptIsReplaced(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, producersMayAsk+`forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 1000 };`)
+	result := make(chan cmdResult, 1)
+	go func() { result <- b.submitAmount("a", "A", 9000, "--wait", "terminal", "--timeout", "60s") }()
+	eventually(t, "the request", func() bool { return b.do("get", "--run-id", "r", "--step", "a").code == 0 })
+	b.submitAmount("a", "A", 900, "--replace", "--wait", "terminal").want(t, 0)
+	if r := (<-result).want(t, 1); strings.Contains(r.out+r.err, "has happened") {
+		t.Errorf("output = %q, want no report of a success", r.out+r.err)
+	}
+}

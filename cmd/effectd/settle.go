@@ -96,7 +96,7 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 	if err != nil {
 		return err
 	}
-	if request.EffectID, err = c.resolveForEvidence(e, l); err != nil {
+	if request.EffectID, err = c.resolveForEvidence(e, l, request.Evidence); err != nil {
 		return err
 	}
 	// An operator who may settle but not observe can still send an unsigned settlement.

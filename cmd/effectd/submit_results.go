@@ -24,6 +24,7 @@ var nextStepByRowAdvice = map[wire.Advice]string{
 	wire.AdviceRetry:       "did not happen; run the command again with --retry",
 	wire.AdviceNewStep:     "cannot be replaced; see the next step with effectd get",
 	batch.NotReplaced:      "left as it was, for the reason above",
+	batch.Replaced:         "another request has taken its place; see effectd get",
 	wire.AdviceStop:        "do not try another way",
 	wire.AdviceAskOperator: "may have happened; an operator must resolve it",
 	wire.AdviceCheckFirst:  "check what the tool did",

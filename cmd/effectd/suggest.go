@@ -19,7 +19,7 @@ var synonyms = map[string][]string{
 	"show": {"get", "status", "list"}, "get": {"show", "status", "list"}, "info": {"get", "show", "status", "list"},
 	"describe": {"get", "show", "list"}, "view": {"get", "show", "list"}, "inspect": {"get", "show", "list"}, "status": {"get", "show"},
 	"create": {"open", "add", "import", "submit"}, "new": {"open", "add", "import", "submit"}, "add": {"open", "import"},
-	"send": {"submit"}, "request": {"submit"}, "retry": {"submit"}, "exec": {"submit"},
+	"send": {"submit"}, "request": {"submit"}, "requeue": {"retry"}, "exec": {"submit"},
 	"update": {"amend", "apply"}, "edit": {"amend", "apply"}, "set": {"amend", "apply"}, "change": {"amend"}, "extend": {"amend"},
 	"delete": {"remove", "close", "retire", "shred"}, "del": {"remove", "close", "retire", "shred"}, "rm": {"remove", "close", "retire", "shred"},
 	"remove": {"close", "retire", "shred"}, "disable": {"remove", "retire"}, "cancel": {"close", "revoke"}, "finish": {"close"}, "end": {"close", "finish"},

@@ -205,6 +205,9 @@ func (c *taskCloseCmd) Run(e *env) error {
 			}
 		}
 		t, err := l.TaskClose(ctx, wire.TaskCloseRequest{TaskID: events.TaskID(c.Task), Reason: c.Reason})
+		if err == nil {
+			defer e.notePage(func(p *page) { e.printUnfinished(p, l, t.TaskID) })
+		}
 		return e.showTask(&t, markOutcomeUnknown(err))
 	})
 }

@@ -124,6 +124,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	arguments := map[string]string{
 		"submit": "-t x -o x {}", "prepare": "-t x -o x {}", "admit": "x", "withdraw": "x", "get": "x", "history": "x", "receipt": "x", "response": "x",
 		"approve": "x", "deny": "x", "revoke": "x --reason x", "reconcile": "x", "settle": "x --outcome failed --source x --reference x", "acknowledge": "x --reason x",
+		"retry": "x", "dismiss": "x --reason x",
 		"match":   "x -o x --by key --key-column x",
 		"correct": "x --cost usd_cents=0 --source x --reference x",
 		"run get": "x", "run cancel": "x", "run finish": "x succeeded", "mcp": "--task x", "diff": "1", "payload shred": "x",

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/events/wire"
 )
@@ -70,5 +71,22 @@ func TestReplaceTellsSeparateInvoicesFromRenamedOnes(t *testing.T) {
 	f.submit(head+"13b;3\n", "done:1")
 	if got := f.submit(file, "done:3 not_replaced:1", replace).byStep["13"].result.note; !strings.Contains(got, "13b") {
 		t.Errorf("message = %q, want it to name 13b", got)
+	}
+}
+
+func TestReplacedRowIsNotReportedAsDone(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.setBusy(true)
+	p, err := f.check(head + "INV-1;900\n")
+	f.must(err)
+	f.must(p.Submit(t.Context(), noProgress))
+	f.submit(head+"INV-1;900\n", "retry:1")
+	f.setBusy(false)
+	f.submit(head+"INV-1;600\n", "done:1", replace)
+	_, err = p.Wait(t.Context(), wire.WaitTerminal, time.Minute, noProgress)
+	f.must(err)
+	if got := p.Tally(); got.Counts[Replaced] != 1 || got.NeedAttention != 1 {
+		t.Errorf("counts = %v, want one replaced row that needs attention", got.Counts)
 	}
 }

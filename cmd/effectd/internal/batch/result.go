@@ -17,6 +17,9 @@ const (
 // NotReplaced takes the place of the advice for a row whose step [Options.Replace] has left as it was.
 const NotReplaced wire.Advice = "not_replaced"
 
+// Replaced takes the place of the advice for a row whose attempt another request has replaced.
+const Replaced wire.Advice = "replaced"
+
 type result struct {
 	id              events.EffectID
 	state           wire.State

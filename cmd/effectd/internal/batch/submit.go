@@ -121,6 +121,8 @@ func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 		note: r.result.note, shortfall: r.result.shortfall, isReplaceable: x.Replaceable}
 	if r.skipped != "" {
 		r.result.advice, r.result.note = NotReplaced, r.skipped
+	} else if x.ReplacedBy != "" { // the ledger's advice concerns the other request
+		r.result.advice, r.result.note = Replaced, "the step's request is now that of effect "+string(x.LatestAttempt)
 	} else if x.NotReplaceable != "" {
 		r.result.note = "the step cannot be replaced, because " + x.NotReplaceable
 	}

@@ -1149,6 +1149,20 @@ anchor of another store is accepted:
   new: "err = nil"
   test: embedded.TestLogMustMatchAnchor
 
+old evidence reaches the replacement:
+  guarantee: A repeated `settle --step` or `correct --step` does not reach a later attempt
+  file: cmd/effectd/effectref_evidence.go
+  old: "recorded == stated"
+  new: "recorded == citation{}"
+  test: cmd/effectd.TestOldEvidenceDoesNotReachTheReplacement
+
+replaced row is done:
+  guarantee: A waiting `submit` does not report the success of the request that has replaced its own
+  file: cmd/effectd/internal/batch/submit.go
+  old: "else if x.ReplacedBy != \"\""
+  new: "else if x.ReplacedBy == x.EffectID"
+  test: cmd/effectd/internal/batch.TestReplacedRowIsNotReportedAsDone
+
 copy needs no confirmation:
   guarantee: A copy of a ledger writes and sends nothing
   file: embedded/internal/trust/judge.go

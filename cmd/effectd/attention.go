@@ -1,0 +1,131 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// attentionCmd shows the work that is not done, not underway and not decided.
+type attentionCmd struct{ target }
+
+// Run implements the command.
+func (c *attentionCmd) Run(e *env) error {
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		if err := checkAttentionSupport(ctx, l); err != nil {
+			return err
+		}
+		a, err := readAttention(ctx, l)
+		if err != nil {
+			return err
+		}
+		e.show(a, func(p *page) { printAttention(p, a, e.now()) })
+		if a.Restricted {
+			e.note("warning: work that the policy does not let you observe needs attention")
+		}
+		if len(a.Items) > 0 {
+			return exitRefused
+		}
+		return nil
+	})
+}
+
+func readAttention(ctx context.Context, l *client.Client) (wire.Attention, error) {
+	return client.Call[wire.EmptyRequest, wire.Attention](ctx, l, wire.LedgerAttention, wire.EmptyRequest{})
+}
+
+// checkAttentionSupport keeps an older ledger from looking as if nothing needed attention.
+func checkAttentionSupport(ctx context.Context, l *client.Client) error {
+	status, err := l.Status(ctx)
+	if err != nil || status.Format >= 6 {
+		return err
+	}
+	return clierr.Hint(wire.NewError(wire.Unsupported, "attention, retry and dismiss require log format 6"),
+		"until then, use effectd list --not-done; once every node is running version 0.6.0 or later, an operator can run: effectd ledger upgrade")
+}
+
+func printAttention(p *page, a wire.Attention, now time.Time) {
+	switch {
+	case len(a.Items) > 0:
+	case a.Restricted:
+		p.line("nothing that you may see needs attention")
+	default:
+		p.line("nothing needs attention")
+	}
+	p.width = 0 // a wrapped command could not be copied
+	for _, item := range a.Items {
+		name, what := cmp.Or(string(item.Operation), "-"), p.describeItem(item)+", since "+formatSince(item.Since, now)
+		if item.Remedy == "" {
+			p.row(name, what, "→ "+p.addConnectionFlags(item.Message))
+			continue
+		}
+		p.row(name, what, "→ "+p.addConnectionFlags(item.Remedy))
+		if !strings.HasSuffix(item.Message, " "+string(item.Cause)) { // otherwise it adds nothing
+			p.row("", p.addConnectionFlags(item.Message))
+		}
+	}
+}
+
+func (p *page) describeItem(item wire.AttentionItem) string {
+	text := fmt.Sprintf("%d %s", item.Count, item.Cause)
+	if len(item.Amounts) > 0 {
+		text += ", " + p.cost(item.Amounts)
+	}
+	return text
+}
+
+func formatSince(at events.Instant, now time.Time) string {
+	if at.Time().Format(time.DateOnly) == now.UTC().Format(time.DateOnly) {
+		return at.Time().Format("15:04 UTC")
+	}
+	return at.Time().Format("2006-01-02 15:04 UTC")
+}
+
+// checkCause refuses a cause that no effect can have.
+func checkCause(ctx context.Context, l *client.Client, cause wire.AttentionCause) error {
+	if hint := hintForRequests[cause]; hint != "" {
+		return clierr.Hint(fmt.Errorf("the cause %s concerns requests that have no effect", cause), "%s", hint)
+	}
+	if cause == "" || isKnownCause(cause) {
+		return nil
+	}
+	a, err := readAttention(ctx, l)
+	var current []string
+	for _, item := range a.Items {
+		if item.Cause == cause { // the node may be newer than this program
+			return nil
+		}
+		current = append(current, string(item.Cause))
+	}
+	slices.Sort(current)
+	next := "the current causes are: " + cmp.Or(strings.Join(slices.Compact(current), ", "), "none")
+	if err != nil {
+		next = "to see the current causes, run: effectd list --attention"
+	}
+	return clierr.Usage(fmt.Sprintf("--cause: there is no cause %q", cause), sanitize(next))
+}
+
+func isKnownCause(cause wire.AttentionCause) bool {
+	named := []wire.AttentionCause{wire.AttentionUnknown, wire.AttentionContradicted, wire.AttentionInDoubt, wire.AttentionPartial,
+		wire.AttentionCharged, wire.AttentionReturned, wire.AttentionUnfinished, wire.AttentionRejected, wire.AttentionNotRetried,
+		wire.AttentionRetrying, wire.AttentionNotAdmitted, wire.AttentionExpiring, wire.AttentionStalled}
+	reasons := []events.Reason{wire.NotDoneFailed, wire.NotDoneKeyReleased, events.ReasonCredentialChanged, events.ReasonContextMismatch,
+		events.ReasonKeyOutdated, events.ReasonNotSent, events.ReasonUnsendable, events.ReasonHistoryMissing}
+	holds := []wire.HeldBy{wire.HeldByRetryAfter, wire.HeldByUnreachable, wire.HeldByFailing, wire.HeldByCredential}
+	return slices.Contains(named, cause) || slices.Contains(reasons, events.Reason(cause)) || slices.Contains(holds, wire.HeldBy(cause)) ||
+		wire.Codes()[wire.Code(cause)] != 0
+}
+
+// hintForRequests tells where the work of the causes without effects is.
+var hintForRequests = map[wire.AttentionCause]string{
+	wire.AttentionDenied: "only its producer can publish a denied request again; to list them, run: effectd denials",
+	wire.AttentionQueued: "a queued request has no effect until it is decided; to see why the queue waits, run: effectd ledger status",
+}

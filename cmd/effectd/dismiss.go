@@ -1,0 +1,98 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// dismissCmd gives up work that needs attention.
+type dismissCmd struct {
+	target
+	backlogFlags
+	Reason string `required:"" placeholder:"TEXT" help:"Reason for giving up the work, recorded in the log."`
+}
+
+// Validate is called by kong.
+func (c *dismissCmd) Validate() error {
+	switch {
+	case c.Cause == "" && len(c.Effects) == 0:
+		return clierr.Usage("specify either effect IDs or --cause", seeAttention)
+	case c.Cause == wire.AttentionDenied && c.Task+c.RunID != "":
+		return clierr.Usage("denied requests can be selected only by --operation", "")
+	case strings.TrimSpace(c.Reason) == "":
+		return clierr.Usage("explain with --reason why the work is given up", "")
+	}
+	return c.validate()
+}
+
+// Run implements the command.
+func (c *dismissCmd) Run(e *env) error {
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		if c.Cause == wire.AttentionDenied {
+			return c.dismissDenials(e, l)
+		}
+		b, err := c.load(e, l, c.buildRequest())
+		if err != nil {
+			return err
+		}
+		for _, s := range b {
+			s.skip(s.concern.NoDismissal)
+		}
+		if err := b.confirm(e, c.Yes, "Dismiss them?", "they are no longer reported, but their producers can still continue them"); err != nil {
+			return err
+		}
+		return b.report(e, "dismissed", b.apply(e, backlogConcurrency, func(s *backlogStep) error {
+			r := wire.DismissRequest{EffectID: s.EffectID, Reason: c.Reason, UnchangedSince: s.reviewed.String()}
+			_, err := client.Call[wire.DismissRequest, wire.Effect](ctx, l, wire.EffectDismiss, r)
+			return err
+		}))
+	})
+}
+
+func (c *dismissCmd) dismissDenials(e *env, l *client.Client) error {
+	if err := checkAttentionSupport(e.ctx, l); err != nil {
+		return err
+	}
+	a, err := readAttention(e.ctx, l)
+	if err != nil {
+		return err
+	}
+	items := slices.DeleteFunc(a.Items, func(item wire.AttentionItem) bool {
+		isOtherOperation := c.Operation != "" && c.Operation != string(item.Operation)
+		return item.Cause != wire.AttentionDenied || isOtherOperation
+	})
+	name := func(item wire.AttentionItem) string { return cmp.Or(string(item.Operation), "no registered operation") }
+	if len(items) == 0 {
+		e.noteUnknownOperation(l, c.Operation)
+	} else if err := e.requireConsent(c.Yes, "Dismiss them?", func(p *page) {
+		for _, item := range items {
+			p.row("selected", name(item), p.describeItem(item))
+		}
+	}); err != nil {
+		return err
+	}
+	var result backlogResult
+	for _, item := range items {
+		r := wire.DenialDismissRequest{Operation: item.Operation, Through: item.Through, Reason: c.Reason}
+		_, failure := client.Call[wire.DenialDismissRequest, wire.DenialDismissReply](e.ctx, l, wire.DenialDismiss, r)
+		if failure == nil {
+			result.Count += item.Count
+			continue
+		}
+		if err = markOutcomeUnknown(failure); refusalOfOneStep(failure) == nil {
+			break
+		}
+		e.note("skipped the denied requests of %s", sanitize(name(item)+": "+failure.Error()))
+	}
+	e.show(result, func(p *page) {
+		p.field("dismissed", formatCount(int(result.Count), "denied request", "denied requests"))
+	})
+	return err
+}

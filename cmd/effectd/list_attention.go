@@ -1,0 +1,57 @@
+package main
+
+import (
+	"time"
+
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func printAttentionTable(p *page, items []wire.Effect, now time.Time) {
+	if len(items) == 0 {
+		p.line("no effects")
+		return
+	}
+	p.row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
+	for i := range items {
+		x := &items[i]
+		p.row(string(x.EffectID), string(concernOf(x).Cause), string(x.Operation), x.Resource, string(x.RunID), originalCausalID(x),
+			p.amounts(x.MaxCost), string(x.Advice), formatAge(x.CreatedAt, now))
+	}
+}
+
+func concernOf(x *wire.Effect) wire.Concern {
+	if x.Attention == nil {
+		return wire.Concern{}
+	}
+	return *x.Attention
+}
+
+// checkAttentionFilter refuses a filter that would give an empty list for the wrong reason.
+func (e *env) checkAttentionFilter(l *client.Client, r wire.ListRequest) error {
+	if !r.Attention {
+		return nil
+	}
+	if err := checkAttentionSupport(e.ctx, l); err != nil || hintForRequests[r.Cause] != "" {
+		return err
+	}
+	return checkCause(e.ctx, l, r.Cause)
+}
+
+// noteRequestsWithoutEffects points to the work that needs attention, but that no list of effects has.
+func (e *env) noteRequestsWithoutEffects(l *client.Client, r wire.ListRequest) {
+	causes := map[wire.AttentionCause]bool{r.Cause: true}
+	if r.Attention && r.Cause == "" {
+		a, _ := readAttention(e.ctx, l) // not every role may ask
+		for _, item := range a.Items {
+			if r.Operation == "" || r.Operation == item.Operation {
+				causes[item.Cause] = true
+			}
+		}
+	}
+	for _, cause := range []wire.AttentionCause{wire.AttentionDenied, wire.AttentionQueued} {
+		if causes[cause] {
+			e.note("note: %s requests are not included; %s", cause, hintForRequests[cause])
+		}
+	}
+}

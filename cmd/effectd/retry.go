@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// retryCmd continues steps without their producers.
+type retryCmd struct {
+	target
+	backlogFlags
+}
+
+// maxOrderedRetries is the largest backlog that is retried one step at a time. In a larger one, only the
+// steps within a group of [backlogConcurrency] can change places.
+const maxOrderedRetries = 1000
+
+// Validate is called by kong.
+func (c *retryCmd) Validate() error { return c.validate() }
+
+// Run implements the command.
+func (c *retryCmd) Run(e *env) error {
+	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		r := c.buildRequest()
+		r.ForRetry = true
+		b, err := c.load(e, l, r)
+		if err != nil {
+			return err
+		}
+		for _, s := range b {
+			s.skip(s.concern.NoRetry)
+		}
+		if err := b.confirm(e, c.Yes, "Retry them?", "each is sent as its producer requested it, with the current credential"); err != nil {
+			return err
+		}
+		width := 1
+		if len(b.open()) > maxOrderedRetries {
+			width = backlogConcurrency
+		}
+		var pending, repeats atomic.Int64
+		err = b.apply(e, width, func(s *backlogStep) error {
+			x, err := client.Call[wire.RetryRequest, wire.Effect](ctx, l, wire.EffectRetry, wire.RetryRequest{EffectID: s.EffectID})
+			if err != nil {
+				return err
+			}
+			if refusal := words.CheckRetried(&x); refusal != nil {
+				return refusal
+			}
+			if x.Repeat {
+				repeats.Add(1)
+			} else if x.State == wire.StatePrepared {
+				pending.Add(1)
+			}
+			return nil
+		})
+		err = b.report(e, "retried", err)
+		if n := repeats.Load(); n > 0 {
+			e.note("note: %s already had a later attempt, so no new one was made", formatCount(int(n), "step", "steps"))
+		}
+		if n := pending.Load(); n > 0 {
+			e.note("%s waiting for approval; an approver can run: effectd pending", formatCount(int(n), "step is", "steps are"))
+		}
+		return err
+	})
+}
