@@ -31,6 +31,7 @@ type effectPage struct {
 	Fields         []fieldRow      // the part of the payload that the user may see
 	Call           *toolCall       // nil unless the effect is a tool call
 	Response       *wire.Response  // nil if none was stored or the user may not read it
+	Concern        *wire.Concern   // see [userRequest.concernAboutEffect]
 	Pending        *wire.Pending   // set if this user can approve or deny the effect
 }
 
@@ -71,6 +72,7 @@ func (v *userRequest) serveEffect() {
 		return
 	}
 	body := effectPage{Effect: x, Supports: v.contractGuarantees(x), Pending: pending, IsHistoryOpen: v.r.URL.Query().Has("history")}
+	body.Concern = v.concernAboutEffect(x)
 	body.Missing = v.loadTimeline(&body)
 	if o := v.state().Operation(x.Operation, x.Version); o != nil {
 		body.Purpose, body.Audit, body.Cleanup = o.Contract.Description, o.Contract.Audit, o.Contract.Cleanup

@@ -126,7 +126,7 @@ func (v *userRequest) serveEffectList() {
 // is used if the matches need not or cannot all be examined.
 func (v *userRequest) loadEffectPage(p *effectsPage, q url.Values) *wire.Error {
 	amount := v.amountColumn()
-	if p.Filter.SelectsNotDone() {
+	if p.Filter.SelectsNotDone() || p.Filter.Attention {
 		amount = v.requestedColumn()
 	}
 	columns := []column[*wire.Effect]{ageColumn(true), amount, requesterColumn,

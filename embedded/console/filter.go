@@ -14,7 +14,7 @@ import (
 )
 
 // filterParams are the parameters that select the effects of a list, an export or a bulk action.
-var filterParams = []string{"state", "outcome", "operation", "search", "contradicted", "not_done", "task", "resource", "run", "principal", "subject",
+var filterParams = []string{"state", "outcome", "operation", "search", "contradicted", "not_done", "attention", "cause", "task", "resource", "run", "principal", "subject",
 	"approved_by", "min_cost", "min_unit", "token_id", "reason", "since", "until", "timezone"}
 
 // parseFilter reads the list filter from a query string or form. The times in the result are
@@ -25,7 +25,11 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 		Subtasks: get("task") != "", Search: get("search"),
 		EffectFilter: wire.EffectFilter{RunID: events.RunID(get("run")), Resource: get("resource"), Outcome: events.Outcome(get("outcome")),
 			Reason: events.Reason(get("reason")), Principal: events.Principal(get("principal")), Subject: get("subject"),
-			TokenID: get("token_id"), Contradicted: get("contradicted") != "", NotDone: get("not_done") != "", Dropped: get("not_done") == "dropped"}}
+			TokenID: get("token_id"), Contradicted: get("contradicted") != "", NotDone: get("not_done") != "", Dropped: get("not_done") == "dropped",
+			Attention: get("attention")+get("cause") != "", Cause: wire.AttentionCause(get("cause"))}}
+	if r.Attention && v.past != nil {
+		return r, wire.NewError(wire.InvalidRequest, "what needs attention is known only for the present")
+	}
 	zone, refusal := parseZone(q)
 	if refusal != nil {
 		return r, refusal

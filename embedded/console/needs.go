@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -19,9 +20,9 @@ type attentionPage struct {
 	Pauses       []wire.Pause
 	Incidents    []*incident
 	Unknown      effectGroup
-	Dropped      droppedCard
+	Unfinished   unfinishedWork
 	Waiting      inbox
-	Unadmitted   effectGroup    // permitted effects whose admission was refused
+	Unadmitted   effectGroup    // permitted effects whose admission was refused, until they need attention
 	Held         *effectGroup   // approved effects that a pause keeps from being sent
 	Lapsed       []*wire.Effect // recent approved effects that expired before being sent
 	Budgets      []budget       // nearly exhausted budgets, up to maxSummaryItems
@@ -32,7 +33,7 @@ type attentionPage struct {
 
 // Calm reports whether nothing needs attention.
 func (p *attentionPage) Calm() bool {
-	return p.Unread == nil && p.Contradicted.Count+p.Unapplied.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+p.Dropped.Count+p.LowBudgets+p.NearLimits+
+	return p.Unread == nil && p.Unfinished.isEmpty() && p.Health.Dropped == nil && p.Contradicted.Count+p.Unapplied.Count+len(p.Pauses)+len(p.Incidents)+p.Waiting.Count+p.Unadmitted.Count+p.LowBudgets+p.NearLimits+
 		len(p.Health.Lacks)+len(p.Health.Warnings) == 0
 }
 
@@ -82,14 +83,16 @@ func (v *userRequest) serveAttentionPage() {
 	if v.past == nil { // health data exists only for the present
 		body.Health = v.health()
 	}
-	if total := body.Health.Dropped; total != nil {
-		body.Dropped, body.Lapsed = v.droppedCard(total), v.lapsedApprovals()
+	if body.Health.Dropped != nil {
+		body.Lapsed = v.lapsedApprovals()
 	}
+	body.Unfinished = v.loadUnfinishedWork()
 	body.Contradicted = v.contradictedEffects("")
 	body.Unapplied, body.Unread = v.unappliedEffects()
 	body.Incidents, body.Unknown = v.collectIncidents(v.failingOperations())
 	v.forEachOpenEffect(wire.StatePermitted, func(x *wire.Effect) {
-		if x.AdmitError != nil {
+		isReported := v.past == nil && v.state().Format() >= 6 && v.state().ConcernAt(x.EffectID, aggregate.Wait{}, v.now()) != nil
+		if x.AdmitError != nil && x.Dismissed == nil && !isReported {
 			body.Unadmitted.add(x)
 		}
 	})
@@ -106,7 +109,7 @@ func (v *userRequest) serveAttentionPage() {
 	body.Limits, body.NearLimits = near[:min(len(near), maxSummaryItems)], len(near)
 	title := "Needs you"
 	// Put the count in the title, so that it is visible in the browser tab.
-	if n := body.Contradicted.Count + body.Unapplied.Count + body.Unknown.Count + body.Dropped.Count + body.Waiting.Count + body.Unadmitted.Count + body.Held.Count; n > 0 {
+	if n := body.Contradicted.Count + body.Unapplied.Count + body.Unknown.Count + body.Unfinished.count() + body.Waiting.Count + body.Unadmitted.Count + body.Held.Count; n > 0 {
 		title = fmt.Sprintf("(%d) %s", n, title)
 	}
 	v.showPage("needs", page{Title: title, Here: "/", Live: true, Body: body})

@@ -4,29 +4,10 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// A droppedCard summarizes the dropped steps that the user may see.
-type droppedCard struct {
-	Count     int
-	Total     events.Amounts
-	HasOthers bool           // there are more, which the user may not be allowed to see
-	Items     []*wire.Effect // the newest few
-}
-
-// Unlisted returns the number of steps that the card does not list.
-func (c droppedCard) Unlisted() int { return max(0, c.Count-len(c.Items)) }
-
-func (v *userRequest) droppedCard(total *aggregate.DroppedSteps) droppedCard {
-	card := droppedCard{Count: int(total.Count), Total: total.Requested, HasOthers: total.HasOthers}
-	// If the list fails, the card still has its count, and links to a page that reports the error.
-	card.Items, _ = v.latestEffects(wire.ListRequest{EffectFilter: wire.EffectFilter{Dropped: true}}, min(card.Count, maxSummaryItems))
-	return card
-}
 
 // describeNotDone describes why the step of x is not done.
 func describeNotDone(x *wire.Effect) string { return underscoresToSpaces(words.NotDone(x)) }

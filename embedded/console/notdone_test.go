@@ -49,7 +49,9 @@ func TestDroppedStepsNeedAttentionUntilRevoked(t *testing.T) {
 	w.pay("shop", "r", "paid", "alice", 100)
 	w.dropPayments(3)
 	b := w.newSignedInBrowser("operator")
-	b.assertPage("/", "3 steps were dropped, USD 37.50", `href="/effects?not_done=dropped"`, "!Nothing needs you")
+	b.assertPage("/effects?cause=expired&operation=charge", "3 effects", "!account/alice")
+	b.assertPage("/retry?cause=expired", "Nothing to do", "Left out: 3 steps, USD 37.50", "only prepared it")
+	b.assertPage("/", "charge: 3 expired, USD 37.50", "3 steps were dropped, USD 37.50", `href="/effects?not_done=dropped"`, "!Nothing needs you")
 	w.newSignedInBrowser("approver").assertPage("/", "steps were dropped that you may not", "!37.50", "!supplier")
 	b.assertPage("/effects?not_done=dropped&sort=-amount", "3 effects", "USD 12.50", "Dropped: expired", "another step may have done the same work", "!account/alice")
 	if got := readColumn(t, b.mustGetPage("/effects.csv?not_done=1&search=supplier-1"), "not_done"); !slices.Equal(got, []string{"expired"}) {
@@ -70,9 +72,14 @@ func TestDroppedStepsAreNotified(t *testing.T) {
 	}
 }
 
-// BenchmarkDroppedPages measures the pages about 100,000 dropped steps. Set EFFECTD_BENCH_EFFECTS to
-// change their number.
-func BenchmarkDroppedPages(b *testing.B) {
+// BenchmarkDroppedPages measures the pages about 100,000 dropped steps.
+func BenchmarkDroppedPages(b *testing.B) { benchmarkUnfinishedPages(b, 100) }
+
+// BenchmarkAttentionPages measures them when 10,000 of 100,000 effects need attention.
+func BenchmarkAttentionPages(b *testing.B) { benchmarkUnfinishedPages(b, 10) }
+
+// EFFECTD_BENCH_EFFECTS changes the number of effects.
+func benchmarkUnfinishedPages(b *testing.B, percentDropped int) {
 	size, err := strconv.Atoi(cmp.Or(os.Getenv("EFFECTD_BENCH_EFFECTS"), "100000"))
 	if err != nil {
 		b.Fatal(err)
@@ -80,9 +87,12 @@ func BenchmarkDroppedPages(b *testing.B) {
 	// An expired effect counts as prepared until a sweep has recorded the expiry.
 	config := fmt.Sprintf("limits: {profile: service, log_bytes: 8GiB, prepared_per_principal: %d}\n", size)
 	w := newFixture(b, func(w *fixture) { w.config = config })
-	w.dropPayments(size)
+	dropped := size * percentDropped / 100
+	w.dropPayments(dropped)
+	w.submitPaymentBurst("paid", size-dropped, time.Hour)
 	user := w.newSignedInBrowser("operator")
-	for _, page := range []struct{ name, path string }{{"needs", "/"}, {"list", "/effects?not_done=1"}} {
+	user.assertPage("/", fmt.Sprintf("charge: %d expired", dropped))
+	for _, page := range []struct{ name, path string }{{"needs", "/"}, {"list", "/effects?not_done=1"}, {"item", "/effects?cause=expired"}, {"confirm", "/dismiss?cause=expired"}} {
 		b.Run(page.name, func(b *testing.B) {
 			began := w.cpuTime()
 			for b.Loop() {

@@ -59,6 +59,9 @@ func (n *simulatedNode) Read(_ context.Context, from uint64, _ int) ([]events.St
 }
 
 func (n *simulatedNode) Ask(r endpoint.Request) (any, *wire.Error) {
+	if r.Verb == wire.LedgerAttention { // only a whole node serves it
+		return &wire.Attention{}, nil
+	}
 	return n.queries.Serve()[r.Verb](context.Background(), r)
 }
 

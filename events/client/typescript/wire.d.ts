@@ -773,6 +773,7 @@ export interface ListRequest {
   dropped?: boolean;
   attention?: boolean;
   cause?: string;
+  for_retry?: boolean;
   approved_by?: string;
   min_cost?: Amounts;
   search?: string;

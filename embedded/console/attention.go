@@ -1,0 +1,126 @@
+package console
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// unfinishedWork is what needs attention, apart from the unknown and contradicted effects, whose cards
+// have their evidence.
+type unfinishedWork struct {
+	Items      []attentionItem
+	Effects    []*wire.Effect // the newest, for a role that cannot read the items
+	Restricted bool
+	Unread     *wire.Error
+}
+
+type attentionItem struct {
+	wire.AttentionItem
+	Examples []*wire.Effect
+}
+
+// Only the first items have examples, because each needs a query.
+const (
+	maxItemsWithExamples = 4
+	examplesPerItem      = 3
+)
+
+func hasOwnCard(cause wire.AttentionCause) bool {
+	return cause == wire.AttentionUnknown || cause == wire.AttentionContradicted
+}
+
+func (v *userRequest) loadUnfinishedWork() (w unfinishedWork) {
+	if v.past != nil || v.state().Format() < 6 {
+		return w
+	}
+	r := wire.ListRequest{EffectFilter: wire.EffectFilter{Attention: true}}
+	if !v.canUseVerb(wire.LedgerAttention) {
+		w.Effects, w.Unread = v.latestEffects(r, effectsPerPage)
+		w.Effects = slices.DeleteFunc(w.Effects, func(x *wire.Effect) bool { return x.Attention == nil || hasOwnCard(x.Attention.Cause) })
+		w.Effects = w.Effects[:min(len(w.Effects), maxSummaryItems)]
+		return w
+	}
+	a, refusal := call[*wire.Attention](v, wire.LedgerAttention, wire.EmptyRequest{})
+	if refusal != nil {
+		return unfinishedWork{Unread: refusal}
+	}
+	w.Restricted = a.Restricted
+	for _, it := range a.Items {
+		item := attentionItem{AttentionItem: it}
+		if hasOwnCard(it.Cause) {
+			continue
+		}
+		if item.HasEffects() && len(w.Items) < maxItemsWithExamples {
+			r.Operation, r.Cause = it.Operation, it.Cause
+			item.Examples, _ = v.latestEffects(r, min(int(it.Count), examplesPerItem)) // the linked list reports an error
+		}
+		w.Items = append(w.Items, item)
+	}
+	return w
+}
+
+func (w unfinishedWork) count() (n int) {
+	for _, item := range w.Items {
+		n += int(item.Count)
+	}
+	return n
+}
+
+func (w unfinishedWork) isEmpty() bool {
+	return len(w.Items)+len(w.Effects) == 0 && !w.Restricted && w.Unread == nil
+}
+
+// HasEffects reports whether the item consists of effects rather than of queued requests.
+func (i attentionItem) HasEffects() bool {
+	return i.Cause != wire.AttentionDenied && i.Cause != wire.AttentionQueued
+}
+
+// URL returns the address of a page for the item's work.
+func (i attentionItem) URL(path string) string {
+	return path + "?" + url.Values{"cause": {string(i.Cause)}, "operation": {string(i.Operation)}}.Encode()
+}
+
+// OffersRetry reports whether a retry may apply. The confirmation decides that for each effect.
+func (i attentionItem) OffersRetry() bool {
+	return strings.HasPrefix(i.Remedy, "effectd retry") || slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Attention.NoRetry == "" })
+}
+
+// OffersDismissal is like [attentionItem.OffersRetry].
+func (i attentionItem) OffersDismissal() bool {
+	if len(i.Examples) == 0 {
+		return i.Cause != wire.AttentionQueued
+	}
+	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Attention.NoDismissal == "" })
+}
+
+// OtherRemedy returns the item's command, unless a button or a link does the same.
+func (i attentionItem) OtherRemedy() string {
+	for _, command := range []string{"retry", "dismiss", "list"} {
+		if strings.HasPrefix(i.Remedy, "effectd "+command) {
+			return ""
+		}
+	}
+	return i.Remedy
+}
+
+// concernAboutEffect returns what a retry and a dismissal of x would do, or nil if neither applies.
+func (v *userRequest) concernAboutEffect(x *wire.Effect) *wire.Concern {
+	s := v.state().Reading()
+	if v.past != nil || s.Format() < 6 || x.LatestAttempt != "" {
+		return nil
+	}
+	if !x.State.Terminal() && x.State != wire.StatePermitted {
+		return nil
+	}
+	if c := s.ConcernAt(x.EffectID, aggregate.Wait{}, v.now()); c != nil {
+		return s.ConcernView(c, "", v.now())
+	}
+	if e := s.Effect(x.EffectID); e != nil && s.RetryObstacle(e, "", v.now()) == "" {
+		return &wire.Concern{NoDismissal: "it does not need attention"}
+	}
+	return nil
+}
