@@ -59,6 +59,8 @@ func TestWhichDenialsNeedAttention(t *testing.T) {
 	}{
 		"invalid":          {wire.Denial{Code: wire.InputSchemaViolation, CausalID: "new"}, true},
 		"by the policy":    {wire.Denial{Code: wire.PolicyDenied, CausalID: "new"}, false},
+		"in a closed task": {wire.Denial{Code: wire.TaskClosed, CausalID: "new"}, true},
+		"forbidden change": {wire.Denial{Code: wire.PolicyDenied, CausalID: "sent", Replaces: id}, true},
 		"has its effect":   {wire.Denial{Code: wire.InputSchemaViolation, CausalID: "sent"}, false},
 		"a correction":     {wire.Denial{Code: wire.InputSchemaViolation, CausalID: "sent", Replaces: id}, true},
 		"another payload":  {wire.Denial{Code: wire.BindingMismatch, CausalID: "sent", LatestAttempt: id}, true},

@@ -12,8 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// decisionCodes are the codes with which a person or a rule says no to a request.
-var decisionCodes = []wire.Code{wire.PolicyDenied, wire.DuplicateEffect, wire.TaskClosed, wire.RunCancelled, wire.Revoked}
+// decisionCodes are the codes with which a person or a rule says no to a request. Whoever closed a task has not
+// seen the requests that were still queued, or were published later.
+var decisionCodes = []wire.Code{wire.PolicyDenied, wire.DuplicateEffect, wire.RunCancelled, wire.Revoked}
 
 func (r registry) scopeOfDenial(d *wire.Denial) scope {
 	if d.Code == wire.UnknownOperation { // registering it later must not undo a dismissal
@@ -27,7 +28,9 @@ func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 	switch {
 	case d.Time < s.Head().Format6At, d.Time <= s.DenialsDismissedThrough(in.tenant, in.operation):
 		return false
-	case d.Superseded, slices.Contains(decisionCodes, d.Code):
+	case d.Superseded:
+		return false
+	case slices.Contains(decisionCodes, d.Code) && d.Replaces == "": // a refused correction leaves the old request in force
 		return false
 	}
 	step := s.Causal(d.Tenant, d.RunID, d.CausalID)
