@@ -23,7 +23,7 @@ func (c *attentionCmd) Run(e *env) error {
 		if err := checkAttentionSupport(ctx, l); err != nil {
 			return err
 		}
-		a, err := readAttention(ctx, l)
+		a, err := l.Attention(ctx)
 		if err != nil {
 			return err
 		}
@@ -36,10 +36,6 @@ func (c *attentionCmd) Run(e *env) error {
 		}
 		return nil
 	})
-}
-
-func readAttention(ctx context.Context, l *client.Client) (wire.Attention, error) {
-	return client.Call[wire.EmptyRequest, wire.Attention](ctx, l, wire.LedgerAttention, wire.EmptyRequest{})
 }
 
 // checkAttentionSupport keeps an older ledger from looking as if nothing needed attention.
@@ -97,7 +93,7 @@ func checkCause(ctx context.Context, l *client.Client, cause wire.AttentionCause
 	if cause == "" || isKnownCause(cause) {
 		return nil
 	}
-	a, err := readAttention(ctx, l)
+	a, err := l.Attention(ctx)
 	var current []string
 	for _, item := range a.Items {
 		if item.Cause == cause { // the node may be newer than this program

@@ -44,7 +44,7 @@ func TestRetryAndDismissActOnWhatTheyShowed(t *testing.T) {
 	b.do("retry", "-o", "pay").want(t, 1).wantStderr(t, "1 step for USD 50.00", "nothing was changed")
 
 	var newer string
-	b.confirmAfter(func() { newer = b.pay("c", "C", http.StatusTooManyRequests) }, "retry", "-o", "pay").want(t, 1).wantStdout(t, declined, "only the producer")
+	b.confirmAfter(func() { newer = b.pay("c", "C", http.StatusTooManyRequests) }, "retry", "-o", "pay").want(t, 0).wantStdout(t, declined, "only the producer")
 	b.awaitSuccess("b")
 	b.do("retry", throttled, "--yes").want(t, 0).wantStderr(t, "no new one was made")
 	b.do("history", "--run-id", "r", "--step", "b").wantStdout(t, "retried by main/operator")
@@ -56,6 +56,7 @@ func TestRetryAndDismissActOnWhatTheyShowed(t *testing.T) {
 		b.do(withEvidence("fee", "correct", changed, "--cost", "USD=1", "--yes")...)
 	}, "dismiss", "--cause", "failed", "--reason", "paid by hand").want(t, 1).wantStdout(t, "dismissed  1 step", changed)
 	b.do("get", declined).wantStdout(t, "by main/operator: paid by hand")
+	b.do("dismiss", declined, "--reason", "again").wantStderr(t, "was dismissed by main/operator: paid by hand")
 	b.do("task", "close", "shop").want(t, 0).wantStderr(t, "3 steps", "r/c", "r/d", "r/e")
 	b.close(1)
 }

@@ -54,11 +54,14 @@ type backlogStep struct {
 	reviewed  events.Position
 	hasEnded  bool
 	isDone    bool
+	// isRequested is set if the operator named the step, or agreed to it.
+	isRequested bool
+	dismissal   *wire.Dismissal
 }
 
 func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
 	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: originalCausalID(x), operation: x.Operation, concern: concernOf(x),
-		cost: x.MaxCost, hasEnded: x.State.Terminal(), reviewed: cmp.Or(x.Position, read)}
+		cost: x.MaxCost, hasEnded: x.State.Terminal(), reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed}
 }
 
 // skip leaves the step out, unless `why` is empty.
@@ -107,6 +110,9 @@ func (e *env) getBacklog(l *client.Client, names []string) (b backlog, _ error) 
 		case !seen[x.EffectID]:
 			b, seen[x.EffectID] = append(b, newBacklogStep(&x, x.Position)), true
 		}
+	}
+	for _, s := range b {
+		s.isRequested = true
 	}
 	return b, nil
 }
@@ -178,6 +184,7 @@ func (b backlog) apply(e *env, width int, do func(*backlogStep) error) error {
 	for chunk := range slices.Chunk(open, width) {
 		var g errgroup.Group
 		for _, s := range chunk {
+			s.isRequested = true
 			g.Go(func() error {
 				err := do(s)
 				if refusal := refusalOfOneStep(err); refusal != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -54,6 +55,11 @@ func (b backlog) confirm(e *env, yes bool, question, consequence string) error {
 			return strings.TrimSpace(string(s.operation) + " " + string(s.concern.Cause))
 		}
 		open.eachGroup(kind, func(name string, group backlog) { p.row("", name, group.describe(p)) })
+		for _, s := range open {
+			if d := s.dismissal; d != nil {
+				p.field("warning", fmt.Sprintf("%s was dismissed by %s: %s", s.EffectID, d.By, d.Reason))
+			}
+		}
 		p.field("note", consequence)
 		if !yes { // the result names them too
 			b.printSkipped(e, p, "skips")
@@ -61,7 +67,8 @@ func (b backlog) confirm(e *env, yes bool, question, consequence string) error {
 	})
 }
 
-// report prints the result of [backlog.apply], which returned err. It fails unless every step is done.
+// report prints the result of [backlog.apply], which returned err. It fails if a requested step is
+// skipped, or if every step is.
 func (b backlog) report(e *env, label string, err error) error {
 	done := b.done()
 	r := backlogResult{Count: int64(len(done)), Amounts: done.sum(), Skipped: b.skipped(), Unconfirmed: len(b.open())}
@@ -77,7 +84,9 @@ func (b backlog) report(e *env, label string, err error) error {
 		return clierr.Hint(err, "once the cause is fixed, run the same command again; it never performs an action twice")
 	case len(r.Skipped) > 0:
 		e.note("  → to see what to do about a skipped step, run: effectd get EFFECT")
-		return exitRefused
+		if len(done) == 0 || slices.ContainsFunc(r.Skipped, func(s *backlogStep) bool { return s.isRequested }) {
+			return exitRefused
+		}
 	}
 	return nil
 }

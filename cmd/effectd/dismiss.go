@@ -60,7 +60,7 @@ func (c *dismissCmd) dismissDenials(e *env, l *client.Client) error {
 	if err := checkAttentionSupport(e.ctx, l); err != nil {
 		return err
 	}
-	a, err := readAttention(e.ctx, l)
+	a, err := l.Attention(e.ctx)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (e *env) checkAttentionFilter(l *client.Client, r wire.ListRequest) error {
 func (e *env) noteRequestsWithoutEffects(l *client.Client, r wire.ListRequest) {
 	causes := map[wire.AttentionCause]bool{r.Cause: true}
 	if r.Attention && r.Cause == "" {
-		a, _ := readAttention(e.ctx, l) // not every role may ask
+		a, _ := l.Attention(e.ctx) // not every role may ask
 		for _, item := range a.Items {
 			if r.Operation == "" || r.Operation == item.Operation {
 				causes[item.Cause] = true
