@@ -68,7 +68,7 @@ func (st *standing) replaceObstacle() string {
 // keyObstacle is the part of [State.replaceObstacle] that concerns the business key.
 func (s *State) keyObstacle(e *Effect, st *standing, at events.Instant) string {
 	switch {
-	case e.Settled != nil && e.BusinessKey() != "" && !e.releasesKey():
+	case e.AwaitsKeyRelease():
 		return "it holds its business key until an operator releases it"
 	case s.isAlreadySent(e):
 		return "the ledger's owner has recorded its key as already sent"
@@ -76,6 +76,11 @@ func (s *State) keyObstacle(e *Effect, st *standing, at events.Instant) string {
 		return "another effect with its business key may have performed its action"
 	}
 	return ""
+}
+
+// AwaitsKeyRelease reports whether e is settled, and keeps its business key unless an operator releases it.
+func (e *Effect) AwaitsKeyRelease() bool {
+	return e.Settled != nil && e.BusinessKey() != "" && !e.releasesKey()
 }
 
 // mayHaveOtherName reports whether e ended while the only remedy was a new step, and the ledger would

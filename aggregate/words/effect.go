@@ -19,6 +19,10 @@ const AfterFailingSends = "the service may already have recovered, but this repo
 	"has passed since the last send; once the service is working, use effectd submit --retry for the steps " +
 	"that ended as no_effect, and resolve the unknown effects with effectd reconcile --all"
 
+// WhileFailing replaces [AfterFailingSends] from log format 6 on.
+const WhileFailing = "the service may already have recovered, but this report remains until a send succeeds or an hour " +
+	"has passed since the last send; effectd attention shows the work that the node cannot finish"
+
 // State describes an effect's state, including the reason for that state.
 func State(x *wire.Effect) string { return describeLifecycleState(x) + describeLaterEvents(x) }
 

@@ -105,3 +105,21 @@ func TestPolicyTestDecidesRetryAndDismissLikeTheLedger(t *testing.T) {
 - {name: c, principal: auditor, action: retry, expect: deny, REQUEST}`, "REQUEST", "operation: pay, payload: {invoice: A, amount: 1}"))
 	b.do("policy", "test", b.dir+"/examples.yaml").want(t, 0)
 }
+
+func TestFailureThatKeepsItsKeyNamesTheWayOut(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	id := b.pay("a", "A", http.StatusInternalServerError)
+	b.do(withEvidence("1", "settle", id, "--outcome", "failed", "--cost", "USD=50", "--yes")...).want(t, 0)
+	b.do("attention").wantStdout(t, "1 charged", "--release-key")
+	b.do(withEvidence("2", "correct", id, "--cost", "USD=0", "--yes")...).want(t, 0)
+	b.do("attention").wantStdout(t, "1 failed", "--release-key")
+
+	file := writeFileInDir(t, t.TempDir(), "rows.csv", "step,invoice,amount\na,A2,50.00\n")
+	replace := []string{"submit", "--from", file, "-t", "shop", "-o", "pay", "--run-id", "r", "--step-column", "step",
+		"--money", "amount=USD", "--replace", "--wait", "terminal", "--yes"}
+	b.do(replace...).want(t, 1).wantStdout(t, "not_replaced", "until an operator releases it")
+	b.do(withEvidence("3", "correct", id, "--release-key", "--yes")...).want(t, 0)
+	b.do(replace...).want(t, 0)
+	b.close(1)
+}

@@ -26,7 +26,7 @@ func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wir
 		return nil
 	}
 	// Only the producer is told about a request whose step has no effect.
-	e.note("to wait for the result, run effectd get --as %s %s --wait terminal", e.producer, formatStepFlags(string(*r.RunID), string(*r.CausalID)))
+	e.note("the request is not checked yet; to wait for the result, run effectd get --as %s %s --wait terminal", e.producer, formatStepFlags(string(*r.RunID), string(*r.CausalID)))
 	return nil
 }
 

@@ -90,6 +90,9 @@ func (e *env) showRowResults(plan *batch.Plan, t batch.Tally) {
 			p.row(string(advice), strconv.Itoa(t.Counts[advice]), p.cost(t.Sums[advice]), nextStepForRows(t, advice))
 		}
 	})
+	if t.Counts[wire.AdviceNewStep] > 0 {
+		e.note("  → to see why a step was not done, run: effectd get --run-id RUN --step STEP")
+	}
 	if t.NeedApproval > 0 {
 		e.note("%s waiting for approval; an approver can run: effectd pending", words.Count(t.NeedApproval, "row is", "rows are"))
 	}

@@ -76,11 +76,12 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	case isBeforeGap:
 		next = "the log has a gap, so check what the service did before anything is requested again"
 	case codes[string(wire.BindingMismatch)]:
-		next = "a step that has a different request changes only if its producer can replace it (effectd submit --replace)"
+		next += ", and a step that has a different request changes only if its producer can replace it (effectd submit --replace)"
 	case item.IsOverdue:
 		next = "a queued request expired before it was decided, and only its producer can publish it again"
 	}
-	item.Message = fmt.Sprintf("%s denied (%s); %s", words.Count(len(denials), "queued request was", "queued requests were"),
+	item.Message = fmt.Sprintf("%s denied (%s); %s; to give up the work, run effectd dismiss --cause denied --reason TEXT",
+		words.Count(len(denials), "queued request was", "queued requests were"),
 		strings.Join(slices.Sorted(maps.Keys(codes)), ", "), next)
 	return item
 }

@@ -3,6 +3,7 @@ package attention
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -64,7 +65,7 @@ func (b *builder) examine(samples []events.EffectID) (t traits) {
 		if v.Replaceable && v.State.Terminal() {
 			t.canReplace = true
 		}
-		t.hasKey = t.hasKey || e.BusinessKey() != ""
+		t.hasKey = t.hasKey || e.AwaitsKeyRelease()
 		t.awaitsApproval = t.awaitsApproval || v.State == wire.StatePrepared
 		t.pause = cmp.Or(t.pause, s.PauseOf(e))
 		if e.State == wire.StateAdmitted && s.IsHeld(e) {
@@ -116,7 +117,11 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 		return b.state.RejectedCredential(g.Operation), retry
 	case t.canRetry:
 		return "", retry + " --cause " + string(g.Cause)
-	case g.Cause == wire.AttentionReturned && t.hasKey:
+	case g.Cause == wire.AttentionRetrying:
+		return b.describeLatestFailure(g), ""
+	case g.Cause == wire.AttentionCharged && t.hasKey:
+		return "if nothing was done or charged, effectd correct with a cost of 0 and --release-key allows the action again", ""
+	case g.Cause == wire.AttentionReturned && t.hasKey, g.Cause == wire.AttentionCause(wire.NotDoneFailed) && t.hasKey && !t.canReplace:
 		return "to allow the action again, run effectd correct with --release-key", ""
 	case t.canReplace:
 		return "only the producer can request the action again, with effectd submit --replace", ""
@@ -126,4 +131,16 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 		return `effectd ledger status shows whether "rate" or "concurrency" limits the pace`, ""
 	}
 	return "", ""
+}
+
+// describeLatestFailure returns the HTTP status of the tenant's latest send if that send failed, and otherwise "".
+func (b *builder) describeLatestFailure(g projector.ConcernGroup) string {
+	failing, _ := b.state.Head().FailingIn(g.Tenant, g.Operation)
+	switch {
+	case failing.Status == http.StatusUnauthorized:
+		return "the latest response was 401, so check the credential"
+	case failing.Status >= http.StatusBadRequest:
+		return fmt.Sprintf("the latest response was %d", failing.Status)
+	}
+	return ""
 }

@@ -20,12 +20,18 @@ type Failure struct {
 	Sends     int64 // consecutive failed sends
 	Since     events.Instant
 	Detail    string // description of the most recent failure
+
+	advice string
 }
 
 // failures returns the operations whose recent sends have all failed, according to the log. A user
 // gets only the sends of their own tenant. The operation that has been failing longest comes first.
 func (v *View) failures(r Reader) (all []Failure) {
 	s, tenant, isProducer := v.State, r.user.Tenant, r.user.Role == events.RoleProducer
+	advice := words.WhileFailing
+	if s.Format() < 6 {
+		advice = words.AfterFailingSends
+	}
 	for name, f := range s.Head().FailingAt(v.Now) {
 		switch share, hasFailed := s.Head().FailingIn(tenant, name); {
 		case r.isOwner:
@@ -41,7 +47,7 @@ func (v *View) failures(r Reader) (all []Failure) {
 		if f.Status >= 400 { // an HTTP status, not an exit code
 			f.Detail = "the service responded with " + formatHTTPStatus(f.Status)
 		}
-		all = append(all, Failure{name, f.Sends, f.Since, f.Detail})
+		all = append(all, Failure{name, f.Sends, f.Since, f.Detail, advice})
 	}
 	slices.SortFunc(all, func(a, b Failure) int {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Operation, b.Operation))
@@ -51,7 +57,7 @@ func (v *View) failures(r Reader) (all []Failure) {
 
 func (f Failure) toFinding(r Reader, began time.Time) Finding {
 	found := Finding{Alert: "EffectdOperationFails", Tenant: r.user.Tenant, Listed: true, Failure: &f,
-		Message: fmt.Sprintf("%s: the latest sends did not receive a usable response; %s", f.Operation, words.AfterFailingSends)}
+		Message: fmt.Sprintf("%s: the latest sends did not receive a usable response; %s", f.Operation, f.advice)}
 	if f.Sends == 0 {
 		return found
 	}
@@ -60,7 +66,7 @@ func (f Failure) toFinding(r Reader, began time.Time) Finding {
 	if f.Sends == 1 {
 		sends, text = "the last send, at "+since+",", fmt.Sprintf("The last send of %s, at %s,", f.Operation, when)
 	}
-	found.Message = fmt.Sprintf("%s: %s did not receive a usable response, which does not prove that nothing happened; the latest failure: %s; %s", f.Operation, sends, f.Detail, words.AfterFailingSends)
+	found.Message = fmt.Sprintf("%s: %s did not receive a usable response, which alone does not prove that nothing happened; the latest failure: %s; %s", f.Operation, sends, f.Detail, f.advice)
 	found.Notice = &Notice{On: NotifyFailing, Subject: fmt.Sprint(f.Operation, " ", f.Since.Time().UnixMilli()), Title: "An operation is failing", Operation: f.Operation,
 		Path: "/", Text: text + ` did not receive a usable response. To see the cause, run "effectd ledger status".`}
 	return found

@@ -43,7 +43,7 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	if a == nil || a.operation != p.terms.Name {
 		return nil
 	}
-	if !a.isReplaceable && !p.hasOtherCost(r) {
+	if !a.isReplaceable && a.obstacle == "" && !p.hasOtherCost(r) {
 		return nil
 	}
 	m, err := p.compareRequest(ctx, r)
@@ -54,6 +54,10 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	switch {
 	case m.Superseded:
 		r.skip(supersededNote)
+	case !a.isReplaceable && !p.hasOtherCost(r):
+		if r.isChanged {
+			r.skip("the row has changed, but the step " + a.describeFate())
+		}
 	case !a.isReplaceable:
 		r.skip(fmt.Sprintf("the row has %s, but the step exists with %s, and %s", p.formatCost(r.cost), p.formatCost(a.cost), a.describeFate()))
 	case r.isChanged:

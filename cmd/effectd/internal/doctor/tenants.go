@@ -165,8 +165,10 @@ func (f findings) diagnose() (found []Diagnosis) {
 
 // diagnoseLedgerProblem converts a problem reported in the ledger's status to a diagnosis.
 func diagnoseLedgerProblem(trouble string) Diagnosis {
-	if problem, isFailing := strings.CutSuffix(trouble, "; "+words.AfterFailingSends); isFailing {
-		return newFaultDiagnosis("ledger", problem, words.AfterFailingSends)
+	for _, advice := range []string{words.WhileFailing, words.AfterFailingSends} {
+		if problem, isFailing := strings.CutSuffix(trouble, "; "+advice); isFailing {
+			return newFaultDiagnosis("ledger", problem, advice)
+		}
 	}
 	if problem, remedy, isAlarm := strings.Cut(trouble, "; to close the alarm, "); isAlarm {
 		return newFaultDiagnosis("ledger", problem, remedy)
