@@ -93,6 +93,11 @@ func (s *site) Open(_ context.Context, e *aggregate.Effect) (operation.Payload, 
 	return operation.ParsePayload(raw.(events.Raw))
 }
 
+func (s *site) IsGone(ctx context.Context, e *aggregate.Effect) bool {
+	_, err := s.Open(ctx, e)
+	return errors.Is(err, sealed.ErrGone)
+}
+
 func (*site) ResultSealer(context.Context, *aggregate.Effect) (func(events.Raw) string, error) {
 	return nil, errors.New("the simulated contracts have no result")
 }
