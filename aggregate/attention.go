@@ -104,7 +104,7 @@ func (s *State) isDecided(e *Effect, at events.Instant) bool {
 		return e.Acknowledged != nil
 	case e.isKeyReleasedByOperator(), e.isCorrectedToZero() && !e.failedWithoutCost():
 		return false
-	case isDecision(s.endingReason(e, at)):
+	case isDecision(s.endingReason(e, at)) && !e.IsUndecided:
 		return true
 	case !e.State.Terminal():
 		return false
@@ -180,6 +180,10 @@ func (s *State) underwayUntil(e *Effect, wait Wait, at events.Instant) events.In
 		return min(at, e.ExpiresAt())
 	case e.State == wire.StatePrepared:
 		return e.nearExpiryAt()
+	case e.State == wire.StatePermitted && e.NotAdmitted != nil && e.retriedBy() != "": // no producer waits to repeat it
+		return e.CreatedAt
+	case e.State == wire.StatePermitted && e.NotAdmitted != nil: // another refusal is no progress
+		return min(e.CreatedAt.Add(AttentionGrace), e.nearExpiryAt())
 	case e.State == wire.StatePermitted:
 		return min(e.UpdatedAt.Add(AttentionGrace), e.nearExpiryAt())
 	case e.State == wire.StateAdmitted && wait.WillExpire, e.State == wire.StateAdmitted && wait.HasOldSecrets:

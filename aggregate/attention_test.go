@@ -179,3 +179,28 @@ func TestStepThatWaitedAtABackupIsListedWithAWarning(t *testing.T) {
 	}
 	w.wantCause(id, aggregate.Wait{}, "history_missing")
 }
+
+func TestWorkThatLostOnlyItsPermitNeedsAttention(t *testing.T) {
+	for action, want := range map[string]wire.AttentionCause{`action == Action::"commit"`: "policy_denied", "action": ""} {
+		w := newKeepTryingFixture(t)
+		id := w.mustDo(invoiceRequest(9, ""))
+		w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `forbid(principal in Role::"producer", ` + action + `, resource);`})
+		w.Do(w.Claim(id))
+		if got := w.view(id).Reason; got != events.ReasonPolicyDenied {
+			t.Fatalf("reason = %q, want policy_denied", got)
+		}
+		w.wantCause(id, aggregate.Wait{}, want)
+	}
+}
+
+func TestDuplicateNeedsAttentionOnceItsOriginalMovesOn(t *testing.T) {
+	w := newInvoiceFixture(t, billRefusesDuplicates)
+	original := w.mustDo(invoiceRequest(9, ""))
+	duplicate := w.Do(w.billCommand(rehearsal.Producer, 0, 9)).EffectID
+	original = w.mustDo(invoiceRequest(6, original))
+	w.wantCause(duplicate, aggregate.Wait{}, "")
+	w.mustDo(invoiceRequest(0, original, func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"account":"b","amount":9}`) }))
+	w.wantCause(duplicate, aggregate.Wait{}, "duplicate_effect")
+	w.pay(billRefusesDuplicates)
+	w.wantCause(duplicate, aggregate.Wait{}, "")
+}

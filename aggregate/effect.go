@@ -71,10 +71,12 @@ type Effect struct {
 	AdoptedKeys     []string        `json:"adopted_keys,omitempty"` // see [State.foldAdoptedKeys]
 	ReplacedBy      events.EffectID `json:"replaced_by,omitzero"`
 	ReliedOn        bool            `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
-	MarkedIn        uint64          `json:"marked_in,omitzero"` // the entry that last set ReplacedBy or ReliedOn
+	MarkedIn        uint64          `json:"marked_in,omitzero"` // the entry of the last [State.markEffect]
 	Dismissed       *wire.Dismissal `json:"dismissed,omitzero"`
 	EarlierDelaysMS int64           `json:"earlier_delays_ms,omitzero"` // see [State.earlierDelaysMS]
 	StandsForStep   bool            `json:"stands_for_step,omitzero"`   // see [State.isLastWitness]
+	IsUndecided     bool            `json:"undecided,omitzero"`         // see undecided.go
+	LatestDuplicate events.EffectID `json:"latest_duplicate,omitzero"`  // the last effect that ended as its duplicate
 	// OpenInFormat6 is set if the effect is older than the upgrade to log format 6, but had not ended by then.
 	OpenInFormat6 bool `json:"open_in_format6,omitzero"`
 

@@ -200,6 +200,7 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 	s.replaceEffect(nil, e, size)
 	if r := d.Binding.Retry; r != nil && r.Replaces {
 		s.markEffect(r.Previous, func(previous *Effect) { previous.ReplacedBy = e.ID })
+		s.reopenDuplicates(e)
 		s.noteRevision()
 	}
 }
@@ -323,6 +324,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	}
 	s.foldBusinessKey(old, &e, ev, pos)
 	s.foldAdoptedKeys(old, &e, ev, pos)
+	if e.State.Terminal() && old.isBeforeClaim() {
+		s.foldEnding(&e, ev.Time)
+	}
 	s.updateLimitCounters(old, &e, ev.Data)
 	s.replaceEffect(old, &e, size)
 }

@@ -43,7 +43,7 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 	}
 	authorized := e
 	if kind == byRetry {
-		authorized = &Effect{Tenant: e.Tenant, Principal: e.Principal, Prepared: e.Prepared}
+		authorized = e.asNewRequest()
 	}
 	if s.isForbidden(authorized, at) || s.isApprovalRevoked(authorized, at) {
 		return events.ReasonPolicyDenied
@@ -65,6 +65,11 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 		return events.ReasonLimitExceeded
 	}
 	return ""
+}
+
+// asNewRequest returns e without its permit and its history.
+func (e *Effect) asNewRequest() *Effect {
+	return &Effect{Tenant: e.Tenant, Principal: e.Principal, Prepared: e.Prepared}
 }
 
 // endReason returns the reason why an unclaimed effect must end, or "" if it is still authorized.

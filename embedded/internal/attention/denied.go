@@ -26,7 +26,7 @@ func (r registry) scopeOfDenial(d *wire.Denial) scope {
 // isOpen reports whether a denied request needs attention. Once it does not, it never does again.
 func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 	switch {
-	case d.Time < s.Head().Format6At, d.Time <= s.DenialsDismissedThrough(in.tenant, in.operation):
+	case d.Time < s.Head().Format6At && !isOverdue(d), d.Time <= s.DenialsDismissedThrough(in.tenant, in.operation):
 		return false
 	case d.Superseded:
 		return false
@@ -42,6 +42,8 @@ func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 	}
 	return d.Code == wire.BindingMismatch && d.Field != "retry_of" // otherwise the effect stands for the request
 }
+
+func isOverdue(d *wire.Denial) bool { return d.Code == wire.Expired && d.Field == "expires_at" }
 
 func (b *builder) deniedItems() (all []Item) {
 	registered, groups := newRegistry(b.state), map[scope][]*wire.Denial{}
@@ -65,7 +67,7 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	head, isBeforeGap := b.state.Head(), false
 	for _, d := range denials {
 		item.Since, item.Through, codes[string(d.Code)] = min(item.Since, d.Time), max(item.Through, d.Time), true
-		if d.Code == wire.Expired && d.Field == "expires_at" {
+		if isOverdue(d) {
 			item.IsOverdue = true
 		}
 		if head.Gap != nil && min(head.Clock.PastLedgerTime(d.QueuedAt, d.Time), d.Time) < head.Gap.Since {

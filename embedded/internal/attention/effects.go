@@ -34,6 +34,10 @@ var troubles = map[wire.AttentionCause]string{
 	wire.AttentionCause(events.ReasonCredentialChanged): "ended unsent, because the credential changed",
 	wire.AttentionCause(events.ReasonHistoryMissing): "did not happen according to the log, but the log has a gap; " +
 		"check what the service did before anything is requested again",
+	wire.AttentionCause(events.ReasonPolicyDenied): "ended unsent, because a new approval became necessary; " +
+		"only the producer can request the action again, as a new step",
+	wire.AttentionCause(events.ReasonDuplicate): "ended as the duplicate of a step that now has another business key; " +
+		"only the producer can request the action again, as a new step",
 	wire.AttentionCause(wire.NotDoneFailed):      "failed at no cost",
 	wire.AttentionCause(wire.NotDoneKeyReleased): "had the action undone and the business key released",
 	wire.AttentionCause(wire.BudgetExceeded):     "did not fit in the task's budget; raise it first with effectd task amend",
@@ -47,7 +51,7 @@ var troubles = map[wire.AttentionCause]string{
 // traits are the properties that at least one of a group's samples has.
 type traits struct {
 	canRetry, canReplace, canDismiss, hasKey bool
-	isHeld, awaitsApproval                   bool
+	isHeld, awaitsApproval, hasOlderVersion  bool
 	pause                                    *wire.Pause
 }
 
@@ -67,6 +71,9 @@ func (b *builder) examine(samples []events.EffectID) (t traits) {
 		}
 		t.hasKey = t.hasKey || e.AwaitsKeyRelease()
 		t.awaitsApproval = t.awaitsApproval || v.State == wire.StatePrepared
+		if newest := s.Operation(e.Operation(), 0); newest != nil && newest.Contract.Version > v.Version {
+			t.hasOlderVersion = true
+		}
 		t.pause = cmp.Or(t.pause, s.PauseOf(e))
 		if e.State == wire.StateAdmitted && s.IsHeld(e) {
 			t.isHeld = true
@@ -115,6 +122,9 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 			retry = "effectd resume --operation " + string(g.Operation)
 		}
 		return b.state.RejectedCredential(g.Operation), retry
+	case t.canRetry && t.hasOlderVersion:
+		return "a retry keeps the older version of the operation, and only the producer's effectd submit --replace uses the newest",
+			retry + " --cause " + string(g.Cause)
 	case t.canRetry:
 		return "", retry + " --cause " + string(g.Cause)
 	case g.Cause == wire.AttentionRetrying:

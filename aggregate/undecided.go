@@ -1,0 +1,28 @@
+package aggregate
+
+import "github.com/effectd/effectd/events"
+
+// This file finds the effects that ended as denied or as duplicates, although nobody has said no to their
+// work. They need attention (invariant A29).
+
+// foldEnding examines an effect that the event has just ended.
+func (s *State) foldEnding(e *Effect, at events.Instant) {
+	switch reason := s.endingReason(e, at); {
+	case s.Format() < 6:
+	case reason == events.ReasonPolicyDenied && e.Permit != nil:
+		// Only the permit is void if the request now needs an approval, or another approver.
+		e.IsUndecided = !s.isForbidden(e.asNewRequest(), at)
+	case reason == events.ReasonDuplicate && e.Duplicate != nil:
+		s.markEffect(e.Duplicate.Of, func(original *Effect) { original.LatestDuplicate = e.ID })
+	}
+}
+
+// reopenDuplicates marks the duplicates of a step that the given replacement moves to another business key.
+func (s *State) reopenDuplicates(replacement *Effect) {
+	for _, attempt := range s.step(replacement.causalRecord()) {
+		original := s.Effect(attempt.EffectID)
+		if original != nil && original.LatestDuplicate != "" && original.BusinessKey() != replacement.BusinessKey() {
+			s.markEffect(original.LatestDuplicate, func(duplicate *Effect) { duplicate.IsUndecided = true })
+		}
+	}
+}
