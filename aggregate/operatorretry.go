@@ -168,3 +168,20 @@ func (s *State) EachStuckEffect(at events.Instant, credential func(*Effect) even
 	s.Longest(wire.StatePermitted, visit)
 	s.Longest(wire.StateAdmitted, visit)
 }
+
+// Work is what two steps without a business key share if one probably repeats the other.
+type Work struct {
+	Operation events.OperationName
+	Payload   events.Digest
+	// Step is empty if the step ended while a new name was the usual remedy, so that any name counts.
+	Step events.CausalID
+}
+
+// WorkOf returns the work that e requests.
+func (s *State) WorkOf(e *Effect) Work {
+	work := Work{Operation: e.Operation(), Payload: e.Prepared.Binding.PayloadSHA256}
+	if !s.hasEndedBeforeFormat6(e) {
+		work.Step = e.FirstCausalID()
+	}
+	return work
+}

@@ -204,6 +204,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	}
 	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
+	writes[wire.EffectRetry] = n.deferToNewerRequest(writes[wire.EffectRetry])
 	reads[wire.EffectGet] = chain(reads[wire.EffectGet], n.addRequestToEffect, n.addRequestStatus)
 	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {
 		for verb, serve := range handlers {

@@ -172,7 +172,11 @@ func (q *Queries) listConcerns(f *filter, before events.EffectID, limit int) (an
 			}
 			return nil, 0
 		}
-		return x.each(before, func(id events.EffectID, _ *wire.Effect) bool { return out.add(id) })
+		err := x.each(before, func(id events.EffectID, _ *wire.Effect) bool { return out.add(id) })
+		if err != nil || !f.unindexed.ForRetry {
+			return err
+		}
+		return x.markRepeatedWork(out.Items)
 	})
 	if err != nil {
 		return nil, newUnavailableError(err)

@@ -123,3 +123,21 @@ func TestFailureThatKeepsItsKeyNamesTheWayOut(t *testing.T) {
 	b.do(replace...).want(t, 0)
 	b.close(1)
 }
+
+func TestRetryLeavesWorkThatItsProducerHasTakenUp(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	moved, corrected := b.pay("a", "A", http.StatusTooManyRequests), b.pay("b", "B", http.StatusTooManyRequests)
+	b.pay("c", "C", http.StatusTooManyRequests)
+	b.pay("a", "A", http.StatusCreated, "--run-id", "other")
+	b.pay("c", "another invoice", http.StatusCreated, "--run-id", "other")
+	b.do(payArgs("b", "B2", "--queue")...).want(t, 0)
+	b.do("get", "--as", "main/producer", "--run-id", "r", "--step", "b", "--wait", "terminal").want(t, 1)
+
+	b.do("retry", "-o", "pay", "--yes").want(t, 1).wantStdout(t, "retried  1 step", moved, "a later step", corrected, "dismiss --cause denied")
+	b.do("dismiss", "--cause", "denied", "--reason", "a typo", "--yes").want(t, 0)
+	b.do("retry", corrected, "--yes").want(t, 0).wantStderr(t, "without a business key")
+	b.do("get", corrected, "--wait", "terminal").want(t, 0)
+	b.awaitSuccess("c")
+	b.close(4)
+}

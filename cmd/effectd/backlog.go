@@ -52,6 +52,7 @@ type backlogStep struct {
 	concern   wire.Concern
 	cost      events.Amounts
 	reviewed  events.Position
+	hasKey    bool
 	hasEnded  bool
 	isDone    bool
 	// isRequested is set if the operator named the step, or agreed to it.
@@ -61,7 +62,7 @@ type backlogStep struct {
 
 func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
 	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: originalCausalID(x), operation: x.Operation, concern: concernOf(x),
-		cost: x.MaxCost, hasEnded: x.State.Terminal(), reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed}
+		cost: x.MaxCost, hasEnded: x.State.Terminal(), reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, hasKey: x.BusinessKey != ""}
 }
 
 // skip leaves the step out, unless `why` is empty.
@@ -102,8 +103,8 @@ func (e *env) getBacklog(l *client.Client, names []string) (b backlog, _ error) 
 	seen := map[events.EffectID]bool{}
 	for _, name := range names {
 		x, err := l.Get(e.ctx, (&effectRef{Effect: name}).buildGetRequest())
-		switch refusal := refusalOfOneStep(err); {
-		case refusal != nil:
+		switch refusal, isRefused := refusalOfOneStep(err); {
+		case isRefused:
 			b = append(b, &backlogStep{EffectID: events.EffectID(name), Error: refusal})
 		case err != nil:
 			return nil, err
@@ -133,13 +134,13 @@ func (e *env) listBacklog(l *client.Client, r wire.ListRequest) (b backlog, _ er
 	}
 }
 
-// refusalOfOneStep returns err if it is a definite refusal that says nothing about the other steps.
-func refusalOfOneStep(err error) *wire.Error {
+// refusalOfOneStep reports whether err is a definite refusal that says nothing about the other steps.
+func refusalOfOneStep(err error) (*wire.Error, bool) {
 	refusal, ok := errors.AsType[*wire.Error](err)
 	if !ok || refusal.Code == wire.Forbidden || exitCodeForRefusal(&wire.Error{Code: refusal.Code}) != exitRefused {
-		return nil
+		return nil, false
 	}
-	return refusal
+	return refusal, true
 }
 
 func (b backlog) where(keep func(*backlogStep) bool) backlog {
@@ -187,7 +188,7 @@ func (b backlog) apply(e *env, width int, do func(*backlogStep) error) error {
 			s.isRequested = true
 			g.Go(func() error {
 				err := do(s)
-				if refusal := refusalOfOneStep(err); refusal != nil {
+				if refusal, isRefused := refusalOfOneStep(err); isRefused {
 					refusal.Effect, s.Error = nil, refusal
 					return nil
 				}

@@ -86,7 +86,8 @@ func (c *dismissCmd) dismissDenials(e *env, l *client.Client) error {
 			result.Count += item.Count
 			continue
 		}
-		if err = markOutcomeUnknown(failure); refusalOfOneStep(failure) == nil {
+		err = markOutcomeUnknown(failure)
+		if _, isRefused := refusalOfOneStep(failure); !isRefused {
 			break
 		}
 		e.note("skipped the denied requests of %s", sanitize(name(item)+": "+failure.Error()))

@@ -220,7 +220,7 @@ func operatorHint(x *wire.Effect) string {
 	isZeroed := len(x.Corrections) > 0 && !x.HasCost() && !words.IsFree(x.MaxCost)
 	hasLogFormat6 := x.Replaceable || x.NotReplaceable != ""
 	switch {
-	case x.Guarded, x.LatestAttempt != "":
+	case x.Guarded, x.LatestAttempt != "", x.Dismissed != nil:
 	case isZeroed && x.Advice == wire.AdviceDone && x.BusinessKey != "":
 		return "the cost is zero, but the business key is still held; if the payment was returned and must be made again, run: effectd correct " +
 			id + " --release-key --source TEXT --reference TEXT"

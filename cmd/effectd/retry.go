@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -35,7 +36,11 @@ func (c *retryCmd) Run(e *env) error {
 		for _, s := range b {
 			s.skip(s.concern.NoRetry)
 		}
-		if err := b.confirm(e, c.Yes, "Retry them?", "each is sent as its producer requested it, with the current credential"); err != nil {
+		consequence := "each is sent as its producer requested it, with the current credential"
+		if slices.ContainsFunc(b.open(), func(s *backlogStep) bool { return !s.hasKey }) {
+			consequence += "; without a business key, " + words.KeylessWarning
+		}
+		if err := b.confirm(e, c.Yes, "Retry them?", consequence); err != nil {
 			return err
 		}
 		width := 1

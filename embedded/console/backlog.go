@@ -24,6 +24,7 @@ const (
 // backlogPage confirms a retry or a dismissal, or shows its result.
 type backlogPage struct {
 	IsRetry, IsResult bool
+	LacksKeys         bool // a step has no business key
 	Steps             effectGroup
 	Skipped           []*skippedSteps
 	Pending           int                 // the new attempts that need approval
@@ -101,6 +102,7 @@ func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
 			p.skip(x, "one form cannot hold more; repeat the action, or use the command line to keep their order")
 		default:
 			p.Steps.addRequested(x)
+			p.LacksKeys = p.LacksKeys || x.BusinessKey == ""
 			ids = append(ids, string(x.EffectID))
 		}
 	}

@@ -56,7 +56,8 @@ type Concern struct {
 	Cause AttentionCause `json:"cause"`
 	Since events.Instant `json:"since"`
 	// NoRetry and NoDismissal explain why `effect.retry` or `effect.dismiss` would be refused, whoever the
-	// operator is. Each is absent if the command applies.
+	// operator is. Each is absent if the command applies. With `for_retry`, NoRetry also marks a step whose
+	// work a later step may have done.
 	NoRetry     string `json:"no_retry,omitzero"`
 	NoDismissal string `json:"no_dismissal,omitzero"`
 }

@@ -87,3 +87,8 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 		strings.Join(slices.Sorted(maps.Keys(codes)), ", "), next)
 	return item
 }
+
+// IsOpenDenial reports whether the denial of a queued request needs attention.
+func IsOpenDenial(s *aggregate.State, d *wire.Denial) bool {
+	return isOpen(s, d, newRegistry(s).scopeOfDenial(d))
+}

@@ -1,0 +1,36 @@
+package embedded
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/attention"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
+)
+
+// deferToNewerRequest wraps the handler of `effect.retry`, so that an operator does not send a request that
+// its producer has tried to correct. The log knows neither queued nor denied requests.
+func (n *Node) deferToNewerRequest(retry endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		request, _ := wire.Decode[wire.RetryRequest](r.Body) // the handler refuses an invalid one
+		s := n.newestState().Reading()
+		e := s.Effect(request.EffectID)
+		if !s.MaySee(aggregate.Caller(r.Caller), e) {
+			return retry(ctx, r)
+		}
+		producer := aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}
+		step := wire.GetRequest{RunID: e.Prepared.Context.RunID, CausalID: e.FirstCausalID()}
+		switch newest, err := n.findNewestRequest(ctx, n.newRequestQuery(producer, step), true, false); {
+		case err != nil:
+			return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read the queued requests of this step; repeat the request")
+		case newest.IsQueued:
+			return nil, wire.NewError(wire.IllegalTransition, "the effect cannot be retried yet, because its producer has queued "+
+				"another request for the step, which may correct it; wait until that is decided")
+		case newest.Denial != nil && attention.IsOpenDenial(n.newestState().Reading(), newest.Denial):
+			return nil, wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because its producer has since queued a different "+
+				"request for the step, which was denied; if the earlier request is right, first run effectd dismiss --cause denied --reason TEXT")
+		}
+		return retry(ctx, r)
+	}
+}
