@@ -166,6 +166,9 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 		refusal.Message += "; this payload has been superseded, and the step's latest attempt is " + effect
 	case c.Replaces != "" && c.Replaces != latest.EffectID:
 		refusal.Message += `; "replaces" names an earlier attempt, and the step's latest is ` + effect
+		if m.Replaceable && m.Advice == wire.AdviceWait {
+			refusal.Message += ", which can still be sent unless you replace or withdraw it"
+		}
 	case obstacle != "":
 		refusal.Message += "; " + effect + " cannot be replaced, because " + obstacle
 	default:

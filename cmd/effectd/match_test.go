@@ -82,3 +82,12 @@ func TestMatchDoesNotSettleWhileThePolicyHidesEffects(t *testing.T) {
 	b.match("Text,Amount\nINV-1,50.00\n", "--settle", "--yes").want(t, 1).wantStderr(t, "nothing was settled", "policy may hide")
 	b.wantSpent(0)
 }
+
+func TestMatchWarnsThatAPaidStepCanStillBeSent(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	id := b.pay("a", "INV-1", http.StatusTooManyRequests)
+	b.match("Text,Amount\nINV-1,-50.00\n").want(t, 1).wantStdout(t, "effectd revoke "+id, "correct effect "+id)
+	b.do("revoke", id).want(t, 0)
+	b.do(withEvidence("1", "correct", id, "--cost", "USD=50", "--yes")...).want(t, 0)
+}

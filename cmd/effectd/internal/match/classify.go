@@ -72,7 +72,7 @@ func (r *Result) classify(g *group) Finding {
 	case len(candidates) == 0 && wasSentInGap(g.entries):
 		f.Class, f.Detail = Differs, "recorded with --already-sent, so the ledger has no charge for it"
 	case len(candidates) == 0:
-		f.Class, f.Detail = Differs, "on the statement, but recorded as not having happened"
+		f.Class, f.Detail = Differs, "on the statement, but recorded as not having happened"+warnOfAnotherSend(g.entries)
 	case len(m.payments) > 1:
 		f.Class, f.Detail = Duplicated, fmt.Sprintf("on the statement %d times", len(m.payments))
 	default:
@@ -86,6 +86,27 @@ func (r *Result) classify(g *group) Finding {
 		f.Class, f.Detail = checkOwner(candidates[0], m.payments[0], g.entries)
 	}
 	return f
+}
+
+// warnOfAnotherSend returns what to do if the step of an unrecorded payment can still be sent, or "".
+func warnOfAnotherSend(attempts []*Entry) string {
+	var open, sent events.EffectID
+	for _, e := range attempts {
+		if e.canBeSent {
+			open = e.ID
+		}
+		if e.wasSent {
+			sent = max(sent, e.ID)
+		}
+	}
+	if open == "" {
+		return ""
+	}
+	warning := "; it can still be sent, so first run effectd revoke " + string(open)
+	if sent != "" {
+		warning += ", and then correct effect " + string(sent)
+	}
+	return warning
 }
 
 // isRepayment reports whether both sides show that every payment but one was returned or not made.

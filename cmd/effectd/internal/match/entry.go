@@ -33,16 +33,17 @@ type Entry struct {
 	Amount int64
 	At     events.Instant
 
-	alias           string // the whole business key, of which Key is the variable part
-	requested       int64
-	stepKey         events.IdempotencyKey
-	mayBeAbsent     bool // was replaced, and either failed or was sent outside the period
-	standing        standing
-	isForeign       bool // costs money only in other currencies than the statement's
-	lacksCurrentKey bool
-	isAlreadySent   bool                 // refused, because its key was sent during a gap
-	rival           events.OperationName // another operation that has an effect with this key and amount
-	restoredAt      events.Instant       // the last known restore before the send, or zero
+	alias              string // the whole business key, of which Key is the variable part
+	requested          int64
+	stepKey            events.IdempotencyKey
+	mayBeAbsent        bool // was replaced, and either failed or was sent outside the period
+	standing           standing
+	isForeign          bool // costs money only in other currencies than the statement's
+	lacksCurrentKey    bool
+	wasSent, canBeSent bool                 // the second includes a retry
+	isAlreadySent      bool                 // refused, because its key was sent during a gap
+	rival              events.OperationName // another operation that has an effect with this key and amount
+	restoredAt         events.Instant       // the last known restore before the send, or zero
 }
 
 // NewEntry summarizes an effect.
@@ -50,6 +51,7 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
 		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit], isAlreadySent: x.AlreadySent}
 	e.restoredAt = o.lastRestore(e.At)
+	e.wasSent, e.canBeSent = x.SentAt != 0, x.LatestAttempt == "" && canBeSent(x)
 	e.stepKey = x.IdempotencyKey
 	if x.ReplacedBy != "" && e.standing == reversed {
 		hasFailed := x.FinalOutcome() == events.OutcomeFailed || x.FinalOutcome() == events.OutcomeNoEffect
@@ -84,6 +86,10 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 		e.Key, e.alias, e.lacksCurrentKey = key, x.BusinessKey, !fits
 	}
 	return e
+}
+
+func canBeSent(x *wire.Effect) bool {
+	return x.Advice == wire.AdviceWait || x.Advice == wire.AdviceRepeat || x.Advice == wire.AdviceRetry
 }
 
 // IsMoney reports whether a unit has a currency, or is named like one.
