@@ -202,8 +202,11 @@ func (s *State) underwayUntil(e *Effect, wait Wait, at events.Instant) events.In
 	return e.UpdatedAt
 }
 
-func (e *Effect) nearExpiryAt() events.Instant {
-	return e.ExpiresAt().Add(-min(e.ExpiresAt().Sub(e.CreatedAt)/5, maxExpiryWarning))
+func (e *Effect) nearExpiryAt() events.Instant { return NearExpiryAt(e.CreatedAt, e.ExpiresAt()) }
+
+// NearExpiryAt returns the time from which a request is about to expire.
+func NearExpiryAt(requested, expires events.Instant) events.Instant {
+	return expires.Add(-min(expires.Sub(requested)/5, maxExpiryWarning))
 }
 
 // heldTooLongAt is [State.underwayUntil] for an admitted effect, apart from its expiry.

@@ -105,7 +105,7 @@ func printStatus(p *page, s *wire.Status) {
 	p.field("dispatching", formatYesNo(s.Dispatching))
 	for i, pause := range s.Pauses {
 		printPauses(p, "paused", s.Pauses[i:i+1], s.WallTime().Time())
-		p.row("", "→ to lift the pause: "+p.addConnectionFlags(display.ResumeCommand(pause.PauseScope)))
+		p.row("", "→ to lift the pause: "+p.addConnectionFlags(words.ResumeCommand(pause.PauseScope)))
 	}
 	for _, trouble := range s.Troubles {
 		p.field("trouble", p.addConnectionFlags(trouble))

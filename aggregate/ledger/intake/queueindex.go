@@ -32,6 +32,7 @@ type queuedRequest struct {
 
 	operation events.OperationName
 	task      events.TaskID
+	expires   events.Instant
 }
 
 func newQueueIndex(r *streamReader, c aggregate.Caller) *queueIndex {
@@ -39,8 +40,8 @@ func newQueueIndex(r *streamReader, c aggregate.Caller) *queueIndex {
 	x.tail = tail{streamReader: r, stream: wire.RequestStream, subject: wire.RequestsSubject(c.Tenant, c.Principal), turn: make(chan struct{}, 1),
 		add: func(m *jetstream.RawStreamMsg) {
 			run, step := parseStep(m.Data)
-			operation, task := parseTarget(m.Data)
-			request := &queuedRequest{m.Sequence, newStepKey(c, run, step), events.InstantOf(m.Time), make(chan struct{}), operation, task}
+			u := parseUndecided(c, m.Sequence, events.InstantOf(m.Time), m.Data)
+			request := &queuedRequest{m.Sequence, newStepKey(c, run, step), u.QueuedAt, make(chan struct{}), u.Operation, u.TaskID, u.ExpiresAt}
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			x.requests, x.byStep[request.step] = append(x.requests, request), append(x.byStep[request.step], request)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -20,17 +21,31 @@ type Undecided struct {
 	QueuedAt  events.Instant // by the server's clock
 	Operation events.OperationName
 	TaskID    events.TaskID
+	ExpiresAt events.Instant // the producer's own expiry, or zero
 }
 
-// parseTarget is like [parseStep] for a request's operation and task.
-func parseTarget(body []byte) (events.OperationName, events.TaskID) {
-	var names struct {
-		Operation any `json:"operation"`
-		TaskID    any `json:"task_id"`
+// parseUndecided is like [parseStep] for a request's operation, task and expiry.
+func parseUndecided(c aggregate.Caller, seq uint64, queued events.Instant, body []byte) Undecided {
+	var r struct {
+		Operation   any `json:"operation"`
+		TaskID      any `json:"task_id"`
+		ExpiresAt   any `json:"expires_at"`
+		ExpiresInMS any `json:"expires_in_ms"`
 	}
-	_ = json.Unmarshal(body, &names) // the members before an error are kept
-	return events.OperationName(validID(names.Operation)), events.TaskID(validID(names.TaskID))
+	_ = json.Unmarshal(body, &r) // the members before an error are kept
+	u := Undecided{Caller: c, Seq: seq, QueuedAt: queued, Operation: events.OperationName(validID(r.Operation)), TaskID: events.TaskID(validID(r.TaskID))}
+	text, _ := r.ExpiresAt.(string)
+	if at, err := time.Parse(time.RFC3339, text); err == nil {
+		u.ExpiresAt = events.InstantOf(at)
+	}
+	if ms, _ := r.ExpiresInMS.(float64); ms > 0 && ms < maxWatchedLifetimeMS {
+		u.ExpiresAt = queued.Add(time.Duration(ms) * time.Millisecond)
+	}
+	return u
 }
+
+// maxWatchedLifetimeMS is about 30 years. It keeps an unchecked lifetime from overflowing.
+const maxWatchedLifetimeMS = 1e12
 
 // Oldest returns the oldest queued request of each producer. It costs one call if the queue is empty.
 func (i *Intake) Oldest(ctx context.Context) (all []Undecided, _ error) {
@@ -47,8 +62,7 @@ func (i *Intake) Oldest(ctx context.Context) (all []Undecided, _ error) {
 			return nil, err
 		}
 		if c, ok := callerFromSubject(subject); ok && m != nil {
-			name, task := parseTarget(m.Data)
-			all = append(all, Undecided{c, m.Sequence, events.InstantOf(m.Time), name, task})
+			all = append(all, parseUndecided(c, m.Sequence, events.InstantOf(m.Time), m.Data))
 		}
 	}
 	return all, nil
@@ -63,7 +77,7 @@ func (i *Intake) QueueOf(ctx context.Context, c aggregate.Caller) (all []Undecid
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, r := range x.requests {
-		all = append(all, Undecided{c, r.seq, r.queued, r.operation, r.task})
+		all = append(all, Undecided{c, r.seq, r.queued, r.operation, r.task, r.expires})
 	}
 	return all, nil
 }

@@ -184,7 +184,7 @@ func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Erro
 	d.RequestSeq, d.QueuedAt = seq, at
 	d.RunID, d.CausalID = parseStep(body)
 	d.RetryOf, d.Replaces = parseNamedAttempts(body)
-	d.Operation, _ = parseTarget(body)
+	d.Operation = parseUndecided(c, d.RequestSeq, d.QueuedAt, body).Operation
 	if m := refusal.Mismatch; m != nil {
 		d.LatestAttempt, d.Superseded = m.LatestAttempt, m.Superseded
 	}

@@ -46,6 +46,9 @@ func TestQueuedRequestNeedsAttentionOnlyIfItIsStuck(t *testing.T) {
 	if item := b.queuedItems()[0]; item.Operation != "wire" || item.Remedy != "effectd resume --operation charge" {
 		t.Errorf("item = %+v, want wire behind the pause of charge", item)
 	}
+	q[0].ExpiresAt = w.At.Add(10 * time.Minute)
+	check("paused", time.Minute, 1)
+	check("paused and about to expire", 8*time.Minute, 2)
 	w.Do(aggregate.Resume{Caller: rehearsal.Operator, Scope: paused})
 	check("just resumed", time.Second, 0)
 }

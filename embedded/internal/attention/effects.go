@@ -52,6 +52,7 @@ var troubles = map[wire.AttentionCause]string{
 type traits struct {
 	canRetry, canReplace, canDismiss, hasKey bool
 	isHeld, awaitsApproval, hasOlderVersion  bool
+	secrets                                  []string
 	pause                                    *wire.Pause
 }
 
@@ -73,6 +74,9 @@ func (b *builder) examine(samples []events.EffectID) (t traits) {
 		t.awaitsApproval = t.awaitsApproval || v.State == wire.StatePrepared
 		if newest := s.Operation(e.Operation(), 0); newest != nil && newest.Contract.Version > v.Version {
 			t.hasOlderVersion = true
+		}
+		if o := s.Operation(e.Operation(), v.Version); o != nil && o.Contract.ShowsSecrets() {
+			t.secrets = o.Contract.SentSecrets()
 		}
 		t.pause = cmp.Or(t.pause, s.PauseOf(e))
 		if e.State == wire.StateAdmitted && s.IsHeld(e) {
@@ -114,7 +118,7 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 	retry := "effectd retry --operation " + string(g.Operation)
 	switch {
 	case t.pause != nil && t.canRetry, t.pause != nil && g.ExpiresAt != 0:
-		return t.pause.Describe() + " is paused, so nothing is sent before effectd resume", ""
+		return t.pause.Describe() + " is paused, so nothing is sent before " + words.ResumeCommand(t.pause.PauseScope), ""
 	case t.isHeld && t.canRetry:
 		return "the credential has changed, and a retry sends the backlog with the new one", retry
 	case t.isHeld && b.state.RejectedCredential(g.Operation) != "":
@@ -127,6 +131,8 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 			retry + " --cause " + string(g.Cause)
 	case t.canRetry:
 		return "", retry + " --cause " + string(g.Cause)
+	case g.Cause == wire.AttentionCause(wire.HeldByCredential) && len(t.secrets) > 0:
+		return "check the secret " + strings.Join(t.secrets, " and "), ""
 	case g.Cause == wire.AttentionRetrying:
 		return b.describeLatestFailure(g), ""
 	case g.Cause == wire.AttentionCharged && t.hasKey:

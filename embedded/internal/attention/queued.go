@@ -19,10 +19,11 @@ import (
 // old queue has to begin moving.
 const WatchInterval = 10 * time.Second
 
-// A Stuck is a queued request that has waited too long, and not for a pause of its own.
+// A Stuck is a queued request that has waited too long, or is about to expire behind a pause.
 type Stuck struct {
 	intake.Undecided
-	Behind *wire.Pause // the pause of the producer's oldest request, if it has one
+	Behind     *wire.Pause // the pause of the producer's oldest request, if it has one
+	IsExpiring bool
 }
 
 // A Queue reads the queued requests, like [intake.Intake].
@@ -52,15 +53,20 @@ func (w *QueueWatch) Stuck(ctx context.Context, q Queue, s *aggregate.State, now
 			return all, err
 		}
 		for _, r := range requests {
-			if now.Sub(queuedAt(s, r, now)) >= aggregate.AttentionGrace && pauseOf(s, r) == nil {
-				all = append(all, Stuck{r, first.Behind})
+			since := queuedAt(s, r, now)
+			if first.Behind != nil {
+				since = max(since, first.Behind.Since)
+			}
+			isLate := now.Sub(since) >= aggregate.AttentionGrace && pauseOf(s, r) == nil
+			if isExpiring := first.Behind != nil && isAboutToExpire(s, r, now); isLate || isExpiring {
+				all = append(all, Stuck{r, first.Behind, isExpiring})
 			}
 		}
 	}
 	return all, nil
 }
 
-// standing records the producers' oldest requests, and returns those that have stood for too long.
+// standing records the producers' oldest requests, and returns those that are paused or have stood for too long.
 func (w *QueueWatch) standing(oldest []intake.Undecided, s *aggregate.State, now events.Instant) (all []Stuck) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -70,11 +76,9 @@ func (w *QueueWatch) standing(oldest []intake.Undecided, s *aggregate.State, now
 		since, pause := cmp.Or(previous[r.Seq], max(earliest, queuedAt(s, r, now))), pauseOf(s, r)
 		if pause == nil {
 			w.since[r.Seq] = since
-		} else {
-			since = pause.Since
 		}
-		if now.Sub(since) >= aggregate.AttentionGrace {
-			all = append(all, Stuck{r, pause})
+		if pause != nil || now.Sub(since) >= aggregate.AttentionGrace {
+			all = append(all, Stuck{Undecided: r, Behind: pause})
 		}
 	}
 	return all
@@ -82,6 +86,17 @@ func (w *QueueWatch) standing(oldest []intake.Undecided, s *aggregate.State, now
 
 func queuedAt(s *aggregate.State, r intake.Undecided, now events.Instant) events.Instant {
 	return s.Head().Clock.PastLedgerTime(r.QueuedAt, now)
+}
+
+func isAboutToExpire(s *aggregate.State, r intake.Undecided, now events.Instant) bool {
+	queued, expires := queuedAt(s, r, now), aggregate.Never
+	if r.ExpiresAt != 0 {
+		expires = s.Head().Clock.LedgerTime(r.ExpiresAt)
+	}
+	if o := s.Operation(r.Operation, 0); o != nil && o.Contract.KeepTrying { // otherwise its time starts with the decision
+		expires = min(expires, queued.Add(o.Contract.Expires))
+	}
+	return expires != aggregate.Never && aggregate.NearExpiryAt(queued, expires) <= now
 }
 
 // pauseOf returns the pause that would apply to the effect of a request, or nil.
@@ -100,9 +115,11 @@ func (b *builder) queuedItems() (all []Item) {
 		first := slices.MinFunc(requests, func(a, b Stuck) int { return cmp.Compare(a.Seq, b.Seq) })
 		why, remedy := "the ledger has not decided the oldest request of "+string(first.Principal)+"; the leader's log output has the reason", "effectd ledger usage"
 		if p := first.Behind; p != nil {
-			kind, name := p.Selector() // a pause of the tenant would be the request's own
 			why = fmt.Sprintf("the requests of %s are decided in order, and an earlier one waits because %s is paused", first.Principal, p.Describe())
-			remedy = "effectd resume --" + kind + " " + words.ShellWord(name)
+			remedy = words.ResumeCommand(p.PauseScope)
+			if first.IsExpiring {
+				why = p.Describe() + " is paused, and the expiry is near or has passed"
+			}
 		}
 		all = append(all, Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionQueued, Operation: in.operation,
 			Count: int64(len(requests)), Since: queuedAt(b.state, first.Undecided, b.Now), Remedy: remedy,

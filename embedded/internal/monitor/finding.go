@@ -172,7 +172,8 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	}
 	for _, p := range pauses {
 		all = append(all, Finding{Tenant: p.Tenant, Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
-			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run effectd resume", p.Describe(), formatTime(v.wallTime(p.Since)), p.Reason)})
+			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run %s", p.Describe(), formatTime(v.wallTime(p.Since)), p.Reason,
+				words.ResumeCommand(p.PauseScope))})
 	}
 	return all
 }

@@ -262,6 +262,9 @@ func (v *View) describeRefusal(x TaskRefusal, t *aggregate.Task) Finding {
 		}
 		remedy = fmt.Sprintf("run effectd task amend %s --budget %s=N with a total N of at least %s, plus the cost of any other refused request, and have the producer repeat the refused requests",
 			quoteArgument(t.ID), unit, v.Units.Decimal(x.Unit, total))
+		if v.State.Format() >= 6 {
+			remedy += ", or run effectd retry --cause budget_exceeded"
+		}
 	}
 	f := Finding{Tenant: t.Tenant, Alert: alertTaskRefuses, Warning: true,
 		Message: fmt.Sprintf("requests for task %s are being refused, most recently at %s, because %s; %s", t.ID, formatTime(v.wallTime(x.At)), cause, remedy)}

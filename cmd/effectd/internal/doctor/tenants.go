@@ -155,7 +155,7 @@ func (f findings) diagnose() (found []Diagnosis) {
 			where, as = "in tenant "+string(p.Tenant)+", ", " --as "+string(p.Tenant)+"/OPERATOR"
 		}
 		found = append(found, newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
-			"to lift the pause: "+display.ResumeCommand(p.PauseScope)+as))
+			"to lift the pause: "+words.ResumeCommand(p.PauseScope)+as))
 	}
 	for _, w := range f.Warnings {
 		found = append(found, newWarningDiagnosis("ledger", w, ""))

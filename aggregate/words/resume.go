@@ -1,4 +1,4 @@
-package display
+package words
 
 import "github.com/effectd/effectd/events/wire"
 
