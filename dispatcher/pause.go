@@ -21,6 +21,9 @@ func (d *Dispatcher) enqueue(s *aggregate.State, effects ...*aggregate.Effect) {
 			continue
 		}
 		t := newDispatchTask(s, e)
+		if r := e.Prepared.Binding.Retry; r != nil && r.DelayMS > 0 {
+			t.isResumed = s.NotBefore(e) == 0
+		}
 		if delay := d.remainingDelay(s, e); delay > 0 {
 			t.notBefore = d.cfg.Now().Add(delay)
 		}

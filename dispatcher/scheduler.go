@@ -44,6 +44,7 @@ type dispatchTask struct {
 	resource  string
 	admission events.Position
 	notBefore time.Time // zero unless the effect waits for its own delay
+	isResumed bool      // an operator has ended its delay
 	// The scheduler copies these from the lane's [pacing] when it assigns a slot.
 	paced           bool
 	interval        time.Duration
@@ -116,6 +117,11 @@ func (sch *scheduler) add(tasks ...dispatchTask) {
 		case t.notBefore.IsZero() && !e.notBefore.IsZero(): // the operation was resumed
 			e.lane.endDelay(slices.Index(e.lane.delayed, e))
 			changed[e.queue] = true
+		default:
+			continue
+		}
+		if t.isResumed { // the response that delayed it has also delayed its operation
+			sch.queues[t.operation].retryAfter = time.Time{}
 		}
 	}
 	for q := range changed {

@@ -70,6 +70,21 @@ func TestDelayedAttemptWaitsApart(t *testing.T) {
 	})
 }
 
+func TestResumeEndsTheDelayThatTheServiceRequested(t *testing.T) {
+	runWithContract(t, accountContract(""), func(t *testing.T, p *pacedHarness) {
+		p.respond = func(int) operation.Response {
+			return operation.Response{Status: 429, Headers: map[string]string{"retry-after": "60"}}
+		}
+		p.submitTo("a", 1)
+		p.startDispatcher()
+		p.sleepAndGetRequests(5 * time.Second)
+		p.resume()
+		if requests, _ := p.sleepAndGetRequests(30 * time.Second); !slices.Equal(requests, seconds(0, 5)) {
+			t.Errorf("requests at %v, want them at 0s and 5s", requests)
+		}
+	})
+}
+
 // Invariant D15.
 func TestBacklogKeepsItsOrderThroughRestart(t *testing.T) {
 	runWithContract(t, accountContract("concurrency: 1"), func(t *testing.T, p *pacedHarness) {
