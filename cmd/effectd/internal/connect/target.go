@@ -147,7 +147,8 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 		return err
 	}
 	if t.NKey != "" {
-		return clierr.Hint(err, "this command requires the %s role; also make sure that --as TENANT/NAME specifies the owner of the key", role)
+		return clierr.Hint(err, "this command requires the %s role; also make sure that --as TENANT/NAME specifies the owner of the key, "+
+			"and that an external server has the permissions from this version's effectd nats-config", role)
 	}
 	return clierr.Hint(err, "this command requires the %s role; pass --as %s", role, role)
 }
