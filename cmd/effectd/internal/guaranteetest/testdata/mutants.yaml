@@ -617,6 +617,20 @@ paid invoice is listed as not done:
   new: n == nil ||
   test: aggregate.TestWhichStepsAreNotDone
 
+retry overtakes a denied correction:
+  guarantee: A retry of a backlog leaves a step
+  file: embedded/retrycheck.go
+  old: "case newest.Denial != nil &&"
+  new: "case false &&"
+  test: cmd/effectd.TestRetryLeavesWorkThatItsProducerHasTakenUp
+
+lost permit counts as a decision:
+  guarantee: Work that has lost only its permit
+  file: aggregate/undecided.go
+  old: "!s.isForbidden(e.asNewRequest(), at)"
+  new: "!s.isForbidden(e, at)"
+  test: aggregate.TestWorkThatLostOnlyItsPermitNeedsAttention
+
 # Replacements
 
 stale request replaces the latest attempt:
