@@ -89,7 +89,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	return s, nil
 }
 
-// currentFingerprint identifies a contract's secrets. It returns "" while one is missing, which is no change.
+// currentFingerprint identifies a contract's secrets. It returns "" while one is missing.
 func (s *sender) currentFingerprint(c *operation.Contract) events.Digest {
 	if current := s.reconciler.CurrentCredential(c); current.Missing == "" {
 		return current.SHA256

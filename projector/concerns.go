@@ -103,7 +103,7 @@ type concernCounter struct {
 	groups []ConcernGroup // sorted by tenant, operation and cause
 }
 
-// addRows counts the ended effects, and returns the time at which the count changes by itself.
+// addRows counts the ended effects, and returns the time at which the count changes without an event.
 func (x *concernCounter) addRows(now events.Instant) (until events.Instant, err error) {
 	decoder, until := newNotDoneDecoder(x.state), aggregate.Never
 	changesAt := func(at events.Instant) {

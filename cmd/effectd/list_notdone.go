@@ -97,7 +97,7 @@ func (n *notDoneNotes) printHints(e *env) {
 		e.note("  → to see a step's details and what to do next, run: effectd get EFFECT")
 	}
 	if n.hasDropped {
-		e.note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT; to end every dropped step for good, run: effectd revoke --dropped")
+		e.note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT; to end every dropped step permanently, run: effectd revoke --dropped")
 	}
 }
 

@@ -70,7 +70,6 @@ func TestRetryAndDismissInBrowser(t *testing.T) {
 	b.click(dismiss)
 	b.checkAccessibility("a confirmation")
 	b.setViewport(400, false)
-	b.saveScreenshot("/tmp/sf3.png", true)
 	failTwice("E", "F", "G") // newer than the confirmation
 	confirm("Dismiss 3 steps, USD 37.50?", "Dismissed 3 steps, USD 37.50")
 

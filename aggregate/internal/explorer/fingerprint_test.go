@@ -41,7 +41,7 @@ func (w *world) fingerprint() fingerprint {
 	m := w.model
 	for i := range m.attempts {
 		if !is(wire.StateDispatched)(w, i) {
-			clear(m.attempts[i].hidden[:]) // the next send sets it anew
+			clear(m.attempts[i].hidden[:]) // the next send sets it again
 		}
 	}
 	return fingerprint{m, sha256.Sum256(b)}

@@ -58,7 +58,8 @@ func (w *QueueWatch) Stuck(ctx context.Context, q Queue, s *aggregate.State, now
 				since = max(since, first.Behind.Since)
 			}
 			isLate := now.Sub(since) >= aggregate.AttentionGrace && pauseOf(s, r) == nil
-			if isExpiring := first.Behind != nil && isAboutToExpire(s, r, now); isLate || isExpiring {
+			isExpiring := first.Behind != nil && isAboutToExpire(s, r, now)
+			if isLate || isExpiring {
 				all = append(all, Stuck{r, first.Behind, isExpiring})
 			}
 		}
