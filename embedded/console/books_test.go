@@ -547,5 +547,5 @@ func TestCorrectionInBrowser(t *testing.T) {
 		t.Errorf("the Spend page still warns, want no open contradiction:\n%s", text)
 	}
 	c.visit("/")
-	c.waitForText("Nothing needs you")
+	c.waitForText("payout: 1 key released") // the invoice is unpaid again
 }
