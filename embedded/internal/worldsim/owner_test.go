@@ -277,6 +277,9 @@ func (w *world) restartWith(first func()) {
 func (w *world) recoverStore() {
 	store, isCautious := events.DigestOf(w.nextMoment()), w.chance(0.5)
 	w.tell("the owner recovers the ledger, cautious: %v", isCautious)
+	if isCautious {
+		defer w.planReplacement()()
+	}
 	w.restartWith(func() {
 		w.mustCommand(aggregate.RecoverLedger{From: "store", Fingerprint: store, HistoryMissing: isCautious})
 		w.openLedger(store, false)

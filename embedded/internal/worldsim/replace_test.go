@@ -53,6 +53,16 @@ func (w *world) correctAmount() {
 	}
 }
 
+// planReplacement returns a function that tries to replace the newest attempt that is replaceable now.
+func (w *world) planReplacement() func() {
+	for _, s := range slices.Backward(w.steps) {
+		if s.isAccepted() && s.isWanted() && w.isReplaceable(s.latest()) {
+			return func() { w.replaceAttempt(s.latest(), s.invoice.amount-200) }
+		}
+	}
+	return func() {}
+}
+
 func (w *world) isReplaceable(e *effect) bool {
 	v := w.view(e)
 	return v != nil && v.Replaceable

@@ -45,7 +45,11 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 		return w.rules.versionsChanged > e.prepared || e.format == 3
 	case events.ReasonCredentialChanged, events.ReasonUnsendable:
 		_, hasSecret := w.site.secret(apiSecret)
-		return !hasSecret || w.rules.secretChanged > e.prepared || s.isShredded
+		bound := slices.Index(s.attempts, e)
+		for s.attempts[bound].retriedBy == events.SystemActor { // it inherits the secrets
+			bound--
+		}
+		return !hasSecret || w.rules.secretChanged > s.attempts[bound].prepared || s.isShredded
 	case events.ReasonLimitExceeded:
 		return w.setBack.Load() != 0
 	case events.ReasonConditionUnmet:
