@@ -111,6 +111,8 @@ func TestWaitFollowsLedgerRetries(t *testing.T) {
 	submit.Replaces, submit.Request.MaxCost = latest, events.Amounts{"usd_cents": 5}
 	submit.RequestSHA256 = submit.Request.Digest()
 	replacement := execute(submit)
+	execute(w.newClaimCommand(replacement))
+	execute(w.newReportCommand(replacement, events.OutcomeNoEffect)) // a wait that follows it must end too
 	for _, v := range []*wire.Effect{<-awaited, get(wire.WaitTerminal)} {
 		if v.EffectID != latest || v.ReplacedBy != replacement {
 			t.Errorf("got %+v, want the replaced attempt %s", v, latest)
