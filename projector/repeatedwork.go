@@ -21,6 +21,9 @@ func (x *concernList) markRepeatedWork(page []*wire.Effect) error {
 	s, tenant := x.state, x.filter.caller.Tenant
 	byWork, sketches, later := map[aggregate.Work][]*wire.Effect{}, map[workSketch]bool{}, span{prefix: creationIndexPrefix(tenant)}
 	for _, v := range page {
+		if v.State == wire.StateAdmitted { // its producer was told to wait
+			continue
+		}
 		if e := s.Effect(v.EffectID); e != nil && v.BusinessKey == "" && v.Attention.NoRetry == "" {
 			work := s.WorkOf(e)
 			byWork[work], sketches[workSketch{v.Operation, v.Resource, work.Step}] = append(byWork[work], v), true
