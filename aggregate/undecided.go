@@ -26,3 +26,9 @@ func (s *State) reopenDuplicates(replacement *Effect) {
 		}
 	}
 }
+
+// IsUndecided reports whether a live effect ended as denied or as a duplicate without a decision about its work.
+func (s *State) IsUndecided(id events.EffectID) bool {
+	e := s.Effect(id)
+	return e != nil && e.IsUndecided
+}

@@ -61,6 +61,13 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 	for n := range p.suspects.steps {
 		ids[to.LatestAttempt(n.Tenant, n.RunID, n.CausalID)] = struct{}{}
 	}
+	if len(ids) > 0 { // a replacement can reopen a duplicate without an event about it
+		for k := range p.changed {
+			if id := events.EffectID(k.ID); k.Kind == aggregate.KindEffect && to.IsUndecided(id) {
+				ids[id] = struct{}{}
+			}
+		}
+	}
 	if err := p.addDependents(rows, ids, affectsEveryStep(from, to)); err != nil {
 		return false, err
 	}

@@ -141,3 +141,17 @@ func TestRetryLeavesWorkThatItsProducerHasTakenUp(t *testing.T) {
 	b.awaitSuccess("c")
 	b.close(4)
 }
+
+func TestAttentionShowsTheDuplicateOfACorrectedStep(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	original := b.pay("a", "A", http.StatusBadGateway)
+	b.do(payArgs("b", "A")...).want(t, 1)
+	b.do(withEvidence("1", "settle", original, "--outcome", "no_effect", "--yes")...).want(t, 0)
+	b.do("attention").want(t, 1) // the duplicate's rows are now written
+	b.pay("a", "B", http.StatusCreated, "--replace")
+	b.do("attention").want(t, 1).wantStdout(t, "1 duplicate_effect")
+	b.pay("c", "A", http.StatusCreated)
+	b.do("attention").want(t, 0)
+	b.close(2)
+}
