@@ -191,8 +191,8 @@ def _describe(advice: Advice, effect: dict[str, Any]) -> str:
     if why := effect.get("not_replaceable"):
         if advice == "new_step":
             return (
-                f"the effect cannot be replaced, because {why}; do not submit the action under another step "
-                "until an operator has confirmed that no step has performed it"
+                f"the effect cannot be replaced, because {why}; do not submit the action "
+                "under another step until an operator has confirmed that no step has performed it"
             )
         return f"{words}; the effect cannot be replaced, because {why}"
     return words
