@@ -137,10 +137,7 @@ func (e *env) listBacklog(l *client.Client, r wire.ListRequest) (b backlog, _ er
 // refusalOfOneStep reports whether err is a definite refusal that says nothing about the other steps.
 func refusalOfOneStep(err error) (*wire.Error, bool) {
 	refusal, ok := errors.AsType[*wire.Error](err)
-	if !ok || refusal.Code == wire.Forbidden || exitCodeForRefusal(&wire.Error{Code: refusal.Code}) != exitRefused {
-		return nil, false
-	}
-	return refusal, true
+	return refusal, ok && refusal.Code != wire.Forbidden && exitCodeForRefusal(&wire.Error{Code: refusal.Code}) == exitRefused
 }
 
 func (b backlog) where(keep func(*backlogStep) bool) backlog {
