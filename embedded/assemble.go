@@ -106,6 +106,9 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	if !n.connections.IsShared() {
 		queue.Listener = n.connections.Replies
 	}
+	if own := n.connections.Server; own != nil {
+		queue.Purger = own
+	}
 	n.queue.intake = intake.New(ctx, n.js, queue, commands, denials, n.logger)
 	n.queue.indexRestoredRequests()
 	n.loadRefusals()

@@ -2,6 +2,7 @@ package natsserver
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"reflect"
 	"sync"
@@ -47,44 +48,78 @@ func (s *Server) Compress(stream string, s2 bool) error {
 	})
 }
 
-// forEachFileStore calls f with the configuration of each file-backed stream, while holding the
-// lock of that stream's store.
-//
-// The server does not expose a stream's [server.FileStoreConfig], so forEachFileStore uses
-// reflection to access it through unexported fields. It checks the name and type of each field, and
-// holds the mutex that guards the field while reading it.
-func forEachFileStore(running *server.Server, f func(*server.FileStoreConfig)) error {
-	account, err := running.LookupAccount(LedgerAccount)
+// PurgeThrough removes a stream's messages on a subject, up to and including seq, even if the stream
+// denies purges. Deleting them through the API would cost an fsync for each. The stream must not have
+// consumers.
+func (s *Server) PurgeThrough(stream, subject string, seq uint64) error {
+	running := s.nats.Load()
+	if running == nil {
+		return server.ErrServerNotRunning
+	}
+	if seq == 0 { // the store would remove every message
+		return nil
+	}
+	stores, err := listStores(running)
 	if err != nil {
 		return err
 	}
-	var js any
-	var streams []any
-	found := withLockedField(account, "js", reflect.Pointer, func(v reflect.Value) { js = v.Interface() }) &&
-		withLockedField(js, "streams", reflect.Map, func(v reflect.Value) {
-			for _, stream := range v.Seq2() {
-				streams = append(streams, stream.Interface())
+	if stores[stream] == nil {
+		return fmt.Errorf("purge %s: the stream does not exist", stream)
+	}
+	_, err = stores[stream].PurgeEx(subject, seq+1, 0)
+	return err
+}
+
+// forEachFileStore calls f with the configuration of each file-backed stream, while holding the
+// lock of that stream's store.
+func forEachFileStore(running *server.Server, f func(*server.FileStoreConfig)) error {
+	stores, err := listStores(running)
+	for _, store := range stores {
+		var config *server.FileStoreConfig
+		withLockedField(store, "fcfg", reflect.Struct, func(v reflect.Value) {
+			if config, _ = v.Addr().Interface().(*server.FileStoreConfig); config != nil {
+				f(config)
 			}
 		})
-	for _, stream := range streams {
+		if config == nil {
+			err = errNoFileStoreSettings
+		}
+	}
+	return err
+}
+
+// listStores returns the stores of the file-backed streams, by the name of the stream.
+//
+// The server exposes neither a stream's store nor its [server.FileStoreConfig], so this file uses
+// reflection to access them through unexported fields. It checks the name and type of each field, and
+// holds the mutex that guards the field while reading it.
+func listStores(running *server.Server) (map[string]server.StreamStore, error) {
+	account, err := running.LookupAccount(LedgerAccount)
+	if err != nil {
+		return nil, err
+	}
+	var js any
+	streams := map[string]any{}
+	found := withLockedField(account, "js", reflect.Pointer, func(v reflect.Value) { js = v.Interface() }) &&
+		withLockedField(js, "streams", reflect.Map, func(v reflect.Value) {
+			for name, stream := range v.Seq2() {
+				streams[name.String()] = stream.Interface()
+			}
+		})
+	if !found {
+		return nil, errNoFileStoreSettings
+	}
+	stores := map[string]server.StreamStore{}
+	for name, stream := range streams {
 		has, ok := stream.(interface{ Store() server.StreamStore })
 		if !ok {
-			return errNoFileStoreSettings
+			return nil, errNoFileStoreSettings
 		}
 		if store := has.Store(); store != nil && store.Type() == server.FileStorage {
-			var config *server.FileStoreConfig
-			withLockedField(store, "fcfg", reflect.Struct, func(v reflect.Value) {
-				if config, _ = v.Addr().Interface().(*server.FileStoreConfig); config != nil {
-					f(config)
-				}
-			})
-			found = found && config != nil
+			stores[name] = store
 		}
 	}
-	if !found {
-		return errNoFileStoreSettings
-	}
-	return nil
+	return stores, nil
 }
 
 // withLockedField calls f with the named field of the struct that `owner` points to, while holding

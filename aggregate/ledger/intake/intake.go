@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
@@ -24,8 +23,7 @@ type Intake struct {
 	denials *Denials
 	log     *slog.Logger
 	stream  *beside.Availability
-
-	listener *nats.Conn // see [Config.Listener]
+	config  Config
 
 	calls chan struct{} // semaphore for the workers' JetStream API calls
 
@@ -34,13 +32,13 @@ type Intake struct {
 
 // maxConcurrentCalls limits the concurrent API calls of all workers, because the server's API queue
 // is bounded.
-const maxConcurrentCalls = 32
+const maxConcurrentCalls = 2 * maxBatchRequests
 
 // New returns an Intake that processes a ledger's request queue. If the queue's stream does not
 // exist or is misconfigured, processing is disabled, and [Intake.Off] reports why.
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	reader := &streamReader{js: js, calls: make(chan struct{}, maxConcurrentCalls)}
-	return &Intake{js: js, ledger: inBatches(l), denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls), listener: c.Listener,
+	return &Intake{js: js, ledger: inBatches(l), denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls), config: c,
 		stream: beside.Attach(ctx, js, c.RequestStream(), log), indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
 }
 
@@ -99,7 +97,7 @@ func (i *Intake) Run(ctx context.Context) {
 		timer.Stop()
 		cancel()
 	}()
-	timer := newPollTimer(i.listener)
+	timer := newPollTimer(i.config.Listener)
 	defer timer.stop()
 	var listed jetstream.StreamState
 	for idle, failures := 0, 0; ; {

@@ -21,6 +21,14 @@ type Config struct {
 	// subjects instead of polling the stream. Set it only if the stream cannot be lost while the intake
 	// runs, because a producer would then get a timeout instead of "no responders".
 	Listener *nats.Conn
+	// Purger, if not nil, removes many decided requests with one fsync. The stream denies purges through
+	// the JetStream API, so only an embedded server can provide it.
+	Purger purger
+}
+
+// A purger removes a stream's messages on a subject, up to and including a sequence number.
+type purger interface {
+	PurgeThrough(stream, subject string, seq uint64) error
 }
 
 const (

@@ -22,17 +22,31 @@ type worker struct {
 	decided  uint64 // sequence number of the last request whose decision is durable
 }
 
+// removalPollInterval is how often a worker looks for new requests while it waits for its removals.
+const removalPollInterval = 4 * minPollInterval
+
+func (w *worker) subject() string { return wire.RequestsSubject(w.caller.Tenant, w.caller.Principal) }
+
 // drain processes the principal's requests until there are none left or ctx is canceled. It returns
 // when the decided requests have left the queue. The `removal` context outlives ctx, and is used to
 // remove them.
 func (w *worker) drain(ctx, removal context.Context) {
 	removals := w.newRemover(ctx, removal)
-	defer removals.wait()
+	defer func() { <-removals.idle() }()
 	for failures := 0; ; failures++ {
 		before := w.decided
 		err := w.processBatches(ctx, removals)
-		if err == nil || ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return
+		}
+		if err == nil {
+			select {
+			case <-removals.idle():
+				return
+			case <-time.After(removalPollInterval):
+				failures = 0
+				continue
+			}
 		}
 		if w.decided != before {
 			failures = 0
@@ -45,27 +59,28 @@ func (w *worker) drain(ctx, removal context.Context) {
 }
 
 // processBatches decides requests until it finds the principal's queue empty. A batch starts with one
-// request and doubles, so a principal that is blocked or denied causes few reads in vain.
+// request and grows, so a principal that is blocked or denied causes few reads in vain.
 func (w *worker) processBatches(ctx context.Context, removals *remover) error {
 	var batch []*request
-	for size := 1; ; {
+	for plan := firstPlan(w.decided); ; {
 		if len(batch) == 0 {
 			var err error
-			if batch, err = w.readBatch(ctx, w.decided, size); len(batch) == 0 {
+			if batch, err = w.readBatch(ctx, plan); len(batch) == 0 {
 				return err
 			}
 		}
-		size = min(2*size, maxBatchRequests)
-		following := w.readAhead(ctx, batch[len(batch)-1].seq, size)
+		plan = plan.following(batch)
+		following := w.readAhead(ctx, plan)
 		refused, err := w.acceptBatch(ctx, batch, removals)
-		if batch = <-following; err != nil {
+		batch = <-following
+		if err != nil {
 			return err
 		}
 		if refused == nil {
 			continue
 		}
 		// The request may have to wait for a long time, so the later ones are read again afterward.
-		batch, size = nil, 1
+		batch, plan = nil, firstPlan(refused.seq)
 		op, err := w.resolve(ctx, refused)
 		if err != nil {
 			return err
@@ -123,7 +138,7 @@ func (w *worker) markDenied(ctx context.Context, batch []*request) error {
 // operation, or "" if that is not known.
 func (w *worker) finish(r *request, op events.OperationName, removals *remover) {
 	w.decided = r.seq
-	removals.start(r.seq, op)
+	removals.start(decidedRequest{r.seq, w.ledger.Protects(op)})
 }
 
 // callAPI waits until fewer than maxConcurrentCalls calls are running, and then runs f with a
