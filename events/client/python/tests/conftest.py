@@ -3,6 +3,9 @@ import os
 import pytest
 
 from harness import Bank, FakeLedger, Node
+from once_harness import OnceLedger
+
+pytest_plugins = ["effectd.pytest_plugin"]
 
 
 @pytest.fixture(params=["sync", "async"])
@@ -16,6 +19,32 @@ def ledger(flavor, monkeypatch):
     return FakeLedger(flavor, monkeypatch)
 
 
+@pytest.fixture
+def fake(flavor, monkeypatch):
+    return OnceLedger(flavor, monkeypatch)
+
+
+@pytest.fixture
+def plain(monkeypatch):
+    """Like `fake`, for a test that needs only one flavor."""
+    return OnceLedger("sync", monkeypatch)
+
+
+@pytest.fixture(scope="session")
+def binary():
+    path = os.environ.get("EFFECTD_TEST_BINARY")
+    if not path:
+        pytest.skip("needs the path of effectd in EFFECTD_TEST_BINARY")
+    return path
+
+
+@pytest.fixture
+def dev(binary, request, monkeypatch):
+    """The fixture `effectd_node`, with the binary under test."""
+    monkeypatch.setattr("effectd.pytest_plugin._find_binary", lambda: binary)
+    return request.getfixturevalue("effectd_node")
+
+
 @pytest.fixture(scope="module")
 def bank():
     with Bank() as bank:
@@ -23,9 +52,6 @@ def bank():
 
 
 @pytest.fixture(scope="module")
-def node(bank, tmp_path_factory):
-    binary = os.environ.get("EFFECTD_TEST_BINARY")
-    if not binary:
-        pytest.skip("needs the path of effectd in EFFECTD_TEST_BINARY")
+def node(binary, bank, tmp_path_factory):
     with Node(binary, tmp_path_factory.mktemp("node") / "data", bank.url) as node:
         yield node

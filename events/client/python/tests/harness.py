@@ -86,6 +86,8 @@ class FakeLedger:
             case {"silence": True}:
                 self.sleep(request.extensions["timeout"]["read"])
                 raise httpx.ReadTimeout("timed out")
+            case {"lose": True}:
+                raise httpx.ReadError("connection closed")
             case Exception() as error:
                 raise error
             case other:

@@ -16,3 +16,21 @@ async def pay(client: effectd.AsyncClient) -> None:
             assert_never(result)
     await client.amend_task("t", budgets={"cents": "1"})  # type: ignore[dict-item]
     await client.amend_task("t", budget={})  # type: ignore[call-arg]
+
+
+@effectd.once("refund", key="{order_id}", check=lambda order_id, cents: effectd.Found("re_1"))
+def refund(order_id: str, cents: int) -> str:
+    return effectd.idempotency_key()
+
+
+class Mailer:
+    @effectd.once("mail", key="{to}", nothing_done=KeyError, check=lambda *_: effectd.Found())
+    async def send(self, to: str) -> None: ...
+
+
+async def keep_signatures() -> None:
+    assert_type(refund("o", cents=1), str)
+    assert_type(effectd.Found(1).value, int)
+    refund("o", "1")  # type: ignore[arg-type]
+    await Mailer().send(too="a")  # type: ignore[call-arg]
+    effectd.once("mail")  # type: ignore[call-arg]

@@ -1,4 +1,11 @@
-"""Submit payments, deletions and other irreversible actions to an effectd ledger.
+"""Perform payments, deletions and other irreversible actions at most once.
+
+Protect a function of your own:
+
+    @effectd.once("refund", key="{order_id}")
+    def refund(order_id: str, cents: int) -> str: ...
+
+Or let the node perform the action:
 
     with effectd.Client() as client:  # reads EFFECTD_URL and EFFECTD_TOKEN
         result = client.do(
@@ -19,22 +26,47 @@ P5  The token is sent only to the configured URL and never appears in an error.
 
 from ._advice import Advice
 from ._client import AsyncClient, Client
-from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
+from ._errors import (
+    AlreadyDone,
+    Declined,
+    Denied,
+    EffectdError,
+    InProgress,
+    InvalidRequest,
+    Mismatch,
+    NeedsApproval,
+    NoAnswer,
+    NothingDone,
+    OutcomeUnknown,
+    Refusal,
+    Unreachable,
+)
+from ._once.call import Found
+from ._once.decorator import once
+from ._once.scope import idempotency_key
 from ._request import Amendment, Options
 from ._results import Changes, Outcome, Refused, Result, Settled, Underway, Unknown, Waiting
 
 __all__ = [
     "Advice",
+    "AlreadyDone",
     "Amendment",
     "AsyncClient",
     "Changes",
     "Client",
+    "Declined",
     "Denied",
     "EffectdError",
+    "Found",
+    "InProgress",
     "InvalidRequest",
+    "Mismatch",
+    "NeedsApproval",
     "NoAnswer",
+    "NothingDone",
     "Options",
     "Outcome",
+    "OutcomeUnknown",
     "Refusal",
     "Refused",
     "Result",
@@ -43,4 +75,6 @@ __all__ = [
     "Unknown",
     "Unreachable",
     "Waiting",
+    "idempotency_key",
+    "once",
 ]

@@ -56,3 +56,55 @@ class Refusal(EffectdError):
 
     def __str__(self) -> str:
         return ": ".join(filter(None, (self.code, self.field, self.message)))
+
+
+class InvalidType(InvalidRequest, TypeError):
+    """A function or a value has a type that `once` does not accept."""
+
+
+class NothingDone(EffectdError):
+    """Raise this in a `once` function if the action provably did not happen.
+
+    The next call runs the function again, with the same idempotency key.
+    """
+
+
+class Declined(EffectdError):
+    """Raise this in a `once` function if the service declined the action, and did nothing.
+
+    The next call runs the function again, with a new idempotency key.
+    """
+
+
+class _NotRun(EffectdError):
+    """A `once` call did not run its function. `effect` describes the key's latest attempt."""
+
+    # Task queues rebuild an exception from its `args`, so the message alone must be enough.
+    def __init__(self, message: str, effect: dict[str, Any] | None = None) -> None:
+        super().__init__(message)
+        self.effect = effect or {}
+
+
+class AlreadyDone(_NotRun):
+    """An earlier call performed the action, but its value is not available."""
+
+
+class InProgress(_NotRun):
+    """Another call is running, or the next attempt is delayed. Call again with the same key."""
+
+
+class OutcomeUnknown(_NotRun):
+    """An earlier call may have performed the action. Do not use another key."""
+
+
+class Mismatch(_NotRun):
+    """The key belongs to a call with other arguments."""
+
+
+class NeedsApproval(_NotRun):
+    """The action needs approval. Call again with the same key after it has been approved."""
+
+    @property
+    def approval_url(self) -> str | None:
+        """The link for the approver, or None if the node has no console."""
+        return self.effect.get("approval_url")

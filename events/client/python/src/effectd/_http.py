@@ -60,11 +60,16 @@ class Endpoint:
             )
         self._headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
 
+    @property
+    def is_loopback(self) -> bool:
+        """Whether the node is on this machine, so that requests must bypass any proxy."""
+        return _is_loopback(self._url)
+
     def client_options(self) -> dict[str, Any]:
         """Return the keyword arguments for creating an httpx client for this endpoint."""
         limits = httpx.Limits(max_connections=MAX_IN_FLIGHT, max_keepalive_connections=20)
         # Loopback requests must bypass any proxy configured in the environment (invariant P5).
-        direct = {f"all://{self._url.netloc.decode()}": None} if _is_loopback(self._url) else None
+        direct = {f"all://{self._url.netloc.decode()}": None} if self.is_loopback else None
         return {"limits": limits, "mounts": direct}
 
     def post_options(self, send: Send) -> dict[str, Any]:

@@ -64,7 +64,7 @@ def submit_body(
         "task_id": _name("task", task),
         **step_body(run, step),
         "operation": _name("operation", operation),
-        "payload": _copy("payload", payload),
+        "payload": copy_json("payload", payload),
         **to_body({name: value for name, value in options.items() if value is not None}),
     }
     return check_size("payload", body)
@@ -92,7 +92,7 @@ def to_body(members: Mapping[str, object]) -> dict[str, Any]:
     """Return a copy of `members`, or raise InvalidRequest if JSON cannot represent it exactly."""
     if not isinstance(members, Mapping):
         raise InvalidRequest("body", f"must be a mapping, not {type(members).__name__}")
-    return {_key("body", name): _copy(name, value) for name, value in members.items()}
+    return {_key("body", name): copy_json(name, value) for name, value in members.items()}
 
 
 def encode(body: dict[str, Any]) -> bytes:
@@ -127,7 +127,8 @@ def _text(field: str, text: str) -> str:
     return text
 
 
-def _copy(field: str, value: object, depth: int = 0) -> Any:
+def copy_json(field: str, value: object, depth: int = 0) -> Any:
+    """Return a copy of `value`, or raise InvalidRequest if JSON cannot represent it exactly."""
     match value:
         case None | bool():
             return value
@@ -146,9 +147,11 @@ def _copy(field: str, value: object, depth: int = 0) -> Any:
                 field, f"the value is circular or is nested more than {MAX_DEPTH} levels deep"
             )
         case Mapping():
-            return {_key(field, k): _copy(f"{field}.{k}", v, depth + 1) for k, v in value.items()}
+            return {
+                _key(field, k): copy_json(f"{field}.{k}", v, depth + 1) for k, v in value.items()
+            }
         case list() | tuple():
-            return [_copy(f"{field}.{i}", item, depth + 1) for i, item in enumerate(value)]
+            return [copy_json(f"{field}.{i}", item, depth + 1) for i, item in enumerate(value)]
     raise InvalidRequest(
         field,
         f"{type(value).__name__} cannot be encoded as JSON; "

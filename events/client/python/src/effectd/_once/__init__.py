@@ -1,0 +1,15 @@
+"""`effectd.once`, which runs the user's own function at most once for each key.
+
+Invariants:
+
+O1  The function runs only after a grant for this call's secret, at most once, in the caller's own
+    thread or task, and with arguments that still match the payload.
+O2  "Nothing done" is reported only if the function has not started, or if its own exception proves
+    it and no nested call may have been performed.
+O3  Once the function has ended, the caller gets its value or its exception. A result that cannot be
+    stored, or a report that fails, causes only a warning.
+O4  An interruption stops new work, but not the report.
+O5  A result is stored only if a repeat would rebuild an equal value.
+O6  Different texts in the fields of a key give different keys.
+O7  A call talks to one ledger. Connections, threads and claims never cross a fork.
+"""

@@ -1,0 +1,271 @@
+"""One call of a protected function: its progress, and the report of its outcome."""
+
+import inspect
+import os
+import time
+import traceback
+from collections.abc import AsyncGenerator, Generator
+from concurrent.futures import Future
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar, overload
+
+from .._advice import advice_of
+from .._calls import MAX_BACKOFF, MIN_BACKOFF, MIN_RESEND_TIME
+from .._deadline import Deadline
+from .._errors import (
+    AlreadyDone,
+    InProgress,
+    InvalidRequest,
+    InvalidType,
+    NoAnswer,
+    OutcomeUnknown,
+    Refusal,
+    Unreachable,
+)
+from .._http import Reply
+from .claim import Claim, is_effect, is_granted, is_transient
+from .function import Function
+from .node import Node
+from .result import ResultType
+from .scope import Scope
+
+T_co = TypeVar("T_co", covariant=True)
+
+# All durations are in seconds.
+REQUEST_TIME = 5.0
+REPORT_TIME = 10.0
+INTERRUPTED_TIME = 2.0  # for a report that follows the interruption of a request
+MAX_ERROR = 2000  # characters
+
+_BAD_CONTENT = ("invalid_request", "invalid_payload", "record_too_large")
+
+
+@dataclass(init=False)
+class Found(Generic[T_co]):
+    """Return this from a `check` that has found the action. `value` becomes the call's value."""
+
+    value: T_co
+
+    @overload
+    def __init__(self: "Found[None]") -> None: ...
+    @overload
+    def __init__(self, value: T_co) -> None: ...
+    def __init__(self, value: Any = None) -> None:
+        self.value = value
+
+
+class Call:
+    """Only `begin`, `report` and `settle` perform I/O, and they may run in any thread."""
+
+    def __init__(self, function: Function, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        self._function, self._args, self._kwargs = function, args, kwargs
+        request = function.build_request(args, kwargs)
+        self._label = f"{function.name}, key {request['key']!r}"
+        self.scope = Scope(function.name, request["key"])
+        if self.scope.is_recursive():
+            raise InProgress(f"{self._label}: called inside its own call; remove the recursion")
+        self._claim = Claim(request, self._label, function.wait)
+        self._result_type = ResultType(function.run, function.signature.return_annotation)
+        self._node, self._pid = Node(), os.getpid()
+        self._effect: dict[str, Any] = {}
+        # What to report if the call ends now (invariant O2).
+        self._outcome: dict[str, Any] = {"outcome": "no_effect"}
+        self._report_by: Deadline | None = None
+        self._is_reported = False
+
+    def begin(self) -> Reply:
+        # A cancellation sets `_report_by`, and then reads the flag. With the opposite order here,
+        # either the request is not sent, or its claim is released.
+        self._claim.may_have_won = True
+        if self._report_by:
+            return Unreachable("the call has ended")
+        return self._node.send("effect.begin", self._claim.body, REQUEST_TIME)
+
+    def interpret(self, reply: Reply) -> float | None:
+        """Return the seconds until the next `begin`, or None if the ledger has decided."""
+        action = self._claim.interpret(reply, self._node.was_reached)
+        if not isinstance(action, dict):
+            return action
+        self._effect = action
+        self.scope.idempotency_key = action.get("idempotency_key", "")
+        return None
+
+    @property
+    def is_granted(self) -> bool:
+        return is_granted(self._effect)
+
+    @property
+    def is_done(self) -> bool:
+        return advice_of(self._effect) in ("done", "accepted")
+
+    def start(self) -> Any:
+        """Call the function, unless its arguments have changed since `begin` (invariant O1)."""
+        then = self._claim.body["payload"]
+        now = self._function.build_request(self._args, self._kwargs)["payload"]
+        for name in then:
+            if now[name] != then[name]:
+                raise InvalidRequest(name, "changed before the function could start; pass a copy")
+        self.scope.mark_performed()
+        self._outcome = {"outcome": "unknown"}
+        return self._function.run(*self._args, **self._kwargs)
+
+    def record_value(self, value: object) -> None:
+        if _is_pending(value):
+            if inspect.iscoroutine(value) and inspect.getcoroutinestate(value) == "CORO_CREATED":
+                value.close()
+            raise InvalidType(
+                "result",
+                f"{self._label}: the function returned a {type(value).__name__}, which may have "
+                "yet to run, so the outcome is unknown; await or consume it inside the function",
+            )
+        self._outcome = {"outcome": "succeeded"}
+        self._outcome.update(self._dump(value))
+        self._report_by = Deadline(REPORT_TIME)
+
+    def classify(self, error: Exception) -> None:
+        """Take the outcome from an exception of the function itself."""
+        if self._outcome["outcome"] != "unknown" or not self.scope.can_trust(error):
+            return
+        self._outcome = {"outcome": self._function.classify(error)}
+        if self._outcome["outcome"] != "unknown":
+            self.scope.mark_nothing_done()
+
+    def record_error(self, error: BaseException) -> None:
+        """Prepare the report of a call that ends with `error`, wherever that was raised."""
+        self.scope.is_running = False  # leaving the scope may have been interrupted
+        is_first_report = self.is_granted and self._report_by is None
+        self._report_by = Deadline(REPORT_TIME if is_first_report else INTERRUPTED_TIME)
+        if self._outcome["outcome"] != "succeeded":
+            text = "".join(traceback.format_exception_only(error)).strip()[:MAX_ERROR]
+            self._outcome["error"] = text.encode(errors="replace").decode()
+
+    @property
+    def needs_report(self) -> bool:
+        # A child that the function has forked also leaves through this call.
+        return self._claim.may_have_won and not self._is_reported and os.getpid() == self._pid
+
+    def report(self) -> None:
+        """Report the outcome, and warn if the ledger has not recorded it (invariant O3)."""
+        if not self.needs_report:
+            return
+        deadline = self._report_by or Deadline(REPORT_TIME)
+        if not self.is_granted:  # the reply to begin is missing
+            reply = self._deliver("effect.begin", self._claim.body, deadline)
+            if not isinstance(reply, dict) or not is_granted(reply):
+                return
+            self._effect = reply
+        reply = self._finish({"claim": self._claim.secret, **self._outcome}, deadline)
+        self._is_reported = True
+        outcome = self._outcome["outcome"]
+        if not isinstance(reply, dict):
+            self._warn(
+                f"the node has not confirmed the outcome ({outcome}): {reply}. If the effect "
+                f"becomes unknown, {self._describe_settlement(outcome)}"
+            )
+        elif reply.get("contradicted"):
+            self._warn(
+                f"the outcome is {outcome}, but the effect has contradicting evidence; "
+                f"see `effectd get {reply['effect_id']}`"
+            )
+
+    def load_value(self) -> Any:
+        """Return the value of the earlier call that performed the action."""
+        if self._result_type.is_none:
+            return None
+        done = f"{self._label}: the action has been done, so do not repeat it, but"
+        if "result" not in self._effect:
+            raise AlreadyDone(f"{done} no value is stored that this user may read", self._effect)
+        try:
+            return self._result_type.load(self._effect["result"])
+        except Exception as error:
+            raise AlreadyDone(
+                f"{done} its stored value does not fit the return annotation", self._effect
+            ) from error
+
+    @property
+    def can_check(self) -> bool:
+        return self._function.check is not None and self._effect["state"] == "unknown"
+
+    def check(self) -> Any:
+        assert self._function.check is not None
+        return self._function.check(*self._args, **self._kwargs)
+
+    def settle(self, found: object) -> Any:
+        """Record the value that `check` has found and return it, or raise OutcomeUnknown."""
+        if found is None:
+            raise self.unknown("check did not find it, which proves nothing")
+        if not isinstance(found, Found) or _is_pending(found.value):
+            raise self.unknown("check must return None, or Found with a finished value")
+        body = {"found": True, "outcome": "succeeded", **self._dump(found.value)}
+        reply = self._finish(body, Deadline(REPORT_TIME))
+        if not isinstance(reply, dict):
+            raise self.unknown(f"check found it, but the node has not confirmed that: {reply}")
+        return found.value
+
+    def unknown(self, detail: str = "") -> OutcomeUnknown:
+        remedy = f"ask an operator to look at `effectd get {self._effect['effect_id']}`"
+        if self._effect["state"] == "unknown":
+            remedy = self._describe_settlement("unknown")
+        detail = f" ({detail})" if detail else ""
+        return OutcomeUnknown(
+            f"{self._label}: an earlier call may have performed the action{detail}, "
+            f"so do not use another key; {remedy}",
+            self._effect,
+        )
+
+    def _describe_settlement(self, outcome: str) -> str:
+        command = f"effectd settle {self._effect['effect_id']} --source TEXT --reference TEXT"
+        if outcome == "unknown":
+            return (
+                f"check the service's records, and run `{command} --outcome OUTCOME` with "
+                "succeeded or no_effect"
+            )
+        # An operator's "failed" would charge the maximum cost.
+        return f"run `{command} --outcome {'no_effect' if outcome == 'failed' else outcome}`"
+
+    def _dump(self, value: object) -> dict[str, Any]:
+        if value is None and self._result_type.is_none:
+            return {}
+        try:
+            return {"result": self._result_type.dump(value)}
+        except Exception as error:
+            self._warn_not_stored(error)
+            return {}
+
+    def _finish(self, members: dict[str, Any], deadline: Deadline) -> Reply:
+        body = {"effect_id": self._effect["effect_id"], **members}
+        reply = self._deliver("effect.finish", body, deadline)
+        if not isinstance(reply, Refusal) or reply.code not in _BAD_CONTENT:
+            return reply
+        if "result" in body:
+            self._warn_not_stored(reply)
+        bare = {name: value for name, value in body.items() if name not in ("result", "error")}
+        return self._deliver("effect.finish", bare, deadline)
+
+    def _deliver(self, verb: str, body: dict[str, Any], deadline: Deadline) -> Reply:
+        """Send a request at least once, and again until it is decided or the deadline passes."""
+        pause = MIN_BACKOFF
+        while True:
+            timeout = min(max(deadline.left(), MIN_RESEND_TIME), REQUEST_TIME)
+            reply = self._node.send(verb, body, timeout)
+            if isinstance(reply, dict):
+                return reply if is_effect(reply) else NoAnswer("the response is not an effect")
+            if not is_transient(reply) or deadline.left() == 0:
+                return reply
+            time.sleep(min(pause, deadline.left()))
+            pause = min(2 * pause, MAX_BACKOFF)
+
+    def _warn_not_stored(self, cause: Exception) -> None:
+        repeat = "return None" if self._result_type.is_none else "raise AlreadyDone"
+        self._warn(
+            f"the action succeeded, but its result is not stored, so a repeat will {repeat}: "
+            f"{cause}. Return a small value such as an ID, and annotate its type"
+        )
+
+    def _warn(self, message: str) -> None:
+        self._function.warn(f"effectd.once: {self._label}: {message}")
+
+
+def _is_pending(value: object) -> bool:
+    lazy = (Generator, AsyncGenerator, Future, map, filter)
+    return inspect.isawaitable(value) or isinstance(value, lazy)

@@ -1,0 +1,141 @@
+"""Finds the node, and sends single requests to it (invariant O7)."""
+
+import atexit
+import functools
+import json
+import os
+import ssl
+from collections import deque
+from contextlib import suppress
+from pathlib import Path
+
+import httpx
+
+from .._deadline import Deadline
+from .._errors import Denied, Unreachable
+from .._http import FAILURES, Endpoint, Misconfigured, Reply, Send
+
+DIRECTORY = "effectd-data"
+MAX_IDLE = 32
+
+# A client serves one request at a time. So no lock is shared, and an interrupted request cannot
+# damage another one. The key is `Endpoint.is_loopback`.
+_idle: dict[bool, deque[httpx.Client]] = {False: deque(), True: deque()}
+
+
+class Node:
+    """One call's route to its ledger."""
+
+    # The directory whose node replied last. A process keeps its ledger if it changes directory.
+    _recent: Path | None = None
+
+    def __init__(self) -> None:
+        self._url = os.environ.get("EFFECTD_URL")
+        self._token = os.environ.get("EFFECTD_TOKEN")
+        data = os.environ.get("EFFECTD_DATA")
+        self._is_configured = bool(self._url or data)
+        self._directory = Path(data).absolute() if data else Node._recent
+        self._ledger_id: str | None = None
+        self.was_reached = False
+
+    def send(self, verb: str, body: dict[str, object], timeout: float) -> Reply:
+        reply = self._try(Send(verb, body, Deadline(timeout)))
+        can_move = not self._is_configured and not self.was_reached
+        if can_move and self._search():
+            reply = self._try(Send(verb, body, Deadline(timeout)))
+        if self.was_reached and not self._is_configured:
+            Node._recent = self._directory
+        return reply
+
+    def _search(self) -> bool:
+        """Move to the nearest data directory, and report whether it is another one."""
+        with suppress(OSError):  # the working directory may have been removed
+            here = Path.cwd()
+            for parent in (here, *here.parents):
+                if (parent / DIRECTORY).is_dir():
+                    previous, self._directory = self._directory, parent / DIRECTORY
+                    return previous != self._directory
+        return False
+
+    def _try(self, send: Send) -> Reply:
+        try:
+            endpoint = self._locate()
+        except Unreachable as error:
+            return error
+        was_reached, self.was_reached = self.was_reached, True  # the request may be interrupted
+        try:
+            reply = endpoint.read(_post(endpoint, send))
+        except FAILURES as error:
+            reply = endpoint.classify(error)
+            if isinstance(reply, Unreachable):
+                self.was_reached = was_reached
+        if isinstance(reply, Denied) and not self._url:
+            self.was_reached = was_reached
+            return Denied(
+                f"{reply}; check the token, and that `effectd dev` is running for "
+                f"{self._directory}, because another ledger's node may have taken its port"
+            )
+        return reply
+
+    def _locate(self) -> Endpoint:
+        if self._url and not self._token:
+            raise Misconfigured("EFFECTD_URL is set, but EFFECTD_TOKEN is not")
+        try:
+            return Endpoint(self._url, self._token) if self._url else self._read_directory()
+        except (OSError, ValueError) as error:
+            source = "EFFECTD_URL and EFFECTD_TOKEN" if self._url else self._directory
+            raise Misconfigured(f"read {source}: {error}") from None
+
+    def _read_directory(self) -> Endpoint:
+        """Read the files for each request, because a restart can change the port."""
+        directory = self._directory
+        if directory is None:
+            raise Misconfigured(f"there is no {DIRECTORY} in the working directory or above it")
+        try:
+            info = json.loads((directory / "node.json").read_bytes())
+        except FileNotFoundError:
+            raise Unreachable(f"no node is running for {directory}") from None
+        original = info.get("data", "")
+        if os.path.exists(original) and not directory.samefile(original):
+            raise Misconfigured(f"no node is running for {directory}, a copy of {original}")
+        if self.was_reached and info.get("ledger_id") != self._ledger_id:
+            raise Misconfigured(f"the ledger in {directory} was replaced during the call")
+        self._ledger_id = info.get("ledger_id")
+        if not info.get("api_url"):
+            raise Unreachable(f"the node of {directory} does not serve the HTTP API")
+        return Endpoint(info["api_url"], self._token or (directory / "token").read_text())
+
+
+def _post(endpoint: Endpoint, send: Send) -> httpx.Response:
+    idle = _idle[endpoint.is_loopback]
+    try:
+        client = idle.pop()
+    except IndexError:
+        client = httpx.Client(verify=_load_tls_context(), trust_env=not endpoint.is_loopback)
+    try:
+        response = client.post(**endpoint.post_options(send))
+    except BaseException:
+        client.close()
+        raise
+    if len(idle) < MAX_IDLE:
+        idle.append(client)
+    else:
+        client.close()
+    return response
+
+
+@functools.cache
+def _load_tls_context() -> ssl.SSLContext:
+    return httpx.create_ssl_context()
+
+
+@atexit.register
+def _close_idle() -> None:
+    """Close this process's descriptors, which leaves the connections of a parent open."""
+    for idle in _idle.values():
+        while idle:
+            idle.pop().close()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_close_idle)

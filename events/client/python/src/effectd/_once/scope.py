@@ -1,0 +1,75 @@
+"""Tracks the `once` functions that are running in the current context, and their nesting."""
+
+from collections.abc import Iterator
+from contextvars import ContextVar
+from time import monotonic_ns
+
+_current: ContextVar["Scope | None"] = ContextVar("effectd_once", default=None)
+
+# The time at which an exception last left a call. It is kept on the exception, which a future can
+# carry out of a thread that has no context.
+_LEFT_AT = "_effectd_left_at"
+
+
+class Scope:
+    """One call. It is entered while the function or its check runs."""
+
+    def __init__(self, name: str, key: str) -> None:
+        self._work = (name, key)
+        self._parent = next(_running(_current.get()), None)
+        self._created_at = monotonic_ns()
+        self._performed: set[object] = set()  # the nested calls that may have been performed
+        self.is_running = False
+        self.idempotency_key = ""
+
+    def __enter__(self) -> None:
+        _current.set(self)
+        self.is_running = True
+
+    def __exit__(self, *_: object) -> None:
+        self.is_running = False  # a task that outlives the function still has this scope
+        if _current.get() is self:  # a coroutine can be closed from another context
+            _current.set(self._parent)
+
+    def is_recursive(self) -> bool:
+        return any(outer._work == self._work for outer in _running(self._parent))
+
+    def mark_performed(self) -> None:
+        for outer in _running(self._parent):
+            outer._performed.add(self)
+
+    def mark_nothing_done(self) -> None:
+        for outer in _running(self._parent):
+            outer._performed.discard(self)
+
+    def can_trust(self, error: BaseException) -> bool:
+        """Report whether `error` can describe everything that the function did (invariant O2)."""
+        return not self._performed and vars(error).get(_LEFT_AT, 0) < self._created_at
+
+
+def mark_leaving(error: BaseException) -> None:
+    """Record that `error` is about one call, so that it proves nothing for the calls around it."""
+    vars(error)[_LEFT_AT] = monotonic_ns()
+
+
+def _running(scope: Scope | None) -> Iterator[Scope]:
+    while scope:
+        if scope.is_running:
+            yield scope
+        scope = scope._parent
+
+
+def idempotency_key() -> str:
+    """Return the idempotency key to pass to the service, inside a `once` function or its check.
+
+    It stays the same until an attempt is declined or undone. Raises RuntimeError anywhere else.
+    """
+    scope = _current.get()
+    if scope is None or not scope.is_running:
+        raise RuntimeError(
+            "idempotency_key() works only inside an effectd.once function or its check; "
+            "call it there, and pass the key to any other thread"
+        )
+    if not scope.idempotency_key:
+        raise RuntimeError("the attempt's idempotency key is visible only to its own producer")
+    return scope.idempotency_key

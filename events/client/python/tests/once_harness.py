@@ -1,0 +1,71 @@
+"""A ledger for `once` in fake time, and a decorator that covers plain and async functions."""
+
+import asyncio
+import functools
+import json
+from types import SimpleNamespace
+
+import httpx
+
+import effectd
+from harness import TOKEN, FakeLedger
+
+
+class OnceLedger(FakeLedger):
+    """Follows `script` if there is one. Otherwise it grants every key that has not succeeded."""
+
+    def __init__(self, flavor, monkeypatch):
+        super().__init__(flavor, monkeypatch)
+        self.begun, self.finished, self.urls = [], {}, []
+        self.before_reply = lambda verb: None
+        monkeypatch.setenv("EFFECTD_URL", "http://127.0.0.1")
+        monkeypatch.setenv("EFFECTD_TOKEN", TOKEN)
+        monkeypatch.delenv("EFFECTD_TASK", raising=False)
+        monkeypatch.delenv("EFFECTD_DATA", raising=False)
+        monkeypatch.setattr("effectd._once.node.Node._recent", None)
+        monkeypatch.setattr("effectd._once.node._post", self.post)
+        for module in ("call", "decorator"):
+            monkeypatch.setattr(f"effectd._once.{module}.time", SimpleNamespace(sleep=self.sleep))
+
+    def post(self, endpoint, send):
+        options = endpoint.post_options(send)
+        self.urls.append(options["url"])
+        if self.script or self.now < self.absent_until:
+            return httpx.Client(transport=httpx.MockTransport(self.respond)).post(**options)
+        body = json.loads(options["content"])
+        if send.verb == "effect.begin":
+            self.begun.append(body)
+        else:
+            self.finished[body["effect_id"]] = body
+        key = body.get("key") or body["effect_id"]
+        effect = {"state": "dispatched", "granted": True, "idempotency_key": f"idem-{key}"}
+        if self.outcomes.get(key) == "succeeded":
+            effect = {"state": "settled", "advice": "done", **self.finished[key]}
+        self.before_reply(send.verb)
+        return httpx.Response(200, json={"effect_id": key, **effect})
+
+    @property
+    def outcomes(self):
+        return {key: body["outcome"] for key, body in self.finished.items()}
+
+    def once(self, key="k", name="refund", **options):
+        return once(self.flavor, name, key, **options)
+
+
+def once(flavor, name, key, **options):
+    """Like effectd.once. The async flavor runs each call in an event loop of its own."""
+    protect = effectd.once(name, key, **options)
+
+    def decorate(function):
+        @protect
+        @functools.wraps(function)
+        async def run(*args, **kwargs):
+            return function(*args, **kwargs)
+
+        return lambda *args, **kwargs: asyncio.run(run(*args, **kwargs))
+
+    return protect if flavor == "sync" else decorate
+
+
+def throw(error):
+    raise error

@@ -1,0 +1,57 @@
+"""How `once` finds its node (invariant O7)."""
+
+import json
+
+import pytest
+
+import effectd
+
+
+@pytest.fixture(autouse=True)
+def unconfigured(plain, monkeypatch, tmp_path):
+    monkeypatch.delenv("EFFECTD_URL")
+    monkeypatch.delenv("EFFECTD_TOKEN")
+    monkeypatch.chdir(tmp_path)
+
+
+def write_node(project, port, **members):
+    data = project / "effectd-data"
+    data.mkdir(parents=True, exist_ok=True)
+    info = {"api_url": f"http://127.0.0.1:{port}", "data": str(data), "ledger_id": "a", **members}
+    (data / "node.json").write_text(json.dumps(info))
+    (data / "token").write_text("secret\n")
+
+
+def test_process_keeps_the_nearest_directory(plain, monkeypatch, tmp_path):
+    write_node(tmp_path, 1)
+    write_node(tmp_path / "app", 2)
+    (tmp_path / "app/src").mkdir()
+    function = plain.once()(lambda: None)
+    for directory in (tmp_path / "app/src", tmp_path):
+        monkeypatch.chdir(directory)
+        function()
+        assert ":2/" in plain.urls[-1]
+    monkeypatch.setenv("EFFECTD_DATA", "effectd-data")
+    function()
+    assert ":1/" in plain.urls[-1]
+
+
+@pytest.mark.parametrize("fault", ["no effectd-data", "a copy of", "connection refused"])
+def test_no_node_names_dev(plain, tmp_path, fault):
+    if fault == "a copy of":
+        write_node(tmp_path, 1, data=str(tmp_path))
+    if fault == "connection refused":
+        write_node(tmp_path, 1)
+        plain.absent_until = 99
+    with pytest.raises(effectd.Unreachable, match=f"{fault}.*`effectd dev`"):
+        plain.once()(lambda: pytest.fail("ran"))()
+    assert plain.now <= 2
+
+
+def test_report_follows_a_new_port_but_not_a_new_ledger(plain, tmp_path):
+    write_node(tmp_path, 1)
+    plain.once("moved")(lambda: write_node(tmp_path, 2))()
+    assert plain.urls[-1].endswith(":2/v1/effect.finish")
+    with pytest.warns(RuntimeWarning, match="was replaced"):
+        plain.once("replaced")(lambda: write_node(tmp_path, 2, ledger_id="b"))()
+    assert plain.outcomes == {"moved": "succeeded"}
