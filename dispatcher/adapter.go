@@ -25,7 +25,12 @@ type Send struct {
 	Claim string
 	// Secret returns the value of a declared secret at send time.
 	Secret func(name string) (string, bool)
+
+	isFromStandby bool
 }
+
+// connectsAhead reports whether the adapter must reach the service before the effect is claimed.
+func (s Send) connectsAhead() bool { return s.isFromStandby || s.Contract.WaitsIfUnreachable }
 
 // A Shot is a rendered request that is ready to be sent. It is fired at most once.
 type Shot interface {

@@ -44,8 +44,11 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 		// An admitted effect is left for the node's next incarnation to send (invariant D7).
 		return actionDone
 	}
-	if t.paced && !d.cfg.Last() {
-		return actionDone // Only the leader sends paced effects (invariant D8).
+	t.isHelping = !d.cfg.Last()
+	if t.isHelping {
+		if !canHelpWith(state, e) || d.suspended.has(t.operation, d.cfg.Now()) {
+			return actionDone // The leader sends it (invariants D8 and D17).
+		}
 	}
 	if state.PauseOf(e) != nil {
 		// A paused effect stays admitted until the pause is lifted (invariant D10).
@@ -66,7 +69,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 		d.cfg.Logger.Error("cannot generate a claim nonce; will retry", "error", err)
 		return actionRetry
 	}
-	ready, err := d.render(ctx, state, e, nonce)
+	ready, err := d.render(ctx, state, e, nonce, t.isHelping)
 	if errors.Is(err, sealed.ErrAway) {
 		d.cfg.Logger.Warn("cannot read the payload; leaving the effect unclaimed and retrying later", "effect_id", e.ID, "error", err)
 		return actionRetry
@@ -81,7 +84,10 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.close != nil {
 		defer shot.close()
 	}
-	if !d.prepare(t, ready) {
+	if t.isHelping && !d.reachesService(t, ready) {
+		return actionDone
+	}
+	if !t.isHelping && !d.prepare(t, ready) {
 		return actionRequeue
 	}
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.unsendable != nil && shot.unsendable() != nil {
@@ -110,7 +116,7 @@ type renderedSend struct {
 
 // render builds the request for an effect. It runs before the effect is claimed, so that an effect
 // that cannot be sent is never claimed (invariant D4).
-func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregate.Effect, nonce string) (ready renderedSend, err error) {
+func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregate.Effect, nonce string, isHelping bool) (ready renderedSend, err error) {
 	b := &e.Prepared.Binding
 	o := s.Operation(b.Operation, b.OperationVersion)
 	if o == nil || o.Contract.Digest != b.OperationDigest {
@@ -155,6 +161,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	}
 	send := newSend(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
+	send.isFromStandby = isHelping
 	ready.Shot, err = adapter.Render(send)
 	return ready, err
 }
@@ -216,6 +223,9 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 	d.waitForSendRateLimit(ctx, t, deadline)
 	x := d.send(ctx, e, ready, deadline)
 	d.applyBackoff(t, ready, x)
+	if t.isHelping && cmp.Or(x.Answer, x.Partial) == nil {
+		d.suspendHelp(t, ready, x.Result.Evidence.Detail)
+	}
 	d.storeResponse(e, ready, x)
 	d.report(e, nonce, ready.sanitizeResult(x.Result), slot)
 	return actionDone

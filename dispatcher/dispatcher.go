@@ -55,7 +55,8 @@ type Config struct {
 	// the background.
 	KeepResponse func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	// Last reports whether this process is the leader. Only the leader sends paced effects or
-	// settles unsendable effects as no_effect. If nil, the process is always the leader.
+	// settles unsendable effects as no_effect, and a standby only helps with a backlog (invariant D17).
+	// If nil, the process is always the leader.
 	Last func() bool
 	// Held returns the reason why claims are currently blocked, such as a full disk, or "" if they
 	// are allowed. While claims are blocked, admitted effects wait. If Held is nil, claims are
@@ -120,6 +121,7 @@ type Dispatcher struct {
 	spool     *spool.Spool
 	scheduler *scheduler
 	nonces    nonceSource
+	suspended suspensions
 	sends     sync.WaitGroup
 	workers   workers.Workers
 	active    atomic.Bool
@@ -162,11 +164,12 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 
 // enqueueAdmittedEffects queues every admitted effect in the ledger's current state. This ensures
 // that those effects are sent even if the log consumer does not deliver their entries again.
-func (d *Dispatcher) enqueueAdmittedEffects() { d.LookAfter(math.MaxInt64) }
+func (d *Dispatcher) enqueueAdmittedEffects() {
+	d.afterLeadersTurn(func() { d.LookAfter(math.MaxInt64) })
+}
 
 // LookAfter queues the effects that were admitted before the given time and have not been claimed
-// yet. Without this, an effect would never be sent if its log entry was delivered to a process that
-// has since exited.
+// yet. A new leader calls it for the effects that it left to its predecessor.
 func (d *Dispatcher) LookAfter(before events.Instant) {
 	if !d.active.Load() {
 		return
@@ -183,11 +186,15 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 }
 
 // enqueueDelivered queues the effects of a delivered entry. If one is paced, the leader also queues the
-// paced effects admitted since `from`, which it would overtake if their entries went to a standby. The
+// paced effects admitted since `from`, which it would overtake if it has just taken over. The
 // result is the next `from`.
 func (d *Dispatcher) enqueueDelivered(s *aggregate.State, effects []*aggregate.Effect, from events.Instant) events.Instant {
+	if !d.cfg.Last() {
+		d.helpWith(s, effects)
+		return 0
+	}
 	isWaitingPaced := func(e *aggregate.Effect) bool { return isClaimable(s, e) && isPaced(s, e) }
-	if slices.ContainsFunc(effects, isWaitingPaced) && d.cfg.Last() {
+	if slices.ContainsFunc(effects, isWaitingPaced) {
 		s.EnteredSince(wire.StateAdmitted, from, func(e *aggregate.Effect, since events.Instant) bool {
 			from = since
 			if !d.scheduler.has(e.ID) && isPaced(s, e) {
@@ -212,24 +219,46 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 			}
 			return err
 		}
-		if err := d.awaitEntry(ctx, entry.Seq); err != nil {
-			return err
-		}
-		state := d.ledger.State()
-		var admitted []*aggregate.Effect
-		for i := range entry.Events {
-			switch ev := &entry.Events[i]; ev.Type {
-			case events.TypeAdmitted:
-				admitted = append(admitted, state.Effect(ev.EffectID))
-			case events.TypeResumed:
+		if admitted, resumes := findWork(entry.Events); len(admitted) > 0 || resumes {
+			if err := d.awaitEntry(ctx, entry.Seq); err != nil {
+				return err
+			}
+			if resumes {
 				d.enqueueAdmittedEffects()
 			}
+			state := d.ledger.State()
+			queuedUntil = d.enqueueDelivered(state, lookUpEffects(state, admitted), queuedUntil)
 		}
-		queuedUntil = d.enqueueDelivered(state, admitted, queuedUntil)
 		if err := entry.Ack(); err != nil {
 			d.cfg.Logger.Debug("cannot acknowledge an entry; it will be redelivered", "seq", entry.Seq, "error", err)
 		}
 	}
+}
+
+// findWork returns the effects that an entry admits, and whether it lifts a pause.
+func findWork(entry []events.Event) (admitted []events.EffectID, resumes bool) {
+	for i := range entry {
+		switch ev := &entry[i]; ev.Type {
+		case events.TypeAdmitted:
+			admitted = append(admitted, ev.EffectID)
+		case events.TypeResumed:
+			resumes = true
+		}
+	}
+	return admitted, resumes
+}
+
+func lookUpEffects(s *aggregate.State, ids []events.EffectID) []*aggregate.Effect {
+	effects := make([]*aggregate.Effect, len(ids))
+	for i, id := range ids {
+		effects[i] = s.Effect(id)
+	}
+	return effects
+}
+
+// An entryAwaiter is a ledger that follows the log by itself while it is a standby.
+type entryAwaiter interface {
+	AwaitEntry(ctx context.Context, seq uint64) error
 }
 
 // awaitEntry blocks until the ledger has applied the entry with the given sequence number. The
@@ -238,6 +267,9 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 // applies it when it catches up with the log.
 func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 	for {
+		if l, ok := d.ledger.(entryAwaiter); ok && !d.cfg.Last() {
+			return l.AwaitEntry(ctx, seq)
+		}
 		changed := d.stateChanged()
 		if d.ledger.State().Seq() >= seq {
 			return nil

@@ -42,4 +42,6 @@
 //	D15 If an operation waits for its service, a producer's effects start in the order of their
 //	    admission, except that those whose resource has just failed go behind the others.
 //	D16 If an operation waits for its service, a missing secret holds its effects, in spite of D4.
+//	D17 The leader sends. A standby queues only unpaced effects that have stayed unclaimed for a
+//	    second, and claims one only after it has connected to the service.
 package dispatcher

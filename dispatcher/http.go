@@ -41,7 +41,7 @@ func (h HTTP) Render(s Send) (Shot, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.connectsAhead = s.Contract.WaitsIfUnreachable
+	r.connectsAhead = s.connectsAhead()
 	return exchangeShot{send: s, roundTrip: r.send, prepare: r.prepare, close: r.close}, nil
 }
 
@@ -88,8 +88,8 @@ func (r *httpRequest) callOptions(deadline time.Time) httpcall.Options {
 	return httpcall.Options{Deadline: deadline, Now: r.adapter.Now, RootCAs: r.adapter.RootCAs, Client: r.endpoint.client, Shutdown: ErrShutdown}
 }
 
-// prepare fetches the OAuth token or the role's credentials. If the contract sets
-// `on_unreachable: wait`, it also opens the connection.
+// prepare fetches the OAuth token or the role's credentials. On a standby, or if the contract
+// sets `on_unreachable: wait`, it also opens the connection.
 func (r *httpRequest) prepare(ctx context.Context, deadline time.Time) error {
 	r.prepared = true
 	r.grant, r.failure = r.endpoint.obtainGrant(ctx, r.secrets, r.callOptions(deadline))

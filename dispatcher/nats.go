@@ -24,7 +24,7 @@ type NATS struct {
 func (n NATS) Render(s Send) (Shot, error) {
 	request := wire.ExecRequest{V: events.Format, EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Payload: s.Payload.Raw(),
 		Context: s.Context, Binding: s.Binding, Claim: s.Claim}
-	if s.Contract.WaitsIfUnreachable {
+	if s.connectsAhead() {
 		return n.waitingShot(s, request), nil
 	}
 	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {

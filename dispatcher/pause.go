@@ -9,8 +9,8 @@ import (
 )
 
 // A paused effect is removed from the scheduler, so it does not use any resources while it waits
-// (invariant D10). When the pause is lifted, the node that receives the log entry for the resume
-// queues all admitted effects again.
+// (invariant D10). When the pause is lifted, the log entry for the resume makes each node
+// queue all admitted effects again.
 
 // enqueue queues those of the effects that are admitted and not paused. It leaves the writes of wrapped
 // servers to [Dispatcher.enqueueNextWrites], and delayed attempts to the leader.
@@ -18,6 +18,9 @@ func (d *Dispatcher) enqueue(s *aggregate.State, effects ...*aggregate.Effect) {
 	var tasks []dispatchTask
 	for _, e := range effects {
 		if !isClaimable(s, e) || serverWrittenBy(s, e) != "" {
+			continue
+		}
+		if !d.cfg.Last() && !canHelpWith(s, e) {
 			continue
 		}
 		t := newDispatchTask(s, e)

@@ -45,6 +45,7 @@ type dispatchTask struct {
 	admission events.Position
 	notBefore time.Time // zero unless the effect waits for its own delay
 	isResumed bool      // an operator has ended its delay
+	isHelping bool      // the current attempt began on a standby
 	// The scheduler copies these from the lane's [pacing] when it assigns a slot.
 	paced           bool
 	interval        time.Duration

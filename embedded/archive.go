@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -19,7 +18,7 @@ func (n *Node) newArchiver() *archiver.Archiver {
 		Segments: n.store.segments, Projection: n.store.projection,
 		Problems: &n.monitor.Problems, Step: site.PrivateOf(&d.Options).Step, Mark: n.store.Mark,
 		Signer: n.checkpoints.CurrentSigningKey, AwaitFeedAndBackup: n.awaitFeedAndBackup,
-		AwaitPeerBackups: n.awaitPeerBackups, Redispatch: func() { n.sending.effects.LookAfter(math.MaxInt64) },
+		AwaitPeerBackups: n.awaitPeerBackups,
 		ForgottenArchive: n.marks.forgottenArchive,
 		CheckMarks: func(ctx context.Context) error {
 			_, err := n.marks.check(ctx, false)

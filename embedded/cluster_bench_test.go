@@ -86,10 +86,11 @@ func startBenchmarkCluster(b *testing.B) *benchmarkCluster {
 	leader, servers := newClusterFixture(b, service)
 	leader.writeFile("operations/protected.yaml",
 		strings.NewReplacer("name: charge", "name: protected\npayload: protected", "URL", service.URL).Replace(chargeContract))
-	leader.opts.FailoverTimeout = longFailoverTimeout
+	leader.opts.NATSURL, leader.opts.FailoverTimeout = servers.url(0), longFailoverTimeout
 	leader.start()
 	servers.awaitRouting(leader)
 	leader.openTask("shop", 1_000_000)
+	servers.awaitPlacement(0)
 	standby := servers.join(leader)
 	key, err := os.ReadFile(filepath.Join(leader.dir, "keys/payload.xk"))
 	if err != nil {

@@ -26,6 +26,8 @@ type writerLog struct {
 // Append implements [eventlog.Log].
 func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 	began := time.Now()
+	w.store.appending.Lock()
+	defer w.store.appending.Unlock()
 	w.appends.Begin()
 	err := w.Stream.Append(ctx, s)
 	w.appends.End(s.Seq, filterAppendFailure(ctx, err))

@@ -1,9 +1,11 @@
 package embedded_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -159,21 +161,53 @@ func TestAllNodesDispatchAndServeReads(t *testing.T) {
 		})
 	}
 	group.Wait()
-	// A single entry can admit many effects, and each entry is delivered to only one node, so keep
-	// submitting effects until every node has dispatched one.
-	log := x.attachLog(writer.openHome().LedgerID())
-	eventually(t, "each node has dispatched", func() bool {
-		claims := countClaimsByNode(readAll(t, log))
-		if !slices.ContainsFunc(nodes, func(r *fixture) bool { return claims[r.node.Name()] == 0 }) {
-			return true
-		}
-		wantSettled(t, writer.submit("more", fmt.Sprint(effects)), events.OutcomeSucceeded)
-		effects++
-		return false
-	})
+	// The standbys help once the leader's slots are full.
+	arrived, unblock := s.holdResponses()
+	var held []events.EffectID
+	for i := range 4 * len(nodes) {
+		held = append(held, writer.submitNoWait("more", fmt.Sprint(i)).EffectID)
+	}
+	for range held {
+		receive(t, "every node fills its slots", arrived)
+	}
+	close(unblock)
+	for _, id := range held {
+		wantSettled(t, awaitOutcome(t, operator, id), events.OutcomeSucceeded)
+	}
+	effects += len(held)
 	s.checkSends(t, effects)
 	if b := writer.getTask("shop").Budgets["effects"]; b.Spent != int64(effects) || b.Reserved != 0 {
 		t.Errorf("%+v, want %d spent", b, effects)
+	}
+}
+
+// A standby whose connections are refused leaves the backlog to the leader, instead of failing it.
+func TestStandbyWithoutServiceFailsNothing(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	arrived, unblock := s.holdResponses()
+	defer close(unblock)
+	_, leader, standby := startLeaderAndStandby(t, s, "concurrency: 32", "concurrency: 1")
+	standby.stop()
+	leader.submitNoWait("r", "fills the leader's slot")
+	receive(t, "the send arrives", arrived)
+	s.Listener.Close()
+	logged := filepath.Join(t.TempDir(), "log")
+	file, err := os.Create(logged)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	standby.opts.Logger = slog.New(slog.NewTextHandler(file, nil))
+	standby.start()
+	id := leader.submitNoWait("r", "waits").EffectID
+	eventually(t, "the standby gives up", func() bool {
+		text, _ := os.ReadFile(logged)
+		return bytes.Contains(text, []byte("leaving the operation's effects to the leader"))
+	})
+	if e, err := leader.userClient("operator").Get(t.Context(), wire.GetRequest{EffectID: id}); err != nil || e.State != wire.StateAdmitted {
+		t.Errorf("Get = %s, %v; want an admitted effect", e.State, err)
 	}
 }
 

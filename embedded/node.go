@@ -241,7 +241,7 @@ func (n *Node) serve(ctx context.Context) error {
 
 // leaderTasks returns the background tasks that run only while this node is the leader.
 func (n *Node) leaderTasks() []func(context.Context) {
-	tasks := []func(context.Context){n.sending.reconcile, n.queue.run, n.capacity.collectPayloads, n.servePeers}
+	tasks := []func(context.Context){n.sending.reconcile, n.sending.retireSharedConsumer, n.queue.run, n.capacity.collectPayloads, n.servePeers}
 	if !n.dir.Options.NoFeed {
 		tasks = append(tasks, n.feed.Run)
 	}
@@ -258,7 +258,10 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.IsShared() {
-		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.ServeStandbys, n.sending.dispatchUnclaimed, n.rules.FollowUsers, n.handOverIfUnhealthy)
+		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.ServeStandbys, n.sending.adoptLeftovers, n.rules.FollowUsers, n.handOverIfUnhealthy)
+	}
+	if n.connections.Replicas(n.dir.Config) > 1 {
+		tasks = append(tasks, n.placeStreams)
 	}
 	return tasks
 }

@@ -198,14 +198,18 @@ func (f *testDeployment) awaitReplicas() {
 	})
 }
 
-// awaitClaim waits until node i has claimed an effect after the entry with sequence `since`.
-func (f *testDeployment) awaitClaim(i int, since uint64) {
+// awaitRejoin waits until the log records node i after the entry with sequence `since`, and then a claim.
+func (f *testDeployment) awaitRejoin(i int, since uint64) {
 	f.Helper()
 	name := f.nodeName(i)
-	eventually(f, "the restarted node sends", func() bool {
+	eventually(f, "effects are sent after the node has rejoined", func() bool {
+		hasRejoined := false
 		for _, entry := range f.readEntries()[since:] {
 			for _, ev := range entry.Events {
-				if d, ok := ev.Data.(events.Dispatched); ok && d.Dispatcher.Node == name {
+				if o, ok := ev.Data.(events.LedgerOpened); ok && o.Node == name {
+					hasRejoined = true
+				}
+				if hasRejoined && ev.Type == events.TypeDispatched {
 					return true
 				}
 			}
@@ -274,7 +278,7 @@ func (f *testDeployment) runFaultRound(pause, frozen time.Duration) {
 		since := len(f.readEntries())
 		f.startNode(i)
 		f.logStep("node %d serves again", i)
-		f.awaitClaim(i, uint64(since))
+		f.awaitRejoin(i, uint64(since))
 	}
 	i := f.leaderIndex()
 	f.logStep("the leader, node %d, is killed", i)
@@ -282,7 +286,7 @@ func (f *testDeployment) runFaultRound(pause, frozen time.Duration) {
 	time.Sleep(pause)
 	since := len(f.readEntries())
 	f.startNode(i)
-	f.awaitClaim(i, uint64(since))
+	f.awaitRejoin(i, uint64(since))
 	if tiertest.Pick(true, true, false) {
 		return
 	}

@@ -22,10 +22,9 @@ import (
 // These tests reproduce failures that users of other systems have reported.
 // docs/verification.md lists all scenarios, including those that are tested elsewhere.
 
-// The test deletes the dispatch consumer, which causes every entry to be redelivered both during
-// and after its send, just as late or lost acks would. No effect may be sent twice, and later
+// The dispatcher's consumer is deleted while sends are in flight. No effect may be sent twice, and later
 // effects must still be sent.
-func TestRedeliveryDoesNotCauseDuplicateSends(t *testing.T) {
+func TestDeletedConsumerCausesNoDuplicateSends(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := startFixture(t, s)
@@ -33,7 +32,10 @@ func TestRedeliveryDoesNotCauseDuplicateSends(t *testing.T) {
 	x := r.switchToExternalServer()
 	r.start()
 	t.Cleanup(r.stop) // stop the node before the server
-	js := x.connect()
+	log, err := x.connect().Stream(t.Context(), wire.LogStream)
+	if err != nil {
+		t.Fatal(err)
+	}
 	arrived, unblock := s.holdResponses()
 	var sent []events.EffectID
 	submit := func() {
@@ -42,12 +44,13 @@ func TestRedeliveryDoesNotCauseDuplicateSends(t *testing.T) {
 	}
 	for range 3 {
 		submit()
-		if err := js.DeleteConsumer(t.Context(), wire.LogStream, "dispatch"); err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, "the consumer is recreated and has caught up", func() bool {
-			c, err := js.Consumer(t.Context(), wire.LogStream, "dispatch")
-			return err == nil && c.CachedInfo().NumPending == 0 && c.CachedInfo().AckFloor.Stream > 0
+		eventually(t, "the dispatcher's consumer is deleted", func() (isDeleted bool) {
+			for c := range log.ListConsumers(t.Context()).Info() {
+				if strings.HasPrefix(c.Name, "dispatch_") && c.NumWaiting > 0 {
+					isDeleted = log.DeleteConsumer(t.Context(), c.Name) == nil
+				}
+			}
+			return isDeleted
 		})
 	}
 	submit()
@@ -58,9 +61,8 @@ func TestRedeliveryDoesNotCauseDuplicateSends(t *testing.T) {
 	s.checkSends(t, len(sent))
 }
 
-// A consumer with a redelivery limit would silently skip entries, so the node reports the
-// misconfiguration and does not dispatch.
-func TestConsumerWithRedeliveryLimitIsRejected(t *testing.T) {
+// The durable consumer of an earlier version is deleted, and its redelivery limit has no effect.
+func TestSharedConsumerIsRetired(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := startFixture(t, s)
@@ -69,20 +71,17 @@ func TestConsumerWithRedeliveryLimitIsRejected(t *testing.T) {
 	js := x.connect()
 	limited := eventlog.ConsumerConfig("dispatch", 1)
 	limited.MaxDeliver = 5
-	// The node may have stopped before it created the consumer.
-	if err := js.DeleteConsumer(t.Context(), wire.LogStream, "dispatch"); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		t.Fatalf("delete the consumer: %v", err)
-	}
 	if _, err := js.CreateConsumer(t.Context(), wire.LogStream, limited); err != nil {
 		t.Fatal(err)
 	}
 	r.start()
 	t.Cleanup(r.stop)
-	eventually(t, "it is not trusted", func() bool { return !r.status().Trusted })
-	if status := r.status(); status.Dispatching || !strings.Contains(status.Reason, "could skip entries") {
-		t.Fatalf("status = %+v, want no dispatching because the consumer could skip entries", status)
-	}
-	s.checkSends(t, 0)
+	wantSettled(t, r.submit("r", "c"), events.OutcomeSucceeded)
+	eventually(t, "the consumer is deleted", func() bool {
+		_, err := js.Consumer(t.Context(), wire.LogStream, "dispatch")
+		return errors.Is(err, jetstream.ErrConsumerNotFound)
+	})
+	s.checkSends(t, 1)
 }
 
 // A writer sweeps for overdue claims using a stale snapshot. The snapshot shows an overdue claim

@@ -21,10 +21,8 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
-	"github.com/effectd/effectd/embedded/internal/offers"
 	"github.com/effectd/effectd/embedded/internal/renewal"
 	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
@@ -32,12 +30,8 @@ import (
 	"github.com/effectd/effectd/reconciler"
 )
 
-// unclaimedTimeout is how long the leader waits for the node that received an admitted effect to
-// claim it. After that, the leader dispatches the effect itself.
-const unclaimedTimeout = 3 * time.Second
-
-// dispatchConsumer is the durable consumer from which the nodes on a single external server take
-// their work.
+// dispatchConsumer begins the name of each dispatcher's consumer. It is also the whole name of the
+// durable consumer that the nodes shared up to version 0.5.0.
 const dispatchConsumer = "dispatch"
 
 // sender sends admitted effects to their services, and queries the services for the outcomes. It
@@ -47,11 +41,9 @@ type sender struct {
 	ledger     *leadership.Authority
 	log        *eventlog.Stream
 	js         jetstream.JetStream
-	isShared   bool // other nodes may dispatch from the same log
 	logger     *slog.Logger
 	effects    *dispatcher.Dispatcher
 	reconciler *reconciler.Reconciler
-	offers     *offers.Config // nil unless the log is replicated
 	// closed once the effects claimed by this node's earlier incarnations have been marked as
 	// unknown (invariant M5)
 	enabled    chan struct{}
@@ -71,7 +63,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	if budget <= 0 {
 		budget = time.Duration(d.Config.ShutdownBudget)
 	}
-	s := &sender{ledger: n.ledger, log: n.store.log, js: n.js, isShared: n.connections.IsShared(), logger: n.logger, enabled: make(chan struct{})}
+	s := &sender{ledger: n.ledger, log: n.store.log, js: n.js, logger: n.logger, enabled: make(chan struct{})}
 	s.tools = outside.tools
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
@@ -85,7 +77,6 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Asker: outside, Pacer: s.effects, Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store)
-	s.offers = n.offersConfig()
 	return s, nil
 }
 
@@ -107,17 +98,14 @@ func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 // enable automatic reconciliation.
 func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
 
-// dispatchUnclaimed dispatches effects that were delivered to another node but have not been
-// claimed, since that node may have crashed. It also cleans up the claims left behind by standbys
-// that have restarted.
-func (s *sender) dispatchUnclaimed(ctx context.Context) {
-	if s.offers != nil {
-		// The previous leader may have stopped before it offered its last entries.
-		s.effects.LookAfter(math.MaxInt64)
-	}
-	for wait.For(ctx, time.Second) {
+// adoptLeftovers runs on the leader of a shared log. It queues the effects that this node left to its
+// predecessor, including those that it was still trying to help with. It also ends the claims of
+// standbys that have restarted.
+func (s *sender) adoptLeftovers(ctx context.Context) {
+	s.effects.LookAfter(math.MaxInt64)
+	for wait.For(ctx, wait.UntilTick(time.Second)) {
 		_ = s.endOrphanedClaims(ctx) // Any failure is retried on the next iteration.
-		s.effects.LookAfter(s.ledger.Instant().Add(-unclaimedTimeout))
+		s.effects.LookAfter(s.ledger.Instant().Add(-time.Second))
 	}
 }
 
@@ -130,44 +118,41 @@ func (s *sender) dispatch(ctx context.Context, prepare func(context.Context)) {
 		return
 	}
 	prepare(ctx)
-	deliveries, err := s.openDeliveries(ctx)
-	if err != nil {
-		if ctx.Err() == nil {
-			s.ledger.Fail(fmt.Errorf("the dispatch consumer cannot be opened: %w; once that is fixed, %w", err, trust.ErrRestartNeeded))
-		}
-		return
-	}
+	// The dispatcher begins with all admitted effects, so its consumer needs no earlier entry.
+	deliveries := checkedDeliveries{s.log.Follow(dispatchConsumer, s.ledger.State().Seq()+1), s.ledger}
 	defer deliveries.Stop()
 	if err := s.effects.Run(ctx, deliveries); err != nil {
 		s.logger.Error("the dispatcher has stopped", "error", err)
 	}
 }
 
-// openDeliveries returns the source of the dispatcher's entries.
-func (s *sender) openDeliveries(ctx context.Context) (eventlog.Deliveries, error) {
-	if s.offers != nil {
-		return offers.Open(ctx, *s.offers)
-	}
-	if s.isShared {
-		return s.openDispatchConsumer(ctx)
-	}
-	// Delete the consumer of an earlier version. It would fall ever further behind, and redeliver all
-	// those entries if the store moved to an external server. Those redeliveries would be harmless,
-	// so an error is ignored.
-	_ = s.js.DeleteConsumer(ctx, wire.LogStream, dispatchConsumer)
-	return &localDeliveries{writer: s.ledger, log: s.log, next: s.ledger.State().Seq() + 1}, nil
+// checkedDeliveries reports damage to the ledger as an error. The dispatcher can pass on only its text.
+type checkedDeliveries struct {
+	eventlog.Deliveries
+	ledger *leadership.Authority
 }
 
-// openDispatchConsumer opens the dispatch consumer, and retries for as long as the log is
-// unavailable.
-func (s *sender) openDispatchConsumer(ctx context.Context) (eventlog.Deliveries, error) {
-	for {
-		d, err := s.log.Deliveries(ctx, dispatchConsumer, max(1, s.ledger.State().Seq()))
-		if err == nil || ctx.Err() != nil || !errors.Is(err, eventlog.ErrUnavailable) {
-			return d, err
+// Next implements [eventlog.Deliveries].
+func (d checkedDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
+	entry, err := d.Deliveries.Next(ctx)
+	if errors.Is(err, eventlog.ErrUntrusted) {
+		d.ledger.Fail(err)
+	}
+	return entry, err
+}
+
+// retireSharedConsumer deletes the durable consumer of earlier versions once no process pulls from it.
+// It would fall ever further behind. A process that still needs it creates it again.
+func (s *sender) retireSharedConsumer(ctx context.Context) {
+	for ok := true; ok; ok = wait.For(ctx, wait.UntilTick(streamCheckInterval)) {
+		c, err := s.js.Consumer(ctx, wire.LogStream, dispatchConsumer)
+		if errors.Is(err, jetstream.ErrConsumerNotFound) {
+			return
 		}
-		s.logger.Warn("cannot open the dispatch consumer yet; retrying", "error", err)
-		wait.For(ctx, time.Second)
+		if err == nil && c.CachedInfo().NumWaiting == 0 {
+			_ = s.js.DeleteConsumer(ctx, wire.LogStream, dispatchConsumer) // after a failure, the next leader tries again
+			return
+		}
 	}
 }
 

@@ -47,6 +47,7 @@ type store struct {
 	archiveDir  string            // archive directory from the configuration, if any
 	isPurgeable bool              // whether archived entries can be purged from the stream
 	health      storeHealth
+	appending   sync.Mutex // held during an append, and while the log's leader is moved
 	// fault is why the log failed its checks at the start, and anchorErr why the anchor did.
 	fault, anchorErr error
 	created          time.Time // when the stream was created; zero if it is missing

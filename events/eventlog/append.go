@@ -34,6 +34,7 @@ func (s *Stream) Append(ctx context.Context, e events.Stored) error {
 	if err := a.run(ctx); err != nil {
 		return fmt.Errorf("append %d: %w", e.Seq, err)
 	}
+	s.acknowledged.Store(e.Seq)
 	s.appended.notify(e)
 	return nil
 }

@@ -10,7 +10,8 @@
 //	reader ◀── Read (direct get, from N for N+1) ◀── decode once, check chain ◀┤
 //	reader ◀── Tail (Read while behind, then a consumer) ◀── same checks ◀─────┤
 //	           with a single writer: directly from Append                      │
-//	dispatcher ◀── Deliveries (durable consumer, explicit ack) ◀───────────────┘
+//	dispatcher ◀── Follow (like Tail, but always a consumer) ◀─────────────────┤
+//	workers ◀── Deliveries (shared durable consumer, explicit ack) ◀───────────┘
 //
 // The package maintains the following invariants:
 //
@@ -38,6 +39,10 @@
 //	    causes a Distrust error. Read serves the removed entries from an [Archive], and they are
 //	    verified against that event. If the archive is unreadable, Read returns [ErrArchive]
 //	    rather than reporting the end of the log.
+//	L8  Tail and Follow keep their own position. If their consumer is deleted, lost or stalled, or
+//	    cannot be created, they read the log directly and create another one.
+//	L9  Tail and Follow prefer a consumer on the server to which they are connected. The search for
+//	    one never holds up an entry.
 //
 // A writer should open its connection with nats.ReconnectBufSize(-1). With this option, a message
 // that is published while the client is disconnected is known not to have been sent, and is not

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
@@ -26,6 +28,9 @@ type Stream struct {
 	initial Status // status when the stream was attached
 	opener  *entryDecoder
 	prefix  prefixCache
+
+	acknowledged atomic.Uint64 // the last entry that this Stream appended
+	lastLookup   singleflight.Group
 
 	appended  appendNotifier
 	appending chan struct{} // semaphore that allows one append at a time

@@ -2,8 +2,11 @@ package eventlog
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -18,18 +21,27 @@ const (
 	// heartbeatInterval is the consumer's heartbeat interval. A consumer is dropped after two
 	// missed heartbeats.
 	heartbeatInterval = 500 * time.Millisecond
+	// nearbyHeartbeatInterval applies to a consumer on the reader's own server, whose loss also ends
+	// the connection.
+	nearbyHeartbeatInterval = 15 * time.Second
 	// consumerIdleTimeout is how long a consumer may be idle before the server deletes it.
 	consumerIdleTimeout = 30 * time.Second
 )
 
 // Tail implements [Log].
 func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
-	t := tailer{s: s, next: max(from, 1), prev: prev, fn: fn}
+	t := tailer{s: s, name: "tail", next: max(from, 1), prev: prev, fn: fn}
 	if s.cfg.Alone {
 		var leave func()
 		t.local, leave = s.appended.subscribe()
 		defer leave()
 	}
+	return t.run(ctx)
+}
+
+// run delivers entries until ctx is canceled, or until an error that a retry cannot fix.
+func (t *tailer) run(ctx context.Context) error {
+	defer t.deleting.Wait()
 	for n := 1; ; n++ {
 		reached := t.next
 		err := t.catchUp(ctx)
@@ -42,7 +54,7 @@ func (s *Stream) Tail(ctx context.Context, from uint64, prev events.Digest, fn f
 			return h.err
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case s.nc.IsClosed():
+		case t.s.nc.IsClosed():
 			return ErrClosed
 		case err == nil, t.next > reached:
 			n = 0
@@ -61,11 +73,17 @@ var errSkipped = errors.New("the consumer skipped a sequence number")
 // of the preceding entry. The digest is empty if it is not known.
 type tailer struct {
 	s    *Stream
+	name string // the prefix of the consumers' names
 	next uint64
 	prev events.Digest
 	fn   func(events.Stored) error
 
 	local chan events.Stored // locally appended entries; nil if there may be other writers
+
+	// reached is a copy of next for other goroutines. So is awaited, which is zero during the callback.
+	reached, awaited atomic.Uint64
+	hasStalled       bool // the last consumer stalled
+	deleting         sync.WaitGroup
 }
 
 // A fatalError wraps an error that makes Tail return instead of retrying.
@@ -123,28 +141,88 @@ func (t *tailer) wait(ctx context.Context) error {
 	return t.follow(ctx)
 }
 
-// follow creates a dedicated consumer and delivers its entries until the connection is lost, the
-// consumer is deleted, or the consumer skips a sequence number.
+// follow creates a dedicated consumer and delivers its entries until the connection is lost, or the
+// consumer is deleted, stalls or skips a sequence number.
 func (t *tailer) follow(ctx context.Context) error {
-	consumer, err := t.s.createConsumer(ctx, transientConsumerConfig(t.next))
+	consumer, err := t.createConsumer(ctx, t.next)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	defer t.s.deleteConsumer(consumer)
-	messages, err := consumer.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeatInterval))
+	for consumer != nil {
+		consumer, err = t.consumeAndWatch(ctx, consumer)
+	}
+	return err
+}
+
+func (t *tailer) createConsumer(ctx context.Context, from uint64) (jetstream.Consumer, error) {
+	cfg := transientConsumerConfig(from)
+	cfg.Name = t.name + "_" + rand.Text()[:12]
+	return t.s.createConsumer(ctx, cfg)
+}
+
+// discard deletes a consumer in the background, because a lost server does not reply.
+func (t *tailer) discard(c jetstream.Consumer) { t.deleting.Go(func() { t.s.deleteConsumer(c) }) }
+
+// consumeAndWatch delivers a consumer's entries, and then deletes it. It returns a nearby consumer to
+// continue with, or an error.
+func (t *tailer) consumeAndWatch(ctx context.Context, c jetstream.Consumer) (nearby jetstream.Consumer, err error) {
+	defer t.discard(c)
+	consuming, stop := context.WithCancelCause(ctx)
+	t.reached.Store(t.next)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if t.awaitStall(consuming) {
+			stop(errStalled)
+		}
+	})
+	heartbeat := nearbyHeartbeatInterval
+	if !t.s.isNearby(c) {
+		heartbeat = heartbeatInterval
+		var delay time.Duration
+		if t.hasStalled { // the nearby replica may be the cause
+			delay = minSearchDelay
+		}
+		watching.Go(func() {
+			nearby = t.findNearbyConsumer(consuming, delay)
+			stop(nil)
+		})
+	}
+	err = t.consume(consuming, c, heartbeat)
+	stop(nil)
+	watching.Wait()
+	t.hasStalled = errors.Is(context.Cause(consuming), errStalled)
+	if nearby == nil {
+		return nil, err
+	}
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		return nearby, nil
+	}
+	t.discard(nearby)
+	return nil, err
+}
+
+// consume delivers a consumer's entries until it fails or ctx is canceled.
+func (t *tailer) consume(ctx context.Context, c jetstream.Consumer, heartbeat time.Duration) error {
+	messages, err := c.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeat))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	defer messages.Stop()
 	defer t.s.onDisconnect(messages.Stop)()
-	for {
+	for first := t.next; ; {
+		t.reached.Store(t.next)
+		t.awaited.Store(t.next)
 		received, err := messages.Next(jetstream.NextContext(ctx))
+		t.awaited.Store(0)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 		m, _, err := parseMessage(received)
 		if err != nil {
 			return err
+		}
+		if m.seq >= c.CachedInfo().Config.OptStartSeq && m.seq < first {
+			continue // the previous consumer has delivered it
 		}
 		if m.seq != t.next {
 			return errSkipped

@@ -78,9 +78,6 @@ type Config struct {
 	AwaitFeedAndBackup func(context.Context, aggregate.Head) error
 	// AwaitPeerBackups blocks until the backups of the other running nodes contain the given entry.
 	AwaitPeerBackups func(ctx context.Context, seq uint64) error
-	// Redispatch requeues all admitted effects. It is called after a purge, because the
-	// dispatcher's consumer may have missed some of the purged entries.
-	Redispatch func()
 	// CheckMarks compares the log with its marks.
 	CheckMarks func(context.Context) error
 	// ForgottenArchive returns the last entry of the part of the archive that an operator has given
@@ -417,7 +414,6 @@ func (a *Archiver) purge(ctx context.Context, last uint64) error {
 	if err := a.Step.CallAfter("anchored", err); err != nil {
 		return err
 	}
-	defer a.Redispatch() // the purge may take effect even if its reply is lost
 	return a.Step.CallAfter("purged", a.Log.Purge(ctx, last))
 }
 

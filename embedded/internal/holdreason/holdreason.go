@@ -161,9 +161,7 @@ func (h *Annotator) lookUpReasons(ctx context.Context, request heldEffectsQuery)
 		return reply
 	}
 	maps.Copy(reply.Effects, leader.Effects)
-	for _, held := range leader.Backlog {
-		reply.Backlog = addHeld(reply.Backlog, held)
-	}
+	reply.Backlog = leader.Backlog // it includes the effects that this standby has queued too
 	return reply
 }
 

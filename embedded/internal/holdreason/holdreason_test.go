@@ -38,7 +38,7 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 	leader := Annotator{HasWriter: func() bool { return true }, Conn: connect(t), Subject: "held", Logger: slog.Default()}
 	leader.State = func() *aggregate.State { return w.State }
 	standby := leader
-	leader.Dispatcher = fakeBacklogDispatcher{farID: unreachable}
+	leader.Dispatcher = fakeBacklogDispatcher{farID: unreachable, nearID: {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
 	standby.Dispatcher = fakeBacklogDispatcher{nearID: {Operation: "note", HeldBy: wire.HeldByConcurrency, Effects: 1}}
 	standby.HasWriter = func() bool { return false }
 	annotated := func(reply any, refusal *wire.Error) (any, *wire.Error) {
@@ -66,7 +66,8 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 			return refusal == nil && list.Items[0].HeldBy == unreachable.HeldBy && list.Items[1].HeldBy == wire.HeldByConcurrency
 		},
 		"status": func() bool {
-			return len(standby.Backlog(t.Context(), monitor.Owner())) == 2
+			backlog := standby.Backlog(t.Context(), monitor.Owner())
+			return len(backlog) == 2 && backlog[1].Effects == 1 // both nodes have queued it
 		},
 	} {
 		// Poll for the reason, because the leader subscribes in the background and only provides
@@ -79,9 +80,6 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 		rehearsal.Other: {"note"}, rehearsal.Foreman: nil, rehearsal.Stranger: nil} {
 		var got []events.OperationName
 		for _, held := range leader.localReasons(heldEffectsQuery{BacklogOf: &who}).Backlog {
-			got = append(got, held.Operation)
-		}
-		for _, held := range standby.localReasons(heldEffectsQuery{BacklogOf: &who}).Backlog {
 			got = append(got, held.Operation)
 		}
 		if !slices.Equal(got, want) {

@@ -1,10 +1,6 @@
 package leadership
 
-import (
-	"context"
-
-	"github.com/effectd/effectd/events"
-)
+import "context"
 
 // AwaitEntry blocks until [Authority.State] includes the given entry, in either role. It fails only
 // if ctx is done.
@@ -26,6 +22,3 @@ func (a *Authority) AwaitEntry(ctx context.Context, seq uint64) error {
 		}
 	}
 }
-
-// Standbys returns the other nodes whose heartbeats are arriving, in a stable order.
-func (m *Member) Standbys() []events.Incarnation { return m.roster.Successors() }

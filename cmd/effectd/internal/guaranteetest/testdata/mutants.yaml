@@ -29,6 +29,27 @@ versions overtake each other:
   new: "false"
   test: dispatcher.TestBacklogKeepsItsOrderThroughRestart
 
+replaced consumer skips an entry:
+  guarantee: A deleted or stalled consumer loses no entry
+  file: events/eventlog/tail.go
+  old: "\tif nearby == nil {\n"
+  new: "\tif nearby == nil {\n\t\tt.next++\n"
+  test: events/eventlog.TestFollowReplacesItsConsumer
+
+standby claims without a connection:
+  guarantee: A standby claims an effect only after it has connected
+  file: dispatcher/standby.go
+  old: "return err == nil"
+  new: "return true"
+  test: dispatcher.TestStandbyClaimsNothingWithoutItsService
+
+stream leader is taken back:
+  guarantee: A node does not take back a stream's leader
+  file: embedded/internal/placement/placement.go
+  old: "case k.placed[s.Config.Name].Equal(s.Created):"
+  new: "case false:"
+  test: embedded/internal/placement.TestLeaderIsMovedOnlyForAReason
+
 failed resource stays in front:
   guarantee: A failing resource does not hold the effects of others
   file: dispatcher/behind.go
