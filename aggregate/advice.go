@@ -17,7 +17,7 @@ type standing struct {
 	// spite of its outcome.
 	unproven  bool
 	retryable bool
-	collected bool
+	collected bool // too little of it remains for a next attempt
 	// correctable is set if the producer may request a corrected call of an unknown effect.
 	correctable bool
 	overtaken   bool // another step may have performed the action, or was denied (invariant A21)
@@ -90,6 +90,9 @@ func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing
 // collectedStanding returns the standing of a collected effect.
 func (s *State) collectedStanding(c *Causal, attempts step) standing {
 	st := standing{Ending: Ending{State: c.State, Outcome: c.Outcome, Completion: c.Completion, Accepted: c.Accepted}, free: c.Free, collected: true}
+	if c.Call != nil && s.replaceableCall(attempts) != nil {
+		st.collected = false
+	}
 	hasUnapplied := s.hasUnapplied(c.EffectID)
 	st.inDoubt = s.isContradicted(attempts) || hasUnapplied && st.finalOutcome() != events.OutcomeSucceeded
 	switch {

@@ -91,7 +91,7 @@ func (s *State) maxHeldBytes(c Command) int64 {
 		return limit - limit/16
 	case Sweep, Orphaned, ReadBarrier, Collect, LoseTrack: // these commands only end existing work
 		return math.MaxInt64
-	case Report, EndAttempt, ReportWebhook:
+	case Report, FinishCall, EndAttempt, ReportWebhook:
 		// a service's response is never dropped (specification section 5)
 		return math.MaxInt64
 	default:

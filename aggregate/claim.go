@@ -17,7 +17,8 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		return wire.NoSuchEffect()
 	}
 	t.d.EffectID = e.ID
-	if e.State != wire.StateAdmitted {
+	isSpent := e.IsCall() && e.Prepared.Binding.Retry != nil && t.s.hasWon(c.NonceSHA256, t.s.step(e.causalRecord()))
+	if e.State != wire.StateAdmitted || isSpent {
 		t.d.Repeat = true
 		return nil
 	}
@@ -189,6 +190,10 @@ func isSameEvidence(a, b events.Evidence) bool {
 
 // markLost marks an effect as unknown because its dispatcher will not report a result in time.
 func (t *draft) markLost(e *Effect) {
+	if e.IsCall() {
+		t.markUnreported(e)
+		return
+	}
 	ended := t.s.hasIncarnationEnded(e.Claim.Dispatcher)
 	detail := "the dispatcher did not report a result before the deadline"
 	if ended {

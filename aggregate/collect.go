@@ -73,6 +73,8 @@ func (s *State) retentionHorizon(e *Effect) events.Instant {
 	}
 	at := max(e.Prepared.Binding.ExpiresAt, e.UpdatedAt)
 	switch task := s.Task(e.Tenant, e.TaskID()); {
+	case e.IsCall() && !e.Accepted():
+		at = max(at, e.UpdatedAt.Add(callRetention))
 	case e.TaskExpiresAt != 0:
 		at = max(at, e.TaskExpiresAt)
 	case task != nil && task.Amended != nil:

@@ -171,6 +171,9 @@ type (
 		// Decided reports that this request has already been processed, so it must not create
 		// another attempt.
 		Decided bool
+		// NonceSHA256 is the digest of the producer's secret in `effect.begin`, and empty otherwise. The request
+		// must then have the run and the step of its key, and Admit.
+		NonceSHA256 events.Digest
 
 		previous     *Effect     // the attempt being retried; set while the command is being decided
 		replaced     *Effect     // likewise, the attempt being replaced

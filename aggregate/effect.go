@@ -313,7 +313,9 @@ type Causal struct {
 	Cleared bool `json:"cleared,omitzero"`
 	// SupersededPayload is the digest of the payload of a collected effect that had been replaced.
 	SupersededPayload events.Digest `json:"superseded_payload,omitzero"`
-	changed           uint64
+	// Call is set for a collected effect that its producer was to perform.
+	Call    *collectedCall `json:"call,omitzero"`
+	changed uint64
 }
 
 // causalRecord builds the [Causal] record for an effect that has not been collected.
@@ -343,6 +345,8 @@ type Run struct {
 	Outcome   events.RunOutcome `json:"outcome,omitzero"`
 	Opened    events.Position   `json:"opened,omitzero"` // zero in log format 1
 	Position  events.Position   `json:"position"`
+	// IsShared is set for the run of an operation's calls. It belongs to no producer, and never ends.
+	IsShared bool `json:"shared,omitzero"`
 
 	hints runHints
 }

@@ -123,7 +123,7 @@ func (c Prepare) computeTerms(contract, keyed *operation.Contract, references ev
 	if err := contract.CheckReferences(payload); err != nil {
 		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", err.Error())}
 	}
-	resource, err := contract.Resource(payload)
+	resource, err := contract.ResourceOfStep(payload, *c.Request.CausalID)
 	if err != nil {
 		return &contractTerms{refusal: wire.FieldError(wire.InputSchemaViolation, "payload", "cannot compute the resource from the payload: "+err.Error())}
 	}

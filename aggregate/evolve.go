@@ -191,7 +191,10 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 	e.SameCalls = s.openSameCalls(e, ev.Time)
 	s.causal.Set(e.causalKey(), e.causalRecord())
 	if old := s.Run(ev.Tenant, d.Context.RunID); old == nil {
-		s.updateRun(ev, pos, e.Principal, func(r *Run) { r.hints.markUsed(d.Context.CausalID, pos.Seq) })
+		s.updateRun(ev, pos, e.Principal, func(r *Run) {
+			r.IsShared = e.IsCall()
+			r.hints.markUsed(d.Context.CausalID, pos.Seq)
+		})
 	} else { // only the in-memory hints change, so the stored record does not need to be rewritten
 		run := *old
 		run.hints.markUsed(d.Context.CausalID, pos.Seq)
@@ -200,6 +203,9 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 	s.replaceEffect(nil, e, size)
 	if r := d.Binding.Retry; r != nil && r.Replaces {
 		s.markEffect(r.Previous, func(previous *Effect) { previous.ReplacedBy = e.ID })
+		if e.IsCall() {
+			s.markCallReplaced(r.Previous)
+		}
 		s.reopenDuplicates(e)
 		s.noteRevision()
 	}
@@ -441,6 +447,7 @@ func (s *State) collect(ids []events.EffectID) {
 		}
 		s.keepNotDone(e)
 		s.keepConcern(e)
+		call := s.keepCall(e)
 		s.reindex(e, nil)
 		s.updateTotals(e, nil)
 		if s.snapshot == nil {
@@ -454,7 +461,7 @@ func (s *State) collect(ids []events.EffectID) {
 		s.updateTally(e, e.terminalStatus(), left)
 		c := e.causalRecord()
 		c.State, c.Outcome, c.Completion, c.Accepted, c.AuditIncomplete = left.State, left.Outcome, left.Completion, left.Accepted, left.AuditIncomplete
-		c.Collected, c.changed = true, s.head.Last.Seq
+		c.Collected, c.Call, c.changed = true, call, s.head.Last.Seq
 		if e.PreparedIn != (events.Position{}) {
 			c.Claimed, c.Contradicted = e.Claim != nil, len(e.Contradicted) > 0
 		}

@@ -51,6 +51,9 @@ func (h *Head) trackFailure(was *Effect, ev *events.Event, reason events.Reason,
 	// A response that does not match any of the contract's rules, such as "no such file", still
 	// counts as expected if it settled the effect. This can happen only for a read-only operation.
 	isExpected := reason == events.ReasonClassified || reason == events.ReasonUnclassified && ev.Type == events.TypeSettled
+	if reason == events.ReasonReported {
+		isExpected = ev.Type == events.TypeSettled
+	}
 	works := isExpected && !isServiceFailure(proof.Status)
 	if works && !known {
 		return

@@ -107,9 +107,16 @@ func (s *State) isOpener(t *Task, name events.Actor) bool {
 	return parent == nil || s.Holds(parent, name)
 }
 
-// Began reports whether the caller started the run.
+// Began reports whether the caller started the run, and has it to itself.
 func (s *State) Began(r *Run, c Caller) bool {
-	return r != nil && r.Tenant == c.Tenant && r.Principal == c.Principal && s.isOwnerSince(c.Actor(), r.Opened)
+	return r != nil && !r.IsShared && r.Tenant == c.Tenant && r.Principal == c.Principal && s.isOwnerSince(c.Actor(), r.Opened)
+}
+
+// OwnsCollected reports whether a collected effect belongs to the caller. Its record has only the producer's
+// name, so that name must not have changed hands since the run began.
+func (s *State) OwnsCollected(c Caller, left *Causal) bool {
+	r := s.Run(left.Tenant, left.RunID)
+	return r != nil && left.Tenant == c.Tenant && left.Principal == c.Principal && s.isOwnerSince(c.Actor(), r.Opened)
 }
 
 // Whose maps every current and retired key to the identity of the key's owner.

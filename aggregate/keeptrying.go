@@ -60,8 +60,13 @@ func retryDelay(e *Effect, attempts step) time.Duration {
 	if ms := e.Settled.RetryAfterMS; ms > 0 {
 		return time.Duration(ms) * time.Millisecond
 	}
+	return doubledDelay(len(attempts.ledgerRetries()))
+}
+
+// doubledDelay returns the delay that follows the given number of earlier ones.
+func doubledDelay(earlier int) time.Duration {
 	delay := firstRetryDelay
-	for range attempts.ledgerRetries() {
+	for range earlier {
 		delay = min(2*delay, maxRetryDelay)
 	}
 	return delay
@@ -76,7 +81,7 @@ func (st step) ledgerRetries() step {
 	return st[i:]
 }
 
-// NotBefore returns the time until which the ledger's own attempt e is not claimed. It returns zero for
+// NotBefore returns the time until which the delayed attempt e is not claimed. It returns zero for
 // every other effect, and once an operator has resumed the operation.
 func (s *State) NotBefore(e *Effect) events.Instant {
 	r := e.Prepared.Binding.Retry

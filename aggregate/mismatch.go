@@ -16,6 +16,9 @@ import (
 // matches reports whether the command repeats the current request of the given step. A retry only has
 // to describe the same action, and may specify a different task and expiry than the earlier attempts.
 func (c Prepare) matches(s *State, p step) bool {
+	if c.isBegin() {
+		return len(c.callDifferences(s, p.latest())) == 0
+	}
 	if slices.ContainsFunc(p.currentRequest(), c.matchesRequestDigest) {
 		return true
 	}
@@ -142,6 +145,9 @@ func (c Prepare) describeChangedFields(s *State, e *Effect) string {
 
 // mismatchError returns the refusal of a request that neither repeats nor replaces its step's request.
 func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire.Error {
+	if c.isBegin() {
+		return c.callMismatchError(s, attempts, at)
+	}
 	refusal := wire.FieldError(wire.BindingMismatch, "causal_id", `this combination of "run_id" and "causal_id" has already been used by a different request`)
 	latest := attempts.latest()
 	if !s.Began(s.Run(c.Tenant, latest.RunID), c.Caller) {

@@ -116,6 +116,8 @@ func (s *State) RetryObstacle(e *Effect, credential events.Digest, at events.Ins
 		return "its action may have happened"
 	case advice == wire.AdviceStop:
 		return "it was denied or revoked, or another effect may have performed its action"
+	case e.IsCall():
+		return "only its producer can perform it, by calling the function again"
 	case advice == wire.AdviceNewStep:
 		return "its producer was given a final answer, so only the producer can replace it"
 	case advice == wire.AdviceWait && !hasOldSecrets:

@@ -31,10 +31,15 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if c.Replaces != "" && t.s.Format() < 6 {
 		return t.requireFormat(6, "replaces")
 	}
+	if refusal := c.checkRunKind(t); refusal != nil {
+		return refusal
+	}
 	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
 	switch {
 	case known == nil:
 		return c.beginStep(t, user)
+	case c.isBegin():
+		return c.continueCall(t, user, t.s.step(known))
 	case known.Principal != c.Principal:
 		return foreignRunError()
 	case known.Retry != nil:
@@ -125,6 +130,10 @@ func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
 	if e == nil || !c.Admit {
 		return nil
 	}
+	if c.isBegin() && !t.s.MaySee(c.Caller, e) {
+		t.d.Frozen = true
+		return nil
+	}
 	c.Request.CausalID = &latest.CausalID
 	if mismatch := c.repeatMismatch(t.s, e); mismatch != "" {
 		t.d.Frozen, t.d.AdmitError = true, t.s.explainFrozenRepeat(e, mismatch, t.in.At)
@@ -143,7 +152,7 @@ func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
 func (t *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
 	run := t.s.Run(c.Tenant, id)
 	switch {
-	case run == nil:
+	case run == nil, run.IsShared:
 		return nil
 	case !t.s.Began(run, c):
 		return foreignRunError()
@@ -203,6 +212,9 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 		return nil, wire.FieldError(wire.UnknownOperation, "operation", "no such operation or version is registered")
 	case op.Retired:
 		return nil, wire.FieldError(wire.OperationRetired, "operation", "this version of the operation has been retired")
+	}
+	if refusal := c.checkPerformer(op); refusal != nil {
+		return nil, refusal
 	}
 	if r.Subject != nil && t.s.Format() < 2 {
 		return nil, wire.FieldError(wire.Unsupported, "subject", "specifying a subject requires log format 2; run effectd ledger upgrade")
@@ -275,10 +287,10 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 		prepared.Binding.Retry, prepared.Binding.IdempotencyKey = p.nextRetry(), p.Prepared.Binding.IdempotencyKey
 	}
 	if c.replaced != nil {
-		t.s.linkReplacement(&prepared.Binding, c.replaced)
+		t.s.linkReplacement(&prepared.Binding, c.replaced, t.in.At)
 	}
 	prepared.BindingDigest, prepared.Context, prepared.OnPermit = events.DigestOf(&prepared.Binding), ctx, events.OnPermitHold
-	if c.Admit {
+	if c.Admit && !c.isBegin() { // an approval alone does not start a call
 		prepared.OnPermit = events.OnPermitAdmit
 	}
 	prepared.Require = wanted

@@ -128,6 +128,10 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	t.d.EffectID, t.d.AttemptID, t.d.Repeat = e.ID, c.AttemptID, true
 	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
 	c.Result = t.s.withoutEarlierResult(e, c)
+	if e.cannotEndCall(c.Result) {
+		c.Result = Result{Reason: events.ReasonUnclassified, Evidence: c.Result.Evidence}
+		c.Result.Evidence.Detail = "the producer may still perform the action, so the result proves nothing"
+	}
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
 		t.recordLateResult(e, c)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -13,12 +14,10 @@ import (
 // replaceObstacle explains why e, the latest attempt of its step, cannot be replaced. It returns "" if
 // e can be. `attempts` is as in [State.standingOf], which has returned st.
 func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at events.Instant) string {
-	if why := st.replaceObstacle(); why != "" {
+	if why := st.replaceObstacle(); why != "" && !s.isDeniedOnlyByPolicy(e, st, at) {
 		return why
 	}
-	run, next := s.Run(e.Tenant, e.Prepared.Context.RunID), e.nextRetry()
-	name := AttemptName(next.FirstCausalID, next.Number)
-	switch {
+	switch run := s.Run(e.Tenant, e.Prepared.Context.RunID); {
 	case s.precedesGap(e):
 		return "it is older than a gap in the ledger's history, in which it may have been performed"
 	case st.undone != "" && s.outlastsKey(attempts):
@@ -29,22 +28,33 @@ func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at event
 		return "it is a guarded call"
 	case run == nil || run.Cancelled || run.Outcome != "":
 		return "its run has ended"
-	case !s.Owned(e):
+	case !s.Owned(e) && !e.IsCall():
 		return "it was requested by an earlier user with the same name"
 	case e.ReliedOn:
 		return "an effect that relies on it has been sent"
 	case s.mayBeReliedOnUnmarked(e):
 		return "an effect that relies on it may have been sent before log format 6"
+	}
+	if why := s.numberingObstacle(e, attempts); why != "" {
+		return why
+	}
+	return s.keyObstacle(e, st, at)
+}
+
+// numberingObstacle is the part of [State.replaceObstacle] that concerns the next attempt's name and key.
+func (s *State) numberingObstacle(e *Effect, attempts step) string {
+	next := e.nextRetry()
+	switch name := AttemptName(next.FirstCausalID, next.Number); {
 	case next.Number > events.MaxAttemptNumber:
 		return fmt.Sprintf("its step has used all %d attempts", events.MaxAttemptNumber)
 	case next.KeyChanges+1 == events.MaxStepKeys && s.hasSpentKey(e, attempts):
 		return fmt.Sprintf("its step has used all %d idempotency keys", events.MaxStepKeys)
 	case len(name) > events.MaxID:
 		return fmt.Sprintf("its step's name would exceed %d bytes with the attempt number appended", events.MaxID)
-	case s.Causal(e.Tenant, run.ID, name) != nil:
+	case s.Causal(e.Tenant, e.Prepared.Context.RunID, name) != nil:
 		return fmt.Sprintf("another step in the run already has the name that attempt %d would use", next.Number)
 	}
-	return s.keyObstacle(e, st, at)
+	return ""
 }
 
 func (st *standing) replaceObstacle() string {
@@ -118,6 +128,9 @@ func (s *State) latestReplaceObstacle(attempts step, at events.Instant) string {
 
 // howToStartOver tells the producer of the permitted effect e how to have the same request decided afresh.
 func (s *State) howToStartOver(e *Effect, at events.Instant) string {
+	if e.IsCall() {
+		return "withdraw the effect and then call the function again"
+	}
 	if s.latestReplaceObstacle(s.step(e.causalRecord()), at) != "" {
 		return "withdraw the effect and then submit the action under a new step"
 	}
@@ -132,7 +145,9 @@ func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *E
 	}
 	e := s.Effect(latest.EffectID)
 	switch {
-	case e == nil, e.Operation() != c.Request.Operation:
+	case e == nil:
+		return s.replaceableCall(attempts)
+	case e.Operation() != c.Request.Operation:
 		return nil
 	case c.NoRevert && c.hasSupersededPayload(s, attempts):
 		return nil
@@ -178,9 +193,12 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 }
 
 // linkReplacement makes b the binding of the attempt that replaces `previous`.
-func (s *State) linkReplacement(b *events.Binding, previous *Effect) {
+func (s *State) linkReplacement(b *events.Binding, previous *Effect, at events.Instant) {
 	link := previous.nextRetry()
 	link.Replaces = true
+	if b.Adapter.Kind == operation.KindCaller {
+		link.DelayMS = callDelay(link.Number, previous, at).Milliseconds()
+	}
 	b.Retry, b.IdempotencyKey = link, previous.Prepared.Binding.IdempotencyKey
 	if s.hasSpentKey(previous, s.step(previous.causalRecord())) {
 		link.KeyChanges, link.KeyEffectID, link.FirstClaimAt = link.KeyChanges+1, b.EffectID, 0

@@ -41,7 +41,8 @@ func (e *Effect) isSettledAsRetryable() bool {
 		return false // A late result for the original send proves nothing about the resubmission.
 	}
 	switch e.Settled.Reason {
-	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded:
+	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded,
+		events.ReasonReported:
 		return true
 	}
 	return e.Settled.Retry

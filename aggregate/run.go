@@ -72,6 +72,9 @@ func (t *draft) lookupCallerRun(c Caller, id events.RunID) (*Run, *wire.Error) {
 		return nil, refusal
 	}
 	run := t.s.Run(c.Tenant, id)
+	if run != nil && run.IsShared {
+		return nil, wire.FieldError(wire.Unsupported, "run_id", "this run holds the keys of an operation, and cannot be ended; an operator can pause the operation")
+	}
 	if !t.s.Began(run, c) {
 		return nil, wire.NoSuchRun()
 	}

@@ -44,7 +44,7 @@ func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
 		return e
 	}
 	ours, theirs := &e.Prepared.Binding, &owner.Prepared.Binding
-	if ours.OperationDigest != theirs.OperationDigest || ours.PayloadSHA256 != theirs.PayloadSHA256 || s.mayBeEarlierFailure(owner, r) {
+	if ours.OperationDigest != theirs.OperationDigest || ours.PayloadSHA256 != theirs.PayloadSHA256 || s.mayBeEarlierFailure(owner, r) || owner.cannotEndCall(r) {
 		return e
 	}
 	return owner

@@ -45,7 +45,7 @@ func (s *State) isOrphaned(e *Effect) bool {
 	case e == nil:
 		return false
 	case e.State == wire.StateDispatched:
-		return s.hasIncarnationEnded(e.Claim.Dispatcher)
+		return !e.IsCall() && s.hasIncarnationEnded(e.Claim.Dispatcher)
 	case e.Running() != nil:
 		return s.hasIncarnationEnded(e.Running().Dispatcher)
 	}

@@ -34,6 +34,10 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	if e.Claim != nil {
 		v.SentAt, v.IdempotencyUntil = e.Claim.At, e.Claim.IdempotencyUntil
 	}
+	v.ByCaller = e.IsCall()
+	if v.ByCaller && e.Claim != nil {
+		v.Deadline = e.Claim.deadline()
+	}
 	if e.Unknown != nil && e.State == wire.StateUnknown {
 		v.Evidence = e.Unknown.Evidence
 		v.Unknown = &wire.Unknown{Reason: e.Unknown.Reason, Since: e.Unknown.Since, Evidence: e.Unknown.Evidence}
@@ -129,6 +133,9 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 		v.LatestAttempt = latest.EffectID
 	}
 	v.Advice, v.StepInDoubt, v.Unapplied = s.stepAdvice(attempts, s.head.Time), s.collectedStanding(c, attempts).inDoubt, s.openWarning(c.EffectID)
+	if c.Call != nil {
+		v.ByCaller, v.SentAt, v.Replaceable = true, c.Call.ClaimedAt, v.LatestAttempt == "" && v.Advice == wire.AdviceNewStep
+	}
 	v.NotDone = s.ifStillWanted(s.collectedNotDone(c.EffectID)).collectedView(s.head.Time)
 	return v
 }

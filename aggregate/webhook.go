@@ -29,7 +29,7 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	t.d.EffectID, t.d.Repeat = e.ID, true
 	c.Result.Reason, c.Result.Evidence.Source, c.Result.Retry = events.ReasonReconciled, SourceWebhook, false
 	r := t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
-	isAmbiguous := t.s.mayBeEarlierFailure(e, r)
+	isAmbiguous := t.s.mayBeEarlierFailure(e, r) || e.cannotEndCall(r)
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
 	case e.State == wire.StateUnknown && isAmbiguous: // the effect stays unknown

@@ -36,7 +36,7 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		return refusal
 	}
 	attempts := t.s.step(e.causalRecord())
-	if latest := t.s.Effect(attempts.latest().EffectID); latest != nil && t.standsForItsStep(latest, attempts, reason) {
+	if latest := t.s.Effect(attempts.latest().EffectID); latest != nil && t.standsForItsStep(latest, attempts, actor, reason) {
 		e, t.d.EffectID = latest, latest.ID
 	}
 	e = t.recordLapse(e)
@@ -80,8 +80,9 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 
 // standsForItsStep reports whether cancelling any attempt of a step acts on the latest. A step is usually
 // named by its first attempt, and its producer may not know of the others.
-func (t *draft) standsForItsStep(latest *Effect, attempts step, reason events.Reason) bool {
-	if t.s.Format() < 4 {
+func (t *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor, reason events.Reason) bool {
+	isForeign := reason == events.ReasonWithdrawn && latest.Actor() != by // producers share the steps of calls
+	if t.s.Format() < 4 || isForeign {
 		return false
 	}
 	return latest.StepEnded != nil || latest.retriedBy() != "" || t.s.keepsTrying(latest) ||

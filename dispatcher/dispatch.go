@@ -212,9 +212,7 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 	if !won.Claimed {
 		return d.resolveOwnClaim(won.State.Effect(e.ID))
 	}
-	head := won.State.Head()
-	// Ignore cancellation, because the resulting error would look like a failed anchor write.
-	if err := d.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256); err != nil {
+	if err := d.anchorClaim(ctx, won.State); err != nil {
 		d.cfg.Logger.Error("cannot write the anchor; the effect was not sent", "effect_id", e.ID, "error", err)
 		d.report(e, nonce, notSentResult(d.cfg.Now(), "the anchor could not be written, so nothing was sent"), slot)
 		return actionDone
@@ -229,6 +227,13 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 	d.storeResponse(e, ready, x)
 	d.report(e, nonce, ready.sanitizeResult(x.Result), slot)
 	return actionDone
+}
+
+// anchorClaim writes the position of a state that contains a claim to the anchor. It ignores cancellation,
+// because the resulting error would look like a failed write.
+func (d *Dispatcher) anchorClaim(ctx context.Context, s *aggregate.State) error {
+	head := s.Head()
+	return d.anchor.Mark(context.WithoutCancel(ctx), head.Seq, head.SHA256)
 }
 
 // claim submits the claim to the ledger. The outcome reports whether this process won it.

@@ -122,6 +122,7 @@ type Dispatcher struct {
 	scheduler *scheduler
 	nonces    nonceSource
 	suspended suspensions
+	delivered watermark
 	sends     sync.WaitGroup
 	workers   workers.Workers
 	active    atomic.Bool
@@ -148,6 +149,7 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	intake, stopIntake := context.WithCancel(ctx)
 	d.sendCtx, d.intake = sendCtx, intake
 	d.active.Store(true)
+	d.delivered.raise(d.ledger.State().Seq())
 	d.enqueueAdmittedEffects()
 	d.sends.Go(func() { d.scanPacedEffects(intake) })
 	err := d.consumeDeliveries(ctx, deliveries)
@@ -227,6 +229,7 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 				d.enqueueAdmittedEffects()
 			}
 			state := d.ledger.State()
+			d.delivered.raise(entry.Seq)
 			queuedUntil = d.enqueueDelivered(state, lookUpEffects(state, admitted), queuedUntil)
 		}
 		if err := entry.Ack(); err != nil {

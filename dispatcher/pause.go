@@ -46,7 +46,7 @@ func (d *Dispatcher) remainingDelay(s *aggregate.State, e *aggregate.Effect) tim
 }
 
 func isClaimable(s *aggregate.State, e *aggregate.Effect) bool {
-	return e != nil && e.State == wire.StateAdmitted && s.PauseOf(e) == nil
+	return e != nil && e.State == wire.StateAdmitted && !e.IsCall() && s.PauseOf(e) == nil
 }
 
 // enqueueIfResumed is called right after a paused effect is removed from the scheduler. It queues

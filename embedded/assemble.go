@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -207,6 +208,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	}
 	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
+	maps.Copy(writes, commands.ServeCalls(n.sending.effects))
 	writes[wire.EffectRetry] = n.deferToNewerRequest(writes[wire.EffectRetry])
 	reads[wire.EffectGet] = chain(reads[wire.EffectGet], n.addRequestToEffect, n.addRequestStatus)
 	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {

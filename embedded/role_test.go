@@ -51,6 +51,8 @@ func (r *fixture) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]an
 		wire.DenialsRead: wire.DenialListRequest{}, wire.PayloadShred: named, wire.LedgerUsage: wire.EmptyRequest{},
 		wire.LedgerAttention: wire.EmptyRequest{}, wire.EffectRetry: wire.RetryRequest{EffectID: held.EffectID},
 		wire.EffectDismiss: wire.DismissRequest{EffectID: held.EffectID, Reason: "test"}, wire.DenialDismiss: wire.DenialDismissRequest{Through: held.CreatedAt, Reason: "test"},
+		wire.EffectBegin:    wire.BeginRequest{Operation: "charge", Key: "k", Payload: events.Raw("{}"), Claim: strings.Repeat("1", 64)},
+		wire.EffectFinish:   wire.FinishRequest{EffectID: "none", Claim: strings.Repeat("1", 64), Outcome: events.OutcomeSucceeded},
 		wire.ProofInclusion: wire.InclusionRequest{EffectID: held.EffectID}, wire.ProofConsistency: wire.ConsistencyRequest{},
 	}
 }

@@ -76,7 +76,7 @@ type Retry struct {
 	// producer did. ByUserID identifies the operator under any name. Both were added in log format 6.
 	By       Actor  `json:"by,omitzero"`
 	ByUserID string `json:"by_user_id,omitzero"`
-	// DelayMS is how long the ledger's own attempt waits before it may be claimed. Added in log format 6.
+	// DelayMS is how long the ledger's own attempt, or a caller's, waits before it may be claimed. Added in log format 6.
 	DelayMS       int64    `json:"delay_ms,omitzero"`
 	FirstCausalID CausalID `json:"first_causal_id"`
 	// FirstClaimAt is the time at which an attempt with this idempotency key was first claimed, or zero
@@ -288,6 +288,10 @@ const ReasonConditionUnmet Reason = "condition_unmet"
 // ReasonLimitExceeded means that an admitted effect was terminated before it was claimed, because
 // one of its limits was exceeded after a confirmation of the clock. Added in log format 5.
 const ReasonLimitExceeded Reason = "limit_exceeded"
+
+// ReasonReported means that the producer has performed the effect, and has reported its outcome or that
+// the outcome is unknown. Added in log format 6.
+const ReasonReported Reason = "reported"
 
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"

@@ -111,7 +111,7 @@ type Evidence struct {
 	// Rule identifies the contract rule that matched, such as "outcomes[0]".
 	Rule   string `json:"rule,omitzero"`
 	SHA256 Digest `json:"sha256,omitzero"` // digest of the response body
-	// Source is one of "adapter", "query", "resubmission", "webhook", "operator" and "ledger".
+	// Source is one of "adapter", "query", "resubmission", "webhook", "caller", "operator" and "ledger".
 	Source string `json:"source"`
 	// status from the service, such as an HTTP status or an exit code
 	Status int64 `json:"status,omitzero"`

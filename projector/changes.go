@@ -181,8 +181,7 @@ func (p *Projection) renderChanges(c aggregate.Caller, from changeCursor, list c
 		if err != nil {
 			return nil, from, err
 		}
-		// An effect belongs to the user who began its run, and the run's record is never collected.
-		if left != nil && s.Began(s.Run(left.Tenant, left.RunID), c) {
+		if left != nil && s.OwnsCollected(c, left) {
 			page.Items, page.Incomplete = append(page.Items, s.CollectedView(left)), true
 			size += int64(collectedViewBytes + len(left.RunID) + len(left.CausalID))
 		}

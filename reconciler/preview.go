@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -15,7 +16,8 @@ func (r *Reconciler) Preview(ctx context.Context, c *operation.Contract, p aggre
 	held := c.Hold(r.cfg.Secret)
 	ctx, cancel := context.WithTimeout(ctx, c.Preview.Timeout)
 	defer cancel()
-	shown, sha, err := r.fetchPreview(ctx, c, operation.Input{Payload: p.Payload, Precondition: p.Request.Precondition, Secret: held.Value})
+	step := cmp.Or(p.Request.CausalID, new(events.CausalID))
+	shown, sha, err := r.fetchPreview(ctx, c, *step, operation.Input{Payload: p.Payload, Precondition: p.Request.Precondition, Secret: held.Value})
 	evidence := events.Evidence{Named: shown, SHA256: sha}
 	if err != nil {
 		evidence.Detail = err.Error()
@@ -25,8 +27,8 @@ func (r *Reconciler) Preview(ctx context.Context, c *operation.Contract, p aggre
 	return aggregate.Reading{By: c.Digest, At: at, Shown: evidence.Named, SHA256: evidence.SHA256, Failed: evidence.Detail}
 }
 
-func (r *Reconciler) fetchPreview(ctx context.Context, c *operation.Contract, in operation.Input) (shown events.Raw, sha events.Digest, err error) {
-	if in.Resource, err = c.Resource(in.Payload); err != nil {
+func (r *Reconciler) fetchPreview(ctx context.Context, c *operation.Contract, step events.CausalID, in operation.Input) (shown events.Raw, sha events.Digest, err error) {
+	if in.Resource, err = c.ResourceOfStep(in.Payload, step); err != nil {
 		return nil, "", err
 	}
 	call, err := c.HTTPPreview(in)

@@ -74,7 +74,8 @@ func (c *compiler) parseAdapter(out *Contract, s section, l *exprCompiler) {
 		return
 	}
 	if n.shape == objectNode {
-		out.Kind = c.parseEnumValue(c.requiredField(n, "kind"), c.withFormat3Keys([]string{KindHTTP, KindNATS, KindExec, KindFile}, KindMCP)...)
+		kinds := c.withFormat3Keys([]string{KindHTTP, KindNATS, KindExec, KindFile}, KindMCP)
+		out.Kind = c.parseEnumValue(c.requiredField(n, "kind"), c.withFormat6Keys(kinds, KindCaller)...)
 	}
 	var headers headerNames
 	switch out.Kind {
@@ -88,6 +89,8 @@ func (c *compiler) parseAdapter(out *Contract, s section, l *exprCompiler) {
 		if out.Exec.SecretsInEnv {
 			c.checkEnvNames(s.get("secrets"))
 		}
+	case KindCaller:
+		c.parseSection(n, "kind")
 	case KindMCP:
 		out.MCP = c.parseMCPAdapter(n, s, l)
 	case KindFile:

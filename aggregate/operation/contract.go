@@ -321,21 +321,21 @@ func (c *compiler) parseContract(root *node) *Contract {
 		Format:      c.format,
 		Name:        events.OperationName(c.parseTokenValue(s.requireField("name"))),
 		Version:     c.parseIntValue(s.requireField("version"), 1, events.MaxAmount, 0),
-		Expires:     c.parseDurationValue(s.get("expires"), time.Second, maxExpires, DefaultExpires),
-		Timeout:     c.parseDurationValue(s.get("timeout"), time.Millisecond, maxTimeout, DefaultTimeout),
 		Concurrency: int(c.parseIntValue(s.get("concurrency"), 1, maxConcurrency, DefaultConcurrency)),
 		Payload:     PayloadPlain,
 		Priced:      s.get("cost") != nil,
 		Exposes:     c.parseNameList(s.get("exposes"), maxListItems, func(string) bool { return true }, ""),
 		Secrets:     c.parseNameList(s.get("secrets"), maxListItems, secretNamePattern.MatchString, "a name such as CHARGE_TOKEN"),
 	}
+	c.parseTimes(out, s)
+	c.refuseSenderKeys(s)
 	if n := s.get("description"); n != nil {
 		out.Description = c.parseStringValue(n)
 	}
 	if n := s.get("payload"); n != nil {
 		out.Payload = c.parseEnumValue(n, PayloadPlain, PayloadProtected)
 	}
-	if out.graph, out.Input = c.compileInputSchema(s.requireField("input")); out.graph != nil {
+	if out.graph, out.Input = c.compileInputSchema(c.inputOf(s)); out.graph != nil {
 		out.schema = out.graph.root
 	}
 	c.inputSchema = s.get("input")
@@ -344,7 +344,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	out.refs = c.parseReferenceFields(s.get("input"), s.get("exposes"))
 	out.decimals, out.contents = c.decimals && c.format >= 2, c.contents
 	l := &exprCompiler{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
-	out.resource = c.compileTargetTemplate(s.requireField("resource"), l, payloadVars, out.Exposes, selectSegmentEscaper)
+	out.resource = c.compileTargetTemplate(c.resourceOf(s), l, payloadVars, out.Exposes, selectSegmentEscaper)
 	out.Unique = c.parseUniqueSection(s.get("unique"), l, out.Exposes)
 	out.conditions = c.parseConditions(s.get("conditions"), l, out.Exposes)
 	c.parseCostSection(out, s.get("cost"), l)
@@ -449,8 +449,12 @@ func (c *compiler) compileTargetTemplate(n *node, l *exprCompiler, s varSet, exp
 }
 
 // Resource returns the name of the resource that an effect acts on, by rendering the contract's
-// `resource` template with the given payload.
+// `resource` template with the given payload. It returns "" if there is no template; see
+// [Contract.ResourceOfStep].
 func (c *Contract) Resource(p Payload) (string, error) {
+	if c.resource == nil {
+		return "", nil
+	}
 	out, err := c.resource.render(c.newScope(Input{Payload: p}), &segmentChecker{})
 	if err != nil {
 		return "", fmt.Errorf("resource: %w", err)

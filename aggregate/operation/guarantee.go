@@ -29,12 +29,14 @@ func (c *Contract) Supports() map[string]bool {
 
 // Classifies reports whether the contract can determine an effect's outcome from the response to
 // its request.
-func (c *Contract) Classifies() bool { return c.Kind == KindFile || len(c.outcomes) > 0 }
+func (c *Contract) Classifies() bool {
+	return c.Kind == KindFile || c.Kind == KindCaller || len(c.outcomes) > 0
+}
 
 // canProveCompletion reports whether there is any response that would prove that the effect has
 // completed.
 func (c *Contract) canProveCompletion() bool {
-	return c.Kind == KindFile || slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.means == events.MeansCompleted })
+	return c.Kind == KindFile || c.Kind == KindCaller || slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.means == events.MeansCompleted })
 }
 
 // Guarantees returns the guarantees that the contract provides, in a fixed order. The result is

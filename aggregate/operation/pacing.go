@@ -97,7 +97,9 @@ func (c *compiler) parseKeepTrying(out *Contract, s section) {
 }
 
 // CouldKeepTrying reports whether the operation allows `keep_trying`, and its author has not decided.
-func (c *Contract) CouldKeepTrying() bool { return !c.setsKeepTrying && !c.ReadOnly && !c.Guarded }
+func (c *Contract) CouldKeepTrying() bool {
+	return !c.setsKeepTrying && !c.ReadOnly && !c.Guarded && c.Kind != KindCaller
+}
 
 // HonorsRetryAfter reports whether the operation is paced, so that a Retry-After header delays its
 // subsequent sends on all nodes.

@@ -56,7 +56,7 @@ func (x *examiner) checkReferencedValues(field string, named []*Contract) {
 				hasFixedMembers = false
 			}
 		}
-		hasFixedMembers = hasFixedMembers && o.Kind != KindFile
+		hasFixedMembers = hasFixedMembers && o.Kind != KindFile && o.Kind != KindCaller
 	}
 	for _, k := range x.conditions {
 		for _, use := range k.when.uses {

@@ -39,7 +39,9 @@ func (c *Contract) ResponseLimit(outcome events.Outcome) int {
 		return maxWrappedResponseSize
 	case c.ReturnResponse:
 		return maxReturnedResponseSize
-	case c.ResponseKeep == 0 || c.Payload == PayloadProtected || outcome == events.OutcomeSucceeded:
+	case c.ResponseKeep == 0, outcome == events.OutcomeSucceeded:
+		return 0
+	case c.Payload == PayloadProtected && c.Kind != KindCaller: // a producer chooses the text that it reports
 		return 0
 	default:
 		return maxStoredResponseSize

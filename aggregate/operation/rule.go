@@ -152,6 +152,8 @@ type Reconcile struct {
 	// AutoFor is how long the ledger keeps polling for the outcome of a job that the service has
 	// accepted. Zero disables polling.
 	AutoFor time.Duration
+	// ByCaller lets a producer settle an unknown effect whose action it has found.
+	ByCaller bool
 
 	query *request
 	rules []rule
@@ -172,7 +174,7 @@ func (c *compiler) parseReconcile(out *Contract, n *node, l *exprCompiler) {
 		return
 	}
 	keys := []string{"query", "rules", "not_found_is_conclusive", "settling_window", "resubmit_same_key", "resubmit_rules", "auto"}
-	s := c.parseSection(n, c.withFormat3Keys(keys, "auto_for")...)
+	s := c.parseSection(n, c.withFormat6Keys(c.withFormat3Keys(keys, "auto_for"), "by_caller")...)
 	r := &Reconcile{
 		NotFoundIsConclusive: c.parseBoolValue(s.get("not_found_is_conclusive")),
 		SettlingWindow:       c.parseDurationValue(s.get("settling_window"), 0, maxSettlingWindow, 0),
@@ -189,6 +191,7 @@ func (c *compiler) parseReconcile(out *Contract, n *node, l *exprCompiler) {
 		}
 	}
 	c.checkQueryDependentSettings(s, r)
+	c.parseCallerReconcile(out, s, r)
 	c.parseResubmission(out, s, r, l)
 	out.Reconcile = r
 }
@@ -285,7 +288,7 @@ func (c *Contract) StatedUnits(name string) (units []events.Unit) {
 	return units
 }
 
-// HasResult reports whether any rule has a result expression.
+// HasResult reports whether any rule has a result expression, or the producer reports the result.
 func (c *Contract) HasResult() bool {
-	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.result != nil })
+	return c.Kind == KindCaller || slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.result != nil })
 }

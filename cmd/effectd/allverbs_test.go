@@ -69,6 +69,11 @@ var verbRequests = map[wire.Verb]func(*verbRound) (user string, request any){
 		x := r.prepare("")
 		return "producer", wire.AdmitRequest{EffectID: x.EffectID, BindingDigest: x.BindingDigest, SealedContext: r.request("").SealedContext}
 	},
+	wire.EffectBegin: func(r *verbRound) (string, any) { return "producer", r.call() },
+	wire.EffectFinish: func(r *verbRound) (string, any) {
+		x := sendVerb[wire.Effect](r, "producer", wire.EffectBegin, r.call())
+		return "producer", wire.FinishRequest{EffectID: x.EffectID, Claim: r.call().Claim, Outcome: events.OutcomeSucceeded, Result: events.Raw("1")}
+	},
 	wire.EffectWithdraw: func(r *verbRound) (string, any) {
 		return "producer", wire.EffectReasonRequest{EffectID: r.prepare("").EffectID}
 	},
@@ -194,6 +199,10 @@ func (r *verbRound) request(mode string) wire.PrepareRequest {
 	return paymentRequest(r.task, string(r.task), mode)
 }
 
+func (r *verbRound) call() wire.BeginRequest {
+	return wire.BeginRequest{Operation: "own", Key: string(r.task), Payload: events.Raw(`{"mode":""}`), TaskID: r.task, Claim: string(events.DigestOf(r.task))}
+}
+
 func (r *verbRound) submission(mode string) wire.SubmitRequest {
 	return wire.SubmitRequest{PrepareRequest: r.request(mode), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()}
 }
@@ -264,6 +273,7 @@ func TestLogVerifiesAfterEveryVerbRanBesidePayments(t *testing.T) {
 		return effectd(t, append(args, "--data", l.dir)...).want(t, 0)
 	}
 	writeFileInDir(t, l.dir, "operations/pay.yaml", strings.ReplaceAll(verbsContract, "URL", service.URL))
+	writeFileInDir(t, l.dir, "operations/own.yaml", "{name: own, version: 1, exposes: [mode], payload: protected, adapter: {kind: caller}}")
 	editFile(t, filepath.Join(l.dir, "policy.cedar"), func(text string) string { return text + verbsPolicy })
 	addArchive(t, l.dir, "30d")
 	do("archive", "enable")

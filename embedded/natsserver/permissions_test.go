@@ -28,6 +28,7 @@ var roleMatrix = map[wire.Verb]string{
 	wire.ArchiveRun: "O", wire.ArchiveStatus: "OU", wire.LogRead: "U",
 	wire.PermitPending: "A", wire.PermitApprove: "A", wire.PermitDeny: "A", wire.PermitRevoke: "O",
 	wire.EffectReconcile: "O", wire.EffectSettle: "O", wire.EffectCorrect: "O", wire.EffectAcknowledge: "O", wire.PayloadShred: "O", wire.LedgerUsage: "OU",
+	wire.EffectBegin: "P", wire.EffectFinish: "P",
 	wire.LedgerAttention: "OU", wire.EffectRetry: "O", wire.EffectDismiss: "O", wire.DenialDismiss: "O",
 	wire.EffectResponse: "PO", wire.RunCancel: "P", wire.RunFinish: "P", wire.RunGet: "POU",
 	wire.ProofInclusion: "POAU", wire.ProofConsistency: "OU",

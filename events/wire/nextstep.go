@@ -125,6 +125,8 @@ func (e *Effect) Next() string {
 
 func (e *Effect) describeAdvice() string {
 	switch advice := e.AdviceOrFallback(); {
+	case e.ByCaller && e.LatestAttempt == "":
+		return e.describeCallAdvice()
 	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep:
 		return "the step has a later attempt, whose request may differ; check effect " + string(e.LatestAttempt) + ", and " + noOtherStep
 	case advice == AdviceNewStep && e.Replaceable:
@@ -138,4 +140,24 @@ func (e *Effect) describeAdvice() string {
 	default:
 		return advice.Meaning()
 	}
+}
+
+// describeCallAdvice is describeAdvice for an effect that its producer performs.
+func (e *Effect) describeCallAdvice() string {
+	const noOtherKey = "do not use another key"
+	switch advice := e.AdviceOrFallback(); {
+	case advice == AdviceDone, advice == AdviceAccepted:
+		return "the action has been performed; " + noOtherKey
+	case advice == AdviceAskOperator:
+		return "the action may have happened; " + noOtherKey + ", and ask an operator to check the service's records"
+	case e.State == StateDispatched:
+		return "a producer has begun the action, and has not reported its result yet; " + noOtherKey
+	case !e.State.Terminal():
+		return "the action has not begun, and begins only when its producer calls again with the same key"
+	case e.Replaceable:
+		return "if you still need the action, fix the cause and call again with the same key"
+	case e.NotReplaceable != "":
+		return "the key gets no further attempt, because " + e.NotReplaceable + "; " + noOtherKey + " until an operator has confirmed that the action was not performed"
+	}
+	return "the key gets no further attempt; " + noOtherKey
 }

@@ -68,6 +68,12 @@ type Effect struct {
 	Tool string `json:"tool,omitzero"`
 	// Guarded is set if only the `effectd guard` that requested the effect can perform it.
 	Guarded bool `json:"guarded,omitzero"`
+	// ByCaller is set if the effect's operation has the kind "caller", so that its producer performs it.
+	ByCaller bool `json:"by_caller,omitzero"`
+	// Granted is set in the reply to `effect.begin` if the request's secret has the claim.
+	Granted bool `json:"granted,omitzero"`
+	// Deadline is when the claim of an effect with ByCaller ends. Without a result, it is then unknown.
+	Deadline events.Instant `json:"deadline,omitzero"`
 	// AlreadySent is true if the effect ended as a duplicate because the ledger's owner had recorded one
 	// of its keys as already sent.
 	AlreadySent bool `json:"already_sent,omitzero"`

@@ -18,8 +18,10 @@ const (
 	DenialsRead       Verb = "denial.list"
 	EffectAcknowledge Verb = "effect.acknowledge"
 	EffectAdmit       Verb = "effect.admit"
+	EffectBegin       Verb = "effect.begin"
 	EffectChanges     Verb = "effect.changes"
 	EffectCorrect     Verb = "effect.correct"
+	EffectFinish      Verb = "effect.finish"
 	EffectGet         Verb = "effect.get"
 	EffectHistory     Verb = "effect.history"
 	EffectList        Verb = "effect.list"
@@ -154,6 +156,10 @@ var verbTable = []VerbSpec{
 		"Give up an effect that needs attention."),
 	define[DenialDismissRequest, DenialDismissReply](DenialDismiss, "denial.dismiss", byOperator,
 		"Give up the denied queued requests of an item that needs attention."),
+	define[BeginRequest, Effect](EffectBegin, "effect", byProducer,
+		"Prepare, admit and claim an effect that its producer performs."),
+	define[FinishRequest, Effect](EffectFinish, "effect", byProducer,
+		"Report the result of an effect that its producer has performed."),
 }
 
 // A VerbSpec describes a verb's request, its replies and the roles that may call it.

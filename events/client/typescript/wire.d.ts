@@ -115,6 +115,15 @@ export interface AuthorityRequest {
   claim: string;
 }
 
+export interface BeginRequest {
+  operation: string;
+  key: string;
+  payload: unknown;
+  claim: string;
+  task_id?: string;
+  replaces?: string;
+}
+
 export interface Binding {
   adapter: Adapter;
   business_key?: string;
@@ -283,6 +292,9 @@ export interface Decided {
   duplicate_of?: string;
   tool?: string;
   guarded?: boolean;
+  by_caller?: boolean;
+  granted?: boolean;
+  deadline?: string;
   already_sent?: boolean;
   refusal?: Refusal;
   key_sent?: string;
@@ -460,6 +472,9 @@ export interface Effect {
   duplicate_of?: string;
   tool?: string;
   guarded?: boolean;
+  by_caller?: boolean;
+  granted?: boolean;
+  deadline?: string;
   already_sent?: boolean;
   refusal?: Refusal;
   key_sent?: string;
@@ -607,6 +622,17 @@ export interface Finding {
   message: string;
   remedy?: string;
   node?: string;
+}
+
+export interface FinishRequest {
+  effect_id: string;
+  claim?: string;
+  found?: boolean;
+  outcome: Outcome;
+  result?: unknown;
+  provider_ref?: string;
+  cost?: Amounts;
+  error?: string;
 }
 
 export interface Gap {
@@ -1459,4 +1485,6 @@ export interface Verbs {
   "effect.retry": { request: RetryRequest; reply: Effect };
   "effect.dismiss": { request: DismissRequest; reply: Effect };
   "denial.dismiss": { request: DenialDismissRequest; reply: DenialDismissReply };
+  "effect.begin": { request: BeginRequest; reply: Effect };
+  "effect.finish": { request: FinishRequest; reply: Effect };
 }

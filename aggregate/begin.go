@@ -1,0 +1,185 @@
+package aggregate
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file has the rules in which the start of a call differs from that of other effects (invariant
+// A30). A call is an effect of the kind "caller", and its request is a [Prepare] with a NonceSHA256.
+
+// IsCall reports whether e is performed by its producer.
+func (e *Effect) IsCall() bool { return e.Prepared.Binding.Adapter.Kind == operation.KindCaller }
+
+func (c Prepare) isBegin() bool { return c.NonceSHA256 != "" }
+
+// checkRunKind keeps calls and other effects in separate runs, so that neither repeats the other's steps.
+func (c Prepare) checkRunKind(t *draft) *wire.Error {
+	id := *c.Request.RunID
+	name, isCallerName := strings.CutPrefix(string(id), string(wire.CallerRun("")))
+	if !isCallerName {
+		return nil
+	}
+	run := t.s.Run(c.Tenant, id)
+	switch isOrdinary := run != nil && !run.IsShared; {
+	case c.isBegin() && isOrdinary:
+		return wire.FieldError(wire.Unsupported, "operation", `the run "`+string(id)+`" already has submitted effects, so it cannot hold the `+
+			"operation's keys; give the operation another name")
+	case c.isBegin():
+		return t.requireFormat(6, "")
+	case !isOrdinary && slices.ContainsFunc(t.s.rules.versions[events.OperationName(name)], (*Operation).isByCaller):
+		return wire.FieldError(wire.Unsupported, "run_id", "this run holds the keys of an operation that its producers perform, and only "+
+			"effect.begin can use it")
+	}
+	return nil
+}
+
+func (o *Operation) isByCaller() bool { return o.Contract.Kind == operation.KindCaller }
+
+// checkPerformer refuses a request that expects the wrong party to perform the action.
+func (c Prepare) checkPerformer(o *Operation) *wire.Error {
+	switch {
+	case o.isByCaller() && !c.isBegin():
+		return wire.FieldError(wire.Unsupported, "operation", `the node cannot send this operation, because it has "kind: caller"; its producer `+
+			"performs it with once, or with effect.begin and effect.finish")
+	case !o.isByCaller() && c.isBegin():
+		return wire.FieldError(wire.Unsupported, "operation", `the node sends this operation itself, because it does not have "kind: caller"; `+
+			"use effect.submit")
+	}
+	return nil
+}
+
+// continueCall decides a request for a key that has an attempt.
+func (c Prepare) continueCall(t *draft, user events.User, attempts step) *wire.Error {
+	latest := t.s.Effect(attempts.latest().EffectID)
+	isOwn := t.s.MaySee(c.Caller, latest)
+	if !isOwn && !t.s.isProducerOf(user, c.Request.Operation) {
+		return wire.FieldError(wire.PolicyDenied, "operation", "the owner's policy does not allow this user to request the operation")
+	}
+	isOpen := latest.isBeforeClaim() && !t.s.HasLapsed(latest, t.in.At)
+	c.NoRevert = isOpen // a delayed call must not withdraw its own correction
+	c.Decided = t.s.hasWon(c.NonceSHA256, attempts)
+	if !isOwn { // only its producer can admit or withdraw an open attempt
+		c.Decided = c.Decided || isOpen
+	}
+	return c.continueStep(t, user, attempts)
+}
+
+// isProducerOf reports whether the policy can allow some request of a user for an operation.
+func (s *State) isProducerOf(user events.User, name events.OperationName) bool {
+	return slices.ContainsFunc(s.rules.versions[name], func(o *Operation) bool {
+		return s.isPossible(user, policy.ActionCommit, o.Contract) || s.isPossible(user, policy.ActionRequestApproval, o.Contract)
+	})
+}
+
+// hasWon reports whether a secret has claimed an attempt of a step.
+func (s *State) hasWon(nonce events.Digest, attempts step) bool {
+	return slices.ContainsFunc(attempts, func(c *Causal) bool {
+		if c.Call != nil {
+			return c.Call.NonceSHA256 == nonce
+		}
+		e := s.Effect(c.EffectID)
+		return e != nil && e.Claim != nil && e.Claim.NonceSHA256 == nonce
+	})
+}
+
+// callDifferences returns the members in which c differs from the latest attempt of its key. The task
+// matters only while c could still have that attempt charged to it.
+func (c Prepare) callDifferences(s *State, latest *Causal) (members []string) {
+	var payload events.Digest
+	e := s.Effect(latest.EffectID)
+	if e != nil {
+		payload = e.Prepared.Binding.PayloadSHA256
+	} else if latest.Call != nil {
+		payload = latest.Call.PayloadSHA256
+	}
+	if payload == "" || !slices.Contains(c.payloadDigests(), payload) {
+		members = append(members, "payload")
+	}
+	if e.isBeforeClaim() && s.MaySee(c.Caller, e) && e.TaskID() != c.Request.TaskID {
+		members = append(members, "task_id")
+	}
+	return members
+}
+
+// callMismatchError is [Prepare.mismatchError] for a call.
+func (c Prepare) callMismatchError(s *State, attempts step, at events.Instant) *wire.Error {
+	latest := attempts.latest()
+	m := &wire.Mismatch{Members: c.callDifferences(s, latest), LatestAttempt: latest.EffectID, Advice: s.stepAdvice(attempts, at),
+		Superseded: c.hasSupersededPayload(s, attempts)}
+	message := "the key has already been used with another task"
+	if slices.Contains(m.Members, "payload") {
+		message = "the key has already been used with another payload"
+	}
+	e := s.Effect(latest.EffectID)
+	if s.MaySee(c.Caller, e) {
+		message += c.describeChangedFields(s, e)
+	}
+	message += "; effect " + string(latest.EffectID)
+	switch obstacle := s.latestReplaceObstacle(attempts, at); {
+	case obstacle != "":
+		message += " cannot be replaced, because " + obstacle
+	case c.NoRevert && !s.MaySee(c.Caller, e):
+		message += " is still open, and only its own producer can replace it"
+	case c.NoRevert && m.Superseded:
+		message += " has replaced this payload, and is still open"
+	default:
+		m.Replaceable = true
+		message += ` is unchanged, and a correction of it must name it in "replaces" and have a fresh "claim"`
+	}
+	refusal := wire.FieldError(wire.BindingMismatch, "key", message)
+	refusal.Mismatch = m
+	return refusal
+}
+
+// isDeniedOnlyByPolicy reports whether nothing but the policy stops the key of the call e. A program cannot
+// choose another key, so its next request is put to the policy again.
+func (s *State) isDeniedOnlyByPolicy(e *Effect, st *standing, at events.Instant) bool {
+	if !e.IsCall() || st.advice() != wire.AdviceStop || st.reason != events.ReasonPolicyDenied || st.undone != "" {
+		return false
+	}
+	return !s.hasRival(e, forAdvice, at) && !s.mayBeOvertakenUnseen(e, at)
+}
+
+// callDelay returns how long the attempt with the given number still has to wait. From the third attempt
+// on, the delay doubles. It counts from the last event of the attempt before.
+func callDelay(number int, previous *Effect, at events.Instant) time.Duration {
+	if number < 3 {
+		return 0
+	}
+	return max(0, previous.UpdatedAt.Add(doubledDelay(number-3)).Sub(at))
+}
+
+// IsGranted reports whether the holder of a secret may perform the call e now. The claim must also be in
+// the anchor before the holder is told so.
+func (s *State) IsGranted(e *Effect, secret string, at events.Instant) bool {
+	if e == nil || !e.IsCall() || e.State != wire.StateDispatched {
+		return false
+	}
+	return e.Claim.NonceSHA256 == DigestNonce(secret) && at < e.Claim.deadline() && !s.precedesGap(e)
+}
+
+// SharedView returns what a producer may know of a call: all of its own, and of another producer's only
+// what it needs to leave the work alone or to continue it. v may be nil.
+func (s *State) SharedView(c Caller, v *wire.Effect) *wire.Effect {
+	if v == nil || s.MaySee(c, s.Effect(v.EffectID)) {
+		return v
+	}
+	shared := &wire.Effect{EffectID: v.EffectID, State: v.State, Advice: v.Advice, Operation: v.Operation, Tenant: v.Tenant, RunID: v.RunID,
+		CausalID: v.CausalID, ByCaller: true, Outcome: v.Outcome, Means: v.Means, Reason: v.Reason, StepInDoubt: v.StepInDoubt, Undone: v.Undone,
+		Replaceable: v.Replaceable && v.State.Terminal(), NotReplaceable: v.NotReplaceable, RetryNumber: v.RetryNumber, LatestAttempt: v.LatestAttempt,
+		SentAt: v.SentAt, Deadline: v.Deadline, Position: v.Position, Repeat: v.Repeat}
+	if v.State == wire.StateUnknown { // with which the action can be looked up
+		shared.IdempotencyKey = v.IdempotencyKey
+	}
+	if v.Advice == wire.AdviceRepeat {
+		shared.Advice = wire.AdviceWait
+	}
+	return shared
+}
