@@ -33,7 +33,7 @@ permit(principal in Role::"approver", action == Action::"observe", resource);`
 type callFixture struct{ *billFixture }
 
 func newCallFixture(t *testing.T) callFixture {
-	w := callFixture{&billFixture{retryFixture: retryFixture{rehearsal.New(), t}}}
+	w := callFixture{&billFixture{retryFixture: newRetryFixture(t)}}
 	w.register(1, true)
 	w.mustDo(aggregate.ChangePolicy{Text: callPolicy})
 	w.openTask("long", 10*365*24*time.Hour)

@@ -79,7 +79,7 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	a.checkAuthority(e)
 	a.checkNotPaused(e, "claimed")
 	a.checkClaimDuringHold(e)
-	a.check(ruleAuthority, e.NotBefore <= a.now, PauseIgnored, "the ledger's retry was claimed before its delay had passed")
+	a.check(ruleAuthority, e.NotBefore <= a.now, PauseIgnored, "the attempt was claimed before its delay had passed")
 	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "\"nonce_sha256\" is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {
 		a.check(ruleAuthority, d.CredentialSHA256 == e.Permit.CredentialSHA256, ClaimMismatch, "the secrets used to claim the effect differ "+

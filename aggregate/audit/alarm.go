@@ -39,6 +39,7 @@ func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 	w.Fingerprints = w.Fingerprints[max(0, len(w.Fingerprints)-maxFingerprints):]
 	if e != nil {
 		e.Unapplied = true
+		a.noteCallEvent(e)
 		a.auditBusinessKey(ev, e)
 		a.noteDoubt(e)
 		return
@@ -81,6 +82,7 @@ func (a *Audit) checkAcknowledged(ev *events.Event, d events.Acknowledged) {
 	} else {
 		a.checkCommonFields(ev, e)
 		a.checkOperator(ev, e, policy.ActionAcknowledge)
+		a.noteCallEvent(e)
 		isOpen = isOpen || e.Stage == stageUnknown && !e.Acked || e.Alarm && a.head.Format >= 4
 		e.Acked, e.Alarm = e.Acked || e.Stage == stageUnknown, false
 	}

@@ -20,7 +20,8 @@ type Audit struct {
 	effects   recordCache[effectRecord]
 	keys      recordCache[keyRecord]
 	usages    recordCache[usage]
-	warnings  recordCache[warning] // keyed by effect ID
+	warnings  recordCache[warning]      // keyed by effect ID
+	freeCalls recordCache[effectRecord] // the collected calls that can be replaced
 	store     *spillStore
 	isPartial bool // the log does not begin at entry 1
 	want      expectedHead
@@ -44,6 +45,7 @@ func New() *Audit {
 	a.keys = newRecordCache(store, "key ", func(*keyRecord) bool { return true })
 	a.usages = newRecordCache(store, "usage ", func(*usage) bool { return true })
 	a.warnings = newRecordCache(store, "warning ", func(*warning) bool { return true })
+	a.freeCalls = newRecordCache(store, "call ", func(*effectRecord) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
@@ -153,6 +155,7 @@ func (a *Audit) evictRecords() {
 	a.keys.evict()
 	a.usages.evict()
 	a.warnings.evict()
+	a.freeCalls.evict()
 }
 
 // checkEvent checks one event and records the facts that later checks need.

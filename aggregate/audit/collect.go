@@ -20,6 +20,10 @@ func (a *Audit) checkCollected(d events.Collected) {
 		a.check(ruleCollected, e.Stage == stageSettled || e.Stage == stageRefused, IllegalTransition, "an effect was garbage-collected before it "+
 			"reached a terminal state")
 		horizon := max(e.Prepared.Binding.ExpiresAt, e.TaskExpires)
+		if e.isCall() && !e.isAccepted() {
+			horizon = e.Prepared.Binding.ExpiresAt
+			a.check(ruleCollected, e.LastEvent.Add(callRetention) < a.now, CollectedEarly, "a call was garbage-collected within 30 days of its last event")
+		}
 		if e.Claim != nil {
 			horizon = max(horizon, e.Claim.IdempotencyUntil, e.Claimed.Add(time.Duration(e.Claim.DeadlineMS)*time.Millisecond))
 		}
@@ -43,6 +47,7 @@ func (a *Audit) checkCollected(d events.Collected) {
 		if e.Unapplied {
 			a.noteUnreadEvidence(&aggregate.Causal{Tenant: e.Tenant, RunID: e.Prepared.Context.RunID, EffectID: id, Retry: e.Prepared.Binding.Retry})
 		}
+		a.keepIfReplaceable(e)
 		a.effects.drop(string(id))
 	}
 }

@@ -52,6 +52,7 @@
 //   - changes to request_sha256, because the log does not record how absent members were sent;
 //   - time shifts that respect the order of events and every expiry, and changes to writer names,
 //     program names and claim nonces;
+//   - a false report by the producer of a call, or one without the claim's secret;
 //   - UTC offsets that differ from those of the named time zone;
 //   - a false refusal for a context mismatch, because the request is not in the log.
 package audit

@@ -139,6 +139,13 @@ type effectRecord struct {
 	BackoffMS int64          `json:"backoff_ms,omitzero"`
 	NotBefore events.Instant `json:"not_before,omitzero"`
 
+	// The fields from LastEvent to Collected are set only for a call.
+	LastEvent  events.Instant  `json:"last_event,omitzero"`   // a dismissal does not count
+	UsedNonces []events.Digest `json:"used_nonces,omitempty"` // of the step's earlier claims
+	WasUnknown bool            `json:"was_unknown,omitzero"`
+	SendEnded  bool            `json:"send_ended,omitzero"`
+	Collected  bool            `json:"collected,omitzero"` // see [Audit.keepIfReplaceable]
+
 	// The fields from KeyVersion to HasTwin are set only if the effect has a business key.
 	KeyVersion  int64       `json:"key_version,omitzero"` // the version whose `unique` gave the key
 	Key         keyPhase    `json:"key,omitzero"`
@@ -256,6 +263,8 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	a.checkTransition(ev, e)
 	a.countSendResult(ev, e)
 	a.countHeldSendResult(ev, e)
+	a.checkCallEvent(ev, e)
+	a.checkReporter(ev, e)
 	a.checkResult(e, extractEvidence(ev.Data))
 	switch d := ev.Data.(type) {
 	case events.Permitted:

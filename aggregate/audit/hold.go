@@ -103,7 +103,7 @@ func judgeSend(result events.Data) (hasFailed, concernsService bool) {
 		return true, !slices.Contains([]events.Reason{events.ReasonDispatcherLost, events.ReasonShutdown, events.ReasonHistoryMissing}, d.Reason)
 	case events.Settled:
 		isUnsent := d.Reason == events.ReasonNotSent || d.Reason == events.ReasonUnsendable
-		isRetryable := d.Retry || isUnsent
+		isRetryable := d.Retry || isUnsent || d.Reason == events.ReasonReported
 		return d.Outcome == events.OutcomeNoEffect && isRetryable, true
 	default:
 		return false, false

@@ -136,7 +136,9 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkBindingDigests(ev, &d, &s)
 		a.checkReferencedIDs(&d)
 		a.head.Format = events.NewestLogFormat // the log may have been upgraded since
-		return &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Prepared: d, Since: ev.Time}
+		e = &effectRecord{ID: ev.EffectID, Tenant: ev.Tenant, Prepared: d, Since: ev.Time}
+		a.checkCallRequest(e)
+		return e
 	}
 	if !a.check(ruleTransitions, e != nil, IllegalTransition, "the event refers to an effect that was never prepared") {
 		return nil
@@ -153,6 +155,7 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkCommonFields(ev, e)
 	}
 	a.checkTransition(ev, e)
+	a.checkCallEvent(ev, e)
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		a.checkPassportPermit(e, &d.Permit)

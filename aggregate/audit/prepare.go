@@ -29,6 +29,7 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 	if !e.isLedgerRetry() && !a.replacesOpenAttempt(e) {
 		a.checkNotPaused(e, "prepared")
 	}
+	a.checkCallRequest(e)
 	a.checkLaterAttempt(e)
 	if d.Tracestate != "" {
 		a.requireFormat3("a tracestate")
@@ -38,10 +39,14 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 	a.effects.set(string(ev.EffectID), e)
 	r := a.lookupRun(e)
 	if r == nil {
-		r = &run{Principal: d.Context.Principal, Owner: e.Owner}
+		r = &run{Principal: d.Context.Principal, Owner: e.Owner, IsShared: a.isRunOfCalls(e)}
 		a.runs.set(runKey(ev.Tenant, d.Context.RunID), r)
 	}
-	a.check(ruleAuthority, r.Principal == d.Context.Principal && a.rules.isCurrentGeneration(e.actor(), r.Owner) && !r.Cancelled && r.Outcome == "", Unauthorized, "the run belongs to another principal, or has ended")
+	if r.IsShared || e.isCall() {
+		a.check(ruleAuthority, r.IsShared && e.isCall(), Unauthorized, "calls and other effects cannot share a run")
+	} else {
+		a.check(ruleAuthority, r.Principal == d.Context.Principal && a.rules.isCurrentGeneration(e.actor(), r.Owner) && !r.Cancelled && r.Outcome == "", Unauthorized, "the run belongs to another principal, or has ended")
+	}
 	r.addEffect(e.ID)
 }
 
@@ -166,7 +171,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 	a.checkBusinessKey(e, c, payload)
 	// The resource depends only on exposed fields, so it can be checked even if the payload is
 	// protected.
-	resource, err := c.Resource(payload)
+	resource, err := c.ResourceOfStep(payload, e.Prepared.Context.CausalID)
 	a.check(ruleContracts, err == nil && resource == b.Resource, ContractMismatch, "the binding's resource does not match the "+
 		"resource computed from the payload")
 	// Only the exposed fields can be checked. The rest of the payload is stored outside the log,

@@ -71,6 +71,8 @@ func (e *effectRecord) endingObstacle() string {
 	switch {
 	case !e.hasEnded():
 		return "it has not ended"
+	case e.isCall() && reason == events.ReasonPolicyDenied: // a program cannot choose another key
+		return ""
 	case e.StepRevoked, slices.Contains(finalReasons, reason):
 		return "it was denied, revoked or a duplicate"
 	case e.Settled == nil, e.KeyOverride == overrideUndone:
@@ -85,6 +87,9 @@ func (e *effectRecord) endingObstacle() string {
 
 // historyObstacle explains why something else in the log rules out a replacement of e, or returns "".
 func (a *Audit) historyObstacle(e *effectRecord) string {
+	if e.Collected {
+		return a.collectedCallObstacle(e)
+	}
 	b := &e.Prepared.Binding
 	c := a.rules.lookupContract(b)
 	lacksKey := b.BusinessKey == "" || slices.ContainsFunc(a.rules.versions[b.Operation], func(v *operation.Contract) bool {

@@ -34,7 +34,8 @@ func (e *effectRecord) isRetryable() bool {
 		return false
 	}
 	switch d.Reason {
-	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded:
+	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded,
+		events.ReasonReported:
 		return true
 	}
 	return d.Retry
@@ -60,6 +61,10 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	}
 	a.requireFormat3("a retry")
 	previous := a.effects.get(string(link.Previous))
+	if previous == nil {
+		previous = a.freeCalls.get(string(link.Previous))
+		a.freeCalls.drop(string(link.Previous))
+	}
 	if !require(previous != nil, "the previous attempt does not exist, or has been garbage-collected") {
 		return
 	}
@@ -76,13 +81,18 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 		a.checkRetry(e, previous)
 		a.checkRetryForProducer(e, previous, &want)
 	}
+	if e.isCall() {
+		a.followCall(e, previous, &want)
+	}
 	previous.Retried = true
 	require(*link == want, "the link to the previous attempt is incorrect")
 	require(!a.isStepContradicted(e), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
 	require(previous.Gaps == a.head.Gaps, "the step cannot have another attempt, because it began before a gap in the ledger's history")
 	hasRetriesLeft := e.Retries < events.MaxStepAttempts || a.keepsTrying(e)
 	require(hasRetriesLeft && link.Number <= events.MaxAttemptNumber, "the step has too many attempts")
-	require(e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous) && e.Prepared.Context.RunID == previous.Prepared.Context.RunID &&
+	hasSameProducer := e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous)
+	mayContinue := hasSameProducer || e.isCall()
+	require(mayContinue && e.Prepared.Context.RunID == previous.Prepared.Context.RunID &&
 		e.Prepared.Context.CausalID == aggregate.AttemptName(link.FirstCausalID, link.Number), "the attempt has the wrong producer, run or "+
 		"causal ID for its step")
 }
@@ -159,4 +169,5 @@ func (a *Audit) checkCollectedStepEnded(ev *events.Event, d events.StepEnded) {
 	a.check(ruleTransitions, d.By == ev.Actor && d.Reason == events.ReasonRevoked, ReasonUnfounded,
 		"the step of a collected effect can be ended only by the actor's revocation")
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
+	a.freeCalls.drop(string(ev.EffectID))
 }

@@ -18,6 +18,8 @@ type run struct {
 	Steps map[events.EffectID]stepDoubts `json:"steps,omitempty"`
 	// Revised is the set of effects that were contradicted, corrected or replaced.
 	Revised map[events.EffectID]bool `json:"revised,omitempty"`
+	// IsShared is set for the run of an operation's calls, which has no owner.
+	IsShared bool `json:"shared,omitzero"`
 }
 
 func (r *run) isIdle() bool { return len(r.Open) == 0 }
@@ -76,6 +78,7 @@ func (a *Audit) checkRunOwner(ev *events.Event, p events.Principal) *run {
 		"the run does not exist, or belongs to another principal") {
 		return nil
 	}
+	a.check(ruleTransitions, !r.IsShared, IllegalTransition, "the run of an operation's calls cannot be ended")
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleProducer)
 	return r
 }
