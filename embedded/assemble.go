@@ -79,7 +79,8 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
 		n.capacity.growLog(ctx, int64(d.Config.Limits.LogBytes))
 	}
-	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks}
+	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks,
+		keepsFormat: d.Options.Dev != nil}
 	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
 	n.rules = n.newRuleSyncer()
 	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
@@ -124,6 +125,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 		denials: denials.Noting, replied: newReplyObserver(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
 	n.archiver = n.newArchiver()
+	n.assistant = n.newAssistant(commands.Serve()[wire.TaskOpen])
 	n.handlers = n.newHandlers(commands)
 	return n, nil
 }
@@ -186,6 +188,9 @@ func (n *Node) newRuleSyncer() *rulesync.Syncer {
 		ReloadTLS:        func() error { return n.connections.Cert.Load(d.Config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile,
 		ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules}
+	if d.Options.Dev != nil { // the assistant loads the files, and an invalid one does not stop the node
+		cfg.KeepRules = true
+	}
 	cfg.RestartServers = func(operations []events.OperationName) { n.sending.tools.Restart(operations) }
 	if !n.connections.IsShared() {
 		cfg.Server = n.connections.Server
@@ -217,6 +222,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 		}
 	}
 	reads[wire.LedgerStatus] = withDeclaredUnits(n.withFindings(reads[wire.LedgerStatus]), n.dir.Config.DisplayUnits())
+	writes[wire.EffectBegin] = n.assistCaller(writes[wire.EffectBegin])
 	reads[wire.EffectResponse] = serveResponse
 	reads[wire.LogRead] = n.newLogServer().serve
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}

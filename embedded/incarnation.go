@@ -31,11 +31,13 @@ type incarnation struct {
 	ledger     *leadership.Authority
 	marks      *markGuard
 	olderNodes func(context.Context) []string
+
+	keepsFormat bool // only an operator upgrades the log format
 }
 
 // Open implements [leadership.Opener]. It leaves the limits unchanged.
 func (inc *incarnation) Open(ctx context.Context, l *ledger.Ledger, upgrade bool) error {
-	return inc.open(ctx, l, l.State().Head().Limits, upgrade)
+	return inc.open(ctx, l, l.State().Head().Limits, upgrade && !inc.keepsFormat)
 }
 
 // reopenWithLimits changes the limits by reopening the ledger, because a format 1 log records
@@ -86,7 +88,7 @@ func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *
 			return nil, wire.NewError(wire.Unsupported, "the ledger was not upgraded, because these nodes run an older version and could no longer take over: "+
 				strings.Join(older, ", ")+"; upgrade or stop them first")
 		}
-		if err := inc.Open(context.WithoutCancel(ctx), l, true); err != nil {
+		if err := inc.open(context.WithoutCancel(ctx), l, l.State().Head().Limits, true); err != nil {
 			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger was not upgraded: "+err.Error())
 		}
 	}

@@ -47,7 +47,8 @@ type projectedLog struct {
 	monitor *monitor.Monitor // nil if metrics are off
 	logger  *slog.Logger
 	// opened is the time at which the node opened its store. Older entries are being replayed.
-	opened events.Instant
+	opened  events.Instant
+	onEntry func(*events.Stored) // may be nil
 }
 
 // Tail implements [eventlog.Log].
@@ -59,6 +60,9 @@ func (p projectedLog) Tail(ctx context.Context, from uint64, prev events.Digest,
 		}
 		if err == nil && e.Time >= p.opened {
 			p.logAlarms(&e)
+			if p.onEntry != nil {
+				p.onEntry(&e)
+			}
 		}
 		return err
 	})

@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/archiver"
 	"github.com/effectd/effectd/embedded/internal/checkpointer"
+	"github.com/effectd/effectd/embedded/internal/devmode"
 	"github.com/effectd/effectd/embedded/internal/holdreason"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -56,6 +57,7 @@ type Node struct {
 	payloads    *sealed.Store
 	capacity    *capacityMonitor
 	rules       *rulesync.Syncer
+	assistant   *devmode.Assistant // nil unless the node runs in development mode
 	announcer   *announcer
 	secret      func(name string) (string, bool) // reads the secrets of operations
 	sending     *sender
@@ -156,6 +158,10 @@ func (n *Node) beginServing(ctx context.Context) error {
 	}
 	if n.ledger.Distrusted() == "" {
 		n.startFollowers(ctx)
+	}
+	if n.assistant != nil {
+		n.assistant.Sync(ctx)
+		n.spawn(ctx, n.assistant.Run)
 	}
 	if err := n.serve(ctx); err != nil {
 		return err

@@ -39,6 +39,7 @@ type store struct {
 	monitor       *monitor.Monitor      // nil if metrics are off
 	problems      *monitor.Problems
 	opened        events.Instant // when the store was opened
+	onEntry       func(*events.Stored)
 
 	log         *eventlog.Stream // nil if the stream is missing or misconfigured
 	anchor      *anchor.Anchor   // nil if the anchor file is missing
@@ -76,7 +77,7 @@ func (h *storeHealth) sinceLastResponse() time.Duration {
 // If the three are inconsistent, the store records why, and can still serve reads.
 func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (*store, error) {
 	s := &store{home: d.Home, scrubInterval: time.Duration(d.Config.ScrubEvery), logger: d.Options.Logger, ledger: authority, problems: &m.Problems,
-		archiveDir: d.Config.Archive.Dir, opened: events.InstantOf(time.Now())}
+		archiveDir: d.Config.Archive.Dir, onEntry: d.Options.OnEntry, opened: events.InstantOf(time.Now())}
 	if !d.Options.NoMetrics {
 		s.monitor = m
 	}
@@ -140,7 +141,7 @@ func (s *store) lastSeq(d time.Duration) (uint64, error) {
 
 // foldLog keeps the projection up to date with the log.
 func (s *store) foldLog(ctx context.Context) {
-	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor, s.logger, s.opened})
+	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor, s.logger, s.opened, s.onEntry})
 	if ctx.Err() == nil {
 		s.ledger.Fail(err)
 	}

@@ -91,6 +91,8 @@ var walkthroughExamples = []helpExample{
 // backup or another server. The tests parse them, but do not run them.
 var standaloneExamples = []helpExample{
 	{"Explore the web console with sample data.", `effectd demo --console`},
+	{"Run this project's node. The first start creates effectd-data.", `effectd dev`},
+	{"Run a node for a test, and print its address and token.", `effectd dev --temporary --json`},
 	{"Stop the background node of guard or wrap.", `effectd stop`},
 	{"Offer an agent the operations that the strict profile allows, on standard input and output.", `effectd mcp --task bills`},
 	{"Offer every operation, including those whose outcome may stay unknown.", `effectd mcp --task press --profile ordinary`},

@@ -10,7 +10,10 @@ import (
 // A logFormat is the value of --log-format.
 type logFormat string
 
-const logFormatJSON logFormat = "json"
+const (
+	logFormatText logFormat = "text"
+	logFormatJSON logFormat = "json"
+)
 
 // newLogger returns a logger that writes each record to w as one line.
 func (f logFormat) newLogger(w io.Writer, level slog.Level) *slog.Logger {

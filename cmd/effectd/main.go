@@ -89,6 +89,9 @@ func run(ctx context.Context, args []string, e *env) (code int) {
 	if t, ok := e.command.Target.Addr().Interface().(interface{ readEnvironment(*env) }); ok {
 		t.readEnvironment(e)
 	}
+	if f, ok := e.command.Target.Addr().Interface().(interface{ preferProjectLedger(*env) }); ok {
+		f.preferProjectLedger(e)
+	}
 	if f, ok := e.command.Target.Addr().Interface().(interface{ preferStateLedger(*env) }); ok {
 		f.preferStateLedger(e)
 	}

@@ -7,13 +7,13 @@ const overview = `Usage: effectd <command> [flags]
 A gateway for actions that cannot be undone. Each effect is sent at most once.
 
   demo        See a payment survive a crash, without any setup
+  dev         Run a node that keeps your own functions from running twice
   guard       Make an agent's MCP writes wait for approval
   init        Create a ledger; add --example for a first operation
   serve       Run the ledger's node
   task open   Open a task with a budget
   submit      Request an effect, such as a payment
   list        List effects, newest first
-  get         Show one effect and its outcome
   approve     Approve a pending effect
   attention   See unfinished work, and how to finish it
   console     Open the web console

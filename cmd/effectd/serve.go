@@ -85,6 +85,12 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	if err != nil {
 		return err
 	}
+	return c.runNode(e, o, bars, e.printReady)
+}
+
+// runNode completes the options, and runs the node. It calls onReady after the first start.
+func (c *serveCmd) runNode(e *env, o embedded.Options, bars *progress, onReady func(embedded.Ready)) (err error) {
+	log := o.Logger
 	if o.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
 		return err
 	}
@@ -148,7 +154,7 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 				log.Warn("accepting remote connections without TLS, so traffic can be read and modified in transit; " +
 					"configure \"tls\" in effectd.yaml")
 			}
-			e.printReady(node.Ready())
+			onReady(node.Ready())
 		} else if node.Ready().Trusted {
 			log.Info("the node has restarted and trusts its log, so writes can resume")
 		}

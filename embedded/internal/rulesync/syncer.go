@@ -92,6 +92,8 @@ type Syncer struct {
 	refusal  error           // the error in result.Refused, while that is set
 	changes  changes         // what the current load has recorded so far
 	withheld []string        // the files that the last full load skipped; see [home.Basis.Withheld]
+
+	isAnnounced bool // [Syncer.Announce] has been called
 }
 
 // New returns a Syncer. It does not load any files.
@@ -223,6 +225,7 @@ func (s *Syncer) LoadOnStandby(ctx context.Context) {
 func (s *Syncer) Announce() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.isAnnounced = true
 	return s.cfg.Announce(s.result)
 }
 

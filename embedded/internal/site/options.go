@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -68,6 +69,12 @@ type Options struct {
 	// Traces receives the spans of each effect. If nil, no spans are created, and a request's trace
 	// context is propagated unchanged.
 	Traces trace.TracerProvider
+	// Dev, if set, makes the node behave as `effectd dev` does: it provides the file "token" and the task
+	// "default", lets producers add operations of the kind "caller", and applies files as they are saved.
+	// Dev receives a notice of each such action or problem.
+	Dev func(notice string)
+	// OnEntry, if set, is called with each new log entry. It must not block, or keep or modify the entry.
+	OnEntry func(*events.Stored)
 
 	private Private
 }

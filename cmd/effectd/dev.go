@@ -1,0 +1,155 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+const anyLoopbackPort = "127.0.0.1:0"
+
+// devCmd runs a node in development mode.
+type devCmd struct {
+	dataDirFlag
+	Temporary bool   `help:"Use a new ledger and free ports, print its token, and remove it when the node stops. For tests."`
+	Listen    string `placeholder:"HOST:PORT" help:"Loopback address of the embedded NATS server (default: a free port)."`
+	Console   string `placeholder:"HOST:PORT" help:"Loopback address of the web console and the HTTP API (default: 127.0.0.1:8222, or a free port if that is in use)."`
+}
+
+// Validate is called by kong.
+func (c *devCmd) Validate() error {
+	for _, address := range []string{c.Listen, c.Console} {
+		if address != "" && embedded.Exposed("http://"+address) {
+			return clierr.Usage(address+" is not a loopback address; to serve other machines, use effectd serve", "effectd dev --help")
+		}
+	}
+	return nil
+}
+
+// Run implements the command.
+func (c *devCmd) Run(e *env) error {
+	if err := c.chooseDirectory(e); err != nil {
+		return err
+	}
+	isNew, err := dev.Prepare(e.ctx, c.Data)
+	if err == nil {
+		if isNew && !c.Temporary {
+			e.note("Created a new ledger in %s. It has no record of earlier calls, so every key runs again.", c.Data)
+		}
+		err = c.serve(e)
+	}
+	if errors.Is(err, home.ErrLocked) {
+		return clierr.Hint(err, "if a node is already running there, your programs use it; stop it first, or pass --temporary for a separate ledger")
+	}
+	return err
+}
+
+func (c *devCmd) chooseDirectory(e *env) (err error) {
+	if c.Temporary {
+		if len(e.connectionFlags) > 0 {
+			return clierr.Usage("--temporary cannot be combined with --data", "omit one of them")
+		}
+		c.Console = cmp.Or(c.Console, anyLoopbackPort)
+		c.Data, err = os.MkdirTemp("", "effectd-dev-")
+		e.cleanups = append(e.cleanups, func() error { return os.RemoveAll(c.Data) })
+		return err
+	}
+	if e.getenv("EFFECTD_URL") != "" {
+		e.note("warning: EFFECTD_URL is set, so programs in this environment use that address instead of looking for this node")
+	}
+	if nearest := dev.Nearest(c.Data); !e.hasDataFlag() && nearest != c.Data {
+		if !dev.IsOwn(nearest) {
+			return clierr.Hint(fmt.Errorf("%s belongs to another user", nearest), "select a directory with --data")
+		}
+		c.Data = nearest
+	}
+	return nil
+}
+
+func (c *devCmd) serve(e *env) error {
+	// A test may read only the first line, so the node must never wait for its output.
+	out, errs := newAsyncLog(e.out, logFormatText), newAsyncLog(e.err, logFormatText)
+	out.direct = logFormatText.newLogger(errs, slog.LevelWarn)
+	defer out.flush()
+	defer errs.flush()
+	queued := *e
+	queued.out, queued.err = out, errs
+	var isReady atomic.Bool
+	node := serveCmd{nodeFlags: nodeFlags{dataDirFlag: c.dataDirFlag}, Listen: cmp.Or(c.Listen, anyLoopbackPort), Console: c.Console}
+	bars := newProgress(io.Discard)
+	o, err := node.options(e, out.direct, bars)
+	if err != nil {
+		return err
+	}
+	o.Dev = func(notice string) { queued.note("%s", notice) }
+	o.OnEntry = func(entry *events.Stored) {
+		if isReady.Load() {
+			queued.printEffectLines(entry)
+		}
+	}
+	return node.runNode(e, o, bars, func(r embedded.Ready) {
+		c.printReady(&queued, r)
+		isReady.Store(true)
+	})
+}
+
+func (c *devCmd) printReady(e *env, r embedded.Ready) {
+	token := ""
+	if c.Temporary {
+		saved, _ := os.ReadFile(dev.TokenFile(c.Data)) // the node has reported why there is none
+		token = strings.TrimSpace(string(saved))
+	}
+	switch {
+	case e.json:
+		e.printJSON(struct {
+			embedded.Ready `json:",inline"`
+			Token          string `json:"token,omitzero"`
+		}{r, token})
+	case !r.Trusted:
+		e.printReady(r)
+	case c.Temporary:
+		e.printf("effectd serves a temporary ledger in %s, console on %s\nexport EFFECTD_URL=%s EFFECTD_TOKEN=%s", r.Data, r.ConsoleURL, r.APIURL, token)
+	default:
+		e.printf("effectd serves ledger %s in %s, console on %s", r.LedgerID, r.Data, r.ConsoleURL)
+		e.note("To sign in to the console, run: effectd console")
+	}
+}
+
+func (e *env) printEffectLines(entry *events.Stored) {
+	for _, l := range dev.Lines(entry) {
+		if e.json {
+			e.printJSON(l)
+		} else {
+			e.printf("%s  %s  %s %s  %s", formatClockTime(l.Time), l.EffectID, l.Operation, sanitize(l.Key), l.Status)
+		}
+	}
+}
+
+// directoryCreators are the commands for which a missing data directory is the one to create.
+var directoryCreators = []string{"dev", "init", "join", "recover", "nats-config"}
+
+// preferProjectLedger selects the ledger of `effectd dev` in a parent directory, if no other is named or
+// present.
+func (f *dataDirFlag) preferProjectLedger(e *env) {
+	if slices.Contains(directoryCreators, e.command.Path()) || e.hasDataFlag() {
+		return
+	}
+	if serve, ok := e.command.Target.Addr().Interface().(*serveCmd); ok && serve.Bootstrap.isOn {
+		return
+	}
+	if nearest := dev.Nearest(f.Data); dev.IsOwn(nearest) && dev.IsOwn(dev.TokenFile(nearest)) {
+		f.Data = nearest
+	}
+}

@@ -1,0 +1,94 @@
+package devmode
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+)
+
+const (
+	maxExposed   = 64 // the limit of an operation file
+	maxFieldName = 128
+)
+
+var (
+	identifier = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
+	// keyword matches the identifiers that YAML or CEL does not read as a name.
+	keyword   = regexp.MustCompile(`^(?i:true|false|null|yes|no|on|off|in|nan|inf)$`)
+	moneyName = regexp.MustCompile(`(?i)cents|amount|price|total|cost`)
+)
+
+// Draft returns an operation file that suits a first call. It contains none of the payload's values.
+func Draft(name events.OperationName, payload events.Raw) string {
+	var fields map[string]any
+	_ = json.Unmarshal(payload, &fields) // the operation will refuse anything but an object
+	numbers := numberFields(fields)
+	exposed := make([]string, len(numbers))
+	for i, field := range numbers {
+		exposed[i] = yamlString(field)
+	}
+	timeout := "# timeout: 1m"
+	if isCommand(fields) {
+		timeout = "timeout: 1h"
+	}
+	return fmt.Sprintf(`name: %s
+version: 1
+adapter: {kind: caller}
+# The log, the policy and approvers see only the key and the exposed arguments.
+payload: protected
+exposes: [%s]
+# The caller's check may settle an unknown call.
+reconcile: {by_caller: true}
+# A call that has not reported after this time is unknown.
+%s
+# To charge each call to the task's budget, give a unit and a whole amount.
+# cost:
+#   %s
+`, yamlString(string(name)), strings.Join(exposed, ", "), timeout, exampleCost(fields, numbers))
+}
+
+func numberFields(fields map[string]any) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		if _, isNumber := fields[name].(float64); isNumber && isExposable(name) {
+			names = append(names, name)
+		}
+	}
+	return names[:min(len(names), maxExposed)]
+}
+
+func isExposable(name string) bool {
+	isHidden := func(r rune) bool { return !strconv.IsPrint(r) }
+	return strings.TrimSpace(name) != "" && len(name) <= maxFieldName && !strings.ContainsFunc(name, isHidden)
+}
+
+// isCommand recognizes the payload of `effectd once`.
+func isCommand(fields map[string]any) bool {
+	_, isList := fields["command"].([]any)
+	return isList && len(fields) == 1
+}
+
+// exampleCost charges a whole number that is named like money, or else counts the calls.
+func exampleCost(fields map[string]any, numbers []string) string {
+	for _, name := range numbers {
+		n, _ := fields[name].(float64)
+		if n == math.Trunc(n) && identifier.MatchString(name) && moneyName.MatchString(name) {
+			return "usd_cents: payload." + name
+		}
+	}
+	return `calls: "1"`
+}
+
+func yamlString(s string) string {
+	if identifier.MatchString(strings.ReplaceAll(s, "-", "_")) && !keyword.MatchString(s) {
+		return s
+	}
+	return strconv.Quote(s)
+}
