@@ -91,3 +91,34 @@ func TestInitUsesMountedKeys(t *testing.T) {
 	}
 	effectd(t, "init", "--data", other).want(t, 1).wantStderr(t, "heads.key", "belongs to ledger")
 }
+
+// The profile also survives the first load of the files.
+func TestBootstrapGivesTheProfileOfInit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		isSeparate     bool
+		settings, want string
+	}{
+		"only operations":    {true, "", "service"},
+		"another limit":      {true, "permit_ttl: 1h\n", "service"},
+		"a named profile":    {true, "limits: {profile: local}\n", "local"},
+		"the data directory": {false, "limits: # ours\n    log_bytes: 2GiB\n", "service"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			data := t.TempDir()
+			config := data
+			if c.isSeparate {
+				config = t.TempDir()
+			}
+			if err := os.Mkdir(filepath.Join(config, "operations"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			if c.settings != "" {
+				writeFileInDir(t, config, "effectd.yaml", c.settings)
+			}
+			serve(t, data, "--bootstrap=create", "--config", config)
+			effectd(t, "ledger", "status", "--json", "--data", data).want(t, 0).wantStdout(t, `"profile":"`+c.want+`"`)
+		})
+	}
+}

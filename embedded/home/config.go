@@ -126,6 +126,7 @@ type Config struct {
 	sized    bool // whether the file sets the size or retention of an auxiliary stream
 	restored bool // see [Config.IsRestored]
 
+	namedLimits    LimitsConfig // the limits in the file, without defaults
 	withheldBackup string
 	restoredEntry  RestoredEntry
 }
@@ -217,6 +218,7 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 	if err := c.Validate(); err != nil {
 		return Config{}, fmt.Errorf("%s: %w", file, err)
 	}
+	c.namedLimits = c.Limits
 	c.limited = c.Limits != LimitsConfig{} || c.PermitTTL != 0
 	c.sized = cmp.Or(c.FeedBytes, c.DenialBytes, c.RequestBytes, c.PayloadBytes, c.ResponseBytes) != 0 || c.FeedAge != 0
 	return c.WithDefaults(), nil
@@ -225,6 +227,13 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 // NamesLimits reports whether the configuration file explicitly sets at least one ledger limit. If
 // it does, any limits that it omits take their default values.
 func (c Config) NamesLimits() bool { return c.limited }
+
+// WithDefaultProfile returns the settings of a file as if it named the profile, unless it names one.
+func (c Config) WithDefaultProfile(profile string) Config {
+	c.Limits = c.namedLimits
+	c.Limits.Profile = cmp.Or(c.Limits.Profile, profile)
+	return c.WithDefaults()
+}
 
 // Validate checks the configuration and returns a single error that joins all the problems it
 // finds.

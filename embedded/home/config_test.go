@@ -25,6 +25,7 @@ func TestTemplateMatchesDefaults(t *testing.T) {
 	}
 	want := (Config{}).WithDefaults()
 	want.limited, want.sized = true, true // the uncommented template sets the limits and sizes explicitly
+	want.namedLimits = want.Limits
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("%+v\nwant\n%+v", c, want)
 	}

@@ -93,6 +93,9 @@ func initLedger(ctx context.Context, o site.Options, h *home.Home, firstPolicy s
 	if err != nil {
 		return err
 	}
+	if h.HasOwnConfigDir() {
+		cfg = cfg.WithDefaultProfile(home.ProfileService)
+	}
 	conns, err := site.Connect(ctx, o, h, cfg)
 	if err != nil {
 		return err

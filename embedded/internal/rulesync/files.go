@@ -91,7 +91,7 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 	if sel.withLimits {
 		settings, err := s.cfg.Home.LoadConfig()
 		add(err)
-		p.limits, p.hasLimits = s.cfg.Ledger.State().Head().WithDefaultPermitTTL(settings.LedgerLimits()), settings.NamesLimits()
+		p.limits, p.hasLimits = proposedLimits(s.cfg.Home, s.cfg.Ledger.State().Head(), settings), settings.NamesLimits()
 		if err == nil {
 			s.result.Later = s.cfg.Settings.FromNextStart(settings)
 		}
@@ -102,6 +102,15 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 		p.withLimits = p.hasLimits || !sel.byRevision && !s.cfg.Home.IsFetched()
 	}
 	return p, errors.Join(errs...)
+}
+
+// proposedLimits completes the limits in effectd.yaml. Nothing writes the profile of a new ledger to a
+// separate configuration directory, so there, a file that names none keeps the profile in the log.
+func proposedLimits(h *home.Home, head aggregate.Head, settings home.Config) events.Limits {
+	if h.HasOwnConfigDir() && head.CreatedIn >= 6 {
+		settings = settings.WithDefaultProfile(head.Limits.Profile)
+	}
+	return head.WithDefaultPermitTTL(settings.LedgerLimits())
 }
 
 // readContracts compiles the selected operation files.

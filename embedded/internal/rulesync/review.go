@@ -242,7 +242,7 @@ func (r *Review) comparePolicy() {
 
 func (r *Review) compareLimits(settings home.Config) {
 	head := r.state.Head()
-	limits := head.WithDefaultPermitTTL(settings.LedgerLimits())
+	limits := proposedLimits(r.home, head, settings)
 	v := versioned{base: func(b *home.Basis) *home.Revision { return &b.Limits }, revision: max(head.LimitsRevision, 1), digest: events.DigestOf(limits)}
 	if v.digest == events.DigestOf(head.Limits) {
 		r.add(v, nil)
