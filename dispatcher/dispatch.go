@@ -226,6 +226,7 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 	}
 	d.storeResponse(e, ready, x)
 	d.report(e, nonce, ready.sanitizeResult(x.Result), slot)
+	d.awaitLateReply(e, ready, x.late)
 	return actionDone
 }
 

@@ -25,6 +25,8 @@ type Exchange struct {
 	isWhole bool
 	// retryAfter is the delay that the service requested in Answer.
 	retryAfter time.Duration
+	// late is set if a response can still arrive.
+	late *lateReply
 }
 
 // unsentExchange returns an exchange for a request that is known not to have been sent.
@@ -65,11 +67,15 @@ func (s exchangeShot) Fire(ctx context.Context, deadline time.Time) aggregate.Re
 
 // exchange sends the request once, and classifies the response.
 func (s exchangeShot) exchange(ctx context.Context, deadline time.Time) Exchange {
-	x := s.roundTrip(ctx, deadline)
+	return s.send.classify(s.roundTrip(ctx, deadline))
+}
+
+// classify applies the contract's rules to a complete response.
+func (s Send) classify(x Exchange) Exchange {
 	if x.Answer == nil {
 		return x
 	}
-	verdict, matched := s.send.Contract.Classify(*x.Answer, s.send.input())
+	verdict, matched := s.Contract.Classify(*x.Answer, s.input())
 	x.Result = Judge(verdict, matched, x.Result.Evidence, events.ReasonClassified)
 	x.retryAfter = verdict.RetryAfter(*x.Answer, x.Result.Evidence.At.Time())
 	if x.Result.Retry {

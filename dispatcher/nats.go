@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher/natscall"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tracecontext"
@@ -18,12 +19,17 @@ type NATS struct {
 	Now func() time.Time
 	// Connect opens a NATS connection. Each send uses a separate connection.
 	Connect func(context.Context, ...nats.Option) (*nats.Conn, error)
+	// Listener receives the replies that arrive after their deadline. If it is nil, they are lost.
+	Listener *natscall.Listener
 }
 
 // Render implements [Adapter].
 func (n NATS) Render(s Send) (Shot, error) {
 	request := wire.ExecRequest{V: events.Format, EffectID: s.EffectID, IdempotencyKey: s.IdempotencyKey, Payload: s.Payload.Raw(),
 		Context: s.Context, Binding: s.Binding, Claim: s.Claim}
+	if s.Claim == "" || s.Contract.ReadOnly {
+		n.Listener = nil // only a claim can be reported late, and a read is settled at its deadline
+	}
 	if s.connectsAhead() {
 		return n.waitingShot(s, request), nil
 	}
@@ -45,7 +51,7 @@ func newExecCall(ctx context.Context, subject string, r wire.ExecRequest, deadli
 }
 
 func (n NATS) callOptions(deadline time.Time) natscall.Options {
-	return natscall.Options{Connect: n.Connect, Deadline: deadline, Now: n.Now, Shutdown: ErrShutdown}
+	return natscall.Options{Connect: n.Connect, Deadline: deadline, Now: n.Now, Shutdown: ErrShutdown, Listener: n.Listener}
 }
 
 func (n NATS) toExchange(a natscall.Answer) Exchange {
@@ -56,5 +62,12 @@ func (n NATS) toExchange(a natscall.Answer) Exchange {
 	case natscall.Answered:
 		return completedExchange(evidence, a.Status, a.Headers, a.Body)
 	}
-	return unknownExchange(a.Reason, evidence)
+	x := unknownExchange(a.Reason, evidence)
+	if a.Headers != nil {
+		x.Partial, x.isWhole = &operation.Response{Headers: a.Headers, Body: a.Body}, true
+	}
+	if a.Late != nil {
+		x.late = &lateReply{adapter: n, wait: a.Late}
+	}
+	return x
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher"
+	"github.com/effectd/effectd/dispatcher/natscall"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
@@ -197,7 +198,8 @@ type serviceAdapters struct {
 func newServiceAdapters(d *site.Directory, conns *site.Connections) serviceAdapters {
 	out := serviceAdapters{HTTP: dispatcher.NewHTTP(time.Now)}
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
-		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.Dispatch}, operation.KindExec: newExecAdapter(d)}
+		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.Dispatch, Listener: &natscall.Listener{}},
+		operation.KindExec: newExecAdapter(d)}
 	out.tools = dispatcher.NewMCP(out.HTTP)
 	d.OnRelease(func(context.Context) error { out.tools.Close(); return nil })
 	out.adapters[operation.KindMCP] = out.tools

@@ -36,10 +36,12 @@ const (
 type Answer struct {
 	Sent    Sent
 	Status  int64             // status reported by the executor; set only if Sent is Answered
-	Headers map[string]string // reply headers by lower-case name; set only if Sent is Answered
-	Body    []byte            // the entire reply; set only if Sent is Answered
+	Headers map[string]string // reply headers by lower-case name; nil if there was no reply
+	Body    []byte            // the entire reply, which proves nothing unless Sent is Answered
 	Reason  events.Reason     // `not_sent`, or why the call is Lost; empty if Answered
 	Detail  string            // description of the error
+	// Late is set if the executor may still reply, and the call has an [Options.Listener].
+	Late *Late
 }
 
 // Options configure a call.
@@ -60,6 +62,8 @@ type Options struct {
 	Shutdown error
 	// MaxBody is the maximum size of a reply, in bytes. If it is zero, the limit is 1 MiB.
 	MaxBody int
+	// Listener receives a reply that arrives after the call has ended. It is optional.
+	Listener *Listener
 }
 
 // DefaultMaxBody is the default size limit of a reply, in bytes.

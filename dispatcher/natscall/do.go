@@ -122,41 +122,35 @@ func (s *session) request(ctx context.Context, call Call, opts Options) Answer {
 		if s.socket.written.Load() == before {
 			return newNotSentAnswer(err)
 		}
-		return newLostAnswer(ctx, err, 0, opts)
+		return opts.Listener.watch(s.replies.Subject, call, opts).attachTo(newLostAnswer(ctx, err, 0, opts))
 	}
-	return s.waitForReply(ctx, call.EffectID, opts)
+	late := opts.Listener.watch(s.replies.Subject, call, opts)
+	return late.attachTo(s.waitForReply(ctx, call.EffectID, opts))
 }
 
 // waitForReply reads the inbox until a reply for the effect arrives.
 func (s *session) waitForReply(ctx context.Context, id events.EffectID, opts Options) Answer {
+	var ignored Answer
 	for foreign := 0; ; foreign++ {
 		m, err := s.replies.NextMsgWithContext(ctx)
 		if foreign == 0 && errors.Is(err, nats.ErrNoResponders) {
 			return newNotSentAnswer(errNoExecutor)
 		}
 		if err != nil {
-			return newLostAnswer(ctx, err, foreign, opts)
+			a := newLostAnswer(ctx, err, foreign, opts)
+			a.Headers, a.Body = ignored.Headers, ignored.Body
+			return a
 		}
-		if len(m.Data) > opts.MaxBody {
-			return newInvalidReplyAnswer("the reply exceeds the size limit")
+		a, ok := readReply(m, id, opts.MaxBody)
+		if ok {
+			return a
 		}
-		r := parseReply(m.Data)
-		if r.effect != id {
-			continue // not a reply to this request (invariant N4)
-		}
-		if !r.hasStatus {
-			return newInvalidReplyAnswer("the executor's reply does not include a status")
-		}
-		return Answer{Sent: Answered, Status: r.status, Headers: flattenHeaders(m.Header), Body: m.Data}
+		ignored = a
 	}
 }
 
 func newNotSentAnswer(err error) Answer {
 	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
-}
-
-func newInvalidReplyAnswer(why string) Answer {
-	return Answer{Sent: Lost, Reason: events.ReasonAdapterError, Detail: why}
 }
 
 // newLostAnswer returns the result for a request that may have been published but received no

@@ -23,6 +23,8 @@
 //	N7  [Answer.Detail] describes the error, but never includes values from the request or
 //	    the reply.
 //	N8  [Connect] learns whether there is an executor without delivering a message to one.
+//	N9  A [Listener] uses one connection for all late replies, and never publishes on it. It waits
+//	    for at most an hour after the deadline, for at most 2,048 calls and 8 MiB of requests.
 //
 // The following table shows the result in each situation:
 //

@@ -18,6 +18,28 @@ type reply struct {
 	hasStatus bool // the message has a numeric status
 }
 
+// readReply converts a message to an answer, and reports whether it ends the wait for the effect's reply
+// (invariant N4). An invalid reply keeps its content, which is often an error's text, unless it names
+// another effect.
+func readReply(m *nats.Msg, id events.EffectID, maxBody int) (Answer, bool) {
+	a := Answer{Sent: Lost, Reason: events.ReasonAdapterError, Headers: flattenHeaders(m.Header), Body: m.Data}
+	if len(m.Data) > maxBody {
+		a.Detail = "the reply exceeds the size limit"
+		return a, true
+	}
+	r := parseReply(m.Data)
+	switch {
+	case r.effect == "":
+		return a, false
+	case r.effect != id:
+		return Answer{}, false
+	case !r.hasStatus:
+		a.Detail = "the executor's reply does not include a status"
+		return a, true
+	}
+	return Answer{Sent: Answered, Status: r.status, Headers: a.Headers, Body: a.Body}, true
+}
+
 // parseReply parses a message leniently. A malformed message yields the zero reply.
 func parseReply(body []byte) reply {
 	var r struct {

@@ -110,8 +110,11 @@ func handleExecRequest(ctx context.Context, m *nats.Msg, do func(context.Context
 		return
 	}
 	body, err := json.Marshal(do(ctx, r))
-	if err != nil {
-		return // the result cannot be encoded, so the ledger treats the effect as `unknown`
+	if err == nil {
+		err = m.Respond(body)
 	}
-	_ = m.Respond(body) // if the reply is lost, the ledger treats the effect as `unknown`
+	if err != nil {
+		// The effect is unknown, whether or not this explanation arrives.
+		_ = m.Respond(events.CanonicalOf(newJobReply(r.EffectID, fmt.Errorf("cannot send the executor's reply: %w", err))))
+	}
 }

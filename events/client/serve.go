@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -55,7 +56,7 @@ func (j Job) Payload(into any) error {
 	return nil
 }
 
-// Deadline returns the time at which the ledger stops waiting and the job's context expires.
+// Deadline returns the time at which the effect becomes unknown and the job's context expires.
 func (j Job) Deadline() time.Time { return j.Request.Deadline.Time() }
 
 // Authority checks whether the job is still authorized. See [Client.Authority].
@@ -69,7 +70,8 @@ func (j Job) Authority(ctx context.Context) (wire.Authority, error) {
 //
 // The handler's result can be any value that encoding/json can marshal. The contract's rules see it
 // as response.json.result. The handler returns [ErrNothingDone] if the job had no effect, and
-// [ErrDeclined] if the service declined it. Any other error leaves the effect unknown.
+// [ErrDeclined] if the service declined it. Any other error leaves the effect unknown. The node
+// stores an error's text as the effect's response, outside the log.
 func (c *Client) Serve(ctx context.Context, operation string, do func(context.Context, Job) (result any, err error)) error {
 	return c.execute(ctx, events.OperationName(operation), func(ctx context.Context, r wire.ExecRequest) any {
 		return runJob(r.EffectID, func() (any, error) { return do(ctx, Job{Key: string(r.IdempotencyKey), Request: r, client: c}) })
@@ -82,12 +84,25 @@ type jobReply struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Status   *int            `json:"status,omitzero"`
 	Result   events.Raw      `json:"result,omitzero"`
+	Error    string          `json:"error,omitzero"`
+}
+
+// maxJobError limits an error's text in bytes, so that the text never costs the reply its outcome.
+const maxJobError = 8 << 10
+
+// newJobReply returns a reply without a status. err may be nil.
+func newJobReply(id events.EffectID, err error) jobReply {
+	if err == nil {
+		return jobReply{EffectID: id}
+	}
+	text := err.Error()
+	return jobReply{EffectID: id, Error: strings.ToValidUTF8(text[:min(len(text), maxJobError)], "\uFFFD")}
 }
 
 // runJob calls the handler and converts its result into a reply.
 func runJob(id events.EffectID, do func() (any, error)) jobReply {
 	result, err := do()
-	reply := jobReply{EffectID: id}
+	reply := newJobReply(id, err)
 	var status int
 	switch {
 	case err == nil:
@@ -100,9 +115,11 @@ func runJob(id events.EffectID, do func() (any, error)) jobReply {
 		return reply
 	}
 	if result != nil {
-		if reply.Result, err = marshalExact("result", result); err != nil {
-			return reply // omit the status, because the result cannot be encoded
+		encoded, invalid := marshalExact("result", result)
+		if invalid != nil {
+			return newJobReply(id, errors.Join(invalid, err))
 		}
+		reply.Result = encoded
 	}
 	reply.Status = &status
 	return reply

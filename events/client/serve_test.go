@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 func newShipRequest(step string) client.Request {
@@ -92,6 +94,20 @@ func TestServeMapsHandlerResultsToOutcomes(t *testing.T) {
 		r, err := c.Do(ctx, newShipRequest(step))
 		if s := requireResultType[client.Unknown](t, r, err); s.Unknown.Reason != events.ReasonAdapterError {
 			t.Errorf("%s: %+v", step, s.Unknown)
+		}
+	}
+	operator := openClient(t, "operator")
+	for step, text := range map[string]string{"declined": "no such street", "nothing": "out of boxes", "who-knows": "connection reset", "unspeakable": "result"} {
+		e, err := c.Get(ctx, wire.GetRequest{RunID: events.RunID(newShipRequest(step).Run), CausalID: events.CausalID(step)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		response, err := operator.Response(ctx, wire.ResponseRequest{EffectID: e.EffectID})
+		if _, kept, _ := strings.Cut(response.Body, `"error":`); !strings.Contains(kept, text) {
+			t.Errorf("%s: response = %q, %v, want an error with %q", step, response.Body, err, text)
+		}
+		if logged := string(events.CanonicalOf(e)); step != "unspeakable" && strings.Contains(logged, text) {
+			t.Errorf("%s: effect = %s, want it without the error's text", step, logged)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { errors } from "@nats-io/transport-node";
 import { Declined, Denied, NoAnswer, NothingDone, Refusal, Unreachable } from "./errors.js";
+import { errorText } from "./errortext.js";
 import { encode } from "./json.js";
 import { Deadline } from "./deadline.js";
 
@@ -78,11 +79,11 @@ async function execute(connection, message, work) {
     request,
     authority: () => checkAuthority(connection, request, until),
   };
-  const unproven = JSON.stringify({ effect_id: request.effect_id });
   try {
     message.respond(encode("reply", { effect_id: request.effect_id, ...(await runJob(job, work)) }));
   } catch (error) {
-    const why = error instanceof Error ? error.stack : error;
+    const unproven = JSON.stringify({ effect_id: request.effect_id, error: errorText(error) });
+    const why = error instanceof Error ? error.stack : errorText(error);
     process.emitWarning(`the executor of ${request.binding.operation} cannot determine the outcome of effect ${request.effect_id}: ${why}`);
     if (!connection.nats.isClosed()) message.respond(unproven); // a reply without a status leaves the effect unknown
   } finally {
@@ -101,8 +102,8 @@ async function runJob(job, work) {
   try {
     return { status: status.done, result: await work(job) };
   } catch (error) {
-    if (error instanceof NothingDone) return { status: status.nothingDone, result: { message: error.message } };
-    if (error instanceof Declined) return { status: status.declined, result: error.result };
+    if (error instanceof NothingDone) return { status: status.nothingDone, result: { message: error.message.toWellFormed() }, error: errorText(error) };
+    if (error instanceof Declined) return { status: status.declined, result: error.result, error: errorText(error) };
     throw error;
   }
 }

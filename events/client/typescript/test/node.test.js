@@ -148,7 +148,9 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     assert.equal((await users.producer.do(ship("declined"))).outcome, "failed");
     assert.equal((await users.producer.do(ship("nothing"))).outcome, "no_effect");
     const warned = once(process, "warning");
-    assert.equal((await users.producer.do(ship("broken"))).kind, "unknown");
+    const broken = await users.producer.do(ship("broken"));
+    assert.equal(broken.kind, "unknown");
+    assert.match((await users.operator.call("effect.response", { effect_id: broken.effect.effect_id })).body, /"error":"Error: who knows"/);
     assert.match((await warned)[0].message, /ship.*who knows/s);
     await executor.stop();
     assert.equal((await users.producer.do(ship("nobody"))).outcome, "no_effect");

@@ -71,6 +71,13 @@ missing secret unbinds permits:
   new: "given.SHA256 = \"\""
   test: dispatcher.TestMissingSecretHoldsEffects
 
+waits for late replies are unbounded:
+  guarantee: An executor's reply after the deadline settles the effect as late
+  file: dispatcher/natscall/late.go
+  old: "l.bytes += w.bytes"
+  new: "l.bytes += 0"
+  test: dispatcher/natscall.TestListenerGivesUpOldAndExcessWaits
+
 executor receives the check:
   guarantee: The check for an executor delivers nothing to one
   file: dispatcher/natscall/connect.go
