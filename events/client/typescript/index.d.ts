@@ -310,7 +310,7 @@ export class Unreachable extends Error {}
 /** The reply was lost, so the effect may have happened. Retry with the same IDs. */
 export class NoAnswer extends Error {}
 
-/** The NATS server rejected the user's key or denied permission. */
+/** The server rejected the user's key or token, or denied permission. */
 export class Denied extends Error {}
 
 /** The request is invalid and was not sent. */
@@ -321,7 +321,7 @@ export class InvalidRequest extends TypeError {
   readonly code: string | undefined;
 }
 
-/** The ledger refused a request sent with {@link Client.call}. */
+/** The ledger refused a request sent with {@link Client.call} or {@link once}. */
 export class Refusal extends Error {
   constructor(error: WireError);
   readonly code: Code | (string & {});
@@ -329,16 +329,98 @@ export class Refusal extends Error {
   readonly effect?: Effect;
   /** The status of a published request that has not created an effect. */
   readonly request?: WireError["request"];
+  /** How the request differs from its step's. */
+  readonly mismatch?: WireError["mismatch"];
 }
 
-/** Thrown by an executor when it is certain that the job had no effect. */
+/** Thrown by an executor or inside `once` when it is certain that the job had no effect. */
 export class NothingDone extends Error {}
 
 /**
- * Thrown by an executor when the service declined the action, for example by rejecting a card.
+ * Thrown by an executor or inside `once` when the service declined the action, for example by rejecting a card.
  * `result` is passed to the contract's rules.
  */
 export class Declined extends Error {
   constructor(message: string, result?: unknown);
   readonly result: unknown;
 }
+
+/**
+ * Runs `fn` at most once for a name and a key, across processes and restarts. A repeat returns the stored value.
+ *
+ * ```js
+ * const id = await once("refund", orderId, { charge, amount }, async ({ idempotencyKey }) =>
+ *   (await stripe.refunds.create({ charge, amount }, { idempotencyKey })).id);
+ * ```
+ *
+ * An error from `fn` passes through, and leaves the outcome unknown unless it is {@link NothingDone},
+ * {@link Declined} or listed in `nothingDone`. The value is stored if it is `undefined`, or plain JSON of at most 8 KiB.
+ *
+ * @param payload the arguments of the action, for policies, approvers and the comparison with an earlier call
+ * @throws {AlreadyDone | InProgress | OutcomeUnknown | NeedsApproval | Mismatch} because of the state of the key
+ * @throws {InvalidRequest | Refusal | Denied | Unreachable | NoAnswer} without having run `fn`
+ */
+export function once(name: string, key: Key, payload: object, fn: (attempt: Attempt) => unknown, options: OnceOptions<unknown> & { discardResult: true }): Promise<void>;
+export function once<T>(name: string, key: Key, payload: object, fn: (attempt: Attempt) => T | PromiseLike<T>, options?: OnceOptions<T>): Promise<T>;
+
+/** Names one piece of work. The parts of an array are escaped, and joined with `/`. Numbers must be integers. */
+export type Key = string | number | bigint | readonly (string | number | bigint)[];
+
+/** The attempt that a function performs, or that `check` looks for. */
+export interface Attempt {
+  /** Pass this key to the service, because an SDK may repeat its request. */
+  readonly idempotencyKey: string;
+  readonly effect: Effect;
+}
+
+export interface OnceOptions<T> {
+  /** The task whose budget pays (default: `EFFECTD_TASK`, or `default`). */
+  task?: string;
+  /** How long to wait for an approval or for a call elsewhere, in milliseconds (default: 30,000). */
+  wait?: number;
+  /** Ends the call unless the function has started. A request that is on its way to the node is completed first. */
+  signal?: AbortSignal;
+  /** Looks for the action at the service if an earlier call left the outcome unknown. */
+  check?: (attempt: Attempt) => Found<T> | null | void | PromiseLike<Found<T> | null | void>;
+  /** The classes of errors that prove that nothing was done. Connection errors and timeouts never do. */
+  nothingDone?: readonly (abstract new (...args: any[]) => unknown)[];
+  /** If true, the value is neither stored nor returned, so a repeat never throws {@link AlreadyDone}. */
+  discardResult?: boolean;
+  /**
+   * An open client, the settings of {@link open}, or an HTTP `url` with a `token` (default: `EFFECTD_URL` with
+   * `EFFECTD_TOKEN`, or `EFFECTD_DATA`, or the nearest `effectd-data` from the working directory upward).
+   */
+  connect?: Client | (Config & { token?: string });
+}
+
+/** Returned by `check` if the service has performed the action. */
+export class Found<T = void> {
+  constructor(value: T);
+  constructor();
+  readonly value: T;
+}
+
+/** The action has been done, and has no stored value that this producer may read. */
+export class AlreadyDone extends Error {
+  readonly effect: Effect;
+}
+
+/** The key is in use by another call, or its next attempt is delayed. Call again with the same key. */
+export class InProgress extends Error {
+  /** Absent inside the key's own call. */
+  readonly effect?: Effect;
+}
+
+/** The action may have happened. Do not use another key. */
+export class OutcomeUnknown extends Error {
+  readonly effect: Effect;
+}
+
+/** A person has yet to approve the action. Call again with the same key afterward. */
+export class NeedsApproval extends Error {
+  readonly effect: Effect;
+  readonly approvalUrl?: string;
+}
+
+/** The key belongs to a call with other arguments. */
+export class Mismatch extends Refusal {}

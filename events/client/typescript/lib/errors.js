@@ -10,7 +10,7 @@ export class NoAnswer extends Error {
   name = "NoAnswer";
 }
 
-/** The NATS server rejected the user's key or denied permission. */
+/** The server rejected the user's key or token, or denied permission. */
 export class Denied extends Error {
   name = "Denied";
 }
@@ -31,26 +31,27 @@ export class InvalidRequest extends TypeError {
   }
 }
 
-/** The ledger refused a request sent with `call`. */
+/** The ledger refused a request sent with `call` or `once`. */
 export class Refusal extends Error {
   name = "Refusal";
 
   /** @param {import("../wire.js").Error} error */
-  constructor({ code, message, field, effect, request }) {
+  constructor({ code, message, field, effect, request, mismatch }) {
     super(field ? `${code}: ${field}: ${message}` : `${code}: ${message}`);
     this.code = code;
     this.field = field;
     this.effect = effect;
     this.request = request;
+    this.mismatch = mismatch;
   }
 }
 
-/** Thrown by an executor when it is certain that the job had no effect. */
+/** Thrown by an executor or inside `once` when it is certain that the job had no effect. */
 export class NothingDone extends Error {
   name = "NothingDone";
 }
 
-/** Thrown by an executor when the service declined the action, which means that the effect failed. */
+/** Thrown by an executor or inside `once` when the service declined the action, which means that the effect failed. */
 export class Declined extends Error {
   name = "Declined";
 
@@ -62,4 +63,45 @@ export class Declined extends Error {
     super(message);
     this.result = result;
   }
+}
+
+/** A call of `once` has no value to return, because of the state of its key. */
+class KeyError extends Error {
+  /**
+   * @param {string} message
+   * @param {import("../wire.js").Effect} [effect]
+   * @param {ErrorOptions} [options]
+   */
+  constructor(message, effect, options) {
+    super(message, options);
+    /** @type {import("../wire.js").Effect | undefined} */
+    this.effect = effect;
+    Object.defineProperty(this, "effect", { enumerable: false }); // it would bury the message in a printed error
+  }
+}
+
+/** The action has been done, and has no stored value that this producer may read. */
+export class AlreadyDone extends KeyError {
+  name = "AlreadyDone";
+}
+
+/** The key is in use by another call, or its next attempt is delayed. */
+export class InProgress extends KeyError {
+  name = "InProgress";
+}
+
+/** The action may have happened. */
+export class OutcomeUnknown extends KeyError {
+  name = "OutcomeUnknown";
+}
+
+/** A person has yet to approve the action. */
+export class NeedsApproval extends KeyError {
+  name = "NeedsApproval";
+  approvalUrl = this.effect?.approval_url;
+}
+
+/** The key belongs to a call with other arguments. */
+export class Mismatch extends Refusal {
+  name = "Mismatch";
 }

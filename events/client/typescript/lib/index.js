@@ -1,2 +1,3 @@
-export { Declined, Denied, InvalidRequest, NoAnswer, NothingDone, Refusal, Unreachable } from "./errors.js";
+export { AlreadyDone, Declined, Denied, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, NothingDone, OutcomeUnknown, Refusal, Unreachable } from "./errors.js";
+export { Found, once } from "./once/once.js";
 export { open } from "./open.js";

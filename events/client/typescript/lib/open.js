@@ -180,20 +180,31 @@ function parseSeed(text, field) {
 }
 
 /**
- * Reads the URL and TLS settings from node.json in a data directory.
+ * Reads node.json in a data directory.
  *
  * @param {string} data
+ * @param {string} [advice] added to the error if there is no such file
  */
-function readNodeInfo(data) {
+export function readNodeFile(data, advice = "") {
   let text;
   try {
     text = readFileSync(join(data, "node.json"), "utf8");
   } catch (cause) {
-    throw new Unreachable(`no node is running on ${data}; start one with effectd serve --data ${quoteForShell(data)}`, { cause });
+    throw new Unreachable(`no node is running on ${data}${advice}`, { cause });
   }
   const info = JSON.parse(text);
-  const { nats_url: url, data: home, tls_cert: cert, tls_name: servername } = info;
-  if (isDifferentDirectory(home, data)) throw new Unreachable(`no node is running on ${data}, which is a copy of ${home}`);
+  if (isDifferentDirectory(info.data, data)) throw new Unreachable(`no node is running on ${data}, which is a copy of ${info.data}`);
+  return info;
+}
+
+/**
+ * Returns the NATS URL and TLS settings of a data directory's node.
+ *
+ * @param {string} data
+ */
+function readNodeInfo(data) {
+  const info = readNodeFile(data, `; start one with effectd serve --data ${quoteForShell(data)}`);
+  const { nats_url: url, tls_cert: cert, tls_name: servername } = info;
   const own = { ca: cert, servername, allowPartialTrustChain: true }; // pin the certificate, regardless of its issuer
   const external = tlsFiles({ tlsCa: info.tls_ca, tlsCert: info.tls_client_cert, tlsKey: info.tls_client_key });
   return { url, tls: cert ? own : external, needsCreds: Boolean(info.nats_creds) };

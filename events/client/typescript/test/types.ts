@@ -1,5 +1,5 @@
 // Compile-time checks of the type declarations. This file is never run.
-import { open, type Result } from "@effectd/client";
+import { Found, once, open, type Result } from "@effectd/client";
 
 interface Payment {
   to: string;
@@ -34,4 +34,17 @@ export async function pay(payload: Payment): Promise<string> {
     case "underway":
       return result.effect.state;
   }
+}
+
+export async function refund(payload: Payment): Promise<string> {
+  // @ts-expect-error: the call has the function's own type
+  void ((await once("refund", 7, payload, () => "re_1")) satisfies number);
+  // @ts-expect-error: check must find the same type
+  void once("refund", 7, payload, () => "re_1", { check: () => new Found(1) });
+  // @ts-expect-error: a promise has already started
+  void once("refund", 7, payload, Promise.resolve("re_1"));
+  // @ts-expect-error: a discarded value is not returned
+  void ((await once("mail", 7, payload, () => "id", { discardResult: true })) satisfies string);
+  await once("mail", 7, payload, async () => {}, { check: () => new Found(), nothingDone: [RangeError] });
+  return once("refund", [payload.to, 7], payload, async ({ idempotencyKey }) => idempotencyKey, { check: async () => (payload.cents ? new Found("re_0") : undefined) });
 }

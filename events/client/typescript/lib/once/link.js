@@ -1,0 +1,116 @@
+// Finds the node for a call of `once`.
+
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { Denied, InvalidRequest, Unreachable } from "../errors.js";
+import { open, readNodeFile } from "../open.js";
+import { httpCaller } from "./http.js";
+
+/** @typedef {import("../../index.js").Client} Client */
+/** @typedef {{ call: Client["call"], release(): void }} Link */
+
+export const startNode = "If no node is running, start one with effectd dev";
+
+/** How long an idle NATS connection waits for the next call, in milliseconds. The library cannot unref its socket. */
+const linger = 100;
+
+/** @type {Map<unknown, { client: Promise<Client>, calls: number, timer?: NodeJS.Timeout }>} */
+const connections = new Map();
+
+/** The directory that the first call found. A later `chdir` must not lead to a ledger that would repeat everything. */
+let nearest = "";
+
+/** The ledger that each token from outside a data directory belongs to. @type {Map<string, string>} */
+const ledgerOfToken = new Map();
+
+/**
+ * @param {import("../../index.js").OnceOptions<unknown>["connect"]} given
+ * @returns {Promise<Link>}
+ */
+export async function openLink(given = {}) {
+  if ("call" in given) return { call: given.call.bind(given), release() {} };
+  const { env } = process;
+  const url = given.url ?? (given.data ? undefined : env.EFFECTD_URL || undefined);
+  if (given.user || given.keyFile || given.seed || given.credsFile) {
+    if (/^https?:/i.test(String(url))) throw new InvalidRequest("connect", "a key needs a NATS URL; with an HTTP URL, set token instead");
+    return openNats(given.nats ? given : JSON.stringify([url, given]), { ...given, url });
+  }
+  const token = given.token ?? (env.EFFECTD_TOKEN || undefined);
+  const call = url === undefined ? directoryCaller(resolve(given.data || env.EFFECTD_DATA || findDirectory()), token) : httpCaller(String(url), token, given);
+  return { call, release() {} };
+}
+
+function findDirectory() {
+  if (existsSync(nearest)) return nearest;
+  for (let dir = process.cwd(); ; dir = dirname(dir)) {
+    const data = join(dir, "effectd-data");
+    if (existsSync(data)) return (nearest = data);
+    if (dir === dirname(dir)) throw new Unreachable(`there is no effectd-data in ${process.cwd()} or above it; start a node with effectd dev, or set EFFECTD_URL and EFFECTD_TOKEN`);
+  }
+}
+
+/**
+ * Rereads the directory for each request, because the node may have restarted on another port.
+ *
+ * @param {string} data
+ * @param {string} [token] overrides the directory's token, which no other ledger accepts
+ * @returns {Client["call"]}
+ */
+function directoryCaller(data, token) {
+  /** @type {string | undefined} */
+  let ledger;
+  return async (verb, request, options) => {
+    const node = readNodeFile(data);
+    ledger ??= node.ledger_id;
+    if (node.ledger_id !== ledger) throw new Unreachable(`the ledger in ${data} was replaced during the call`);
+    if (!node.api_url) throw new Unreachable(`the node on ${data} does not serve the HTTP API`);
+    const url = node.console_local_url ?? node.api_url;
+    const call = httpCaller(url, token ?? readToken(data));
+    try {
+      if (token && !ledgerOfToken.has(token)) ledgerOfToken.set(token, (await call("ledger.status", {}, options)).ledger_id);
+      if (token && ledgerOfToken.get(token) !== ledger) throw new Denied("the token belongs to another ledger");
+      return await call(verb, request, options);
+    } catch (cause) {
+      if (!(cause instanceof Denied)) throw cause;
+      throw new Denied(`${cause.message}; check the token, and that ${url} is still the node of ${data}. ${startNode}`, { cause });
+    }
+  };
+}
+
+/** @param {string} data */
+function readToken(data) {
+  const file = join(data, "token");
+  try {
+    return readFileSync(file, "utf8");
+  } catch (cause) {
+    throw new Unreachable(`cannot read ${file}, and EFFECTD_TOKEN is not set`, { cause });
+  }
+}
+
+/**
+ * Shares one connection among the calls with the same settings, and closes it when it is idle (invariant O8).
+ *
+ * @param {unknown} key
+ * @param {import("../../index.js").Config} config
+ * @returns {Promise<Link>}
+ */
+async function openNats(key, config) {
+  const shared = connections.get(key) ?? { client: open(config), calls: 0 };
+  connections.set(key, shared);
+  clearTimeout(shared.timer);
+  shared.calls++;
+  const client = await shared.client.catch((cause) => {
+    connections.delete(key);
+    throw cause instanceof Unreachable ? new Unreachable(`${cause.message} (in development, use effectd dev)`, { cause }) : cause;
+  });
+  const close = () => {
+    connections.delete(key);
+    client.close().catch(() => {});
+  };
+  return {
+    call: client.call.bind(client),
+    release() {
+      if (--shared.calls === 0) shared.timer = setTimeout(close, linger);
+    },
+  };
+}

@@ -1,0 +1,206 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { AlreadyDone, Declined, Found, InProgress, NothingDone, once, OutcomeUnknown } from "@effectd/client";
+import { captureWarnings, fakeNode } from "./fakenode.js";
+
+/** A node that grants each key until it is reported. `intercept` can answer in its place. */
+async function setUp(t, intercept = () => {}) {
+  const reports = {};
+  const node = await fakeNode(t, (request) => {
+    const answer = intercept(request);
+    if (answer) return answer;
+    const effect_id = request.key ?? request.effect_id;
+    if (request.outcome) reports[effect_id] = request;
+    const { outcome, result } = reports[effect_id] ?? {};
+    if (!outcome) return { reply: { effect_id, granted: true } };
+    return { reply: outcome === "unknown" ? { effect_id, state: "unknown", advice: "ask_operator" } : { effect_id, advice: "done", result } };
+  });
+  return { ...node, reports, warnings: captureWarnings(t), call: (key, fn, options) => once("pay", key, {}, fn, { connect: node.connect, ...options }) };
+}
+
+const never = () => assert.fail("the function ran");
+const throwing = (error) => () => Promise.reject(error);
+
+/** Makes four seconds pass with each reading of the clock. */
+function hurry(t) {
+  let now = performance.now();
+  t.mock.method(performance, "now", () => (now += 4000));
+}
+
+function dataDirectory(t) {
+  const data = mkdtempSync(join(tmpdir(), "once-"));
+  t.after(() => rmSync(data, { recursive: true }));
+  writeFileSync(join(data, "token"), "effectd.main.producer.secret\n");
+  return { data, announce: (node, ledger_id) => writeFileSync(join(data, "node.json"), JSON.stringify({ api_url: node.connect.url, ledger_id, data })) };
+}
+
+test("a bad argument is named before any request", async (t) => {
+  const { connect, asked } = await setUp(t);
+  const generator = async function* () {};
+  const bad = [
+    ["name", { name: "Pay" }],
+    ...[undefined, "", 1.5, NaN, 2 ** 53, true, [], "a\n", "\ud800", "é".repeat(126), `order-${{}}`].map((key) => ["key", { key }]),
+    ["key.1", { key: ["a", null] }],
+    ...[undefined, null, [], "a"].map((payload) => ["payload", { payload }]),
+    ...[NaN, 2n ** 60n, new Map(), /a/, Promise.resolve(), new URLSearchParams("a=1"), never].map((a) => ["payload.a", { payload: { a } }]),
+    ...[Promise.resolve(), function* () {}, generator, generator.bind(null)].map((fn) => ["fn", { fn }]),
+    ...[Error, TypeError, class APIConnectionError {}, never].map((type) => ["nothingDone", { nothingDone: [type] }]),
+    ["wait", { wait: NaN }],
+    ["timeout", { timeout: 1 }],
+  ];
+  for (const [field, given] of bad) {
+    const { name, key, payload, fn, ...options } = { name: "pay", key: "k", payload: {}, fn: never, connect, ...given };
+    await assert.rejects(once(name, key, payload, fn, options), { name: "InvalidRequest", field });
+  }
+  assert.deepEqual(asked, []);
+});
+
+test("the key is escaped, and the payload is copied", async (t) => {
+  const { connect, asked } = await setUp(t);
+  const payload = { at: new Date(0), cents: 5n, note: undefined };
+  const call = once("pay", ["a/b", "%2F", 7], payload, () => {}, { connect });
+  payload.cents = 6n;
+  await call;
+  assert.deepEqual([asked[0].key, asked[0].payload], ["a%2Fb/%252F/7", { at: "1970-01-01T00:00:00.000Z", cents: 5 }]);
+});
+
+test("a repeat returns an equal value", async (t) => {
+  const { call, warnings } = await setUp(t);
+  for (const [key, value] of [undefined, null, false, 0, "", { a: [1.5] }, "a".repeat(8190)].entries()) {
+    assert.equal(await call(key, () => value), value);
+    assert.deepEqual(await call(key, never), value);
+  }
+  assert.deepEqual(warnings, []);
+});
+
+test("a value that JSON would change is a success with a warning", async (t) => {
+  const { call, warnings } = await setUp(t);
+  const cycle = [];
+  cycle.push(cycle);
+  for (const [key, value] of [{ at: new Date() }, 1n, new Map(), NaN, [undefined], cycle, "\ud800", "a".repeat(8191), { $undefined: true }].entries()) {
+    assert.equal(await call(key, () => value), value);
+    assert.equal(warnings.length, key + 1);
+    await assert.rejects(call(key, never), AlreadyDone);
+    assert.equal(await call(key, never, { discardResult: true }), undefined);
+  }
+});
+
+test("work that has yet to run is not a success", async (t) => {
+  const { call, reports } = await setUp(t);
+  for (const [key, value] of [(function* () {})(), (async function* () {})(), never, { sent: [Promise.resolve()] }].entries()) {
+    await assert.rejects(call(key, () => value), OutcomeUnknown);
+    assert.equal(reports[key].outcome, "unknown");
+  }
+});
+
+test("only a proof settles an error", async (t) => {
+  const { call, reports } = await setUp(t);
+  class SdkError extends Error {}
+  class SdkConnectionError extends SdkError {}
+  const errors = [new SdkError(), new SdkConnectionError(), new SdkError("", { cause: { code: "ECONNRESET" } }), undefined, Object.create(null)];
+  for (const [key, error] of errors.entries()) {
+    await assert.rejects(call(key, throwing(error), { nothingDone: [SdkError] }), (got) => got === error);
+    assert.equal(reports[key].outcome, key === 0 ? "no_effect" : "unknown");
+  }
+});
+
+test("an error proves nothing about a nested call", async (t) => {
+  const { call, reports } = await setUp(t);
+  let pending;
+  const nested = {
+    escaped: () => call(1, throwing(new NothingDone())),
+    performed: () => call(2, () => {}),
+    unknown: () => call(3, throwing(new Error())).catch(() => {}),
+    pending: () => void (pending = call(4, () => {})),
+    declined: () => call(5, throwing(new Declined(""))).catch(() => {}),
+  };
+  for (const [key, inner] of Object.entries(nested)) {
+    await assert.rejects(call(key, () => Promise.resolve(inner()).then(throwing(new NothingDone()))), NothingDone);
+    assert.equal(reports[key].outcome, key === "declined" ? "no_effect" : "unknown", key);
+  }
+  await pending;
+  assert.equal(reports[1].outcome, "no_effect");
+});
+
+test("a key is in progress only inside its own call", async (t) => {
+  const { call } = await setUp(t);
+  let later;
+  const first = call("k", async () => {
+    await call("between", () => assert.rejects(call("k", never), InProgress));
+    later = first.then(() => call("k", never));
+    return 7;
+  });
+  await first;
+  assert.equal(await later, 7);
+});
+
+test("an abort releases a grant whose reply was lost", async (t) => {
+  const stop = new AbortController();
+  const { call, reports, asked } = await setUp(t, () => {
+    stop.abort();
+    return asked.length === 1 && { lose: true };
+  });
+  for (const key of ["during", "before"]) await assert.rejects(call(key, never, { signal: stop.signal }), { name: "AbortError" });
+  assert.deepEqual([reports.during.outcome, asked.length], ["no_effect", 3]);
+});
+
+test("an abort ends a wait", async (t) => {
+  const stop = new AbortController();
+  const { call } = await setUp(t, () => {
+    stop.abort();
+    return { reply: { effect_id: "k", state: "prepared", advice: "wait" } };
+  });
+  await assert.rejects(call("k", never, { signal: stop.signal }), { name: "AbortError" });
+});
+
+test("an abort does not hide a success", async (t) => {
+  const stop = new AbortController();
+  const { call, reports } = await setUp(t);
+  await call("k", () => stop.abort(), { signal: stop.signal });
+  assert.equal(reports.k.outcome, "succeeded");
+});
+
+test("a stalled process does not use an expired grant", async (t) => {
+  const grant = { granted: true, sent_at: "2020-01-01T00:00:00Z", deadline: "2020-01-01T00:10:00Z" };
+  const { call, reports } = await setUp(t, ({ key }) => {
+    if (key === "stalled") t.mock.method(performance, "now", () => 1e9);
+    return key && { reply: { effect_id: key, ...grant } };
+  });
+  assert.equal(await call("clock is ahead", () => 7), 7);
+  await assert.rejects(call("stalled", never), { code: "expired" });
+  assert.equal(reports.stalled.outcome, "no_effect");
+});
+
+test("a check settles only with a finished Found", async (t) => {
+  const { call, reports } = await setUp(t);
+  await assert.rejects(call("k", throwing(new Error())));
+  for (const check of [() => [], throwing(new NothingDone()), () => new Found(Promise.resolve()), () => call("k", never)]) {
+    await assert.rejects(call("k", never, { check }), { name: "OutcomeUnknown", message: /check failed.*do not use another key/ });
+  }
+  assert.equal(reports.k.outcome, "unknown");
+});
+
+test("a lost node does not hide the value", async (t) => {
+  const { call, stop, warnings } = await setUp(t);
+  hurry(t);
+  assert.equal(await call("k", () => stop() ?? 7), 7);
+  assert.match(warnings[0], /effectd settle k --outcome succeeded/);
+  await assert.rejects(call("k", never), { name: "Unreachable", message: /effectd dev/ });
+});
+
+test("a call follows its node to another port, but not to another ledger", async (t) => {
+  const [first, second] = [await setUp(t), await fakeNode(t, () => ({ reply: { effect_id: "moved", ledger_id: "B" } }))];
+  const { data, announce } = dataDirectory(t);
+  hurry(t);
+  await assert.rejects(first.call("k", never, { connect: { data } }), { name: "Unreachable", message: /effectd dev/ });
+  for (const [key, ledger] of [["moved", "A"], ["replaced", "B"]]) {
+    announce(first, "A");
+    await first.call(key, () => announce(second, ledger), { connect: { data } });
+  }
+  announce(second, "A");
+  await assert.rejects(first.call("stale", never, { connect: { data, token: "of-B" } }), { name: "Denied", message: /another ledger/ });
+  assert.deepEqual(second.asked.map(({ verb }) => verb), ["effect.finish", "ledger.status"]);
+});
