@@ -39,7 +39,7 @@ const Resident = 4096
 // a read. The snapshot must belong to the same log as the state.
 //
 // Unless `limit` is zero, Evict does nothing until the state has grown by more than that many
-// records since the last eviction.
+// records since the last eviction, or has more than that many finished effects.
 func (s *State) Evict(to Snapshot, limit int) {
 	seq, sha256 := to.At()
 	switch {
@@ -53,7 +53,10 @@ func (s *State) Evict(to Snapshot, limit int) {
 		}
 		s.snapshot = to
 	}
-	if limit > 0 && s.countResidentRecords()-s.floor <= limit {
+	hasGrown := s.countResidentRecords()-s.floor > limit
+	// A backlog that drains adds no records. Only a newer snapshot can have more of its results.
+	hasDrained := s.horizons.Len() > limit && seq > s.evicted
+	if limit > 0 && !hasGrown && !hasDrained {
 		return
 	}
 	// The snapshot may still contain effects that were collected after it was taken, so hide them

@@ -240,3 +240,27 @@ func TestRecordsAreStoredInSeparateFiles(t *testing.T) {
 		t.Errorf("%d files, %v", found, err)
 	}
 }
+
+func TestDrainedBacklogIsEvictedWithoutNewRecords(t *testing.T) {
+	w, p := newSimulatedLedger(t), openEvictingProjection(t, vfs.NewMem())
+	defer mustClose(t, p)
+	follow := func() {
+		mustApply(t, p, w.entries[p.State().Seq():]...)
+		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var backlog []events.EffectID
+	for range 20 {
+		backlog = append(backlog, w.createAdmittedEffect())
+	}
+	follow()
+	for _, id := range backlog {
+		w.mustExecute(w.newClaimCommand(id))
+		w.mustExecute(w.newReportCommand(id, events.OutcomeSucceeded))
+		follow()
+	}
+	if held := slices.DeleteFunc(backlog, func(id events.EffectID) bool { return !p.State().InMemory(id) }); len(held) > 3 {
+		t.Errorf("%d of 20 finished effects are in memory, want at most 3", len(held))
+	}
+}
