@@ -26,6 +26,8 @@ var levelOptions = func() (all [7]pebble.LevelOptions) {
 type storeConfig struct {
 	memTable uint64
 	cache    int64 // block cache size, including the memtables
+	// openTables is how many sstables stay open. Pebble's default is about 1,000.
+	openTables int
 	// borders lists the one-byte key prefixes at which sstables are split, in ascending order. An
 	// sstable never contains keys from both sides of a border.
 	borders      []byte
@@ -36,15 +38,15 @@ var (
 	// Records are written in key order, but digests, business keys and counters have random keys.
 	// The borders keep the two kinds in separate sstables. An sstable that mixed them would overlap
 	// every older sstable, so each compaction would rewrite the whole store.
-	projectionConfig = storeConfig{memTable: 8 << 20, cache: 24 << 20,
+	projectionConfig = storeConfig{memTable: 8 << 20, cache: 24 << 20, openTables: 64,
 		borders: []byte{tableNameByEffect, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
 			byte(aggregate.KindBusinessKey), byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter), byte(aggregate.KindCounter) + 1}}
 	// A scratch store does not compress its files, because it is written as fast as the log can be
 	// read and its large rows are already compressed.
-	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, uncompressed: true,
+	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, openTables: 512, uncompressed: true,
 		borders: []byte{byte(aggregate.KindHorizon), tableName, tableUser, tableUser + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
 	// The borders keep the Merkle tree's hashes in their own sstables.
-	rowsConfig = storeConfig{memTable: 1 << 20, cache: 3 << 20, borders: []byte{'h', 'h' + 1}}
+	rowsConfig = storeConfig{memTable: 1 << 20, cache: 3 << 20, openTables: 8, borders: []byte{'h', 'h' + 1}}
 )
 
 // spanPolicy implements [pebble.SpanPolicyFunc]. It tells Pebble to end the current sstable at the
@@ -91,6 +93,8 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 			db, err = nil, fmt.Errorf("%w: the store cannot be read: %v", ErrRebuild, r)
 		}
 	}()
+	tables := pebble.NewFileCache(1, size.openTables)
+	defer tables.Unref() // an open store holds its own reference
 	o := &pebble.Options{
 		FS:   files,
 		Lock: lock,
@@ -101,6 +105,7 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 		MemTableSize:                size.memTable,
 		MemTableStopWritesThreshold: 2,
 		CacheSize:                   size.cache,
+		FileCache:                   tables,
 		// Use Bloom filters, because most lookups are for effect names that do not exist yet.
 		Levels: levelOptions,
 		// Rows are written once and rarely read, so there is little benefit in compacting often.
