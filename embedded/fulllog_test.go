@@ -173,7 +173,7 @@ func TestCompressionTakesEffectAtStartup(t *testing.T) {
 	p := r.userClient("producer")
 	var group errgroup.Group
 	group.SetLimit(32)
-	for n := range 1700 { // enough to fill more than one 8 MiB storage block
+	for n := range 300 { // enough to fill more than one 1 MiB storage block
 		group.Go(func() error {
 			_, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: newChargeRequest("r", fmt.Sprint(n), 5), Wait: wire.WaitTerminal, TimeoutMS: waitTimeout.Milliseconds()})
 			return err
@@ -184,7 +184,7 @@ func TestCompressionTakesEffectAtStartup(t *testing.T) {
 	}
 	eventually(t, "the first block is compressed", func() bool {
 		first, err := os.Stat(filepath.Join(blocks, "1.blk"))
-		return err == nil && first.Size() < 3<<20
+		return err == nil && first.Size() < 384<<10
 	})
 	r.restart()
 	all := readAll(t, r.attachLog())

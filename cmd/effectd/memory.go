@@ -20,7 +20,7 @@ const (
 
 var memoryFloor atomic.Int64
 
-func init() { memoryFloor.Store(188 << 20) }
+func init() { memoryFloor.Store(172 << 20) }
 
 // raiseMemoryLimitForReplay raises the memory limit for commands that read the entire log, to
 // reduce garbage collection overhead.
@@ -41,9 +41,9 @@ func startMemoryLimiter() {
 		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		for limit := memoryFloor.Load(); ; time.Sleep(wait.UntilTick(time.Second)) {
 			metrics.Read(heap)
-			want := max(memoryFloor.Load(), memoryLimitForHeap(int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64())))
-			// Skip small decreases, because changing the limit briefly stops the world.
-			if want > limit || want < limit-limit/8 {
+			needed := memoryLimitForHeap(int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64()))
+			// Changing the limit briefly stops the world. The live heap changes only with a collection.
+			if want := max(memoryFloor.Load(), needed); want != limit {
 				limit = want
 				debug.SetMemoryLimit(limit)
 			}

@@ -16,16 +16,23 @@ import (
 // busy node, those caches would use more memory than everything else combined.
 const blockCacheExpiry = 500 * time.Millisecond
 
+// maxBlockBytes limits the size of a stream's new blocks. The server caches whole blocks, by default
+// of up to 8 MiB, and the writer, the backup, the archiver and the scrub each use different ones.
+const maxBlockBytes = 1 << 20
+
 var errNoFileStoreSettings = errors.New("cannot access the file store settings in this version of the NATS server")
 
-// BoundCaches shortens the block cache expiry of all existing streams. It runs automatically at
-// startup, and must be called again after a stream is created.
+// BoundCaches reduces the block size and the block cache expiry of all existing streams. It runs
+// automatically at startup, and must be called again after a stream is created.
 func (s *Server) BoundCaches() {
 	running := s.nats.Load()
 	if running == nil {
 		return
 	}
-	if err := forEachFileStore(running, func(c *server.FileStoreConfig) { c.CacheExpire = blockCacheExpiry }); err != nil {
+	bound := func(c *server.FileStoreConfig) {
+		c.CacheExpire, c.BlockSize = blockCacheExpiry, min(c.BlockSize, maxBlockBytes)
+	}
+	if err := forEachFileStore(running, bound); err != nil {
 		s.log.Warn("cannot limit the NATS server's caches; the server will use more memory under load", "reason", err)
 	}
 }

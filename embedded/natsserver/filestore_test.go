@@ -22,19 +22,24 @@ func TestBoundCachesShortensCacheExpiry(t *testing.T) {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "EFFECTS", Subjects: []string{"effects.log"}}); err != nil {
 		t.Fatal(err)
 	}
-	keeps := func(when string, want time.Duration) {
+	keeps := func(when string, want time.Duration, blockBytes uint64) {
 		t.Helper()
 		var got []time.Duration
-		err := forEachFileStore(s.nats.Load(), func(c *server.FileStoreConfig) { got = append(got, c.CacheExpire) })
+		err := forEachFileStore(s.nats.Load(), func(c *server.FileStoreConfig) {
+			got = append(got, c.CacheExpire)
+			if c.BlockSize != blockBytes {
+				t.Errorf("%s: block size = %d, want %d", when, c.BlockSize, blockBytes)
+			}
+		})
 		if err != nil || !slices.Equal(got, []time.Duration{want}) {
 			t.Errorf("%s: %v, %v", when, got, err)
 		}
 	}
-	keeps("server default", 10*time.Second)
+	keeps("server default", 10*time.Second, 8<<20)
 	s.BoundCaches()
-	keeps("bounded", blockCacheExpiry)
+	keeps("bounded", blockCacheExpiry, maxBlockBytes)
 	if err := s.Reopen(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	keeps("after a restart", blockCacheExpiry)
+	keeps("after a restart", blockCacheExpiry, maxBlockBytes)
 }
