@@ -175,6 +175,14 @@ func TestTypeScriptClientEndToEnd(t *testing.T) {
 	runTypeScriptNodeTests(t, setUpNodeJSProject(t))
 }
 
+func TestTypeScriptOnceAgainstDev(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	client, project := setUpNodeJSProject(t), invocation{dir: t.TempDir()}
+	project.start(t, "dev", "--console", anyLoopbackPort)
+	runNodeJSTests(t, client, []string{"EFFECTD_TEST_DEV=" + filepath.Join(project.dir, defaultDataDir)}, "test/oncenode.test.js")
+}
+
 // runTypeScriptNodeTests starts a node, and runs the tests of a client that need one.
 func runTypeScriptNodeTests(t *testing.T, client string) {
 	dir := newLedgerDir(t)
