@@ -36,10 +36,14 @@ def test_process_keeps_the_nearest_directory(plain, monkeypatch, tmp_path):
     assert ":1/" in plain.urls[-1]
 
 
-@pytest.mark.parametrize("fault", ["no effectd-data", "a copy of", "connection refused"])
+@pytest.mark.parametrize(
+    "fault", ["no effectd-data", "a copy of", "has stopped", "connection refused"]
+)
 def test_no_node_names_dev(plain, tmp_path, fault):
     if fault == "a copy of":
         write_node(tmp_path, 1, data=str(tmp_path))
+    if fault == "has stopped":
+        write_node(tmp_path, 1, pid=2**30)  # above the largest process ID
     if fault == "connection refused":
         write_node(tmp_path, 1)
         plain.absent_until = 99

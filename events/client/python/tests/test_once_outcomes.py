@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import itertools
+import os
 import sys
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -211,3 +212,18 @@ def test_only_found_settles(fake, check):
     fake.script = [{"reply": {"effect_id": "e", "state": "unknown", "advice": "ask_operator"}}]
     with pytest.raises(effectd.OutcomeUnknown, match="do not use another key"):
         fake.once(check=check)(lambda: pytest.fail("ran"))()
+
+
+@pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")
+def test_forked_child_does_not_report(plain):
+    @plain.once()
+    def function():
+        child = os.fork() or throw(effectd.NothingDone)
+        return os.waitpid(child, 0)[1]
+
+    parent = os.getpid()
+    try:
+        assert function() == 0
+    finally:
+        if os.getpid() != parent:
+            os._exit(len(plain.finished))

@@ -200,6 +200,9 @@ class Call:
         reply = self._finish(body, Deadline(REPORT_TIME))
         if not isinstance(reply, dict):
             raise self.unknown(f"check found it, but the node has not confirmed that: {reply}")
+        if reply.get("advice") == "ask_operator":
+            self._effect = reply
+            raise self.unknown("check found it, but the ledger has conflicting evidence")
         return found.value
 
     def unknown(self, detail: str = "") -> OutcomeUnknown:

@@ -84,12 +84,7 @@ def _run(call: Call) -> Any:
             time.sleep(pause)
         if not call.is_granted:
             return call.load_value() if call.is_done else _reconcile(call)
-        try:
-            with call.scope:
-                value = call.start()
-        except Exception as error:
-            call.classify(error)
-            raise
+        value = _perform(call)
         call.record_value(value)
         call.report()
     except BaseException as error:
@@ -106,12 +101,7 @@ async def _run_async(call: Call) -> Any:
         if not call.is_granted:
             return call.load_value() if call.is_done else await _reconcile_async(call)
         await anyio.lowlevel.checkpoint_if_cancelled()
-        try:
-            with call.scope:
-                value = await call.start()
-        except Exception as error:
-            call.classify(error)
-            raise
+        value = await _perform_async(call)
         call.record_value(value)
     except BaseException as error:
         call.record_error(error)
@@ -122,6 +112,24 @@ async def _run_async(call: Call) -> Any:
         raise
     await run_report(call.report)
     return value
+
+
+def _perform(call: Call) -> Any:
+    try:
+        with call.scope:
+            return call.start()
+    except Exception as error:
+        call.classify(error)
+        raise
+
+
+async def _perform_async(call: Call) -> Any:
+    try:
+        with call.scope:
+            return await call.start()
+    except Exception as error:
+        call.classify(error)
+        raise
 
 
 def _reconcile(call: Call) -> Any:

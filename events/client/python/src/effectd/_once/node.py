@@ -92,18 +92,37 @@ class Node:
         if directory is None:
             raise Misconfigured(f"there is no {DIRECTORY} in the working directory or above it")
         try:
+            # Anyone can create a directory in a shared parent such as /tmp.
+            if not self._is_configured and not _is_trusted(directory):
+                raise Misconfigured(f"{directory} belongs to another user; EFFECTD_DATA selects it")
             info = json.loads((directory / "node.json").read_bytes())
         except FileNotFoundError:
             raise Unreachable(f"no node is running for {directory}") from None
         original = info.get("data", "")
         if os.path.exists(original) and not directory.samefile(original):
             raise Misconfigured(f"no node is running for {directory}, a copy of {original}")
+        if _has_exited(info.get("pid")):  # another program may have taken the port
+            raise Unreachable(f"the node of {directory} has stopped")
         if self.was_reached and info.get("ledger_id") != self._ledger_id:
             raise Misconfigured(f"the ledger in {directory} was replaced during the call")
         self._ledger_id = info.get("ledger_id")
         if not info.get("api_url"):
             raise Unreachable(f"the node of {directory} does not serve the HTTP API")
         return Endpoint(info["api_url"], self._token or (directory / "token").read_text())
+
+
+def _is_trusted(directory: Path) -> bool:
+    return os.name != "posix" or directory.stat().st_uid in (0, os.getuid())
+
+
+def _has_exited(pid: int | None) -> bool:
+    if not pid or os.name != "posix":
+        return False
+    try:
+        os.kill(pid, 0)
+    except OSError as error:
+        return isinstance(error, ProcessLookupError)
+    return False
 
 
 def _post(endpoint: Endpoint, send: Send) -> httpx.Response:
