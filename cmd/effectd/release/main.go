@@ -1,5 +1,5 @@
 // Command release packages an effectd binary as a container image for `docker load` and `podman
-// load`. It is run by the build script, which creates the other release artifacts.
+// load`, or as a Python wheel. It is run by the build script, which creates the other release artifacts.
 package main
 
 import (
@@ -24,13 +24,20 @@ func main() {
 	flag.StringVar(&p.binary, "binary", "", "path of the binary to package")
 	flag.StringVar(&p.license, "license", "LICENSE", "license file")
 	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "target architecture (a GOARCH value)")
-	flag.StringVar(&p.version, "version", "", "version for the image tag")
+	flag.StringVar(&p.version, "version", "", "version of the image or the wheel")
 	seconds := flag.Int64("time", 0, "build time, in Unix seconds")
-	out := flag.String("out", "effectd-image.tar", "output file")
+	out := flag.String("out", "effectd-image.tar", "output file, or directory for a wheel")
+	project := flag.String("wheel", "", "build a wheel with the Python client in this directory, instead of the image")
 	flag.Parse()
 	p.created = time.Unix(*seconds, 0).UTC()
-	if err := p.writeImage(*out); err != nil {
-		fmt.Fprintln(os.Stderr, "image:", err)
+	var err error
+	if *project != "" {
+		err = p.writeWheel(*project, *out)
+	} else {
+		err = p.writeImage(*out)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }

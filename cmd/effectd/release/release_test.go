@@ -5,10 +5,12 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,9 +31,13 @@ func TestReleaseArtifactsBuildAndRun(t *testing.T) {
 	tiertest.Soak(t)
 	dist, again := newWritableDir(t), newWritableDir(t)
 	run(t, exec.Command("./build", dist))
+	wheels, err := fs.Glob(os.DirFS(dist), "*.whl")
+	if err != nil || len(wheels) != 1 {
+		t.Fatalf("wheels = %v (%v), want one", wheels, err)
+	}
 	t.Run("reproducible", func(t *testing.T) {
 		run(t, exec.Command("./build", again))
-		for _, name := range releaseArtifacts {
+		for _, name := range slices.Concat(releaseArtifacts, wheels) {
 			if !bytes.Equal(readFile(t, dist, name), readFile(t, again, name)) {
 				t.Errorf("%s differs", name)
 			}
