@@ -69,7 +69,13 @@ func installPythonClient(t *testing.T, dir string) {
 	t.Helper()
 	tools, dist := findPythonInterpreter(t, "client"), t.TempDir()
 	runPython(t, tools, pythonClientDir, "-m", "hatchling", "build", "-t", "wheel", "-d", dist)
-	runPython(t, tools, dir, "-m", "venv", "--without-pip", "--system-site-packages", ".venv")
+	installWheel(t, dist, dir)
+}
+
+// installWheel installs the wheel in dist into dir/.venv.
+func installWheel(t *testing.T, dist, dir string) {
+	t.Helper()
+	runPython(t, findPythonInterpreter(t, "client"), dir, "-m", "venv", "--without-pip", "--system-site-packages", ".venv")
 	runPython(t, filepath.Join(dir, ".venv/bin/python"), dir,
 		"-m", "pip", "install", "--no-index", "--find-links", dist, "effectd=="+embedded.Version)
 }
@@ -105,6 +111,31 @@ func TestPythonWheel(t *testing.T) {
 	if installed := strings.TrimSpace(out); !strings.Contains(installed, "/.venv/") || !exists(filepath.Join(installed, "py.typed")) {
 		t.Errorf("want a package with py.typed in .venv, got %s", installed)
 	}
+}
+
+// The wheel of the release build provides the library, the command and the pytest fixture.
+func TestPythonWheelWithBinary(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dist, dir := t.TempDir(), t.TempDir()
+	build := exec.CommandContext(t.Context(), "go", "run", "./release", "--wheel", pythonClientDir,
+		"--binary", effectdBinaryPath(t), "--version", embedded.Version, "--out", dist)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build the wheel: %v\n%s", err, out)
+	}
+	installWheel(t, dist, dir)
+	if err := os.CopyFS(dir, os.DirFS(pythonClientDir+"/tests/wheel")); err != nil {
+		t.Fatal(err)
+	}
+	runPython(t, filepath.Join(dir, ".venv/bin/python"), dir, "-m", "pytest", "-q", "--tb=short", "--basetemp", t.TempDir())
+}
+
+// once works in FastAPI handlers, in Celery workers that are killed, and on a recent version of Python.
+func TestPythonOnceInApplications(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	runPytest(t, "apps", "tests/apps")
+	runPytest(t, "apps", "tests")
 }
 
 // checkClientGuidePayments verifies that the Go and Python programs in the client guide made each

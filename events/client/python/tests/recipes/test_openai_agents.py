@@ -3,7 +3,16 @@ import json
 import uuid
 
 import pytest
-from agents import Model, ModelResponse, SQLiteSession, Usage
+from agents import (
+    Agent,
+    Model,
+    ModelResponse,
+    RunContextWrapper,
+    Runner,
+    SQLiteSession,
+    Usage,
+    function_tool,
+)
 from openai.types.responses import (
     ResponseFunctionToolCall,
     ResponseOutputMessage,
@@ -59,3 +68,27 @@ def test_kill_after_payment(node, bank, tmp_path, name, stable, charges):
     # The session has both prompts, but no trace of the tool call in the killed process.
     items = [item.get("role") or item["type"] for item in asyncio.run(session().get_items())]
     assert items == ["user", "user", "function_call", "function_call_output", "assistant"]
+
+
+def test_once_as_a_tool(dev):
+    paid = []
+
+    @function_tool
+    @effectd.once("pay", key="{invoice}", ignore=["context"])
+    async def pay_invoice(context: RunContextWrapper, invoice: str) -> str:
+        """Pay an invoice."""
+        paid.append(invoice)
+        if invoice == "lost":
+            raise TimeoutError
+        return f"payment {len(paid)}"
+
+    def ask(invoice):
+        agent = Agent(name="clerk", model=ScriptedModel(invoice), tools=[pay_invoice])
+        return asyncio.run(Runner.run(agent, "Pay the invoice.")).final_output
+
+    assert pay_invoice.description == "Pay an invoice."
+    assert pay_invoice.params_json_schema["required"] == ["invoice"]
+    assert ask("117") == ask("117") == "payment 1"
+    ask("lost")
+    assert "do not use another key" in ask("lost")
+    assert paid == ["117", "lost"]
