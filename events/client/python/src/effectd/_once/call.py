@@ -247,16 +247,17 @@ class Call:
 
     def _deliver(self, verb: str, body: dict[str, Any], deadline: Deadline) -> Reply:
         """Send a request at least once, and again until it is decided or the deadline passes."""
-        pause = MIN_BACKOFF
+        # A report may have used up its time while it waited for a thread.
+        pause, least = MIN_BACKOFF, INTERRUPTED_TIME
         while True:
-            timeout = min(max(deadline.left(), MIN_RESEND_TIME), REQUEST_TIME)
+            timeout = min(max(deadline.left(), least), REQUEST_TIME)
             reply = self._node.send(verb, body, timeout)
             if isinstance(reply, dict):
                 return reply if is_effect(reply) else NoAnswer("the response is not an effect")
             if not is_transient(reply) or deadline.left() == 0:
                 return reply
             time.sleep(min(pause, deadline.left()))
-            pause = min(2 * pause, MAX_BACKOFF)
+            pause, least = min(2 * pause, MAX_BACKOFF), MIN_RESEND_TIME
 
     def _warn_not_stored(self, cause: Exception) -> None:
         repeat = "return None" if self._result_type.is_none else "raise AlreadyDone"
