@@ -18,6 +18,8 @@
 // [Client.Serve] runs an executor, which performs effects on behalf of the ledger. Both methods
 // require a client that was created with [Open].
 //
+// [Once] protects a function of your own instead, and needs no client.
+//
 // # Low-level methods
 //
 // Every other API request has a corresponding method that uses the wire types (specification
@@ -50,4 +52,10 @@
 //	    a step.
 //	C5  A result describes the latest attempt of a step, never one that has been superseded.
 //	    Do never returns the outcome of a different request.
+//	C6  Once calls its function at most once, and only after the ledger has granted the claim to
+//	    this call's secret. A call uses one secret and one ledger.
+//	C7  Once tries to report every grant, however the function ends, and even if the context is
+//	    done or the result cannot be stored.
+//	C8  Once reports that nothing was done only if the function did not start, or if the function's
+//	    own error proves it and no nested call may have acted.
 package client

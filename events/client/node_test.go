@@ -96,8 +96,8 @@ func withNode(f func() int) (code int, err error) {
 	return f(), nil
 }
 
-// createLedger creates a ledger with two operations: "charge", which calls the given payment
-// service, and "ship".
+// createLedger creates a ledger with three operations: "charge", which calls the given payment
+// service, "ship" and "refund".
 func createLedger(ctx context.Context, dir string, s *payments.Service) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: dir}); err != nil {
 		return err
@@ -108,6 +108,7 @@ func createLedger(ctx context.Context, dir string, s *payments.Service) error {
 	}
 	for name, text := range map[string]string{
 		"operations/charge.yaml": payments.Contract(s.URL) + "  resubmit_same_key: true\n", "operations/ship.yaml": parcelContract,
+		"operations/refund.yaml":    "{name: refund, version: 1, adapter: {kind: caller}}",
 		"secrets/" + payments.Token: "secret\n", "policy.cedar": string(policy) + largeChargeApprovalPolicy,
 	} {
 		file := filepath.Join(dir, name)

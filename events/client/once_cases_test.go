@@ -1,0 +1,143 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+//go:embed testdata/cases/once.json
+var onceCases []byte
+
+// A onceCase is described in testdata/cases/README.md.
+type onceCase struct {
+	Name, Function, Check string
+	WaitMS                int64
+	Ledger                []struct {
+		Begin, Finish map[string]any
+		Reply, Refuse events.Raw
+		Status        int
+		Lose, Always  bool
+	}
+	Result onceCaseResult
+}
+
+type onceCaseResult struct {
+	Kind, Value, Code, ApprovalURL, IdempotencyKey string
+	Runs, Checks                                   int
+	Warns                                          bool
+}
+
+func TestOnceSharedCases(t *testing.T) {
+	var table struct {
+		Call  map[string]any
+		Cases []onceCase
+	}
+	if err := json.Unmarshal(onceCases, &table, json.MatchCaseInsensitiveNames(true), json.RejectUnknownMembers(true)); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range table.Cases {
+		t.Run(c.Name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { c.run(t, table.Call) }) })
+	}
+}
+
+func (c onceCase) run(t *testing.T, call map[string]any) {
+	var got onceCaseResult
+	var warnings strings.Builder
+	options := []OnceOption{WithClient(c.newClient(t, call)), WithTask(call["task_id"].(string)), WithLogger(slog.New(slog.NewTextHandler(&warnings, nil)))}
+	if c.WaitMS > 0 {
+		options = append(options, WithWait(time.Duration(c.WaitMS)*time.Millisecond))
+	}
+	if c.Check != "" {
+		options = append(options, WithCheck(func(context.Context) (string, bool, error) {
+			got.Checks++
+			return "re_0", c.Check == "found", nil
+		}))
+	}
+	raised := map[string]error{"raises": errors.New("boom"), "nothing_done": fmt.Errorf("boom: %w", ErrNothingDone), "declined": fmt.Errorf("boom: %w", ErrDeclined)}[c.Function]
+	value, err := Once(t.Context(), call["operation"].(string), call["key"].(string), call["payload"], func(ctx context.Context) (string, error) {
+		got.Runs++
+		if raised != nil {
+			return "", raised
+		}
+		got.IdempotencyKey = IdempotencyKey(ctx)
+		return "re_1", nil
+	}, options...)
+
+	got.Value, got.Warns = value, warnings.Len() > 0
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
+		got.Kind = "refused"
+		if c.Result.Code != "" {
+			got.Code = string(refusal.Code)
+		}
+	}
+	for kind, target := range map[string]error{"value": nil, "raised": cmp.Or(raised, errors.ErrUnsupported), "already_done": ErrAlreadyDone,
+		"in_progress": ErrInProgress, "outcome_unknown": ErrOutcomeUnknown, "mismatch": ErrMismatch, "needs_approval": ErrNeedsApproval} {
+		if errors.Is(err, target) {
+			got.Kind = kind
+		}
+	}
+	if strings.Contains(fmt.Sprint(err), c.Result.ApprovalURL) {
+		got.ApprovalURL = c.Result.ApprovalURL
+	}
+	if got != c.Result {
+		t.Errorf("result = %+v (%v), want %+v", got, err, c.Result)
+	}
+}
+
+// newClient returns a client whose ledger expects the case's requests, and gives its replies.
+func (c onceCase) newClient(t *testing.T, call map[string]any) *Client {
+	requests, claim := 0, ""
+	t.Cleanup(func() {
+		if requests < len(c.Ledger) {
+			t.Errorf("requests = %d, want %d", requests, len(c.Ledger))
+		}
+	})
+	return newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
+		step := c.Ledger[min(requests, len(c.Ledger)-1)]
+		if requests++; requests > len(c.Ledger) && !step.Always {
+			t.Fatalf("request %d = %s, want none", requests, m.Data)
+		}
+		var got map[string]any
+		if err := json.Unmarshal(m.Data, &got); err != nil {
+			t.Fatal(err)
+		}
+		verb, want := wire.EffectFinish, maps.Clone(step.Finish)
+		if step.Begin != nil {
+			verb, want = wire.EffectBegin, maps.Clone(call)
+			maps.Copy(want, step.Begin)
+		}
+		claim = cmp.Or(claim, fmt.Sprint(got["claim"]))
+		if want["found"] == nil {
+			want["claim"] = claim
+		}
+		if text, ok := want["error"].(string); ok && strings.Contains(fmt.Sprint(got["error"]), text) {
+			got["error"] = text
+		}
+		if !strings.HasSuffix(m.Subject, string(verb)) || !reflect.DeepEqual(got, want) || !events.ValidDigest(claim) {
+			t.Errorf("request %d = %s %v, want %s %v", requests, m.Subject, got, verb, want)
+		}
+		switch {
+		case step.Lose:
+			return nil
+		case step.Refuse != nil:
+			return newReplyMessages(`{"error":` + string(step.Refuse) + `}`)
+		}
+		return newReplyMessages(string(step.Reply))
+	})
+}

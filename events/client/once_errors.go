@@ -1,0 +1,88 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Reasons for which [Once] neither calls its function nor returns a value.
+var (
+	// ErrAlreadyDone means that the action has happened, but its value is not available.
+	ErrAlreadyDone = errors.New("already done")
+	// ErrInProgress means that another call is running, or that the next attempt is delayed.
+	ErrInProgress = errors.New("in progress")
+	// ErrOutcomeUnknown means that an earlier call may have performed the action.
+	ErrOutcomeUnknown = errors.New("the outcome is unknown")
+	// ErrMismatch means that the key belongs to a call with another payload.
+	ErrMismatch = errors.New("the key was used with other arguments")
+	// ErrNeedsApproval means that the effect is waiting for an approver.
+	ErrNeedsApproval = errors.New("needs approval")
+)
+
+// A OnceError explains why [Once] did not call its function.
+type OnceError struct {
+	Name, Key string
+	// Effect is the effect in the ledger's last reply, or nil if there was none.
+	Effect *wire.Effect
+	// Err matches [ErrAlreadyDone], [ErrInProgress], [ErrOutcomeUnknown], [ErrMismatch],
+	// [ErrNeedsApproval], an error that [Client.Do] lists, or the context's error. Any other
+	// refusal is a [*wire.Error].
+	Err error
+}
+
+func (e *OnceError) Error() string { return fmt.Sprintf("%s %q: %v", e.Name, e.Key, e.Err) }
+func (e *OnceError) Unwrap() error { return e.Err }
+
+// newError wraps err in a [OnceError], unless it is nil.
+func (o *onceCall) newError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &OnceError{Name: string(o.request.Operation), Key: o.request.Key, Effect: o.effect, Err: err}
+}
+
+func newArgumentError(parameter, message string) error {
+	return fmt.Errorf("%w: %w", ErrInvalid, wire.FieldError(wire.InvalidRequest, parameter, message))
+}
+
+func newUnknownError(e *wire.Effect) error {
+	command := "history"
+	if e.State == wire.StateUnknown {
+		command = "settle"
+	}
+	return fmt.Errorf("%w: the action may have happened, so do not use another key; ask an operator to check the service's records "+
+		"(effectd %s %s)", ErrOutcomeUnknown, command, e.EffectID)
+}
+
+// newWaitError returns the error for an effect that is still open when the wait ends.
+func newWaitError(e *wire.Effect) error {
+	const next = "try again later with the same key"
+	switch {
+	case e.State == wire.StatePrepared && e.ApprovalURL != "":
+		return fmt.Errorf("%w at %s (effectd approve %s); %s", ErrNeedsApproval, e.ApprovalURL, e.EffectID, next)
+	case e.State == wire.StatePrepared:
+		return fmt.Errorf("%w (effectd approve %s); %s", ErrNeedsApproval, e.EffectID, next)
+	case e.State == wire.StateDispatched:
+		return fmt.Errorf("%w: another call has claimed effect %s, and has not reported its outcome; %s", ErrInProgress, e.EffectID, next)
+	case e.HeldUntil != 0:
+		return fmt.Errorf("%w: the next attempt is delayed until %s; %s", ErrInProgress, e.HeldUntil, next)
+	}
+	return fmt.Errorf("%w: effect %s is waiting to start; %s", ErrInProgress, e.EffectID, next)
+}
+
+// newEndedError returns the refusal for an attempt that was not done, and that this call does not
+// replace.
+func newEndedError(e *wire.Effect) *wire.Error {
+	refusal := wire.RefusalError(e.Reason)
+	if refusal.Code == wire.IllegalTransition {
+		refusal.Message = "the key's latest attempt has ended without success"
+	}
+	if e.NotReplaceable != "" {
+		refusal.Message += "; it cannot be replaced, because " + e.NotReplaceable
+	}
+	refusal.Message += " (effectd history " + string(e.EffectID) + ")"
+	refusal.Effect = e
+	return refusal
+}

@@ -1,0 +1,129 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	// outagePatience is how long [Once] resends a request. It covers a restart or a failover.
+	outagePatience = 10 * time.Second
+	// absencePatience replaces outagePatience while there is no sign that a node exists.
+	absencePatience = time.Second
+)
+
+// exchange resends a request until the ledger decides it. It stores the reply's effect in o.effect, and
+// returns the refusal, if any. An error means that no decision was received.
+//
+// A done ctx ends the exchange only while no request can have been processed, because an abandoned
+// grant would become unknown (invariant C7).
+func (o *onceCall) exchange(ctx context.Context, verb wire.Verb, request any) (*wire.Error, error) {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	patience, cancel := context.WithTimeout(context.WithoutCancel(ctx), outagePatience)
+	defer cancel()
+	maybeProcessed := false
+	for pause := minBackoff; ; pause = min(2*pause, maxPollInterval) {
+		e, err := o.client.sendForEffect(patience, verb, body)
+		refusal, isRefusal := errors.AsType[*wire.Error](err)
+		switch {
+		case err == nil:
+			o.recordReply(e)
+			return nil, nil
+		case errors.Is(err, ErrDenied), errors.Is(err, errClosed), errors.Is(err, nats.ErrConnectionClosed):
+			return nil, o.giveUp(err, maybeProcessed || errors.Is(err, ErrNoAnswer))
+		case isRefusal:
+			o.recordReply(refusal.Effect)
+			if !isTransient(verb, refusal.Code, maybeProcessed) {
+				return refusal, nil
+			}
+			maybeProcessed = maybeProcessed || refusal.Code == wire.CommitUnknown || refusal.Code == wire.TokenInvalidated
+		case errors.Is(err, ErrNoAnswer), !errors.Is(err, ErrUnreachable):
+			maybeProcessed = true
+		}
+		sleepWithJitter(patience, pause)
+		switch left := timeLeft(patience); {
+		case left < minResendTime:
+			return nil, o.giveUp(err, maybeProcessed)
+		case maybeProcessed:
+		case ctx.Err() != nil:
+			return nil, o.giveUp(fmt.Errorf("%w: %w", ctx.Err(), err), false)
+		case !o.hasReply && outagePatience-left > absencePatience:
+			return nil, o.giveUp(fmt.Errorf("%w; %s", err, startNodeHint), false)
+		}
+	}
+}
+
+// isTransient reports whether a request that was refused with the code should be resent.
+func isTransient(verb wire.Verb, code wire.Code, maybeProcessed bool) bool {
+	switch {
+	case code == wire.CommitUnknown, code == wire.TokenInvalidated, code == wire.LedgerUnavailable, code == wire.RequestTimeout:
+		return true
+	case verb == wire.EffectFinish:
+		return code.Status() == http.StatusServiceUnavailable || code.Status() == http.StatusTooManyRequests
+	}
+	return maybeProcessed && preLookupCodes[code]
+}
+
+func (o *onceCall) recordReply(e *wire.Effect) {
+	o.hasReply = true
+	if e == nil {
+		return
+	}
+	o.effect = e
+	if o.snapshot != nil {
+		*o.snapshot = *e
+	}
+}
+
+// giveUp classifies the last error of an exchange, and makes the next call look for the node again.
+func (o *onceCall) giveUp(err error, maybeProcessed bool) error {
+	if o.isDiscovered {
+		discovered.forget(o.client)
+	}
+	switch {
+	case maybeProcessed:
+		return wrapWithSentinel(ErrNoAnswer, err)
+	case errors.Is(err, ErrDenied):
+		return err
+	}
+	return wrapWithSentinel(ErrUnreachable, err)
+}
+
+// sendForEffect sends one request that is safe to resend, and that the ledger answers without waiting.
+func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte) (*wire.Effect, error) {
+	// A report must not queue behind requests for new work.
+	if verb != wire.EffectFinish {
+		select {
+		case c.inFlight <- struct{}{}:
+			defer func() { <-c.inFlight }()
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w: %d requests are already in flight", ErrUnreachable, maxInFlight)
+		}
+	}
+	if c.link.IsClosed() {
+		return nil, errClosed
+	}
+	// A request that has waited for its slot still gets the full time for its reply.
+	if verb == wire.EffectBegin {
+		ctx = context.WithoutCancel(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, replyGrace)
+	defer cancel()
+	m, err := c.sendAndWait(ctx, &call{subject: wire.APISubject(c.tenant, c.principal, verb), resendable: true}, body)
+	if err != nil {
+		return nil, err
+	}
+	e, err := parseReply[wire.Effect](string(verb), m)
+	return &e, err
+}
