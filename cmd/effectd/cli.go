@@ -24,6 +24,7 @@ type cli struct {
 	Stop   stopCmd   `cmd:"" group:"start" users:"owner" help:"Stop the node that guard or wrap has started in the background."`
 	Doctor doctorCmd `cmd:"" group:"start" users:"owner" help:"Check a data directory and its node, and suggest fixes."`
 
+	Once     onceCmd     `cmd:"" group:"effects" help:"Run a program at most once for a key."`
 	Submit   submitCmd   `cmd:"" group:"effects" help:"Request an effect: prepare it, admit it, and send it at most once."`
 	Prepare  prepareCmd  `cmd:"" group:"effects" help:"Prepare an effect without admitting or sending it."`
 	Admit    admitCmd    `cmd:"" group:"effects" help:"Admit a prepared effect, so that it is sent."`

@@ -94,6 +94,7 @@ var standaloneExamples = []helpExample{
 	{"Run this project's node. The first start creates effectd-data.", `effectd dev`},
 	{"Run a node for a test, and print its address and token.", `effectd dev --temporary --json`},
 	{"Stop the background node of guard or wrap.", `effectd stop`},
+	{"Send December's invoices. Repeating the command sends nothing.", `effectd once invoices 2026-12 -- ./send-invoices.sh`},
 	{"Offer an agent the operations that the strict profile allows, on standard input and output.", `effectd mcp --task bills`},
 	{"Offer every operation, including those whose outcome may stay unknown.", `effectd mcp --task press --profile ordinary`},
 	{"Review a moved or restored ledger. Nothing is changed.", `effectd ledger confirm-place --show`},

@@ -196,7 +196,7 @@ func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
 // not listed either can be run by several roles or do not require a user at all.
 var roleByCommand = map[string]events.Role{
 	"submit": events.RoleProducer, "prepare": events.RoleProducer, "admit": events.RoleProducer, "withdraw": events.RoleProducer,
-	"run cancel": events.RoleProducer, "run finish": events.RoleProducer, "mcp": events.RoleProducer,
+	"run cancel": events.RoleProducer, "run finish": events.RoleProducer, "mcp": events.RoleProducer, "once": events.RoleProducer,
 	"pending": events.RoleApprover, "approve": events.RoleApprover, "deny": events.RoleApprover,
 	"task open": events.RoleOperator, "task amend": events.RoleOperator, "task close": events.RoleOperator, "revoke": events.RoleOperator, "reconcile": events.RoleOperator,
 	"match": events.RoleOperator, "retry": events.RoleOperator, "dismiss": events.RoleOperator,

@@ -373,8 +373,9 @@ func TestGuidesShowTestedPrograms(t *testing.T) {
 		t.Error("clients.md does not show the current docs/payroll/main.go in full")
 	}
 	for page, programs := range map[string][]string{
-		"engines.md":    append(recipes, docs+"engines/payment/payment.go", docs+"engines/dbos/workflow.go", docs+"engines/river/worker.go"),
-		"plain-nats.md": {docs + "nats/follow/main.go", docs + "nats/follow.mjs", docs + "nats/feed.mjs"},
+		"engines.md":        append(recipes, docs+"engines/payment/payment.go", docs+"engines/dbos/workflow.go", docs+"engines/river/worker.go"),
+		"reference/once.md": {"../../embedded/once_example_test.go"},
+		"plain-nats.md":     {docs + "nats/follow/main.go", docs + "nats/follow.mjs", docs + "nats/feed.mjs"},
 	} {
 		shown := extractCodeBlocks(readDocPage(t, page), "(?:go|js|python)")
 		for _, program := range programs {

@@ -1,0 +1,139 @@
+// Package once runs a program at most once for a key.
+//
+// # Invariants
+//
+//	O1  The command line never leaves this process. The ledger gets a digest of it.
+//	O2  A started program is waited for, and its outcome is reported, even after a signal.
+//	O3  A program did nothing only if it did not start, or if it exited with a listed code and no
+//	    nested `effectd once` has started a program.
+package once
+
+import (
+	"context"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/effectd/effectd/events/client"
+)
+
+// These exit codes follow the shell's conventions.
+const (
+	exitCannotStart = 126
+	exitNotFound    = 127
+	exitSignalBase  = 128
+)
+
+// digestRounds slows down the guessing of a command line. It is part of every stored payload, so a
+// change would turn repeats into mismatches.
+const digestRounds = 100_000
+
+// A Call is a request to run a program.
+type Call struct {
+	Name, Key   string
+	Command     []string
+	NothingDone []int  // the exit codes with which the program reports that it did nothing
+	Dir         string // the working directory; if empty, that of this process
+	Enclosing   string // the value of [EnclosingVariable]
+
+	Stdin          io.Reader
+	Stdout, Stderr io.Writer
+}
+
+// An ExitError reports that the program did not succeed. It matches [client.ErrNothingDone] if the
+// program provably did nothing. Its text is sent to the ledger, and so omits the command line.
+type ExitError struct {
+	Code int
+	err  error
+}
+
+func (e *ExitError) Error() string { return e.err.Error() }
+func (e *ExitError) Unwrap() error { return e.err }
+
+// Run runs the program if the ledger grants the key, and reports whether it did so. The error is an
+// [*ExitError], or as for [client.Once].
+func (c *Call) Run(ctx context.Context, options ...client.OnceOption) (isGranted bool, err error) {
+	enclosing, err := parseEnclosing(c.Enclosing)
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(enclosing, func(f frame) bool { return f.Name == c.Name && f.Key == c.Key }) {
+		return false, &client.OnceError{Name: c.Name, Key: c.Key, Err: fmt.Errorf("%w: the program has called itself with its own key", client.ErrInProgress)}
+	}
+	digest, err := pbkdf2.Key(sha256.New, strings.Join(c.Command, "\x00")+"\x00.", []byte("effectd once command\x00"+c.Name+"\x00"+c.Key), digestRounds, sha256.Size)
+	if err != nil {
+		return false, fmt.Errorf("compute the digest of the command line: %w", err)
+	}
+	payload := map[string][]string{"command": {"pbkdf2:" + hex.EncodeToString(digest)}}
+
+	// A signal cancels the call until the program starts, and is forwarded afterwards.
+	caught := listCaughtSignals()
+	signals := make(chan os.Signal, len(caught))
+	signal.Notify(signals, caught...)
+	defer signal.Stop(signals)
+	ctx, stop := signal.NotifyContext(ctx, caught...)
+	defer stop()
+	_, err = client.Once(ctx, c.Name, c.Key, payload, func(ctx context.Context) (struct{}, error) {
+		isGranted = true
+		return struct{}{}, c.execute(client.IdempotencyKey(ctx), enclosing, signals)
+	}, options...)
+	return isGranted, err
+}
+
+// execute starts the program, and waits until it has ended.
+func (c *Call) execute(idempotencyKey string, enclosing []frame, signals <-chan os.Signal) error {
+	own := frame{Name: c.Name, Key: c.Key}
+	if len(c.NothingDone) > 0 {
+		if err := own.createMarker(); err != nil {
+			return newStartError(err)
+		}
+		defer func() { _ = own.removeMarker() }()
+	}
+	for _, f := range enclosing {
+		if err := f.removeMarker(); err != nil {
+			return newStartError(err)
+		}
+	}
+	program := exec.Command(c.Command[0], c.Command[1:]...)
+	program.Dir, program.Stdin, program.Stdout, program.Stderr = c.Dir, c.Stdin, c.Stdout, c.Stderr
+	program.Env = append(program.Environ(), "EFFECTD_IDEMPOTENCY_KEY="+idempotencyKey, formatEnclosing(append(enclosing, own)))
+	if err := program.Start(); err != nil {
+		if cause := errors.Unwrap(err); cause != nil { // without the program's name
+			err = cause
+		}
+		return newStartError(err)
+	}
+	if err := waitAndForward(program, signals); program.ProcessState == nil {
+		return &ExitError{1, fmt.Errorf("wait for the program: %w", err)}
+	}
+	status, _ := program.ProcessState.Sys().(syscall.WaitStatus)
+	switch code := status.ExitStatus(); {
+	case status.Signaled():
+		return &ExitError{exitSignalBase + int(status.Signal()), fmt.Errorf("the program was ended by a signal (%v)", status.Signal())}
+	case code == 0:
+		return nil
+	case !slices.Contains(c.NothingDone, code):
+		return &ExitError{code, fmt.Errorf("the program exited with code %d", code)}
+	case !own.hasMarker():
+		return &ExitError{code, fmt.Errorf("the program exited with code %d, but a nested call may have acted", code)}
+	default:
+		return &ExitError{code, fmt.Errorf("the program exited with code %d: %w", code, client.ErrNothingDone)}
+	}
+}
+
+func newStartError(cause error) error {
+	code := exitCannotStart
+	if errors.Is(cause, exec.ErrNotFound) || errors.Is(cause, os.ErrNotExist) {
+		code = exitNotFound
+	}
+	return &ExitError{code, fmt.Errorf("the program could not be started (%w): %w", cause, client.ErrNothingDone)}
+}

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/once"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// onceCmd runs a program at most once for a key.
+type onceCmd struct {
+	target
+	Name        string        `arg:"" help:"Name of the operation, such as invoices."`
+	Key         string        `arg:"" help:"Name of this piece of work, such as 2026-12."`
+	Program     []string      `arg:"" name:"command" help:"The program and its arguments, after --."`
+	NothingDone []int         `placeholder:"CODE" help:"Exit code with which the program reports that it did nothing, so that it may run again. Any other failure is unknown."`
+	Task        string        `short:"t" env:"EFFECTD_TASK" default:"default" placeholder:"TASK" help:"Task to charge (default: ${default})."`
+	Wait        time.Duration `default:"30s" placeholder:"DURATION" help:"How long to wait for an approval, or for a run elsewhere (default: ${default})."`
+}
+
+// Run implements the command.
+func (c *onceCmd) Run(e *env) error {
+	for _, code := range c.NothingDone {
+		if code < 1 || code > 255 {
+			return clierr.Usage(fmt.Sprintf("--nothing-done: %d is not the exit code of a failure", code), "pass a code from 1 to 255")
+		}
+	}
+	l, err := once.Dial(c.resolver(), e.hasDataFlag())
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	e.producer = l.User()
+	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Dir: e.dir,
+		Enclosing: e.getenv(once.EnclosingVariable), Stdin: e.in, Stdout: e.out, Stderr: e.err}
+	if out, ok := e.out.(*errorRecordingWriter); ok {
+		call.Stdout = out.w // the program inherits the file itself, which may be a terminal
+	}
+	var x wire.Effect
+	isGranted, err := call.Run(e.ctx, client.WithClient(l), client.WithTask(c.Task), client.WithWait(c.Wait), client.WithSnapshot(&x),
+		once.WithWarnings(func(text string) { e.note("warning: %s", sanitize(text)) }))
+	if err != nil && !isGranted {
+		return c.explainNotRun(e, err, &x)
+	}
+	if e.json {
+		e.printJSON(&x)
+	}
+	if failure, ok := errors.AsType[*once.ExitError](err); ok {
+		c.noteFailure(e, failure, &x)
+		return exitStatus(failure.Code)
+	}
+	if !isGranted {
+		c.noteRepeat(e, &x)
+	}
+	return err
+}
+
+func (c *onceCmd) noteRepeat(e *env, x *wire.Effect) {
+	when := ""
+	if at := cmp.Or(x.SentAt, x.UpdatedAt); at != 0 {
+		when = " at " + display.Time(at)
+	}
+	e.note("%s %s already ran%s (effect %s), so it was not run again", c.Name, sanitize(c.Key), when, x.EffectID)
+}
+
+func (c *onceCmd) noteFailure(e *env, failure error, x *wire.Effect) {
+	e.note("effectd: %s: %s", sanitize(c.Program[0]), sanitize(failure.Error()))
+	switch {
+	case x.Replaceable:
+		e.note("  → to try again, use the same key")
+	case x.State == wire.StateUnknown:
+		e.note("  → the outcome is unknown, so do not use another key; find out what the program did, and record it: effectd settle %s", x.EffectID)
+	}
+}
+
+// explainNotRun converts an error of [client.Once] to the command's output and exit code.
+func (c *onceCmd) explainNotRun(e *env, err error, x *wire.Effect) error {
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	code, status := codeFailed, exitUnknown
+	switch {
+	case isRefusal && errors.Is(err, client.ErrInvalid):
+		return clierr.Usage(refusal.Field+": "+refusal.Message, "effectd once --help")
+	case errors.Is(err, client.ErrMismatch):
+		return clierr.Hint(err, "this key was used with another command line; repeat that one, and use another key only for other work")
+	case errors.Is(err, client.ErrNeedsApproval):
+		code, status = wire.PermitRequired, exitRefused
+	case errors.Is(err, client.ErrInProgress):
+		code = wire.WaitTimeout
+	case errors.Is(err, client.ErrOutcomeUnknown):
+	case errors.Is(err, client.ErrNoAnswer):
+		code = wire.CommitUnknown
+	case isRefusal && refusal.Effect != nil && effectStateCodes[refusal.Code], isRefusal && isStoredRefusal(refusal):
+		return clierr.Hint(err, "the program was not run; for details, run: effectd history %s", refusal.Effect.EffectID)
+	default:
+		return c.resolver().ExplainDenial(events.RoleProducer, err)
+	}
+	if e.json {
+		reply := wire.NewError(code, err.Error())
+		if x.EffectID != "" {
+			reply.Effect = x
+		}
+		e.printJSON(wire.ErrorReply{Error: reply})
+	}
+	e.note("effectd: %s", sanitize(err.Error()))
+	return status
+}

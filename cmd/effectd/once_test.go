@@ -1,0 +1,91 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// startOnceLedger serves a ledger with the operation "job", and returns its data directory.
+func startOnceLedger(t *testing.T) (string, *backgroundCmd) {
+	data := filepath.Join(t.TempDir(), defaultDataDir)
+	effectd(t, "init", "--data", data).want(t, 0)
+	writeFileInDir(t, data, "operations/job.yaml", "{name: job, version: 1, timeout: 1h, adapter: {kind: caller}}")
+	node := serve(t, data)
+	effectd(t, "task", "open", "default", "-b", "effects=100", "--holder", "producer", "--data", data).want(t, 0)
+	return data, node
+}
+
+func TestOnceCommand(t *testing.T) {
+	t.Parallel()
+	data, node := startOnceLedger(t)
+	in := invocation{dir: filepath.Join(filepath.Dir(data), "below"), stdin: "input "}
+	if err := os.Mkdir(in.dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	once := func(key, script string) cmdResult {
+		t.Helper()
+		return in.run(t, "once", "job", key, "--nothing-done", "75", "--", "sh", "-c", "printf "+key+" >>runs; "+script, "hunter2")
+	}
+	const echo = `cat; echo "$EFFECTD_IDEMPOTENCY_KEY"`
+	first := once("a", echo).want(t, 0)
+	x := decodeJSON[wire.Effect](t, effectd(t, "get", "--json", "--run-id", "once:job", "--step", "a", "--data", data))
+	if want := "input " + string(x.IdempotencyKey) + "\n"; first.out != want || first.err != "" {
+		t.Errorf("output = %q and %q, want only %q", first.out, first.err, want)
+	}
+	once("a", echo).want(t, 0).wantStderr(t, "already ran at 2")
+	once("a", "true").want(t, 1).wantStderr(t, "another command line")
+
+	writeFileInDir(t, data, "token", effectd(t, "user", "token", "producer", "--data", data).want(t, 0).out)
+	once("b", "exit 9").want(t, 9).wantStderr(t, "unknown", "effectd settle")
+	once("b", "exit 9").want(t, 3).wantStderr(t, "do not use another key")
+	once("c", "exit 75").want(t, 75).wantStderr(t, "nothing was done")
+	once("c", "exit 75").want(t, 75)
+	in.run(t, "once", "job", "d", "--", "./hunter2").want(t, 127).wantStderr(t, "nothing was done")
+	once("d", "true").want(t, 0)
+	once("", "true").want(t, 2).wantStderr(t, "key")
+	in.run(t, "once", "job", "e", "--nothing-done", "0", "--", "true").want(t, 2)
+	in.run(t, "once", "job", "e", "--task", "absent", "--", "true").want(t, 1).wantStderr(t, "unknown_task")
+	if log := effectd(t, "export", "--data", data).want(t, 0).wantStdout(t, "pbkdf2:").out; strings.Contains(log, "hunter2") {
+		t.Error("the log contains a command line, want only digests")
+	}
+
+	stopNode(t, node)
+	once("f", "true").want(t, 4).wantStderr(t, "effectd dev")
+	effectd(t, "once", "--data", in.dir, "job", "f", "--", "true").want(t, 4).wantStderr(t, "effectd dev")
+	if got := readFile(t, filepath.Join(in.dir, "runs")); got != "abccd" {
+		t.Errorf("runs = %q, want abccd", got)
+	}
+}
+
+func TestOnceCommandAcrossProcesses(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	binary := effectdBinaryPath(t)
+	data, node := startOnceLedger(t)
+	args := func(key string, command ...string) []string {
+		return append([]string{"once", "--data", data, "--nothing-done", "75,143", "--wait", "0s", "job", key, "--"}, command...)
+	}
+	nested := func(outer, inner string) []string {
+		return append(args(outer, binary), args(inner, "sh", "-c", "exit 75")...)
+	}
+	runBinary(t, nested("outer", "inner")...).want(t, 75).wantStderr(t, "a nested call may have acted")
+	runBinary(t, nested("outer", "inner")...).want(t, 3)
+	runBinary(t, nested("self", "self")...).want(t, 3).wantStderr(t, "called itself")
+
+	sleeper := args("signal", "sh", "-c", "echo started; exec sleep 600")
+	running := startChildProcess(t, exec.Command(binary, sleeper...))
+	stopNode(t, node)
+	serve(t, data) // on another port
+	runBinary(t, sleeper...).want(t, 3).wantStderr(t, "in progress")
+	if code := running.signalAndWait(t, syscall.SIGTERM); code != 143 {
+		t.Errorf("exit code = %d, want 143\n%s", code, running.errs)
+	}
+	runBinary(t, sleeper...).want(t, 3).wantStderr(t, "the outcome is unknown")
+}
