@@ -93,7 +93,12 @@ func (c *devCmd) serve(e *env) error {
 	if err != nil {
 		return err
 	}
-	o.Dev = func(notice string) { queued.note("%s", notice) }
+	o.Dev = func(notice string) {
+		// The ready line of a temporary node comes first, even if both streams go to one pipe.
+		if !c.Temporary || isReady.Load() || strings.HasPrefix(notice, "error:") {
+			queued.note("%s", notice)
+		}
+	}
 	o.OnEntry = func(entry *events.Stored) {
 		if isReady.Load() {
 			queued.printEffectLines(entry)
@@ -122,8 +127,8 @@ func (c *devCmd) printReady(e *env, r embedded.Ready) {
 	case c.Temporary:
 		e.printf("effectd serves a temporary ledger in %s, console on %s\nexport EFFECTD_URL=%s EFFECTD_TOKEN=%s", r.Data, r.ConsoleURL, r.APIURL, token)
 	default:
-		e.printf("effectd serves ledger %s in %s, console on %s", r.LedgerID, r.Data, r.ConsoleURL)
-		e.note("To sign in to the console, run: effectd console")
+		e.printf("effectd serves ledger %s in %s, console on %s\n%s", r.LedgerID, r.Data, r.ConsoleURL,
+			e.addInheritedFlags("To sign in to the console, run: effectd console"))
 	}
 }
 

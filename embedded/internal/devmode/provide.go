@@ -32,7 +32,6 @@ func (a *Assistant) provide(ctx context.Context) {
 	if a.format < callerFormat {
 		a.notifyf("warning: this ledger has log format %d, and once needs %d; earlier versions of effectd cannot use it after you run: "+
 			"effectd ledger upgrade", a.format, callerFormat)
-		return
 	}
 	producer, err := a.provideToken(ctx)
 	a.hasToken = err == nil
