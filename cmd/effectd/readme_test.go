@@ -31,7 +31,8 @@ import (
 //   - `<!-- test: background -->` runs the block in the background. If the comment also contains
 //     `until: TEXT`, the test waits for the block to print TEXT.
 //   - `with nats` means that the block needs the nats CLI, and exits without being sent a signal.
-//   - `after COMMAND` runs a command that only the test needs, and then runs the block.
+//   - `after COMMAND` runs a command that only the test needs, and then runs the block. It may follow
+//     another mark.
 //   - `python` installs the Python client into .venv without using the network, instead of running
 //     the block.
 type docShellBlock struct{ mark, text string }
@@ -131,8 +132,8 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		installPythonClient(t, dir)
 		return nil
 	}
-	if before, ok := strings.CutPrefix(b.mark, "after "); ok {
-		b = docShellBlock{text: before + "\n" + b.text}
+	if mark, before, ok := strings.Cut(b.mark, "after "); ok {
+		b = docShellBlock{mark: strings.TrimSpace(mark), text: before + "\n" + b.text}
 	}
 	// another page's node may be using the default port
 	if strings.Contains(b.text, defaultAPIURL) {
@@ -147,7 +148,7 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Dir(effectdBinaryPath(t)) + ":" + os.Getenv("PATH")
+	path := filepath.Dir(effectdBinaryPath(t)) + ":" + filepath.Join(dir, ".venv/bin") + ":" + os.Getenv("PATH")
 	kind, words, merged := strings.Cut(b.mark, " until: ")
 	kind, client := strings.CutSuffix(" "+kind, " with nats")
 	found := findNATSCLI()

@@ -1205,6 +1205,13 @@ replaced row is done:
   new: "else if x.ReplacedBy == x.EffectID"
   test: cmd/effectd/internal/batch.TestReplacedRowIsNotReportedAsDone
 
+dev overlooks an invalid file:
+  guarantee: "`dev` applies an edit before the next call"
+  file: embedded/internal/devmode/firstcall.go
+  old: "|| declaration.Match("
+  new: "&& declaration.Match("
+  test: cmd/effectd.TestDevFollowsAProjectIntoProduction
+
 copy needs no confirmation:
   guarantee: A copy of a ledger writes and sends nothing
   file: embedded/internal/trust/judge.go
