@@ -87,7 +87,7 @@ func TestTemporaryDevLeavesNothing(t *testing.T) {
 	t.Parallel()
 	named := filepath.Join(t.TempDir(), "named")
 	node := invocation{env: map[string]string{"EFFECTD_DATA": named}}.start(t, "dev", "--temporary", "--json")
-	ready := decodeJSON[map[string]any](t, cmdResult{out: node.first})
+	ready := decodeJSON[map[string]any](t, cmdResult{out: node.first + "\n"})
 	remote := invocation{env: map[string]string{"EFFECTD_URL": ready["api_url"].(string), "EFFECTD_TOKEN": ready["token"].(string)}}
 	remote.run(t, "task", "get", "default", "--json").want(t, 0).wantStdout(t, "1000000000")
 	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 {
