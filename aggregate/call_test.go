@@ -208,6 +208,33 @@ func TestNoQueryFreesACallThatMayBeRunning(t *testing.T) {
 }
 
 // Invariant A31.
+func TestServiceEndsOnlyACallThatHasEndedAndHasItsOwnKey(t *testing.T) {
+	raiseAfter := func(first events.Outcome) func(callFixture) events.EffectID {
+		return func(w callFixture) events.EffectID {
+			return w.perform(callRequest{secret: "b", replaces: w.perform(callRequest{secret: "a"}, first)}, events.OutcomeUnknown)
+		}
+	}
+	for name, c := range map[string]struct {
+		history func(callFixture) events.EffectID
+		want    wire.State
+	}{
+		"running":    {func(w callFixture) events.EffectID { return w.abandon("a") }, wire.StateUnknown},
+		"shared key": {raiseAfter(events.OutcomeNoEffect), wire.StateUnknown},
+		"own key":    {raiseAfter(events.OutcomeFailed), wire.StateSettled},
+	} {
+		for outcome, means := range map[events.Outcome]events.Means{events.OutcomeFailed: "", events.OutcomeSucceeded: events.MeansAccepted} {
+			w := newCallFixture(t)
+			id := w.mustDo(w.Start(rehearsal.Operator, c.history(w), events.MethodQuery))
+			end := w.End(id, outcome, false)
+			end.Result.Means = means
+			if got := w.view(w.mustDo(end)).State; got != c.want {
+				t.Errorf("%s: state after %s %s = %s, want %s", name, outcome, means, got, c.want)
+			}
+		}
+	}
+}
+
+// Invariant A31.
 func TestEvidenceAfterAnOperatorFreedTheKeyStopsIt(t *testing.T) {
 	for name, secret := range map[string]string{"a late result": "a", "a finding": ""} {
 		t.Run(name, func(t *testing.T) {

@@ -151,14 +151,15 @@ func (t *draft) markUnreported(e *Effect) {
 		Detail: "the producer did not report a result before the deadline, and may still be running"}})
 }
 
-// cannotEndCall reports whether the service's evidence r would free the key of a call that can still be
-// performed. Only a failure counts, and only once the producer has reported that its function has ended.
+// cannotEndCall reports whether the service's evidence r could free the key of a call without proof. A
+// failure, or a job that may yet fail, counts only once the producer has reported that its function has
+// ended, and only if it cannot be that of an earlier function with the same idempotency key.
 func (e *Effect) cannotEndCall(r Result) bool {
 	if !e.IsCall() || e.Settled != nil {
 		return false
 	}
-	if r.Outcome == events.OutcomeFailed {
-		return e.Unknown == nil || !e.Unknown.SendEnded
+	if r.Outcome == events.OutcomeFailed || r.Means == events.MeansAccepted {
+		return e.Unknown == nil || !e.Unknown.SendEnded || e.hasEarlierRequest()
 	}
 	return r.Outcome == events.OutcomeNoEffect
 }

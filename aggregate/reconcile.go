@@ -130,7 +130,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	c.Result = t.s.withoutEarlierResult(e, c)
 	if e.cannotEndCall(c.Result) {
 		c.Result = Result{Reason: events.ReasonUnclassified, Evidence: c.Result.Evidence}
-		c.Result.Evidence.Detail = "the producer may still perform the action, so the result proves nothing"
+		c.Result.Evidence.Detail = "the result proves nothing, because the producer may still perform the action, or the result may be an earlier attempt's"
 	}
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {

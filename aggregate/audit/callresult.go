@@ -73,7 +73,10 @@ func (a *Audit) checkCallSettled(ev *events.Event, e *effectRecord, d events.Set
 		isService := source == string(events.MethodQuery) || source == aggregate.SourceWebhook
 		require(isService && d.Reason != events.ReasonReported, "the call was settled by neither a producer, an operator nor the service")
 		require(d.Outcome != events.OutcomeNoEffect, "the service's evidence cannot prove that a call had no effect")
-		require(d.Outcome != events.OutcomeFailed || e.SendEnded, "the service's failure settled a call that may still be running")
+		if d.Outcome == events.OutcomeFailed || d.Means == events.MeansAccepted {
+			require(e.SendEnded, "the service's failure or job settled a call that may still be running")
+			require(!e.wasSentAgain(), "the service's failure or job may be that of an earlier attempt of the call")
+		}
 	case d.Reason == events.ReasonReported:
 		a.check(ruleAuthority, ev.Actor == e.actor() && e.Claim != nil, Unauthorized, "the result was reported by an actor other than the claim's holder")
 		require(d.Outcome != events.OutcomePartial && d.Means != events.MeansAccepted, "a producer cannot report a partial result or a job")
