@@ -19,7 +19,12 @@ type model struct {
 	period     int // grows whenever more than `within` passes
 	hasNewKey  bool
 	hasDayGone bool
-	wasDenied  bool // by an approver
+	wasDenied  bool // by an approver, or revoked
+
+	// These are used only for calls.
+	functions   [maxAttempts]function
+	secrets     int // the number of secrets that have won an attempt
+	hasLostCall bool
 }
 
 type attempt struct {
@@ -28,6 +33,8 @@ type attempt struct {
 	hasUnique    bool // its version declares a business key
 	isSent       bool
 	isSuperseded bool
+	isApproved   bool // set only for a call
+	isRefused    bool // by an approver or an operator
 	// These are the transfers beside which it may be paid.
 	approved [maxAttempts]bool // its approver signed for both
 	lapsed   [maxAttempts]bool // `within` had passed when it was requested
@@ -159,7 +166,8 @@ func (w *world) judgeAttention() {
 	}
 	isUnderway := is(wire.StatePrepared, wire.StateAdmitted, wire.StateDispatched)
 	for i, id := range w.ids[:w.used.attempts] {
-		if isUnderway(w, i) || w.State.ConcernAt(id, aggregate.Wait{}, w.At.Add(2*aggregate.AttentionGrace)) != nil {
+		isJob := w.effect(i) != nil && w.effect(i).Accepted()
+		if isUnderway(w, i) || isJob || w.State.ConcernAt(id, aggregate.Wait{}, w.At.Add(2*aggregate.AttentionGrace)) != nil {
 			return
 		}
 	}

@@ -32,6 +32,9 @@ func (w *world) fingerprint() fingerprint {
 		c := w.State.CausalOf(id)
 		_, hasUnapplied := w.State.Record(aggregate.Key{Kind: aggregate.KindUnapplied, ID: string(id)})
 		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, c.Cleared, hasUnapplied)
+		if c.Call != nil {
+			b = fmt.Appendln(b, c.Call.IsFree, c.Completion, w.State.NotDone(id) != nil && w.State.NotDone(id).Interrupted)
+		}
 	}
 	for _, key := range []string{"old/inv-7", "new/inv-7"} {
 		w.State.UseRecord(aggregate.Key{Kind: aggregate.KindBusinessKey, ID: "main\x00pay\x00" + key}, func(record []byte) {
@@ -66,6 +69,10 @@ func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
 	}
 	if e.Claim != nil {
 		b = fmt.Appendln(b, e.Claim.IdempotencyUntil > w.At)
+	}
+	if e.IsCall() {
+		b = fmt.Appendln(b, e.State == wire.StateUnknown && e.Unknown.SendEnded, e.Accepted(), e.Completion != nil, minute(e.UpdatedAt))
+		b = fmt.Appendln(b, e.Settled != nil && e.Settled.Outcome == events.OutcomeNoEffect && e.Settled.Reason == events.ReasonReported)
 	}
 	for _, c := range e.Contradicted {
 		b = fmt.Appendln(b, c.Outcome, c.Differs)

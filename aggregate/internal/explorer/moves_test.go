@@ -203,13 +203,14 @@ func approve(w *world, i int) {
 	if w.Do(w.Approve(rehearsal.Approver, w.ids[i])).Refusal != nil {
 		return
 	}
+	w.attempts[i].isApproved = w.isByCaller
 	for _, id := range shown.Lifts.OrZero().Holders {
 		w.attempts[i].approved[w.attempts[w.number(id)].key] = true
 	}
 }
 
 func deny(w *world, i int) {
-	w.wasDenied = true
+	w.wasDenied, w.attempts[i].isRefused = true, true
 	w.must(w.Deny(rehearsal.Approver, w.ids[i]))
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -17,17 +18,41 @@ import (
 // bounds limits the attempts of a history, its rare events, and its changes of key or time.
 type bounds struct{ attempts, rare, changes int }
 
-func TestEveryShortHistory(t *testing.T) { explore(t, bounds{attempts: 2, rare: 1, changes: 1}) }
+func TestEveryShortHistory(t *testing.T) { sends.explore(t, bounds{attempts: 2, rare: 1, changes: 1}) }
+
+func TestEveryShortHistoryOfCalls(t *testing.T) {
+	calls.explore(t, bounds{attempts: 2, rare: 1}, bounds{attempts: 2, changes: 1})
+}
 
 func TestEveryLongHistory(t *testing.T) {
 	tiertest.Soak(t)
-	explore(t, bounds{attempts: 2, rare: 2, changes: 2}, bounds{attempts: 3, rare: 2})
+	sends.explore(t, bounds{attempts: 2, rare: 2, changes: 2}, bounds{attempts: 3, rare: 2})
 }
 
-var configurations = []struct {
+func TestEveryLongHistoryOfCalls(t *testing.T) {
+	tiertest.Soak(t)
+	calls.explore(t, bounds{attempts: 2, rare: 2, changes: 2}, bounds{attempts: 3, rare: 1})
+}
+
+// A subject is a kind of operation, with everything that can happen to it.
+type subject struct {
+	isByCaller     bool
+	moves          []move
+	configurations []configuration
+	situations     []string
+}
+
+var (
+	sends = subject{false, moves, configurations, situations}
+	calls = subject{true, callMoves, configurations[:2], callSituations}
+)
+
+type configuration struct {
 	name, unique string
 	keepsTrying  bool
-}{
+}
+
+var configurations = []configuration{
 	{"no unique", "", false},
 	{"refuse", "duplicate: refuse", false},
 	{"refuse within", "duplicate: refuse, within: 1m", false},
@@ -52,22 +77,22 @@ var situations = []string{
 	"the ledger makes an attempt",
 }
 
-func explore(t *testing.T, limits ...bounds) {
+func (x subject) explore(t *testing.T, limits ...bounds) {
 	counts, finished := map[string]int{}, 0
 	for _, limit := range limits {
-		for _, c := range configurations {
+		for _, c := range x.configurations {
 			t.Run(fmt.Sprintf("%s %d-%d-%d", c.name, limit.attempts, limit.rare, limit.changes), func(t *testing.T) {
-				s := search{t: t, limit: limit, counts: counts, unique: c.unique, keepsTrying: c.keepsTrying, hasWithin: strings.Contains(c.unique, "within")}
+				s := search{subject: x, t: t, limit: limit, counts: counts, unique: c.unique, keepsTrying: c.keepsTrying, hasWithin: strings.Contains(c.unique, "within")}
 				s.run()
 				finished++
 			})
 		}
 	}
-	if finished < len(limits)*len(configurations) {
+	if finished < len(limits)*len(x.configurations) {
 		return
 	}
-	wanted := slices.Clone(situations)
-	for _, m := range moves {
+	wanted := slices.Clone(x.situations)
+	for _, m := range x.moves {
 		wanted = append(wanted, m.name)
 	}
 	for _, name := range wanted {
@@ -80,6 +105,7 @@ func explore(t *testing.T, limits ...bounds) {
 
 // A search explores one configuration.
 type search struct {
+	subject
 	t           *testing.T
 	limit       bounds
 	counts      map[string]int
@@ -132,7 +158,11 @@ permit(principal in Role::"operator", action == Action::"resubmit", resource);
 permit(principal in Role::"producer", action == Action::"commit", resource) when { context.max_cost.usd_cents != 900 };`
 
 func (s *search) contract(version, prefix, unique string) *operation.Contract {
-	text := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: "+version, 1) + `secrets: [HOOK]
+	text := strings.Replace(rehearsal.RetryingCharge().Text, "version: 3", "version: "+version, 1)
+	if s.isByCaller {
+		text = fmt.Sprintf(callContract, version)
+	}
+	text += `secrets: [HOOK]
 webhook:
   verify: {scheme: stripe, secret: HOOK}
   key: request.json.key
@@ -153,6 +183,11 @@ func (s *search) run() {
 	start := &world{search: s, World: *rehearsal.New()}
 	start.must(aggregate.RegisterOperation{Contract: s.contract("1", "old", s.unique)})
 	start.must(aggregate.ChangePolicy{Text: policy})
+	if s.isByCaller {
+		task := start.OpenTask(rehearsal.Operator, "long", "", events.Amounts{"usd_cents": 10_000}, rehearsal.Producer, rehearsal.Other)
+		task.ExpiresAt = start.At.Add(365 * 24 * time.Hour)
+		start.must(task)
+	}
 	seen, merges := map[fingerprint]bool{}, 0
 	for level := []*world{start}; len(level) > 0; {
 		var nextLevel []*world
@@ -163,6 +198,9 @@ func (s *search) run() {
 				case !seen[f]:
 					next.judgeAdvice()
 					next.judgeAttention()
+					if s.isByCaller {
+						next.judgeFreeKeys()
+					}
 					seen[f], recent[f], nextLevel = true, next, append(nextLevel, next)
 				case recent[f] != nil:
 					if merges++; merges%mergeSample == 0 {
@@ -178,7 +216,7 @@ func (s *search) run() {
 
 // successors plays every possible move, and returns the worlds in which something has changed.
 func (w *world) successors() (all []*world) {
-	for n, m := range moves {
+	for n, m := range w.moves {
 		used := bounds{w.used.attempts, w.used.rare + m.cost.rare, w.used.changes + m.cost.changes}
 		if used.attempts+m.cost.attempts > w.limit.attempts || used.rare > w.limit.rare || used.changes > w.limit.changes {
 			continue
@@ -188,7 +226,7 @@ func (w *world) successors() (all []*world) {
 				continue
 			}
 			next := *w
-			next.history = &history{w.history, &moves[n], i}
+			next.history = &history{w.history, &w.moves[n], i}
 			m.play(&next, i)
 			if next.State != w.State || next.model != w.model {
 				w.count(m.name)
@@ -203,7 +241,7 @@ func (w *world) successors() (all []*world) {
 // isPruned keeps the search of three attempts affordable. It has at most two steps, and nothing happens
 // between a claim and its result. The search of two attempts has neither restriction.
 func (w *world) isPruned(m move) bool {
-	if w.limit.attempts < 3 {
+	if w.limit.attempts < 3 || w.isByCaller {
 		return false
 	}
 	if w.isSending() {
