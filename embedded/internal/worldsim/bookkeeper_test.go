@@ -49,6 +49,7 @@ func (w *world) settleTruthfully(e *effect) {
 
 func (w *world) settle(e *effect, r wire.SettleRequest) {
 	p, s := w.operator(), e.step
+	e.call.isRunning = false // the operator ends the process first
 	statement := policy.Settlement{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: w.view(e).BindingDigest,
 		Outcome: r.Outcome, ProviderRef: r.ProviderRef, EvidenceSHA256: events.DigestBytes(dashboard), Operator: p.actor(), IssuedAt: w.wall()}
 	if r.Cost != nil {
@@ -107,6 +108,7 @@ func (w *world) correctTruthfully(e *effect) { w.correct(e, e.taken(), e.taken()
 
 func (w *world) correct(e *effect, cost int64, releaseKey bool) {
 	p, v := w.operator(), w.view(e)
+	e.call.isRunning = false // as before a settlement
 	r := wire.CorrectRequest{EffectID: e.id, Cost: events.Amounts{cents: cost}, ReleaseKey: releaseKey, Evidence: dashboard, PublicKey: p.key.public}
 	r.JobFinished = v.LateJob && !e.step.hasPendingCharge()
 	r.Statement = policy.Correction{V: events.Format, LedgerID: rehearsal.LedgerID, EffectID: e.id, BindingDigest: v.BindingDigest, Cost: r.Cost,

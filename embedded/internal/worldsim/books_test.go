@@ -61,7 +61,7 @@ func (w *world) checkCollection(e *effect) {
 // checkBooks compares the books with the world for the steps that have new evidence (invariant X3).
 // It waits until the node has logged the responses that it has received.
 func (w *world) checkBooks() {
-	if w.node.waiting > 0 {
+	if w.node.waiting > 0 || w.traits.contract.isByCaller { // the evidence for a key can reach any of its steps
 		return
 	}
 	for _, f := range w.node.unrecorded {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -70,7 +71,8 @@ func (w *world) startNode(state *aggregate.State, first func()) {
 		WallClock: w.wall, Asker: n, Payload: w.site.Open}, gated, slowAnchor{n})
 	n.endpoints = ledger.NewEndpoints(directLedger{n.ledger, w}, nil, r, w.site, n.self)
 	n.direct = n.endpoints.Serve()
-	n.gated = ledger.NewEndpoints(gated, nil, r, w.site, n.self).Serve()
+	gatedEndpoints := ledger.NewEndpoints(gated, nil, r, w.site, n.self)
+	n.gated = gatedEndpoints.Serve()
 	n.webhooks = webhook.New(webhook.Config{Ledger: gated, AttemptsWithKey: n.attemptsWithKey, Collected: n.collected,
 		Payloads: w.site, Secret: w.site.secret, Now: w.now,
 		Current: func(context.Context) (*aggregate.State, error) { return n.ledger.State(), nil },
@@ -79,6 +81,7 @@ func (w *world) startNode(state *aggregate.State, first func()) {
 	d := dispatcher.New(dispatcher.Config{Self: n.self, Now: w.now, Entropy: constantEntropy{}, Secret: w.site.secret,
 		CredentialKey: credentialKey, Payload: n.loadPayload, ShutdownBudget: time.Millisecond, Held: n.awaitedConnection,
 		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: n}}, gated, instantAnchor{}, must(spool.Open(w.site.disk, "spool", 512<<10)))
+	maps.Copy(n.gated, gatedEndpoints.ServeCalls(d))
 	n.isStarting.Store(true)
 	if err := d.Replay(n.ctx); err != nil {
 		w.t.Fatalf("replaying the spool: %v", err)
@@ -189,10 +192,18 @@ func (w *world) succeeds(p *person, verb wire.Verb, body any) bool {
 
 // requestInBackground makes a request that waits for the service.
 func (w *world) requestInBackground(p *person, verb wire.Verb, body any) {
+	w.requestAndThen(p, verb, body, func(any, *wire.Error) {})
+}
+
+// requestAndThen makes a request in the background. The driver passes the reply to `then`, unless the node stops.
+func (w *world) requestAndThen(p *person, verb wire.Verb, body any, then func(any, *wire.Error)) {
 	n, r, name := w.node, w.newRequest(p, verb, body), fmt.Sprint("request", w.nextMoment())
 	n.running.Go(func() {
-		_, refusal := n.gated[verb](context.WithValue(n.ctx, callerKey{}, name), r)
-		n.gate.post(name, func() { w.noteReply(p, verb, refusal) })
+		reply, refusal := n.gated[verb](context.WithValue(n.ctx, callerKey{}, name), r)
+		n.gate.post(name, func() {
+			w.noteReply(p, verb, refusal)
+			then(reply, refusal)
+		})
 	})
 }
 

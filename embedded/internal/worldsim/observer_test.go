@@ -60,6 +60,9 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 	case events.Dispatched:
 		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
 		w.checkHold(e, at)
+		if w.traits.contract.isByCaller { // the controls apply at the claim, however slow the function is
+			e.call.claim = w.depart(e, e.key, false)
+		}
 	case events.Unknown:
 		if e.isInFlight && !slices.Contains(nodeFaults, d.Reason) {
 			w.noteResult(e, true)
@@ -145,10 +148,15 @@ func (w *world) addEffect(ev *events.Event, b *events.Binding) {
 	if b.Retry != nil {
 		name = b.Retry.FirstCausalID
 	}
-	s := filter(w.steps, func(s *step) bool { return *s.request.CausalID == name })[0]
-	e := &effect{id: ev.EffectID, name: ev.CausalID, step: s, version: b.OperationVersion, hasKey: b.BusinessKey != "",
+	e := &effect{id: ev.EffectID, name: ev.CausalID, version: b.OperationVersion, hasKey: b.BusinessKey != "",
 		key: b.IdempotencyKey, amount: b.MaxCost[cents],
 		prepared: w.nextMoment(), format: w.format(), expires: ev.Time.Time().Add(w.traits.contract.lifetime())}
+	if w.traits.contract.isByCaller {
+		e.step = w.addCall(e, ev)
+	} else {
+		e.step = filter(w.steps, func(s *step) bool { return *s.request.CausalID == name })[0]
+	}
+	s := e.step
 	e.noteTaskExpiry()
 	if b.Retry != nil {
 		e.retriedBy = b.Retry.By

@@ -83,6 +83,7 @@ type effect struct {
 	outcome    events.Outcome // of the settlement, or of the completion if there is one
 	wasSent    bool
 	receipt    *events.Receipt
+	call       callRecord
 
 	hasKey  bool
 	terms   terms         // at the admission

@@ -3,7 +3,9 @@ package worldsim
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -81,6 +83,7 @@ func (w *world) keepsTrying(e *effect) bool {
 
 // contractTraits are the properties that all versions of the operation share in a run.
 type contractTraits struct {
+	isByCaller  bool
 	isProtected bool
 	statesCost  bool          // the rules read the amount that was taken
 	isAutomatic bool          // the node queries and polls by itself, and believes "not found"
@@ -142,6 +145,9 @@ webhook:
     - {when: 'request.json.status in ["failed", "returned"]', outcome: failed, final: true, provider_ref: request.json.id, cost: {usd_cents: "0"}}
 `
 
+// senderSections matches the parts of [contractText] that describe the node's own request.
+var senderSections = regexp.MustCompile(`(?m)^(adapter|idempotency|outcomes):.*\n(  .*\n)*`)
+
 // contracts holds the compiled contracts by their text, because compiling takes longer than a run.
 var contracts sync.Map
 
@@ -154,6 +160,9 @@ func (c contractTraits) compile(number int, v version) *operation.Contract {
 		automatic = fmt.Sprintf("  not_found_is_conclusive: true\n  settling_window: %v\n  auto: true\n  auto_for: 20s", settlingWindow)
 	}
 	text := fmt.Sprintf(contractText, number, c.keyRetention, responseCost, webhookCost, automatic, sendTimeout)
+	if c.isByCaller {
+		text = senderSections.ReplaceAllString(strings.Replace(text, "resubmit_same_key", "by_caller", 1), "") + "adapter: {kind: caller}\n"
+	}
 	if c.isProtected {
 		text += "payload: protected\n"
 	}

@@ -13,6 +13,14 @@ import (
 // coveringSize is the number of seeds that it takes for the rarest commands and situations to occur.
 const coveringSize = 100
 
+// plotsOf returns the runs of a seed. One seed in eight also has a run with calls.
+func plotsOf(seed uint64) []func(*world) {
+	if seed%8 == 1 {
+		return []func(*world){(*world).runSends, (*world).runCalls}
+	}
+	return []func(*world){(*world).runSends}
+}
+
 // TestTheBooksMatchTheWorld runs consecutive seeds, and stops at the first that violates an invariant.
 // To see that run again, set EFFECTD_TEST_SEED to its seed.
 func TestTheBooksMatchTheWorld(t *testing.T) {
@@ -21,13 +29,15 @@ func TestTheBooksMatchTheWorld(t *testing.T) {
 	first, size := tiertest.Seed(t), tiertest.Pick[uint64](25, 3*coveringSize, 2000)
 	counts, commands := map[situation]int{}, map[string]bool{}
 	for i := range size {
-		r := simulate(t, first+i)
-		if len(r.violations) > 0 || t.Failed() {
-			t.Fatalf("the run:\n%s\n\nEFFECTD_TEST_SEED=%d violates these invariants, want none:\n%s", strings.Join(r.story, "\n"), first+i, strings.Join(r.violations, "\n"))
-		}
-		maps.Copy(commands, r.commands)
-		for s, n := range r.counts {
-			counts[s] += n
+		for _, plot := range plotsOf(first + i) {
+			r := simulate(t, first+i, plot)
+			if len(r.violations) > 0 || t.Failed() {
+				t.Fatalf("the run:\n%s\n\nEFFECTD_TEST_SEED=%d violates these invariants, want none:\n%s", strings.Join(r.story, "\n"), first+i, strings.Join(r.violations, "\n"))
+			}
+			maps.Copy(commands, r.commands)
+			for s, n := range r.counts {
+				counts[s] += n
+			}
 		}
 	}
 	if size < coveringSize {
@@ -48,10 +58,12 @@ func TestTheBooksMatchTheWorld(t *testing.T) {
 func TestASeedReproducesItsRun(t *testing.T) {
 	first := tiertest.Seed(t)
 	for i := range tiertest.Pick[uint64](2, 20, 100) {
-		a, b := simulate(t, first+i), simulate(t, first+i)
-		if a.head != b.head || !slices.Equal(a.story, b.story) {
-			t.Fatalf("two runs of seed %d end with the entries %s and %s, want the same log and the same story:\n%s\n\n%s",
-				first+i, a.head, b.head, strings.Join(a.story, "\n"), strings.Join(b.story, "\n"))
+		for _, plot := range plotsOf(first + i) {
+			a, b := simulate(t, first+i, plot), simulate(t, first+i, plot)
+			if a.head != b.head || !slices.Equal(a.story, b.story) {
+				t.Fatalf("two runs of seed %d end with the entries %s and %s, want the same log and the same story:\n%s\n\n%s",
+					first+i, a.head, b.head, strings.Join(a.story, "\n"), strings.Join(b.story, "\n"))
+			}
 		}
 	}
 }

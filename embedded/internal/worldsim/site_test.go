@@ -99,5 +99,5 @@ func (s *site) IsGone(ctx context.Context, e *aggregate.Effect) bool {
 }
 
 func (*site) ResultSealer(context.Context, *aggregate.Effect) (func(events.Raw) string, error) {
-	return nil, errors.New("the simulated contracts have no result")
+	return func(events.Raw) string { panic("the simulated contracts have no result") }, nil
 }

@@ -39,6 +39,9 @@
 //	    or needs attention. Paid work needs none.
 //	X20 Without any producer, an operator who follows the remedies clears every item, and has to
 //	    give up no request that is still good.
+//	X21 A producer's function starts again for a key only after it has ended, and it, an operator or
+//	    the service has stated that nothing was done. A secret wins at most one attempt.
+//	X22 Every unpaid key was refused or needs attention, and the next call pays it once that is resolved.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -80,6 +83,7 @@ type world struct {
 
 	invoices  []*invoice
 	steps     []*step
+	keys      []*callKey
 	effects   []*effect
 	byID      map[events.EffectID]*effect
 	endedRuns map[events.RunID]events.RunOutcome
@@ -103,43 +107,48 @@ type result struct {
 }
 
 // simulate runs the world of one seed.
-func simulate(t *testing.T, seed uint64) result {
+func simulate(t *testing.T, seed uint64, plot func(*world)) result {
 	var w *world
 	r := startReader()
 	defer r.stop()
 	synctest.Test(t, func(t *testing.T) {
 		w = newWorld(t, seed)
 		w.reader = r
-		w.found()
 		defer func() { w.node.stop() }()
-		next := w.newActionPicker()
-		for i := range w.traits.actions {
-			if i > 0 && i == w.traits.upgradeAfter {
-				w.upgrade()
-			}
-			next()(w)
-			w.pass(w.upTo(w.traits.pace))
-		}
-		if w.traits.theme == slowJobs || w.chance(0.3) { // the last jobs and webhooks arrive overnight
-			w.pass(2 * time.Minute)
-			w.collect()
-		}
-		w.stopFaults()
-		w.listUnaccounted()
-		if w.traits.isUnattended {
-			w.finishUnattended()
-			w.repairBooks()
-		} else {
-			w.checkAttention()
-			w.repairBooks()
-			w.listNotDone()
-			w.finishWork()
-			w.checkAttention()
-		}
-		w.closeBooks()
+		plot(w)
 		w.checkLog()
 	})
 	return w.result
+}
+
+// runSends is the plot of a run in which the node sends the payments.
+func (w *world) runSends() {
+	w.found()
+	next := w.newActionPicker()
+	for i := range w.traits.actions {
+		if i > 0 && i == w.traits.upgradeAfter {
+			w.upgrade()
+		}
+		next()(w)
+		w.pass(w.upTo(w.traits.pace))
+	}
+	if w.traits.theme == slowJobs || w.chance(0.3) { // the last jobs and webhooks arrive overnight
+		w.pass(2 * time.Minute)
+		w.collect()
+	}
+	w.stopFaults()
+	w.listUnaccounted()
+	if w.traits.isUnattended {
+		w.finishUnattended()
+		w.repairBooks()
+	} else {
+		w.checkAttention()
+		w.repairBooks()
+		w.listNotDone()
+		w.finishWork()
+		w.checkAttention()
+	}
+	w.closeBooks()
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
