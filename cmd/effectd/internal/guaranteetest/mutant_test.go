@@ -18,7 +18,7 @@ import (
 )
 
 // mutatedSections lists the sections of the page in which every guarantee needs a mutant.
-var mutatedSections = []string{"At-most-once sending", "Retries", "Replacements", "Duplicates", "Budgets and authority"}
+var mutatedSections = []string{"At-most-once sending", "Retries", "Replacements", "Calls", "Duplicates", "Budgets and authority"}
 
 // A mutant is a change to the source that violates a guarantee. testdata/mutants.yaml describes the
 // fields.

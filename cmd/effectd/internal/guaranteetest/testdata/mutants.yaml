@@ -11,8 +11,8 @@
 claimed twice:
   guarantee: An admitted effect is claimed once
   file: aggregate/claim.go
-  old: "if e.State != wire.StateAdmitted {\n\t\tt.d.Repeat = true"
-  new: "if e.State.Terminal() {\n\t\tt.d.Repeat = true"
+  old: "if e.State != wire.StateAdmitted || isSpent {\n\t\tt.d.Repeat = true"
+  new: "if e.State.Terminal() || isSpent {\n\t\tt.d.Repeat = true"
   test: aggregate.TestEveryCommandInEveryState
 
 delayed attempt blocks others:
@@ -737,6 +737,78 @@ older attempt without a key is replaced:
   old: "case s.mayHaveOtherName(e):"
   new: "case false:"
   test: aggregate.TestAttemptFromBeforeFormat6NeedsABusinessKey
+
+# Calls
+
+call is submitted:
+  guarantee: The node never sends a call
+  file: aggregate/begin.go
+  old: "case o.isByCaller() && !c.isBegin():"
+  new: "case false:"
+  test: aggregate.TestNodeDoesNotSendACall
+
+call granted to any secret:
+  guarantee: A call is granted to one secret
+  file: aggregate/begin.go
+  old: "e.Claim.NonceSHA256 == DigestNonce(secret) && "
+  new: ""
+  test: aggregate.TestOnlyOneSecretIsGrantedACall
+
+secret wins twice:
+  guarantee: A call is granted to one secret
+  file: aggregate/claim.go
+  old: "wire.StateAdmitted || isSpent {"
+  new: "wire.StateAdmitted || isSpent && false {"
+  test: aggregate.TestSecretWinsOneAttempt
+
+approval starts a call:
+  guarantee: Only a call's own producer admits it
+  file: aggregate/prepare.go
+  old: "if c.Admit && !c.isBegin() {"
+  new: "if c.Admit {"
+  test: aggregate.TestProducersShareKeysButNotPermits
+
+call finished with any secret:
+  guarantee: Only the claim's holder reports a call's result
+  file: aggregate/finish.go
+  old: "case e.Claim == nil, e.Claim.NonceSHA256 != DigestNonce(c.Nonce):"
+  new: "case e.Claim == nil:"
+  test: aggregate.TestOnlyOneSecretIsGrantedACall
+
+restart ends a call:
+  guarantee: Only the claim's holder reports a call's result
+  file: aggregate/sweep.go
+  old: "!e.IsCall() && s.hasIncarnationEnded"
+  new: "s.hasIncarnationEnded"
+  test: aggregate.TestOnlyOneSecretIsGrantedACall
+
+failure frees a running call:
+  guarantee: The service's evidence frees no key
+  file: aggregate/finish.go
+  old: " || !e.Unknown.SendEnded"
+  new: ""
+  test: aggregate.TestNoQueryFreesACallThatMayBeRunning
+
+earlier failure frees a call:
+  guarantee: The service's evidence frees no key
+  file: aggregate/finish.go
+  old: " || e.hasEarlierRequest()"
+  new: ""
+  test: aggregate.TestServiceEndsOnlyACallThatHasEndedAndHasItsOwnKey
+
+finding frees a call:
+  guarantee: A producer's finding settles a call only as a success
+  file: aggregate/finish.go
+  old: "\tcase r.Outcome != events.OutcomeSucceeded:\n"
+  new: ""
+  test: aggregate.TestFindingSettlesOnlyAnUnknownCallAsASuccess
+
+revoked call runs after collection:
+  guarantee: A collected call runs again only
+  file: aggregate/collectedcall.go
+  old: "kept == nil || kept.Revoked"
+  new: "kept == nil"
+  test: aggregate.TestCollectedCallKeepsItsKey
 
 # Duplicates
 
