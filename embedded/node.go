@@ -258,7 +258,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
 	}
 	if n.connections.IsShared() {
-		tasks = append(tasks, n.handOverIfKeysDiffer, n.retireFirstKeys)
+		tasks = append(tasks, n.handOverIfKeysDiffer, n.retireFirstKeys, n.repairQueue)
 	}
 	if n.notifier != nil {
 		tasks = append(tasks, n.notifier.Effects)

@@ -4,11 +4,13 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
@@ -30,6 +32,7 @@ type requestQueue struct {
 	denials    *intake.Denials
 	watch      attention.QueueWatch
 	refusals   refusalMemory
+	trouble    atomic.Value // a string: why the leader has found the queue out of service
 }
 
 // HasDenials implements [rulesync.Queue].
@@ -39,6 +42,19 @@ func (q *requestQueue) HasDenials() bool { return q.denials.Off() == "" }
 func (q *requestQueue) run(ctx context.Context) {
 	q.submitRestoredRequests(ctx)
 	q.intake.Run(ctx)
+}
+
+// repairQueue reports and repairs a stopped queue until ctx is canceled.
+func (n *Node) repairQueue(ctx context.Context) {
+	const check = "queue_stream"
+	n.queue.intake.RunRepairs(ctx, func(trouble string) {
+		n.queue.trouble.Store(trouble)
+		if trouble == "" {
+			n.monitor.Clear(check)
+		} else {
+			n.monitor.Raise(monitor.Problem{Check: check, Message: trouble})
+		}
+	})
 }
 
 func canReadDenials(r events.Role) bool { return r == events.RoleOperator || r == events.RoleAuditor }
@@ -75,6 +91,9 @@ func (q *requestQueue) listDenials(ctx context.Context, r endpoint.Request) (any
 // status returns the status of the queue.
 func (q *requestQueue) status(ctx context.Context) wire.Intake {
 	s := wire.Intake{Reason: q.intake.Off(), DenialsDropped: q.denials.Dropped()}
+	if trouble, _ := q.trouble.Load().(string); trouble != "" {
+		s.Reason = trouble
+	}
 	if q.ledger.Distrusted() != "" {
 		s.Reason = "the ledger is not trusted"
 	}

@@ -63,9 +63,6 @@ func (s *Server) PurgeThrough(stream, subject string, seq uint64) error {
 	if running == nil {
 		return server.ErrServerNotRunning
 	}
-	if seq == 0 { // the store would remove every message
-		return nil
-	}
 	stores, err := listStores(running)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package natsserver
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -42,4 +43,33 @@ func TestBoundCachesShortensCacheExpiry(t *testing.T) {
 		t.Fatal(err)
 	}
 	keeps("after a restart", blockCacheExpiry, maxBlockBytes)
+}
+
+// PurgeThrough removes only one subject's older messages, and they stay removed after a restart.
+func TestPurgeThroughKeepsOtherMessages(t *testing.T) {
+	s := startServer(t)
+	nc, err := s.Conn(t.Context(), Ledger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	js, _ := jetstream.New(nc)
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "Q", Subjects: []string{"effects.node.*"}, DenyPurge: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range "babaa" {
+		if _, err := js.Publish(t.Context(), "effects.node."+string(name), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(s.PurgeThrough("Q", "effects.node.a", 4), s.PurgeThrough("Q", "effects.node.b", 0), s.Reopen(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	stores, err := listStores(s.nats.Load())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if state := stores["Q"].State(); state.Msgs != 3 || !slices.Equal(state.Deleted, []uint64{2, 4}) {
+		t.Errorf("%d messages remain, without %v, want 3, without [2 4]", state.Msgs, state.Deleted)
+	}
 }

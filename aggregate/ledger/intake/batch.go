@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // This file reads a batch in about one round trip. The stream's leader returns only one message for each
@@ -55,12 +55,12 @@ func (p readPlan) following(batch []*request) readPlan {
 // A rangeResult has a principal's consecutive messages from the start of a range. The last one may lie
 // beyond the range.
 type rangeResult struct {
-	messages []*jetstream.RawStreamMsg
+	messages []*repair.Request
 	err      error
 }
 
 // A readFunc returns the principal's first message at or after a sequence number.
-type readFunc func(from uint64) (*jetstream.RawStreamMsg, error)
+type readFunc func(from uint64) (*repair.Request, error)
 
 func (p readPlan) start(i int) uint64 { return p.after + 1 + uint64(i)*p.width }
 
@@ -78,7 +78,7 @@ func (p readPlan) readRange(i int, next readFunc) (r rangeResult) {
 
 // read returns consecutive messages of the principal. If it returns none, the error is that of the
 // first read.
-func (p readPlan) read(next readFunc) (all []*jetstream.RawStreamMsg, _ error) {
+func (p readPlan) read(next readFunc) (all []*repair.Request, _ error) {
 	results := make([]rangeResult, p.ranges)
 	var reading sync.WaitGroup
 	for i := range results {
@@ -107,9 +107,9 @@ func (p readPlan) read(next readFunc) (all []*jetstream.RawStreamMsg, _ error) {
 // readBatch returns the principal's next requests. It returns none, and no error, only if the stream's
 // leader has none.
 func (w *worker) readBatch(ctx context.Context, p readPlan) (batch []*request, _ error) {
-	messages, err := p.read(func(from uint64) (m *jetstream.RawStreamMsg, err error) {
+	messages, err := p.read(func(from uint64) (m *repair.Request, err error) {
 		err = w.callAPI(ctx, func(ctx context.Context) (err error) {
-			m, err = beside.AtLeader(ctx, w.js, wire.RequestStream, beside.Request{Seq: from, NextFor: w.subject()})
+			m, err = repair.Get(ctx, w.js, beside.Request{Seq: from, NextFor: w.subject()})
 			return err
 		})
 		return m, err
@@ -122,8 +122,9 @@ func (w *worker) readBatch(ctx context.Context, p readPlan) (batch []*request, _
 		if len(batch) == maxBatchRequests || size >= maxBatchBytes {
 			break
 		}
-		batch = append(batch, newRequest(w.caller, m.Header, m.Data, events.InstantOf(m.Time), m.Sequence))
-		size += len(m.Data)
+		r := newRequest(w.caller, m.Header, m.Data, events.InstantOf(m.Time), m.AckedSeq)
+		r.seq = m.Sequence
+		batch, size = append(batch, r), size+len(m.Data)
 	}
 	return batch, err
 }

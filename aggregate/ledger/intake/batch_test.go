@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -18,7 +19,7 @@ import (
 // error of `fault` if there is one.
 func readAll(stored []uint64, fault func() error) (got []uint64, reads int) {
 	var mu sync.Mutex
-	next := func(from uint64) (*jetstream.RawStreamMsg, error) {
+	next := func(from uint64) (*repair.Request, error) {
 		time.Sleep(time.Second)
 		mu.Lock()
 		defer mu.Unlock()
@@ -27,7 +28,7 @@ func readAll(stored []uint64, fault func() error) (got []uint64, reads int) {
 		if i == len(stored) {
 			return nil, jetstream.ErrMsgNotFound
 		}
-		return &jetstream.RawStreamMsg{Sequence: stored[i]}, fault()
+		return &repair.Request{RawStreamMsg: jetstream.RawStreamMsg{Sequence: stored[i]}}, fault()
 	}
 	for plan := firstPlan(0); plan.after < stored[len(stored)-1]; {
 		messages, _ := plan.read(next)
@@ -45,7 +46,7 @@ func readAll(stored []uint64, fault func() error) (got []uint64, reads int) {
 // Batches need few round trips however the producers' requests are interleaved. A read that fails, or
 // that comes before its request is stored, never lets a later request overtake (invariant I2).
 func TestBatchesKeepTheOrderInFewRoundTrips(t *testing.T) {
-	random := rand.New(rand.NewPCG(uint64(tiertest.Seed(t)), 0))
+	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	for _, c := range []struct {
 		name          string
 		gap           func() uint64

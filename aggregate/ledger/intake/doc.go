@@ -30,6 +30,8 @@
 //	    restore has left it in the queue. Otherwise a denied request could take effect.
 //	I12 A denial is reported beside a step's effect only until a later request for the step
 //	    is accepted. That is recorded before the request is removed from the queue.
+//	I13 If the stream's replicas stop, the leader moves the requests to a new stream, with
+//	    their order and their times. The package internal/repair has the invariants of that.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

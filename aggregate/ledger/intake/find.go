@@ -10,6 +10,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -98,6 +99,9 @@ func (i *Intake) Find(ctx context.Context, q Query) (isQueued bool, d *wire.Deni
 	}
 	if d == nil || !q.IsOwn(cmp.Or(d.QueuedAt, d.Time)) {
 		return false, nil, nil
+	}
+	if err := repair.CheckWhole(ctx, i.js); err != nil { // invariant I10
+		return false, nil, err
 	}
 	// The denial may be that of a request which has just arrived, and another one may follow it.
 	if err := queue.refresh(ctx); err != nil {

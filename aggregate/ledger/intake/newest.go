@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -135,6 +136,11 @@ func (i *Intake) readNewest(ctx context.Context, q Query, withQueue bool) (Newes
 	}
 	if !withQueue {
 		if err := denials.tail.catchUp(ctx); err != nil || denials.reported(step) == 0 {
+			return Newest{}, err
+		}
+	}
+	if denials.reported(step) != 0 {
+		if err := repair.CheckWhole(ctx, i.js); err != nil {
 			return Newest{}, err
 		}
 	}

@@ -12,9 +12,10 @@ import (
 // A request is a message that has been read from the queue.
 type request struct {
 	ledger.QueuedRequest
-	seq  uint64
-	body []byte
-	step stepKey
+	seq      uint64
+	ackedSeq uint64 // the sequence number before any repair, by which a denial names the request
+	body     []byte
+	step     stepKey
 
 	refusal     *wire.Error // why the request cannot be decoded, or the ledger's first refusal
 	isMalformed bool        // the request cannot be decoded
@@ -23,7 +24,7 @@ type request struct {
 
 func newRequest(c aggregate.Caller, header nats.Header, body []byte, at events.Instant, seq uint64) *request {
 	run, step := parseStep(body)
-	r := &request{QueuedRequest: ledger.QueuedRequest{Since: at, Header: header}, seq: seq, body: body, step: newStepKey(c, run, step)}
+	r := &request{QueuedRequest: ledger.QueuedRequest{Since: at, Header: header}, seq: seq, ackedSeq: seq, body: body, step: newStepKey(c, run, step)}
 	r.Request, r.refusal = wire.Decode[wire.SubmitRequest](body)
 	r.isMalformed = r.refusal != nil
 	return r

@@ -58,10 +58,14 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 // DenyOutdated stores a denial for each request from an outdated copy of the queue, unless the
 // request already has one. The caller then removes the requests.
 func DenyOutdated(ctx context.Context, js jetstream.JetStream, now events.Instant, requests []archive.Message) error {
-	refusal := wire.NewError(wire.LedgerUnavailable, "the queue was restored from an older copy than the log, so this request may "+
+	denials := newDenialIndex(&streamReader{js: js, calls: make(chan struct{}, 1)})
+	return denyAll(ctx, js, denials, now, "the queue was restored from an older copy than the log", requests)
+}
+
+func denyAll(ctx context.Context, js jetstream.JetStream, denials *denialIndex, now events.Instant, why string, requests []archive.Message) error {
+	refusal := wire.NewError(wire.LedgerUnavailable, why+", so this request may "+
 		"already have been decided, and was not processed again; if the action is still needed, publish the request again with "+
 		"the same run and step")
-	denials := newDenialIndex(&streamReader{js: js, calls: make(chan struct{}, 1)})
 	for _, m := range requests {
 		c, ok := callerFromSubject(m.Subject)
 		if !ok {

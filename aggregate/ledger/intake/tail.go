@@ -10,7 +10,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A streamReader reads messages for the indexes. It has its own limit on concurrent calls, so that
@@ -30,11 +32,23 @@ func (r *streamReader) get(ctx context.Context, stream string, request beside.Re
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
-	m, err := beside.AtLeader(ctx, r.js, stream, request)
+	m, err := r.read(ctx, stream, request)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
 	}
 	return m, err
+}
+
+// read gives a request the time at which its producer published it, even after a repair.
+func (r *streamReader) read(ctx context.Context, stream string, request beside.Request) (*jetstream.RawStreamMsg, error) {
+	if stream != wire.RequestStream {
+		return beside.AtLeader(ctx, r.js, stream, request)
+	}
+	m, err := repair.Get(ctx, r.js, request)
+	if err != nil {
+		return nil, err
+	}
+	return &m.RawStreamMsg, nil
 }
 
 const (

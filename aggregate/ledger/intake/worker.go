@@ -128,7 +128,7 @@ func (w *worker) markDenied(ctx context.Context, batch []*request) error {
 	err := denials.tail.catchUp(ctx)
 	for _, r := range batch {
 		if err == nil {
-			r.wasDenied, err = denials.hasDenied(ctx, r.step, r.Since, r.seq)
+			r.wasDenied, err = denials.hasDenied(ctx, r.step, r.Since, r.ackedSeq)
 		}
 	}
 	return err
@@ -162,7 +162,7 @@ func (w *worker) callAPI(ctx context.Context, f func(context.Context) error) err
 func (w *worker) resolve(ctx context.Context, r *request) (events.OperationName, error) {
 	for n, refusal := 0, r.refusal; refusal != nil; n++ {
 		if !isTransient(refusal.Code) {
-			err := w.denials.put(ctx, newRequestDenial(w.denials.now(), w.caller, refusal, r.body, r.Since, r.seq))
+			err := w.denials.put(ctx, newRequestDenial(w.denials.now(), w.caller, refusal, r.body, r.Since, r.ackedSeq))
 			if err == nil {
 				return "", nil
 			}

@@ -64,11 +64,14 @@ const MaxBatchBytes = 16 << 20
 // ReadStreamMessages returns a batch of a stream's messages, starting at the given sequence number.
 // The request stream is always read in full.
 func ReadStreamMessages(ctx context.Context, js jetstream.JetStream, name string, from uint64) (all []archive.Message, err error) {
+	if name == wire.RequestStream {
+		return intake.ReadQueue(ctx, js, from)
+	}
 	stream, err := js.Stream(ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil, nil // the ledger predates this stream
 	}
-	for size := 0; err == nil && (size < MaxBatchBytes || name == wire.RequestStream); {
+	for size := 0; err == nil && size < MaxBatchBytes; {
 		var m *jetstream.RawStreamMsg
 		if m, err = stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(">")); err == nil {
 			all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})

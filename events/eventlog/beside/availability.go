@@ -15,9 +15,10 @@ const retryInterval = time.Second
 
 // Availability tracks whether a stream is usable. A stream that does not respond, for example
 // during cluster startup, is checked again later. A stream that responds but fails the check stays
-// unusable.
+// unusable, except for a work queue on a cluster, which the leader may be replacing.
 type Availability struct {
-	probe func() error
+	probe         func() error
+	isReplaceable bool
 
 	mu     sync.Mutex
 	reason string
@@ -29,6 +30,7 @@ type Availability struct {
 func Attach(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) *Availability {
 	ctx = context.WithoutCancel(ctx)
 	a := &Availability{probe: func() error { _, err := Open(ctx, js, want, log); return err }}
+	a.isReplaceable = want.Retention == jetstream.WorkQueuePolicy && js.Conn().ConnectedClusterName() != ""
 	a.refresh()
 	return a
 }
@@ -49,7 +51,7 @@ func (a *Availability) refresh() {
 	a.reason, a.retry = "", nil
 	if err := a.probe(); err != nil {
 		a.reason = err.Error()
-		if errors.Is(err, ErrAway) {
+		if a.isReplaceable || errors.Is(err, ErrAway) {
 			a.retry = time.After(retryInterval)
 		}
 	}

@@ -933,6 +933,20 @@ denied request is decided again:
   new: _, err =
   test: aggregate/ledger/intake.TestCrashAtEachPointOfABatch
 
+batch skips an unread range:
+  guarantee: A producer's queued requests are decided in order
+  file: aggregate/ledger/intake/batch.go
+  old: if p.start(i) > last+1 {
+  new: if p.start(i) == 0 {
+  test: aggregate/ledger/intake.TestBatchesKeepTheOrderInFewRoundTrips
+
+repair trusts forged headers:
+  guarantee: The repair of a stopped queue keeps every request
+  file: aggregate/ledger/intake/internal/repair/direct.go
+  old: if headerBytes(m)-minBytes(m.Header) > maxStatusBytes {
+  new: if false {
+  test: aggregate/ledger/intake/internal/repair.TestCrashAfterEachStep
+
 # Budgets and authority
 
 ancestors' budgets are not checked:

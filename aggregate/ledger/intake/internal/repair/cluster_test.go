@@ -1,0 +1,127 @@
+package repair
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A cluster is three NATS servers in this process, with a replicated queue.
+type cluster struct {
+	*testing.T
+	options [3]*server.Options
+	servers [3]*server.Server
+	urls    string
+	js      jetstream.JetStream
+}
+
+var queueConfig = jetstream.StreamConfig{Name: wire.RequestStream, Subjects: []string{wire.RequestPrefix + "*.*"}, Replicas: 3,
+	Retention: jetstream.WorkQueuePolicy, Discard: jetstream.DiscardNew, MaxBytes: 32 << 10, MaxMsgSize: 1024,
+	MaxMsgsPerSubject: 500, DiscardNewPerSubject: true, Duplicates: 100 * time.Millisecond, DenyPurge: true}
+
+// neededSubjects are in the order in which a repair needs them. Each is also the name of a user who may
+// not publish to it.
+var neededSubjects = []string{"$JS.API.STREAM.UPDATE." + wire.RequestStream, "$JS.API.DIRECT.GET." + wire.RequestStream,
+	"$JS.API.STREAM.CREATE." + savedStream, "$JS.API.STREAM.DELETE." + wire.RequestStream, "$JS.API.STREAM.CREATE." + wire.RequestStream}
+
+func startCluster(t *testing.T) *cluster {
+	c := &cluster{T: t}
+	var routes, urls []string
+	for i := range c.options {
+		o := &server.Options{ServerName: fmt.Sprint("s", i), Host: "127.0.0.1", Port: porttest.Free(t), JetStream: true, StoreDir: t.TempDir(),
+			SyncAlways: true, NoSigs: true, NoLog: true, Cluster: server.ClusterOpts{Name: "c", Host: "127.0.0.1", Port: porttest.Free(t)}}
+		o.Users, o.NoAuthUser = []*server.User{{Username: "node"}}, "node"
+		for _, subject := range neededSubjects {
+			o.Users = append(o.Users, &server.User{Username: subject, Permissions: &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{subject}}}})
+		}
+		c.options[i] = o
+		routes, urls = append(routes, fmt.Sprint("nats://127.0.0.1:", o.Cluster.Port)), append(urls, fmt.Sprint("nats://127.0.0.1:", o.Port))
+	}
+	for i, o := range c.options {
+		o.Routes = server.RoutesFromStr(strings.Join(routes, ","))
+		c.start(i)
+		t.Cleanup(func() { c.stop(i) })
+	}
+	c.awaitMetaLeader(3)
+	c.urls = strings.Join(urls, ",")
+	c.js = c.connect()
+	_, err := c.js.CreateStream(t.Context(), queueConfig)
+	c.check(err)
+	return c
+}
+
+func (c *cluster) connect(options ...nats.Option) jetstream.JetStream {
+	conn, err := nats.Connect(c.urls, append(options, nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
+	c.check(err)
+	c.Cleanup(conn.Close)
+	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(30*time.Second))
+	c.check(err)
+	return js
+}
+
+func (c *cluster) start(i int) {
+	s, err := server.NewServer(c.options[i].Clone())
+	c.check(err)
+	s.Start()
+	c.servers[i] = s
+}
+
+func (c *cluster) stop(i int) {
+	c.servers[i].Shutdown()
+	c.servers[i].WaitForShutdown()
+}
+
+func (c *cluster) check(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c *cluster) await(what string, isTrue func() bool) {
+	c.Helper()
+	for end := time.Now().Add(2 * time.Minute); !isTrue(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			c.Fatalf("timed out, want %s", what)
+		}
+	}
+}
+
+// stopQueue publishes the request that stops the queue's replicas.
+func (c *cluster) stopQueue() {
+	c.check(c.js.Conn().PublishMsg(&nats.Msg{Subject: wire.RequestPrefix + "main.a", Header: nats.Header{jetstream.ExpectedLastMsgIDHeader: {"stale"}}}))
+	c.await("a queue without a leader", func() bool {
+		m, err := c.js.Conn().Request("$JS.API.STREAM.MSG.GET."+wire.RequestStream, []byte(`{"seq":1}`), 500*time.Millisecond)
+		return err == nil && strings.Contains(string(m.Data), `"err_code":10008`)
+	})
+}
+
+func (c *cluster) awaitMetaLeader(peers int) {
+	c.await("a meta leader", func() bool {
+		for _, s := range c.servers {
+			if s.Running() && s.JetStreamIsLeader() && len(s.JetStreamClusterPeers()) >= peers {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+func (c *cluster) restartAll() {
+	for i := range c.servers {
+		c.stop(i)
+	}
+	for i := range c.servers {
+		c.start(i)
+	}
+	c.awaitMetaLeader(3)
+}

@@ -1,0 +1,12 @@
+package repair
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func TestMain(m *testing.M) {
+	defer tiertest.Tune()()
+	m.Run()
+}

@@ -1,0 +1,57 @@
+package intake
+
+import (
+	"context"
+	"errors"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// RunRepairs replaces the queue's stream whenever its replicas have stopped, until ctx is canceled. It
+// calls `report` with the reason why the queue is out of service, and with "" when that is over. Only the
+// leader may run it.
+func (i *Intake) RunRepairs(ctx context.Context, report func(trouble string)) {
+	conn := i.js.Conn()
+	if conn.IsConnected() && conn.ConnectedClusterName() == "" && i.config.Replicas <= 1 {
+		<-ctx.Done()
+		return
+	}
+	r := &repair.Repairer{JS: i.js, Log: i.log, Report: report, Deny: i.denyInDoubt}
+	r.Run(ctx)
+}
+
+func (i *Intake) denyInDoubt(ctx context.Context, requests []*repair.Request) error {
+	var all []archive.Message
+	for _, r := range requests {
+		all = append(all, archive.Message{Seq: r.AckedSeq, Time: events.InstantOf(r.Time), Subject: r.Subject, Data: r.Data})
+	}
+	return denyAll(ctx, i.js, i.indexes.denials, i.denials.now(), "a repair of the queue found this request only in a copy that may be outdated", all)
+}
+
+// ReadQueue returns the queued requests from a sequence number on, each with the time at which its producer
+// published it. It fails while a repair holds requests outside the queue. A missing stream has no requests.
+func ReadQueue(ctx context.Context, js jetstream.JetStream, from uint64) (all []archive.Message, _ error) {
+	if err := repair.CheckWhole(ctx, js); err != nil {
+		return nil, err
+	}
+	if _, err := js.Stream(ctx, wire.RequestStream); errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil, repair.CheckWhole(ctx, js)
+	}
+	for {
+		m, err := repair.Get(ctx, js, beside.Request{Seq: from, NextFor: ">"})
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			return all, repair.CheckWhole(ctx, js)
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})
+		from = m.Sequence + 1
+	}
+}
