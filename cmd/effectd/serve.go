@@ -142,6 +142,9 @@ func (c *serveCmd) runNode(e *env, o embedded.Options, bars *progress, onReady f
 			return clierr.Hint(err, "another program or listener is already using that address; pass --api 127.0.0.1:0 to "+
 				"pick a free port")
 		}
+		if errors.Is(err, syscall.EADDRINUSE) && o.Console != "" && strings.Contains(err.Error(), o.Console) {
+			return clierr.Hint(err, "another program is already using that address; pass --console 127.0.0.1:0 to pick a free port")
+		}
 		// Match the text, because the NATS server has no typed error for a port that is in use.
 		if err != nil && strings.Contains(err.Error(), "address already in use") {
 			return clierr.Hint(err, "another program, possibly another node, is already using that address; pass --listen 127.0.0.1:0 to pick a free port (other commands find the port automatically through the data directory)")

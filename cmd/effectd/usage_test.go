@@ -135,7 +135,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	}
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
-		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "dev", "join", "nats-config", "demo", "witness", "operation check", "operation render", "operation probe", "operation import", "guard", "wrap", "unwrap"}, name) {
+		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "dev", "once", "join", "nats-config", "demo", "witness", "operation check", "operation render", "operation probe", "operation import", "guard", "wrap", "unwrap"}, name) {
 			continue // these commands either do not need a ledger or fail earlier on a missing file
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
