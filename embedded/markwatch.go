@@ -131,8 +131,11 @@ func (n *Node) compareInterval() time.Duration {
 // markCheckInterval returns the time between two rounds of [Node.watchMarks]. A trusted node with an
 // embedded server checks less often, because no other process writes to its log or replaces it.
 func (n *Node) markCheckInterval() time.Duration {
-	if n.connections.IsShared() || n.ledger.Distrusted() != "" {
+	if n.ledger.Distrusted() != "" {
 		return markPollInterval
+	}
+	if n.connections.IsShared() {
+		return wait.IdleInterval / 2 // when the node wakes for its heartbeat anyway
 	}
 	return wait.IdleInterval
 }

@@ -48,16 +48,30 @@ func (m *Member) Heartbeats(ctx context.Context) {
 	defer probing.Wait()
 	probing.Go(func() {
 		for wait.For(ctx, m.cfg.Timers.ProbeInterval) {
+			for m.isTrusted() && ctx.Err() == nil {
+				wait.For(ctx, m.cfg.Timers.untilIdleBeat())
+			}
 			m.checkLeaderVacancy(ctx)
 		}
 	})
-	for i := 0; ctx.Err() == nil; i++ {
+	var seen uint64
+	for i, quiet := 0, 0; ctx.Err() == nil; i++ {
+		wasIdle := quiet >= quietPolls
+		quiet++
+		if seq := m.cfg.Projection.State().Seq(); seq != seen || !m.roster.IsIdle() {
+			seen, quiet = seq, 0
+		}
 		m.updateRoster()
-		if i%2 == 0 {
+		if i%2 == 0 || wasIdle || quiet >= quietPolls {
 			// If the send fails, the next heartbeat includes the same information.
 			_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 		}
-		m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval)
+		if quiet < quietPolls {
+			m.cfg.Clock.Sleep(ctx, m.cfg.Timers.PollInterval)
+			continue
+		}
+		m.roster.ExpectLateTick()
+		m.sleepUntilEntryAfter(ctx, seen, m.cfg.Timers.untilIdleBeat())
 	}
 }
 

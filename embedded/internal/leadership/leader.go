@@ -64,6 +64,9 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)
 			return
 		}
+		for ctx.Err() == nil && m.isTrusted() && m.cfg.Projection.State().Seq() == head.Seq {
+			m.sleepUntilEntryAfter(ctx, head.Seq, m.cfg.Timers.untilIdleBeat())
+		}
 	}
 }
 

@@ -30,6 +30,7 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 	blocked := 0 // the number of probes that found the leader blocked while the log was reachable
 	tick := time.NewTicker(timers.ProbeInterval)
 	defer tick.Stop()
+	isSlow := false // the probes follow the idle heartbeats
 	for m.isTrusted() {
 		select {
 		case <-ctx.Done():
@@ -48,6 +49,13 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		isLogUp := (missed+1 >= maxMissedProbes || blocked > 0) && m.canReachLog(ctx)
 		conclusive := missed+1 >= maxMissedProbes && isLogUp
 		reply, replied := m.probeLeader(ctx, 1)
+		if isCalm := replied && !reply.isBlocked && blocked == 0 && m.roster.IsIdle(); isCalm {
+			tick.Reset(timers.untilIdleBeat())
+			isSlow = true
+		} else if isSlow {
+			tick.Reset(timers.ProbeInterval)
+			isSlow = false
+		}
 		current := laterLeader(leader, m.leader())
 		isFromLeader := reply.leader.Incarnation == leader.Incarnation
 		switch {

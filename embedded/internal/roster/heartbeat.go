@@ -24,6 +24,7 @@ func runAssignments(all []assignment) {
 func (r *Roster) Tick() {
 	r.mu.Lock()
 	r.detectStall()
+	r.slack = 0
 	now := r.now()
 	var mine []assignment
 	for id, q := range r.kept {
@@ -52,6 +53,22 @@ func (r *Roster) Tick() {
 	runAssignments(mine)
 }
 
+// IsIdle reports whether this node has no request to watch for another node, and none to report.
+func (r *Roster) IsIdle() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.kept)+len(r.nextBeat.Taken)+len(r.nextBeat.Answered) == 0
+}
+
+// ExpectLateTick announces, right after a heartbeat, that the next [Roster.Tick] comes up to a quarter of
+// the silence timeout later. A gap that includes this sleep counts as a stall a little later than usual,
+// but still before another node could notice it.
+func (r *Roster) ExpectLateTick() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.slack = r.timers.silence / 6
+}
+
 // claim assigns a buffered request to this node.
 func (r *Roster) claim(q *bufferedRequest) assignment {
 	delete(r.kept, q.ID)
@@ -69,7 +86,7 @@ func (r *Roster) detectStall() {
 		gap = 0
 	}
 	r.lastTick = now
-	if gap < r.timers.stall {
+	if gap < r.timers.stall+r.slack {
 		return
 	}
 	for i, n := range r.nodes {

@@ -78,6 +78,7 @@ type Roster struct {
 	own           map[ID]struct{}  // requests that this node has taken but not yet replied to
 	nextBeat      wire.NodeBeat    // the next heartbeat
 	lastTick      time.Time        // when this process last ran
+	slack         time.Duration    // see [Roster.ExpectLateTick]
 	// requests that arrived during a stall may not have been read yet
 	draining bool
 }
