@@ -210,6 +210,7 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		return d.chooseActionAfterPausedClaim(e)
 	}
 	if !won.Claimed {
+		defer d.yieldAfterLostClaim(t)
 		return d.resolveOwnClaim(won.State.Effect(e.ID))
 	}
 	if err := d.anchorClaim(ctx, won.State); err != nil {

@@ -77,6 +77,14 @@ func (d *Dispatcher) reachesService(t dispatchTask, ready renderedSend) bool {
 	return err == nil
 }
 
+// yieldAfterLostClaim keeps a standby's slot unused for a while. Both nodes start with the oldest effect,
+// so a standby would otherwise race a leader that is making progress for each one, and lose.
+func (d *Dispatcher) yieldAfterLostClaim(t dispatchTask) {
+	if t.isHelping {
+		wait.For(d.intake, helpDelay)
+	}
+}
+
 func (d *Dispatcher) suspendHelp(t dispatchTask, ready renderedSend, cause string) {
 	if d.suspended.add(t.operation, d.cfg.Now()) {
 		d.cfg.Logger.Warn("this standby got no response from a service; leaving the operation's effects to the leader",
