@@ -63,6 +63,7 @@ type clusterLoad struct {
 	operation events.OperationName
 	inFlight  int
 	isQueued  bool
+	release   func() // if set, it is called once all requests are queued, and the measurement begins then
 }
 
 // A clusterSample accumulates the measurements of one load.
@@ -78,6 +79,7 @@ func (s *clusterSample) rate() float64 { return float64(s.effects) / s.elapsed.S
 type benchmarkCluster struct {
 	*fixture // the leader
 	producer *client.Client
+	operator *client.Client
 	settled  int // the number of effects so far
 }
 
@@ -99,7 +101,7 @@ func startBenchmarkCluster(b *testing.B) *benchmarkCluster {
 	standby.writeFile("keys/payload.xk", string(key))
 	standby.start()
 	leader.submit("warm-up", "step")
-	return &benchmarkCluster{fixture: leader, producer: leader.userClient("producer"), settled: 1}
+	return &benchmarkCluster{fixture: leader, producer: leader.userClient("producer"), operator: leader.userClient("operator"), settled: 1}
 }
 
 // settle submits n effects, waits until they have succeeded, and adds the measurements to s.
@@ -113,6 +115,10 @@ func (c *benchmarkCluster) settle(load clusterLoad, n int, s *clusterSample) {
 	var err error
 	if load.isQueued {
 		if _, err = queueload.Publish(c.Context(), c.producer, load.inFlight, request); err == nil {
+			if load.release != nil {
+				load.release()
+				began = time.Now()
+			}
 			err = c.awaitSettled(c.settled + n)
 		}
 	} else {
@@ -159,7 +165,7 @@ func (c *benchmarkCluster) awaitSettled(effects int) error {
 	ctx, cancel := context.WithTimeout(c.Context(), 5*time.Minute)
 	defer cancel()
 	for {
-		status, err := c.userClient("operator").Status(ctx)
+		status, err := c.operator.Status(ctx)
 		if err != nil || status.Effects[wire.StateSettled] == int64(effects) {
 			return err
 		}

@@ -94,7 +94,12 @@ func (r *fixture) launch(args ...string) *process {
 	if err != nil {
 		r.Fatal(err)
 	}
-	p := &process{Cmd: exec.Command(file, append([]string{"serve", "--data", r.dir, "--listen", "127.0.0.1:0", "--json"}, args...)...),
+	return r.launchCommand(append([]string{file, "serve", "--data", r.dir, "--listen", "127.0.0.1:0", "--json"}, args...))
+}
+
+func (r *fixture) launchCommand(argv []string) *process {
+	r.Helper()
+	p := &process{Cmd: exec.Command(argv[0], argv[1:]...),
 		firstLine: make(chan string, 1), exited: make(chan struct{}), stderr: &bytes.Buffer{}}
 	p.Stderr = p.stderr
 	out, err := p.StdoutPipe()
@@ -122,7 +127,11 @@ func (r *fixture) launch(args ...string) *process {
 // serve starts the program and waits until it is ready to serve requests.
 func (r *fixture) serve(args ...string) *process {
 	r.Helper()
-	p := r.launch(args...)
+	return r.awaitReady(r.launch(args...))
+}
+
+func (r *fixture) awaitReady(p *process) *process {
+	r.Helper()
 	line := receive(r, "the program serves", p.firstLine)
 	if line == "" {
 		<-p.exited
