@@ -49,6 +49,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 	if !o.isWriter() {
 		o.backup.keyring.update(ctx) // only reads which keys the leader has stored
 		o.reportUnrestorable(nil)
+		o.reportUndeleted(nil)
 		return nil
 	}
 	if reason := o.ledger.Distrusted(); reason != "" {
@@ -66,6 +67,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 	o.backup.keyring.update(ctx) // a restore needs the keys of every entry in the backup
 	err = o.writer.Write(ctx, head.Generation())
 	o.reportUnrestorable(o.writer.Unrestorable())
+	o.reportUndeleted(o.writer.Undeleted())
 	var foreign *backupstore.ForeignEntryError
 	if errors.As(err, &foreign) { // only the comparison decides whether the log is distrusted
 		end := foreign.End
@@ -85,6 +87,16 @@ func (o *objectBackup) reportUnrestorable(losses []string) {
 	}
 	o.problems.Raise(monitor.Problem{Check: check, Message: fmt.Sprintf("new entries are backed up, but the ledger cannot be restored from %s: %s; "+
 		"bring those objects back, and remove any lifecycle rule that expires or moves them", o.backup.dir, strings.Join(losses[:min(len(losses), 5)], "; "))})
+}
+
+func (o *objectBackup) reportUndeleted(refusal error) {
+	const check = "backup_locked"
+	if refusal == nil {
+		o.problems.Clear(check)
+		return
+	}
+	o.problems.Raise(monitor.Problem{Check: check, Warning: true, Message: fmt.Sprintf("the store refuses to delete replaced objects of the backup, "+
+		"so they and any shredded payloads in them remain until its lock or policy allows that: %v", refusal)})
 }
 
 func (o *objectBackup) FirstUnarchived() uint64 { return o.log.First() }

@@ -71,9 +71,9 @@ func (b *Bucket) do(ctx context.Context, r request) (response, error) {
 			continue
 		}
 		if err != nil {
-			err = unavailableError{err}
+			err = unavailableError{cause: err}
 		} else if err = b.explainRefusal(r, got); !errors.Is(err, fs.ErrNotExist) {
-			err = unavailableError{err}
+			err = unavailableError{cause: err, isRefusal: !transient}
 		}
 		return response{}, fmt.Errorf("%s %s: %w", r.action, b.URL(r.name), err)
 	}
@@ -182,19 +182,29 @@ func (b *Bucket) explainRefusal(r request, got response) error {
 // ErrUnavailable matches the error of a request that failed, unless the object does not exist.
 var ErrUnavailable = errors.New("the object store is unavailable")
 
-// An unavailableError hides the type of its cause, so that a missing local file, such as a token
-// file, is not mistaken for a missing object.
+// ErrRefused means that the store has responded, and that a retry would not help. The error also
+// matches [ErrUnavailable].
+var ErrRefused = errors.New("the object store refused the request")
+
 // ErrColdStorage means that an object exists, but must be restored before it can be read. The error
 // also matches [ErrUnavailable].
 var ErrColdStorage = errors.New("the object is in cold storage")
 
-type unavailableError struct{ cause error }
+// An unavailableError hides the type of its cause, so that a missing local file, such as a token
+// file, is not mistaken for a missing object.
+type unavailableError struct {
+	cause     error
+	isRefusal bool
+}
 
 func (e unavailableError) Error() string { return e.cause.Error() }
 func (unavailableError) Unwrap() error   { return ErrUnavailable }
 
-// Is exposes only this cause, because a missing credentials file must not look like a missing object.
+// Is exposes only these causes, because a missing credentials file must not look like a missing object.
 func (e unavailableError) Is(target error) bool {
+	if target == ErrRefused {
+		return e.isRefusal
+	}
 	return target == ErrColdStorage && errors.Is(e.cause, target)
 }
 

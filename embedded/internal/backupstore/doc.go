@@ -28,4 +28,6 @@
 //	    an older one. Each keyring is therefore first written as a copy, under a name of its own.
 //	B9  Old entries that cannot be read, from the archive or from the backup, never keep new entries
 //	    from being written. The writer reports them.
+//	B10 An object that the store refuses to delete does not fail an update, and causes no further
+//	    writes. Later updates try to delete it again.
 package backupstore

@@ -35,8 +35,11 @@ func (w *Writer) writeIndex(ctx context.Context, last uint64, payloads []objects
 	body = append(body, '\n')
 	prefix := indexPrefixOf(w.generation)
 	listed, err := w.store.listMessages(ctx, prefix)
-	if err != nil || w.index.isAlone(listed) && w.index.contains(body) {
+	if err != nil {
 		return err
+	}
+	if w.index.isNewest(listed) && w.index.contains(body) {
+		return w.deleteOlderRevisions(ctx, listed)
 	}
 	w.index, err = w.writeRevision(ctx, prefix, listed, body)
 	return err

@@ -291,7 +291,9 @@ func (s objects) WriteKeyring(ctx context.Context, keyring []byte, replaced []st
 	// The copies are deleted first, so that they do not pile up while keyring.json cannot be written.
 	var errs []error
 	for _, location := range replaced {
-		errs = append(errs, s.bucket.Delete(ctx, keyringCopyPrefix+path.Base(location)))
+		if err := s.bucket.Delete(ctx, keyringCopyPrefix+path.Base(location)); !errors.Is(err, objectstore.ErrRefused) { // invariant B10
+			errs = append(errs, err)
+		}
 	}
 	return unreachable(errors.Join(append(errs, s.bucket.Put(ctx, keyringName, keyring))...))
 }

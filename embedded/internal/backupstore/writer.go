@@ -82,7 +82,11 @@ type Writer struct {
 	hasUnknownChanges bool
 	updates           int
 
+	// replaced has the payload objects that have left the index, and are not deleted yet.
+	replaced map[string]objectstore.Object
+
 	unrestorable []string // see [Writer.Unrestorable]
+	undeleted    error    // see [Writer.Undeleted]
 
 	queue, index revision // as last written
 	queueVersion string
@@ -94,13 +98,17 @@ func NewWriter(location string, ledger events.LedgerID, source Source, logger *s
 	if err != nil {
 		return nil, unreachable(err)
 	}
-	return &Writer{store: objects{b}, ledger: ledger, source: source, logger: logger, fullBytes: 4 << 20, maxSmallObjects: 32}, nil
+	return &Writer{store: objects{b}, ledger: ledger, source: source, logger: logger, fullBytes: 4 << 20, maxSmallObjects: 32,
+		replaced: map[string]objectstore.Object{}}, nil
 }
 
 // Write brings a generation of the backup up to date, removes shredded payloads from it, and
 // compacts it. After an error or a crash, the backup has everything that it had before.
 func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
-	w.generation = generation
+	if generation != w.generation {
+		clear(w.replaced)
+	}
+	w.generation, w.undeleted = generation, nil
 	if err := w.checkNewestGeneration(ctx); err != nil {
 		return err
 	}
@@ -171,9 +179,19 @@ func (w *Writer) put(ctx context.Context, name string, body []byte) error {
 	return unreachable(w.store.bucket.Put(ctx, name, body))
 }
 
-func (w *Writer) delete(ctx context.Context, name string) error {
-	return unreachable(w.store.bucket.Delete(ctx, name))
+// delete deletes an object that has been replaced, unless the store refuses (invariant B10). A lock
+// on older objects ends first, so callers begin with the oldest, and stop at the first refusal.
+func (w *Writer) delete(ctx context.Context, name string) (isDeleted bool, err error) {
+	err = w.store.bucket.Delete(ctx, name)
+	if errors.Is(err, objectstore.ErrRefused) {
+		w.undeleted = err
+		return false, nil
+	}
+	return err == nil, unreachable(err)
 }
+
+// Undeleted returns a deletion that the store refused during the last update, or nil.
+func (w *Writer) Undeleted() error { return w.undeleted }
 
 func (w *Writer) unlistedError(name string) error {
 	return unreachable(fmt.Errorf("the store accepted %s, but does not list it", w.store.bucket.URL(name)))
@@ -225,7 +243,7 @@ func (w *Writer) readQueue(ctx context.Context) (_ *queueUpdate, err error) {
 	if u.version, err = w.source.QueueVersion(ctx); err != nil {
 		return nil, err
 	}
-	isOwn := w.queue.isAlone(u.listed)
+	isOwn := w.queue.isNewest(u.listed)
 	if isOwn && u.version == w.queueVersion {
 		return u, nil
 	}
@@ -240,18 +258,20 @@ func (w *Writer) readQueue(ctx context.Context) (_ *queueUpdate, err error) {
 }
 
 func (w *Writer) writeQueue(ctx context.Context, u *queueUpdate) (err error) {
-	if u.changed {
-		w.queue, err = w.writeRevision(ctx, requestPrefixOf(w.generation), u.listed, u.body)
-		u.changed, w.queueVersion = false, u.version
+	if !u.changed {
+		return w.deleteOlderRevisions(ctx, u.listed)
 	}
+	w.queue, err = w.writeRevision(ctx, requestPrefixOf(w.generation), u.listed, u.body)
+	u.changed, w.queueVersion = false, u.version
 	return err
 }
 
 // A revision identifies one version of an object that is replaced as a whole.
 type revision struct{ name, etag string }
 
-func (r revision) isAlone(listed []objectstore.Object) bool {
-	return len(listed) == 1 && listed[0].Name == r.name && listed[0].ETag == r.etag
+func (r revision) isNewest(listed []objectstore.Object) bool {
+	last := len(listed) - 1
+	return last >= 0 && listed[last].Name == r.name && listed[last].ETag == r.etag
 }
 
 func (r revision) contains(body []byte) bool { return strings.HasSuffix(r.name, messageSuffix(body)) }
@@ -275,10 +295,15 @@ func (w *Writer) writeRevision(ctx context.Context, prefix string, listed []obje
 	if i < 0 {
 		return revision{}, w.unlistedError(name)
 	}
-	for _, old := range listed[:i] {
-		if err := w.delete(ctx, old.Name); err != nil {
-			return revision{}, err
+	return revision{name, listed[i].ETag}, w.deleteOlderRevisions(ctx, listed[:i+1])
+}
+
+// deleteOlderRevisions deletes all listed revisions but the last.
+func (w *Writer) deleteOlderRevisions(ctx context.Context, listed []objectstore.Object) error {
+	for i := range len(listed) - 1 {
+		if isDeleted, err := w.delete(ctx, listed[i].Name); !isDeleted {
+			return err
 		}
 	}
-	return revision{name, listed[i].ETag}, nil
+	return nil
 }

@@ -184,15 +184,8 @@ func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, 
 		if len(needed) == 0 || needed[len(needed)-1].partial { // another writer is still catching up
 			return needed, nil
 		}
-		for _, o := range covered {
-			if err := w.checkIsOwn(ctx, o); errors.Is(err, eventlog.ErrArchive) {
-				continue
-			} else if err != nil {
-				return nil, err
-			}
-			if err := w.delete(ctx, o.name()); err != nil {
-				return nil, err
-			}
+		if err := w.deleteCovered(ctx, covered); err != nil {
+			return nil, err
 		}
 		sizes := make([]int64, len(needed))
 		for i, o := range needed {
@@ -216,4 +209,19 @@ func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, 
 			return nil, err
 		}
 	}
+}
+
+func (w *Writer) deleteCovered(ctx context.Context, covered []logObject) error {
+	slices.SortStableFunc(covered, func(a, b logObject) int { return a.Written.Compare(b.Written) })
+	for _, o := range covered {
+		if err := w.checkIsOwn(ctx, o); errors.Is(err, eventlog.ErrArchive) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		if isDeleted, err := w.delete(ctx, o.name()); !isDeleted {
+			return err
+		}
+	}
+	return nil
 }

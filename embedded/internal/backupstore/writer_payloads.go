@@ -42,6 +42,7 @@ func (w *Writer) listPayloads(ctx context.Context, written ...string) ([]objects
 	if err != nil {
 		return nil, err
 	}
+	listed = slices.DeleteFunc(listed, func(o objectstore.Object) bool { return w.replaced[o.Name].Name != "" })
 	indexes := make(map[string]payloadIndex, len(listed))
 	for _, o := range listed {
 		index, known := w.payloads[o.Name]
@@ -93,6 +94,7 @@ func (w *Writer) putPayloads(ctx context.Context, b *payloadBatch, written []str
 	if err := w.put(ctx, name, b.body); err != nil {
 		return nil, err
 	}
+	delete(w.replaced, name)
 	w.payloads[name], *b = b.payloadIndex, payloadBatch{}
 	return append(written, name), nil
 }
@@ -282,7 +284,20 @@ func (w *Writer) compactPayloads(ctx context.Context, u *payloadUpdate, last uin
 	if !w.hasUnknownChanges {
 		w.synced = u.stream
 	}
-	return w.writeIndex(ctx, last, u.listed)
+	if err := w.writeIndex(ctx, last, u.listed); err != nil {
+		return err
+	}
+	return w.deleteReplacedPayloads(ctx)
+}
+
+func (w *Writer) deleteReplacedPayloads(ctx context.Context) error {
+	for _, o := range slices.SortedFunc(maps.Values(w.replaced), func(a, b objectstore.Object) int { return a.Modified.Compare(b.Modified) }) {
+		if isDeleted, err := w.delete(ctx, o.Name); !isDeleted {
+			return err
+		}
+		delete(w.replaced, o.Name)
+	}
+	return nil
 }
 
 // replacePayloads replaces objects with one that has their payloads, except for those that are gone
@@ -319,8 +334,14 @@ func (w *Writer) replacePayloads(ctx context.Context, u *payloadUpdate, old []ob
 		return err
 	}
 	for _, o := range old {
-		if err := w.delete(ctx, o.Name); err != nil {
+		switch isDeleted, err := w.delete(ctx, o.Name); {
+		case err != nil:
 			return err
+		case isDeleted:
+		case w.payloads[o.Name].isDamaged: // a restore reads every payload object
+			return damaged(w.undeleted)
+		default:
+			w.replaced[o.Name] = o
 		}
 		delete(w.payloads, o.Name)
 	}

@@ -595,3 +595,40 @@ func TestLifecycleRuleDoesNotStopBackup(t *testing.T) {
 		}
 	}
 }
+
+// See invariant B10.
+func TestRefusedDeletionsDoNotFailOrGrowTheBackup(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 1)
+	b.Inject(func(method, _ string) s3test.Fault {
+		if method == http.MethodDelete {
+			return s3test.Denied
+		}
+		return s3test.None
+	})
+	for range 9 {
+		m.grow("locked")
+		check(t, w.Write(t.Context(), 0))
+	}
+	wantBackup(t, b, m)
+	check(t, w.store.WriteKeyring(t.Context(), []byte("{}"), []string{"older.json"}))
+	m.payloads = m.payloads[1:]
+	for _, w = range []*Writer{w, newWriter(t, b, m)} {
+		check(t, w.Write(t.Context(), 0))
+		before := len(b.Objects(""))
+		check(t, w.Write(t.Context(), 0))
+		if after := len(b.Objects("")); after != before || w.Undeleted() == nil {
+			t.Errorf("an idle update left %d objects and the refusal %v, want %d and a refusal", after, w.Undeleted(), before)
+		}
+	}
+
+	b.Inject(nil)
+	check(t, w.Write(t.Context(), 0))
+	check(t, w.Undeleted())
+	wantBackup(t, b, m)
+	for prefix, most := range map[string]int{"index/": 1, "requests/": 1, "log/": 3, "payloads/": 3} {
+		if got := len(b.Objects(prefix)); got > most {
+			t.Errorf("after the lock, %s has %d objects, want at most %d", prefix, got, most)
+		}
+	}
+}

@@ -30,6 +30,7 @@ const (
 	Full               // The request has no effect, because the store is full.
 	LoseResponse       // The request takes effect, and then the connection is closed.
 	Cold               // The request is refused, because the object is in cold storage.
+	Denied             // The request is refused by a lock or a policy.
 )
 
 // A Bucket is a bucket in memory. It ignores the conditions of writes, as some stores do.
@@ -179,6 +180,8 @@ func (b *Bucket) serve(w http.ResponseWriter, r *http.Request, name string) {
 		refuse(w, http.StatusServiceUnavailable, "SlowDown")
 	case fault == Cold:
 		refuse(w, http.StatusForbidden, "InvalidObjectState")
+	case fault == Denied:
+		refuse(w, http.StatusForbidden, "AccessDenied")
 	case fault == Full:
 		refuse(w, http.StatusInsufficientStorage, "XMinioStorageFull")
 	case name == "":
