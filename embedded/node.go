@@ -60,6 +60,7 @@ type Node struct {
 	assistant   *devmode.Assistant // nil unless the node runs in development mode
 	announcer   *announcer
 	secret      func(name string) (string, bool) // reads the secrets of operations
+	equipment   atomic.Pointer[equipment]        // nil on an embedded server
 	sending     *sender
 	held        *holdreason.Annotator
 	peers       *peerHealth // nil if the server is embedded
@@ -228,7 +229,7 @@ func (n *Node) serve(ctx context.Context) error {
 		if err := n.serveKeys(); err != nil {
 			return err
 		}
-		n.spawn(ctx, n.member.Heartbeats, n.watchSharedBackup)
+		n.spawn(ctx, n.member.Heartbeats, n.watchSharedBackup, n.watchEquipment)
 		router = n.member.Router(func(verb wire.Verb) bool { return n.handlers.reads[verb] != nil })
 	}
 	if err := n.requests.serve(ctx, n.connections.Replies, n.handlers, router); err != nil {

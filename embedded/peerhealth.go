@@ -42,6 +42,7 @@ type nodeReport struct {
 	Warnings     []string           `json:"warnings,omitempty"`
 	Findings     []wire.Finding     `json:"findings,omitempty"`
 	Marks        []marks.Mark       `json:"marks,omitempty"`
+	Equipment    *equipment         `json:"equipment,omitzero"`
 	// TaskRefusals are the refusals that the node has decided as the leader.
 	TaskRefusals []monitor.TaskRefusal `json:"task_refusals,omitempty"`
 	// LogFormat is the newest format that the node can write. Releases before format 5 omit it.

@@ -147,6 +147,7 @@ func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready() && !n.member.IsLeaving(), ClockStepped: !v.ClockTrusted, Marks: n.marks.knownOwnMarks()}
 	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.remembered.Load().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
+	r.Equipment = n.equipment.Load()
 	local := v.LocalFindings()
 	r.Findings = monitor.List(local, r.Node)
 	r.Troubles, r.Warnings = monitor.Lines(local, func(monitor.Finding) bool { return true })

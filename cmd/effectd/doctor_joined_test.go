@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -39,4 +40,28 @@ func TestDoctorExplainsWhyJoinedNodeIsNotReady(t *testing.T) {
 	writeFileInDir(t, second, "effectd.yaml", singleReplicaConfig+"disk_reserve: 1000TiB\n")
 	serve(t, second, on...)
 	doctor(1, "and disk_reserve is")
+}
+
+func TestStandbyWithoutSecretIsReported(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	requireNATSServer(t)
+	dir, url, own := createLedgerOnExternalServer(t)
+	setUpChargeService(t, dir)
+	on := []string{"--nats", url, "--nkey", own}
+	serve(t, dir, on...)
+	second := filepath.Join(t.TempDir(), "second")
+	effectd(t, append([]string{"join", "--data", second}, on...)...).want(t, 0)
+	appendToFile(t, filepath.Join(second, "effectd.yaml"), longFailoverTimeoutConfig+"node: spare\n")
+	serve(t, second, on...)
+	status := func() string { return effectd(t, "ledger", "status", "--data", dir).out }
+	lack := "lacks the secret " + payments.Token + " of operation charge"
+	eventually(t, "the status names the node and the secret", func() bool { return containsInOrder(status(), "node spare", lack) })
+	for _, data := range []string{dir, second} {
+		effectd(t, "doctor", "--data", data).want(t, 1).wantStdout(t, lack)
+	}
+	supplyChargeSecret(t, second)
+	eventually(t, "the warning has ended", func() bool { return !containsInOrder(status(), payments.Token) })
+	writeFileInDir(t, second, "secrets/"+payments.Token, "another\n")
+	eventually(t, "the status reports another value", func() bool { return containsInOrder(status(), "node spare", "differs", payments.Token) })
 }

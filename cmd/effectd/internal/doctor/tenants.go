@@ -24,9 +24,10 @@ import (
 // findings is the part of a status that differs between tenants. A node's `/findings` endpoint
 // reports it for all tenants at once.
 type findings struct {
-	Troubles []string     `json:"troubles"`
-	Warnings []string     `json:"warnings"`
-	Pauses   []wire.Pause `json:"pauses"`
+	Troubles []string       `json:"troubles"`
+	Warnings []string       `json:"warnings"`
+	Pauses   []wire.Pause   `json:"pauses"`
+	Findings []wire.Finding `json:"findings"`
 }
 
 // A tenant is a tenant of the ledger, and an operator of it whose key is in the data directory.
@@ -63,7 +64,7 @@ func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []ten
 	if err == nil {
 		return all.diagnose()
 	}
-	all = findings{first.Troubles, first.Warnings, first.Pauses}
+	all = findings{first.Troubles, first.Warnings, first.Pauses, first.Findings}
 	for _, t := range tenants[min(1, len(tenants)):] {
 		failure := doc.actAsOperator(t, func(l *client.Client) error {
 			s, err := l.Status(ctx)
@@ -158,7 +159,12 @@ func (f findings) diagnose() (found []Diagnosis) {
 			"to lift the pause: "+words.ResumeCommand(p.PauseScope)+as))
 	}
 	for _, w := range f.Warnings {
-		found = append(found, newWarningDiagnosis("ledger", w, ""))
+		d := newWarningDiagnosis("ledger", w, "")
+		// The ledger still works, but a node that cannot take over is not set up correctly.
+		if slices.ContainsFunc(f.Findings, func(of wire.Finding) bool { return of.ID == "equipment" && strings.HasSuffix(w, of.Message) }) {
+			d.Verdict = Fault
+		}
+		found = append(found, d)
 	}
 	return found
 }

@@ -1,0 +1,94 @@
+package embedded
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
+)
+
+// equipment describes the things outside of the log that a node needs for the operations. The nodes
+// compare theirs, so that a difference is reported before a failover.
+type equipment struct {
+	// Has tells whether the node has each secret, program and directory, by its description.
+	Has map[string]bool `json:"has,omitempty"`
+	// Credentials has the fingerprint that a permit would record, for each version whose secrets the
+	// node has.
+	Credentials map[string]events.Digest `json:"credentials,omitempty"`
+}
+
+func (e equipment) add(c *operation.Contract, key []byte, secret func(name string) (string, bool)) {
+	of := " of operation " + string(c.Name)
+	for _, name := range c.Secrets {
+		_, e.Has["the secret "+name+of] = secret(name)
+	}
+	if c.Exec != nil {
+		e.Has["the program "+c.Exec.Argv[0]+of] = site.PathExists(c.Exec.Argv[0])
+	}
+	if root := c.FileRoot(); root != "" {
+		e.Has["the directory "+root+of] = site.PathExists(root)
+	}
+	if current := aggregate.CurrentCredential(c, key, secret); current.Missing == "" && current.SHA256 != "" {
+		e.Credentials[fmt.Sprintf("%s%s (version %d)", strings.Join(c.OutgoingSecrets(), " or "), of, c.Version)] = current.SHA256
+	}
+}
+
+// compare returns a warning if another node has something that this one lacks, or if the leader has
+// other credentials. Something that no node has is no risk of a failover.
+func (e *equipment) compare(others []nodeReport) []monitor.Problem {
+	if e == nil {
+		return nil
+	}
+	found := map[string]bool{}
+	for _, other := range others {
+		if other.Equipment == nil { // it is starting, or runs an earlier release
+			continue
+		}
+		for name, has := range e.Has {
+			if !has && other.Equipment.Has[name] {
+				found["lacks "+name] = true
+			}
+		}
+		for name, own := range e.Credentials {
+			if theirs := other.Equipment.Credentials[name]; other.Leader && theirs != "" && theirs != own {
+				found["differs from the leader in the secret "+name] = true
+			}
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return []monitor.Problem{{Check: "equipment", Warning: true, Message: "this node " + strings.Join(slices.Sorted(maps.Keys(found)), ", and ") +
+		", so it cannot take over that work; give every node the same secrets (in secrets/ or the environment), programs and directories"}}
+}
+
+// watchEquipment keeps n.equipment up to date until ctx is canceled. It has its own goroutine, so
+// that a hung mount does not stop the node's health reports.
+func (n *Node) watchEquipment(ctx context.Context) {
+	d := n.dir
+	key, _ := d.Home.CredentialKey(d.Options.NKeyFile) // the node has started with this key
+	secret := func(name string) (string, bool) {
+		value, err := d.Config.Secret(d.Home.SecretsDir(), name)
+		return value, err == nil
+	}
+	for {
+		e := equipment{Has: map[string]bool{}, Credentials: map[string]events.Digest{}}
+		for _, o := range n.newestState().Operations() {
+			if !o.Retired {
+				e.add(o.Contract, key, secret)
+			}
+		}
+		n.equipment.Store(&e)
+		if !wait.For(ctx, wait.UntilTick(site.HealthInterval)) {
+			return
+		}
+	}
+}
