@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wait"
 )
 
@@ -23,6 +26,8 @@ type forgetMarkResult struct {
 	Mark string `json:"mark"`
 	// Pending is true if no node is running, so that the next start applies the request.
 	Pending bool `json:"pending"`
+	// Backup tells what the loss of the archive means for a restore.
+	Backup string `json:"backup,omitzero"`
 }
 
 // Run implements the command.
@@ -49,7 +54,11 @@ func (c *ledgerForgetMarkCmd) Run(e *env) error {
 			return fmt.Errorf("the request is saved, but the running node has not accepted it yet; check effectd ledger status: %w", ctx.Err())
 		}
 	}
-	e.show(forgetMarkResult{Mark: c.Mark, Pending: !isRunning}, func(p *page) {
+	r := forgetMarkResult{Mark: c.Mark, Pending: !isRunning}
+	if c.Mark == "archive" {
+		r.Backup = describeBackupWithoutArchive(e, h)
+	}
+	e.show(r, func(p *page) {
 		from := "no longer waits"
 		if !isRunning {
 			from = "will not wait at its next start"
@@ -57,7 +66,66 @@ func (c *ledgerForgetMarkCmd) Run(e *env) error {
 		p.line("The node " + from + " for the " + c.Mark + ", and records this in the log when it leads. A rollback that only the " + c.Mark + " could have shown will not be detected.")
 		if c.Mark == "backup" {
 			p.line("If the backup returns, it is compared with the log before anything is written to it, and is required again. Otherwise, a new backup begins once its directory or bucket exists.")
+		} else {
+			p.line(r.Backup)
 		}
 	})
 	return nil
+}
+
+// backupCheckTimeout limits how long forget-mark reads a large or unreachable backup.
+const backupCheckTimeout = 15 * time.Second
+
+// describeBackupWithoutArchive reads the backup, because the cause of the archive's loss, such as a
+// lifecycle rule, may have removed the same entries there.
+func describeBackupWithoutArchive(e *env, h *home.Home) string {
+	const rule = "A backup that lacks the lost entries cannot be restored, and that includes any new one. "
+	location := findBackupLocation(e, h)
+	if location == "" {
+		return rule + "Keep any older backup or export, and check it with: effectd verify --from LOCATION"
+	}
+	ctx, cancel := context.WithTimeout(e.ctx, backupCheckTimeout)
+	defer cancel()
+	entries, err := countBackupEntries(ctx, location)
+	switch {
+	case err == nil:
+		return fmt.Sprintf("The backup in %s has entries 1 to %d, and may be their only copy. A restore needs all of them, "+
+			"so keep that backup, and remove any lifecycle rule from it.", location, entries)
+	case ctx.Err() != nil, errors.Is(err, objectstore.ErrUnavailable):
+		return rule + "The backup could not be checked here, so run: effectd verify --from " + shellQuote(location)
+	}
+	return fmt.Sprintf("Warning: the backup in %s could not be read in full: %v. ", location, err) + rule +
+		"Bring the deleted files back if you can. Until then, keep copies of the whole data directory, and any export."
+}
+
+// findBackupLocation returns "" if neither the environment nor the settings name a backup.
+func findBackupLocation(e *env, h *home.Home) string {
+	if location, _ := e.backupFromEnvironment(); location != "" {
+		return location
+	}
+	h, err := home.Open(h.Dir(), h.LoadedConfigDir())
+	if err != nil {
+		return ""
+	}
+	settings, _ := h.LoadConfig() // the node reports invalid settings
+	return cmp.Or(settings.Backup, settings.WithheldBackup())
+}
+
+func countBackupEntries(ctx context.Context, location string) (count uint64, err error) {
+	log, err := embedded.OpenBackup(ctx, location)
+	if err != nil {
+		return 0, err
+	}
+	defer log.Close()
+	for ; ctx.Err() == nil; count++ {
+		switch entry, err := log.Entry(); {
+		case errors.Is(err, io.EOF) && count > 0:
+			return count, nil
+		case err != nil:
+			return count, err
+		case entry.Seq != count+1:
+			return count, fmt.Errorf("entry %d is missing", count+1)
+		}
+	}
+	return count, ctx.Err()
 }
