@@ -35,6 +35,29 @@ func (c *recoverCmd) recognizeCopy() {
 		return
 	}
 	sortCopyFlags(&c.Export, &c.Backup, &c.Export)
+	backup := c.Export
+	if isBackupLog(backup) {
+		backup = filepath.Dir(backup)
+	}
+	if c.AcceptLoss && isBackupLocation(backup) && c.needsWholeRestore() {
+		c.From, c.Export = backup, ""
+	}
+}
+
+// needsWholeRestore reports whether the data directory has an unfinished restore, or has neither a
+// ledger nor the files from which the other sources recreate one.
+func (c *recoverCmd) needsWholeRestore() bool {
+	h, err := home.Inspect(c.Data, c.Config)
+	if err != nil || home.CheckRestorable(c.Data, false) != nil {
+		return false
+	}
+	if unfinished, _ := h.Restoration(); unfinished != nil {
+		return true
+	}
+	return slices.ContainsFunc([]string{h.KeysDir(), h.UsersFile(), h.PolicyFile()}, func(path string) bool {
+		_, err := os.Stat(path)
+		return errors.Is(err, os.ErrNotExist)
+	})
 }
 
 // restore implements --from.

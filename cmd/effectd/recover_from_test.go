@@ -461,3 +461,12 @@ func TestCopyIsRecognizedByItsContent(t *testing.T) {
 	effectd(t, "recover", "--data", l.dir, "--backup", l.backup).want(t, 0)
 	effectd(t, "recover", "--data", l.dir, "--from", export).want(t, 0)
 }
+
+func TestEverySourceFlagRestoresBackupIntoEmptyDirectory(t *testing.T) {
+	t.Parallel()
+	l := startBackedUpLedger(t, "")
+	stopNode(t, l.node)
+	for flag, source := range map[string]string{"--backup": l.backup, "--export": filepath.Join(l.backup, "log.jsonl")} {
+		withRootKey(testRootKey).run(t, "recover", "--data", t.TempDir(), flag, source, "--accept-loss").want(t, 0).wantStdout(t, "The ledger was restored")
+	}
+}
