@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -245,7 +246,9 @@ func (c *policyApplyCmd) Run(e *env) error {
 	if errors.Is(err, connect.ErrNotRunning) {
 		node = nodefile.Info{} // a killed node may have left the result of its last reload
 		if _, _, err = c.read(e, h, h.PolicyFile()); err == nil {
-			node.Warnings, err = datadir.CheckNewVersions(e.ctx, h, contracts)
+			var added []*operation.Contract
+			added, node.Warnings, err = datadir.CheckNewVersions(e.ctx, h, contracts)
+			node.Warnings = append(node.Warnings, listCutoffWarnings(e, h, added)...)
 		}
 	}
 	if err != nil {
@@ -304,6 +307,31 @@ func (c *policyApplyCmd) Run(e *env) error {
 		}
 	})
 	return nil
+}
+
+// listCutoffWarnings names the new versions that a gap will block once the stopped node has started.
+func listCutoffWarnings(e *env, h *home.Home, added []*operation.Contract) (warnings []string) {
+	if len(added) == 0 || h.Elsewhere() {
+		return nil
+	}
+	from := logSourceFlags{isOwner: true}
+	from.Data = h.Dir()
+	end, damage, err := from.loadStateFromFlag(e, "", "")
+	if err != nil || damage != nil {
+		return nil // the node's start reports it
+	}
+	_, place, _, _ := h.Place(home.Config{})
+	unlogged := cmp.Or(place.Confirmed, &home.Confirmation{})
+	for _, c := range added {
+		until := end.State.Recognized(c)
+		if unlogged.HistoryMissing {
+			until = end.State.WouldRecognize(c, unlogged.Since, nil)
+		}
+		if until != aggregate.Never && !slices.Contains(unlogged.Allowed, c.Name) {
+			warnings = append(warnings, "once the node has started, "+end.State.CutoffWarning(c.Name, until))
+		}
+	}
+	return warnings
 }
 
 // describeConfiguredCollection returns "" unless effectd.yaml turns garbage collection on.

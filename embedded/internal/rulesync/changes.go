@@ -3,6 +3,7 @@ package rulesync
 import (
 	"fmt"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 )
@@ -19,9 +20,13 @@ func (c *changes) add(format string, args ...any) {
 	c.loaded = append(c.loaded, fmt.Sprintf(format, args...))
 }
 
-// warnings returns the findings of `effectd operation check` for the registered versions.
-func (c *changes) warnings() (all []string) {
+// warnings returns the findings of `effectd operation check` for the registered versions, and names
+// those that a gap blocks.
+func (c *changes) warnings(state *aggregate.State) (all []string) {
 	for _, contract := range c.contracts {
+		if until := state.Recognized(contract); until != aggregate.Never {
+			all = append(all, state.CutoffWarning(contract.Name, until))
+		}
 		for _, f := range contract.Findings() {
 			all = append(all, f.String())
 		}

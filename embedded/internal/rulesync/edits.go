@@ -28,7 +28,7 @@ func (s *Syncer) LoadEdits(ctx context.Context, only []events.OperationName) (_ 
 		err = s.loadAll(ctx, false)
 	}
 	s.announceAgain()
-	return nodefile.Reload{Loaded: s.changes.loaded, Warnings: s.changes.warnings(), Later: s.result.Later}, err
+	return nodefile.Reload{Loaded: s.changes.loaded, Warnings: s.changes.warnings(s.cfg.Ledger.State()), Later: s.result.Later}, err
 }
 
 // LoadTokens registers the tokens that the owner has issued.

@@ -113,7 +113,7 @@ func (s *Syncer) Reload(ctx context.Context) error {
 	if err == nil {
 		err = errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx), s.loadAll(ctx, false), s.addTokens(ctx))
 	}
-	s.result.Loaded, s.result.AlsoChanged, s.result.Warnings = s.changes.loaded, s.changes.kinds, s.changes.warnings()
+	s.result.Loaded, s.result.AlsoChanged, s.result.Warnings = s.changes.loaded, s.changes.kinds, s.changes.warnings(s.cfg.Ledger.State())
 	if s.changes.collection != "" {
 		s.result.Warnings = append(s.result.Warnings, s.changes.collection)
 	}

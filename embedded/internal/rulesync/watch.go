@@ -49,7 +49,7 @@ func (s *Syncer) applyWatchedFiles(ctx context.Context) bool {
 	if ctx.Err() != nil || isUndecided(err) || errors.Is(err, errRaced) || errors.Is(err, errNoConsumers) {
 		return false
 	}
-	for _, w := range s.changes.warnings() {
+	for _, w := range s.changes.warnings(s.cfg.Ledger.State()) {
 		s.cfg.Logger.Warn("possible mistake in an operation file", "warning", w)
 	}
 	if err == nil {

@@ -47,13 +47,15 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 
 // CheckNewVersions examines the contracts that are not registered yet, as a reload does. It returns
 // an error for expressions that can never be evaluated, and warnings for the other findings.
-func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (warnings []string, err error) {
+// It also returns those versions.
+func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (added []*operation.Contract, warnings []string, err error) {
 	known, _ := readRegisteredVersions(ctx, h) // if the log cannot be read, every version is examined
 	var errs []error
 	for _, c := range contracts {
 		if known[embedded.OperationVersion{Name: c.Name, Number: c.Version}] != "" {
 			continue
 		}
+		added = append(added, c)
 		if faults := c.Unevaluable(); len(faults) > 0 {
 			errs = append(errs, faults)
 		}
@@ -61,7 +63,7 @@ func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.
 			warnings = append(warnings, f.String())
 		}
 	}
-	return warnings, errors.Join(errs...)
+	return added, warnings, errors.Join(errs...)
 }
 
 // readRegisteredVersions asks the running node for the registered versions. If that fails, it reads
