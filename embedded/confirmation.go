@@ -43,6 +43,9 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 		if err := leadership.AsError(l.Do(ctx, events.SystemActor, command)); err != nil {
 			return err
 		}
+		if err := noteGapOfCopy(inc.home, l.State().Head()); err != nil {
+			return err
+		}
 		if err := inc.home.Settle(inc.config, rest); err != nil {
 			return err
 		}
@@ -65,6 +68,16 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 		return inc.recordConfirmation(ctx, l)
 	}
 	return logPart(c, nil)
+}
+
+// noteGapOfCopy records the entry that tells a copied ledger's history from its original's.
+func noteGapOfCopy(h *home.Home, head aggregate.Head) error {
+	r, err := h.Restoration()
+	if r == nil || !r.Copied || r.Entry.Seq > 0 {
+		return err
+	}
+	r.Entry = home.RestoredEntry{Seq: head.Seq, SHA256: head.SHA256}
+	return h.SetRestoration(*r)
 }
 
 // markAstray marks the effects that were open at a confirmed gap as unknown.

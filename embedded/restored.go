@@ -53,7 +53,7 @@ func restoredProblems(d *site.Directory) []monitor.Problem {
 	default:
 		return nil
 	}
-	return []monitor.Problem{{Check: "restored", Warning: true, Remedy: remedy, Message: "this restored ledger has no backup, because " + reason}}
+	return []monitor.Problem{{Check: "restored", Warning: true, Remedy: remedy, Message: "this copied or restored ledger has no backup, because " + reason}}
 }
 
 // logUnfinishedRestore logs the steps that remain after a confirmed restore.

@@ -21,8 +21,8 @@ func TestAlreadySentKeysFromTheCommandLine(t *testing.T) {
 	confirm := func(first string, flags ...string) {
 		t.Helper()
 		out := strings.TrimSpace(do(append([]string{"ledger", "confirm-place"}, flags...)...).want(t, 0).out)
-		if opening, _, _ := strings.Cut(out, "\n\n"); !strings.HasPrefix(out, first) || !strings.HasSuffix(out, opening) {
-			t.Errorf("confirm-place %v printed\n%s\nwant %q at the start and at the end", flags, out, first)
+		if !strings.HasPrefix(out, first) {
+			t.Errorf("confirm-place %v printed\n%s\nwant %q at the start", flags, out, first)
 		}
 	}
 	submit := func(step, name, want string) {

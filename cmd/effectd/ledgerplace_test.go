@@ -119,7 +119,11 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 		t.Fatalf("ready line = %+v, want an untrusted ledger, confirm-place and the original's directory", r)
 	}
 	effectd(t, "submit", "--data", copied, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).wantStdout(t, "main/producer", "usd_cents", "permit", "unknown")
+	effectd(t, "ledger", "confirm-place", "--data", copied, "--show").want(t, 0).wantStdout(t, "main/producer", "usd_cents", "permit", "unknown")
+	out := effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).wantStdout(t, "unknown", "Next: effectd ledger confirm-place", "--allow charge").out
+	if words := len(strings.Fields(out)); words > 120 {
+		t.Errorf("confirm-place printed %d words, want at most 120:\n%s", words, out)
+	}
 	effectd(t, "ledger", "status", "--data", copied).want(t, 0)
 	again := submitPayment(t, copied, "1")
 	if again.EffectID == paid.EffectID || again.IdempotencyKey != paid.IdempotencyKey {

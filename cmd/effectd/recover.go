@@ -239,7 +239,11 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 		return
 	}
 	confirm := "effectd ledger confirm-place --data " + shellQuote(r.Data)
-	if r.Unconfirmed && r.BackupWithheld {
+	switch {
+	case !r.Unconfirmed || !r.BackupWithheld:
+	case isCopiedDirectory(r.Data):
+		p.line("This directory is a copy, so it leaves the backup and the archive to the original.")
+	default:
 		p.line(takeBackupWarning)
 		confirm += " --take-backup"
 	}
@@ -268,6 +272,15 @@ func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
 		return
 	}
 	p.line("The ledger is complete. Start the node: " + next)
+}
+
+func isCopiedDirectory(data string) bool {
+	h, err := home.Open(data, "")
+	if err != nil {
+		return false
+	}
+	r, _ := h.Restoration() // the recovery has just read it
+	return r != nil && r.Copied
 }
 
 func describeMissingKey(file string) string {

@@ -17,8 +17,9 @@ import (
 )
 
 // A Restoration is the content of restored.json. The file exists from the start of a restore from a
-// backup until the owner hands the original's backup and archive over to this directory. The
-// original may still be running until then, so neither is written.
+// backup, or from the acceptance of a copied directory, until the owner hands the original's backup
+// and archive over to this directory. The original may still be running until then, so neither is
+// written.
 type Restoration struct {
 	V        int             `json:"v"`
 	LedgerID events.LedgerID `json:"ledger_id"`
@@ -26,6 +27,8 @@ type Restoration struct {
 	Backups []string `json:"backups"`
 	// Entry is the entry that recorded the restore. The original does not have it.
 	Entry RestoredEntry `json:"entry,omitzero"`
+	// Copied is set if the directory was copied. Entry is then zero until the log has the copy's gap.
+	Copied bool `json:"copied,omitzero"`
 	// Server is the URL of the external server to which the log was restored, if any.
 	Server string `json:"server,omitzero"`
 	// Finished is set once the log has been restored, and Confirmed once the ledger may write to it.

@@ -33,7 +33,7 @@ type PlaceOptions struct {
 	AlreadySent string
 	// NotSent lists keys that were recorded as already sent by mistake. A name can begin with "TENANT/".
 	NotSent map[events.OperationName][]string
-	// TakeBackup lets a ledger that [Restore] has restored write to the original's backup and archive.
+	// TakeBackup lets a restored or copied ledger write to the original's backup and archive.
 	TakeBackup bool
 	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
 	// hold where they differ after a recovery. It does not apply to outdated files.
@@ -92,7 +92,9 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	if r, err = confirmLocation(h, o, end); err != nil {
 		return r, err
 	}
-	if r.BackupWithheld = restored != nil && !o.TakeBackup; restored == nil || o.Show || !o.TakeBackup {
+	hasOriginal := restored != nil || r.BackupWithheld
+	r.BackupWithheld = hasOriginal && !o.TakeBackup
+	if !hasOriginal || o.Show || !o.TakeBackup {
 		return r, nil
 	}
 	r.BackupTaken = true
@@ -163,8 +165,15 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	}
 	r = describeConfirmation(current, mismatch, confirmation, end)
 	r.AlreadySent = summaries
+	var copied *home.Restoration
 	if confirmation.HistoryMissing && !o.External {
-		r.SharedBackup = c.Backup
+		if copied, err = trust.PlanCopy(h, c); err != nil {
+			return r, err
+		}
+		r.BackupWithheld = copied != nil
+		if isProtected := r.BackupWithheld || c.IsRestored(); !isProtected || o.TakeBackup {
+			r.SharedBackup = c.Backup
+		}
 	}
 	r.RestoredRequests = countRestoredRequests(h.Dir())
 	if recorded.Lost != 0 || gap != nil && !gap.Confirmed && (current.Confirmed == nil || mismatch != "") {
@@ -174,6 +183,11 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	}
 	if o.Show {
 		return r, nil
+	}
+	if copied != nil {
+		if err := h.SetRestoration(*copied); err != nil {
+			return r, err
+		}
 	}
 	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Confirmed = true }); err != nil {
 		return r, err

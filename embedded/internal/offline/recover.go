@@ -450,6 +450,7 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 }
 
 func (rec *recovery) result(m anchor.Mark) Recovered {
+	restored, _ := rec.node.dir.Home.Restoration() // the recovery has just read it
 	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
-		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), BackupWithheld: rec.node.dir.Config.IsRestored()}
+		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), BackupWithheld: restored != nil}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/wire"
@@ -76,12 +77,12 @@ func (rec *recovery) requireLossConfirmation(end anchor.Mark) error {
 	// A joined node has no user's key with which to confirm. It waits for the gap in the shared log
 	// instead, which any node can confirm.
 	if rec.historyMissing && (!h.Joined() || h.Unsaid()) {
-		if err := h.Lose(rec.node.dir.Config, rec.gapStart); err != nil {
+		if err := trust.RecordLoss(rec.node.dir, rec.gapStart); err != nil {
 			return err
 		}
 	}
 	if err := h.UpdateRestoration(func(r *home.Restoration) {
-		if !rec.hasRestoredEntry {
+		if !rec.hasRestoredEntry || r.Entry.Seq == 0 {
 			r.Entry = home.RestoredEntry{Seq: end.Seq, SHA256: end.SHA256}
 		}
 	}); err != nil {

@@ -9,4 +9,5 @@
 //	T2  A conflict outranks every cause that a confirmation or forget-mark can end.
 //	T3  A remedy is one whole command, and works beside the node that printed it. It accepts a loss
 //	    only if no backup is known to complete the log.
+//	T4  No remedy makes a copy write to the backup or the archive of an original that may still run.
 package trust

@@ -179,7 +179,9 @@ func (e *Evidence) MarkUnreadable(u Unread) Verdict {
 }
 
 func (e *Evidence) unconfirmed(cause wire.Cause, problem string) Verdict {
-	if backup := e.Place.Backup; backup != "" {
+	if backup := e.Place.Backup; backup != "" && e.Place.hasOriginal {
+		problem += "; the original keeps its backup, because taking that stops the original, so a separate ledger needs its own backup"
+	} else if backup != "" {
 		problem += "; if this is a copy whose original uses the backup in " + backup + ", continuing takes the backup and stops the original, " +
 			"so a separate ledger needs its own backup"
 	}

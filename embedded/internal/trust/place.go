@@ -17,9 +17,10 @@ type Place struct {
 	Mismatch string // why the directory appears to be moved or copied, if it does
 	// NameIn is the settings file, if setting `place` there would resolve the mismatch.
 	NameIn string
-	// Backup is the backup that a confirmation could take from another copy, if any.
+	// Backup is the backup that another copy may use too, if any.
 	Backup string
 
+	hasOriginal     bool // a confirmation leaves the backup to the original
 	isRolledBack    bool // an older copy was restored over the directory
 	IsLossConfirmed bool // another node has confirmed the loss that place.json records
 }
@@ -59,8 +60,8 @@ func ReadPlace(d *site.Directory, head aggregate.Head) (p Place, err error) {
 	case head.Gap != nil && !head.Gap.Confirmed && current.Confirmed == nil:
 		p.Gap = UnconfirmedGap
 	}
-	if p.NeedsConfirmation() && !isShared {
-		p.Backup = d.Config.Backup
+	if p.NeedsConfirmation() && !isShared && !d.Config.IsRestored() {
+		p.Backup, p.hasOriginal = d.Config.Backup, mayHaveOriginal(d.Home, recorded, current)
 	}
 	return p, nil
 }
@@ -85,7 +86,7 @@ func confirmsLoss(head aggregate.Head, lost events.Instant) bool {
 func (p Place) Record(d *site.Directory, head aggregate.Head) error {
 	switch {
 	case p.isRolledBack:
-		if err := d.Home.Lose(d.Config, head.Time); err != nil {
+		if err := RecordLoss(d, head.Time); err != nil {
 			return err
 		}
 		return d.Home.Reach(head.Seq)

@@ -57,7 +57,7 @@ func readFormerMarks(ctx context.Context, d *site.Directory, memory marks.Memory
 			all = append(all, m)
 		}
 	}
-	if memory.Backup != "" && memory.Backup != d.Config.Backup {
+	if memory.Backup != "" && memory.Backup != d.Config.Backup && !hasLeftToOriginal(d.Home, memory.Backup) {
 		if m, err := ReadBackupMark(ctx, memory.Backup, d.Home.LedgerID()); err == nil {
 			all = append(all, m)
 		}
@@ -181,7 +181,7 @@ func (a ArchiveMark) Digest(seq uint64) (events.Digest, error) {
 // Read is like ReadEnd, but the mark is also empty if the archive belongs to the original of a
 // restored ledger.
 func (r *ArchiveMarkReader) Read(head aggregate.Head, minLast uint64) (ArchiveMark, error) {
-	if r.Withheld == nil {
+	if r.Withheld == nil || isCopyBeforeGap(r.home) {
 		return r.ReadEnd(head, minLast)
 	}
 	if !r.Withheld.isForeign.Load() {

@@ -1305,6 +1305,13 @@ copy needs no confirmation:
   new: "case e.Place.NameIn != \"\":"
   test: embedded/internal/trust.TestEveryCombinationOfEvidence
 
+copy takes the backup:
+  guarantee: No remedy makes a copy in another location write
+  file: embedded/internal/trust/copy.go
+  old: "return !hasSameFiles || site.PathExists(recorded.Path)"
+  new: "return hasSameFiles"
+  test: cmd/effectd.TestRemediesOfCopyLeaveTheOriginalAlone
+
 rollback in place is missed:
   guarantee: A copy of a ledger writes and sends nothing
   file: embedded/internal/trust/place.go
