@@ -38,7 +38,7 @@ type Forecast struct {
 	// has no key.
 	Key            string
 	NeedsSignature bool
-	// Caution names a later request that the operator's evidence must cover, or is empty.
+	// Caution names a later or running request that the operator's evidence must cover, or is empty.
 	Caution string
 }
 
@@ -71,6 +71,10 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 			f.Caution = "the effect was resubmitted with the deadline " + a.Deadline.Time().UTC().Format("2006-01-02 15:04:05 UTC") +
 				", so earlier evidence does not prove this outcome"
 		}
+	}
+	if x.ByCaller && x.State == wire.StateUnknown && outcome != events.OutcomeSucceeded {
+		f.NeedsSignature = f.NeedsSignature || outcome == events.OutcomeFailed // without a cost, that frees the key too
+		f.Caution = "the producer may still be running; confirm this outcome only if its process has ended, or the action can happen twice"
 	}
 	for u, n := range stated {
 		f.NeedsSignature = f.NeedsSignature || n < max(x.MaxCost[u], f.Before[u])

@@ -27,6 +27,9 @@ const WhileFailing = "the service may already have recovered, but this report re
 func State(x *wire.Effect) string { return describeLifecycleState(x) + describeLaterEvents(x) }
 
 func describeLifecycleState(x *wire.Effect) string {
+	if text := describeOpenCall(x); text != "" {
+		return text
+	}
 	switch x.State {
 	case wire.StatePrepared:
 		if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
@@ -64,6 +67,20 @@ func describeLifecycleState(x *wire.Effect) string {
 		return "settled: " + describeOutcome(x.Outcome, x.Means)
 	}
 	return string(x.State)
+}
+
+// describeOpenCall describes the states that mean something else if the producer performs the effect.
+func describeOpenCall(x *wire.Effect) string {
+	switch {
+	case !x.ByCaller:
+	case x.State == wire.StateAdmitted:
+		return "admitted, waiting for the next call"
+	case x.State == wire.StateDispatched:
+		return "dispatched, no result from its producer yet"
+	case x.Unknown != nil && x.Unknown.Reason == events.ReasonReported:
+		return "unknown: its producer reported an error"
+	}
+	return ""
 }
 
 func describeOutcome(o events.Outcome, m events.Means) string {

@@ -17,7 +17,7 @@ func NotDone(x *wire.Effect) string {
 		return "key_released by a correction"
 	case events.ReasonClassified:
 		return string(events.OutcomeNoEffect) + describeNotDoneStatus(x)
-	case events.ReasonReconciled, events.ReasonOperatorEstablished:
+	case events.ReasonReported, events.ReasonReconciled, events.ReasonOperatorEstablished:
 		return string(events.OutcomeNoEffect) + ", " + string(reason)
 	default:
 		return string(reason)

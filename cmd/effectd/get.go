@@ -46,7 +46,7 @@ func (c *getCmd) Run(e *env) error {
 		}
 		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
 		err = e.showEffect(&x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
-		if x.Retryable && !x.Guarded { // the ledger does not record whether a request came from the queue
+		if x.Retryable && !x.Guarded && !x.ByCaller { // the ledger does not record whether a request came from the queue
 			e.note("  → with --queue, use --retry-of %s instead of --retry", sanitize(shellQuote(string(x.EffectID))))
 		}
 		return err

@@ -99,7 +99,9 @@ func adviceHint(x *wire.Effect) string {
 			hint = advice.Meaning() + "; " + hint
 		}
 	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
-		hint = placeholders{"EFFECT": id}.expand(recoveryOptions{query: !x.Guarded, resubmit: x.Resubmittable}.hint())
+		hint = placeholders{"EFFECT": id}.expand(recoveryOptions{query: !x.Guarded && !x.ByCaller, resubmit: x.Resubmittable}.hint())
+	case x.ByCaller:
+		return callHint(x)
 	case advice == wire.AdviceCheckFirst:
 		hint += "; an operator can record what happened: effectd settle " + id
 	case advice == wire.AdviceWait && x.BlockedBy != nil:
@@ -149,6 +151,17 @@ func adviceHint(x *wire.Effect) string {
 		return caveat + "; " + hint
 	}
 	return hint
+}
+
+// callHint is [adviceHint] for an effect that its producer performs.
+func callHint(x *wire.Effect) string {
+	switch {
+	case x.AdmitError != nil && x.Advice == wire.AdviceRepeat:
+		return admissionRemedy(x.AdmitError) + "; " + x.Next()
+	case x.Advice == wire.AdviceStop:
+		return x.Next() + stopDetail(x)
+	}
+	return x.Next()
 }
 
 // formatStepFlags returns the flags that name a step.
@@ -211,6 +224,9 @@ func (e *env) printEffectHints(x *wire.Effect) {
 	if !e.json && !x.Guarded && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
 		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
 	}
+	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Source == "caller" {
+		e.note("  → an operator can read the producer's error, if it reported one: effectd response %s", x.EffectID)
+	}
 }
 
 // operatorHint tells what an operator can do about a step that its producer has left, or returns "".
@@ -224,7 +240,7 @@ func operatorHint(x *wire.Effect) string {
 	case isZeroed && x.Advice == wire.AdviceDone && x.BusinessKey != "":
 		return "the cost is zero, but the business key is still held; if the payment was returned and must be made again, run: effectd correct " +
 			id + " --release-key --source TEXT --reference TEXT"
-	case !hasLogFormat6:
+	case !hasLogFormat6, x.ByCaller:
 	case isOverLimit:
 		return "once there is room, an operator can also send it: effectd retry " + id
 	case x.Retryable && x.Receipt != nil:

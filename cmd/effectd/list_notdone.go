@@ -47,6 +47,7 @@ type notDoneNotes struct {
 	keyless                                map[string]bool // the operations of the steps without a business key
 	hasRetryable, hasCollected, hasDropped bool
 	hasAny, hasReplaceable, hasObstacle    bool
+	hasCall                                bool
 	beforeGap                              int
 }
 
@@ -58,11 +59,15 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 		if n.keyless == nil {
 			n.keyless = map[string]bool{}
 		}
-		if x.BusinessKey == "" {
+		if x.BusinessKey == "" && !x.ByCaller {
 			n.keyless[string(x.Operation)] = true
 		}
 		if x.NotDone.BeforeGap {
 			n.beforeGap++
+		}
+		if x.ByCaller && x.Replaceable {
+			n.hasAny, n.hasCall = true, true
+			continue
 		}
 		n.hasAny, n.hasRetryable = true, n.hasRetryable || x.Retryable
 		n.hasReplaceable, n.hasObstacle = n.hasReplaceable || x.Replaceable, n.hasObstacle || x.NotReplaceable != ""
@@ -86,6 +91,9 @@ func (n *notDoneNotes) printHints(e *env) {
 	}
 	if n.hasReplaceable {
 		e.note("  → once the cause is fixed, the producer can submit the request or its file with the same --run-id and step, and with --replace")
+	}
+	if n.hasCall {
+		e.note("  → a step that its producer performs with once gets another attempt when the program calls again with the same key")
 	}
 	if n.hasObstacle {
 		e.note("  → some steps cannot be replaced, and their details give the reason")

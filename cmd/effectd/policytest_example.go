@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // An example is a request together with the expected decision.
@@ -23,6 +24,7 @@ type example struct {
 	Version   int64          `yaml:"version"` // defaults to the operation's newest version
 	Task      string         `yaml:"task"`
 	Subject   string         `yaml:"subject"` // the person on whose behalf the effect is requested
+	Key       string         `yaml:"key"`     // the default resource of a caller's operation
 	Payload   map[string]any `yaml:"payload"`
 	Auth      string         `yaml:"auth"` // "nkey" (the default) or "token"
 	// if empty, "commit" is tried first, then "request_approval"
@@ -186,7 +188,7 @@ func buildPolicyContext(c *operation.Contract, q example) (policy.Context, error
 	if err != nil {
 		return out, err
 	}
-	if out.Target, err = c.Resource(payload); err == nil {
+	if out.Target, err = c.ResourceOfStep(payload, wire.StepOfKey(q.Key)); err == nil {
 		out.MaxCost, err = c.Bound(payload)
 	}
 	out.Payload = c.Exposed(payload)

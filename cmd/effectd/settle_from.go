@@ -66,7 +66,7 @@ func (c *settleCmd) settleFrom(e *env, who connect.Identity, l *client.Client) e
 		p.line(fmt.Sprintf("%d settled as %s, %d already settled, %d skipped", counts.Settled, c.Outcome, counts.Already, counts.Skipped))
 	})
 	if counts.Settled > 0 && request.Outcome == events.OutcomeNoEffect && status.Format >= 6 {
-		e.note("  → if the actions are still needed, the producer can submit the requests or their file with the same --run-id, and with --replace")
+		e.note("  → if the actions are still needed, the producer can submit the requests or their file with the same --run-id, and with --replace; a program that uses once calls again")
 	}
 	if counts.Skipped > 0 {
 		e.note("  → before you decide about a skipped effect, see what has happened to it: effectd history EFFECT")

@@ -15,6 +15,12 @@ var outcomePhrases = map[events.Outcome]string{events.OutcomeSucceeded: "succeed
 // describeState tells what happened to an effect, in complete sentences. It claims no more than the
 // ledger can prove.
 func describeState(x *wire.Effect) string {
+	switch {
+	case x.ByCaller && isAwaitingSend(x):
+		return "It is allowed, and can begin when its producer calls again."
+	case x.ByCaller && x.State == wire.StateDispatched:
+		return "Its producer has begun it, and has not reported a result yet."
+	}
 	switch x.State {
 	case wire.StatePrepared:
 		return "It is waiting for approval, and has not been sent."

@@ -82,6 +82,8 @@ func approvalVerdict(x *wire.Effect) verdict {
 		return verdict{"awaiting more approvals", true}
 	case isAwaitingAgent(x):
 		return verdict{"approved", true}
+	case x.ByCaller && isAwaitingSend(x):
+		return verdict{"approved and awaiting the producer's next call", true}
 	case isToolError(x):
 		return verdict{"sent, but the tool returned an error", true}
 	case x.State == wire.StatePermitted:

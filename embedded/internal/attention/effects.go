@@ -48,10 +48,23 @@ var troubles = map[wire.AttentionCause]string{
 	wire.AttentionCause(wire.HeldByCredential):   "waiting: the credential is missing or cannot be used",
 }
 
+// callTroubles replaces the troubles that differ if the producer performs the effects.
+var callTroubles = map[wire.AttentionCause]string{
+	wire.AttentionUnknown:     "may have happened; look each up at the service, and record the outcome with effectd settle",
+	wire.AttentionRetrying:    "delayed, because the earlier attempts did not perform the action",
+	wire.AttentionNotAdmitted: "got a permit, but did not begin",
+	wire.AttentionExpiring:    "may expire before beginning",
+
+	wire.AttentionCause(events.ReasonPolicyDenied): "did not begin, because a new approval became necessary",
+	wire.AttentionCause(events.ReasonDuplicate): "ended as the duplicate of a step that now has another business key; " +
+		"only the producer can request the action again, with another key",
+}
+
 // traits are the properties that at least one of a group's samples has.
 type traits struct {
 	canRetry, canReplace, canDismiss, hasKey bool
 	isHeld, awaitsApproval, hasOlderVersion  bool
+	isCall, awaitsCall                       bool
 	secrets                                  []string
 	pause                                    *wire.Pause
 }
@@ -69,6 +82,10 @@ func (b *builder) examine(samples []events.EffectID) (t traits) {
 		t.canDismiss = t.canDismiss || v.State.Terminal() || v.State == wire.StatePermitted
 		if v.Replaceable && v.State.Terminal() {
 			t.canReplace = true
+		}
+		t.isCall = t.isCall || v.ByCaller
+		if v.ByCaller && v.Replaceable && v.State != wire.StatePrepared {
+			t.awaitsCall = true
 		}
 		t.hasKey = t.hasKey || e.AwaitsKeyRelease()
 		t.awaitsApproval = t.awaitsApproval || v.State == wire.StatePrepared
@@ -97,8 +114,12 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 
 func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 	t := b.examine(g.Samples)
-	parts := []string{words.Count(int(g.Count), "effect", "effects") + " " + cmp.Or(troubles[g.Cause], "could not be sent ("+string(g.Cause)+")")}
+	trouble := cmp.Or(troubles[g.Cause], "could not be sent ("+string(g.Cause)+")")
 	hint, remedy := b.advise(g, t)
+	if t.isCall {
+		trouble = cmp.Or(callTroubles[g.Cause], trouble)
+	}
+	parts := []string{words.Count(int(g.Count), "effect", "effects") + " " + trouble}
 	if hint != "" {
 		parts = append(parts, hint)
 	}
@@ -119,6 +140,8 @@ func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy strin
 	switch {
 	case t.pause != nil && t.canRetry, t.pause != nil && g.ExpiresAt != 0:
 		return t.pause.Describe() + " is paused, so nothing is sent before " + words.ResumeCommand(t.pause.PauseScope), ""
+	case t.awaitsCall && !t.canRetry:
+		return "the node cannot perform the action, so the program has to call again with the same key", ""
 	case t.isHeld && t.canRetry:
 		return "the credential has changed, and a retry sends the backlog with the new one", retry
 	case t.isHeld && b.state.RejectedCredential(g.Operation) != "":

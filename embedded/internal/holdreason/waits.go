@@ -30,7 +30,7 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 		return h.routeWaits(ctx, s, now), monitor.LateEffects(s, now)
 	})
 	return func(e *aggregate.Effect) aggregate.Wait {
-		if e == nil || e.State != wire.StateAdmitted || s.PauseOf(e) != nil {
+		if e == nil || e.State != wire.StateAdmitted || e.IsCall() || s.PauseOf(e) != nil {
 			return aggregate.Wait{}
 		}
 		routes, late := load()

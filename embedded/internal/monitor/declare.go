@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/internal/webhook"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -37,6 +38,12 @@ func (m *Monitor) initCounters(s *aggregate.State) {
 		}
 		if o.Contract.ReliesOnReferences() {
 			m.settled.WithLabelValues(name, string(events.OutcomeNoEffect), string(events.ReasonConditionUnmet))
+		}
+		if o.Contract.Kind == operation.KindCaller {
+			m.unknown.WithLabelValues(name, string(events.ReasonReported))
+			for _, outcome := range outcomes {
+				m.settled.WithLabelValues(name, string(outcome), string(events.ReasonReported))
+			}
 		}
 		if o.Contract.Webhook != nil {
 			for _, result := range webhook.Results() {

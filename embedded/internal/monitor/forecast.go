@@ -76,12 +76,12 @@ func (b *backlog) forecast(now events.Instant, f func(e *aggregate.Effect, isLat
 	}
 }
 
-// collectBacklogs groups the reader's admitted effects. It omits those that are paused or delayed.
+// collectBacklogs groups the reader's admitted effects. It omits calls, and those that are paused or delayed.
 func collectBacklogs(s *aggregate.State, r Reader, now events.Instant) map[events.OperationName]*backlog {
 	all := map[events.OperationName]*backlog{}
 	s.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
 		op := s.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
-		if op == nil || e.ExpiresAt() <= now || now < s.NotBefore(e) || s.PauseOf(e) != nil || !r.MayCount(s, e) {
+		if op == nil || e.IsCall() || e.ExpiresAt() <= now || now < s.NotBefore(e) || s.PauseOf(e) != nil || !r.MayCount(s, e) {
 			return true
 		}
 		if all[e.Operation()] == nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -262,7 +263,7 @@ func (v *View) describeRefusal(x TaskRefusal, t *aggregate.Task) Finding {
 		}
 		remedy = fmt.Sprintf("run effectd task amend %s --budget %s=N with a total N of at least %s, plus the cost of any other refused request, and have the producer repeat the refused requests",
 			quoteArgument(t.ID), unit, v.Units.Decimal(x.Unit, total))
-		if v.State.Format() >= 6 {
+		if o := v.State.Operation(x.Operation, 0); v.State.Format() >= 6 && o != nil && o.Contract.Kind != operation.KindCaller {
 			remedy += ", or run effectd retry --cause budget_exceeded"
 		}
 	}

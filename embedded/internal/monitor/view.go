@@ -238,8 +238,10 @@ func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant eve
 
 // isExcused reports whether a person has accepted or caused e's wait, or an agent handles it.
 func (v *View) isExcused(e *aggregate.Effect) bool {
-	isPaused := e.State == wire.StateAdmitted && v.State.PauseOf(e) != nil
-	return isPaused || e.Acknowledged != nil || v.State.IsGuardedToolError(e)
+	if e.State == wire.StateAdmitted { // an admitted call waits for its producer, not for the node
+		return e.IsCall() || v.State.PauseOf(e) != nil
+	}
+	return e.Acknowledged != nil || v.State.IsGuardedToolError(e)
 }
 
 // eachBudget calls f for each budget of each open root task.

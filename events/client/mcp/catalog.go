@@ -60,7 +60,10 @@ func buildCatalog(all []wire.Operation) map[string]catalogEntry {
 
 // isListed reports whether an operation appears in the tool list.
 func (s *Server) isListed(o catalogEntry) bool {
-	return !o.Retired && !o.Refused && (s.cfg.Profile == Ordinary || len(o.lacks) == 0)
+	if o.Retired || o.Refused || o.Adapter == "caller" { // the node cannot send a caller's operation
+		return false
+	}
+	return s.cfg.Profile == Ordinary || len(o.lacks) == 0
 }
 
 // refresh updates the tool list from the ledger's operations and notifies sessions of changes.
