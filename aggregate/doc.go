@@ -90,7 +90,7 @@
 //	    collected. (Since log format 6.)
 //	A30 A call is requested only by effect.begin, in its operation's shared run, and is admitted only for
 //	    its own producer. A secret claims at most one attempt of a step. (Since log format 6.)
-//	A31 A claimed call frees its key only by the report of the claim's holder, an operator's signature, or
+//	A31 A claimed call frees its key only by the report of the claim's holder, an operator's settlement, or
 //	    the service's failure after the holder has reported its end. The exit of a node does not end the
 //	    claim. (Since log format 6.)
 package aggregate

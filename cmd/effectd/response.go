@@ -47,7 +47,9 @@ func (c *responseCmd) Run(e *env) error {
 // body is available only with --json.
 func printResponse(p *page, r *wire.Response) {
 	p.field("effect", string(r.EffectID))
-	p.field("status", formatNumber(r.Status))
+	if r.Status != 0 { // a reply without a status also has 0, which would read as a success
+		p.field("status", formatNumber(r.Status))
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
 		p.field("header", name+": "+r.Headers[name])
 	}

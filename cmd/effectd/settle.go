@@ -167,7 +167,13 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire
 	}
 	s := policy.NewSettlement(status.LedgerID, events.ActorOf(who.Tenant, who.Principal), events.InstantOf(e.now()), x, *r)
 	f := words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(status.Format)
-	if err := e.confirm(c.Yes, func(p *page) { printSettlement(p, &s, x, r.Evidence, f) }); err != nil {
+	show := func(p *page) { printSettlement(p, &s, x, r.Evidence, f) }
+	if x.ByCaller && f.Caution != "" {
+		err = e.requireConsent(c.Yes, "Has the process ended, and do you sign this?", show)
+	} else {
+		err = e.confirm(c.Yes, show)
+	}
+	if err != nil {
 		return err
 	}
 	signed, err := who.Sign(s.Text())

@@ -29,6 +29,7 @@ var customSchemas = map[reflect.Type]object{
 
 	reflect.TypeFor[events.OnPermit]():      enumSchema(events.OnPermitHold, events.OnPermitAdmit),
 	reflect.TypeFor[events.Outcome]():       enumSchema(events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
+	reflect.TypeFor[reportedOutcome]():      enumSchema(events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeFailed, wire.FinishUnknown),
 	reflect.TypeFor[events.LimitOver]():     enumSchema(events.OverApproval),
 	reflect.TypeFor[events.LimitScope]():    enumSchema(events.PerResource, events.PerPrincipal),
 	reflect.TypeFor[events.Means]():         enumSchema(events.MeansAccepted, events.MeansCompleted),
@@ -46,6 +47,17 @@ var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[wire.PermitState](): enumSchema(wire.PermitPendingState, wire.PermitIssued, wire.PermitConsumed,
 		wire.PermitRevoked, wire.PermitExpired, wire.PermitRefused),
 	reflect.TypeFor[wire.Code](): enumSchema(sortedErrorCodes()...),
+}
+
+// A reportedOutcome is the outcome of a [wire.FinishRequest], which has other values than a proven one.
+type reportedOutcome string
+
+// memberType returns the type that describes the values of a field of t.
+func memberType(t reflect.Type, f reflect.StructField) reflect.Type {
+	if t == reflect.TypeFor[wire.FinishRequest]() && f.Name == "Outcome" {
+		return reflect.TypeFor[reportedOutcome]()
+	}
+	return f.Type
 }
 
 func enumSchema[S ~string](words ...S) object { return object{"type": "string", "enum": words} }
@@ -119,7 +131,7 @@ func structSchema(t reflect.Type, of func(reflect.Type) object) object {
 			continue
 		}
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		properties[name] = of(f.Type)
+		properties[name] = of(memberType(t, f))
 		if name == "v" {
 			properties[name] = object{"const": events.Format}
 		}

@@ -61,6 +61,8 @@ func (d *declarations) resolveTypeName(t reflect.Type) string {
 	}
 	if s, ok := customSchemas[t]; ok {
 		switch {
+		case t == reflect.TypeFor[reportedOutcome]():
+			return literalUnion(s["enum"])
 		case s["enum"] != nil:
 			return d.declare(t, func() string { return fmt.Sprintf("export type %s = %s;\n", t.Name(), literalUnion(s["enum"])) })
 		case s["type"] == nil:
@@ -134,7 +136,7 @@ func (d *declarations) formatMembers(t reflect.Type) string {
 		if options != "" {
 			name += "?"
 		}
-		fmt.Fprintf(&out, "  %s: %s;\n", name, d.resolveTypeName(f.Type))
+		fmt.Fprintf(&out, "  %s: %s;\n", name, d.resolveTypeName(memberType(t, f)))
 	}
 	return out.String()
 }

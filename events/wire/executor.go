@@ -54,4 +54,6 @@ type ExecReply struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Status   int64           `json:"status"`
 	Result   events.Raw      `json:"result,omitzero"`
+	// Error explains a failure. It is stored in the kept response, outside the log.
+	Error string `json:"error,omitzero"`
 }

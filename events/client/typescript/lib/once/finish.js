@@ -24,7 +24,7 @@ const passingCodes = new Set(["quota_exceeded", "capacity_exhausted", "clock_unt
 export async function report(call, effect, outcome, details) {
   const { effect_id } = effect;
   try {
-    const reply = await finish(call, { effect_id, claim: call.request.claim, outcome: /** @type {FinishRequest["outcome"]} */ (outcome) }, details);
+    const reply = await finish(call, { effect_id, claim: call.request.claim, outcome }, details);
     if (reply.contradicted?.length) warn(`${call.label} ended as ${outcome}, and its recorded outcome is contradicted; ask an operator to look at: effectd get ${effect_id}`);
   } catch (error) {
     const command = settleCommand(effect, outcome === "unknown" ? "OUTCOME" : outcome);
