@@ -28,3 +28,22 @@ func TestCallersOperationRefusesWhatNeedsTheNodeToSend(t *testing.T) {
 		}
 	}
 }
+
+func TestPayloadWithoutASchemaRaisesNoDoubt(t *testing.T) {
+	c, err := operation.Propose("f", []byte(smallestCaller+`exposes: [cents, order]
+cost: {usd_cents: payload.cents}
+unique: {key: "${payload.order}"}
+conditions: [{when: payload.cents > 0, message: must be positive}]
+reconcile:
+  query: {url: "https://example.com/${resource}?order=${payload.order}"}
+  rules: [{when: response.status == 200, outcome: succeeded}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range operation.Examine(c).Doubts {
+		if !d.Warning {
+			t.Errorf("%s: %s, want no error", d.Key, d.Says)
+		}
+	}
+}

@@ -118,6 +118,9 @@ func (x *examiner) reportUnevaluable(key, circumstances, next string, warning bo
 	if !warning {
 		x.unevaluable = append(x.unevaluable, key)
 	}
+	if n := x.find(key); n != nil && x.root.get("input") == nil && strings.Contains(n.text, "payload") {
+		return // without a schema, the sample payload has no fields
+	}
 	x.reportProblem(key, "cannot be evaluated "+circumstances, next, warning)
 }
 
@@ -209,7 +212,7 @@ func (x *examiner) reportRenderError(key string, err error, s sample) {
 
 // sampleInput returns an [Input] that describes a hypothetical effect with the sample's payload.
 func (x *examiner) sampleInput(s sample) Input {
-	resource, _ := x.Resource(s.Payload)
+	resource, _ := x.ResourceOfStep(s.Payload, "key")
 	return Input{Payload: s.Payload, Precondition: x.precondition, Resource: resource, EffectID: "01JZ8M6B7C8D9E0F1G2H3J4K5M", IdempotencyKey: events.IdempotencyKey("ek_" + events.ZeroDigest),
 		ProviderRef: "ref-1", SentAt: time.Unix(1_700_000_000, 0), Secret: func(string) (string, bool) { return "secret", true }}
 }
