@@ -589,6 +589,7 @@ export interface ExecReply {
   effect_id: string;
   status: number;
   result?: unknown;
+  error?: string;
 }
 
 export interface ExecRequest {
@@ -628,7 +629,7 @@ export interface FinishRequest {
   effect_id: string;
   claim?: string;
   found?: boolean;
-  outcome: Outcome;
+  outcome: "succeeded" | "no_effect" | "failed" | "unknown";
   result?: unknown;
   provider_ref?: string;
   cost?: Amounts;

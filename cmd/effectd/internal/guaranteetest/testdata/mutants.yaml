@@ -761,6 +761,13 @@ secret wins twice:
   new: "wire.StateAdmitted || isSpent && false {"
   test: aggregate.TestSecretWinsOneAttempt
 
+call granted without the anchor:
+  guarantee: A call is granted only after
+  file: dispatcher/caller.go
+  old: "d.anchorClaim(ctx, o.State); err != nil {"
+  new: "d.anchorClaim(ctx, o.State); err != nil && false {"
+  test: dispatcher.TestCallIsGrantedOnlyWithAnAnchoredClaim
+
 approval starts a call:
   guarantee: Only a call's own producer admits it
   file: aggregate/prepare.go
