@@ -44,6 +44,8 @@ func newPollTimer(nc *nats.Conn) *pollTimer {
 func (t *pollTimer) awaitPoll(ctx context.Context, idle, principals int) int {
 	delay, next := min(maxPollInterval, minPollInterval<<min(idle, 8)), idle+1
 	switch {
+	case t.nc == nil && idle >= 2*idlePollsPerListing: // about four seconds without a request
+		delay = wait.UntilTick(wait.IdleInterval / 2)
 	case t.nc == nil, delay < maxPollInterval:
 	case t.subscription == nil:
 		t.subscribe()
