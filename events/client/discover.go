@@ -95,6 +95,9 @@ func (env nodeEnvironment) findDataDir() (string, error) {
 	for dir := start; ; dir = filepath.Dir(dir) {
 		data := filepath.Join(dir, dataDirName)
 		if info, err := os.Stat(data); err == nil && info.IsDir() {
+			if !hasTrustedOwner(info) { // anyone can create a directory in a shared parent such as /tmp
+				return "", fmt.Errorf("%s belongs to another user, so it is used only if EFFECTD_DATA names it", data)
+			}
 			return data, nil
 		}
 		if dir == filepath.Dir(dir) {

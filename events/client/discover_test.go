@@ -45,4 +45,9 @@ func TestDiscoveryStaysWithOneLedger(t *testing.T) {
 			t.Errorf("%s: address = %q, %v, want one only after a restart", name, url, err)
 		}
 	}
+	if os.Chown(data, os.Getuid()+1, -1) == nil { // only root can give a directory away
+		if dir, err := (nodeEnvironment{}).findDataDir(); err == nil {
+			t.Errorf("found %s, want an error for another user's directory", dir)
+		}
+	}
 }

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -17,8 +17,11 @@ import (
 // Dial returns a producer's client that survives a restart of the node. Unless the user has chosen
 // t.Data, a directory of that name is also looked for in the parent directories.
 func Dial(t connect.Target, isDataChosen bool) (*client.Client, error) {
-	if !isDataChosen {
-		t.Data = findUpward(t.Data)
+	if nearest := dev.Nearest(t.Data); !isDataChosen && !t.IsRemote() && nearest != t.Data {
+		if !dev.IsOwn(nearest) {
+			return nil, clierr.Hint(fmt.Errorf("%s belongs to another user", nearest), clierr.SpecifyDirectory)
+		}
+		t.Data = nearest
 	}
 	if !t.IsRemote() && t.As == "" {
 		t.API = preferToken(t.Data, t.API)
@@ -36,23 +39,11 @@ func Dial(t connect.Target, isDataChosen bool) (*client.Client, error) {
 	return who.DialPersistently(func(error) {}) // the first request reports an absent node
 }
 
-// findUpward returns the nearest directory with the base name of data, or else data itself.
-func findUpward(data string) string {
-	for dir := data; dir != filepath.Dir(dir); {
-		dir = filepath.Dir(dir)
-		candidate := filepath.Join(dir, filepath.Base(data))
-		if info, err := os.Stat(candidate); err == nil && info.IsDir() {
-			return candidate
-		}
-	}
-	return data
-}
-
 // preferToken selects the local node's HTTP API if there is a token, so that the command acts as the
 // same user as the libraries. The token is read only once, so a new ledger in dir rejects the call.
 func preferToken(dir string, api connect.API) connect.API {
 	if api.Token == "" {
-		text, _ := os.ReadFile(filepath.Join(dir, "token")) // without it, the producer's key is used
+		text, _ := os.ReadFile(dev.TokenFile(dir)) // without it, the producer's key is used
 		api.Token = string(text)
 	}
 	if node, err := nodefile.Read(dir); err == nil && node.APIURL != "" && api.Token != "" {
