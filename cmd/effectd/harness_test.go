@@ -30,6 +30,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == guardedServerCommand {
 		serveGuardedTools()
 	}
+	if len(os.Args) > 1 && os.Args[1] == onceWorkerCommand {
+		runOnceWorker(actionRecord(os.Args[2]), os.Args[3])
+	}
 	// The `demo`, `chaos` and `bench` commands start a node by re-executing the current program.
 	// When those commands run in process, the current program is this test binary.
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {

@@ -547,6 +547,20 @@ redelivered retry retries again:
   new: return true
   test: aggregate.TestCopiesOfRetryOfCreateOneAttempt
 
+once runs an unknown key again:
+  guarantee: Go's `Once` runs its function only with a grant
+  file: events/client/once.go
+  old: case e.Granted
+  new: case e.Granted, e.State == wire.StateUnknown
+  test: events/client.TestOnceSharedCases
+
+once overlooks a nested call:
+  guarantee: Go's `Once` frees a key only if nothing was done
+  file: events/client/once_perform.go
+  old: scope.nested.Load() > 0
+  new: scope.nested.Load() > 1
+  test: events/client.TestOnceNestedCalls
+
 denied request reads as done:
   guarantee: A queued request that reuses a step
   file: events/client/stepcall.go
