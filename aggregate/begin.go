@@ -183,3 +183,28 @@ func (s *State) SharedView(c Caller, v *wire.Effect) *wire.Effect {
 	}
 	return shared
 }
+
+// KeyOfCall returns the first idempotency key that a call with the given key has.
+func (s *State) KeyOfCall(tenant events.Tenant, o events.OperationName, key string) events.IdempotencyKey {
+	return s.stepKey(tenant, wire.CallerRun(o), wire.StepOfKey(key), 0)
+}
+
+// callObstacle explains why the key of an ended call that did nothing gets no next attempt. It returns "" if
+// the reason is not one that the advice hides.
+func (s *State) callObstacle(e *Effect, st *standing) string {
+	switch {
+	case !e.IsCall(), !e.State.Terminal(), !e.provablyDidNothing():
+		return ""
+	case st.reason == events.ReasonRevoked:
+		return "an operator has revoked it"
+	case st.reason == events.ReasonApprovalDenied:
+		return "an approver has denied it"
+	case s.precedesGap(e):
+		return olderThanGap
+	case s.isAlreadySent(e):
+		return "the ledger's owner has recorded its key as already sent"
+	case st.reason == events.ReasonDuplicate, st.overtaken:
+		return "another effect has requested the same business key"
+	}
+	return ""
+}

@@ -188,7 +188,7 @@ func TestCallThatOnlyThePolicyDeniedIsDecidedAgain(t *testing.T) {
 	w.mustDo(aggregate.ChangePolicy{Text: callPolicy})
 	r.replaces = w.mustDo(w.Deny(rehearsal.Approver, w.mustDo(r.command())))
 	r.amount = 5
-	w.wantUnchanged(r.command(), wire.BindingMismatch, "denied")
+	w.wantUnchanged(r.command(), wire.BindingMismatch, "an approver has denied it")
 }
 
 // Invariant A31.

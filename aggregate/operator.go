@@ -3,6 +3,7 @@ package aggregate
 import (
 	"fmt"
 	"maps"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -29,6 +30,10 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	}
 	if refusal := t.s.CheckUnchanged(e.ID, c.UnchangedSince); refusal != nil {
 		return refusal
+	}
+	if e.IsCall() && e.State == wire.StateDispatched {
+		return wire.NewError(wire.IllegalTransition, "the producer may still be performing the effect; without a result, it becomes unknown after "+
+			t.s.head.Clock.WallTime(e.sweepDueTime()).Time().UTC().Format(time.RFC3339)+", and can be settled then")
 	}
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -11,15 +12,17 @@ import (
 
 // This file corrects a step in place (invariant A25).
 
+const olderThanGap = "it is older than a gap in the ledger's history, in which it may have been performed"
+
 // replaceObstacle explains why e, the latest attempt of its step, cannot be replaced. It returns "" if
 // e can be. `attempts` is as in [State.standingOf], which has returned st.
 func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at events.Instant) string {
 	if why := st.replaceObstacle(); why != "" && !s.isDeniedOnlyByPolicy(e, st, at) {
-		return why
+		return cmp.Or(s.callObstacle(e, st), why)
 	}
 	switch run := s.Run(e.Tenant, e.Prepared.Context.RunID); {
 	case s.precedesGap(e):
-		return "it is older than a gap in the ledger's history, in which it may have been performed"
+		return olderThanGap
 	case st.undone != "" && s.outlastsKey(attempts):
 		return "an earlier attempt of its step may have performed its action"
 	case s.mayHaveOtherName(e):
@@ -129,7 +132,7 @@ func (s *State) latestReplaceObstacle(attempts step, at events.Instant) string {
 // howToStartOver tells the producer of the permitted effect e how to have the same request decided afresh.
 func (s *State) howToStartOver(e *Effect, at events.Instant) string {
 	if e.IsCall() {
-		return "withdraw the effect and then call the function again"
+		return "run effectd withdraw " + string(e.ID) + " and then call the function again"
 	}
 	if s.latestReplaceObstacle(s.step(e.causalRecord()), at) != "" {
 		return "withdraw the effect and then submit the action under a new step"
@@ -234,7 +237,7 @@ func (s *State) addReplacement(e *Effect, v *wire.Effect, attempts step, st *sta
 	}
 	why := s.replaceObstacle(e, attempts, st, at)
 	v.Replaceable = why == ""
-	if v.Advice == wire.AdviceNewStep || v.Advice == wire.AdviceRetry {
+	if v.Advice == wire.AdviceNewStep || v.Advice == wire.AdviceRetry || s.callObstacle(e, st) != "" {
 		v.NotReplaceable = why
 	}
 }

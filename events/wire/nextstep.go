@@ -156,6 +156,8 @@ func (e *Effect) describeCallAdvice() string {
 		return "the action has not begun, and begins only when its producer calls again with the same key"
 	case e.Replaceable:
 		return "if you still need the action, fix the cause and call again with the same key"
+	case e.NotReplaceable != "" && advice == AdviceStop:
+		return "the key gets no further attempt, because " + e.NotReplaceable + "; " + noOtherKey
 	case e.NotReplaceable != "":
 		return "the key gets no further attempt, because " + e.NotReplaceable + "; " + noOtherKey + " until an operator has confirmed that the action was not performed"
 	}

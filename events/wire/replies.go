@@ -115,7 +115,7 @@ type Effect struct {
 	// next attempt.
 	Replaceable bool `json:"replaceable,omitzero"`
 	// NotReplaceable explains why the latest attempt is not replaceable in spite of the advice new_step
-	// or retry. It is absent before log format 6.
+	// or retry, or why a call that did nothing is not. It is absent before log format 6.
 	NotReplaceable string `json:"not_replaceable,omitzero"`
 	// Replaces is the attempt that this one has replaced. It is absent for a retry.
 	Replaces events.EffectID `json:"replaces,omitzero"`
