@@ -46,9 +46,13 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	}
 	t.isHelping = !d.cfg.Last()
 	if t.isHelping {
-		if !canHelpWith(state, e) || d.suspended.has(t.operation, d.cfg.Now()) {
+		if !canHelpWith(state, e) {
 			return actionDone // The leader sends it (invariants D8 and D17).
 		}
+		if ok, otherwise := d.help.enter(t.operation, d.cfg.Now()); !ok {
+			return otherwise
+		}
+		defer d.help.leave(t.operation)
 	}
 	if state.PauseOf(e) != nil {
 		// A paused effect stays admitted until the pause is lifted (invariant D10).
@@ -222,8 +226,8 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 	d.waitForSendRateLimit(ctx, t, deadline)
 	x := d.send(ctx, e, ready, deadline)
 	d.applyBackoff(t, ready, x)
-	if t.isHelping && cmp.Or(x.Answer, x.Partial) == nil {
-		d.suspendHelp(t, ready, x.Result.Evidence.Detail)
+	if t.isHelping {
+		d.judgeHelp(t, ready, x.Result)
 	}
 	d.storeResponse(e, ready, x)
 	d.report(e, nonce, ready.sanitizeResult(x.Result), slot)

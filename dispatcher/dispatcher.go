@@ -121,7 +121,7 @@ type Dispatcher struct {
 	spool     *spool.Spool
 	scheduler *scheduler
 	nonces    nonceSource
-	suspended suspensions
+	help      helpGate
 	delivered watermark
 	sends     sync.WaitGroup
 	workers   workers.Workers

@@ -43,5 +43,6 @@
 //	    admission, except that those whose resource has just failed go behind the others.
 //	D16 If an operation waits for its service, a missing secret holds its effects, in spite of D4.
 //	D17 The leader sends. A standby queues only unpaced effects that have stayed unclaimed for a
-//	    second, and claims one only after it has connected to the service.
+//	    second, and claims one only after it has connected to the service. It sends one at a time
+//	    until one succeeds, and stops for a while after any other result.
 package dispatcher

@@ -363,7 +363,8 @@ func TestSleepingScanFindsPacedEffects(t *testing.T) {
 		go func() { _ = New(cfg, l, p, p.spool).Run(t.Context(), idleConsumer{}) }()
 		wantAsleep := func() {
 			t.Helper()
-			time.Sleep(time.Second)
+			time.Sleep(helpDelay)
+			synctest.Wait() // a standby looks at its backlog at this very time
 			before := checks.Load()
 			if time.Sleep(time.Second); checks.Load() != before {
 				t.Fatalf("checks in an idle second = %d, want 0", checks.Load()-before)

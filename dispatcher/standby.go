@@ -1,7 +1,8 @@
 package dispatcher
 
 import (
-	"sync"
+	"cmp"
+	"strconv"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -10,12 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-const (
-	// helpDelay is how long a standby leaves an effect to the leader, whose claim needs fewer round trips.
-	helpDelay = time.Second
-	// helpSuspension is how long a standby leaves an operation to the leader after failing to reach its service.
-	helpSuspension = 30 * time.Second
-)
+// helpDelay is how long a standby leaves an effect to the leader, whose claim needs fewer round trips.
+const helpDelay = time.Second
 
 // canHelpWith reports whether a standby may send e (invariant D17). It cannot check in advance that a
 // program or a file system on its own machine works like the leader's.
@@ -85,33 +82,19 @@ func (d *Dispatcher) yieldAfterLostClaim(t dispatchTask) {
 	}
 }
 
+// judgeHelp ends a standby's help unless its send has succeeded. Any other response may come from a proxy
+// that only this node has to pass.
+func (d *Dispatcher) judgeHelp(t dispatchTask, ready renderedSend, r aggregate.Result) {
+	if r.Outcome == events.OutcomeSucceeded {
+		d.help.succeed(t.operation, d.cfg.Now())
+		return
+	}
+	d.suspendHelp(t, ready, cmp.Or(r.Evidence.Detail, "status "+strconv.FormatInt(r.Evidence.Status, 10)))
+}
+
 func (d *Dispatcher) suspendHelp(t dispatchTask, ready renderedSend, cause string) {
-	if d.suspended.add(t.operation, d.cfg.Now()) {
-		d.cfg.Logger.Warn("this standby got no response from a service; leaving the operation's effects to the leader",
-			"operation", t.operation, "for", helpSuspension, "error", ready.contract.Scrubber(ready.valuesToScrub()).Text(cause))
+	if length := d.help.suspend(t.operation, d.cfg.Now()); length > 0 {
+		d.cfg.Logger.Warn("a request of this standby has not succeeded; leaving the operation's effects to the leader",
+			"operation", t.operation, "for", length, "error", ready.contract.Scrubber(ready.valuesToScrub()).Text(cause))
 	}
-}
-
-// suspensions records the operations with which a standby does not help at present.
-type suspensions struct {
-	mu    sync.Mutex
-	until map[events.OperationName]time.Time
-}
-
-// add begins or extends a suspension, and reports whether it is new.
-func (s *suspensions) add(name events.OperationName, now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.until == nil {
-		s.until = map[events.OperationName]time.Time{}
-	}
-	isNew := !now.Before(s.until[name])
-	s.until[name] = now.Add(helpSuspension)
-	return isNew
-}
-
-func (s *suspensions) has(name events.OperationName, now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return now.Before(s.until[name])
 }

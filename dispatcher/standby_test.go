@@ -58,3 +58,17 @@ func TestStandbyClaimsNothingWithoutItsService(t *testing.T) {
 		p.assertAllSucceeded(later)
 	})
 }
+
+func TestStandbyBehindABrokenProxyFailsOneEffect(t *testing.T) {
+	for status, want := range map[int64]int{503: 1, 200: 20} {
+		runWithPacedHarness(t, "concurrency: 16", func(t *testing.T, p *pacedHarness) {
+			p.respond = func(int) operation.Response { time.Sleep(time.Second); return operation.Response{Status: status} }
+			p.cfg.Last = isNeverLeader
+			p.startDispatcher()
+			p.submitNotes("n", 20)
+			if requests, _ := p.sleepAndGetRequests(10 * time.Second); len(requests) != want {
+				t.Errorf("requests with the status %d = %d, want %d", status, len(requests), want)
+			}
+		})
+	}
+}

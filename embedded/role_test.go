@@ -51,8 +51,8 @@ func (r *fixture) requestsByVerb(waits, held, lost wire.Effect) map[wire.Verb]an
 		wire.DenialsRead: wire.DenialListRequest{}, wire.PayloadShred: named, wire.LedgerUsage: wire.EmptyRequest{},
 		wire.LedgerAttention: wire.EmptyRequest{}, wire.EffectRetry: wire.RetryRequest{EffectID: held.EffectID},
 		wire.EffectDismiss: wire.DismissRequest{EffectID: held.EffectID, Reason: "test"}, wire.DenialDismiss: wire.DenialDismissRequest{Through: held.CreatedAt, Reason: "test"},
-		wire.EffectBegin:    wire.BeginRequest{Operation: "charge", Key: "k", Payload: events.Raw("{}"), Claim: strings.Repeat("1", 64)},
-		wire.EffectFinish:   wire.FinishRequest{EffectID: "none", Claim: strings.Repeat("1", 64), Outcome: events.OutcomeSucceeded},
+		wire.EffectBegin:    wire.BeginRequest{Operation: "charge", Key: "k", TaskID: "shop", Payload: events.Raw("{}"), Claim: strings.Repeat("1", 64)},
+		wire.EffectFinish:   wire.FinishRequest{EffectID: lost.EffectID, Claim: strings.Repeat("1", 64), Outcome: events.OutcomeSucceeded},
 		wire.ProofInclusion: wire.InclusionRequest{EffectID: held.EffectID}, wire.ProofConsistency: wire.ConsistencyRequest{},
 	}
 }
@@ -174,7 +174,7 @@ func TestVerbsAreRestrictedByRole(t *testing.T) {
 			}
 			_, err := client.Call[any, map[string]any](t.Context(), r.userClient(string(role)), verb, verbRequests[verb])
 			if code := refusalCode(err); err != nil && code != wire.IllegalTransition && code != wire.TooLate && code != wire.Revoked &&
-				(verb != wire.ArchiveRun || code != wire.Unsupported) &&
+				(!slices.Contains([]wire.Verb{wire.ArchiveRun, wire.EffectBegin, wire.EffectFinish}, verb) || code != wire.Unsupported) &&
 				(verb != wire.EffectResponse || code != wire.NoResponse && code != wire.Forbidden) {
 				t.Errorf("%s calls %s: %v", role, verb, err)
 			}

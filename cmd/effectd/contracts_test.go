@@ -139,10 +139,13 @@ func TestShippedContractsCanWait(t *testing.T) {
 		t.Errorf("found %d operation files in the manual, want at least 10", inManual)
 	}
 	for name, text := range texts {
+		if strings.Contains(text, "kind: caller") { // the node does not send it
+			continue
+		}
 		if !strings.Contains(text, "\nexpires: ") {
 			t.Errorf("%s has no expires, want one that suits its action", name)
 		}
-		isExempt := strings.Contains(name, "specification") || strings.Contains(text, "\nread_only: true") || strings.Contains(text, "kind: caller")
+		isExempt := strings.Contains(name, "specification") || strings.Contains(text, "\nread_only: true")
 		if !isExempt && !strings.Contains(text, "\nkeep_trying: true") {
 			t.Errorf("%s leaves retries to its producer, want keep_trying", name)
 		}

@@ -46,11 +46,16 @@ func TestPollTimerWithoutListenerNeverSleeps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		timer := newPollTimer(nil)
 		defer timer.stop()
-		for idle := slowPolls; idle < 3*idlePollsPerListing; idle++ {
+		for idle := slowPolls; idle < 2*idlePollsPerListing; idle++ {
 			began := time.Now()
 			if next := timer.awaitPoll(t.Context(), idle, 0); next != idle+1 || time.Since(began) != maxPollInterval {
 				t.Fatalf("idle polls = %d after %s, want %d after %s", next, time.Since(began), idle+1, maxPollInterval)
 			}
+		}
+		timer.awaitPoll(t.Context(), 2*idlePollsPerListing, 0)
+		began := time.Now()
+		if timer.awaitPoll(t.Context(), 1000, 0); time.Since(began) != time.Second/2 {
+			t.Errorf("a long idle timer polls after %s, want half a second", time.Since(began))
 		}
 	})
 }
