@@ -1,11 +1,11 @@
 package client
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -14,7 +14,7 @@ import (
 
 const (
 	dataDirName   = "effectd-data"
-	startNodeHint = "start a node with effectd dev, or set EFFECTD_URL and EFFECTD_TOKEN"
+	startNodeHint = "for an existing ledger, start its node and set EFFECTD_DATA, or EFFECTD_URL and EFFECTD_TOKEN; for a new one, run effectd dev"
 )
 
 // discovered holds the client that the calls of [Once] share unless they are given one.
@@ -119,7 +119,11 @@ func locateLocalAPI(dir string) (url, ledger string, err error) {
 	case node.APIURL == "":
 		return "", "", fmt.Errorf("the node on %s does not serve the HTTP API", dir)
 	}
-	return cmp.Or(node.LocalURL, node.APIURL), node.LedgerID, nil
+	// The console's listener avoids a proxy or a certificate. Without those, it may refuse the API.
+	if !strings.HasPrefix(node.APIURL, "http://") && strings.HasPrefix(node.LocalURL, "http://") {
+		return node.LocalURL, node.LedgerID, nil
+	}
+	return node.APIURL, node.LedgerID, nil
 }
 
 func hasExited(pid int) bool {

@@ -45,6 +45,12 @@ func TestDiscoveryStaysWithOneLedger(t *testing.T) {
 			t.Errorf("%s: address = %q, %v, want one only after a restart", name, url, err)
 		}
 	}
+	for api, want := range map[string]string{"http://api": "http://api", "https://proxy": "http://console"} {
+		publish(nodefile.Info{APIURL: api, LocalURL: "http://console", LedgerID: "L", PID: os.Getpid()})
+		if url, err := cfg.CurrentAPIURL(); url != want {
+			t.Errorf("address = %q, %v, want %q", url, err, want)
+		}
+	}
 	if os.Chown(data, os.Getuid()+1, -1) == nil { // only root can give a directory away
 		if dir, err := (nodeEnvironment{}).findDataDir(); err == nil {
 			t.Errorf("found %s, want an error for another user's directory", dir)

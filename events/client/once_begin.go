@@ -37,10 +37,11 @@ func (o *onceCall) begin(ctx context.Context) error {
 		case o.request.Replaces != "":
 			continue
 		case refusal != nil && refusal.Code == wire.BindingMismatch:
-			return fmt.Errorf("%w; repeat the original ones, and use another key only for another action: %w", ErrMismatch, refusal)
+			return newMismatchError(refusal)
 		case e != nil && e.StepInDoubt:
 			return nil
 		case refusal != nil:
+			refusal.Message = addReasons(refusal.Message, e)
 			return refusal
 		case e.Granted, isDone(e), isInDoubt(e):
 			return nil

@@ -39,6 +39,7 @@ type onceCase struct {
 
 type onceCaseResult struct {
 	Kind, Value, Code, ApprovalURL, IdempotencyKey string
+	MessageHas                                     string
 	Runs, Checks                                   int
 	Warns                                          bool
 }
@@ -94,6 +95,9 @@ func (c onceCase) run(t *testing.T, call map[string]any) {
 	}
 	if strings.Contains(fmt.Sprint(err), c.Result.ApprovalURL) {
 		got.ApprovalURL = c.Result.ApprovalURL
+	}
+	if strings.Contains(fmt.Sprint(err), c.Result.MessageHas) {
+		got.MessageHas = c.Result.MessageHas
 	}
 	if got != c.Result {
 		t.Errorf("result = %+v (%v), want %+v", got, err, c.Result)

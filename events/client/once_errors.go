@@ -3,6 +3,8 @@ package client
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/events/wire"
 )
@@ -52,8 +54,8 @@ func newUnknownError(e *wire.Effect) error {
 	if e.State == wire.StateUnknown {
 		command = "settle"
 	}
-	return fmt.Errorf("%w: the action may have happened, so do not use another key; ask an operator to check the service's records "+
-		"(effectd %s %s)", ErrOutcomeUnknown, command, e.EffectID)
+	return fmt.Errorf("%w: %s; do not use another key; ask an operator to check the service's records "+
+		"(effectd %s %s)", ErrOutcomeUnknown, addReasons("the action may have happened", e), command, e.EffectID)
 }
 
 // newWaitError returns the error for an effect that is still open when the wait ends.
@@ -65,7 +67,8 @@ func newWaitError(e *wire.Effect) error {
 	case e.State == wire.StatePrepared:
 		return fmt.Errorf("%w (effectd approve %s); %s", ErrNeedsApproval, e.EffectID, next)
 	case e.State == wire.StateDispatched:
-		return fmt.Errorf("%w: another call has claimed effect %s, and has not reported its outcome; %s", ErrInProgress, e.EffectID, next)
+		return fmt.Errorf("%w: another call has claimed effect %s, and has not reported its result; without one, the outcome is unknown after %s; %s",
+			ErrInProgress, e.EffectID, e.Deadline, next)
 	case e.HeldUntil != 0:
 		return fmt.Errorf("%w: the next attempt is delayed until %s; %s", ErrInProgress, e.HeldUntil, next)
 	}
@@ -79,10 +82,37 @@ func newEndedError(e *wire.Effect) *wire.Error {
 	if refusal.Code == wire.IllegalTransition {
 		refusal.Message = "the key's latest attempt has ended without success"
 	}
-	if e.NotReplaceable != "" {
-		refusal.Message += "; it cannot be replaced, because " + e.NotReplaceable
-	}
-	refusal.Message += " (effectd history " + string(e.EffectID) + ")"
+	refusal.Message = addReasons(refusal.Message, e) + " (effectd history " + string(e.EffectID) + ")"
 	refusal.Effect = e
 	return refusal
+}
+
+// addReasons appends the reasons for which a key is stopped, unless the message has them. e may be nil.
+func addReasons(message string, e *wire.Effect) string {
+	if e == nil {
+		return message
+	}
+	given := e.Detail
+	if e.StepEnded != nil {
+		given = e.StepEnded.Detail
+	}
+	if given != "" && !strings.HasSuffix(message, ": "+given) {
+		message += "; the reason given: " + given
+	}
+	if !strings.Contains(message, e.NotReplaceable) {
+		message += "; the key gets no further attempt, because " + e.NotReplaceable
+	}
+	return message
+}
+
+func newMismatchError(refusal *wire.Error) error {
+	next := "pass the same arguments, and use another key only for a different action"
+	switch m := refusal.Mismatch; {
+	case m == nil:
+	case m.Replaceable:
+		refusal.Message, _, _ = strings.Cut(refusal.Message, "; effect ") // the rest explains the protocol
+	case slices.Contains([]wire.Advice{wire.AdviceStop, wire.AdviceNewStep, wire.AdviceRetry}, m.Advice):
+		next = "the key is stopped, and you must not use another for the same action"
+	}
+	return fmt.Errorf("%w: %w; %s", ErrMismatch, refusal, next)
 }

@@ -29,7 +29,7 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 		o.report(ctx, r)
 	}()
 	value, err = do(scope.attach(ctx))
-	if err == nil && isLazy(reflect.ValueOf(value).Kind()) {
+	if err == nil && holdsLazy(reflect.ValueOf(value), map[[2]uintptr]bool{}) {
 		err = fmt.Errorf("%w: the function returned a %T, whose work may not have run yet", ErrOutcomeUnknown, value)
 	}
 	if err == nil {

@@ -15,8 +15,34 @@ import (
 // maxStoredResult is the size in bytes of the largest result that the ledger stores.
 const maxStoredResult = 8 << 10
 
+// storedUndefined is the result of a TypeScript function that returns nothing.
+const storedUndefined = `{"$undefined":true}`
+
 // isLazy reports whether a result of kind k, such as an iterator, stands for work that has yet to run.
 func isLazy(k reflect.Kind) bool { return k == reflect.Func || k == reflect.Chan }
+
+// holdsLazy reports whether v is lazy, or is a collection with a lazy element. seen has the address and
+// length of each collection that was visited, because a value can contain itself.
+func holdsLazy(v reflect.Value, seen map[[2]uintptr]bool) bool {
+	switch v.Kind() {
+	case reflect.Interface:
+		return holdsLazy(v.Elem(), seen)
+	case reflect.Slice, reflect.Map:
+		id := [2]uintptr{v.Pointer(), uintptr(v.Len())}
+		if seen[id] {
+			return false
+		}
+		seen[id] = true
+		fallthrough
+	case reflect.Array:
+		for _, element := range v.Seq2() {
+			if holdsLazy(element, seen) {
+				return true
+			}
+		}
+	}
+	return isLazy(v.Kind())
+}
 
 // hasNoValue reports whether T is a type like struct{}, for which nothing needs to be stored.
 func hasNoValue[T any]() bool { return reflect.TypeFor[T]().Size() == 0 }
@@ -58,8 +84,9 @@ func decodeResult[T any](raw events.Raw) (T, error) {
 	switch {
 	case hasNoValue[T]():
 		return zero, nil
-	case len(raw) == 0:
-		return zero, fmt.Errorf("%w, but the ledger has no result that this producer may read", ErrAlreadyDone)
+	case len(raw) == 0, string(raw) == storedUndefined:
+		return zero, fmt.Errorf("%w, but no value is available; an operator or a webhook may have settled it, another producer may have run it, "+
+			"or the value was too large or otherwise not kept; if you need no value, return struct{}", ErrAlreadyDone)
 	}
 	if err := json.Unmarshal(raw, &value, jsonv1.DefaultOptionsV1()); err != nil {
 		return zero, fmt.Errorf("%w, but the stored result has another type: %w", ErrAlreadyDone, err)

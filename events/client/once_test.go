@@ -247,3 +247,20 @@ func TestOnceNamesBadArguments(t *testing.T) {
 		}
 	})
 }
+
+func TestOnceCollectionOfPendingWorkIsUnknown(t *testing.T) {
+	withGrantingLedger(t, "nested", func(t *testing.T, l *grantingLedger) {
+		value := []any{nil, map[string]func(){"send": func() {}}}
+		value[0] = value
+		_, err := Once(t.Context(), "mail", "k", nil, valueOf(value), l.use)
+		if got := l.reports["k"].Outcome; got != wire.FinishUnknown || !errors.Is(err, ErrOutcomeUnknown) {
+			t.Errorf("outcome = %s (%v), want unknown", got, err)
+		}
+	})
+}
+
+func TestOnceUndefinedOfTypeScriptIsNoValue(t *testing.T) {
+	if value, err := decodeResult[struct{ ID string }](events.Raw(`{"$undefined":true}`)); !errors.Is(err, ErrAlreadyDone) {
+		t.Errorf("result = %v, %v, want ErrAlreadyDone", value, err)
+	}
+}

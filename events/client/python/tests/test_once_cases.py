@@ -48,6 +48,7 @@ def test_case(case, fake, recwarn):
             refund(**call["payload"])
         error = pickle.loads(pickle.dumps(raised.value))
         assert str(error) == str(raised.value) == str(type(error)(*error.args))
+        assert want.get("message_has", "") in str(error)
         for name in want.keys() & {"code", "approval_url"}:
             assert getattr(error, name) == want[name]
             assert want[name] in str(error)

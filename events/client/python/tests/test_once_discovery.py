@@ -47,7 +47,7 @@ def test_no_node_names_dev(plain, tmp_path, fault):
     if fault == "connection refused":
         write_node(tmp_path, 1)
         plain.absent_until = 99
-    with pytest.raises(effectd.Unreachable, match=f"{fault}.*`effectd dev`"):
+    with pytest.raises(effectd.Unreachable, match=f"{fault}.*EFFECTD_DATA.*`effectd dev`"):
         plain.once()(lambda: pytest.fail("ran"))()
     assert plain.now <= 2
 
@@ -59,3 +59,12 @@ def test_report_follows_a_new_port_but_not_a_new_ledger(plain, tmp_path):
     with pytest.warns(RuntimeWarning, match="was replaced"):
         plain.once("replaced")(lambda: write_node(tmp_path, 2, ledger_id="b"))()
     assert plain.outcomes == {"moved": "succeeded"}
+
+
+@pytest.mark.parametrize(("scheme", "port"), [("http", 1), ("https", 2)])
+def test_console_is_used_only_to_avoid_tls(plain, tmp_path, scheme, port):
+    write_node(
+        tmp_path, 1, api_url=f"{scheme}://127.0.0.1:1", console_local_url="http://127.0.0.1:2"
+    )
+    plain.once()(lambda: None)()
+    assert f":{port}/" in plain.urls[-1]

@@ -7,8 +7,11 @@ import os
 import sys
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
+from http.client import HTTPException, IncompleteRead, InvalidURL, RemoteDisconnected
+from urllib.error import URLError
 
 import anyio
+import httpx
 import pytest
 
 import effectd
@@ -24,8 +27,8 @@ class Unprintable(Exception):
         raise ValueError
 
 
-def caused_by(cause):
-    error = RuntimeError()
+def caused_by(cause, kind=RuntimeError):
+    error = kind("")
     error.__cause__ = cause
     return error
 
@@ -51,7 +54,47 @@ def test_exception_passes_through(fake, error, want):
 
 
 @pytest.mark.parametrize(
-    "make", [lambda: asyncio.sleep(0), lambda: (c for c in ""), lambda: Future()]
+    ("listed", "error", "want"),
+    [
+        (HTTPException, RemoteDisconnected(), "unknown"),
+        (HTTPException, IncompleteRead(b""), "unknown"),
+        (HTTPException, InvalidURL(), "no_effect"),
+        (RuntimeError, type("APIConnectionError", (RuntimeError,), {})(), "unknown"),
+        (RuntimeError, caused_by(caused_by(httpx.RemoteProtocolError(""))), "unknown"),
+        (URLError, URLError(TimeoutError()), "unknown"),
+        (URLError, URLError(ConnectionRefusedError()), "no_effect"),
+        (httpx.ConnectTimeout, caused_by(TimeoutError(), httpx.ConnectTimeout), "no_effect"),
+        ((), caused_by(TimeoutError(), effectd.NothingDone), "no_effect"),
+    ],
+)
+def test_listed_class_does_not_cover_a_lost_connection(plain, listed, error, want):
+    with pytest.raises(type(error)):
+        plain.once(nothing_done=listed)(lambda: throw(error))()
+    assert plain.outcomes == {"k": want}
+
+
+def test_handled_timeout_counts_only_inside_the_call(plain):
+    def after_timeout(function):
+        try:
+            raise TimeoutError
+        except TimeoutError:
+            function()
+
+    with pytest.raises(KeyError):
+        plain.once("in", nothing_done=KeyError)(lambda: after_timeout({}.popitem))()
+    with pytest.raises(KeyError):
+        after_timeout(plain.once("out", nothing_done=KeyError)(lambda: throw(KeyError)))
+    assert plain.outcomes == {"in": "unknown", "out": "no_effect"}
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda: asyncio.sleep(0),
+        lambda: (c for c in ""),
+        lambda: Future(),
+        lambda: {"sent": [(1, asyncio.sleep(0)), asyncio.sleep(0)]},
+    ],
 )
 def test_result_that_has_yet_to_run_is_unknown(fake, make):
     with pytest.raises(TypeError, match="yet to run"):

@@ -66,6 +66,7 @@ def test_different_values_give_different_keys(template):
         ("{a}", 0, "0"),
         ("{a}", Color.RED, "red"),
         ("{a.day}", Pair(DAY), "2026-03-01"),
+        ("{a[0]}/{a[1]}/{a[2]}", ["a/b", "%2F", 7], "a%2Fb/%252F/7"),  # as in TypeScript
         ("{a[x]}:{a[y]}", {"x": "1:2", "y": "5%"}, "1%3A2:5%25"),
         ("{a}-to-{a}", "t-o", "t%2Do-to-t%2Do"),
         ("{{{a}}}", 1, "{1}"),
@@ -112,6 +113,8 @@ BAD_OPTIONS = {
         KeyboardInterrupt,
         asyncio.TimeoutError,
         httpx.HTTPError,
+        httpx.RemoteProtocolError,
+        type("APIConnectionError", (Exception,), {}),
         [KeyError, OSError],
         "KeyError",
     ],
@@ -243,3 +246,9 @@ def test_warning_never_replaces_the_value(plain, caplog):
         warnings.simplefilter("error")
         assert returning(plain, None, DAY)() == DAY
     assert "not stored" in caplog.text
+
+
+def test_undefined_of_typescript_is_none(plain):
+    done = {"effect_id": "e", "state": "settled", "advice": "done", "result": {"$undefined": True}}
+    plain.script = [{"reply": done}]
+    assert plain.once()(lambda: pytest.fail("ran"))() is None

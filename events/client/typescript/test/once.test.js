@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -34,7 +34,7 @@ function dataDirectory(t) {
   const data = mkdtempSync(join(tmpdir(), "once-"));
   t.after(() => rmSync(data, { recursive: true }));
   writeFileSync(join(data, "token"), "effectd.main.producer.secret\n");
-  return { data, announce: (node, ledger_id) => writeFileSync(join(data, "node.json"), JSON.stringify({ api_url: node.connect.url, ledger_id, data })) };
+  return { data, announce: (node, ledger_id) => writeFileSync(join(data, "node.json"), JSON.stringify({ api_url: node.connect.url, console_local_url: "http://", ledger_id, data })) };
 }
 
 test("a bad argument is named before any request", async (t) => {
@@ -42,7 +42,7 @@ test("a bad argument is named before any request", async (t) => {
   const generator = async function* () {};
   const bad = [
     ["name", { name: "Pay" }],
-    ...[undefined, "", 1.5, NaN, 2 ** 53, true, [], "a\n", "\ud800", "é".repeat(126), `order-${{}}`].map((key) => ["key", { key }]),
+    ...[undefined, "", 1.5, NaN, 2 ** 53, true, [], ["a/b"], "a\n", "\ud800", "é".repeat(126), `order-${{}}`].map((key) => ["key", { key }]),
     ["key.1", { key: ["a", null] }],
     ...[undefined, null, [], "a"].map((payload) => ["payload", { payload }]),
     ...[NaN, 2n ** 60n, new Map(), /a/, Promise.resolve(), new URLSearchParams("a=1"), never].map((a) => ["payload.a", { payload: { a } }]),
@@ -65,6 +65,8 @@ test("the key is escaped, and the payload is copied", async (t) => {
   payload.cents = 6n;
   await call;
   assert.deepEqual([asked[0].key, asked[0].payload], ["a%2Fb/%252F/7", { at: "1970-01-01T00:00:00.000Z", cents: 5 }]);
+  await once("pay", ["5%"], {}, () => {}, { connect });
+  assert.equal(asked[2].key, "5%");
 });
 
 test("a repeat returns an equal value", async (t) => {
@@ -90,7 +92,7 @@ test("a value that JSON would change is a success with a warning", async (t) => 
 
 test("work that has yet to run is not a success", async (t) => {
   const { call, reports } = await setUp(t);
-  for (const [key, value] of [(function* () {})(), (async function* () {})(), never, { sent: [Promise.resolve()] }].entries()) {
+  for (const [key, value] of [(function* () {})(), (async function* () {})(), never, { sent: [Promise.resolve()] }, new Map([[1, Promise.resolve()]])].entries()) {
     await assert.rejects(call(key, () => value), OutcomeUnknown);
     assert.equal(reports[key].outcome, "unknown");
   }
@@ -101,6 +103,7 @@ test("only a proof settles an error", async (t) => {
   class SdkError extends Error {}
   class SdkConnectionError extends SdkError {}
   const errors = [new SdkError(), new SdkConnectionError(), new SdkError("", { cause: { code: "ECONNRESET" } }), undefined, Object.create(null)];
+  errors.push(new SdkError("", { cause: new TypeError("", { cause: new AggregateError([{ code: "ECONNRESET" }]) }) }));
   for (const [key, error] of errors.entries()) {
     await assert.rejects(call(key, throwing(error), { nothingDone: [SdkError] }), (got) => got === error);
     assert.equal(reports[key].outcome, key === 0 ? "no_effect" : "unknown");
@@ -203,4 +206,21 @@ test("a call follows its node to another port, but not to another ledger", async
   announce(second, "A");
   await assert.rejects(first.call("stale", never, { connect: { data, token: "of-B" } }), { name: "Denied", message: /another ledger/ });
   assert.deepEqual(second.asked.map(({ verb }) => verb), ["effect.finish", "ledger.status"]);
+});
+
+test("an unreported decline is settled as no_effect", async (t) => {
+  const { call, stop, warnings } = await setUp(t);
+  hurry(t);
+  await assert.rejects(call("k", () => stop() ?? Promise.reject(new Declined(""))), Declined);
+  assert.match(warnings[0], /--outcome no_effect/);
+});
+
+test("the search refuses another user's directory", async (t) => {
+  const before = process.cwd();
+  t.after(() => process.chdir(before));
+  process.chdir(dataDirectory(t).data);
+  mkdirSync("effectd-data");
+  if (process.getuid() === 0) chownSync("effectd-data", 1, 1);
+  else t.mock.method(process, "getuid", () => 0);
+  await assert.rejects(once("pay", "k", {}, never), { name: "Unreachable", message: /another user/ });
 });

@@ -30,6 +30,7 @@ for (const c of cases) {
     } catch (error) {
       const kind = error === failures[c.function] ? "raised" : Object.keys(kinds).find((name) => error instanceof kinds[name]);
       Object.assign(got, { kind: kind ?? error.stack, code: error.code, approval_url: error.approvalUrl });
+      got.message_has = error.message.includes(c.result.message_has) ? c.result.message_has : error.message;
     }
     got.warns = warnings.length > 0;
     assert.deepEqual(got, { ...got, runs: 0, checks: 0, warns: false, ...c.result });

@@ -53,9 +53,21 @@ function checkOptions(options) {
 
 /** @param {unknown} key */
 function formatKey(key) {
-  const text = Array.isArray(key) ? Array.from(key, (part, i) => formatPart(`key.${i}`, part).replace(/[%/]/g, encodeURIComponent)).join("/") : formatPart("key", key);
+  const text = Array.isArray(key) ? joinParts(key) : formatPart("key", key);
   if (text === "" || Buffer.byteLength(text) > maxKeyBytes) throw new InvalidRequest("key", `must have 1 to ${maxKeyBytes} bytes`);
   return text;
+}
+
+/**
+ * Gives the same key as Python's templates "{a}", "{a}/{b}" and so on, of which the first escapes nothing.
+ *
+ * @param {unknown[]} key
+ */
+function joinParts(key) {
+  const parts = Array.from(key, (part, i) => formatPart(`key.${i}`, part));
+  if (parts.length !== 1) return parts.map((part) => part.replace(/[%/]/g, encodeURIComponent)).join("/");
+  if (parts[0].includes("/")) throw new InvalidRequest("key", 'a single part with "/" could equal an array of several; pass it as a string, or add a part');
+  return parts[0];
 }
 
 /**

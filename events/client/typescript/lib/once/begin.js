@@ -36,6 +36,7 @@ export class Begin {
     for (; ; this.#replies++) {
       const reply = await this.#ask();
       if (reply instanceof Refusal) {
+        if (!reply.mismatch && reply.effect?.advice === "ask_operator") return reply.effect;
         this.#replaces = this.#replaceRefused(reply);
         continue;
       }
@@ -99,13 +100,16 @@ export class Begin {
     const isFirst = this.#replies === 0;
     if (mismatch) {
       if (isFirst && mismatch.replaceable) return mismatch.latest_attempt;
-      const differences = mismatch.members?.join(", ") ?? "arguments";
-      const message = `${this.#call.label} belongs to a different call (${differences}); see effectd get ${mismatch.latest_attempt}, and use another key only for a different action`;
-      throw new Mismatch({ code, message, effect, mismatch });
+      throw new Mismatch({ code, message: `${this.#call.label}: ${describeMismatch(bareMessage(refusal), mismatch)}`, effect, mismatch });
     }
     const hasEnded = effect?.state === "refused" || effect?.state === "settled";
     if (isFirst && hasEnded && effect.replaceable && effect.repeat) return effect.effect_id;
-    throw refusal;
+    throw this.#refusal({ ...refusal, message: bareMessage(refusal) });
+  }
+
+  /** @param {import("../../wire.js").Error} error */
+  #refusal(error) {
+    return new Refusal({ ...error, message: `${this.#call.label}: ${addReasons(error.message, error.effect)}` });
   }
 
   /**
@@ -119,20 +123,21 @@ export class Begin {
     if (effect.replaceable && !wasStopped && effect_id !== this.#replaces) return effect_id;
     const result = resultOf(effect);
     const code = /** @type {import("../../wire.js").Code} */ (result.kind === "refused" ? result.code : "illegal_transition");
-    const why = [effect.outcome, reason, effect.not_replaceable].filter(Boolean).join(", ");
-    throw new Refusal({ code, effect, message: `${this.#call.label} was not run, because its attempt has ended (${why}); see effectd get ${effect_id}, and do not use another key` });
+    const why = [effect.outcome, reason].filter(Boolean).join(", ");
+    throw this.#refusal({ code, effect, message: `the attempt has ended (${why}); see effectd get ${effect_id}, and do not use another key` });
   }
 
   /** @param {Effect} effect */
   #checkCanWait(effect) {
-    const { effect_id, state, admit_error, approval_url, held_until } = effect;
-    if (state === "permitted" && admit_error) throw new Refusal({ ...admit_error, effect });
+    const { effect_id, state, admit_error, approval_url, held_until, deadline } = effect;
+    if (state === "permitted" && admit_error) throw this.#refusal({ ...admit_error, effect });
     this.#waiting = state === "dispatched" ? undefined : effect_id;
     if (performance.now() < this.#end) return;
     const { label } = this.#call;
     if (state === "prepared") throw new NeedsApproval(`${label} needs approval; call again with the same key afterward: ${approval_url ?? `effectd approve ${effect_id}`}`, effect);
     const why = held_until ? `is delayed until ${held_until}` : "is in progress elsewhere";
-    throw new InProgress(`${label} ${why} (effect ${effect_id}); call again later with the same key`, effect);
+    const limit = state === "dispatched" && deadline ? `; without a result, the outcome is unknown after ${deadline}` : "";
+    throw new InProgress(`${label} ${why} (effect ${effect_id})${limit}; call again later with the same key`, effect);
   }
 }
 
@@ -144,4 +149,32 @@ export class Begin {
 function noDecision(label, cause, mayBeGranted) {
   if (mayBeGranted) return new NoAnswer(`${label} was not run by this call, but its key may be claimed; call again with the same key (${cause.message}). ${startNode}`, { cause });
   return new Unreachable(`${label} was not run: ${cause.message}. ${startNode}`, { cause });
+}
+
+/**
+ * Appends the reasons for which the key is stopped, unless the message has them.
+ *
+ * @param {string} message
+ * @param {Effect} [effect]
+ */
+export function addReasons(message, effect) {
+  const given = (effect?.step_ended ?? effect)?.detail;
+  if (given && !message.endsWith(`: ${given}`)) message += `; the reason given: ${given}`;
+  const obstacle = effect?.not_replaceable ?? "";
+  return message.includes(obstacle) ? message : `${message}; the key gets no further attempt, because ${obstacle}`;
+}
+
+/** @param {Refusal} refusal */
+function bareMessage({ code, field, message }) {
+  return message.replace(field ? `${code}: ${field}: ` : `${code}: `, "");
+}
+
+/**
+ * @param {string} message
+ * @param {import("../../wire.js").Mismatch} mismatch
+ */
+function describeMismatch(message, { replaceable, advice }) {
+  if (replaceable) message = message.split("; effect ")[0]; // the rest explains the protocol
+  else if (["stop", "new_step", "retry"].includes(advice)) return `${message}; the key is stopped, and you must not use another for the same action`;
+  return `${message}; pass the same arguments, and use another key only for a different action`;
 }

@@ -13,12 +13,15 @@ const finalCodes = new Set(["forbidden", "illegal_transition", "unknown_effect"]
 /** The refusals that can pass while a report is resent. */
 const passingCodes = new Set(["quota_exceeded", "capacity_exhausted", "clock_untrusted"]);
 
+/** An operator's `failed` would charge the maximum cost. @type {Record<string, string>} */
+const settledAs = { unknown: "OUTCOME", failed: "no_effect" };
+
 /**
  * Reports the outcome of a granted attempt. It warns instead of throwing (invariant O4).
  *
  * @param {Call} call
  * @param {Effect} effect
- * @param {string} outcome
+ * @param {FinishRequest["outcome"]} outcome
  * @param {Details} details
  */
 export async function report(call, effect, outcome, details) {
@@ -27,7 +30,7 @@ export async function report(call, effect, outcome, details) {
     const reply = await finish(call, { effect_id, claim: call.request.claim, outcome }, details);
     if (reply.contradicted?.length) warn(`${call.label} ended as ${outcome}, and its recorded outcome is contradicted; ask an operator to look at: effectd get ${effect_id}`);
   } catch (error) {
-    const command = settleCommand(effect, outcome === "unknown" ? "OUTCOME" : outcome);
+    const command = settleCommand(effect, settledAs[outcome] ?? outcome);
     warn(`${call.label} ended as ${outcome}, but the node did not confirm the report (${errorText(error)}). If the effect becomes unknown, an operator can run: ${command}`);
   }
 }

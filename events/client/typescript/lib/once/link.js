@@ -1,6 +1,6 @@
 // Finds the node for a call of `once`.
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Denied, InvalidRequest, Unreachable } from "../errors.js";
 import { open, readNodeFile } from "../open.js";
@@ -9,7 +9,7 @@ import { httpCaller } from "./http.js";
 /** @typedef {import("../../index.js").Client} Client */
 /** @typedef {{ call: Client["call"], release(): void }} Link */
 
-export const startNode = "If no node is running, start one with effectd dev";
+export const startNode = "For an existing ledger, start its node and set EFFECTD_DATA, or EFFECTD_URL and EFFECTD_TOKEN; for a new one, run effectd dev";
 
 /** How long an idle NATS connection waits for the next call, in milliseconds. The library cannot unref its socket. */
 const linger = 100;
@@ -41,12 +41,22 @@ export async function openLink(given = {}) {
 }
 
 function findDirectory() {
-  if (existsSync(nearest)) return nearest;
+  if (existsSync(nearest)) return checkOwner(nearest);
   for (let dir = process.cwd(); ; dir = dirname(dir)) {
     const data = join(dir, "effectd-data");
-    if (existsSync(data)) return (nearest = data);
-    if (dir === dirname(dir)) throw new Unreachable(`there is no effectd-data in ${process.cwd()} or above it; start a node with effectd dev, or set EFFECTD_URL and EFFECTD_TOKEN`);
+    if (existsSync(data) && statSync(data).isDirectory()) return (nearest = checkOwner(data));
+    if (dir === dirname(dir)) throw new Unreachable(`there is no effectd-data in ${process.cwd()} or above it. ${startNode}`);
   }
+}
+
+/**
+ * Returns the directory if it belongs to this user or to root. Anyone can create one in a shared parent such as /tmp.
+ *
+ * @param {string} data
+ */
+function checkOwner(data) {
+  if (!process.getuid || [0, process.getuid()].includes(statSync(data).uid)) return data;
+  throw new Unreachable(`${data} belongs to another user, so it is used only if EFFECTD_DATA names it`);
 }
 
 /**
@@ -64,7 +74,8 @@ function directoryCaller(data, token) {
     ledger ??= node.ledger_id;
     if (node.ledger_id !== ledger) throw new Unreachable(`the ledger in ${data} was replaced during the call`);
     if (!node.api_url) throw new Unreachable(`the node on ${data} does not serve the HTTP API`);
-    const url = node.console_local_url ?? node.api_url;
+    // The console's listener avoids a proxy or a certificate. Without those, it may refuse the API.
+    const url = [node.api_url, node.console_local_url].find((address) => address?.startsWith("http://")) ?? node.api_url;
     const call = httpCaller(url, token ?? readToken(data));
     try {
       if (token && !ledgerOfToken.has(token)) ledgerOfToken.set(token, (await call("ledger.status", {}, options)).ledger_id);

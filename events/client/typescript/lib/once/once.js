@@ -17,7 +17,7 @@
 import { AlreadyDone, InProgress, InvalidRequest, OutcomeUnknown, Refusal } from "../errors.js";
 import { errorText } from "../errortext.js";
 import { readArguments } from "./arguments.js";
-import { Begin } from "./begin.js";
+import { addReasons, Begin } from "./begin.js";
 import { finish, report, settleCommand, warn } from "./finish.js";
 import { openLink } from "./link.js";
 import { outcomeOf } from "./outcome.js";
@@ -68,7 +68,8 @@ async function run(call) {
   if (effect.advice !== "done" && effect.advice !== "accepted") return resolveUnknown(call, effect);
   if (call.options.discardResult) return undefined;
   if (effect.result !== undefined) return fromStored(effect.result);
-  throw new AlreadyDone(`${call.label} has already been done (effect ${effect.effect_id}), and has no stored value that this producer may read; do not use another key`, effect);
+  const why = "An operator or a webhook may have settled it, another producer may have run it, or the value was too large or otherwise not kept";
+  throw new AlreadyDone(`${call.label} has already been done (effect ${effect.effect_id}), so do not use another key, but no value is available. ${why}. If you need no value, set discardResult`, effect);
 }
 
 /**
@@ -121,7 +122,7 @@ function hasExpired({ deadline = "", sent_at = "" }, elapsed) {
 async function resolveUnknown(call, effect) {
   const { check, discardResult, signal } = call.options;
   if (effect.state !== "unknown") {
-    throw new OutcomeUnknown(`${call.label} is in doubt, and may have been performed; do not use another key. Ask an operator to look at: effectd get ${effect.effect_id}`, effect);
+    throw new OutcomeUnknown(`${call.label} ${addReasons("is in doubt, and may have been performed", effect)}; do not use another key. Ask an operator to look at: effectd get ${effect.effect_id}`, effect);
   }
   if (!check) throw unknownError(call, effect, "an earlier call did not prove its outcome");
   signal?.throwIfAborted();

@@ -24,6 +24,8 @@ export function outcomeOf(error, nothingDone = []) {
   if (error instanceof Declined) return "failed";
   if (!nothingDone.some((type) => error instanceof type)) return "unknown";
   // The list may have an SDK's base class, whose subclasses cannot be known in advance.
-  const names = [error, error.cause].flatMap((e) => [e?.constructor?.name, e?.name, e?.code]);
+  const chain = new Set([error]);
+  for (const link of chain) [link?.cause, link?.errors].flat().forEach((cause) => chain.add(cause));
+  const names = [...chain].flatMap((e) => [e?.constructor?.name, e?.name, e?.code]);
   return names.some((name) => typeof name === "string" && interruption.test(name)) ? "unknown" : "no_effect";
 }

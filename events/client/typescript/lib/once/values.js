@@ -5,7 +5,7 @@ import { encode } from "../json.js";
 
 const maxResultBytes = 8 << 10;
 
-/** Stands for `undefined`, which a repeat must distinguish from `null` and from a value that was not stored. */
+/** Stands for `undefined`, which a repeat must distinguish from `null` and from a value that was not stored. The other libraries recognize it. */
 const storedUndefined = '{"$undefined":true}';
 
 /** @param {unknown} payload */
@@ -72,6 +72,7 @@ export function isLazy(value) {
     for (const item of pending) {
       if (!isObject(item)) continue;
       if (typeof item.then === "function" || isIterator(item)) return true;
+      if (item instanceof Map || item instanceof Set) item.forEach((member) => pending.add(member));
       if (isPlain(item)) Object.values(item).forEach((member) => pending.add(member));
     }
   } catch {} // a getter has thrown, which only prevents storing the value

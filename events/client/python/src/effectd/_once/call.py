@@ -2,10 +2,9 @@
 
 import inspect
 import os
+import sys
 import time
 import traceback
-from collections.abc import AsyncGenerator, Generator
-from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar, overload
 
@@ -23,9 +22,10 @@ from .._errors import (
     Unreachable,
 )
 from .._http import Reply
-from .claim import Claim, is_effect, is_granted, is_transient
+from .claim import Claim, add_reasons, is_effect, is_granted, is_transient
 from .function import Function
 from .node import Node
+from .outcome import find_pending, outcome_of
 from .result import ResultType
 from .scope import Scope
 
@@ -67,6 +67,7 @@ class Call:
         self._claim = Claim(request, self._label, function.wait)
         self._result_type = ResultType(function.run, function.signature.return_annotation)
         self._node, self._pid = Node(), os.getpid()
+        self._earlier_error = sys.exc_info()[1]
         self._effect: dict[str, Any] = {}
         # What to report if the call ends now (invariant O2).
         self._outcome: dict[str, Any] = {"outcome": "no_effect"}
@@ -110,13 +111,14 @@ class Call:
         return self._function.run(*self._args, **self._kwargs)
 
     def record_value(self, value: object) -> None:
-        if _is_pending(value):
-            if inspect.iscoroutine(value) and inspect.getcoroutinestate(value) == "CORO_CREATED":
-                value.close()
+        if pending := find_pending(value):
+            for part in pending:
+                if inspect.iscoroutine(part) and inspect.getcoroutinestate(part) == "CORO_CREATED":
+                    part.close()
             raise InvalidType(
                 "result",
-                f"{self._label}: the function returned a {type(value).__name__}, which may have "
-                "yet to run, so the outcome is unknown; await or consume it inside the function",
+                f"{self._label}: the function returned a {type(pending[0]).__name__}, which may "
+                "have yet to run, so the outcome is unknown; await or consume it in the function",
             )
         self._outcome = {"outcome": "succeeded"}
         self._outcome.update(self._dump(value))
@@ -126,8 +128,9 @@ class Call:
         """Take the outcome from an exception of the function itself."""
         if self._outcome["outcome"] != "unknown" or not self.scope.can_trust(error):
             return
-        self._outcome = {"outcome": self._function.classify(error)}
-        if self._outcome["outcome"] != "unknown":
+        outcome = outcome_of(error, self._function.nothing_done, self._earlier_error)
+        self._outcome = {"outcome": outcome}
+        if outcome != "unknown":
             self.scope.mark_nothing_done()
 
     def record_error(self, error: BaseException) -> None:
@@ -174,7 +177,12 @@ class Call:
             return None
         done = f"{self._label}: the action has been done, so do not repeat it, but"
         if "result" not in self._effect:
-            raise AlreadyDone(f"{done} no value is stored that this user may read", self._effect)
+            raise AlreadyDone(
+                f"{done} no value is available. An operator or a webhook may have settled it, "
+                "another producer may have run it, or the value was too large or otherwise not "
+                "kept. If you need no value, annotate the function with `-> None`",
+                self._effect,
+            )
         try:
             return self._result_type.load(self._effect["result"])
         except Exception as error:
@@ -194,7 +202,7 @@ class Call:
         """Record the value that `check` has found and return it, or raise OutcomeUnknown."""
         if found is None:
             raise self.unknown("check did not find it, which proves nothing")
-        if not isinstance(found, Found) or _is_pending(found.value):
+        if not isinstance(found, Found) or find_pending(found.value):
             raise self.unknown("check must return None, or Found with a finished value")
         body = {"found": True, "outcome": "succeeded", **self._dump(found.value)}
         reply = self._finish(body, Deadline(REPORT_TIME))
@@ -210,9 +218,9 @@ class Call:
         if self._effect["state"] == "unknown":
             remedy = self._describe_settlement("unknown")
         detail = f" ({detail})" if detail else ""
+        doubt = add_reasons(f"an earlier call may have performed the action{detail}", self._effect)
         return OutcomeUnknown(
-            f"{self._label}: an earlier call may have performed the action{detail}, "
-            f"so do not use another key; {remedy}",
+            f"{self._label}: {doubt}; do not use another key; {remedy}",
             self._effect,
         )
 
@@ -268,8 +276,3 @@ class Call:
 
     def _warn(self, message: str) -> None:
         self._function.warn(f"effectd.once: {self._label}: {message}")
-
-
-def _is_pending(value: object) -> bool:
-    lazy = (Generator, AsyncGenerator, Future, map, filter)
-    return inspect.isawaitable(value) or isinstance(value, lazy)

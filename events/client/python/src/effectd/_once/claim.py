@@ -88,10 +88,8 @@ class Claim:
             # Two callers with different arguments must not keep replacing each other.
             if mismatch.get("replaceable") and self._is_first:
                 return self._replace(mismatch["latest_attempt"])
-            members = ", ".join(mismatch.get("members", ["payload"]))
             raise Mismatch(
-                f"{self._label}: the key belongs to a call with other arguments ({members}); "
-                "pass the same arguments, and use another key only for a different action",
+                f"{self._label}: {_describe_mismatch(refusal.message, mismatch)}",
                 effect or {"effect_id": mismatch.get("latest_attempt")},
             )
         if effect.get("advice") == "ask_operator":
@@ -134,7 +132,8 @@ class Claim:
         if isinstance(error, Denied):
             raise Denied(problem)
         raise Unreachable(
-            f"{problem}; start a node with `effectd dev`, or set EFFECTD_URL and EFFECTD_TOKEN"
+            f"{problem}; for an existing ledger, start its node and set EFFECTD_DATA, or "
+            "EFFECTD_URL and EFFECTD_TOKEN; for a new one, run `effectd dev`"
         )
 
     def _pause(self, deadline: Deadline) -> float:
@@ -142,7 +141,8 @@ class Claim:
         return min(pause * random.uniform(0.5, 1), deadline.left())
 
     def _refusal(self, error: dict[str, Any]) -> Refusal:
-        return Refusal({**error, "message": f"{self._label}: {error.get('message', 'refused')}"})
+        message = add_reasons(error.get("message", "refused"), error.get("effect") or {})
+        return Refusal({**error, "message": f"{self._label}: {message}"})
 
     def _timeout(self, effect: dict[str, Any]) -> EffectdError:
         if effect["state"] == "prepared":
@@ -154,6 +154,8 @@ class Claim:
         cause = "an attempt is waiting to start"
         if effect["state"] == "dispatched":
             cause = "another call has started, and has not reported its result"
+            if "deadline" in effect:
+                cause += f"; without one, the outcome is unknown after {effect['deadline']}"
         elif "held_until" in effect:
             cause = f"the next attempt is delayed until {effect['held_until']}"
         return InProgress(f"{self._label}: {cause}; call again later with the same key", effect)
@@ -174,10 +176,28 @@ def is_transient(error: EffectdError) -> bool:
     return not isinstance(error, Denied | Misconfigured)
 
 
+def add_reasons(message: str, effect: dict[str, Any]) -> str:
+    """Append the reasons for which the key is stopped, unless the message has them."""
+    given = effect.get("step_ended", effect).get("detail")
+    if given and not message.endswith(f": {given}"):
+        message += f"; the reason given: {given}"
+    if (obstacle := effect.get("not_replaceable", "")) not in message:
+        message += f"; the key gets no further attempt, because {obstacle}"
+    return message
+
+
+def _describe_mismatch(message: str, mismatch: dict[str, Any]) -> str:
+    if mismatch.get("replaceable"):  # the rest explains the protocol
+        message = message.partition("; effect ")[0]
+    elif mismatch.get("advice") in ("stop", "new_step", "retry"):
+        return f"{message}; the key is stopped, and you must not use another for the same action"
+    return f"{message}; pass the same arguments, and use another key only for a different action"
+
+
 def _describe_refusal(effect: dict[str, Any]) -> dict[str, Any]:
     result = result_of(effect)
     if isinstance(result, Refused):
-        return {**result.error, "code": result.code or "illegal_transition"}
-    why = effect.get("not_replaceable") or f"see `effectd get {effect['effect_id']}`"
-    message = f"the attempt has ended as {result}, and this call cannot start another: {why}"
+        return {**result.error, "effect": effect, "code": result.code or "illegal_transition"}
+    see = f"see `effectd get {effect['effect_id']}`"
+    message = f"the attempt has ended as {result}, and this call cannot start another ({see})"
     return {"code": "illegal_transition", "message": message, "effect": effect}

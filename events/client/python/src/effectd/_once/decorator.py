@@ -10,7 +10,8 @@ import anyio
 import anyio.lowlevel
 
 from .call import Call, Found
-from .function import ErrorTypes, Function, is_async
+from .function import Function, is_async
+from .outcome import ErrorTypes
 from .scope import mark_leaving
 from .workers import run_report, run_request
 
@@ -31,7 +32,7 @@ def once(
     """Run the decorated function at most once for each key. A repeat returns the stored value.
 
         name          the operation, such as "refund"
-        key           a template over the parameters, such as "{order_id}" or "{user.id}:{month}"
+        key           a template over the parameters, such as "{order_id}" or "{user.id}/{month}"
         task          whose budget pays; the default is EFFECTD_TASK, or else "default"
         wait          seconds to wait for another call or an approval; None waits indefinitely
         check         gets the same arguments if the outcome is unknown, and returns Found or None

@@ -1,7 +1,5 @@
 """A protected function with its options, which are checked when it is decorated."""
 
-import asyncio
-import concurrent.futures
 import inspect
 import logging
 import os
@@ -9,28 +7,13 @@ import re
 import sys
 import warnings
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, TypeAlias
+from typing import Any
 
-import httpx
-
-from .._errors import Declined, InvalidRequest, InvalidType, NothingDone
+from .._errors import InvalidRequest, InvalidType
 from .._request import check_size
 from .key import KeyTemplate
+from .outcome import ErrorTypes, check_nothing_done
 from .values import argument_to_json
-
-ErrorTypes: TypeAlias = type[Exception] | Iterable[type[Exception]]
-
-# These can be raised after the service has received the request.
-_INCONCLUSIVE = (
-    ConnectionResetError,
-    TimeoutError,
-    asyncio.TimeoutError,
-    concurrent.futures.TimeoutError,
-    httpx.ReadError,
-    httpx.ReadTimeout,
-)
-# Other libraries have classes of their own with these names.
-_INCONCLUSIVE_NAMES = ("ConnectionError", "TimeoutError", "ReadTimeout", "ExceptionGroup")
 
 
 class Function:
@@ -53,7 +36,7 @@ class Function:
         parameters = self.signature.parameters
         has_keywords = any(p.kind is p.VAR_KEYWORD for p in parameters.values())
         self._key = KeyTemplate(key, parameters, has_keywords)
-        self._nothing_done = _check_nothing_done(nothing_done)
+        self.nothing_done = check_nothing_done(nothing_done)
         self._ignored = {ignore} if isinstance(ignore, str) else set(ignore)
         unknown = self._ignored - parameters.keys()
         if unknown and not has_keywords:
@@ -85,12 +68,6 @@ class Function:
             "task_id": self._task or os.environ.get("EFFECTD_TASK") or "default",
         }
         return check_size("payload", body)
-
-    def classify(self, error: BaseException) -> str:
-        """Return the outcome that `error` proves. Its causes and a group's members do not count."""
-        if isinstance(error, Declined):
-            return "failed"
-        return "no_effect" if isinstance(error, (NothingDone, self._nothing_done)) else "unknown"
 
     def warn(self, message: str) -> None:
         """Warn at the function's definition, without ever raising (invariant O3)."""
@@ -135,17 +112,3 @@ def _check_options(name: object, task: object, wait: object) -> None:
     is_duration = isinstance(wait, int | float) and wait >= 0
     if wait is not None and not is_duration:
         raise InvalidRequest("wait", "must be zero or more seconds, or None")
-
-
-def _check_nothing_done(given: ErrorTypes) -> tuple[type[Exception], ...]:
-    kinds = tuple(given) if isinstance(given, Iterable) else (given,)
-    for kind in kinds:
-        if not isinstance(kind, type) or not issubclass(kind, Exception):
-            raise InvalidType("nothing_done", f"{kind!r} is not a subclass of Exception")
-        if kind.__name__ in _INCONCLUSIVE_NAMES or any(issubclass(e, kind) for e in _INCONCLUSIVE):
-            raise InvalidType(
-                "nothing_done",
-                f"{kind.__name__} can be raised after the service has acted; "
-                "list only errors that prove that it has not",
-            )
-    return kinds

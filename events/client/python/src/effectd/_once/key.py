@@ -75,7 +75,7 @@ def _choose_mark(separator: str) -> str:
     """Return a character of `separator` that escaping can keep out of values, ideally a symbol."""
     candidates = [c for c in separator if c not in "%0123456789ABCDEF"]
     if not candidates:
-        raise InvalidRequest("key", 'needs a separator such as ":" between its fields')
+        raise InvalidRequest("key", 'needs a separator such as "/" between its fields')
     return min(candidates, key=str.isalnum)
 
 

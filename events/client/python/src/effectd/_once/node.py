@@ -108,7 +108,11 @@ class Node:
         self._ledger_id = info.get("ledger_id")
         if not info.get("api_url"):
             raise Unreachable(f"the node of {directory} does not serve the HTTP API")
-        return Endpoint(info["api_url"], self._token or (directory / "token").read_text())
+        url = info["api_url"]
+        if not url.startswith("http://"):  # avoid the proxy or the certificate, if possible
+            local = info.get("console_local_url", "")
+            url = local if local.startswith("http://") else url
+        return Endpoint(url, self._token or (directory / "token").read_text())
 
 
 def _is_trusted(directory: Path) -> bool:

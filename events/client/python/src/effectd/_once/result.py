@@ -15,6 +15,7 @@ from uuid import UUID
 from .values import is_model, result_to_json
 
 MAX_RESULT = 8 * 1024  # bytes
+_UNDEFINED = {"$undefined": True}  # stored by a TypeScript function that returns nothing
 
 
 class ResultType:
@@ -55,7 +56,7 @@ class ResultType:
 
     def load(self, data: Any) -> Any:
         """Rebuild a value. Raise an exception if `data` does not fit the annotation."""
-        return self._build(self._hint, data)
+        return self._build(self._hint, None if data == _UNDEFINED else data)
 
     def _build(self, hint: Any, data: Any) -> Any:
         kind, parameters = get_origin(hint) or hint, get_args(hint)
