@@ -26,7 +26,7 @@ type ledgerConfirmPlaceCmd struct {
 	Show  bool     `help:"Show what would be confirmed, with the users, tasks and policy, without confirming it."`
 	Rules string   `enum:",log,files" default:"" placeholder:"log|files" help:"After a recovery, choose whether the log or the configuration files hold where they differ. Files that match an earlier revision are never loaded."`
 
-	AlreadySent []string `placeholder:"FILE" sep:"none" help:"With --allow, refuse the requests that the service has already carried out. The file has the service's idempotency keys or the business keys, one on each line, and must reach back before the gap."`
+	AlreadySent []string `placeholder:"FILE" sep:"none" help:"With --allow, refuse the requests that the service has already carried out. The file has the service's idempotency keys or the business keys, one on each line, and must reach back before the gap. For kind: caller, it can list the calls' own keys."`
 	NotSent     []string `placeholder:"OPERATION=KEY" sep:"none" help:"Remove a key that was recorded as already sent by mistake. Write TENANT/OPERATION to remove a business key for one tenant only. You can repeat this flag."`
 
 	TakeBackup bool `help:"Let a restored or copied ledger write to the original's backup and archive. That stops the original. A separate ledger needs its own backup."`

@@ -141,7 +141,7 @@ func printUnblockCommand(p *page, r *confirmPlaceResult, names []string) {
 		next = "Next, for each operation: "
 	}
 	p.line(next + r.command + " --allow " + names[0] + " --already-sent FILE")
-	p.line(aggregate.SentKeysFile + ".")
+	p.line(aggregate.SentKeysFile + ". For kind: caller, it can list the calls' own keys.")
 }
 
 // printSentKeys shows the result of --already-sent and --not-sent.

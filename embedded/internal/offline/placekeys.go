@@ -66,6 +66,9 @@ func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (list
 			return nil, nil, fmt.Errorf("%s has business keys, which do not show the operation that they belong to; "+
 				"run the command once for each operation, with one --allow and that operation's own file", o.AlreadySent)
 		}
+		if len(names) > 1 && summary.CallKeys > 0 {
+			return nil, nil, fmt.Errorf("%s has the keys of calls, which do not show their operation; pass one --allow at a time", o.AlreadySent)
+		}
 		lists, summaries = append(lists, list), append(summaries, summary)
 		for _, revealed := range end.RevealedKeys(name, list.IdempotencyKeys) {
 			lists = append(lists, home.SentKeys(revealed))

@@ -16,6 +16,7 @@ import (
 type forms struct {
 	versions []*operation.Contract
 	patterns []*regexp.Regexp // of business keys
+	hasCalls bool             // a version has the kind "caller"
 }
 
 var sampleKey = events.IdempotencyKey("ek_" + events.DigestBytes(nil))
@@ -27,6 +28,7 @@ func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
 			continue
 		}
 		f.versions = append(f.versions, c)
+		f.hasCalls = f.hasCalls || c.Kind == operation.KindCaller
 		if c.Unique != nil {
 			f.patterns = append(f.patterns, c.Unique.Pattern())
 		}
@@ -38,14 +40,17 @@ func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
 func (f forms) describe() string {
 	c := f.versions[len(f.versions)-1]
 	text := "an idempotency key like " + string(c.KeySent(sampleKey))
+	if f.hasCalls {
+		text = "the key of a call, or " + text
+	}
 	if c.Unique != nil {
 		text += ", or a business key of the form " + c.Unique.Key
 	}
 	return text
 }
 
-// A key is what one line means. A UUID can be both kinds of key, and other text can be neither.
-type key struct{ idempotency, business string }
+// A key is what one line means. A UUID can be every kind of key, and other text can be none.
+type key struct{ idempotency, business, call string }
 
 var (
 	ledgerKeyStart = regexp.MustCompile(`\bek_[0-9a-f]{4}|ek_[0-9a-f]{16}`)
@@ -53,8 +58,10 @@ var (
 	standardKey    = regexp.MustCompile(`^([0-9a-f]{32}|[0-9a-f]{40}|[0-9a-f]{8}-[0-9a-f]{4}-[48][0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12})$`)
 	roundedNumber  = regexp.MustCompile(`\d[.,]\d+e\+\d\d$`)
 
-	errDamaged = errors.New("contains only a part of a key, or other text beside it; keep one whole key on each line")
-	errColumns = errors.New("seems to have several columns; keep only the column of keys, and put a key that contains a " +
+	errDamaged    = errors.New("contains only a part of a key, or other text beside it; keep one whole key on each line")
+	errRounded    = errors.New("has a number that a spreadsheet has rounded; export the keys again, as text")
+	errUnreadable = errors.New("has an invisible or damaged character, or is too long for a key; export the keys again")
+	errColumns    = errors.New("seems to have several columns; keep only the column of keys, and put a key that contains a " +
 		"comma or another delimiter in double quotes")
 )
 
@@ -70,6 +77,9 @@ func (f forms) parse(l line) (k key, err error) {
 	}
 	if k.business, err = f.businessKey(text, l.isQuoted); err != nil {
 		return k, err
+	}
+	if f.hasCalls {
+		return k.withCall(l)
 	}
 	if k == (key{}) && f.resemblesKey(text) {
 		return k, errDamaged
@@ -102,9 +112,9 @@ func (f forms) businessKey(text string, isQuoted bool) (string, error) {
 	case !isQuoted && strings.ContainsAny(values, delimiters):
 		return "", errColumns
 	case roundedNumber.MatchString(values):
-		return "", errors.New("has a number that a spreadsheet has rounded; export the keys again, as text")
+		return "", errRounded
 	case !operation.IsBusinessKey(text), strings.ContainsRune(text, '\ufffd'):
-		return "", errors.New("has an invisible or damaged character, or is too long for a key; export the keys again")
+		return "", errUnreadable
 	}
 	return text, nil
 }

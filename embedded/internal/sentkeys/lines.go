@@ -18,6 +18,7 @@ const delimiters = ",;\t|"
 type line struct {
 	number   int
 	text     string
+	exact    string // the text with any spaces inside the quotation marks
 	isQuoted bool
 }
 
@@ -35,7 +36,9 @@ func readLines(saved []byte) (lines []line, err error) {
 	}
 	for i, text := range strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(plain)), "\n") {
 		l := line{number: i + 1}
-		if l.text, l.isQuoted = unquote(strings.TrimFunc(text, isPadding)); l.text != "" {
+		l.exact, l.isQuoted = unquote(strings.TrimFunc(text, isPadding))
+		l.text = strings.TrimSpace(l.exact)
+		if l.text != "" {
 			lines = append(lines, l)
 		}
 	}
@@ -54,7 +57,7 @@ func unquote(text string) (_ string, isQuoted bool) {
 	if !isOpened || !isClosed || strings.Contains(strings.ReplaceAll(inner, `""`, ""), `"`) {
 		return text, false
 	}
-	return strings.TrimSpace(strings.ReplaceAll(inner, `""`, `"`)), true
+	return strings.ReplaceAll(inner, `""`, `"`), true
 }
 
 // Lines returns the lines of a file from which [Read] reads the given keys, in the forms that a log has.

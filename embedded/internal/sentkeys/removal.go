@@ -30,6 +30,9 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 		if err != nil {
 			return nil, err
 		}
+		if keys := newCallIndex(s, o, only, known).find(text, aggregate.KeyRecorded); len(keys) > 0 {
+			more = append(more, home.SentKeys{Operation: o, Remove: true, IdempotencyKeys: keys})
+		}
 		sent := f.idempotencyKey(key)
 		switch isStep := known.Idempotency[operation.KeyFingerprint(sent)] == aggregate.KeyRecorded; {
 		case isStep && only == everyTenant:

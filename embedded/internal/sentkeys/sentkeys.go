@@ -23,6 +23,8 @@ type Summary struct {
 	New       int                  `json:"new"`   // keys that it does not have
 	// Recorded includes the new keys, and the known keys under which something could be sent again.
 	Recorded int `json:"recorded"`
+	// CallKeys counts the keys that can only be the key of a call.
+	CallKeys int `json:"call_keys,omitzero"`
 	// Skipped counts the lines that cannot be a key of the operation, such as a heading.
 	Skipped      int    `json:"skipped,omitzero"`
 	FirstSkipped string `json:"first_skipped,omitzero"`
@@ -44,30 +46,50 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.In
 	if err := s.Unread(); err != nil {
 		return record, summary, err
 	}
+	calls, steps := newCallIndex(s, o, everyTenant, known), 0
 	for _, k := range keys {
 		if k.business == "" && hasFormat1Keys(s) {
 			return record, summary, errors.New("the missing history is in log format 1, whose idempotency keys do not identify a request")
 		}
 		status := max(known.Idempotency[operation.KeyFingerprint(k.idempotency)], known.Business[k.business])
-		if status != aggregate.KeyAbsent {
+		if status != aggregate.KeyAbsent || calls.isKnown(k) {
 			summary.Known++
 		}
+		if f.isOnlyCall(k) {
+			summary.CallKeys++
+		}
+		before := len(record.IdempotencyKeys) + len(record.BusinessKeys)
 		// Whatever holds a business key now, the gap may have an approved duplicate, or a release and a new send.
 		if k.business != "" || status <= aggregate.KeySeen {
-			summary.Recorded++
 			k.addTo(&record)
+		}
+		record.IdempotencyKeys = append(record.IdempotencyKeys, calls.find(k.call, aggregate.KeyAbsent, aggregate.KeySeen)...)
+		if len(record.IdempotencyKeys)+len(record.BusinessKeys) > before {
+			summary.Recorded++
+			if f.namesStep(k) {
+				steps++
+			}
 		}
 	}
 	summary.New = len(keys) - summary.Known
-	summary.LacksBusinessKeys = len(f.patterns) > 0 && len(record.BusinessKeys) < len(record.IdempotencyKeys)
-	summary.KeysLapse = !slices.ContainsFunc(keys, func(k key) bool { return k.idempotency != "" }) &&
+	summary.LacksBusinessKeys = len(f.patterns) > 0 && len(record.BusinessKeys) < steps
+	summary.KeysLapse = !slices.ContainsFunc(keys, f.namesStep) &&
 		slices.ContainsFunc(f.versions, func(c *operation.Contract) bool { return c.Unique != nil && c.Unique.Within > 0 })
+	// Values that lack the rest of their business keys must not pass for the keys of calls.
+	if summary.CallKeys > 0 && len(known.Examples) > 0 && !slices.ContainsFunc(keys, calls.isKnown) {
+		if summary.Known == 0 || len(f.patterns) > 0 {
+			return record, summary, fmt.Errorf("the log knows no call whose key is in the file, so %q is probably from the wrong column; the file must "+
+				"reach back before the gap, and include the key of a call of operation %s that the log has", keys[slices.IndexFunc(keys, f.isOnlyCall)].call, o)
+		}
+	}
 	if summary.Known == 0 && len(known.Examples) > 0 && !continuesKnownStep(s, record) {
 		return record, summary, fmt.Errorf("the log knows no key in the file, so it is probably the wrong column; the file must reach "+
 			"back before the gap, and include a send of operation %s that the log has, such as %s", o, strings.Join(known.Examples, " or "))
 	}
 	return record, summary, nil
 }
+
+func (f forms) namesStep(k key) bool { return k.idempotency != "" || f.isOnlyCall(k) }
 
 // continuesKnownStep reports whether a list has a later key of a step in the log, so it is the right column.
 func continuesKnownStep(s *aggregate.State, list home.SentKeys) bool {
@@ -108,7 +130,7 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []key, err error) 
 			}
 			continue
 		}
-		if k.business == "" && f.registeredKey(l.text) == "" {
+		if k.business == "" && k.call == "" && f.registeredKey(l.text) == "" {
 			inOtherFormat = append(inOtherFormat, l)
 		}
 		if !isListed[k] {
