@@ -194,6 +194,8 @@ func explainUnknown(r events.Reason) string {
 		return "The connection failed before a complete response arrived. The request may have reached the service."
 	case events.ReasonTimeout:
 		return "The service did not respond in time."
+	case events.ReasonReported:
+		return "The producer's function or program ended without proof of what it did."
 	case events.ReasonAdapterError:
 		return "The attempt to send the request was interrupted."
 	case events.ReasonDispatcherLost:
