@@ -104,7 +104,9 @@ func (n *notDoneNotes) printHints(e *env) {
 	if n.hasAny {
 		e.note("  → to see a step's details and what to do next, run: effectd get EFFECT")
 	}
-	if n.hasDropped {
+	if n.hasCall { // revoking would block its key permanently
+		e.note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT")
+	} else if n.hasDropped {
 		e.note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT; to end every dropped step permanently, run: effectd revoke --dropped")
 	}
 }

@@ -1,7 +1,10 @@
 package monitor
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
 )
 
@@ -56,6 +59,12 @@ func (v *View) describeDropped(d aggregate.DroppedSteps) string {
 		"and have the producers request again what is still wanted; an operator can give up the rest"
 	if v.State.Format() < 5 {
 		return text + ": run effectd ledger upgrade, then effectd revoke --dropped"
+	}
+	hasDroppedCall := func(o *aggregate.Operation) bool {
+		return o.Contract.Kind == operation.KindCaller && d.ByOperation[o.Contract.Name] > 0
+	}
+	if slices.ContainsFunc(v.State.Operations(), hasDroppedCall) { // revoking would block its key permanently
+		return text + " with effectd dismiss EFFECT --reason TEXT; a program that uses once has to call again with the same key"
 	}
 	if text += " with effectd revoke --dropped"; v.State.Format() >= 6 {
 		text += "; effectd attention shows what an operator can retry"
