@@ -46,7 +46,7 @@ func (c *admitCmd) buildRequest(ctx context.Context, l *client.Client) (wire.Adm
 		if c.Effect == "" {
 			ref.RunID, ref.CausalID = events.RunID(c.RunID), events.CausalID(c.CausalID)
 		}
-		stored, err := l.Get(ctx, ref)
+		stored, err := getUnambiguous(ctx, l, ref)
 		if err != nil {
 			return wire.AdmitRequest{}, err
 		}

@@ -46,7 +46,7 @@ func (ref *effectRef) resolveEnds(ctx context.Context, l *client.Client) (first,
 	if req.EffectID != "" {
 		return req.EffectID, req.EffectID, nil
 	}
-	x, err := l.Get(ctx, req)
+	x, err := getUnambiguous(ctx, l, req)
 	if ref.namesLaterAttempts(&x) {
 		return x.EffectID, x.LatestAttempt, err
 	}

@@ -28,7 +28,7 @@ func (c *getCmd) Run(e *env) error {
 	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r := c.buildGetRequest()
 		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitTimeoutMillis(c.Wait, c.Timeout), c.MinPosition
-		x, err := l.Get(ctx, r)
+		x, err := getUnambiguous(ctx, l, r)
 		if err == nil && c.showsLatest(e, &x) {
 			first := x
 			x, err = l.Get(ctx, wire.GetRequest{EffectID: first.LatestAttempt, Wait: r.Wait, TimeoutMS: r.TimeoutMS})
@@ -121,6 +121,11 @@ func (c *getCmd) runAsOf(e *env) error {
 	snapshot, damage, err := c.loadState(e, c.target)
 	if err != nil {
 		return err
+	}
+	if rival, ok := rivalKeyRequest(c.buildGetRequest()); ok {
+		if x, refusal := snapshot.Find(c.tenant(), rival); refusal == nil && x.ByCaller {
+			return newAmbiguousStepError(c.buildGetRequest(), x.EffectID)
+		}
 	}
 	x, refusal := snapshot.Find(c.tenant(), c.buildGetRequest())
 	if refusal == nil && c.showsLatest(e, x) {

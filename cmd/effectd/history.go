@@ -103,7 +103,7 @@ func (c *historyCmd) runOffline(e *env) error {
 	effect := c.buildGetRequest().EffectID
 	if effect == "" {
 		var err error
-		if effect, err = c.findEffectID(e); err != nil {
+		if effect, err = c.findUnambiguousID(e); err != nil {
 			return err
 		}
 	}
@@ -140,10 +140,23 @@ func (c *historyCmd) runOffline(e *env) error {
 	return e.reportDamage(damage)
 }
 
+// findUnambiguousID is like [getUnambiguous] for a stopped node.
+func (c *historyCmd) findUnambiguousID(e *env) (events.EffectID, error) {
+	r := c.buildGetRequest()
+	if rival, ok := rivalKeyRequest(r); ok {
+		switch id, err := c.findEffectID(e, rival); {
+		case err != nil:
+			return "", err
+		case id != "":
+			return "", newAmbiguousStepError(r, id)
+		}
+	}
+	return c.findEffectID(e, r)
+}
+
 // findEffectID scans the log for the first event that matches the effect reference, and returns
 // that event's effect ID.
-func (c *historyCmd) findEffectID(e *env) (id events.EffectID, err error) {
-	r := c.buildGetRequest()
+func (c *historyCmd) findEffectID(e *env, r wire.GetRequest) (id events.EffectID, err error) {
 	err = (&logSourceFlags{target: c.target}).read(e, "find", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
 			ev := &s.Events[i]
