@@ -44,12 +44,26 @@ func TestOperatorIsToldOnlyWhatWorksForACall(t *testing.T) {
 			t.Errorf("%v printed:\n%s\nwant another call as the only remedy", args, text)
 		}
 	}
+	b.do(withEvidence("returned", "correct", perform(events.OutcomeSucceeded), "--release-key", "--yes")...).wantStderr(t, "has no business key")
+	running := post(wire.EffectBegin, wire.BeginRequest{Operation: "own", Key: "k", Payload: events.Raw("{}"), Claim: string(events.DigestOf("k")), TaskID: "shop"})
+	b.do("get", string(running.EffectID)).want(t, 0).wantStdout(t, "deadline").wantStderr(t, "becomes unknown", "--outcome OUTCOME")
 	unknown := perform(wire.FinishUnknown)
 	b.do("response", unknown).want(t, 0).wantStdout(t, "card 4242 failed")
 	if log := b.do("history", unknown, "--json").want(t, 0).out; strings.Contains(log, "card 4242") {
 		t.Errorf("history = %s, want it without the error's text", log)
 	}
 	for _, outcome := range []string{"no_effect", "failed"} {
-		b.do(withEvidence("none", "settle", unknown, "--outcome", outcome)...).want(t, 1).wantStderr(t, "only if its process has ended")
+		b.do(withEvidence("none", "settle", unknown, "--outcome", outcome)...).want(t, 1).wantStderr(t, "only if its process and all its children have ended")
+	}
+}
+
+func TestCallBeforeGapHasARemedy(t *testing.T) {
+	t.Parallel()
+	x := wire.Effect{EffectID: "E", ByCaller: true, State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceAskOperator}
+	for why, want := range map[string]bool{"it is older than a gap in the ledger's history": true, "": false} {
+		x.NotReplaceable = why
+		if got := adviceHint(&x); strings.Contains(got, "new key; then run: effectd dismiss E") != want {
+			t.Errorf("hint = %q, want a new key and a dismissal = %v", got, want)
+		}
 	}
 }

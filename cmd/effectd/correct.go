@@ -75,6 +75,9 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		}
 		delete(r.Cost, aggregate.UnitEffects)
 	}
+	if c.ReleaseKey && x.BusinessKey == "" && x.Operation != "" {
+		e.note("warning: the effect has no business key (\"unique\" in the operation file) for --release-key to release")
+	}
 	var refusal *wire.Error
 	if x.Repeat, refusal = words.CheckCorrection(&x, r); refusal != nil {
 		return e.showEffect(&x, explainUncorrectable(refusal, &x), false)

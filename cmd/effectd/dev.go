@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -69,13 +68,10 @@ func (c *devCmd) chooseDirectory(e *env) (err error) {
 	if e.getenv("EFFECTD_URL") != "" {
 		e.note("warning: EFFECTD_URL is set, so programs in this environment use that address instead of looking for this node")
 	}
-	if nearest := dev.Nearest(c.Data); !e.hasDataFlag() && nearest != c.Data {
-		if !dev.IsOwn(nearest) {
-			return clierr.Hint(fmt.Errorf("%s belongs to another user", nearest), "select a directory with --data")
-		}
-		c.Data = nearest
+	if !e.hasDataFlag() {
+		c.Data, err = dev.Discover(c.Data)
 	}
-	return nil
+	return err
 }
 
 func (c *devCmd) serve(e *env) error {

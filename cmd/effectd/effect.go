@@ -53,6 +53,9 @@ func printEffect(p *page, x *wire.Effect, now time.Time) {
 	if x.Receipt == nil && !x.State.Terminal() {
 		p.field("expires", formatTime(x.ExpiresAt, now))
 	}
+	if x.ByCaller && x.State == wire.StateDispatched {
+		p.field("deadline", formatTime(x.Deadline, now))
+	}
 	if !x.Position.IsZero() {
 		p.field("as of", "position "+x.Position.String())
 	}

@@ -57,9 +57,15 @@ func (e *env) lookUpRecoveryOptions(effects ...wire.Effect) (r recoveryOptions) 
 
 // printUnknownEffectHint prints the hint for an unknown effect.
 func (e *env) printUnknownEffectHint(x *wire.Effect) {
-	if !e.json {
-		e.note("  → %s", e.collectPlaceholders(x).expand(e.lookUpRecoveryOptions(*x).hint()))
+	if e.json {
+		return
 	}
+	ways := e.lookUpRecoveryOptions(*x)
+	hint := e.collectPlaceholders(x).expand(ways.hint())
+	if x.ByCaller {
+		hint = unknownCallHint(x, ways.query)
+	}
+	e.note("  → %s", hint)
 }
 
 // printUnknownListingHint prints the hint for a listing that contains unknown effects. The effects
@@ -98,10 +104,10 @@ func adviceHint(x *wire.Effect) string {
 		if advice == wire.AdviceAskOperator {
 			hint = advice.Meaning() + "; " + hint
 		}
-	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
-		hint = placeholders{"EFFECT": id}.expand(recoveryOptions{query: !x.Guarded && !x.ByCaller, resubmit: x.Resubmittable}.hint())
 	case x.ByCaller:
 		return callHint(x)
+	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
+		hint = placeholders{"EFFECT": id}.expand(recoveryOptions{query: !x.Guarded, resubmit: x.Resubmittable}.hint())
 	case advice == wire.AdviceCheckFirst:
 		hint += "; an operator can record what happened: effectd settle " + id
 	case advice == wire.AdviceWait && x.BlockedBy != nil:
@@ -151,17 +157,6 @@ func adviceHint(x *wire.Effect) string {
 		return caveat + "; " + hint
 	}
 	return hint
-}
-
-// callHint is [adviceHint] for an effect that its producer performs.
-func callHint(x *wire.Effect) string {
-	switch {
-	case x.AdmitError != nil && x.Advice == wire.AdviceRepeat:
-		return admissionRemedy(x.AdmitError) + "; " + x.Next()
-	case x.Advice == wire.AdviceStop:
-		return x.Next() + stopDetail(x)
-	}
-	return x.Next()
 }
 
 // formatStepFlags returns the flags that name a step.

@@ -4,9 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/alecthomas/kong"
+
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/once"
 	"github.com/effectd/effectd/events"
@@ -25,21 +30,43 @@ type onceCmd struct {
 	Wait        time.Duration `default:"30s" placeholder:"DURATION" help:"How long to wait for an approval, or for a run elsewhere (default: ${default})."`
 }
 
+// BeforeReset refuses a command that does not follow "--", because the parser has taken its flags. kong
+// calls it before it acts on -h, which would exit with 0.
+func (*onceCmd) BeforeReset(ctx *kong.Context) error {
+	separator := slices.Index(ctx.Args, "--")
+	for _, p := range ctx.Path {
+		if p.Positional == nil || p.Positional.Name != "command" {
+			continue
+		}
+		if separator < 0 || ctx.Value(p).Len() > len(ctx.Args[separator+1:]) {
+			return clierr.Usage("put -- before the command, to separate its flags from those of effectd", "")
+		}
+	}
+	return nil
+}
+
 // Run implements the command.
-func (c *onceCmd) Run(e *env) error {
+func (c *onceCmd) Run(e *env) (err error) {
 	for _, code := range c.NothingDone {
 		if code < 1 || code > 255 {
 			return clierr.Usage(fmt.Sprintf("--nothing-done: %d is not the exit code of a failure", code), "pass a code from 1 to 255")
 		}
 	}
-	l, err := once.Dial(c.resolver(), e.hasDataFlag())
+	if !e.hasDataFlag() && !c.resolver().IsRemote() {
+		c.Data, err = dev.Discover(c.Data)
+		if err != nil {
+			return err
+		}
+	}
+	l, err := once.Dial(c.resolver())
 	if err != nil {
 		return err
 	}
 	defer l.Close()
 	e.producer = l.User()
 	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Dir: e.dir,
-		Enclosing: e.getenv(once.EnclosingVariable), Stdin: e.in, Stdout: e.out, Stderr: e.err}
+		Enclosing: e.getenv(once.EnclosingVariable), Environ: once.Environ(c.resolver()), Stdin: e.in, Stdout: e.out, Stderr: e.err}
+	_, call.OwnsProcess = e.process.(osProcess)
 	if out, ok := e.out.(*errorRecordingWriter); ok {
 		call.Stdout = out.w // the program inherits the file itself, which may be a terminal
 	}
@@ -76,14 +103,14 @@ func (c *onceCmd) noteFailure(e *env, failure error, x *wire.Effect) {
 	case x.Replaceable:
 		e.note("  → to try again, use the same key")
 	case x.State == wire.StateUnknown:
-		e.note("  → the outcome is unknown, so do not use another key; find out what the program did, and record it: effectd settle %s", x.EffectID)
+		e.note("  → the outcome is unknown, so do not use another key; %s", settleCallHint(x))
 	}
 }
 
 // explainNotRun converts an error of [client.Once] to the command's output and exit code.
 func (c *onceCmd) explainNotRun(e *env, err error, x *wire.Effect) error {
 	refusal, isRefusal := errors.AsType[*wire.Error](err)
-	code, status := codeFailed, exitUnknown
+	code, status, next := codeFailed, exitUnknown, ""
 	switch {
 	case isRefusal && errors.Is(err, client.ErrInvalid):
 		return clierr.Usage(refusal.Field+": "+refusal.Message, "effectd once --help")
@@ -92,8 +119,17 @@ func (c *onceCmd) explainNotRun(e *env, err error, x *wire.Effect) error {
 	case errors.Is(err, client.ErrNeedsApproval):
 		code, status = wire.PermitRequired, exitRefused
 	case errors.Is(err, client.ErrInProgress):
-		code = wire.WaitTimeout
+		code, next = wire.WaitTimeout, callDeadlineHint(x)
+	case errors.Is(err, client.ErrOutcomeUnknown) && x.State == wire.StateUnknown:
+		err = fmt.Errorf("%s %q: %w: the action may have happened, so do not use another key", c.Name, c.Key, client.ErrOutcomeUnknown)
+		next = settleCallHint(x)
 	case errors.Is(err, client.ErrOutcomeUnknown):
+		next = "for the next step, run: effectd get " + string(x.EffectID)
+	case isRefusal && refusal.Code == wire.UnknownOperation && !e.json:
+		for line := range strings.Lines("effectd: " + string(refusal.Code) + ": " + refusal.Message) { // includes the file to add
+			e.note("%s", sanitize(strings.TrimSuffix(line, "\n")))
+		}
+		return exitRefused
 	case errors.Is(err, client.ErrNoAnswer):
 		code = wire.CommitUnknown
 	case isRefusal && refusal.Effect != nil && effectStateCodes[refusal.Code], isRefusal && isStoredRefusal(refusal):
@@ -109,5 +145,8 @@ func (c *onceCmd) explainNotRun(e *env, err error, x *wire.Effect) error {
 		e.printJSON(wire.ErrorReply{Error: reply})
 	}
 	e.note("effectd: %s", sanitize(err.Error()))
+	if next != "" {
+		e.note("  → %s", sanitize(next))
+	}
 	return status
 }

@@ -43,10 +43,21 @@ func TestOnceCommand(t *testing.T) {
 	once("a", "true").want(t, 1).wantStderr(t, "another command line")
 
 	writeFileInDir(t, data, "token", effectd(t, "user", "token", "producer", "--data", data).want(t, 0).out)
-	once("b", "exit 9").want(t, 9).wantStderr(t, "unknown", "effectd settle")
+	once("b", "exit 9").want(t, 9).wantStderr(t, "unknown", "effectd settle", "--outcome OUTCOME --source TEXT --reference TEXT")
 	once("b", "exit 9").want(t, 3).wantStderr(t, "do not use another key")
 	once("c", "exit 75").want(t, 75).wantStderr(t, "nothing was done")
 	once("c", "exit 75").want(t, 75)
+	ambiguous := []string{"--data", data, "--run-id", "once:job", "--step", "c#2"}
+	effectd(t, append([]string{"get"}, ambiguous...)...).want(t, 0)
+	in.run(t, "once", "job", "c#2", "--", "sh", "-c", `echo "$EFFECTD_DATA"; exit 9`).want(t, 9).wantStdout(t, data)
+	for _, command := range [][]string{{"get"}, {"revoke"}, withEvidence("r", "settle", "--outcome", "succeeded")} {
+		effectd(t, append(command, ambiguous...)...).want(t, 1).wantStderr(t, "ambiguous", "pass the effect ID")
+	}
+	for _, command := range []string{"true --wait 5s", "true -h"} {
+		in.run(t, strings.Fields("once job e "+command)...).want(t, 2).wantStderr(t, "put -- before")
+	}
+	in.run(t, "once", "job", "e", "true", "--", "x").want(t, 2)
+	in.run(t, "once", "absent", "e", "--", "true").want(t, 1).wantStderr(t, "\nname: absent\nversion: 1\n")
 	in.run(t, "once", "job", "d", "--", "./hunter2").want(t, 127).wantStderr(t, "nothing was done")
 	once("d", "true").want(t, 0)
 	once("", "true").want(t, 2).wantStderr(t, "key")
@@ -57,8 +68,9 @@ func TestOnceCommand(t *testing.T) {
 	}
 
 	stopNode(t, node)
+	effectd(t, append([]string{"history"}, ambiguous...)...).want(t, 1).wantStderr(t, "ambiguous")
 	once("f", "true").want(t, 4).wantStderr(t, "effectd dev")
-	effectd(t, "once", "--data", in.dir, "job", "f", "--", "true").want(t, 4).wantStderr(t, "effectd dev")
+	effectd(t, "once", "--data", in.dir, "job", "f", "--", "true").want(t, 4).wantStderr(t, "EFFECTD_DATA", "effectd dev")
 	if got := readFile(t, filepath.Join(in.dir, "runs")); got != "abccd" {
 		t.Errorf("runs = %q, want abccd", got)
 	}
@@ -83,7 +95,7 @@ func TestOnceCommandAcrossProcesses(t *testing.T) {
 	running := startChildProcess(t, exec.Command(binary, sleeper...))
 	stopNode(t, node)
 	serve(t, data) // on another port
-	runBinary(t, sleeper...).want(t, 3).wantStderr(t, "in progress")
+	runBinary(t, sleeper...).want(t, 3).wantStderr(t, "in progress", "its deadline, 2")
 	if code := running.signalAndWait(t, syscall.SIGTERM); code != 143 {
 		t.Errorf("exit code = %d, want 143\n%s", code, running.errs)
 	}

@@ -169,7 +169,7 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire
 	f := words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(status.Format)
 	show := func(p *page) { printSettlement(p, &s, x, r.Evidence, f) }
 	if x.ByCaller && f.Caution != "" {
-		err = e.requireConsent(c.Yes, "Has the process ended, and do you sign this?", show)
+		err = e.requireConsent(c.Yes, "Have the process and all its children ended, and do you sign this?", show)
 	} else {
 		err = e.confirm(c.Yes, show)
 	}

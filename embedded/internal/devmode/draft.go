@@ -55,6 +55,16 @@ reconcile: {by_caller: true}
 `, yamlString(string(name)), strings.Join(exposed, ", "), timeout, exampleCost(fields, numbers))
 }
 
+// describeExposure returns a sentence that names the values which [Draft]'s file puts in the log.
+func describeExposure(payload events.Raw) string {
+	var fields map[string]any
+	_ = json.Unmarshal(payload, &fields) // as in Draft
+	if names := numberFields(fields); len(names) > 0 {
+		return "It exposes the key and these arguments in the log: " + strings.Join(names, ", ") + "."
+	}
+	return "It exposes the key in the log, but no arguments."
+}
+
 func numberFields(fields map[string]any) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if _, isNumber := fields[name].(float64); isNumber && isExposable(name) {

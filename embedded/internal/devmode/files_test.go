@@ -1,6 +1,7 @@
 package devmode
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +26,9 @@ func TestDraftCompilesWithAndWithoutItsCost(t *testing.T) {
 		draft := Draft(c.name, events.Raw(c.payload))
 		if strings.Contains(draft, "secret") {
 			t.Errorf("the file has a value of the payload, want none:\n%s", draft)
+		}
+		if got, want := describeExposure(events.Raw(c.payload)), cmp.Or(strings.Join(c.exposes, ", "), "no arguments")+"."; !strings.HasSuffix(got, want) {
+			t.Errorf("notice = %q, want it to end with %q", got, want)
 		}
 		for units, text := range []string{draft, strings.Replace(draft, "# cost:\n# ", "cost:\n", 1)} {
 			got, err := operation.Propose("", []byte(text))

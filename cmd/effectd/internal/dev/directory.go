@@ -34,6 +34,20 @@ func Nearest(data string) string {
 	}
 }
 
+// Discover is like [Nearest], but refuses a directory or link that belongs to neither this user nor root.
+func Discover(data string) (string, error) { return discoverAs(os.Getuid(), data) }
+
+func discoverAs(user int, data string) (string, error) {
+	nearest := Nearest(data)
+	for _, read := range []func(string, *syscall.Stat_t) error{syscall.Lstat, syscall.Stat} {
+		var stat syscall.Stat_t
+		if read(nearest, &stat) == nil && stat.Uid != 0 && int(stat.Uid) != user {
+			return "", clierr.Hint(fmt.Errorf("%s belongs to another user", nearest), "select a directory that you trust with --data or EFFECTD_DATA")
+		}
+	}
+	return nearest, nil
+}
+
 // IsOwn reports whether a file belongs to this user. Anyone can put a ledger in a shared parent such as
 // /tmp, and its operations can run programs.
 func IsOwn(file string) bool {

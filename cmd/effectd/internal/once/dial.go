@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -14,23 +16,34 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
-// Dial returns a producer's client that survives a restart of the node. Unless the user has chosen
-// t.Data, a directory of that name is also looked for in the parent directories.
-func Dial(t connect.Target, isDataChosen bool) (*client.Client, error) {
-	if nearest := dev.Nearest(t.Data); !isDataChosen && !t.IsRemote() && nearest != t.Data {
-		if !dev.IsOwn(nearest) {
-			return nil, clierr.Hint(fmt.Errorf("%s belongs to another user", nearest), clierr.SpecifyDirectory)
-		}
-		t.Data = nearest
+// Environ returns this process's environment, changed so that nested calls use t's ledger. No variable
+// can name a NATS server.
+func Environ(t connect.Target) []string {
+	without := func(name string) []string {
+		return slices.DeleteFunc(os.Environ(), func(entry string) bool { return strings.HasPrefix(entry, name+"=") })
 	}
+	switch {
+	case !t.IsRemote():
+		return append(without("EFFECTD_URL"), "EFFECTD_DATA="+t.Data)
+	case t.NATS != "", t.API.URL == os.Getenv("EFFECTD_URL"):
+		return os.Environ()
+	case t.API.TokenFile != "": // the variable's token may be for another ledger
+		return append(without("EFFECTD_TOKEN"), "EFFECTD_URL="+t.API.URL)
+	}
+	return append(os.Environ(), "EFFECTD_URL="+t.API.URL)
+}
+
+// Dial returns a producer's client that survives a restart of the node.
+func Dial(t connect.Target) (*client.Client, error) {
 	if !t.IsRemote() && t.As == "" {
 		t.API = preferToken(t.Data, t.API)
 	}
 	who, err := t.Identity(events.RoleProducer)
-	if errors.Is(err, home.ErrNotLedger) {
-		err = fmt.Errorf("%w: there is no ledger in %s", client.ErrUnreachable, t.Data)
-	}
 	switch {
+	case errors.Is(err, home.ErrNotLedger):
+		return nil, clierr.Hint(fmt.Errorf("%w: there is no ledger in %s", client.ErrUnreachable, t.Data),
+			"select an existing ledger with --data or EFFECTD_DATA, or with EFFECTD_URL and EFFECTD_TOKEN; "+
+				"to create a new one, in which every key runs again, run: effectd dev")
 	case errors.Is(err, client.ErrUnreachable), errors.Is(err, connect.ErrNotRunning):
 		return nil, clierr.Hint(err, "start a node with effectd dev, or set EFFECTD_URL and EFFECTD_TOKEN")
 	case err != nil:

@@ -4,11 +4,13 @@
 //
 //	O1  The command line never leaves this process. The ledger gets a digest of it.
 //	O2  A started program is waited for, and its outcome is reported, even after a signal.
-//	O3  A program did nothing only if it did not start, or if it exited with a listed code and no
-//	    nested `effectd once` has started a program.
+//	O3  A program did nothing only if it did not start, or if it exited with a listed code, left no
+//	    child running, and no nested `effectd once` has started a program.
+//	O4  After a signal, no exit code proves an outcome, because it may come from a signal handler.
 package once
 
 import (
+	"cmp"
 	"context"
 	"crypto/pbkdf2"
 	"crypto/sha256"
@@ -41,9 +43,13 @@ const digestRounds = 100_000
 type Call struct {
 	Name, Key   string
 	Command     []string
-	NothingDone []int  // the exit codes with which the program reports that it did nothing
-	Dir         string // the working directory; if empty, that of this process
-	Enclosing   string // the value of [EnclosingVariable]
+	NothingDone []int    // the exit codes with which the program reports that it did nothing
+	Dir         string   // the working directory; if empty, that of this process
+	Enclosing   string   // the value of [EnclosingVariable]
+	Environ     []string // the program's environment
+	// OwnsProcess is set if nothing else in this process starts programs, and the streams are files. Only
+	// then can the program's children be detected.
+	OwnsProcess bool
 
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -105,29 +111,50 @@ func (c *Call) execute(idempotencyKey string, enclosing []frame, signals <-chan 
 	}
 	program := exec.Command(c.Command[0], c.Command[1:]...)
 	program.Dir, program.Stdin, program.Stdout, program.Stderr = c.Dir, c.Stdin, c.Stdout, c.Stderr
-	program.Env = append(program.Environ(), "EFFECTD_IDEMPOTENCY_KEY="+idempotencyKey, formatEnclosing(append(enclosing, own)))
-	if err := program.Start(); err != nil {
+	program.Env = append(slices.Clip(c.Environ), "EFFECTD_IDEMPOTENCY_KEY="+idempotencyKey, formatEnclosing(append(enclosing, own)))
+	family, err := startFamily(program, c.OwnsProcess)
+	if err != nil {
 		if cause := errors.Unwrap(err); cause != nil { // without the program's name
 			err = cause
 		}
 		return newStartError(err)
 	}
-	if err := waitAndForward(program, signals); program.ProcessState == nil {
+	defer family.close()
+	status, received, err := waitAndForward(family, signals)
+	if err != nil {
 		return &ExitError{1, fmt.Errorf("wait for the program: %w", err)}
 	}
-	status, _ := program.ProcessState.Sys().(syscall.WaitStatus)
-	switch code := status.ExitStatus(); {
-	case status.Signaled():
-		return &ExitError{exitSignalBase + int(status.Signal()), fmt.Errorf("the program was ended by a signal (%v)", status.Signal())}
+	return c.classify(ending{status: status, received: received, hasChildren: family.hasChildren(), hasMarker: own.hasMarker()})
+}
+
+// An ending holds the evidence for the outcome of a program.
+type ending struct {
+	status                 syscall.WaitStatus
+	received               syscall.Signal // the last signal that this process received, or 0
+	hasChildren, hasMarker bool
+}
+
+func (c *Call) classify(end ending) error {
+	code := end.status.ExitStatus()
+	text := fmt.Sprintf("the program exited with code %d", code)
+	switch {
+	case end.status.Signaled():
+		code, text = exitSignalBase+int(end.status.Signal()), fmt.Sprintf("the program was ended by a signal (%v)", end.status.Signal())
+	case end.received != 0:
+		code = cmp.Or(code, exitSignalBase+int(end.received))
+		text += fmt.Sprintf(", which proves nothing after a signal (%v)", end.received)
 	case code == 0:
 		return nil
 	case !slices.Contains(c.NothingDone, code):
-		return &ExitError{code, fmt.Errorf("the program exited with code %d", code)}
-	case !own.hasMarker():
-		return &ExitError{code, fmt.Errorf("the program exited with code %d, but a nested call may have acted", code)}
-	default:
-		return &ExitError{code, fmt.Errorf("the program exited with code %d: %w", code, client.ErrNothingDone)}
+	case !end.hasMarker:
+		text += ", but a nested call may have acted"
+	case !end.hasChildren:
+		return &ExitError{code, fmt.Errorf("%s: %w", text, client.ErrNothingDone)}
 	}
+	if end.hasChildren {
+		text += "; some of its children are still running, and may yet act"
+	}
+	return &ExitError{code, errors.New(text)}
 }
 
 func newStartError(cause error) error {

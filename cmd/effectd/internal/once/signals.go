@@ -2,7 +2,6 @@ package once
 
 import (
 	"os"
-	"os/exec"
 	"os/signal"
 	"syscall"
 
@@ -18,19 +17,38 @@ func listCaughtSignals() []os.Signal {
 	return append(caught, syscall.SIGHUP)
 }
 
-// waitAndForward waits for a started program, and forwards signals to it in the meantime.
-func waitAndForward(program *exec.Cmd, signals <-chan os.Signal) error {
-	ended := make(chan error, 1)
-	go func() { ended <- program.Wait() }()
+// waitAndForward waits for a started program, and forwards signals to it in the meantime. It returns the
+// last signal, or 0.
+func waitAndForward(f *family, signals <-chan os.Signal) (status syscall.WaitStatus, received syscall.Signal, err error) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		status, err = f.wait()
+		flushSignals()
+	}()
 	for {
 		select {
-		case err := <-ended:
-			return err
+		case <-ended:
+			if len(signals) == 0 {
+				return status, received, err
+			}
 		case s := <-signals:
+			received, _ = s.(syscall.Signal)
 			if !isFromKeyboard(s) {
-				_ = program.Process.Signal(s) // the program may have just ended
+				_ = f.program.Process.Signal(s) // the program may have just ended
 			}
 		}
+	}
+}
+
+// flushSignals lets pending signals reach their channels, by sending a harmless one after them. A signal
+// to the whole process group can end the program before this process has handled it.
+func flushSignals() {
+	last := make(chan os.Signal, 1)
+	signal.Notify(last, syscall.SIGWINCH)
+	defer signal.Stop(last)
+	if syscall.Kill(os.Getpid(), syscall.SIGWINCH) == nil {
+		<-last
 	}
 }
 

@@ -134,6 +134,20 @@ already sent key lapses for a retry:
   new: "s.hasRival"
   test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
 
+exit code counts after a signal:
+  guarantee: "`effectd once` trusts no exit code"
+  file: cmd/effectd/internal/once/once.go
+  old: "end.received != 0"
+  new: "end.received < 0"
+  test: cmd/effectd/internal/once.TestExitCodeProvesNothingAfterSignal
+
+key is freed beside a running child:
+  guarantee: "`effectd once` trusts no exit code"
+  file: cmd/effectd/internal/once/once.go
+  old: "case !end.hasChildren:"
+  new: "default:"
+  test: cmd/effectd/internal/once.TestRunningChildKeepsTheKey
+
 already sent key is skipped if known:
   guarantee: Nothing is sent with a key that the owner
   file: embedded/internal/sentkeys/sentkeys.go

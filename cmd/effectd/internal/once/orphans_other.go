@@ -1,0 +1,5 @@
+//go:build !linux
+
+package once
+
+func adoptOrphans() bool { return false }
