@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -40,7 +41,9 @@ func (n *Node) addRequests(ctx context.Context, x *attention.Sources, timeout ti
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var queueErr, denialErr error
-	x.Stuck, queueErr = n.queue.watch.Stuck(ctx, n.queue.intake, x.Projection.State(), x.Now)
+	if n.queue.outage.Load() == nil {
+		x.Stuck, queueErr = n.queue.watch.Stuck(ctx, n.queue.intake, x.Projection.State(), x.Now)
+	}
 	x.Denials, denialErr = n.queue.intake.OpenDenials(ctx)
 	x.Close, x.Losses = n.queue.intake.CloseDenial, n.lostDenials()
 	return errors.Join(queueErr, denialErr)
@@ -55,17 +58,23 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 	if s.Format() < 6 {
 		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; run effectd ledger upgrade")
 	}
+	outage := n.checkQueue(ctx)
 	report, err := n.findAttention(ctx, &c, attentionTimeout)
 	if err != nil {
 		n.logger.Warn("cannot determine what needs attention", "error", err)
 		return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read everything that may need attention; run effectd ledger status, and retry the request")
 	}
-	return report.Reply(), nil
+	reply := report.Reply()
+	if outage = cmp.Or(outage, n.queue.outage.Load()); outage != nil {
+		reply.Items = append(reply.Items, outage.item())
+	}
+	return reply, nil
 }
 
 // watchQueue observes whether the queue moves, until ctx is canceled.
 func (n *Node) watchQueue(ctx context.Context) {
 	for {
+		n.checkQueue(ctx)
 		// The next round tries again after an error.
 		_, _ = n.queue.watch.Stuck(ctx, n.queue.intake, n.store.projection.State(), n.ledger.Instant())
 		if !wait.For(ctx, wait.UntilTick(attention.WatchInterval)) {

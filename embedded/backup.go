@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -183,25 +184,38 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 	}
 }
 
-// saveRequests rewrites the file of queued requests if the queue has changed.
+// saveRequests rewrites the file of queued requests if the queue has changed. If the queue cannot be read,
+// the file keeps its requests.
 func (b *backup) saveRequests(ctx context.Context) error {
+	file := filepath.Join(b.dir, site.BackupRequestsFile)
 	stream, err := b.js.Stream(ctx, wire.RequestStream)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
+	if errors.Is(err, jetstream.ErrStreamNotFound) && !site.PathExists(file) {
 		return nil
 	}
 	if err != nil {
-		return err
+		return b.keepRequests(ctx, err)
 	}
-	now, file := stream.CachedInfo().State, filepath.Join(b.dir, site.BackupRequestsFile)
+	now := stream.CachedInfo().State
 	if now.LastSeq == b.queueLastSeq && now.Msgs == b.queueLength && b.requestStamp.matches(file) {
 		return nil
 	}
 	waiting, err := b.queue.read(ctx, b.js)
-	if err == nil {
-		err = archive.ReplaceMessages(file, waiting)
+	if err != nil {
+		return b.keepRequests(ctx, err)
 	}
-	if err == nil {
-		b.queueLastSeq, b.queueLength, b.requestStamp = now.LastSeq, now.Msgs, newFileStamp(file)
+	b.queue.report(nil)
+	if err := archive.ReplaceMessages(file, waiting); err != nil {
+		return err
 	}
-	return err
+	b.queueLastSeq, b.queueLength, b.requestStamp = now.LastSeq, now.Msgs, newFileStamp(file)
+	return nil
+}
+
+func (b *backup) keepRequests(ctx context.Context, cause error) error {
+	if ctx.Err() != nil {
+		return cause
+	}
+	b.queue.report(cause)
+	b.requestStamp = fileStamp{}
+	return backupstore.KeepQueue(ctx, b.dir)
 }

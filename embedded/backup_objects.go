@@ -50,6 +50,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 		o.backup.keyring.update(ctx) // only reads which keys the leader has stored
 		o.reportUnrestorable(nil)
 		o.reportUndeleted(nil)
+		o.backup.queue.report(nil)
 		return nil
 	}
 	if reason := o.ledger.Distrusted(); reason != "" {
@@ -68,6 +69,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 	err = o.writer.Write(ctx, head.Generation())
 	o.reportUnrestorable(o.writer.Unrestorable())
 	o.reportUndeleted(o.writer.Undeleted())
+	o.backup.queue.report(o.writer.QueueError())
 	var foreign *backupstore.ForeignEntryError
 	if errors.As(err, &foreign) { // only the comparison decides whether the log is distrusted
 		end := foreign.End
@@ -141,9 +143,6 @@ func (o *objectBackup) Digest(ctx context.Context, seq uint64) (events.Digest, e
 
 func (o *objectBackup) QueueVersion(ctx context.Context) (string, error) {
 	stream, err := o.backup.js.Stream(ctx, wire.RequestStream)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return "", nil
-	}
 	if err != nil {
 		return "", err
 	}

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -19,6 +21,26 @@ import (
 type queueCopy struct {
 	mu       sync.Mutex
 	requests []archive.Message // in the order of the stream
+
+	failure atomic.Pointer[error] // why the backup has kept its previous copy
+}
+
+// report records whether the queue could be read. A missing stream is reported by [Node.checkQueue].
+func (q *queueCopy) report(err error) {
+	if err == nil || errors.Is(err, jetstream.ErrStreamNotFound) {
+		q.failure.Store(nil)
+	} else {
+		q.failure.Store(&err)
+	}
+}
+
+func (q *queueCopy) problems() []monitor.Problem {
+	err := q.failure.Load()
+	if err == nil {
+		return nil
+	}
+	return []monitor.Problem{{Check: "backup_queue", Warning: true, Message: "the backup keeps its previous copy of the request queue until the stream " +
+		wire.RequestStream + " can be read again, which does not hold up the backup of the log: " + (*err).Error()}}
 }
 
 // read returns the requests in the queue.

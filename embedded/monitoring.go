@@ -189,6 +189,9 @@ func (n *Node) healthSnapshot() monitor.View {
 	}
 	v.CountDropped, v.FindAttention = n.countDropped, n.findAttentionForHealth
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)
+	if n.backup != nil {
+		v.Problems = append(v.Problems, n.backup.queue.problems()...)
+	}
 	for _, r := range n.peerReports() {
 		v.TaskRefusals = append(v.TaskRefusals, r.TaskRefusals...)
 	}

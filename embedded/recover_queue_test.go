@@ -233,3 +233,28 @@ func TestDenialBeforeGapAdvisesAskingOperator(t *testing.T) {
 	q.start()
 	wantNewAdvice(wire.AdviceAskOperator)
 }
+
+// A missing queue is a fault. The backup keeps its requests, and a recovery finds them there, but does not
+// take them for as new as the log.
+func TestMissingQueueIsReportedAndRecovered(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	q := newQueueRollback(t)
+	q.removeStreams(wire.RequestStream)
+	q.start()
+	if n := q.countFindings("queue_missing"); n != 1 {
+		t.Errorf("the status reports the missing queue %d times, want once", n)
+	}
+	if a := mustCall(t, q.userClient("operator").Attention); len(a.Items) != 1 || a.Items[0].Cause != wire.AttentionQueued {
+		t.Errorf("attention = %+v, want one item for the queue", a.Items)
+	}
+	q.openTask("later", 1000)
+	q.backUp()
+	q.stop()
+	q.recoverFrom(q.exportBackedUpLog(), 2)
+	q.start()
+	q.wantSecond(wire.LedgerUnavailable, "")
+	if n := q.countFindings("queue_missing"); n != 0 {
+		t.Errorf("the status reports a missing queue %d times after the recovery, want never", n)
+	}
+}

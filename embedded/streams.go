@@ -2,10 +2,13 @@ package embedded
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/embedded/internal/attention"
@@ -33,6 +36,7 @@ type requestQueue struct {
 	watch      attention.QueueWatch
 	refusals   refusalMemory
 	trouble    atomic.Value // a string: why the leader has found the queue out of service
+	outage     atomic.Pointer[queueOutage]
 }
 
 // HasDenials implements [rulesync.Queue].
@@ -106,6 +110,9 @@ func (q *requestQueue) status(ctx context.Context) wire.Intake {
 	var err error
 	if s.Waiting, err = q.intake.Waiting(ctx); err != nil {
 		s.Serving, s.Reason = false, "the stream "+wire.RequestStream+" is not responding"
+	}
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		s.Reason = "the stream " + wire.RequestStream + " is missing"
 	}
 	return s
 }

@@ -71,6 +71,9 @@ func printAttention(p *page, a wire.Attention, now time.Time) {
 }
 
 func (p *page) describeItem(item wire.AttentionItem) string {
+	if item.Count == 0 { // the work cannot be counted
+		return string(item.Cause)
+	}
 	text := fmt.Sprintf("%d %s", item.Count, item.Cause)
 	if len(item.Amounts) > 0 {
 		text += ", " + p.cost(item.Amounts)

@@ -105,6 +105,9 @@ func adviceForRequest(r *wire.RequestStatus) string {
 	if r.Advice != "" {
 		return r.Advice.Meaning()
 	}
+	if r.Code == wire.LedgerUnavailable {
+		return "if the action is still needed, publish the request again with the same run and step, never a new step"
+	}
 	if r.Code == wire.BindingMismatch {
 		return "this request had no effect; check the effect that the step already has, and use a new --step only for a different action"
 	}

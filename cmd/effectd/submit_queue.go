@@ -36,7 +36,7 @@ func (c *submitCmd) queueWithBackPressure(ctx context.Context, l *client.Client,
 	waiting, cancel := context.WithTimeout(ctx, wire.WaitFor(c.Timeout.Milliseconds()))
 	defer cancel()
 	for {
-		q, err := l.Queue(ctx, r)
+		q, err := queueUntilAnswered(ctx, l.Queue, r)
 		var full *wire.Error
 		if !errors.As(err, &full) || full.RetryAfterMS == 0 {
 			return q, err
@@ -46,4 +46,29 @@ func (c *submitCmd) queueWithBackPressure(ctx context.Context, l *client.Client,
 				"shrink, check for a pause or a full ledger: effectd ledger status")
 		}
 	}
+}
+
+// queueAckTimeout is how long one copy of a request waits for its acknowledgement.
+const queueAckTimeout = 5 * time.Second
+
+// queueUntilAnswered publishes a request again if it gets no answer, because a stream without a leader drops
+// requests silently. A later refusal does not prove that the first copy was dropped, so it is not returned.
+func queueUntilAnswered(ctx context.Context, queue func(context.Context, wire.SubmitRequest) (wire.Queued, error), r wire.SubmitRequest) (wire.Queued, error) {
+	if r.Retry { // each copy could start an attempt
+		return queue(ctx, r)
+	}
+	ctx, cancel := context.WithTimeout(ctx, client.Patience)
+	defer cancel()
+	publish := func() (wire.Queued, error) {
+		ctx, cancel := context.WithTimeout(ctx, queueAckTimeout)
+		defer cancel()
+		return queue(ctx, r)
+	}
+	q, first := publish()
+	for errors.Is(first, client.ErrNoAnswer) && wait.For(ctx, time.Second) {
+		if q, err := publish(); err == nil {
+			return q, nil
+		}
+	}
+	return q, first
 }

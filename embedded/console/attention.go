@@ -65,7 +65,7 @@ func (v *userRequest) loadUnfinishedWork() (w unfinishedWork) {
 
 func (w unfinishedWork) count() (n int) {
 	for _, item := range w.Items {
-		n += int(item.Count)
+		n += max(1, int(item.Count)) // a queue that is out of service cannot be counted
 	}
 	return n
 }

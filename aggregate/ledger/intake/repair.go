@@ -34,14 +34,29 @@ func (i *Intake) denyInDoubt(ctx context.Context, requests []*repair.Request) er
 	return denyAll(ctx, i.js, i.indexes.denials, i.denials.now(), "a repair of the queue found this request only in a copy that may be outdated", all)
 }
 
+// A QueueState describes the queue's stream, and the copy in which a repair saves its requests.
+type QueueState struct {
+	IsMissing      bool // the stream does not exist
+	IsInService    bool // the stream has a leader, and is not being repaired
+	HasCopy        bool
+	IsCopyComplete bool // the leader can recreate the queue from the copy
+}
+
+// InspectQueue returns the state of the queue. It changes nothing, so any node may call it.
+func InspectQueue(ctx context.Context, js jetstream.JetStream) (QueueState, error) {
+	s, err := repair.Inspect(ctx, js)
+	return QueueState(s), err
+}
+
 // ReadQueue returns the queued requests from a sequence number on, each with the time at which its producer
-// published it. It fails while a repair holds requests outside the queue. A missing stream has no requests.
+// published it. It fails while a repair holds requests outside the queue.
+// If the stream is missing, it returns [jetstream.ErrStreamNotFound].
 func ReadQueue(ctx context.Context, js jetstream.JetStream, from uint64) (all []archive.Message, _ error) {
 	if err := repair.CheckWhole(ctx, js); err != nil {
 		return nil, err
 	}
-	if _, err := js.Stream(ctx, wire.RequestStream); errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil, repair.CheckWhole(ctx, js)
+	if _, err := js.Stream(ctx, wire.RequestStream); err != nil {
+		return nil, err
 	}
 	for {
 		m, err := repair.Get(ctx, js, beside.Request{Seq: from, NextFor: ">"})

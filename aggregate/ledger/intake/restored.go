@@ -6,6 +6,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
@@ -37,7 +39,7 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 		return nil // the subject does not identify a principal, so skip the request
 	}
 	for n := 0; ; n++ {
-		isDecided, err := i.indexes.denials.isDecided(ctx, c, body, at, 0) // invariant I11
+		isDecided, err := i.isRestoredDecided(ctx, c, body, at)
 		if err == nil {
 			if !isDecided {
 				w, r := &worker{Intake: i, caller: c}, newRequest(c, header, body, at, seq)
@@ -47,12 +49,25 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 			return err
 		}
 		if n == 0 && ctx.Err() == nil {
-			i.log.Warn("cannot read the denials before processing a restored request; retrying", "error", err)
+			i.log.Warn("cannot tell yet whether a restored request has been denied; retrying", "error", err)
 		}
 		if err := backoff(ctx, n); err != nil {
 			return err
 		}
 	}
+}
+
+// isRestoredDecided reports whether a restored request has a denial (invariant I11). It fails while a
+// repair has a copy of the queue, because the repair may be about to deny the same request.
+func (i *Intake) isRestoredDecided(ctx context.Context, c aggregate.Caller, body []byte, at events.Instant) (bool, error) {
+	state, err := repair.Inspect(ctx, i.js)
+	if err != nil {
+		return false, err
+	}
+	if state.HasCopy {
+		return false, repair.ErrUnderway
+	}
+	return i.indexes.denials.isDecided(ctx, c, body, at, 0)
 }
 
 // DenyOutdated stores a denial for each request from an outdated copy of the queue, unless the

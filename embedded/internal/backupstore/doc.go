@@ -30,4 +30,6 @@
 //	    from being written. The writer reports them.
 //	B10 An object that the store refuses to delete does not fail an update, and causes no further
 //	    writes. Later updates try to delete it again.
+//	B11 A queue that cannot be read never keeps the log from being written. The previous copy
+//	    stays, and is first marked with the last entry at which it was current.
 package backupstore

@@ -37,7 +37,7 @@ type Store interface {
 	logAfter(ctx context.Context, seq uint64) (*archive.Reader, error)
 	// Payloads calls `use` for each sealed payload. A payload may occur more than once.
 	Payloads(ctx context.Context, use func(archive.Message) error) error
-	// Requests calls `use` for each queued request, in order.
+	// Requests calls `use` for each line of the copy of the queue. See [ReadQueue].
 	Requests(ctx context.Context, use func(archive.Message) error) error
 	// CheckComplete returns [ErrDamaged] if objects that the last update left behind are missing. A
 	// directory has no such record.

@@ -90,6 +90,7 @@ type Writer struct {
 
 	queue, index revision // as last written
 	queueVersion string
+	queueErr     error // see [Writer.QueueError]
 }
 
 // NewWriter returns a writer for an s3:// URL. It does not contact the store.
@@ -227,6 +228,15 @@ func appendMessage(body []byte, m archive.Message) ([]byte, error) {
 	return append(append(body, line...), '\n'), err
 }
 
+func encodeMessages(all []archive.Message) (body []byte, err error) {
+	for _, m := range all {
+		if body, err = appendMessage(body, m); err != nil {
+			return nil, err
+		}
+	}
+	return body, nil
+}
+
 // A queueUpdate is the queue as it was read, and the objects that it replaces.
 type queueUpdate struct {
 	listed  []objectstore.Object
@@ -240,19 +250,20 @@ func (w *Writer) readQueue(ctx context.Context) (_ *queueUpdate, err error) {
 	if u.listed, err = w.store.listMessages(ctx, requestPrefixOf(w.generation)); err != nil {
 		return nil, err
 	}
-	if u.version, err = w.source.QueueVersion(ctx); err != nil {
-		return nil, err
+	u.version, w.queueErr = w.source.QueueVersion(ctx)
+	if w.queueErr != nil {
+		return w.keepQueue(ctx, u.listed)
 	}
 	isOwn := w.queue.isNewest(u.listed)
 	if isOwn && u.version == w.queueVersion {
 		return u, nil
 	}
 	waiting, err := w.source.Queue(ctx)
-	for _, m := range waiting {
-		if err == nil {
-			u.body, err = appendMessage(u.body, m)
-		}
+	if err != nil {
+		w.queueErr = err
+		return w.keepQueue(ctx, u.listed)
 	}
+	u.body, err = encodeMessages(waiting)
 	u.changed = !isOwn || !w.queue.contains(u.body)
 	return u, err
 }

@@ -632,3 +632,29 @@ func TestRefusedDeletionsDoNotFailOrGrowTheBackup(t *testing.T) {
 		}
 	}
 }
+
+type stoppedQueue struct{ *model }
+
+func (stoppedQueue) Queue(context.Context) ([]archive.Message, error) { return nil, io.ErrClosedPipe }
+
+// Invariant B11.
+func TestLogIsWrittenWhileQueueIsUnreadable(t *testing.T) {
+	t.Parallel()
+	b, m, w := newBackup(t, 2)
+	update := func(source Source, asOf uint64) {
+		t.Helper()
+		m.grow("first")
+		w.source = source
+		check(t, w.Write(t.Context(), 0))
+		q, err := ReadQueue(t.Context(), w.store)
+		check(t, err)
+		if q.End.Seq != uint64(len(m.log)) || q.AsOf != asOf || len(q.Requests) != 1 || q.Requests[0].Seq != asOf {
+			t.Fatalf("queue = %+v, want the one as of entry %d, and a log of %d entries", q, asOf, len(m.log))
+		}
+	}
+	update(stoppedQueue{m}, 2)
+	update(stoppedQueue{m}, 2)
+	w = newWriter(t, b, m)
+	update(stoppedQueue{m}, 2)
+	update(m, 6)
+}

@@ -215,7 +215,7 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if rec.log, err = eventlog.Create(ctx, js, site.WithArchive(eventlog.Config{LedgerID: rec.node.dir.Home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: site.StoreCompression(cfg.Compression)}, rec.node.dir.Config)); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
-	if err := rec.createAuxStreams(ctx, js, 1); err != nil {
+	if err := rec.createAuxStreams(ctx, js, 1, false); err != nil {
 		return m, err
 	}
 	server.BoundCaches()
@@ -245,12 +245,18 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 
 // createAuxStreams recreates any auxiliary streams that are missing. It skips the payload stream if
 // there is no payload key, as is the case for ledgers that predate protected payloads.
-func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStream, replicas int) error {
+func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStream, replicas int, isLogIntact bool) error {
+	if err := rec.prepareQueue(ctx, js, isLogIntact); err != nil {
+		return fmt.Errorf("recover %s: %w", wire.RequestStream, err)
+	}
 	cfg := rec.node.dir.Config
 	in := site.IntakeConfig(cfg, replicas)
 	creates := map[string]func() error{
 		wire.RequestStream: func() error { return site.DiscardResult(js.CreateStream(ctx, in.RequestStream())) },
 		wire.DenialStream:  func() error { return site.DiscardResult(js.CreateStream(ctx, in.DenialStream())) },
+	}
+	if rec.isLeftToRepair {
+		delete(creates, wire.RequestStream)
 	}
 	if key, err := site.LoadPayloadKey(rec.node.dir.Home); err == nil {
 		creates[wire.PayloadStream] = func() error { return sealed.Create(ctx, js, site.SealedStoreConfig(cfg, replicas), key) }

@@ -32,6 +32,10 @@ type queueEvidence struct {
 	// isStoreBehind is set if the store that contains the queue did not reach that entry.
 	isStoreBehind  bool
 	deniedRequests int
+
+	backupQueue backupstore.Queue
+	// isLeftToRepair is set if the next leader will finish an interrupted repair of the queue.
+	isLeftToRepair bool
 }
 
 // readStoreEnd returns the last entry that an embedded store is known to have had. The feed and
@@ -53,25 +57,52 @@ type requestID struct {
 	queued events.Instant
 }
 
-// readBackupQueue returns the requests in the backup, if there is one. It also reports whether that
-// copy of the queue is as new as the log.
-func (rec *recovery) readBackupQueue(ctx context.Context) (all []archive.Message, isCurrent bool, err error) {
-	// The directory of an export is not necessarily a backup.
-	if dir := rec.backupDir; dir == "" || !objectstore.IsURL(dir) && !site.PathExists(filepath.Join(dir, site.BackupRequestsFile)) {
-		return nil, false, nil
-	}
-	store, err := backupstore.Open(rec.backupDir)
+// prepareQueue decides where the queued requests come from. It must be called before a missing queue is
+// created, because a running node then replaces the backup's copy.
+func (rec *recovery) prepareQueue(ctx context.Context, js jetstream.JetStream, isLogIntact bool) error {
+	state, err := intake.InspectQueue(ctx, js)
 	if err != nil {
-		return nil, false, err
+		return err
 	}
-	if err := store.Requests(ctx, func(m archive.Message) error { all = append(all, m); return nil }); err != nil {
-		return nil, false, err
+	if isLogIntact && state.IsCopyComplete {
+		rec.isLeftToRepair = true
+		return nil
 	}
-	end, err := store.End(ctx)
-	if errors.Is(err, backupstore.ErrUnreachable) {
-		return nil, false, err
+	if hasQueueCopy(rec.backupDir) {
+		rec.backupQueue, err = readBackupQueue(ctx, rec.backupDir)
+		return err
 	}
-	return all, end.LedgerID == rec.node.dir.Home.LedgerID() && end.Seq >= rec.servedSeq, nil
+	// If history is missing, the configured backup may belong to another copy of the ledger.
+	d := rec.node.dir
+	if !state.IsMissing || rec.acceptLoss || rec.historyMissing || rec.from == trust.MigrationSource || !hasQueueCopy(d.Config.Backup) {
+		return nil
+	}
+	q, err := readBackupQueue(ctx, d.Config.Backup)
+	switch {
+	case isLogIntact && errors.Is(err, backupstore.ErrUnreachable):
+		return err
+	case err != nil:
+		d.Options.Logger.Error("cannot restore the queued requests from the configured backup", "error", err)
+	case q.End.LedgerID == d.Home.LedgerID():
+		rec.backupQueue = q
+	}
+	return nil
+}
+
+// hasQueueCopy tells a backup from the directory of an export.
+func hasQueueCopy(location string) bool {
+	if location == "" {
+		return false
+	}
+	return objectstore.IsURL(location) || site.PathExists(filepath.Join(location, site.BackupRequestsFile))
+}
+
+func readBackupQueue(ctx context.Context, location string) (backupstore.Queue, error) {
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return backupstore.Queue{}, err
+	}
+	return backupstore.ReadQueue(ctx, store)
 }
 
 // recoverQueue restores the backup's requests that the stream has not had, and denies the requests
@@ -87,10 +118,8 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 	if err != nil {
 		return err
 	}
-	backedUp, isBackupCurrent, err := rec.readBackupQueue(ctx)
-	if err != nil {
-		return err
-	}
+	backedUp := rec.backupQueue.Requests
+	isBackupCurrent := rec.backupQueue.End.LedgerID == rec.node.dir.Home.LedgerID() && rec.backupQueue.AsOf >= rec.servedSeq
 	inBackup := map[requestID]bool{}
 	for _, m := range backedUp {
 		inBackup[requestID{m.Seq, m.Time}] = true

@@ -339,7 +339,7 @@ func checkIntake(i *wire.Intake, trusted, isStandby bool) Diagnosis {
 	case !trusted:
 		return newWarningDiagnosis("intake", display.Intake(i), "queued requests are processed once the ledger is trusted again")
 	}
-	return newWarningDiagnosis("intake", display.Intake(i), "submit effects without --queue until the queue is in service; it needs a ledger created by effectd init, and a stream with a leader")
+	return newWarningDiagnosis("intake", display.Intake(i), "submit effects without --queue until the queue is in service")
 }
 
 // checkFeed checks that the feed is not blocked. A feed that is merely lagging behind the log is

@@ -182,5 +182,8 @@ func diagnoseLedgerProblem(trouble string) Diagnosis {
 	if problem, remedy, ok := strings.Cut(trouble, "; check what its service did"); ok {
 		return newFaultDiagnosis("ledger", problem, "check what its service did"+remedy)
 	}
+	if problem, remedy, ok := strings.Cut(trouble, "; to recreate it"); ok {
+		return newFaultDiagnosis("ledger", problem, "to recreate it"+remedy)
+	}
 	return newFaultDiagnosis("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
 }

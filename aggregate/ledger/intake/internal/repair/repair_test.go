@@ -145,6 +145,9 @@ func TestCrashAfterEachStep(t *testing.T) {
 			if !strings.HasSuffix(name, " "+wire.RequestStream) {
 				return
 			}
+			if s, err := Inspect(t.Context(), c.js); strings.HasPrefix(name, "copied") && s != (State{HasCopy: true, IsCopyComplete: true}) {
+				t.Errorf("%s: state = %+v (%v), want a closed queue and a complete copy", name, s, err)
+			}
 			if _, err := c.js.Conn().Request(wire.RequestPrefix+"main.a", nil, time.Second); err == nil {
 				t.Errorf("%s: the queue replied to a producer, want it closed", name)
 			}

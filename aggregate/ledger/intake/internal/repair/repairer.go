@@ -100,7 +100,7 @@ func (r *Repairer) pass(ctx context.Context) error {
 			return nil //nolint:nilerr // the queue works, and the next pass looks for a leftover copy again
 		}
 		if isStalled := queue != nil && isLeaderless(queue); isStalled && err != nil {
-			r.report("has no leader")
+			r.report(stateLeaderless)
 		}
 		if err != nil {
 			return err
@@ -127,10 +127,10 @@ func (r *Repairer) advance(ctx context.Context, queue *jetstream.StreamInfo, sav
 	case queue == nil && saved == nil:
 		return true, nil // no repair has deleted it, so only a recovery may create it
 	case queue == nil:
-		r.report("is being replaced")
+		r.report(stateReplacing)
 		return false, r.create(ctx, saved)
 	case phaseOf(queue) == phaseRefill:
-		r.report("is being replaced")
+		r.report(stateReplacing)
 		return false, r.refill(ctx, queue, saved)
 	case saved != nil && !saved.Created.Equal(queue.Created):
 		return false, r.retireCopy(ctx, queue, saved)
@@ -144,12 +144,21 @@ func (r *Repairer) advance(ctx context.Context, queue *jetstream.StreamInfo, sav
 	return true, nil
 }
 
+const (
+	stateLeaderless = "has no leader"
+	stateReplacing  = "is being replaced"
+)
+
 // report announces that the queue is out of service. It keeps the reason why an earlier pass has failed.
 func (r *Repairer) report(state string) {
 	trouble := "queued requests are held up, because the stream " + wire.RequestStream + " " + state
+	next := "; the leading node repairs it automatically"
+	if state == stateLeaderless {
+		next += " if its replicas have stopped"
+	}
 	if trouble != r.trouble {
 		r.trouble = trouble
-		r.Report(trouble + "; the leading node repairs it automatically if its replicas have stopped")
+		r.Report(trouble + next)
 	}
 }
 

@@ -26,7 +26,7 @@ func (r *Repairer) removeIfStopped(ctx context.Context, queue *jetstream.StreamI
 	if err != nil {
 		return err
 	}
-	r.report("has no leader")
+	r.report(stateLeaderless)
 	replicas, err := listReplicas(r.JS, queue)
 	if err != nil {
 		return err
@@ -39,6 +39,7 @@ func (r *Repairer) removeIfStopped(ctx context.Context, queue *jetstream.StreamI
 	}
 	r.Log.Warn("the replicas of the request queue have stopped, so its stream is replaced; if the NATS servers have logged "+
 		"\"last msgid mismatch\", a producer has set a header that it must not set", "header", jetstream.ExpectedLastMsgIDHeader)
+	r.report(stateReplacing)
 	closed := withPhase(queue.Config, phaseClosed)
 	closed.Subjects = []string{closedSubject}
 	if queue, err = r.update(ctx, queue, closed); err != nil {

@@ -1353,3 +1353,10 @@ rollback in place is missed:
   old: "!isShared && reached > head.Seq"
   new: "isShared && reached > head.Seq"
   test: cmd/effectd.TestEveryStateHasOneVerdictAndAWayOut
+
+kept queue counts as current:
+  guarantee: A restored queue does not revive a denied request
+  file: embedded/internal/backupstore/keptqueue.go
+  old: "min(q.AsOf, m.Seq)"
+  new: "max(q.AsOf, m.Seq)"
+  test: embedded/internal/backupstore.TestLogIsWrittenWhileQueueIsUnreadable
