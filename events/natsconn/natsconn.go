@@ -24,6 +24,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/internal/leadermove"
 )
 
 // Settings holds the connection settings that a NATS server may require in addition to an nkey.
@@ -59,11 +60,17 @@ func (s Settings) Validate() error {
 }
 
 // JetStream returns the JetStream API of a domain, or of the connected server if domain is empty.
-func JetStream(nc *nats.Conn, domain string) (jetstream.JetStream, error) {
+// Its Stream method retries for a few seconds while the stream has no leader.
+func JetStream(nc *nats.Conn, domain string) (js jetstream.JetStream, err error) {
 	if domain == "" {
-		return jetstream.New(nc)
+		js, err = jetstream.New(nc)
+	} else {
+		js, err = jetstream.NewWithDomain(nc, domain)
 	}
-	return jetstream.NewWithDomain(nc, domain)
+	if err != nil {
+		return nil, err
+	}
+	return leadermove.JetStream{JetStream: js}, nil
 }
 
 // TLSOption returns a NATS option that adds CA, Cert and Key to the TLS configuration set by

@@ -10,6 +10,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/internal/leadermove"
 )
 
 // A Request selects one message of a stream.
@@ -35,6 +37,10 @@ func AtLeader(ctx context.Context, js jetstream.JetStream, stream string, r Requ
 		ctx, cancel = context.WithTimeout(ctx, js.Options().DefaultTimeout)
 		defer cancel()
 	}
+	return leadermove.Retry(ctx, func(ctx context.Context) (*jetstream.RawStreamMsg, error) { return getMessage(ctx, js, stream, body) })
+}
+
+func getMessage(ctx context.Context, js jetstream.JetStream, stream string, body []byte) (*jetstream.RawStreamMsg, error) {
 	reply, err := js.Conn().RequestWithContext(ctx, APIPrefix(js.Options())+"STREAM.MSG.GET."+stream, body)
 	if err != nil {
 		return nil, fmt.Errorf("get message: %w", err)
