@@ -19,6 +19,10 @@ const (
 	// maxPlacementTries limits how many consumers visitReplicas creates per replica. The consumers
 	// are placed on random servers, so it can take several tries to get one on every server.
 	maxPlacementTries = 20
+	// maxCheckRounds limits how often CheckReplicas returns to the servers that it could not read. One
+	// failure proves nothing about them: NATS may have placed the consumer on another, dead server,
+	// and a pull gets "no responders" if it overtakes the new consumer's subscription.
+	maxCheckRounds = 8
 	// replicaBatchSize is the maximum number of messages to fetch from a replica at a time.
 	replicaBatchSize = 32
 	// A follower is reported as catching up only if it is behind at each of these looks.
@@ -68,7 +72,7 @@ func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, 
 	if isPurgeable(info.Config) {
 		first = max(info.State.FirstSeq, 1)
 	}
-	err = s.visitReplicas(ctx, awaitFollowers(ctx, info, s.fetchInfo), first, func(server string, consumer jetstream.Consumer) bool {
+	check := func(server string, consumer jetstream.Consumer) bool {
 		r := &all[slices.IndexFunc(all, func(r Replica) bool { return r.Server == server })]
 		var failed error
 		if c.Contents || consumer.CachedInfo().NumPending < info.State.LastSeq-first+1 {
@@ -82,7 +86,17 @@ func (s *Stream) CheckReplicas(ctx context.Context, c ReplicaCheck) ([]Replica, 
 		}
 		r.Checked = failed == nil
 		return true
-	})
+	}
+	isChecked := func(server string) bool {
+		return slices.ContainsFunc(all, func(r Replica) bool { return r.Server == server && r.Checked })
+	}
+	for range maxCheckRounds {
+		servers := slices.DeleteFunc(awaitFollowers(ctx, info, s.fetchInfo), isChecked)
+		if len(servers) == 0 {
+			break
+		}
+		err = s.visitReplicas(ctx, servers, first, check)
+	}
 	if err != nil && !slices.ContainsFunc(all, func(r Replica) bool { return r.Checked }) {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package eventlog
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
@@ -90,4 +92,33 @@ func TestDamagedReplicaIsToleratedAndIdentified(t *testing.T) {
 		return false
 	})
 	readsAll()
+}
+
+// unreliableStream loses the request for its first consumer, and then its second consumer.
+type unreliableStream struct {
+	jetstream.Stream
+	requests int
+}
+
+func (s *unreliableStream) CreateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+	s.requests++
+	if s.requests == 1 {
+		return nil, context.DeadlineExceeded
+	}
+	consumer, err := s.Stream.CreateConsumer(ctx, cfg)
+	if err == nil && s.requests == 2 {
+		err = s.DeleteConsumer(ctx, consumer.CachedInfo().Name)
+	}
+	return consumer, err
+}
+
+func TestLostConsumerDoesNotBlameAReplica(t *testing.T) {
+	tiertest.System(t)
+	log := createLog(t, startCluster(t).urls(), Config{LedgerID: testLedgerID, Replicas: 3})
+	appendAll(t, log, newTestEntries(3, "a", 0))
+	log.stream = &unreliableStream{Stream: log.stream}
+	all, err := log.CheckReplicas(testContext(t), ReplicaCheck{Contents: true})
+	if len(all) != 3 || slices.ContainsFunc(all, func(r Replica) bool { return !r.Checked || r.Damage != "" }) {
+		t.Errorf("replicas = %+v, %v, want three intact ones", all, err)
+	}
 }

@@ -103,7 +103,8 @@ func TestReplicasReportsLaggingServer(t *testing.T) {
 			checkProblem(t, observe(last, jetstream.PeerInfo{Lag: 3}), "")
 		}
 		checkProblem(t, observe(600, jetstream.PeerInfo{Lag: 103}), "")
-		checkProblem(t, observe(700, jetstream.PeerInfo{Lag: 203}), "2 of 3 log replicas are up to date: the NATS server c has not caught up")
+		checkProblem(t, observe(700, jetstream.PeerInfo{Lag: 203, Active: time.Second}), "2 of 3 log replicas are up to date: the NATS server c has not caught up")
+		checkProblem(t, observe(700, jetstream.PeerInfo{Lag: 700}), "server c is offline")
 		checkProblem(t, observe(700, jetstream.PeerInfo{Current: true}), "")
 		checkProblem(t, observe(700, jetstream.PeerInfo{Offline: true}), "server c is offline")
 		checkProblem(t, observe(700, jetstream.PeerInfo{Active: time.Minute}), "server c is offline")

@@ -52,7 +52,11 @@ func (r *Replicas) Observe(info *jetstream.StreamInfo) (Problem, bool) {
 			b = replicaLag{last, time.Now()}
 		}
 		behind[server.Name] = b
-		if time.Since(b.since) >= maxReplicaLag {
+		switch {
+		case time.Since(b.since) < maxReplicaLag:
+		case server.Active == 0: // it has never replied to this leader of the stream
+			problems = append(problems, "the NATS server "+server.Name+" is offline")
+		default:
 			problems = append(problems, "the NATS server "+server.Name+" has not caught up")
 		}
 	}
