@@ -43,7 +43,7 @@ func (e equipment) add(c *operation.Contract, key []byte, secret func(name strin
 
 // compare returns a warning if another node has something that this one lacks, or if the leader has
 // other credentials. Something that no node has is no risk of a failover.
-func (e *equipment) compare(others []nodeReport) []monitor.Problem {
+func (e *equipment) compare(node string, isLeader bool, others []nodeReport) []monitor.Problem {
 	if e == nil {
 		return nil
 	}
@@ -66,8 +66,12 @@ func (e *equipment) compare(others []nodeReport) []monitor.Problem {
 	if len(found) == 0 {
 		return nil
 	}
-	return []monitor.Problem{{Check: "equipment", Warning: true, Message: "this node " + strings.Join(slices.Sorted(maps.Keys(found)), ", and ") +
-		", so it cannot take over that work; give every node the same secrets (in secrets/ or the environment), programs and directories"}}
+	subject, result := "this standby ", ", so it cannot take over that work"
+	if isLeader {
+		subject, result = "the leader ", ", so it cannot do that work now"
+	}
+	return []monitor.Problem{{Check: "equipment", Warning: true, Message: subject + strings.Join(slices.Sorted(maps.Keys(found)), ", and ") +
+		result + "; give node " + node + " the same secrets (in secrets/ or the environment), programs and directories as the others, or stop that node"}}
 }
 
 // watchEquipment keeps n.equipment up to date until ctx is canceled. It has its own goroutine, so

@@ -80,7 +80,7 @@ func (n *Node) checkHeadSigning() {
 // and refused requests if v already contains a problem that explains them.
 func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := append(n.monitor.Current(), restoredProblems(n.dir)...)
-	all = append(all, n.equipment.Load().compare(n.peerReports())...)
+	all = append(all, n.equipment.Load().compare(n.dir.Name(), n.ledger.IsLeader(), n.peerReports())...)
 	if err := n.store.projection.Fault(); err != nil {
 		all = append(all, monitor.Problem{Check: "projection",
 			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +

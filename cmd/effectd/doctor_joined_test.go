@@ -64,4 +64,8 @@ func TestStandbyWithoutSecretIsReported(t *testing.T) {
 	eventually(t, "the warning has ended", func() bool { return !containsInOrder(status(), payments.Token) })
 	writeFileInDir(t, second, "secrets/"+payments.Token, "another\n")
 	eventually(t, "the status reports another value", func() bool { return containsInOrder(status(), "node spare", "differs", payments.Token) })
+	if err := os.Remove(filepath.Join(dir, "secrets", payments.Token)); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the status names the leader", func() bool { return containsInOrder(status(), "the leader "+lack, "give node ", "or stop that node") })
 }
