@@ -195,6 +195,9 @@ func (c *recoverCmd) openSource(e *env) (*logsource.Entries, string, error) {
 		from = "export"
 	}
 	copied, err := (&logSourceFlags{Backup: c.Backup, Export: c.Export, ArchiveDir: connect.ArchiveDir(c.Data, c.Config)}).open(e)
+	if c.Backup != "" && errors.Is(err, os.ErrNotExist) && logsource.KindOf(c.Backup) == logsource.Unrecognized {
+		err = fmt.Errorf("there is no backup in %s; check the path, or mount the directory", c.Backup)
+	}
 	return copied, from, err
 }
 

@@ -470,3 +470,9 @@ func TestEverySourceFlagRestoresBackupIntoEmptyDirectory(t *testing.T) {
 		withRootKey(testRootKey).run(t, "recover", "--data", t.TempDir(), flag, source, "--accept-loss").want(t, 0).wantStdout(t, "The ledger was restored")
 	}
 }
+
+func TestRecoverNamesAMissingBackup(t *testing.T) {
+	t.Parallel()
+	missing := filepath.Join(t.TempDir(), "missing")
+	effectd(t, "recover", "--data", t.TempDir(), "--backup", missing, "--accept-loss").want(t, 1).wantStderr(t, "there is no backup in "+missing)
+}
