@@ -89,6 +89,8 @@ type ConfirmedPlace struct {
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
 	// BackupTaken is true if this confirmation has handed them over.
 	BackupTaken bool `json:"backup_taken,omitzero"`
+	// OwnBackup is true if a copied or restored ledger's settings name another backup than the original's.
+	OwnBackup bool `json:"own_backup,omitzero"`
 	// SharedBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
 	SharedBackup string `json:"shared_backup,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
@@ -103,7 +105,7 @@ func newConfirmedPlace(r offline.ConfirmedPlace) ConfirmedPlace {
 	return ConfirmedPlace{Place: r.Place, Reason: r.Reason, HistoryMissing: r.HistoryMissing, Since: r.Since,
 		SinceIsUncertain: r.SinceIsUncertain, Unknown: r.Unknown, RestoredRequests: r.RestoredRequests, Refused: r.Refused,
 		Until: r.Until, AlreadySent: r.AlreadySent, HeadKey: r.HeadKey, BackupWithheld: r.BackupWithheld,
-		BackupTaken: r.BackupTaken, SharedBackup: r.SharedBackup, Differences: differences}
+		BackupTaken: r.BackupTaken, OwnBackup: r.OwnBackup, SharedBackup: r.SharedBackup, Differences: differences}
 }
 
 // A RuleDifference describes a configuration file that differs from a recovered log.

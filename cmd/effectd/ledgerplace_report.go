@@ -29,6 +29,10 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 		p.line("New key in keys/heads.key, for auditors, witnesses and other nodes: " + r.HeadKey)
 	}
 	switch {
+	case r.OwnBackup && r.BackupTaken:
+		p.line("This ledger has its own backup, and may now write to archive.dir. The original must stop only if it uses that archive, or gets the same requests.")
+	case r.OwnBackup:
+		p.line("This ledger has its own backup. It archives nothing; if it needs to, see effectd archive status.")
 	case r.BackupTaken:
 		p.line("This ledger has taken the original's backup and archive. Stop the original, which can still send.")
 	case r.BackupWithheld:

@@ -70,6 +70,8 @@ type ConfirmedPlace struct {
 	BackupWithheld bool `json:"backup_withheld,omitzero"`
 	// BackupTaken is true if this confirmation has handed them over.
 	BackupTaken bool `json:"backup_taken,omitzero"`
+	// OwnBackup is true if a copied or restored ledger's settings name another backup than the original's.
+	OwnBackup bool `json:"own_backup,omitzero"`
 	// SharedBackup is the backup that the ledger writes to after the confirmation, if an original may use it too.
 	SharedBackup string `json:"shared_backup,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
@@ -89,16 +91,31 @@ func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err e
 	case restored != nil && !restored.Finished:
 		return r, fmt.Errorf("%s: the restore did not finish; run effectd recover --from again", h.Dir())
 	}
+	isOwn := hasOwnBackup(h) // the confirmation replaces the recorded place
 	if r, err = confirmLocation(h, o, end); err != nil {
 		return r, err
 	}
 	hasOriginal := restored != nil || r.BackupWithheld
+	r.OwnBackup = hasOriginal && isOwn
 	r.BackupWithheld = hasOriginal && !o.TakeBackup
 	if !hasOriginal || o.Show || !o.TakeBackup {
 		return r, nil
 	}
 	r.BackupTaken = true
 	return r, h.TakeBackup()
+}
+
+// hasOwnBackup reports whether the settings name a backup that is not known as the original's. It
+// leaves errors to the confirmation.
+func hasOwnBackup(h *home.Home) bool {
+	c, err := h.LoadConfig()
+	if err != nil || c.Backup == "" {
+		return false
+	}
+	if copied, _ := trust.PlanCopy(h, c); copied != nil {
+		return !slices.Contains(copied.Backups, site.AbsoluteLocation(c.Backup))
+	}
+	return c.IsRestored()
 }
 
 func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {

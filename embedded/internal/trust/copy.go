@@ -28,6 +28,15 @@ func mayHaveOriginal(h *home.Home, recorded, current home.Place) bool {
 	return !hasSameFiles || site.PathExists(recorded.Path)
 }
 
+// isCopy reports whether a directory was copied from an original that may still run.
+func isCopy(d *site.Directory) bool {
+	if r, _ := d.Home.Restoration(); r != nil { // loading the settings reports an error
+		return r.Copied
+	}
+	recorded, current, _, err := d.Home.Place(d.Config)
+	return err == nil && mayHaveOriginal(d.Home, recorded, current)
+}
+
 // PlanCopy returns the restored.json that keeps a copied directory from writing to its original's
 // backup and archive (invariant T4). It returns nil if the directory needs no new one.
 func PlanCopy(h *home.Home, c home.Config) (*home.Restoration, error) {

@@ -53,6 +53,8 @@ type Evidence struct {
 	IsStreamMissing bool
 	IsRestoring     bool // a restore of the shared log has begun, and is not yet recorded
 	HasTrustedPeer  bool
+
+	isCopy bool // set only if the verdict needs it
 }
 
 // Facts is the evidence that the caller of [Gather] already has.

@@ -76,6 +76,9 @@ func Gather(ctx context.Context, s Sources) (*Evidence, error) {
 		}
 		g.found.Fault = err
 	}
+	if s.Place.NeedsConfirmation() || len(g.found.AllConflicts()) > 0 {
+		g.found.isCopy = s.Dir != nil && !s.IsShared && isCopy(s.Dir)
+	}
 	if g.found.Fault != nil || len(g.found.AllConflicts()) > 0 {
 		g.assessBackup(ctx)
 	}

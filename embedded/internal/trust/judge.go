@@ -115,6 +115,9 @@ func (e *Evidence) behind() Verdict {
 	if e.AnchorErr != nil {
 		problem += "; the anchor cannot be read either, so if its disk is not mounted, first mount it at " + e.AnchorDir + " and see ledger status"
 	}
+	if e.isCopy {
+		problem += "; this directory is a copy, so its original may have written those entries"
+	}
 	isRefilled := !slices.ContainsFunc(conflicts, marks.Conflict.IsMissing)
 	// An external stream that has diverged cannot be completed from a copy, and an intact log is never replaced.
 	isIrreplaceable := e.IsShared || e.agreesWithAnchor()
@@ -192,6 +195,10 @@ func (e *Evidence) unconfirmed(cause wire.Cause, problem string) Verdict {
 	if cause == wire.CauseGap { // the gap covers what another copy has done so far
 		condition = "will run again"
 	}
-	return advise(cause, problem, "another copy of the ledger may have been used in the meantime. If you are sure that no other copy "+
+	separate := ""
+	if e.isCopy {
+		separate = "this copy is a separate ledger, such as staging, that will not get the original's requests, or if "
+	}
+	return advise(cause, problem, "another copy of the ledger may have been used in the meantime. If "+separate+"you are sure that no other copy "+
 		condition+", continue with this copy by running", e.Commands.Ledger("confirm-place"))
 }
