@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/archiver"
+	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/wait"
 )
@@ -54,3 +57,10 @@ func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) erro
 // ArchivingStopped is the prefix of the error message that archive.run returns when an archiving
 // step has failed.
 const ArchivingStopped = archiver.Stopped
+
+// IsArchiveForgotten reports whether the owner of a data directory has given up archived entries with
+// [ForgetMark]. It returns false if the directory cannot be read.
+func IsArchiveForgotten(data string) bool {
+	h, err := home.Open(data, "")
+	return err == nil && offline.ReadForgottenArchive(h, math.MaxUint64) > 0
+}

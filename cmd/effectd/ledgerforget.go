@@ -65,12 +65,20 @@ func (c *ledgerForgetMarkCmd) Run(e *env) error {
 		}
 		p.line("The node " + from + " for the " + c.Mark + ", and records this in the log when it leads. A rollback that only the " + c.Mark + " could have shown will not be detected.")
 		if c.Mark == "backup" {
-			p.line("If the backup returns, it is compared with the log before anything is written to it, and is required again. Otherwise, a new backup begins once its directory or bucket exists.")
+			p.line("If the backup returns, it is compared with the log before anything is written to it, and is required again. " + describeNewBackup(c.Data))
 		} else {
 			p.line(r.Backup)
 		}
 	})
 	return nil
+}
+
+func describeNewBackup(data string) string {
+	if embedded.IsArchiveForgotten(data) {
+		return "Warning: archived entries were given up too, and a new backup cannot be complete or restored without them. " +
+			"Keep copies of the whole data directory, and any export."
+	}
+	return "Otherwise, a new backup begins once its directory or bucket exists. It cannot be complete if any archived entry is lost."
 }
 
 // backupCheckTimeout limits how long forget-mark reads a large or unreachable backup.

@@ -48,11 +48,17 @@ func TestRemediesOfCopyLeaveTheOriginalAlone(t *testing.T) {
 			}
 			node := keyed.serve(t, staging)
 			for _, cause := range c.causes {
-				original.runPrinted(awaitCause(t, staging, cause).Remedy)
+				remedy, want := awaitCause(t, staging, cause).Remedy, "If this copy is a separate ledger"
+				if cause == wire.CauseBehind {
+					want = "this directory is a copy"
+				}
+				effectd(t, "doctor", "--data", staging).wantStdout(t, want)
+				original.runPrinted(remedy)
 			}
 			submitPayment(t, staging, "staging")
 			if c.hasOwnBackup {
 				awaitSettledInBackup(t, ownBackup, 1)
+				effectd(t, "ledger", "confirm-place", "--data", staging, "--show").wantStdout(t, "has its own backup")
 			}
 			effectd(t, "archive", "run", "--keep", "0s", "--data", staging).want(t, 1)
 			stopNode(t, node)
@@ -72,6 +78,7 @@ func TestCopyReplacesItsOriginal(t *testing.T) {
 	l := newHarmedLedger(t, ledgerState{}, "")
 	dir := copyDirWithCp(t, l.dir)
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
+	effectd(t, "doctor", "--data", dir).wantStdout(t, "has no backup")
 	addOperation := func(name string) {
 		writeFileInDir(t, dir, "operations/"+name+".yaml", strings.NewReplacer("ROOT", t.TempDir(), "name: hush", "name: "+name).Replace(secretNoteContract))
 		effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "operation "+name+" is blocked", "--allow "+name)
@@ -81,7 +88,9 @@ func TestCopyReplacesItsOriginal(t *testing.T) {
 	addOperation("while-running")
 	effectd(t, "ledger", "confirm-place", "--data", dir, "--allow", "while-stopped", "--allow", "while-running").want(t, 0)
 	effectd(t, "ledger", "status", "--data", dir).want(t, 0).wantStdout(t, "has no backup", "--take-backup")
+	effectd(t, "doctor", "--data", dir).wantStdout(t, "has no backup")
+	submitPayment(t, dir, "without-backup")
 	effectd(t, "ledger", "confirm-place", "--data", dir, "--take-backup").want(t, 0)
 	submitPayment(t, dir, "next")
-	awaitSettledInBackup(t, l.backup, 2)
+	awaitSettledInBackup(t, l.backup, 3)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -63,7 +64,7 @@ func (c *verifyCmd) Run(e *env) error {
 	}
 	var distrust *eventlog.Distrust
 	if err != nil && !errors.As(err, &distrust) {
-		return err
+		return c.explainForgottenArchive(err)
 	}
 	if distrust != nil && report.First == nil {
 		code := codeUnreadable
@@ -158,9 +159,25 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 	return report, err
 }
 
+func (c *verifyCmd) readsDataDir() bool {
+	return !c.resolver().IsRemote() && cmp.Or(c.From, c.Archive, c.Backup, c.Export) == ""
+}
+
+// explainForgottenArchive replaces the advice to restore a missing file if the owner has given up
+// part of the archive. It matches the text, because the error may come from a node.
+func (c *verifyCmd) explainForgottenArchive(err error) error {
+	_, cause, _ := strings.Cut(err.Error(), eventlog.ErrArchive.Error()+": ")
+	file, _, isMissing := strings.Cut(cause, " is missing;")
+	if !isMissing || !c.readsDataDir() || !embedded.IsArchiveForgotten(c.Data) {
+		return err
+	}
+	return clierr.Hint(eventlog.ArchiveError(errors.New(file+" is missing")), "archived entries were given up with forget-mark (see effectd archive status), "+
+		"and the log cannot be verified without them; if a backup or an export has them, run effectd verify --from LOCATION")
+}
+
 // judge gets the verdict if the source is a data directory. The error is that of reading the log.
 func (c *verifyCmd) judge(e *env, log eventlog.Log, damage error) {
-	if c.resolver().IsRemote() || cmp.Or(c.From, c.Archive, c.Backup, c.Export) != "" {
+	if !c.readsDataDir() {
 		return
 	}
 	if !errors.Is(damage, eventlog.ErrUntrusted) || errors.As(damage, new(verify.MarkError)) {

@@ -49,6 +49,8 @@ type Archiver struct {
 	failure  atomic.Pointer[error] // why the last pass failed, or nil
 	damage   atomic.Pointer[error] // why the last scrub failed, or nil
 
+	nextFileCheck time.Time // used only by the `Run` goroutine
+
 	// oldest caches the timestamp of the oldest entry that follows a segment. Only the `Run`
 	// goroutine uses this field.
 	oldest struct {
@@ -186,6 +188,13 @@ func (a *Archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 		if err != nil {
 			return err
 		}
+	}
+	oldest, err := a.findOldestEntryTime(ctx, head.Archived.Last, head.Seq)
+	if err == nil {
+		err = a.checkFiles(ctx, head.Archived, oldest <= due)
+	}
+	if err != nil {
+		return err
 	}
 	for newest := head.Archived; ; due = cutoff {
 		m, err := a.nextSegment(ctx, head, newest, due, cutoff)
@@ -427,17 +436,22 @@ func (a *Archiver) Scrub(ctx context.Context, interval time.Duration) {
 	for next := min(interval, maxFirstScrubDelay); wait.For(ctx, next); {
 		newest := a.Ledger.State().Head().Archived
 		dir := archive.NewSegments(a.Settings.Dir).Dir(newest)
+		unverified := newest.Last // the walk begins with the newest segment
 		err := archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
 			began := time.Now()
 			// Pause to leave most of the CPU time for requests.
 			defer func() { wait.For(ctx, 4*time.Since(began)) }()
-			return archive.VerifySegment(ctx, dir, m)
+			if err := archive.VerifySegment(ctx, dir, m); err != nil {
+				return err
+			}
+			unverified = m.First - 1
+			return nil
 		})
 		switch {
 		case ctx.Err() != nil:
 		case errors.Is(err, os.ErrNotExist) && a.rebuildManifests(ctx, newest):
 			next = 0
-		case err == nil:
+		case err == nil, errors.Is(err, os.ErrNotExist) && unverified <= a.ForgottenArchive(false, newest.Last):
 			next = interval
 			a.damage.Store(nil)
 			a.Problems.Clear(archiveDamageProblem)

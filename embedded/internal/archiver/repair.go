@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // checkOrRepair returns an error if archiving is currently not possible. It rebuilds lost manifests.
@@ -29,7 +31,10 @@ func (a *Archiver) checkOrRepair(ctx context.Context, format int, stream eventlo
 	if errors.Is(err, os.ErrNotExist) && a.rebuildManifests(ctx, newest) {
 		err = check()
 	}
-	forgotten := a.ForgottenArchive(err == nil, newest.Last)
+	forgotten := a.ForgottenArchive(false, newest.Last)
+	if err == nil && forgotten > 0 && forgotten == newest.Last {
+		forgotten = a.ForgottenArchive(offline.CheckArchiveFiles(a.Settings.Dir, newest, 0) == nil, newest.Last)
+	}
 	switch {
 	case !errors.Is(err, os.ErrNotExist) || newest.Last == 0:
 		return err
@@ -37,6 +42,26 @@ func (a *Archiver) checkOrRepair(ctx context.Context, format int, stream eventlo
 		return offline.CheckArchivable(a.Settings, format, stream, events.Archived{})
 	case forgotten > 0: // the entries before the new chain stay unreadable
 		return offline.CheckArchivable(a.Settings, format, stream, newest)
+	}
+	return adviseIfLost(err)
+}
+
+// idleFileCheckFactor limits the checks of an idle archive to a thousandth of the time.
+const idleFileCheckFactor = 1000
+
+// checkFiles fails if any file is missing that an operator has not given up, because the cause may
+// remove the next segment too. While no entries are due, it skips object storage, which bills requests.
+func (a *Archiver) checkFiles(ctx context.Context, newest events.Archived, isDue bool) error {
+	began := time.Now()
+	canWait := objectstore.IsURL(a.Settings.Dir) || began.Before(a.nextFileCheck)
+	if canWait && !isDue && a.failure.Load() == nil {
+		return nil
+	}
+	forgotten := a.ForgottenArchive(false, newest.Last)
+	err := offline.CheckArchiveFiles(a.Settings.Dir, newest, forgotten)
+	a.nextFileCheck = began.Add(idleFileCheckFactor * time.Since(began))
+	if errors.Is(err, os.ErrNotExist) && a.rebuildManifests(ctx, newest) {
+		err = offline.CheckArchiveFiles(a.Settings.Dir, newest, forgotten)
 	}
 	return adviseIfLost(err)
 }

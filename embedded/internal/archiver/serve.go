@@ -1,8 +1,10 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/leadership"
@@ -102,9 +104,11 @@ func (a *Archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 		return &wire.Archive{}, wire.NewError(wire.LedgerUnavailable, err.Error())
 	}
 	state := a.Ledger.State()
-	s := offline.DescribeArchive(a.Settings, state.Format(), stream, state.Head().Archived)
+	newest := state.Head().Archived
+	s, loss := offline.DescribeArchive(a.Settings, state.Format(), stream, newest, a.ForgottenArchive(false, newest.Last))
 	s.Position = state.Head().Last
-	if err := a.Segments.Recheck(state.Head().Archived); err != nil && s.Reason == "" {
+	isGivenUp := func(err error) bool { return loss != "" && errors.Is(err, os.ErrNotExist) }
+	if err := a.Segments.Recheck(newest); err != nil && s.Reason == "" && !isGivenUp(err) {
 		s.Reason = err.Error()
 	}
 	for _, failed := range []*error{a.failure.Load(), a.damage.Load()} {
@@ -112,6 +116,7 @@ func (a *Archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 			s.Reason = (*failed).Error()
 		}
 	}
+	s.Reason = cmp.Or(s.Reason, loss)
 	if reason := a.Ledger.Distrusted(); reason != "" && s.Enabled {
 		s.Reason = "the ledger is not trusted: " + reason
 	}

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -18,19 +21,55 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// DescribeArchive returns the part of an archive's status that can be derived from its files.
-func DescribeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) wire.Archive {
-	s := wire.Archive{Enabled: c.Dir != "" && stream.Purgeable, Dir: cmp.Or(c.Dir, newest.Dir), KeepMS: time.Duration(c.Keep).Milliseconds(),
+// DescribeArchive returns the part of an archive's status that can be derived from its files. An
+// operator has given up the entries up to `forgotten`. Their loss is not the status's reason, but is
+// described separately, so that it hides no other problem.
+func DescribeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived, forgotten uint64) (s wire.Archive, loss string) {
+	s = wire.Archive{Enabled: c.Dir != "" && stream.Purgeable, Dir: cmp.Or(c.Dir, newest.Dir), KeepMS: time.Duration(c.Keep).Milliseconds(),
 		Archived: newest.Last, FirstSeq: stream.FirstSeq, LastSeq: stream.LastSeq, StreamBytes: int64(stream.Bytes)}
 	var err error
 	s.Segments, s.Bytes, err = archive.Measure(s.Dir, newest)
+	if forgotten > 0 && errors.Is(err, os.ErrNotExist) {
+		loss = fmt.Sprintf("some or all of entries 1 to %d are lost, and were given up with forget-mark; keep any export or backup that has them", forgotten)
+		err = CheckArchiveFiles(s.Dir, newest, forgotten)
+		if forgotten == newest.Last {
+			newest = events.Archived{}
+		}
+	}
 	if c.Dir != "" || stream.Purgeable {
 		err = cmp.Or(CheckArchivable(c, format, stream, newest), err)
 	}
 	if err != nil {
 		s.Reason = err.Error()
 	}
-	return s
+	return s, loss
+}
+
+// CheckArchiveFiles checks that the files after entry `forgotten` exist, without reading the segments.
+func CheckArchiveFiles(dir string, newest events.Archived, forgotten uint64) error {
+	if forgotten == 0 {
+		_, _, err := archive.Measure(dir, newest)
+		return err
+	}
+	if objectstore.IsURL(dir) {
+		return nil // reading every manifest would take too long, and is left to the scrub
+	}
+	return archive.Walk(dir, newest, forgotten+1, func(m *archive.Manifest) error {
+		if site.PathExists(filepath.Join(dir, m.File())) {
+			return nil
+		}
+		return archive.VerifySegment(context.Background(), dir, m) // returns the usual error
+	})
+}
+
+// ReadForgottenArchive returns the last entry that an operator has given up, or 0. A pending request
+// covers the whole archive, which ends at entry `last`.
+func ReadForgottenArchive(h *home.Home, last uint64) uint64 {
+	if site.PathExists(trust.ForgetRequestFile(h, marks.Archive)) {
+		return last
+	}
+	memory, _ := marks.LoadMemory(h.Dir()) // the node reports a damaged file
+	return memory.ArchiveForgotten
 }
 
 // ArchiveStatus returns the status of the archive of a node that is not running.
@@ -62,7 +101,8 @@ func ArchiveStatus(ctx context.Context, opts site.Options) (s wire.Archive, err 
 	if !n.connections.IsShared() {
 		format = events.NewestLogFormat // the log is upgraded at the next startup
 	}
-	s = DescribeArchive(n.dir.Config.Archive, format, stream, newest)
+	s, loss := DescribeArchive(n.dir.Config.Archive, format, stream, newest, ReadForgottenArchive(n.dir.Home, newest.Last))
+	s.Reason = cmp.Or(s.Reason, loss)
 	s.Position = events.Position{Seq: last.Seq, Index: len(last.Events) - 1}
 	return s, nil
 }
@@ -99,8 +139,8 @@ func CheckArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 		return wire.NewError(wire.Unsupported, "no archive is configured on this node; set archive.dir in effectd.yaml, stop "+
 			"all nodes, and run effectd archive enable")
 	case c.IsWithheld():
-		return wire.NewError(wire.Unsupported, "this restored ledger does not write to the original's archive; once the original can no "+
-			"longer run, run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning)
+		return wire.NewError(wire.Unsupported, "this copied or restored ledger does not write to archive.dir, which may be the original's; to archive, "+
+			"run effectd ledger confirm-place --take-backup, which leaves the original alone if it uses neither this backup nor this archive; otherwise, "+home.TakeBackupWarning)
 	case format < 3:
 		return aggregate.ArchiveUnsupported()
 	case !stream.Purgeable:

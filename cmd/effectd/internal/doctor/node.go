@@ -70,6 +70,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	}
 	found := []Diagnosis{answered, checkClock(s.WallTime(), doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted, s.Standby), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
+	found = append(found, checkArchive(ctx, l)...)
 	if len(s.Nodes) > 1 {
 		var nodes []string
 		for _, n := range s.Nodes {
@@ -157,6 +158,10 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		return []Diagnosis{d}
 	}
 	found := []Diagnosis{newWarningDiagnosis("node", message, serveCommand(h))}
+	if cfg, _ := h.LoadConfig(); cfg.WithheldBackup() != "" { // checkConfig reports an error
+		found = append(found, newWarningDiagnosis("backup", "this copied or restored ledger has no backup, because it does not write to the original's",
+			"if it replaces the original, run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning))
+	}
 	o := embedded.Options{Data: doc.Data, Config: cmp.Or(doc.Config, h.LoadedConfigDir()), Anchor: doc.Anchor, Backup: doc.Backup}
 	if !h.Elsewhere() {
 		return append(found, checkStoppedLog(ctx, h, o, contracts)...)
@@ -198,6 +203,10 @@ func checkStoppedLog(ctx context.Context, h *home.Home, o embedded.Options, cont
 		found = inspect(ctx, o, log, nil)
 	}
 	switch {
+	case errors.Is(err, eventlog.ErrArchive) && embedded.IsArchiveForgotten(h.Dir()):
+		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log, because part of the archive was given up", "effectd archive status"))
+	case errors.Is(err, eventlog.ErrArchive):
+		return append(found, diagnoseArchiveDamage(err.Error()))
 	case len(contracts) == 0:
 		return found
 	case err != nil:

@@ -1,0 +1,22 @@
+package doctor
+
+import (
+	"context"
+	"strings"
+
+	"github.com/effectd/effectd/events/client"
+)
+
+// checkArchive reports a damaged file of the archive, which the status may not show yet. The status
+// has every other reason why archiving has stopped.
+func checkArchive(ctx context.Context, l *client.Client) []Diagnosis {
+	s, err := l.ArchiveStatus(ctx)
+	if err != nil || !strings.Contains(s.Reason, "from a copy of the archive") { // a reply does not keep the error's type
+		return nil
+	}
+	return []Diagnosis{diagnoseArchiveDamage(s.Reason)}
+}
+
+func diagnoseArchiveDamage(reason string) Diagnosis {
+	return newFaultDiagnosis("archive", reason, `see "Back it up, and repair it" in docs/operations/capacity.md`)
+}
