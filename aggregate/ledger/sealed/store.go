@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -35,6 +36,9 @@ type Store struct {
 
 	orphans   orphanGuard
 	responses *Responses
+
+	tidyBatch  int
+	tidyCursor atomic.Uint64 // where [Store.Tidy] continues in a large store
 }
 
 type streamAndKey struct {
@@ -46,7 +50,7 @@ type streamAndKey struct {
 // New returns a ledger's payload store. The store looks up its stream and loads its key lazily, on
 // first use. If either step fails, the next call tries again.
 func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.Logger) *Store {
-	s := &Store{js: js, config: c, load: load, log: log}
+	s := &Store{js: js, config: c, load: load, log: log, tidyBatch: defaultTidyBatch}
 	s.responses = &Responses{store: s}
 	return s
 }

@@ -264,3 +264,31 @@ func TestTidyKeepsPayloadThatNeedsAttention(t *testing.T) {
 		}
 	}
 }
+
+func TestTidyWorksThroughALargeStoreInBatches(t *testing.T) {
+	b := newFixture(t, Config{})
+	b.tidyBatch = 2
+	open := []*aggregate.Effect{b.submitLetter("a"), b.submitLetter("b"), b.submitLetter("c")}
+	for _, step := range strings.Fields("1 2 3 4 5 6 7 8") {
+		if _, refusal := b.storePayload(step, "of a request that was abandoned"); refusal != nil {
+			t.Fatal(refusal)
+		}
+	}
+	now := func(context.Context) (*aggregate.State, events.Instant, error) {
+		return b.State, events.InstantOf(time.Now().Add(2 * minOrphanAge)), nil
+	}
+	const day = 24 * time.Hour
+	for i, pass := range []struct {
+		keep time.Duration
+		gone int
+	}{{day, 0}, {day, 1}, {day, 2}, {time.Minute, 5}} {
+		if gone, err := b.Tidy(t.Context(), pass.keep, now); err != nil || gone != pass.gone {
+			t.Fatalf("pass %d removed %d payloads with the error %v, want %d", i, gone, err, pass.gone)
+		}
+	}
+	for _, e := range open {
+		if !b.canOpen(e) {
+			t.Errorf("the payload of the open effect %s is gone, want it kept", e.ID)
+		}
+	}
+}

@@ -101,7 +101,7 @@ forecast ignores the pace:
 
 payload of a retry is tidied:
   guarantee: The payload of a step that awaits an operator's retry is kept
-  file: aggregate/ledger/sealed/shred.go
+  file: aggregate/ledger/sealed/tidy.go
   old: "state.AwaitsOperatorRetry(e, instant)"
   new: "false"
   test: aggregate/ledger/sealed.TestTidyKeepsPayloadThatNeedsAttention
