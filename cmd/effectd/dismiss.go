@@ -45,7 +45,7 @@ func (c *dismissCmd) Run(e *env) error {
 		for _, s := range b {
 			s.skip(s.concern.NoDismissal)
 		}
-		if err := b.confirm(e, c.Yes, "Dismiss them?", "they are no longer reported, but their producers can still continue them"); err != nil {
+		if err := b.confirm(e, c.Yes, "Dismiss them?", "they are no longer reported, but this does not stop their producers"); err != nil {
 			return err
 		}
 		return b.report(e, "dismissed", b.apply(e, backlogConcurrency, func(s *backlogStep) error {

@@ -50,12 +50,12 @@ func newArgumentError(parameter, message string) error {
 }
 
 func newUnknownError(e *wire.Effect) error {
-	command := "history"
+	command := "history " + e.EffectID
 	if e.State == wire.StateUnknown {
-		command = "settle"
+		command = "settle " + e.EffectID + " --outcome OUTCOME --source TEXT --reference TEXT"
 	}
 	return fmt.Errorf("%w: %s; do not use another key; ask an operator to check the service's records "+
-		"(effectd %s %s)", ErrOutcomeUnknown, addReasons("the action may have happened", e), command, e.EffectID)
+		"(effectd %s)", ErrOutcomeUnknown, addReasons("the action may have happened", e), command)
 }
 
 // newWaitError returns the error for an effect that is still open when the wait ends.

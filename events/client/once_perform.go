@@ -89,7 +89,8 @@ func (o *onceCall) report(ctx context.Context, r wire.FinishRequest) {
 	id := o.effect.EffectID
 	switch err := o.finish(ctx, r); {
 	case err != nil && r.Outcome == wire.FinishUnknown:
-		o.warn("the ledger has not confirmed the report (%v); check the service's records, and then run: effectd settle %s", err, id)
+		o.warn("the ledger has not confirmed the report (%v); check the service's records, and then run: effectd settle %s "+
+			"--outcome OUTCOME --source TEXT --reference TEXT", err, id)
 	case err != nil:
 		outcome := r.Outcome
 		if outcome == events.OutcomeFailed { // `settle` would charge the maximum cost

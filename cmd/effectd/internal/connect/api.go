@@ -83,8 +83,14 @@ func (i Identity) dialAPI() (*client.Client, error) {
 	return client.Open(context.Background(), cfg) // Open does not connect yet
 }
 
-// LocalAPIURL returns the address of a node's HTTP API on this machine, or "" if it has none.
-func LocalAPIURL(node nodefile.Info) string { return cmp.Or(node.LocalURL, node.APIURL) }
+// LocalAPIURL returns the address of a node's HTTP API on this machine, or "" if it has none. The
+// console's listener avoids a proxy or a certificate, but may refuse the API if that has its own address.
+func LocalAPIURL(node nodefile.Info) string {
+	if strings.HasPrefix(node.APIURL, "http://127.0.0.1:") {
+		return node.APIURL
+	}
+	return cmp.Or(node.LocalURL, node.APIURL)
+}
 
 // explainAPIError adds a suitable hint to an error from the HTTP API, in cases where the default
 // hint would only make sense for a local node.
