@@ -145,7 +145,7 @@ func printUnblockCommand(p *page, r *confirmPlaceResult, names []string) {
 		next = "Next, for each operation: "
 	}
 	p.line(next + r.command + " --allow " + names[0] + " --already-sent FILE")
-	p.line(aggregate.SentKeysFile + ". For kind: caller, it can list the calls' own keys.")
+	p.line(aggregate.SentKeysFile + ". Keys of once also work.")
 }
 
 // printSentKeys shows the result of --already-sent and --not-sent.

@@ -89,7 +89,8 @@ func (w *world) startObstacle(step int, countsOtherSteps bool) string {
 // judgeFreeKeys checks the keys that are offered for another attempt, which the bounds may not allow.
 func (w *world) judgeFreeKeys() {
 	for i, a := range w.attempts[:w.used.attempts] {
-		why, isFree := w.startObstacle(a.step, false), false
+		why := w.startObstacle(a.step, false)
+		var isFree bool
 		if e := w.effect(i); e != nil {
 			isFree = w.State.View(e, w.At).Replaceable
 		} else {
