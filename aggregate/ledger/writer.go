@@ -73,7 +73,7 @@ func (w *writeLoop) step(ctx context.Context) bool {
 // fill decides queued commands until the open batch reaches the given number of events or commands,
 // or until maxDecideTime has elapsed.
 func (w *writeLoop) fill(limit int) {
-	for w.open == nil || max(len(w.open.events), len(w.open.commands)) < limit && w.open.deciding <= maxDecideTime {
+	for w.hasRoom(limit) {
 		p := w.next()
 		if p == nil {
 			return
@@ -97,6 +97,13 @@ func (w *writeLoop) fill(limit int) {
 			w.refuseUnreadable(p, err)
 		}
 	}
+}
+
+func (w *writeLoop) hasRoom(limit int) bool {
+	if w.open == nil {
+		return true
+	}
+	return max(len(w.open.events), len(w.open.commands)) < limit && w.open.deciding <= maxDecideTime
 }
 
 // refuseUnreadable refuses a command because a stored record could not be read. It discards the
@@ -198,10 +205,11 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 	t := w.inFlight
 	w.inFlight = nil
-	w.appendStarted.Store(nil)
+	started := w.appendStarted.Swap(nil)
 	if err == nil {
 		w.publishState(t.branch)
 		t.sendReplies()
+		w.gather(ctx, len(t.commands), w.cfg.Read().Mono-started.Mono)
 		return
 	}
 	w.appended.Add(-t.size)
