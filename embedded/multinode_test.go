@@ -161,14 +161,14 @@ func TestAllNodesDispatchAndServeReads(t *testing.T) {
 		})
 	}
 	group.Wait()
-	// The standbys help once the leader's slots are full.
+	// Once the leader's four slots are full, each standby helps with one send until that succeeds.
 	arrived, unblock := s.holdResponses()
 	var held []events.EffectID
-	for i := range 4 * len(nodes) {
+	for i := range 4 + len(nodes[1:]) {
 		held = append(held, writer.submitNoWait("more", fmt.Sprint(i)).EffectID)
 	}
 	for range held {
-		receive(t, "every node fills its slots", arrived)
+		receive(t, "the standbys help", arrived)
 	}
 	close(unblock)
 	for _, id := range held {
