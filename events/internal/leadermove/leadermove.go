@@ -21,6 +21,8 @@ const (
 
 // Retry calls read, which must be safe to repeat, until the stream has a leader or a move should have
 // ended. The servers can also drop a request during a move, so the first attempt has a short timeout.
+//
+//nolint:forbidigo // The clock only bounds the retries.
 func Retry[T any](ctx context.Context, read func(context.Context) (T, error)) (T, error) {
 	began := time.Now()
 	first, cancel := context.WithTimeout(ctx, firstTimeout)
