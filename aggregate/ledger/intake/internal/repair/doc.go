@@ -1,7 +1,7 @@
 // Package repair replaces a request queue whose replicas have stopped.
 //
 // nats-server 2.15 checks the header Nats-Expected-Last-Msg-Id only after a replicated message has been
-// committed, and treats a mismatch as a write error. The replicas then stop for good, so that any
+// committed, and treats a mismatch as a write error. The replicas then stop permanently, so that any
 // producer can stop the queue. The only cure is a new stream:
 //
 //	watch ─▶ close the queue ─▶ save ─▶ delete ─▶ create, closed ─▶ refill ─▶ open ─▶ delete the copy
