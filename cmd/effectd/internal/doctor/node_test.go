@@ -12,16 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// If the queue is disabled because the ledger is untrusted, the hint does not suggest `effectd
-// init`.
+// Direct requests are a way around a stopped queue only while the ledger is trusted.
 func TestIntakeHintDependsOnTrust(t *testing.T) {
 	t.Parallel()
 	off := wire.Intake{Reason: "why"}
-	if d := checkIntake(&off, false, false); strings.Contains(d.Do, "init") || d.Verdict != "warning" {
-		t.Errorf("%+v", d)
+	if d := checkIntake(&off, false, false); !strings.Contains(d.Do, "trusted again") || d.Verdict != "warning" {
+		t.Errorf("diagnosis without trust = %+v, want a warning to wait for trust", d)
 	}
-	if d := checkIntake(&off, true, false); !strings.Contains(d.Do, "init") {
-		t.Errorf("%+v", d)
+	if d := checkIntake(&off, true, false); !strings.Contains(d.Do, "without --queue") {
+		t.Errorf("diagnosis with trust = %+v, want the advice to submit directly", d)
 	}
 	if d := checkIntake(&off, true, true); d.Verdict != OK {
 		t.Errorf("diagnosis on a standby = %+v, want no warning", d)
