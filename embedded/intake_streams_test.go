@@ -80,8 +80,7 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 	s.checkSends(t, 0)
 }
 
-// A node can serve a ledger that an earlier version created without a request queue. The node's
-// status then reports that the queue is unavailable.
+// A node that has lost its request queue reports that, and still serves direct requests.
 func TestLedgerIsServedWithoutRequestQueue(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

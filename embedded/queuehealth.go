@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"context"
-	"time"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -10,9 +9,6 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// savedCopyGrace is how long a standby gives the leader to finish a repair of the queue.
-const savedCopyGrace = 15 * time.Second
 
 // A queueOutage is a period in which the queue's stream is out of service.
 type queueOutage struct {
@@ -24,8 +20,7 @@ type queueOutage struct {
 // outage, or nil if it finds none.
 func (n *Node) checkQueue(ctx context.Context) *queueOutage {
 	state := intake.QueueState{IsInService: true}
-	// The two streams are created together, so a ledger without denials has never had a queue.
-	if n.ledger.Distrusted() == "" && n.queue.HasDenials() {
+	if n.ledger.Distrusted() == "" {
 		var err error
 		if state, err = intake.InspectQueue(ctx, n.js); err != nil {
 			return n.queue.outage.Load()
@@ -33,7 +28,6 @@ func (n *Node) checkQueue(ctx context.Context) *queueOutage {
 	}
 	isLost := state.IsMissing && !state.HasCopy
 	n.reportLostQueue(isLost)
-	n.reportSavedQueue(state.HasCopy && !n.ledger.HasWriter())
 	if state.IsInService {
 		n.queue.outage.Store(nil)
 		return nil
@@ -64,17 +58,6 @@ func (n *Node) reportLostQueue(isLost bool) {
 	}
 	n.monitor.Raise(monitor.Problem{Check: check, Remedy: remedy, Message: "the stream " + wire.RequestStream + " is missing, with any requests " +
 		"that were queued in it; to recreate it, from the backup if there is one, " + first + " and run " + remedy})
-}
-
-func (n *Node) reportSavedQueue(isSaved bool) {
-	const check = "queue_saved"
-	if !isSaved {
-		n.monitor.Clear(check)
-		return
-	}
-	n.monitor.Raise(monitor.Problem{Check: check, After: savedCopyGrace, Message: "an unfinished repair of the queue has left the stream " +
-		wire.RequestStream + "_SAVED, which may hold undecided requests; do not delete it; if the leader runs a version before 0.6.0, " +
-		"stop or upgrade that node, so that a newer one finishes the repair"})
 }
 
 // item returns what `ledger.attention` lists in place of the queued requests, which cannot be counted.

@@ -239,8 +239,16 @@ func TestDenialBeforeGapAdvisesAskingOperator(t *testing.T) {
 func TestMissingQueueIsReportedAndRecovered(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
+	t.Run("alone", func(t *testing.T) { testMissingQueue(t, wire.RequestStream) })
+	t.Run("with the denials", func(t *testing.T) { testMissingQueue(t, wire.RequestStream, wire.DenialStream) })
+}
+
+func testMissingQueue(t *testing.T, streams ...string) {
+	t.Parallel()
 	q := newQueueRollback(t)
-	q.removeStreams(wire.RequestStream)
+	for _, name := range streams {
+		q.removeStreams(name)
+	}
 	q.start()
 	if n := q.countFindings("queue_missing"); n != 1 {
 		t.Errorf("the status reports the missing queue %d times, want once", n)

@@ -51,7 +51,8 @@ func (q *requestQueue) run(ctx context.Context) {
 // repairQueue reports and repairs a stopped queue until ctx is canceled.
 func (n *Node) repairQueue(ctx context.Context) {
 	const check = "queue_stream"
-	n.queue.intake.RunRepairs(ctx, func(trouble string) {
+	logFormat := func() int { return n.store.projection.State().Format() }
+	n.queue.intake.RunRepairs(ctx, logFormat, func(trouble string) {
 		n.queue.trouble.Store(trouble)
 		if trouble == "" {
 			n.monitor.Clear(check)

@@ -975,6 +975,13 @@ batch skips an unread range:
   new: if p.start(i) == 0 {
   test: aggregate/ledger/intake.TestBatchesKeepTheOrderInFewRoundTrips
 
+repair starts while an older node may lead:
+  guarantee: The repair of a stopped queue keeps every request
+  file: aggregate/ledger/intake/internal/repair/save.go
+  old: if r.LogFormat() < 6 {
+  new: if false {
+  test: aggregate/ledger/intake/internal/repair.TestRepairWaitsForLogFormat
+
 repair trusts forged headers:
   guarantee: The repair of a stopped queue keeps every request
   file: aggregate/ledger/intake/internal/repair/direct.go
