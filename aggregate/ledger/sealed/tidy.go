@@ -115,11 +115,15 @@ func (s *Store) removeUnneeded(ctx context.Context, at *streamAndKey, refs map[s
 	maps.DeleteFunc(refs, func(ref string, _ bool) bool { return needed[ref] })
 	for ref, over := range refs {
 		m, err := at.read(ctx, ref)
-		if errors.Is(err, ErrGone) || err == nil && !over && events.InstantOf(m.Time).Add(minOrphanAge) > state.Head().Clock.WallTime(instant) {
+		if errors.Is(err, ErrGone) {
 			continue
 		}
 		if err != nil {
 			return gone, err
+		}
+		isRecent := events.InstantOf(m.Time).Add(minOrphanAge) > state.Head().Clock.WallTime(instant)
+		if !over && isRecent {
+			continue
 		}
 		removed, err := s.orphans.remove(ref, func() error { return at.stream.SecureDeleteMsg(ctx, m.Sequence) })
 		if err != nil {
