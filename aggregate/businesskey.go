@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -201,7 +199,7 @@ func (s *State) hasKeyRecord(e *Effect) bool {
 
 // evictKeys drops the records of business keys that have not changed since entry seq.
 func (s *State) evictKeys(seq uint64) {
-	kept := btree.NewMap[string, *businessKey](btreeDegree)
+	kept := newSortedMap[*businessKey]()
 	s.keys.Scan(func(id string, k *businessKey) bool {
 		if k.changed > seq {
 			kept.Load(id, k)

@@ -92,7 +92,7 @@ func (s *State) retentionHorizon(e *Effect) events.Instant {
 // can be collected. It yields each effect's key in the time index and the effect's ID.
 func (s *State) effectsByHorizon() iter.Seq2[string, events.EffectID] {
 	return func(yield func(string, events.EffectID) bool) {
-		it := s.horizons.Iter()
+		it := treeOf(s.horizons).Iter()
 		more := it.First()
 		for r := range s.scanRows(KindHorizon, "") {
 			id := events.EffectID(r.ID[8:])

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -420,7 +418,7 @@ func (s *State) reindex(before, after *Effect) {
 
 // moveIndexEntry moves an effect's entry in a time index from one time to another. If `from` is
 // zero, there is no old entry to delete, and if `to` is zero, no new entry is added.
-func moveIndexEntry(index *btree.Map[string, events.EffectID], before *Effect, from events.Instant, after *Effect, to events.Instant) {
+func moveIndexEntry(index sortedMap[events.EffectID], before *Effect, from events.Instant, after *Effect, to events.Instant) {
 	if from == to {
 		return
 	}

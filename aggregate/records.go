@@ -9,8 +9,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tidwall/btree"
-
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -327,8 +325,8 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 
 // visitRecords visits the records of one kind in order of ID. It calls `visit` with the key of each
 // in-memory record, and calls f with the stored bytes of each evicted record.
-func visitRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, visit func(Key), f func(Key, []byte)) {
-	it := held.Iter()
+func visitRecords[T any](s *State, held sortedMap[*T], kind Kind, visit func(Key), f func(Key, []byte)) {
+	it := treeOf(held).Iter()
 	more := it.First()
 	for r := range s.scanRowsWithPrefetch(kind) {
 		for ; more && it.Key() < r.ID; more = it.Next() {

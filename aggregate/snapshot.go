@@ -6,8 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/tidwall/btree"
-
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -154,7 +152,7 @@ func (s *State) countResidentRecords() int {
 	return s.effects.Len() + s.runs.Len() + s.tallies.Len() + s.tasks.Len() + s.causal.Len() + s.keys.Len() + s.counters.Len() + s.notDone.Len()
 }
 
-func selectRecords[T any](of *btree.Map[string, *T], evict func(*T) bool) (all []*T) {
+func selectRecords[T any](of sortedMap[*T], evict func(*T) bool) (all []*T) {
 	of.Scan(func(_ string, v *T) bool {
 		if evict(v) {
 			all = append(all, v)
@@ -200,7 +198,7 @@ func (s *State) readSnapshot(k Key) []byte {
 }
 
 // findRecord returns a record from memory or the snapshot, or nil if there is none.
-func findRecord[T any](s *State, held *btree.Map[string, *T], kind Kind, id string) *T {
+func findRecord[T any](s *State, held sortedMap[*T], kind Kind, id string) *T {
 	if v, ok := held.Get(id); ok {
 		return v
 	}
@@ -282,9 +280,9 @@ func (s *State) scanRowsWithPrefetch(kind Kind) iter.Seq[Row] {
 
 // scanMergedRecords returns an iterator that merges the in-memory records of the given kind with
 // those in the snapshot. It yields the records in ID order, starting at the given ID.
-func scanMergedRecords[T any](s *State, held *btree.Map[string, *T], kind Kind, from string) iter.Seq2[string, *T] {
+func scanMergedRecords[T any](s *State, held sortedMap[*T], kind Kind, from string) iter.Seq2[string, *T] {
 	return func(yield func(string, *T) bool) {
-		it := held.Iter()
+		it := treeOf(held).Iter()
 		more := it.Seek(from)
 		for r := range s.scanRows(kind, from) {
 			for ; more && it.Key() < r.ID; more = it.Next() {

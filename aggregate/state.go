@@ -17,35 +17,35 @@ import (
 type State struct {
 	head    Head
 	rules   *rules // immutable; replaced on every rule change
-	tasks   *btree.Map[string, *Task]
-	effects *btree.Map[string, *Effect]
-	causal  *btree.Map[string, *Causal]
-	runs    *btree.Map[string, *Run]
-	due     *btree.Map[string, events.EffectID] // effects to sweep, ordered by due time
+	tasks   sortedMap[*Task]
+	effects sortedMap[*Effect]
+	causal  sortedMap[*Causal]
+	runs    sortedMap[*Run]
+	due     sortedMap[events.EffectID] // effects to sweep, ordered by due time
 	// horizons indexes the finished effects that are in memory by the time at which their retention
 	// period ends.
-	horizons *btree.Map[string, events.EffectID]
-	auto     *btree.Map[string, events.EffectID] // effects ordered by next automatic attempt
+	horizons sortedMap[events.EffectID]
+	auto     sortedMap[events.EffectID] // effects ordered by next automatic attempt
 	// open contains the effects that a change to the rules can still affect. See
 	// [Effect.isRevocable].
-	open     *btree.Map[string, events.EffectID]
-	alarms   *btree.Map[string, events.EffectID] // effects that have an open contradiction
-	waiting  *btree.Map[string, events.EffectID] // prepared and permitted effects, by business key
-	prepared *btree.Map[string, int64]           // number of prepared effects per principal
-	backlog  *btree.Map[string, int64]           // number of unsettled effects per principal
+	open     sortedMap[events.EffectID]
+	alarms   sortedMap[events.EffectID] // effects that have an open contradiction
+	waiting  sortedMap[events.EffectID] // prepared and permitted effects, by business key
+	prepared sortedMap[int64]           // number of prepared effects per principal
+	backlog  sortedMap[int64]           // number of unsettled effects per principal
 	// since indexes the open effects by state and by the time at which they entered that state.
-	since         *btree.Map[string, events.EffectID]
-	totals        *btree.Map[string, *Total]
-	tallies       *btree.Map[string, *Tally]
-	keys          *btree.Map[string, *businessKey]
-	counters      *btree.Map[string, *counter]
-	unapplied     *btree.Map[string, *Unapplied]
-	notDone       *btree.Map[string, *NotDone] // only for collected effects
-	records       int64                        // number of effect records
-	holding       int                          // number of effects that hold a reservation
-	reservedSpace int64                        // bytes reserved for future events
-	resultSpace   int64                        // bytes reserved for the results of unsettled effects
-	touched       map[Key]struct{}             // records changed since the state was branched
+	since         sortedMap[events.EffectID]
+	totals        sortedMap[*Total]
+	tallies       sortedMap[*Tally]
+	keys          sortedMap[*businessKey]
+	counters      sortedMap[*counter]
+	unapplied     sortedMap[*Unapplied]
+	notDone       sortedMap[*NotDone] // only for collected effects
+	records       int64               // number of effect records
+	holding       int                 // number of effects that hold a reservation
+	reservedSpace int64               // bytes reserved for future events
+	resultSpace   int64               // bytes reserved for the results of unsettled effects
+	touched       map[Key]struct{}    // records changed since the state was branched
 
 	// branchMu is held while the B-trees are copied, because copying a tree also writes to the
 	// original. All derived states share the lock, because [State.Reading] shares the trees.
@@ -184,34 +184,30 @@ type Life struct {
 	Standby     bool               `json:"standby,omitzero"` // true if it has never been the leader
 }
 
-// btreeDegree is the degree of the state's B-trees. It is kept small because the trees are
-// copy-on-write, so a branch has to copy every tree node that it modifies.
-const btreeDegree = 8
-
 // New returns an empty state to which no entries have been applied.
 func New() *State {
 	return &State{
 		head:      Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
 		rules:     &rules{users: map[events.Actor]events.User{}, versions: map[events.OperationName][]*Operation{}},
-		tasks:     btree.NewMap[string, *Task](btreeDegree),
-		effects:   btree.NewMap[string, *Effect](btreeDegree),
-		causal:    btree.NewMap[string, *Causal](btreeDegree),
-		runs:      btree.NewMap[string, *Run](btreeDegree),
-		due:       btree.NewMap[string, events.EffectID](btreeDegree),
-		horizons:  btree.NewMap[string, events.EffectID](btreeDegree),
-		auto:      btree.NewMap[string, events.EffectID](btreeDegree),
-		open:      btree.NewMap[string, events.EffectID](btreeDegree),
-		waiting:   btree.NewMap[string, events.EffectID](btreeDegree),
-		prepared:  btree.NewMap[string, int64](btreeDegree),
-		backlog:   btree.NewMap[string, int64](btreeDegree),
-		since:     btree.NewMap[string, events.EffectID](btreeDegree),
-		totals:    btree.NewMap[string, *Total](btreeDegree),
-		tallies:   btree.NewMap[string, *Tally](btreeDegree),
-		keys:      btree.NewMap[string, *businessKey](btreeDegree),
-		counters:  btree.NewMap[string, *counter](btreeDegree),
-		alarms:    btree.NewMap[string, events.EffectID](btreeDegree),
-		unapplied: btree.NewMap[string, *Unapplied](btreeDegree),
-		notDone:   btree.NewMap[string, *NotDone](btreeDegree),
+		tasks:     newSortedMap[*Task](),
+		effects:   newSortedMap[*Effect](),
+		causal:    newSortedMap[*Causal](),
+		runs:      newSortedMap[*Run](),
+		due:       newSortedMap[events.EffectID](),
+		horizons:  newSortedMap[events.EffectID](),
+		auto:      newSortedMap[events.EffectID](),
+		open:      newSortedMap[events.EffectID](),
+		waiting:   newSortedMap[events.EffectID](),
+		prepared:  newSortedMap[int64](),
+		backlog:   newSortedMap[int64](),
+		since:     newSortedMap[events.EffectID](),
+		totals:    newSortedMap[*Total](),
+		tallies:   newSortedMap[*Tally](),
+		keys:      newSortedMap[*businessKey](),
+		counters:  newSortedMap[*counter](),
+		alarms:    newSortedMap[events.EffectID](),
+		unapplied: newSortedMap[*Unapplied](),
+		notDone:   newSortedMap[*NotDone](),
 		touched:   map[Key]struct{}{},
 		readErr:   new(readFailure),
 
@@ -262,12 +258,6 @@ func (s *State) Branch() *State {
 	b.notDone = copyTree(&to.notDone, s.notDone)
 	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
 	return &b
-}
-
-// copyTree stores a copy-on-write copy of a tree in dst, and returns dst.
-func copyTree[V any](dst, tree *btree.Map[string, V]) *btree.Map[string, V] {
-	*dst = *tree.Copy()
-	return dst
 }
 
 // BranchTouched is like [State.Branch], but also transfers the set of changed records from s to the

@@ -5,7 +5,6 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/tidwall/btree"
 )
 
 // NextDue returns the earliest time at which a sweep is due, or zero if none is.
@@ -14,7 +13,7 @@ func (s *State) NextDue() events.Instant {
 }
 
 // earliestTimeInIndex returns the earliest instant in a time index, or zero if the index is empty.
-func earliestTimeInIndex(index *btree.Map[string, events.EffectID]) events.Instant {
+func earliestTimeInIndex(index sortedMap[events.EffectID]) events.Instant {
 	k, _, ok := index.Min()
 	if !ok {
 		return 0
@@ -69,7 +68,7 @@ func (c Sweep) decide(t *draft) *wire.Error {
 		return nil
 	}
 	checks := recheckScanFactor * c.Limit
-	t.s.open.Copy().Ascend(string(c.From), func(_ string, id events.EffectID) bool {
+	treeOf(t.s.open).Copy().Ascend(string(c.From), func(_ string, id events.EffectID) bool {
 		if left <= 0 || checks <= 0 {
 			t.d.Next = id
 			return false
