@@ -93,6 +93,7 @@ var standaloneExamples = []helpExample{
 	{"Explore the web console with sample data.", `effectd demo --console`},
 	{"Run this project's node. The first start creates effectd-data.", `effectd dev`},
 	{"Run a node for a test, and print its address and token.", `effectd dev --temporary --json`},
+	{"Guard the servers of all your MCP clients. Reads pass, and writes are allowed and logged.", `effectd guard --all --allow '*' --trust-hints --write`},
 	{"Stop the background node of guard or wrap.", `effectd stop`},
 	{"Send December's invoices. Repeating the command sends nothing.", `effectd once invoices 2026-12 -- ./send-invoices.sh`},
 	{"Offer an agent the operations that the strict profile allows, on standard input and output.", `effectd mcp --task bills`},

@@ -20,7 +20,7 @@ import (
 
 const (
 	guardHelp  = "effectd guard --help"
-	guardForms = "effectd guard FILE, effectd guard --name NAME -- COMMAND…, or effectd guard --name NAME --url URL"
+	guardForms = "effectd guard --all, effectd guard FILE, effectd guard --name NAME -- COMMAND…, or effectd guard --name NAME --url URL"
 )
 
 // guardCmd stands between an MCP client and one of its servers.
@@ -30,6 +30,7 @@ type guardCmd struct {
 	TrustHints bool           `help:"Treat every tool that its server describes as read-only as a read."`
 	ReadOnly   []string       `placeholder:"TOOL" help:"Tools that change nothing. Their calls pass, and are not logged. A name may contain *."`
 	Allow      []string       `placeholder:"TOOL" help:"Writes that need no approval. They are still logged, and performed at most once."`
+	Ask        []string       `placeholder:"TOOL" help:"Tools that need approval even if --allow matches them."`
 	ErrorsFail []string       `placeholder:"TOOL" help:"Tools whose errors prove that the call failed."`
 	Hold       *time.Duration `placeholder:"50s" help:"How long a write's call stays open for the approval and the result. The default is 50s, but returns the link at once if the approval page cannot be shown."`
 	Data       string         `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: effectd in $$XDG_STATE_HOME or ~/.local/state)."`
@@ -46,12 +47,16 @@ func (c *guardCmd) Run(e *env) error {
 	if !isRemote && hasAnyValue(c.guardRemoteFlags) {
 		return clierr.Usage("the flags for headers and OAuth need --url", guardHelp)
 	}
-	if !isRemote && c.Name == "" && len(c.Target) == 1 {
-		return c.editFile(e)
+	if !isRemote && c.Name == "" {
+		if c.All || len(c.Target) == 1 {
+			return c.editFiles(e)
+		}
 	}
 	switch err := guard.CheckName(c.Name); {
+	case c.All:
+		return clierr.Usage("--all cannot be used together with --name or --url", guardForms)
 	case hasAnyValue(c.guardFileFlags):
-		return clierr.Usage("--only, --forget, --no-trust-hints, --write and --undo need one file, and no --name or --url", guardForms)
+		return clierr.Usage("--only, --forget, --no-trust-hints, --write and --undo need --all or one file, and no --name or --url", guardForms)
 	case c.Name == "":
 		return clierr.Usage("--name is missing", guardForms)
 	case err != nil:
@@ -77,7 +82,11 @@ func (c *guardCmd) Run(e *env) error {
 func hasAnyValue(flags any) bool { return !reflect.ValueOf(flags).IsZero() }
 
 func (c *guardCmd) choices() guard.Choices {
-	return guard.Choices{TrustHints: c.TrustHints, ReadOnly: c.ReadOnly, Allow: c.Allow, ErrorsFail: c.ErrorsFail}
+	var ask []string
+	for _, tool := range c.Ask {
+		ask = append(ask, strings.TrimSpace(tool)) // "a, b" must not leave b allowed
+	}
+	return guard.Choices{TrustHints: c.TrustHints, ReadOnly: c.ReadOnly, Allow: c.Allow, Ask: ask, ErrorsFail: c.ErrorsFail}
 }
 
 // relay guards the server until the session ends. For a remote server, origin is its scheme and host.
@@ -104,7 +113,7 @@ func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
 	})
 	defer ledger.Close()
 	defer opening.Wait()
-	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.freeMemory,
+	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.freeMemory, Warn: e.note,
 		Choices: c.choices(),
 		Server:  server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node, Opener: e.browserOpener()}}, e.in, e.out)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -18,88 +21,172 @@ import (
 
 // guardFileFlags apply to a client's configuration file.
 type guardFileFlags struct {
+	All          bool     `help:"Instead of one file, take your own and this project's files of every supported MCP client."`
 	Only         []string `placeholder:"SERVER" help:"With a file: change only these servers. Naming a remote server lets guard connect to it."`
-	Forget       []string `placeholder:"TOOL" help:"With a file: remove these tools from the earlier --read-only, --allow and --errors-fail."`
+	Forget       []string `placeholder:"TOOL" help:"With a file: remove these tools from the earlier --read-only, --allow, --ask and --errors-fail."`
 	NoTrustHints bool     `help:"With a file: remove an earlier --trust-hints."`
 	Write        bool     `help:"Replace the file and set up the ledger, instead of printing the new configuration."`
 	Undo         bool     `help:"Restore the file's original entries. This needs no --write."`
 }
 
-// A guardReport is the JSON output for a file.
-type guardReport struct {
-	File          string           `json:"file"`
-	Written       bool             `json:"written"`
-	Servers       []entries.Report `json:"servers"`
-	Configuration string           `json:"configuration,omitzero"` // the new text, unless it was written
-	Data          string           `json:"data,omitzero"`
-	Invitation    string           `json:"invitation,omitzero"`
-	Warnings      []string         `json:"warnings,omitempty"`
-}
-
-func (r *guardReport) hasGuarded() bool {
-	return slices.ContainsFunc(r.Servers, func(s entries.Report) bool { return s.Guarded })
-}
-
-func (c *guardCmd) editFile(e *env) error {
-	file, err := clientconfig.Read(e.resolvePath(c.Target[0]))
-	if _, lookErr := exec.LookPath(c.Target[0]); err != nil && lookErr == nil && filepath.Ext(c.Target[0]) != ".json" {
-		return clierr.Usage("--name is missing", guardForms)
-	}
+func (c *guardCmd) editFiles(e *env) error {
 	hasChoices := hasAnyValue(c.choices()) || len(c.Forget) > 0 || c.NoTrustHints
 	switch {
-	case err != nil:
-		return err
+	case c.All && len(c.Target) > 0:
+		return clierr.Usage("--all finds the files itself, and takes none", "separate tools with commas, and put a pattern in quotes, as in --allow '*'")
 	case c.TrustHints && c.NoTrustHints:
 		return clierr.Usage("--trust-hints and --no-trust-hints cannot be used together", guardHelp)
 	case c.Undo && hasChoices:
 		return clierr.Usage("--undo removes the whole guard, and takes no choices", "to remove one choice, use --forget TOOL --write")
-	case c.Undo:
-		return c.undoFile(e, file)
 	}
-	return c.guardFile(e, file)
-}
-
-// guardFile exits with 1 if no server is guarded, or if a server in --only is not.
-func (c *guardCmd) guardFile(e *env, file *clientconfig.File) error {
-	r := &guardReport{File: file.Path}
-	o, err := c.chooseEntryOptions(e, file, r)
+	run := &guardRun{isAll: c.All, only: c.Only}
+	files, err := c.readFiles(e, run)
 	if err != nil {
 		return err
 	}
-	text, servers, err := entries.Guard(file, o)
-	if err != nil {
+	o := entries.Options{Choices: c.choices(), Forget: c.Forget, DistrustHints: c.NoTrustHints, Only: c.Only, Getenv: e.getenv}
+	for _, file := range files {
+		o.Scope = append(o.Scope, file.Entries...)
+	}
+	if err := o.Check(); err != nil && len(files) > 0 {
+		run.printFailures(newPage(e.err))
 		return clierr.Usage(err.Error()+"; nothing was changed", guardHelp)
 	}
-	if r.Servers = servers; e.ctx.Err() != nil {
-		return e.ctx.Err()
-	}
-	if !c.Write {
-		r.Configuration = string(text)
-	} else if r.Written = r.hasGuarded(); r.Written {
-		if r.Invitation, err = e.setUpGuardLedger(r.Data); err != nil {
-			return fmt.Errorf("%s was not changed: %w", file.Path, err)
+	for _, file := range files {
+		r := &guardReport{File: file.Path}
+		if c.Undo {
+			err = c.undoFile(file, r)
+		} else {
+			err = c.guardFile(e, file, o, r, run)
 		}
-		if err := file.Write(text); err != nil {
+		switch {
+		case err == nil:
+			run.Files = append(run.Files, r)
+		case c.All:
+			run.Failures = append(run.Failures, guardFailure{file.Path, err.Error()})
+		default:
 			return err
 		}
 	}
-	e.printGuardReport(r)
-	isMissed := func(s entries.Report) bool { return !s.Guarded && slices.Contains(c.Only, s.Name) }
-	if !r.hasGuarded() || slices.ContainsFunc(servers, isMissed) {
-		return exitRefused
+	if c.Undo {
+		return run.reportUndo(e)
 	}
-	return nil
+	return run.reportGuard(e)
 }
 
-func (c *guardCmd) chooseEntryOptions(e *env, file *clientconfig.File, r *guardReport) (o entries.Options, err error) {
-	o = entries.Options{Choices: c.choices(), Forget: c.Forget, DistrustHints: c.NoTrustHints, Only: c.Only, Getenv: e.getenv}
-	o.Connect = func(server remote.Options) error { return remote.Check(e.ctx, e.withSignIn(server, r.Data)) }
+// readFiles returns the files that list a server. With --all, it records the unreadable ones in run.
+func (c *guardCmd) readFiles(e *env, run *guardRun) ([]*clientconfig.File, error) {
+	if c.All {
+		return e.readClientFiles(run)
+	}
+	file, err := clientconfig.Read(e.resolvePath(c.Target[0]))
+	if err == nil {
+		return []*clientconfig.File{file}, nil
+	}
+	if _, lookErr := exec.LookPath(c.Target[0]); lookErr == nil && !slices.Contains([]string{".json", ".jsonc", ".toml"}, filepath.Ext(c.Target[0])) {
+		return nil, clierr.Usage("--name is missing", guardForms)
+	}
+	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, clientconfig.ErrNoServers) {
+		return nil, err
+	}
+	var paths []string
+	others, _ := e.readClientFiles(run) // only for the hint
+	for _, other := range others {
+		paths = append(paths, other.Path)
+	}
+	for _, failure := range run.Failures {
+		paths = append(paths, failure.File)
+	}
+	if len(paths) == 0 {
+		return nil, clierr.Hint(err, "add a server to your MCP client, and use --all in the project's folder to find its file")
+	}
+	return nil, clierr.Hint(err, "use --all instead of the file, or name one of these: %s", strings.Join(paths, ", "))
+}
+
+func (e *env) readClientFiles(run *guardRun) (files []*clientconfig.File, err error) {
+	dir, err := filepath.Abs(e.resolvePath("."))
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range clientconfig.Find(dir, e.getenv) {
+		if file, err := clientconfig.Read(path); err == nil {
+			files = append(files, file)
+		} else if !errors.Is(err, clientconfig.ErrNoServers) {
+			run.Failures = append(run.Failures, guardFailure{path, err.Error()})
+		}
+	}
+	return files, nil
+}
+
+func (c *guardCmd) undoFile(file *clientconfig.File, r *guardReport) error {
+	text, servers := entries.Undo(file, c.Only)
+	r.Servers = servers
+	if !r.hasChanged() {
+		return nil
+	}
+	r.Written = true
+	return file.Write(text)
+}
+
+func (c *guardCmd) guardFile(e *env, file *clientconfig.File, o entries.Options, r *guardReport, run *guardRun) error {
+	o, err := c.chooseEntryOptions(e, file, o, r)
+	if err != nil {
+		return err
+	}
+	var text []byte
+	text, r.Servers = entries.Guard(file, o)
+	if !c.Write && !c.All {
+		r.Configuration = string(text)
+	}
+	if !c.Write || !r.hasGuarded() || e.ctx.Err() != nil {
+		return e.ctx.Err()
+	}
+	if !slices.Contains(run.ledgers(), r.Data) {
+		if r.Invitation, err = e.setUpGuardLedger(r.Data); err != nil {
+			return fmt.Errorf("%s was not changed: %w", file.Path, err)
+		}
+	}
+	// A running client may have rewritten the file during a prompt, or while the node started.
+	current, err := clientconfig.Read(file.Path)
+	if err != nil {
+		return err
+	}
+	if !bytes.Equal(current.Text, file.Text) {
+		text, r.Servers = entries.Guard(current, o)
+	}
+	r.Written = true
+	return current.Write(text)
+}
+
+// remember returns the stored result for a key, and computes it only the first time.
+func remember[T any](results map[string]T, key string, compute func() T) T {
+	if _, ok := results[key]; !ok {
+		results[key] = compute()
+	}
+	return results[key]
+}
+
+func (c *guardCmd) chooseEntryOptions(e *env, file *clientconfig.File, o entries.Options, r *guardReport) (_ entries.Options, err error) {
+	connections, answers := map[string]error{}, map[string]bool{}
+	o.Connect = func(server remote.Options) error {
+		key := fmt.Sprintln(server.Name, server.URL, server.Header, server.Client)
+		return remember(connections, key, func() error { return remote.Check(e.ctx, e.withSignIn(server, r.Data)) })
+	}
 	o.Agree = func(server, host string) bool {
 		if !(yesFlag{}).asks(e) || e.ctx.Err() != nil {
 			return false
 		}
-		answer, _ := e.prompt(fmt.Sprintf("%s is a remote server. Connect to %s with the entry's credentials, and guard it?", server, host))
-		return checkAnswer(answer, "") == nil
+		if c.All {
+			server += " in " + file.Path
+		}
+		question := fmt.Sprintf("%s is a remote server. Connect to %s with the entry's credentials, and guard it?", server, host)
+		return remember(answers, question, func() bool {
+			answer, _ := e.prompt(question)
+			return checkAnswer(answer, "") == nil
+		})
+	}
+	if file.IsOnWindowsDrive(e.getenv) {
+		r.Warnings = append(r.Warnings, "only a client inside WSL can start these entries; if a client on Windows reads this file, use --undo")
 	}
 	if c.Hold != nil {
 		o.Hold = c.Hold.String()
@@ -142,128 +229,11 @@ func (c *guardCmd) chooseLedger(e *env, file *clientconfig.File, o *entries.Opti
 			r.Warnings = append(r.Warnings, "the entries contain the path in --data, which other users may not have")
 		}
 	case r.Data == filepath.Join(e.getenv("HOME"), ".local", "state", "effectd"):
-	case isShared && named == "":
+	case isShared && named == "" && file.Entries[0].Dialect != clientconfig.Codex: // Codex never passes them on
 		r.Warnings = append(r.Warnings, "your environment selects this ledger, and a client that does not pass it on uses ~/.local/state/effectd; "+
 			"to name the ledger in the entries, pass --data")
 	default:
 		o.NewData = word
 	}
 	return nil
-}
-
-// printGuardReport prints the report. Without --write, standard output has only the configuration.
-func (e *env) printGuardReport(r *guardReport) {
-	if e.json {
-		e.printJSON(r)
-		return
-	}
-	p := newPage(e.out)
-	if r.Configuration != "" {
-		_, _ = e.out.Write([]byte(r.Configuration)) // recorded by the errorRecordingWriter
-		p = newPage(e.err)
-	}
-	if r.hasGuarded() {
-		printGuardedServers(p, r)
-		printGuardSteps(p, r)
-	} else {
-		p.line("No server was guarded, so nothing was changed.")
-	}
-	if left := slices.DeleteFunc(slices.Clone(r.Servers), func(s entries.Report) bool { return s.Guarded }); len(left) > 0 {
-		p.line("")
-		p.line("These servers are not guarded:")
-		for _, s := range left {
-			p.line("  " + labelOfEntry(s) + ": " + s.Reason)
-		}
-	}
-}
-
-func labelOfEntry(s entries.Report) string {
-	if s.Project == "" {
-		return s.Name
-	}
-	return s.Name + " (" + s.Project + ")"
-}
-
-func printGuardedServers(p *page, r *guardReport) {
-	var withoutReads, warnings []string
-	list := func(tools []string) string { return cmp.Or(strings.Join(tools, ", "), "-") }
-	p.row("SERVER", "READS", "ALLOWED WRITES", "ERRORS FAIL")
-	for _, s := range r.Servers {
-		if !s.Guarded {
-			continue
-		}
-		if s.TrustHints {
-			s.ReadOnly = append([]string{"by its hints"}, s.ReadOnly...)
-		}
-		p.row(labelOfEntry(s), list(s.ReadOnly), list(s.Allow), list(s.ErrorsFail))
-		if len(s.ReadOnly) == 0 && !slices.Contains(s.Allow, "*") {
-			withoutReads = append(withoutReads, labelOfEntry(s))
-		}
-		for _, w := range s.Warnings {
-			warnings = append(warnings, labelOfEntry(s)+": "+w)
-		}
-	}
-	p.line("")
-	if len(withoutReads) > 0 {
-		p.line("Every tool of " + list(withoutReads) + " will need your approval, even one that only reads, unless --allow names it.")
-		p.line("To let reads pass, add --trust-hints, which relies on each server's own description, or --read-only TOOL.")
-	}
-	p.line("The arguments of every write enter the log in " + r.Data + ". Command lines, environments and headers do not.")
-	p.line("Guard prevents mistakes. It does not confine an agent that has a shell or can edit this file.")
-	for _, w := range append(warnings, r.Warnings...) {
-		p.line("warning: " + w)
-	}
-	p.line("")
-}
-
-func printGuardSteps(p *page, r *guardReport) {
-	switch {
-	case !slices.ContainsFunc(r.Servers, func(s entries.Report) bool { return s.Changed }):
-		p.line(r.File + " already has these choices.")
-	case r.Written:
-		p.line("Updated " + r.File + ". Restart your MCP client.")
-		p.line("To remove the guards, run: effectd guard " + shellQuote(r.File) + " --undo")
-	default:
-		p.line(r.File + " was not changed. To replace it, run this command again with --write.")
-	}
-	if r.Written {
-		p.line("A node is running. To stop it, run: effectd stop --data " + shellQuote(r.Data))
-	}
-	if r.Invitation != "" {
-		p.line("To register the passkey with which you approve writes, open this link within an hour:")
-		p.line("  " + r.Invitation)
-	}
-}
-
-// undoFile exits with 1 if a selected entry is still guarded.
-func (c *guardCmd) undoFile(e *env, file *clientconfig.File) error {
-	text, servers, err := entries.Undo(file, c.Only)
-	if err != nil {
-		return clierr.Usage(err.Error()+"; nothing was changed", guardHelp)
-	}
-	if err := file.Write(text); err != nil {
-		return err
-	}
-	var restored, kept []string
-	for _, s := range servers {
-		if isSelected := len(c.Only) == 0 || slices.Contains(c.Only, s.Name); s.Guarded && isSelected {
-			kept, err = append(kept, labelOfEntry(s)+" is still guarded: "+s.Reason), exitRefused
-		} else if s.Changed {
-			restored = append(restored, labelOfEntry(s))
-		}
-	}
-	if e.json {
-		e.printJSON(guardReport{File: file.Path, Written: len(restored) > 0, Servers: servers})
-		return err
-	}
-	p := newPage(e.out)
-	if len(restored) > 0 {
-		p.line("Restored " + strings.Join(restored, ", ") + " in " + file.Path + ". Restart your MCP client.")
-	} else {
-		p.line("No entry was restored, so " + file.Path + " was not changed.")
-	}
-	for _, line := range kept {
-		p.line(line)
-	}
-	return err
 }

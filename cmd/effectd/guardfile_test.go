@@ -47,6 +47,46 @@ func TestGuardPreviewsAndRestoresEachClientsFile(t *testing.T) {
 	}
 }
 
+func TestGuardAllFindsEachFileAndSkipsTheUnreadable(t *testing.T) {
+	const common, codex, opencode = `{"mcpServers": {"s": {"command": "x"}}}`, "[mcp_servers.s]\ncommand = 'x'\n", `{"mcp": {"s": {"command": ["x"]}}}`
+	home := t.TempDir()
+	put := func(name, text string) {
+		os.MkdirAll(filepath.Dir(filepath.Join(home, name)), 0o700)
+		os.WriteFile(filepath.Join(home, name), []byte(text), 0o600)
+	}
+	files := map[string]string{"claude/.claude.json": common, "codex/config.toml": codex, ".config/opencode/opencode.jsonc": opencode,
+		"shop/.mcp.json": common, "shop/.gemini/settings.json": common, "shop/src/opencode.json": opencode}
+	for name, text := range files {
+		put(name, text)
+	}
+	put(".mcp.json", common) // outside the repository
+	put("shop/.git", "")
+	put(".cursor/mcp.json", "")
+	put(".gemini/settings.json", "{}")
+	put("shop/.codex/config.toml", codex+"token = 'hunter2\n")
+	os.Symlink("src/opencode.json", filepath.Join(home, "shop/opencode.json"))
+	user := invocation{dir: filepath.Join(home, "shop/src"), env: map[string]string{"HOME": home, "CLAUDE_CONFIG_DIR": home + "/claude", "CODEX_HOME": home + "/codex"}}
+
+	r := user.run(t, "guard", "--all", "--allow", "*", "--ask", "s/drop")
+	if got := strings.Count(r.out, "* (asks for drop)"); got != len(files) {
+		t.Errorf("the preview has %d servers, want %d:\n%s", got, len(files), r.out)
+	}
+	if r.code != 1 || !strings.Contains(r.err, "config.toml is not valid TOML: line 3") || strings.Contains(r.err, ".json") || strings.Contains(r.err, "hunter2") {
+		t.Errorf("exit code %d and %q, want 1 and only the invalid file, with its line and without its text", r.code, r.err)
+	}
+	user.run(t, "guard", ".mcp.json").wantStderr(t, "--all", "claude/.claude.json")
+
+	for name := range files {
+		put(name, user.run(t, "guard", filepath.Join(home, name)).want(t, 0).out)
+	}
+	user.run(t, "guard", "--all", "--undo").want(t, 1).wantStdout(t, "Restored s")
+	for name, want := range files {
+		if got, _ := os.ReadFile(filepath.Join(home, name)); string(got) != want {
+			t.Errorf("%s after --undo = %q, want %q", name, got, want)
+		}
+	}
+}
+
 func TestGuardUsageErrorsQuoteNoSecret(t *testing.T) {
 	user := invocation{env: map[string]string{"HOME": t.TempDir()}}
 	for args, want := range map[string]string{

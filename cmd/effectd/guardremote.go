@@ -16,6 +16,7 @@ type guardRemoteFlags struct {
 	URLEnv        string   `name:"url-env" placeholder:"VARIABLE" help:"Like --url, but read the URL from an environment variable."`
 	Header        []string `sep:"none" placeholder:"'NAME: VALUE'" help:"Send this header. Other users can see command lines, so pass a secret with --header-env."`
 	HeaderEnv     []string `sep:"none" placeholder:"NAME=VARIABLE" help:"Send this header, with the value of an environment variable."`
+	BearerEnv     string   `placeholder:"VARIABLE" help:"Send the value of this environment variable as a bearer token."`
 	OAuthClientID string   `name:"oauth-client-id" placeholder:"ID" help:"Sign in as this registered client, with its secret, if any, in $$EFFECTD_OAUTH_CLIENT_SECRET."`
 	OAuthPort     uint16   `name:"oauth-port" placeholder:"PORT" help:"Sign in with the redirect URL http://localhost:PORT/callback."`
 	OAuthScope    []string `name:"oauth-scope" placeholder:"SCOPE" help:"Request these scopes, instead of those that the server asks for."`
@@ -55,6 +56,13 @@ func (c *guardCmd) readRemoteOptions(e *env) (remote.Options, error) {
 			return o, clierr.Usage("--header must have the form 'NAME: VALUE'", guardHelp)
 		}
 		o.Header.Add(strings.TrimSpace(name), strings.TrimSpace(value))
+	}
+	if c.BearerEnv != "" {
+		token := strings.TrimSpace(e.getenv(c.BearerEnv))
+		if token == "" {
+			return o, clierr.Usage("the variable that --bearer-env names is not set", `set it for the client, and in Codex, list it in the entry's "env_vars"`)
+		}
+		o.Header.Set("Authorization", "Bearer "+token)
 	}
 	for _, header := range c.HeaderEnv {
 		name, variable, ok := strings.Cut(header, "=")

@@ -1,5 +1,5 @@
 // Package clientconfig reads and edits the files in which MCP clients list their servers, as Claude
-// Code, Claude Desktop, Cursor and VS Code define them.
+// Code, Claude Desktop, Codex, Cursor, Gemini CLI, opencode and VS Code define them.
 //
 // The package maintains the following invariants:
 //
@@ -28,6 +28,8 @@ type File struct {
 	Path    string // absolute
 	Text    []byte
 	Entries []*Entry // in the order of the file
+
+	toml *tomlDocument // nil for JSON
 }
 
 // An Entry configures one server.
@@ -35,9 +37,10 @@ type Entry struct {
 	Name string
 	// Project is the project whose section contains the entry, in a file with several projects.
 	Project string
+	Dialect Dialect
 
 	file        *File
-	section     string // "mcpServers" or "servers"
+	section     string // "mcpServers", "servers" or "mcp"
 	text        []byte
 	start       int            // offset of text in the file
 	object      *hujson.Object // nil if the entry is not an object
@@ -45,6 +48,9 @@ type Entry struct {
 }
 
 const byteOrderMark = "\ufeff"
+
+// ErrNoServers is the error for a file that is valid or empty, and has no entry.
+var ErrNoServers = errors.New(`does not list any server under "mcpServers", "servers", "mcp" or "mcp_servers"`)
 
 // Read reads and parses a file.
 func Read(path string) (*File, error) {
@@ -59,16 +65,39 @@ func Read(path string) (*File, error) {
 	return Parse(path, text)
 }
 
-// Parse parses the text of the file at path. It allows comments, trailing commas and a byte-order
-// mark.
+// Parse parses the text of the file at path, as TOML if its name ends in ".toml". It allows comments,
+// trailing commas and a byte-order mark.
 func Parse(path string, text []byte) (*File, error) {
-	if bytes.IndexByte(text, 0) >= 0 {
-		return nil, fmt.Errorf("%s is not UTF-8 text; if it is UTF-16, save it as UTF-8", path)
+	if before, _, found := bytes.Cut(text, []byte{0}); found {
+		return nil, fmt.Errorf("%s is not UTF-8 text: line %d has a zero byte; if it is UTF-16, save it as UTF-8", path, 1+bytes.Count(before, []byte("\n")))
 	}
-	// Spaces keep the offsets, and the final line break ends a comment on the last line.
-	source := append(bytes.Clone(text), '\n')
-	if bytes.HasPrefix(source, []byte(byteOrderMark)) {
-		copy(source, "   ")
+	f := &File{Path: path, Text: text}
+	parse := f.parseJSON
+	if strings.EqualFold(filepath.Ext(path), ".toml") {
+		parse = f.parseTOML
+	}
+	if err := parse(); err != nil {
+		return nil, err
+	}
+	if len(f.Entries) == 0 {
+		return nil, fmt.Errorf("%s %w", path, ErrNoServers)
+	}
+	return f, nil
+}
+
+// blankByteOrderMark returns a copy with spaces for the mark, which keep the offsets.
+func blankByteOrderMark(text []byte) []byte {
+	text = bytes.Clone(text)
+	if bytes.HasPrefix(text, []byte(byteOrderMark)) {
+		copy(text, "   ")
+	}
+	return text
+}
+
+func (f *File) parseJSON() error {
+	source := append(blankByteOrderMark(f.Text), '\n') // ends a comment on the last line
+	if hujson.Extra(source).IsValid() {
+		return fmt.Errorf("%s is not valid JSON: it is empty, and %w", f.Path, ErrNoServers)
 	}
 	root, err := hujson.Parse(source)
 	if err != nil {
@@ -77,44 +106,62 @@ func Parse(path string, text []byte) (*File, error) {
 		if strings.HasSuffix(cause, ": ") {
 			cause += "invalid value"
 		}
-		return nil, fmt.Errorf("%s is not valid JSON: %s", path, cause)
+		return fmt.Errorf("%s is not valid JSON: %s", f.Path, cause)
 	}
-	f := &File{Path: path, Text: text}
 	f.addSections(root, "")
 	for _, m := range membersOf(root) {
 		switch nameOf(m) {
-		case "mcp": // VS Code's settings.json
-			f.addSections(m.Value, "")
+		case "mcp":
+			for _, inner := range membersOf(m.Value) {
+				if isOpencodeEntry(inner.Value) {
+					f.addEntry(inner, "mcp", "")
+				} else { // VS Code's settings.json
+					f.addSection(inner, "")
+				}
+			}
 		case "projects": // Claude Code's .claude.json
 			for _, project := range membersOf(m.Value) {
 				f.addSections(project.Value, nameOf(project))
 			}
 		}
 	}
-	if len(f.Entries) == 0 {
-		return nil, fmt.Errorf("%s does not list any server under \"mcpServers\" or \"servers\"", path)
-	}
 	slices.SortFunc(f.Entries, func(a, b *Entry) int { return a.start - b.start })
-	return f, nil
+	return nil
+}
+
+func isOpencodeEntry(v hujson.Value) bool {
+	d := draftOf(v.Value)
+	_, isList := d.Strings("command")
+	return isList || d.Scalar("type") == "local" || d.Scalar("type") == "remote"
 }
 
 func (f *File) addSections(parent hujson.Value, project string) {
 	for _, section := range membersOf(parent) {
-		if name := nameOf(section); name != "mcpServers" && name != "servers" {
-			continue
-		}
+		f.addSection(section, project)
+	}
+}
+
+func (f *File) addSection(section hujson.ObjectMember, project string) {
+	if name := nameOf(section); name == "mcpServers" || name == "servers" {
 		for _, m := range membersOf(section.Value) {
-			e := &Entry{Name: nameOf(m), Project: project, file: f, section: nameOf(section), start: m.Value.StartOffset,
-				text: f.Text[m.Value.StartOffset:m.Value.EndOffset]}
-			e.object, _ = m.Value.Value.(*hujson.Object)
-			for _, other := range f.Entries {
-				if other.Name == e.Name && other.Project == e.Project {
-					other.isDuplicate, e.isDuplicate = true, true
-				}
-			}
-			f.Entries = append(f.Entries, e)
+			f.addEntry(m, name, project)
 		}
 	}
+}
+
+func (f *File) addEntry(m hujson.ObjectMember, section, project string) {
+	e := &Entry{Name: nameOf(m), Project: project, file: f, section: section, start: m.Value.StartOffset,
+		text: f.Text[m.Value.StartOffset:m.Value.EndOffset]}
+	e.object, _ = m.Value.Value.(*hujson.Object)
+	if section == "mcp" {
+		e.Dialect = Opencode
+	}
+	for _, other := range f.Entries {
+		if other.Name == e.Name && other.Project == e.Project {
+			other.isDuplicate, e.isDuplicate = true, true
+		}
+	}
+	f.Entries = append(f.Entries, e)
 }
 
 func membersOf(v hujson.Value) []hujson.ObjectMember {
@@ -158,6 +205,11 @@ func (f *File) Write(text []byte) error {
 		return nil
 	case !bytes.Equal(current, f.Text):
 		return fmt.Errorf("another program has just changed %s; run the command again", f.Path)
+	}
+	if f.toml != nil { // it is edited as text, unlike JSON
+		if _, err := Parse(f.Path, text); err != nil {
+			return fmt.Errorf("the edit was not saved, because with it, %w; edit the file yourself", err)
+		}
 	}
 	return atomicfile.Replace(path, 0o600, func(out *os.File) error {
 		_, err := out.Write(text)

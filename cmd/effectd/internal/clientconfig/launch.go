@@ -75,6 +75,8 @@ func (e *Entry) checkSupported() error {
 	}
 	isRemote := e.member("url") != nil
 	switch {
+	case e.Dialect != Common:
+		return errors.New("only effectd guard supports the files of Codex and opencode")
 	case e.isDuplicate:
 		return errors.New("the file has two servers of this name")
 	case isRemote == (e.member("command") != nil):

@@ -31,6 +31,9 @@ type clientSettings struct {
 // be read. Such a server must not be started: its entry may come from an untrusted repository.
 // Cursor and VS Code keep this choice in a private database, which is not read.
 func (e *Entry) CheckAccepted(getenv func(string) string) error {
+	if e.Dialect != Common { // the entry itself has "enabled"
+		return nil
+	}
 	project := e.newExpander(getenv).workspace
 	for _, path := range e.listSettingsFiles(project, getenv) {
 		settings, err := readClientSettings(path)
@@ -55,8 +58,8 @@ func (e *Entry) listSettingsFiles(project string, getenv func(string) string) []
 			filepath.Join(project, ".claude", "settings.json"),
 			filepath.Join(cmp.Or(custom, filepath.Join(home, ".claude")), "settings.json"),
 			filepath.Join(cmp.Or(custom, home), ".claude.json"))
-	case filepath.Base(filepath.Dir(e.file.Path)) == ".gemini":
-		paths = append(paths, filepath.Join(home, ".gemini", "settings.json"))
+	case e.file.isGemini():
+		paths = append(paths, filepath.Join(cmp.Or(getenv("GEMINI_CLI_HOME"), home), ".gemini", "settings.json"))
 	}
 	// A path is relative if there is no project or no home directory.
 	return slices.DeleteFunc(paths, func(path string) bool { return !filepath.IsAbs(path) })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -93,21 +94,29 @@ func (x *expander) lookUp(name string) (string, error) {
 	return x.used[m[2]], nil
 }
 
-var bareVariablePattern = regexp.MustCompile(`\$([A-Za-z_]\w*)`)
+var (
+	bareVariablePattern     = regexp.MustCompile(`\$([A-Za-z_]\w*)`)
+	opencodeVariablePattern = regexp.MustCompile(`\{(env|file):[^}]+\}`)
+)
 
 // Expand replaces the variables in one of the entry's strings, as the entry's client would.
 func (e *Entry) Expand(text string, getenv func(string) string) (string, error) {
-	if filepath.Base(filepath.Dir(e.file.Path)) == ".gemini" {
-		text = bareVariablePattern.ReplaceAllString(text, "$${$1}")
-	}
 	x := e.newExpander(getenv)
-	text = x.expand(text)
+	switch {
+	case e.Dialect == Codex:
+	case e.Dialect == Opencode:
+		text = opencodeVariablePattern.ReplaceAllStringFunc(text, func(variable string) string {
+			if path, ok := strings.CutPrefix(variable[:len(variable)-1], "{file:"); ok {
+				content, err := os.ReadFile(resolve(filepath.Dir(e.file.Path), x.expandPath(path)))
+				x.err = cmp.Or(x.err, err)
+				return strings.TrimSpace(string(content))
+			}
+			return x.expand("$" + variable)
+		})
+	case e.file.isGemini():
+		text = x.expand(bareVariablePattern.ReplaceAllString(text, "$${$1}"))
+	default:
+		text = x.expand(text)
+	}
 	return text, x.err
-}
-
-// IsShared reports whether the file belongs to a project, which other users may check out.
-func (f *File) IsShared(getenv func(string) string) bool {
-	first := f.Entries[0]
-	isUsers := first.Project != "" || filepath.Dir(f.Path) == filepath.Join(getenv("HOME"), ".gemini")
-	return !isUsers && first.newExpander(getenv).workspace != ""
 }

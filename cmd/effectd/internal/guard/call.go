@@ -49,7 +49,7 @@ func (g *guard) handleCall(line []byte, m message) {
 }
 
 func (g *guard) isRead(name string) bool {
-	return g.catalog.tools[name].isRead || g.isListed(g.ReadOnly, name)
+	return g.countsAsRead(name, g.catalog.tools[name].isRead)
 }
 
 func (g *guard) isOpen(c *call) bool { return g.calls[keyOf(c.id)] == c }

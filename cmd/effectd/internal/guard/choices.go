@@ -1,6 +1,8 @@
 package guard
 
 import (
+	"maps"
+	"path"
 	"slices"
 	"strings"
 )
@@ -11,7 +13,34 @@ type Choices struct {
 	TrustHints bool
 	ReadOnly   []string
 	Allow      []string
+	Ask        []string // exceptions to Allow
 	ErrorsFail []string
+}
+
+// isAllowed reports whether a write of the tool normally needs no approval.
+func (g *guard) isAllowed(tool string) bool {
+	return g.isListed(g.Allow, tool) && !g.isListed(g.Ask, tool)
+}
+
+// countsAsRead reports whether calls of the tool pass. Ask overrides a hint or ReadOnly only with the
+// tool's full name, so that "files/*" concerns only a server's writes.
+func (g *guard) countsAsRead(tool string, isHinted bool) bool {
+	for _, pattern := range g.Ask {
+		if !strings.Contains(path.Base(pattern), "*") && g.isListed([]string{pattern}, tool) {
+			return false
+		}
+	}
+	return isHinted || g.isListed(g.ReadOnly, tool)
+}
+
+// warnOfUnmatchedAsk reports the patterns in Ask that name none of the catalog's tools.
+func (g *guard) warnOfUnmatchedAsk() {
+	tools := slices.Sorted(maps.Keys(g.catalog.tools))
+	for _, pattern := range g.Ask {
+		if !slices.ContainsFunc(tools, func(tool string) bool { return g.isListed([]string{pattern}, tool) }) {
+			g.Warn("effectd guard: --ask %s matches no tool of %s, which has %s", pattern, g.Name, strings.Join(tools, ", "))
+		}
+	}
 }
 
 // isListed reports whether one of the patterns names the tool.

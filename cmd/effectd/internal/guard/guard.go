@@ -38,6 +38,8 @@ type Config struct {
 	Approver Approver
 	// OnIdle is called shortly after each burst of messages, whose memory it can release.
 	OnIdle func()
+	// Warn writes a line to the client's log of the server.
+	Warn func(format string, args ...any)
 }
 
 // These are the causes for which a write is given up.

@@ -79,7 +79,7 @@ func (w *write) replyWaiting() reply {
 		return replyf("This call has not been sent, because effectd's ledger has not responded yet. To continue, %s.", repeatCall)
 	case stageApproval:
 		why := ""
-		if w.g.isListed(w.g.Allow, w.payload.Tool) {
+		if w.g.isAllowed(w.payload.Tool) {
 			why = " The tool is allowed, but this call repeats an unfinished or unknown one, or meets a limit or a policy."
 		}
 		return replyf("Not performed yet: this call is waiting for approval, which only the user can give.%s Show the user this:\n%s\nAfter the approval, %s.",

@@ -50,7 +50,7 @@ func (g *guard) readDefinition(text jsontext.Value, list map[string]tool) jsonte
 	}
 	name := stringOf(definition.get("name"))
 	isHinted := g.TrustHints && definition.child("annotations").get("readOnlyHint").Kind() == 't'
-	if isHinted || g.isListed(g.ReadOnly, name) {
+	if g.countsAsRead(name, isHinted) {
 		if _, isRepeated := list[name]; !isRepeated {
 			list[name] = tool{isRead: true}
 		}
@@ -71,7 +71,9 @@ func (g *guard) presentTools(m message, generation int) []byte {
 	for i, text := range definitions {
 		definitions[i] = g.readDefinition(text, list)
 	}
-	g.catalog.add(list, generation)
+	if g.catalog.add(list, generation) && stringOf(result.get("nextCursor")) == "" {
+		g.warnOfUnmatchedAsk()
+	}
 	return m.with("result", result.with("tools", arrayOf(definitions...)).text()).text()
 }
 

@@ -106,7 +106,7 @@ func (w *write) prepare() (x wire.Effect, err error) {
 	if w.bindRoots(); w.ctx.Err() != nil {
 		return x, context.Cause(w.ctx)
 	}
-	if g.isListed(g.Allow, w.payload.Tool) && !w.repeatsTask() {
+	if g.isAllowed(w.payload.Tool) && !w.repeatsTask() {
 		// The ledger refuses an allowed call while the same call is open under another step.
 		if x, err = w.prepareAllowed(); codeOf(err) != wire.DuplicateEffect {
 			return x, err

@@ -29,6 +29,8 @@ type Options struct {
 	Forget        []string // earlier choices to remove
 	DistrustHints bool
 	Only          []string
+	// Scope has the entries of all files in this run, to which the choices and Only may refer.
+	Scope []*clientconfig.Entry
 
 	Program    string // the absolute path of effectd
 	IsPortable bool   // entries name the program as "effectd"
@@ -51,17 +53,18 @@ type Report struct {
 	TrustHints bool     `json:"trust_hints,omitzero"`
 	ReadOnly   []string `json:"read_only,omitempty"`
 	Allow      []string `json:"allow,omitempty"`
+	Ask        []string `json:"ask,omitempty"`
 	ErrorsFail []string `json:"errors_fail,omitempty"`
 	Warnings   []string `json:"warnings,omitempty"`
 }
 
-// Guard returns the guarded text of a file. It fails if an option names something that the file lacks.
-func Guard(f *clientconfig.File, o Options) ([]byte, []Report, error) {
-	if err := o.checkChoices(f); err != nil {
-		return nil, nil, err
-	}
-	isAdjustment := o.isAdjustment(f)
-	return edit(f, o.Only, func(e *clientconfig.Entry, d clientconfig.Draft) error {
+// Guard returns the guarded text of a file. The options must have passed [Options.Check].
+func Guard(f *clientconfig.File, o Options) ([]byte, []Report) {
+	isAdjustment := o.isAdjustment()
+	return o.edit(f, func(e *clientconfig.Entry, d clientconfig.Draft) error {
+		if e.IsForWindows(o.Getenv) {
+			return o.refuseWindows(d)
+		}
 		if isGuarded(d) {
 			o.applyChoices(e, d)
 			return nil
@@ -69,6 +72,7 @@ func Guard(f *clientconfig.File, o Options) ([]byte, []Report, error) {
 		if isAdjustment {
 			return errors.New("the choices concern only other servers; to guard it, name it in --only")
 		}
+		original := d.Text()
 		if err := o.guardEntry(e, d); err != nil {
 			return err
 		}
@@ -77,22 +81,30 @@ func Guard(f *clientconfig.File, o Options) ([]byte, []Report, error) {
 		}
 		setFlag(d, "--data", o.NewData)
 		o.applyChoices(e, d)
-		if back := clientconfig.NewDraft(d.Text()); restore(back) != nil || back.Text() != e.Text() {
+		if back := d.Clone(); restore(e, back) != nil || back.Text() != original {
 			return errors.New("--undo could not restore its exact text; write its member names without escapes") // invariant E1
 		}
 		return nil
 	})
 }
 
+func (o *Options) refuseWindows(d clientconfig.Draft) error {
+	const cause = "its client runs on Windows, which cannot start this Linux program; "
+	if isGuarded(d) {
+		return errors.New(cause + "remove the guard with --undo")
+	}
+	return fmt.Errorf(cause+"use the client inside WSL, or write an entry that runs wsl.exe --exec %s guard --name NAME -- COMMAND", o.Program)
+}
+
 // Undo returns the text of a file without its guards.
-func Undo(f *clientconfig.File, only []string) ([]byte, []Report, error) {
-	return edit(f, only, func(_ *clientconfig.Entry, d clientconfig.Draft) error { return restore(d) })
+func Undo(f *clientconfig.File, only []string) ([]byte, []Report) {
+	return (&Options{Only: only}).edit(f, restore)
 }
 
 // DataDir returns the first --data of a guarded entry, or "".
 func DataDir(f *clientconfig.File, getenv func(string) string) (string, error) {
 	for _, e := range f.Entries {
-		if dir := valueOf(clientconfig.NewDraft(e.Text()), "--data"); dir != "" {
+		if dir := valueOf(e.Draft(), "--data"); dir != "" {
 			dir, err := e.Expand(dir, getenv)
 			if err != nil {
 				return "", fmt.Errorf("read the --data of %s: %w", e.Name, err)
@@ -103,56 +115,45 @@ func DataDir(f *clientconfig.File, getenv func(string) string) (string, error) {
 	return "", nil
 }
 
-func edit(f *clientconfig.File, only []string, change func(*clientconfig.Entry, clientconfig.Draft) error) (text []byte, reports []Report, err error) {
-	for _, name := range only {
-		if !slices.ContainsFunc(f.Entries, func(e *clientconfig.Entry) bool { return e.Name == name }) {
-			return nil, nil, fmt.Errorf("--only names %q, but the file's servers are %s", name, listNames(f))
-		}
-	}
-	texts := map[*clientconfig.Entry]string{}
-	for _, e := range f.Entries {
-		d, r := clientconfig.NewDraft(e.Text()), Report{Name: e.Name, Project: e.Project}
-		before := d.Text()
-		if !isSelected(e, only) {
+func (o *Options) edit(f *clientconfig.File, change func(*clientconfig.Entry, clientconfig.Draft) error) (text []byte, reports []Report) {
+	text = f.Edit(func(e *clientconfig.Entry, d clientconfig.Draft) bool {
+		r, before := Report{Name: e.Name, Project: e.Project}, d.Text()
+		if !isSelected(e, o.Only) {
 			r.Reason = "--only does not name it"
 		} else if err := change(e, d); err != nil {
-			r.Reason, d = err.Error(), clientconfig.NewDraft(e.Text())
-		} else if r.Changed = d.Text() != before; r.Changed {
-			texts[e] = d.Text()
+			r.Reason, d = err.Error(), e.Draft()
+		} else {
+			r.Changed = d.Text() != before
 		}
-		r.Guarded, r.TrustHints, r.Warnings = isGuarded(d), valueOf(d, trustFlag) == "true", findWarnings(d)
-		r.ReadOnly, r.Allow, r.ErrorsFail = listOf(d, "--read-only"), listOf(d, "--allow"), listOf(d, "--errors-fail")
+		r.Guarded, r.TrustHints, r.Warnings = isGuarded(d), valueOf(d, trustFlag) == "true", o.findWarnings(e, d)
+		r.ReadOnly, r.Allow, r.Ask, r.ErrorsFail = listOf(d, "--read-only"), listOf(d, "--allow"), listOf(d, askFlag), listOf(d, "--errors-fail")
 		reports = append(reports, r)
-	}
-	return f.Replace(texts), reports, nil
+		return r.Changed
+	})
+	return text, reports
 }
 
 func isSelected(e *clientconfig.Entry, only []string) bool {
 	return len(only) == 0 || slices.Contains(only, e.Name)
 }
 
-func listNames(f *clientconfig.File) string {
-	var names []string
-	for _, e := range f.Entries {
-		names = append(names, e.Name)
-	}
-	return strings.Join(names, ", ")
-}
-
-func findWarnings(d clientconfig.Draft) (warnings []string) {
+func (o *Options) findWarnings(e *clientconfig.Entry, d clientconfig.Draft) (warnings []string) {
 	if !isGuarded(d) {
 		return nil
 	}
 	for _, name := range []string{"EFFECTD_DATA", "XDG_STATE_HOME", "HOME"} {
-		if d.Child("env").Has(name) && !filepath.IsAbs(valueOf(d, "--data")) {
-			warnings = append(warnings, `its "env" sets `+name+", so its guard may use another ledger; give the entry an absolute --data")
+		if d.Child(e.Dialect.EnvMember()).Has(name) && !filepath.IsAbs(valueOf(d, "--data")) {
+			warnings = append(warnings, `its "`+e.Dialect.EnvMember()+`" sets `+name+", so its guard may use another ledger; give the entry an absolute --data")
 		}
 	}
 	// A smaller number is in seconds, for another client.
 	if ms, _ := strconv.Atoi(d.Scalar("timeout")); ms >= 5000 && ms <= 50_000 && valueOf(d, "--hold") == "" {
 		warnings = append(warnings, `its "timeout" can cancel a write that is waiting for you; raise it to 60000, or pass a shorter --hold`)
 	}
-	return warnings
+	if s, _ := strconv.ParseFloat(d.Scalar("tool_timeout_sec"), 64); s > 0 && s <= 50 && valueOf(d, "--hold") == "" {
+		warnings = append(warnings, `its "tool_timeout_sec" can cancel a write that is waiting for you; raise it to 60, or pass a shorter --hold`)
+	}
+	return append(warnings, o.findOverruled(e, d)...)
 }
 
 // guardEntry also guards a local server that is turned off, so that it is guarded when it is turned on.
@@ -160,7 +161,7 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 	if err := guard.CheckName(e.Name); err != nil {
 		return fmt.Errorf("its name %w; rename it", err)
 	}
-	prefix := append([]string{o.programFor(d), "guard"}, flagWords("--name", e.Name)...)
+	prefix := append([]string{o.programFor(e, d), "guard"}, flagWords("--name", e.Name)...)
 	words, isRemote := d.Command(), slices.ContainsFunc(urlMembers, d.Has)
 	switch {
 	case hasDuplicates(d.Names()):
@@ -169,6 +170,8 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 		return errors.New(`it must have either a "command" or a "url"`)
 	case isRemote:
 		return o.guardRemote(e, d, prefix)
+	case words == nil && e.Dialect == clientconfig.Opencode:
+		return errors.New(`its "command" must be a list of strings`)
 	case words == nil:
 		return errors.New(`its "command" must be a string, and its "args" a list of strings`)
 	case runs(words, "mcp") && slices.Contains(words, "--entry"):
@@ -177,7 +180,7 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 		return errors.New("it is effectd's own server, whose calls already go through a ledger")
 	case d.Scalar("sandboxEnabled") == "true":
 		return errors.New("the client runs it in a sandbox, from which guard may not reach the ledger")
-	case includesArguments(words[0]):
+	case e.Dialect != clientconfig.Opencode && includesArguments(words[0]):
 		return errors.New(`its "command" seems to include arguments; move them to "args"`)
 	}
 	d.Prepend(append(prefix, "--"))
@@ -201,8 +204,8 @@ func includesArguments(command string) bool {
 
 // programFor returns effectd's path if the client might not find it by name. Clients search the
 // entry's own PATH, if it sets one.
-func (o *Options) programFor(d clientconfig.Draft) string {
-	path := d.Child("env").Scalar("PATH")
+func (o *Options) programFor(e *clientconfig.Entry, d clientconfig.Draft) string {
+	path := d.Child(e.Dialect.EnvMember()).Scalar("PATH")
 	isFound := path == "" || strings.Contains(path, "PATH") || slices.Contains(filepath.SplitList(path), filepath.Dir(o.Program))
 	if o.IsPortable && isFound {
 		return "effectd"
@@ -210,7 +213,7 @@ func (o *Options) programFor(d clientconfig.Draft) string {
 	return o.Program
 }
 
-func restore(d clientconfig.Draft) error {
+func restore(e *clientconfig.Entry, d clientconfig.Draft) error {
 	if !isGuarded(d) {
 		return nil
 	}
@@ -219,5 +222,5 @@ func restore(d clientconfig.Draft) error {
 		d.Strip(i + 1)
 		return nil
 	}
-	return restoreRemote(d)
+	return restoreRemote(e.Dialect, d)
 }

@@ -36,17 +36,19 @@ func parse(t *testing.T, text string) *clientconfig.File {
 
 func mustGuard(t *testing.T, text string, o Options) (string, []Report) {
 	t.Helper()
-	guarded, reports, err := Guard(parse(t, text), o)
-	if err != nil {
+	f := parse(t, text)
+	o.Scope = f.Entries
+	if err := o.Check(); err != nil {
 		t.Fatal(err)
 	}
+	guarded, reports := Guard(f, o)
 	return string(guarded), reports
 }
 
 func wantUndone(t *testing.T, guarded, want string) {
 	t.Helper()
-	if got, _, err := Undo(parse(t, guarded), nil); string(got) != want {
-		t.Errorf("Undo(%s) = %s, %v, want %s", guarded, got, err, want)
+	if got, reports := Undo(parse(t, guarded), nil); string(got) != want {
+		t.Errorf("Undo(%s) = %s, %v, want %s", guarded, got, reports, want)
 	}
 }
 
@@ -161,9 +163,9 @@ func TestChoicesAccumulate(t *testing.T) {
 		t.Errorf("reports = %+v, want %+v", got, want)
 	}
 	wantUndone(t, text, original)
-	for choice, want := range map[string]string{"typo/put": "the file's servers", "get": "no earlier choice", "add_user": "would still cover"} {
-		o.Forget = []string{choice}
-		if _, _, err := Guard(parse(t, text), o); err == nil || !strings.Contains(err.Error(), want) {
+	for choice, want := range map[string]string{"typo/put": "the servers", "get": "no earlier choice", "add_user": "would still cover"} {
+		o.Forget, o.Scope = []string{choice}, parse(t, text).Entries
+		if err := o.Check(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("--forget %s: error = %v, want %q", choice, err, want)
 		}
 	}
@@ -181,7 +183,7 @@ func TestRejectedServerIsNotContacted(t *testing.T) {
 	f, _ := clientconfig.Read(path)
 	o := newOptions()
 	o.Only, o.Connect = []string{"s"}, func(remote.Options) error { return errors.New("contacted") }
-	if _, r, _ := Guard(f, o); !strings.Contains(r[0].Reason, "excluded") {
+	if _, r := Guard(f, o); !strings.Contains(r[0].Reason, "excluded") {
 		t.Errorf("reason = %q, want the exclusion", r[0].Reason)
 	}
 }

@@ -9,7 +9,10 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 )
 
-const trustFlag = "--trust-hints"
+const (
+	trustFlag = "--trust-hints"
+	askFlag   = "--ask"
+)
 
 // A flag is one of guard's flags in an entry. It occupies the words from start up to end.
 type flag struct {

@@ -19,6 +19,10 @@ const (
 	urlVariable = "EFFECTD_GUARD_URL"
 	// undoFlag records the name of the entry's URL member and the entry's type, as in "url:http".
 	undoFlag = "--undo-as"
+	// bearerMember names the variable with a token in Codex, which passes a variable on to a command
+	// only if passedMember lists it.
+	bearerMember = "bearer_token_env_var"
+	passedMember = "env_vars"
 )
 
 var (
@@ -30,7 +34,7 @@ var (
 // client expands variables, and which other users' processes cannot read (invariant E3).
 func (o *Options) guardRemote(e *clientconfig.Entry, d clientconfig.Draft, words []string) error {
 	member := urlMembers[slices.IndexFunc(urlMembers, d.Has)]
-	if err := cmp.Or(e.CheckAccepted(o.Getenv), checkRemote(d, member)); err != nil {
+	if err := cmp.Or(e.CheckAccepted(o.Getenv), checkRemote(e.Dialect, d, member)); err != nil {
 		return err
 	}
 	if err := o.connect(e, d, member); err != nil {
@@ -39,24 +43,33 @@ func (o *Options) guardRemote(e *clientconfig.Entry, d clientconfig.Draft, words
 	words = append(words, undoFlag, strings.TrimSuffix(member+":"+d.Scalar("type"), ":"))
 	oauth := d.Child("oauth") // it stays, and clients ignore it beside a command
 	words = slices.Concat(words, flagWords("--oauth-client-id", oauth.Scalar("clientId")),
-		flagWords("--oauth-port", oauth.Scalar("callbackPort")), flagWords("--oauth-scope", strings.Join(scopesOf(oauth), ",")))
+		flagWords("--oauth-port", oauth.Scalar("callbackPort")), flagWords("--oauth-scope", strings.Join(scopesOf(d), ",")))
 	if d.Has("type") {
-		d.Set("type", clientconfig.Quote("stdio"))
+		d.Set("type", clientconfig.Quote(e.Dialect.LocalType()))
 	}
-	if headers := d.Child("headers"); len(headers.Names()) > 0 {
+	if d.Has(bearerMember) {
+		words = append(words, flagWords("--bearer-env", d.Scalar(bearerMember))...)
+		d.Set(bearerMember, "["+d.Get(bearerMember)+"]")
+		d.Rename(bearerMember, passedMember)
+	}
+	env := e.Dialect.EnvMember()
+	if headers := d.Child(e.Dialect.HeadersMember()); len(headers.Names()) > 0 {
 		for _, name := range headers.Names() {
 			headers.Rename(name, variableFor(name))
 			words = append(words, flagWords("--header-env", name+"="+variableFor(name))...)
 		}
-		d.Rename("headers", "env")
+		d.Rename(e.Dialect.HeadersMember(), env)
 	}
 	urlFlag := "--url"
 	if canHoldSecret(d.Scalar(member)) {
-		if urlFlag = "--url-env"; !d.Has("env") {
-			d.AddObject(member, "env")
+		if urlFlag = "--url-env"; !d.Has(env) {
+			d.Add(member, env, "{}")
 		}
-		d.Child("env").Add("", urlVariable, d.Get(member))
+		d.Child(env).Add("", urlVariable, d.Get(member))
 		d.Set(member, clientconfig.Quote(urlVariable))
+	}
+	if e.Dialect == clientconfig.Opencode {
+		d.Set(member, "["+d.Get(member)+"]")
 	}
 	d.Rename(member, "command")
 	d.Prepend(append(words, urlFlag))
@@ -64,7 +77,7 @@ func (o *Options) guardRemote(e *clientconfig.Entry, d clientconfig.Draft, words
 }
 
 // secretPattern matches a query, a variable, and a long random-looking part of a path.
-var secretPattern = regexp.MustCompile(`[?$]|[^/]/[\w=%-]{24}`)
+var secretPattern = regexp.MustCompile(`[?${]|[^/]/[\w=%-]{24}`)
 
 func canHoldSecret(url string) bool { return secretPattern.MatchString(url) }
 
@@ -72,34 +85,42 @@ func variableFor(header string) string {
 	return "EFFECTD_HEADER_" + strings.ToUpper(nonWordPattern.ReplaceAllString(header, "_"))
 }
 
-func scopesOf(oauth clientconfig.Draft) []string {
+func scopesOf(d clientconfig.Draft) []string {
+	oauth := d.Child("oauth")
 	list, _ := oauth.Strings("scopes")
-	return append(list, strings.Fields(oauth.Scalar("scopes"))...)
+	ofCodex, _ := d.Strings("scopes")
+	return slices.Concat(list, ofCodex, strings.Fields(oauth.Scalar("scopes")), strings.Fields(oauth.Scalar("scope")))
 }
 
-func checkRemote(d clientconfig.Draft, member string) error {
+func checkRemote(dialect clientconfig.Dialect, d clientconfig.Draft, member string) error {
 	var variables []string
-	for _, name := range d.Child("headers").Names() {
+	for _, name := range d.Child(dialect.HeadersMember()).Names() {
 		variables = append(variables, variableFor(name))
 	}
 	needsEnv := len(variables) > 0 || canHoldSecret(d.Scalar(member))
 	switch kind := d.Scalar("type"); {
 	case d.Scalar("disabled") == "true", d.Scalar("enabled") == "false":
 		return errors.New("it is disabled, so its connection was not tested")
-	case !slices.Contains([]string{"", "http", "streamable-http", "streamableHttp"}, kind):
+	case !slices.Contains([]string{"", "http", "remote", "streamable-http", "streamableHttp"}, kind):
 		return fmt.Errorf("it uses the %.20s transport, and guard supports only stdio and streamable HTTP", kind)
 	case hasDuplicates(variables):
 		return errors.New("two of its headers have nearly the same name")
-	case needsEnv && d.Has("env"):
-		return errors.New(`guard needs its "env" for its headers and URL; remove that member`)
+	case needsEnv && d.Has(dialect.EnvMember()):
+		return fmt.Errorf("guard needs its %q for its headers and URL; remove that member", dialect.EnvMember())
+	case d.Has("http_headers") && len(variables) == 0:
+		return errors.New(`its "http_headers" is empty, and cannot stay beside a command; remove that member`)
 	}
-	for _, name := range append([]string{"args", "auth", "authProviderType", "headersHelper"}, urlMembers...) {
+	unsupported := []string{"args", "auth", "authProviderType", "headersHelper", passedMember}
+	if dialect == clientconfig.Codex {
+		unsupported = append(unsupported, "bearer_token", "env_http_headers", "http_headers_helper", "oauth", "oauth_resource")
+	}
+	for _, name := range append(unsupported, urlMembers...) {
 		if name != member && d.Has(name) {
 			return fmt.Errorf("guard cannot take over its %q; write an entry with effectd guard --url yourself", name)
 		}
 	}
 	for _, name := range d.Child("oauth").Names() {
-		if !slices.Contains([]string{"enabled", "clientId", "callbackPort", "scopes"}, name) {
+		if !slices.Contains([]string{"enabled", "clientId", "callbackPort", "scope", "scopes"}, name) {
 			return fmt.Errorf("guard cannot take over its \"oauth.%s\"; write an entry with effectd guard --url yourself", name)
 		}
 	}
@@ -114,9 +135,16 @@ func (o *Options) connect(e *clientconfig.Entry, d clientconfig.Draft, member st
 		return text
 	}
 	oauth := d.Child("oauth")
-	server := remote.Options{Name: e.Name, URL: expand(d, member), Header: http.Header{}, Client: remote.Client{ID: expand(oauth, "clientId"), Scopes: scopesOf(oauth)}}
-	for _, name := range d.Child("headers").Names() {
-		server.Header.Add(name, expand(d.Child("headers"), name))
+	server := remote.Options{Name: e.Name, URL: expand(d, member), Header: http.Header{}, Client: remote.Client{ID: expand(oauth, "clientId"), Scopes: scopesOf(d)}}
+	for _, name := range d.Child(e.Dialect.HeadersMember()).Names() {
+		server.Header.Add(name, expand(d.Child(e.Dialect.HeadersMember()), name))
+	}
+	if d.Has(bearerMember) {
+		token := strings.TrimSpace(o.Getenv(d.Scalar(bearerMember)))
+		if token == "" {
+			err = fmt.Errorf("the variable in its %q is not set for this command", bearerMember)
+		}
+		server.Header.Set("Authorization", "Bearer "+token)
 	}
 	if err != nil {
 		return fmt.Errorf("it is a remote server whose connection cannot be tested: %w", err)
@@ -137,18 +165,28 @@ func (o *Options) connect(e *clientconfig.Entry, d clientconfig.Draft, member st
 	return nil
 }
 
-func restoreRemote(d clientconfig.Draft) error {
+func restoreRemote(dialect clientconfig.Dialect, d clientconfig.Draft) error {
 	errByHand := errors.New("it was written or changed by hand, so its original form is unknown; edit it yourself")
 	member, kind, hasType := strings.Cut(valueOf(d, undoFlag), ":")
-	at, env, variable := findURLFlags(d), d.Child("env"), valueOf(d, "--url-env")
+	at, env, variable := findURLFlags(d), d.Child(dialect.EnvMember()), valueOf(d, "--url-env")
 	if member == "" || len(at) != 1 || at[0].end != at[0].start+2 || valueOf(d, "--header") != "" {
 		return errByHand
+	}
+	if bearer := valueOf(d, "--bearer-env"); bearer != "" || d.Has(passedMember) {
+		if passed, _ := d.Strings(passedMember); !slices.Equal(passed, []string{bearer}) {
+			return errByHand
+		}
+		d.Set(passedMember, d.Element(passedMember, 0))
+		d.Rename(passedMember, bearerMember)
 	}
 	headers := findFlags(d, "--header-env")
 	d.Splice(at[0].end, len(d.Command()))
 	d.Strip(at[0].end - 1)
 	if d.Has("args") { // the client has reformatted the file
 		d.Remove("args")
+	}
+	if dialect == clientconfig.Opencode {
+		d.Set("command", d.Element("command", 0))
 	}
 	d.Rename("command", member)
 	if hasType && d.Has("type") {
@@ -160,7 +198,7 @@ func restoreRemote(d clientconfig.Draft) error {
 		}
 		d.Set(member, env.Get(variable))
 		if env.Remove(variable); len(env.Names()) == 0 {
-			d.Remove("env")
+			d.Remove(dialect.EnvMember())
 		}
 	}
 	for _, f := range headers {
@@ -171,7 +209,10 @@ func restoreRemote(d clientconfig.Draft) error {
 		env.Rename(variable, name)
 	}
 	if len(headers) > 0 {
-		d.Rename("env", "headers")
+		d.Rename(dialect.EnvMember(), dialect.HeadersMember())
+	}
+	if dialect == clientconfig.Codex && d.Has("env") { // Codex would reject it beside a URL
+		return errByHand
 	}
 	return nil
 }

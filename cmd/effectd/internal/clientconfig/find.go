@@ -1,0 +1,100 @@
+package clientconfig
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+var projectFiles = []string{".mcp.json", ".codex/config.toml", ".gemini/settings.json", "opencode.json", "opencode.jsonc",
+	".opencode/opencode.json", ".opencode/opencode.jsonc", ".cursor/mcp.json", ".vscode/mcp.json"}
+
+// Find returns the paths of the user's files, and of those of the project that contains the absolute
+// directory. It returns a file once, even if symbolic links give it several names.
+func Find(dir string, getenv func(string) string) (found []string) {
+	paths := listUserFiles(getenv)
+	for _, dir := range listProjectDirs(dir, getenv("HOME")) {
+		for _, name := range projectFiles {
+			paths = append(paths, filepath.Join(dir, name))
+		}
+	}
+	seen := map[string]bool{}
+	for _, path := range paths {
+		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+			continue
+		}
+		if target := followLinks(path); !seen[target] {
+			seen[target], found = true, append(found, path)
+		}
+	}
+	return found
+}
+
+func followLinks(path string) string {
+	target, _ := filepath.EvalSymlinks(path) // reading the file reports the error
+	return cmp.Or(target, path)
+}
+
+// listProjectDirs returns dir and, inside a Git repository, its parents up to the repository's root.
+func listProjectDirs(dir, home string) (dirs []string) {
+	for at := dir; at != filepath.Dir(at) && !isSameDirectory(at, home); at = filepath.Dir(at) {
+		dirs = append(dirs, at)
+		if _, err := os.Lstat(filepath.Join(at, ".git")); err == nil {
+			return dirs
+		}
+	}
+	return []string{dir}
+}
+
+// listUserFiles returns the paths at which the clients look for the user's own servers.
+func listUserFiles(getenv func(string) string) (paths []string) {
+	add := func(dir string, names ...string) {
+		for _, name := range names {
+			if path, err := filepath.Abs(filepath.Join(dir, name)); err == nil && dir != "" {
+				paths = append(paths, path)
+			}
+		}
+	}
+	home := getenv("HOME")
+	config := cmp.Or(getenv("XDG_CONFIG_HOME"), below(home, ".config"))
+	add(cmp.Or(getenv("CLAUDE_CONFIG_DIR"), home), ".claude.json")
+	add(cmp.Or(getenv("CODEX_HOME"), below(home, ".codex")), "config.toml")
+	add(cmp.Or(getenv("GEMINI_CLI_HOME"), home), ".gemini/settings.json")
+	add(config, "opencode/config.json")
+	for _, dir := range []string{below(config, "opencode"), below(home, ".opencode"), getenv("OPENCODE_CONFIG_DIR")} {
+		add(dir, "opencode.json", "opencode.jsonc")
+	}
+	add(getenv("OPENCODE_CONFIG"), "")
+	add(home, ".cursor/mcp.json", ".vscode-server/data/User/mcp.json")
+	for _, dir := range []string{config, below(home, "Library/Application Support")} {
+		add(dir, "Claude/claude_desktop_config.json")
+		for _, user := range []string{below(dir, "Code/User"), below(dir, "Code - Insiders/User")} {
+			add(user, "mcp.json", "settings.json")
+			profiles, _ := os.ReadDir(below(user, "profiles")) // most users have none
+			for _, profile := range profiles {
+				add(user, filepath.Join("profiles", profile.Name(), "mcp.json"))
+			}
+		}
+	}
+	return paths
+}
+
+// below is like [filepath.Join], but returns "" if the directory is not known.
+func below(dir, name string) string {
+	if dir == "" {
+		return ""
+	}
+	return filepath.Join(dir, name)
+}
+
+// IsShared reports whether the file belongs to a project, which other users may check out.
+func (f *File) IsShared(getenv func(string) string) bool {
+	first := f.Entries[0]
+	isUsers := first.Project != "" || filepath.Dir(f.Path) == filepath.Join(getenv("HOME"), ".gemini") || slices.Contains(listUserFiles(getenv), f.Path)
+	return !isUsers && first.newExpander(getenv).workspace != ""
+}
+
+func (f *File) isGemini() bool { return filepath.Base(filepath.Dir(f.Path)) == ".gemini" }
