@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
-	"github.com/modelcontextprotocol/go-sdk/oauthex"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/sync/singleflight"
@@ -80,7 +79,9 @@ func (g *grant) setToken(t *oauth2.Token) {
 	}
 }
 
-func newAccount(ctx context.Context, o Options, u *url.URL, transport http.RoundTripper) *account {
+func newAccount(ctx context.Context, o Options, u *url.URL) *account {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.DisableKeepAlives = true // a connection may be dead by the next renewal
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", o.Name, o.URL, o.Client.ID, o.Client.Scopes))
 	return &account{Options: o, ctx: ctx, transport: transport, file: filepath.Join(o.Data, "oauth", fmt.Sprintf("%s-%x.json", u.Hostname(), key[:12])),
 		resource: &url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}}
@@ -89,8 +90,7 @@ func newAccount(ctx context.Context, o Options, u *url.URL, transport http.Round
 // noteRejection reports whether a response asks for another token, which the next request then gets.
 func (a *account) noteRejection(resp *http.Response) bool {
 	r := &rejection{token: strings.TrimPrefix(resp.Request.Header.Get("Authorization"), "Bearer "), challenge: resp.Header.Values("WWW-Authenticate")}
-	challenges, _ := oauthex.ParseWWWAuthenticate(r.challenge) // an invalid header asks for no scope
-	r.needsScope = slices.ContainsFunc(challenges, func(c oauthex.Challenge) bool { return c.Params["error"] == "insufficient_scope" })
+	r.needsScope = asksForScope(resp)
 	if isRejected := r.needsScope || resp.StatusCode == http.StatusUnauthorized; a == nil || !isRejected {
 		return false
 	}
@@ -137,11 +137,15 @@ func (a *account) token(ctx context.Context, how renewal) (string, error) {
 		defer cancel()
 	}
 	select {
-	case result := <-a.renewals.DoChan(string(how), func() (any, error) { return a.renew(how) }):
+	case result := <-a.startRenewal(how):
 		return result.Val.(string), result.Err
 	case <-ctx.Done():
 		return "", errors.New("guard is still waiting for a token; if the user must sign in, the link is in the browser or in the MCP client's log for this server")
 	}
+}
+
+func (a *account) startRenewal(how renewal) <-chan singleflight.Result {
+	return a.renewals.DoChan(string(how), func() (any, error) { return a.renew(how) })
 }
 
 // renew replaces the token, unless another guard has done so (invariant R4).

@@ -98,7 +98,7 @@ func TestTokensAreSharedAndRenewed(t *testing.T) {
 		w.Header().Set("WWW-Authenticate", `Bearer error="insufficient_scope", scope="write"`)
 		w.WriteHeader(http.StatusForbidden)
 	})))
-	a.wantCall("pay", "NotSent=false")
+	a.wantCall("pay", "NotSent=true")
 	a.wantReady()
 	wantBothPay("a missing scope", 5, 3)
 	if got := p.signIns[len(p.signIns)-1]; got != "read write" && got != "write read" {
@@ -116,5 +116,41 @@ func TestStray401FromAServerWithoutOAuth(t *testing.T) {
 		s.fault.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })))
 		a.wantCall("pay", want)
 		a.wantCall("pay", "paid")
+	}
+}
+
+func TestSignInIgnoresAFinalSlash(t *testing.T) {
+	const wellKnown = "/.well-known/oauth-protected-resource"
+	for _, c := range []struct {
+		url, metadata, resource string
+		isAccepted              bool
+	}{
+		{"/mcp", wellKnown + "/mcp", "/mcp/", true},
+		{"/mcp/", wellKnown + "/mcp", "/mcp", true},
+		{"/mcp", wellKnown, "/", true},
+		{"/mcp", wellKnown + "/mcp", "/other", false},
+	} {
+		s, p := newService(t, mcp.StreamableHTTPOptions{}), &provider{}
+		s.intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			switch r.URL.Path {
+			case c.metadata:
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprintf(w, `{"resource":"http://%s%s","authorization_servers":["http://%[1]s"]}`, r.Host, c.resource)
+				return true
+			case c.url:
+				r.URL.Path = "/mcp"
+			}
+			return p.serve(w, r)
+		})
+		s.web.Start()
+		var got string
+		err := Check(t.Context(), Options{URL: s.web.URL + c.url, Data: t.TempDir(), ShowSignIn: func(link string) {
+			u, _ := url.Parse(link)
+			got = u.Query().Get("resource")
+			http.Get(link)
+		}})
+		if err != nil || (got == s.web.URL+c.resource) != c.isAccepted {
+			t.Errorf("%s: signed in for %q (%v), want the metadata's %q: %t", c.url, got, err, c.resource, c.isAccepted)
+		}
 	}
 }

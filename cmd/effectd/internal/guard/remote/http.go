@@ -26,9 +26,18 @@ func isNotSent(err error) bool { return errors.As(err, new(notSent)) }
 
 // A statusError is an HTTP response that has no JSON-RPC response.
 type statusError struct {
-	status    int
-	advice    string
-	isCurable bool // the next request will have another token, session or address
+	status     int
+	advice     string
+	isCurable  bool // the next request will have another token, session or address
+	lacksScope bool
+}
+
+// isNotPerformed reports whether an error proves that the server did not perform a request (invariant R2).
+func isNotPerformed(err error) bool {
+	if refusal, ok := errors.AsType[*statusError](err); ok && refusal.lacksScope {
+		return true
+	}
+	return isNotSent(err)
 }
 
 func (e *statusError) Error() string {
@@ -66,7 +75,7 @@ func (s *Server) do(ctx context.Context, method string, header http.Header, body
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
-	resp, err := s.transport.RoundTrip(req)
+	resp, err := s.transport.Load().RoundTrip(req)
 	switch {
 	case err == nil:
 		return resp, nil
@@ -128,6 +137,8 @@ func canCarryResponse(status int, in *session) bool {
 func (s *Server) handleRefusal(c *call, resp *http.Response) error {
 	e := &statusError{status: resp.StatusCode}
 	switch {
+	case e.status == http.StatusForbidden && asksForScope(resp):
+		return s.handleMissingScope(c, resp)
 	case s.account.noteRejection(resp):
 		e.advice, e.isCurable = s.account.advise()
 	case e.status == http.StatusUnauthorized, e.status == http.StatusForbidden:

@@ -5,7 +5,8 @@
 //	R1  A message is posted once. Only a handshake, a ping or a listing is repeated, after the server
 //	    has refused its token, session or address.
 //	R2  A request gets a response or a failure, unless it is canceled. The failure is NotSent only if
-//	    the request never had a connection. An HTTP status proves nothing.
+//	    the request never had a connection, or got 403 with the challenge insufficient_scope. An HTTP
+//	    status alone proves nothing.
 //	R3  No error contains a token, a header's value, or the path or query of the server's URL.
 //	R4  Tokens are renewed under a file lock, and stored before they are used.
 package remote
@@ -45,14 +46,14 @@ type Options struct {
 
 // A Server implements [upstream.Server].
 type Server struct {
-	header    http.Header
-	transport *http.Transport
-	account   *account // nil without OAuth
-	ctx       context.Context
-	stop      context.CancelFunc
-	incoming  chan upstream.Message
-	renewing  chan struct{} // a lock for replacing an expired session
+	header   http.Header
+	account  *account // nil without OAuth
+	ctx      context.Context
+	stop     context.CancelFunc
+	incoming chan upstream.Message
+	renewing chan struct{} // a lock for replacing an expired session
 
+	transport atomic.Pointer[http.Transport]
 	url       atomic.Pointer[url.URL]
 	session   atomic.Pointer[session] // nil before initialize
 	stateless atomic.Pointer[message] // the latest request that stated its own revision
@@ -90,13 +91,13 @@ func New(o Options) (*Server, error) {
 			return nil, fmt.Errorf("the header %s contains a line break or another control character", name)
 		}
 	}
-	s := &Server{header: o.Header, transport: http.DefaultTransport.(*http.Transport).Clone(),
-		incoming: make(chan upstream.Message, 16), renewing: make(chan struct{}, 1), barrier: make(chan struct{})}
+	s := &Server{header: o.Header, incoming: make(chan upstream.Message, 16), renewing: make(chan struct{}, 1), barrier: make(chan struct{})}
 	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.transport.Store(http.DefaultTransport.(*http.Transport).Clone())
 	s.url.Store(u)
 	close(s.barrier)
 	if o.Header["Authorization"] == nil {
-		s.account = newAccount(s.ctx, o, u, s.transport)
+		s.account = newAccount(s.ctx, o, u)
 	}
 	return s, nil
 }
@@ -160,7 +161,7 @@ func (s *Server) start(m *message) {
 		<-turn
 		_, err := s.request(ctx, c)
 		if s.release(c) {
-			s.emit(upstream.Message{Failure: &upstream.Failure{ID: m.ID, NotSent: isNotSent(err), Cause: err}})
+			s.emit(upstream.Message{Failure: &upstream.Failure{ID: m.ID, NotSent: isNotPerformed(err), Cause: err}})
 		}
 	}()
 }
@@ -256,6 +257,6 @@ func (s *Server) Close() error {
 	}
 	s.stop()
 	s.account.close()
-	s.transport.CloseIdleConnections()
+	s.transport.Load().CloseIdleConnections()
 	return nil
 }

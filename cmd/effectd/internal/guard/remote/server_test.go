@@ -111,7 +111,7 @@ func (s *service) connect(t *testing.T, revision string, o Options) *agent {
 		t.Fatal(err)
 	}
 	if s.web.TLS != nil {
-		server.transport = s.web.Client().Transport.(*http.Transport)
+		server.transport.Store(s.web.Client().Transport.(*http.Transport))
 	}
 	a := &agent{t: t, server: server, changes: make(chan struct{}, 10)}
 	client := mcp.NewClient(&mcp.Implementation{Name: "test"}, &mcp.ClientOptions{
@@ -243,6 +243,35 @@ func TestReadyReplacesAnEndedSession(t *testing.T) {
 		ended.Store(slices.Collect(s.Sessions())[0].ID())
 		a.wantReady()
 		a.wantCall("pay", "paid")
+	}
+}
+
+func TestReadyReplacesADeadConnection(t *testing.T) {
+	s := newService(t, mcp.StreamableHTTPOptions{})
+	var last, dead atomic.Value
+	s.intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		if last.Store(r.RemoteAddr); dead.Load() == r.RemoteAddr {
+			panic(http.ErrAbortHandler) // like a timeout, this ends only the stream
+		}
+		return false
+	})
+	s.web.EnableHTTP2 = true
+	s.web.StartTLS()
+	a := s.connect(t, sessionRevision, Options{})
+	dead.Store(last.Load())
+	a.wantReady()
+	a.wantCall("pay", "paid")
+}
+
+func TestOnlyA403ForAScopeProvesThatNothingHappened(t *testing.T) {
+	s := newService(t, mcp.StreamableHTTPOptions{})
+	a := s.connect(t, sessionRevision, Options{})
+	for status, want := range map[int]string{403: `NotSent=true: the server responded with HTTP status 403; the call needs the scope "write"`, 500: "NotSent=false"} {
+		s.fault.Store(new(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("WWW-Authenticate", `Bearer error="insufficient_scope", scope="write"`)
+			w.WriteHeader(status)
+		})))
+		a.wantCall("pay", want)
 	}
 }
 

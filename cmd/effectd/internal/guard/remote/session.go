@@ -151,15 +151,13 @@ func (s *Server) shakeHands(ctx context.Context, params jsontext.Value) error {
 	return s.notify(ctx, &message{text: []byte(`{"jsonrpc":"2.0","method":"notifications/initialized"}`)}, s.session.Load())
 }
 
-// Ready implements [upstream.Server]. It sends a ping, so that a revoked token or an expired session
-// is replaced before it can make the outcome of a write unknown.
+// Ready implements [upstream.Server]. It sends a ping, so that a revoked token, an expired session
+// or a dead connection is replaced before it can make the outcome of a write unknown.
 func (s *Server) Ready(ctx context.Context) error {
 	s.awaitBarrier(ctx)
-	var err error
-	if last := s.stateless.Load(); last != nil && s.session.Load() == nil {
-		_, err = s.discover(ctx, last.revision())
-	} else {
-		_, err = s.ask(ctx, "ping", jsontext.Value("{}"))
+	err := s.ping(ctx)
+	if errors.Is(err, errLost) && ctx.Err() == nil {
+		err = s.ping(ctx)
 	}
 	if refusal, ok := errors.AsType[*statusError](err); ok && refusal.appliesToAll() {
 		return err
@@ -168,6 +166,21 @@ func (s *Server) Ready(ctx context.Context) error {
 		return err
 	}
 	return ctx.Err() // a server that mishandles a ping may still take calls
+}
+
+// ping abandons the open connections if it gets no response, because HTTP/2 keeps using a connection
+// after a request has timed out on it. Requests that are in progress keep theirs.
+func (s *Server) ping(ctx context.Context) (err error) {
+	used := s.transport.Load()
+	if last := s.stateless.Load(); last != nil && s.session.Load() == nil {
+		_, err = s.discover(ctx, last.revision())
+	} else {
+		_, err = s.ask(ctx, "ping", jsontext.Value("{}"))
+	}
+	if errors.Is(err, errLost) && s.transport.CompareAndSwap(used, used.Clone()) {
+		used.CloseIdleConnections()
+	}
+	return err
 }
 
 const clientInfo = `{"name":"effectd-guard","version":"1"}`
@@ -188,7 +201,7 @@ func Check(ctx context.Context, o Options) error {
 		return err
 	}
 	defer func() { _ = s.Close() }()
-	s.transport.ResponseHeaderTimeout = requestTimeout
+	s.transport.Load().ResponseHeaderTimeout = requestTimeout
 	ctx, cancel := context.WithTimeout(ctx, signInTimeout+requestTimeout)
 	defer cancel()
 	go func() {

@@ -69,8 +69,9 @@ func (a *account) signIn(g *grant) error {
 	}
 	ctx, cancel := context.WithTimeout(a.ctx, signInTimeout)
 	defer cancel()
-	refusal := &http.Response{StatusCode: http.StatusUnauthorized, Header: http.Header{"Www-Authenticate": g.Challenge}, Body: http.NoBody}
-	switch err = handler.Authorize(ctx, &http.Request{URL: a.resource}, refusal); {
+	resource, challenge := a.findResource(ctx, config.Client, g.Challenge)
+	refusal := &http.Response{StatusCode: http.StatusUnauthorized, Header: http.Header{"Www-Authenticate": challenge}, Body: http.NoBody}
+	switch err = handler.Authorize(ctx, &http.Request{URL: resource}, refusal); {
 	case err == nil:
 		return nil
 	case hasLink:
@@ -153,7 +154,7 @@ func (a *account) describe(err error) string {
 		return strings.TrimSpace(fmt.Sprintf("the provider responded with HTTP status %d %s", refusal.Response.StatusCode, errorCodePattern.FindString(refusal.ErrorCode)))
 	}
 	text := quotedPattern.ReplaceAllString(err.Error(), "")
-	if path := a.resource.EscapedPath(); len(path) > len("/mcp/") {
+	if path := strings.TrimSuffix(a.resource.EscapedPath(), "/"); len(path) > len("/mcp/") {
 		text = strings.ReplaceAll(text, path, "/…")
 	}
 	return text
