@@ -87,6 +87,7 @@ type cli struct {
 	Version    versionCmd    `cmd:"" group:"node" users:"anyone" help:"Print the version and build information."`
 
 	Complete completeCmd `cmd:"" hidden:""`
+	Launch   launchCmd   `cmd:"" hidden:""`
 }
 
 // connectionGroup identifies the help section for the flags that select which ledger to connect to,

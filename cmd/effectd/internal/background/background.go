@@ -8,15 +8,15 @@
 //	    nothing, because a killed node leaves its files behind.
 //	B3  The console keeps its port, because a passkey works only at the address where it was
 //	    registered.
+//	B4  A node that is ready is not a descendant of its caller, because some MCP clients kill all
+//	    descendants of their servers.
 package background
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -24,9 +24,10 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/mod/semver"
 	"golang.org/x/sys/unix"
 
-	"github.com/effectd/effectd/embedded/child"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wait"
@@ -70,7 +71,7 @@ func (n Node) Start(ctx context.Context) (info nodefile.Info, err error) {
 			return info, err
 		}
 		// Another command may have held the directory's lock for a moment.
-		if info, err = n.launch(ctx); err == nil || attempt == 5 || !strings.Contains(err.Error(), home.ErrLocked.Error()) {
+		if info, err = n.launchDetached(ctx); err == nil || attempt == 5 || !strings.Contains(err.Error(), home.ErrLocked.Error()) {
 			return info, err
 		}
 	}
@@ -93,48 +94,6 @@ func (n Node) find(ctx context.Context) (info nodefile.Info, isRunning bool, err
 	}
 }
 
-// launch starts `effectd serve` in a session of its own, and waits until it is ready.
-func (n Node) launch(ctx context.Context) (info nodefile.Info, err error) {
-	program, err := ownProgram()
-	dir, dirErr := filepath.Abs(n.Home.Dir())
-	if err := errors.Join(err, dirErr, CheckStartable(n.Home)); err != nil {
-		return info, err
-	}
-	// The file of a killed node could have the PID that the new node gets.
-	if err := os.Remove(filepath.Join(dir, nodefile.Name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return info, err
-	}
-	log, offset, err := openLog(filepath.Join(dir, logName))
-	if err != nil {
-		return info, err
-	}
-	defer log.Close()
-	cmd := exec.Command(program, "serve", "--data", dir, "--listen", "127.0.0.1:0")
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setsid: true}
-	if cmd.Env = n.Env; n.Env == nil {
-		cmd.Env = child.Environ()
-	}
-	if err := cmd.Start(); err != nil {
-		return info, fmt.Errorf("start the node: %w", err)
-	}
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
-	for {
-		if info, err = nodefile.Read(dir); err == nil && info.PID == cmd.Process.Pid {
-			return info, n.KeepConsole(info)
-		}
-		select {
-		case <-exited:
-			text, _ := os.ReadFile(log.Name()) // without it, the error still names the file
-			text = bytes.TrimSpace(text[min(len(text), max(offset, len(text)-1000)):])
-			return info, fmt.Errorf("the node did not start (%s); %s ends with:\n%s", cmd.ProcessState, log.Name(), text)
-		case <-ctx.Done():
-			return info, fmt.Errorf("the node is still starting; see %s: %w", log.Name(), ctx.Err())
-		case <-time.After(pollInterval):
-		}
-	}
-}
-
 func ownProgram() (string, error) {
 	program, err := os.Executable()
 	// After an upgrade has replaced the program, Linux marks the old path.
@@ -153,6 +112,11 @@ func (n Node) IsInBackground(info nodefile.Info) bool {
 	}
 	out, err := os.Stat(fmt.Sprintf("/proc/%d/fd/1", info.PID))
 	return err == nil && os.SameFile(log, out)
+}
+
+// IsOlder reports whether the program in a node's status is of an earlier version than this one.
+func IsOlder(program string) bool {
+	return semver.Compare("v"+strings.TrimPrefix(program, "effectd/"), "v"+embedded.Version) < 0
 }
 
 func openLog(path string) (log *os.File, size int, err error) {
