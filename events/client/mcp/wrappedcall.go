@@ -207,6 +207,10 @@ func describeFailure(x *wire.Effect) string {
 	return ": " + x.Evidence.Detail
 }
 
+// adviceRestartServer is for a server that hangs, which runs in the node and so outlives the client.
+const adviceRestartServer = " If the server has stopped responding, restarting this client does not restart it. " +
+	"For that, your user can run effectd stop, with the --data of this server's entry."
+
 // newReadResult returns the server's answer to a read, and adds nothing. If there is no answer, it
 // returns an error that explains why.
 func (s *Server) newReadResult(r Result) (*sdk.CallToolResult, error) {
@@ -225,6 +229,8 @@ func (s *Server) newReadResult(r Result) (*sdk.CallToolResult, error) {
 		}
 	case r.EffectID == "":
 		r = r.withReadOnlyAdvice()
+	case wasAdmitted(r.State):
+		r.Next += adviceRestartServer
 	}
 	return &sdk.CallToolResult{Content: []sdk.Content{s.newNotice(r)}, IsError: true}, nil
 }

@@ -127,3 +127,12 @@ func TestStructuredContentShowsAnUnknownOutcome(t *testing.T) {
 		}
 	}
 }
+
+func TestUnansweredReadNamesTheRestart(t *testing.T) {
+	for state, want := range map[wire.State]bool{wire.StateAdmitted: true, wire.StateDispatched: true, wire.StateSettled: true, wire.StatePrepared: false} {
+		r, _ := (&Server{}).newReadResult(Result{EffectID: "e", State: state})
+		if text := r.Content[0].(*sdk.TextContent).Text; strings.Contains(text, "effectd stop") != want {
+			t.Errorf("text of a read that is %s = %q, want effectd stop in it: %t", state, text, want)
+		}
+	}
+}

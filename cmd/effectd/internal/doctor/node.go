@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
@@ -70,6 +71,9 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	}
 	found := []Diagnosis{answered, checkClock(s.WallTime(), doc.Now()), checkTrust(&s), checkIntake(&s.Intake, s.Trusted, s.Standby), checkHeads(&s), checkFeed(&s.Feed)}
 	found = append(found, checkLoadedConfig(h, &s))
+	if node, err := connect.Node(h); err == nil && strings.HasSuffix(s.Node, h.Node(home.Config{})) {
+		found = append(found, checkProgram(s.Program, background.Node{Home: h}.IsInBackground(node), h.Dir())...)
+	}
 	found = append(found, checkArchive(ctx, l)...)
 	if len(s.Nodes) > 1 {
 		var nodes []string
@@ -92,6 +96,18 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	}
 	found = append(found, doc.checkSoftLimits(ctx, h, tenants, list.Items, s.WallTime())...)
 	return append(found, append(checkHistoryGap(list.Items, s.WallTime()), checkVersions(h, contracts, registered))...)
+}
+
+// checkProgram warns if the directory's node still runs the program from before an upgrade.
+func checkProgram(program string, isInBackground bool, dir string) []Diagnosis {
+	if !background.IsOlder(program) {
+		return nil
+	}
+	next := "restart the node with this program"
+	if isInBackground {
+		next = "restart your MCP clients, which start the node when they need it, and run: effectd stop --data " + display.ShellWord(dir)
+	}
+	return []Diagnosis{newWarningDiagnosis("program", "the node still runs "+cmp.Or(program, "an earlier version")+", but this program is "+embedded.Program, next)}
 }
 
 // maxStatusRequests makes it very unlikely that one of a few nodes is never chosen to reply.

@@ -75,3 +75,14 @@ func TestStatusDescribesOwnNode(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeFromBeforeAnUpgrade(t *testing.T) {
+	for isInBackground, want := range map[bool]string{true: "effectd stop --data /d", false: "restart the node"} {
+		if got := checkProgram("effectd/0.5.0", isInBackground, "/d"); len(got) != 1 || !strings.Contains(got[0].Do, want) {
+			t.Errorf("diagnoses = %+v, want one with %q", got, want)
+		}
+	}
+	if got := checkProgram("effectd/10.0.0", true, "/d"); got != nil {
+		t.Errorf("diagnoses for a newer node = %+v, want none", got)
+	}
+}
