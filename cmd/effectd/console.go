@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os/exec"
-	"runtime"
 	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -105,22 +104,5 @@ func (c *consoleCmd) resolveUserAndAddresses() (who connect.Identity, at, public
 // openBrowser opens url if a desktop is available. It ignores errors, because the caller also
 // prints the link.
 func (e *env) openBrowser(url string) {
-	open := e.browserOpener()
-	if open == "" {
-		return
-	}
-	if cmd := exec.Command(open, url); cmd.Start() == nil {
-		go func() { _ = cmd.Wait() }()
-	}
-}
-
-// browserOpener returns the program that opens a link, or "" if there is no desktop.
-func (e *env) browserOpener() string {
-	switch {
-	case runtime.GOOS == "darwin":
-		return "open"
-	case e.getenv("DISPLAY") != "" || e.getenv("WAYLAND_DISPLAY") != "":
-		return "xdg-open"
-	}
-	return ""
+	workstation.Env(e.getenv).Browser().Open(url)
 }

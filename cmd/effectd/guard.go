@@ -115,7 +115,7 @@ func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
 	defer opening.Wait()
 	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.freeMemory, Warn: e.note,
 		Choices: c.choices(),
-		Server:  server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node, Opener: e.browserOpener()}}, e.in, e.out)
+		Server:  server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node}}, e.in, e.out)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		e.note("effectd guard: the server %s ended: %v", c.Name, exit)
 		return exitStatus(max(exit.ExitCode(), 1))

@@ -53,10 +53,13 @@ func serveGuardedTools() {
 }
 
 // A guardedProject is a folder and a ledger, for guards that run as child processes of the test binary.
-type guardedProject struct{ dir, data string }
+type guardedProject struct {
+	dir, data string
+	env       []string // more variables for its guards
+}
 
 func newGuardedProject(t testing.TB) guardedProject {
-	p := guardedProject{t.TempDir(), filepath.Join(t.TempDir(), "effectd")}
+	p := guardedProject{dir: t.TempDir(), data: filepath.Join(t.TempDir(), "effectd")}
 	t.Cleanup(func() { exec.Command(testProgram(), "stop", "--data", p.data).Run() })
 	return p
 }
@@ -84,6 +87,7 @@ func (p guardedProject) start(t testing.TB, flags ...string) *guardSession {
 func (p guardedProject) startProgram(t testing.TB, args ...string) *guardSession {
 	s := &guardSession{t: t, cmd: exec.Command(testProgram(), args...)}
 	s.cmd.Dir, s.cmd.Stderr, s.cmd.Env = p.dir, &s.errs, []string{"PATH=" + os.Getenv("PATH"), "SHOP_TOKEN=hunter2hunter2"}
+	s.cmd.Env = append(s.cmd.Env, p.env...)
 	s.in, _ = s.cmd.StdinPipe()
 	out, _ := s.cmd.StdoutPipe()
 	s.out = bufio.NewReader(out)

@@ -6,11 +6,12 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/local"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/home"
 )
 
 func (e *env) guardNode(dir string) local.Node {
-	return local.Node{Dir: dir, Warn: e.note, Apply: func(h *home.Home, r home.Request) error {
+	return local.Node{Dir: dir, Env: e.getenv, Warn: e.note, Apply: func(h *home.Home, r home.Request) error {
 		_, err := e.requestChange(h, r)
 		return err
 	}}
@@ -42,6 +43,16 @@ func (f *dataDirFlag) preferStateLedger(e *env) {
 		}
 		if dir := e.findStateLedger(); dir != "" {
 			f.Data, e.connectionFlags = dir, append(e.connectionFlags, flag) // hints name the directory
+			e.shareStateLedger(dir)
 		}
+	}
+}
+
+// shareStateLedger lets guards that lack this command's variables find its ledger and desktop.
+func (e *env) shareStateLedger(dir string) {
+	env := workstation.Env(e.getenv)
+	_, _ = env.RecordLedger(dir), env.RecordDesktop(dir) // a guard's set-up reports these errors
+	if other := env.OtherLedger(dir); other != "" {
+		e.note("note: guards that start without XDG_STATE_HOME use another ledger; to see their calls, pass --data %s", shellQuote(other))
 	}
 }

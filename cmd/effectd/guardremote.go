@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/remote"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 )
 
 // guardRemoteFlags describe a remote server.
@@ -85,7 +86,7 @@ func (e *env) withSignIn(o remote.Options, dir string) remote.Options {
 	}
 	o.ShowSignIn = func(link string) {
 		_, _ = fmt.Fprintf(e.err, "To let effectd guard use %s, sign in within 5 minutes:\n  %s\n", sanitize(o.Name), sanitize(link))
-		e.openBrowser(link)
+		go workstation.Env(e.getenv).BrowserFor(dir).Open(link)
 	}
 	return o
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -32,15 +33,14 @@ func (f *stateDirFlag) dir(e *env, file *clientconfig.File) (string, error) {
 	if dir == "" && file != nil {
 		dir = wrap.DataDir(file)
 	}
-	switch state := e.getenv("XDG_STATE_HOME"); {
+	if dir == "" {
+		dir = workstation.Env(e.getenv).DefaultDir()
+	}
+	switch {
 	case strings.HasPrefix(dir, "~/"):
 		return filepath.Abs(filepath.Join(e.getenv("HOME"), dir[2:]))
 	case dir != "":
 		return filepath.Abs(e.resolvePath(dir))
-	case filepath.IsAbs(state):
-		return filepath.Join(state, "effectd"), nil
-	case e.getenv("HOME") != "":
-		return filepath.Abs(filepath.Join(e.getenv("HOME"), ".local", "state", "effectd"))
 	}
 	return "", clierr.Usage("there is no default data directory, because HOME is not set", clierr.SpecifyDirectory)
 }

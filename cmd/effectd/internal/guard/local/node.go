@@ -18,12 +18,10 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/mod/semver"
-
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -38,6 +36,7 @@ const minLogFormat = 5
 // A Node is the node of the guards' data directory.
 type Node struct {
 	Dir string
+	Env workstation.Env
 	// Apply makes the running node load the named parts of its files.
 	Apply func(*home.Home, home.Request) error
 	Warn  func(format string, args ...any)
@@ -56,6 +55,9 @@ func (n Node) SetUp(ctx context.Context) (*home.Home, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if err := errors.Join(n.Env.RecordLedger(n.Dir), n.Env.RecordDesktop(n.Dir)); err != nil {
+		n.Warn("warning: a guard that starts without XDG_STATE_HOME or DISPLAY may not find this ledger or your desktop: %v", err)
 	}
 	if err := n.start(ctx, h); err != nil {
 		return nil, err
@@ -92,7 +94,7 @@ func (n Node) start(ctx context.Context, h *home.Home) error {
 	if err := n.asOperator(func(c *client.Client) (err error) { status, err = c.Status(ctx); return err }); err != nil {
 		return err
 	}
-	isOlder := semver.Compare("v"+strings.TrimPrefix(status.Program, "effectd/"), "v"+embedded.Version) < 0
+	isOlder := background.IsOlder(status.Program)
 	isIdle := status.Effects[wire.StateAdmitted]+status.Effects[wire.StateDispatched] == 0
 	switch {
 	case isOlder && isIdle && node.IsInBackground(info):
