@@ -101,7 +101,7 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 	}
 	if _, missing := os.Stat(natsconn.CredsFile(file)); missing == nil {
 		defer func() {
-			next += `; in operator mode, follow "Rotate the ledger's key" in docs/operations/existing-nats.md`
+			next += `; in operator mode, follow "Rotate the ledger's key" in docs/reference/nats-servers.md`
 		}()
 	}
 	isEmbedded := !h.Elsewhere() && left == nil // the node uses its embedded server

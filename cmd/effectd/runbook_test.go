@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -20,10 +19,7 @@ func TestMigrateToCluster(t *testing.T) {
 	t.Parallel()
 	requireNATSServer(t)
 	requireNATSCLI(t)
-	page, err := os.ReadFile("../../docs/operations/cluster.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := readDocPage(t, "cluster.md") + readDocPage(t, "nats-servers.md")
 	dir := t.TempDir()
 	data := filepath.Join(dir, "effectd-data")
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", data)...) }
@@ -43,7 +39,7 @@ func TestMigrateToCluster(t *testing.T) {
 	}
 
 	var cluster []docShellBlock
-	for _, b := range parseShellBlocks(strings.ReplaceAll(string(page), "4222", strconv.Itoa(porttest.Free(t)))) {
+	for _, b := range parseShellBlocks(strings.ReplaceAll(page, "4222", strconv.Itoa(porttest.Free(t)))) {
 		mark, ours := strings.CutPrefix(b.mark, "skip TestMigrateToCluster runs it")
 		switch {
 		case strings.HasPrefix(b.text, "effectd nats-config > "):

@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// TestChartPods installs the chart as docs/operations/kubernetes.md describes, and runs its pods.
+// TestChartPods installs the chart as docs/operations/running.md describes, and runs its pods.
 func TestChartPods(t *testing.T) {
 	tiertest.Soak(t)
 	installedPath(t, "helm/bin/helm")

@@ -1,4 +1,4 @@
-# See docs/operations/kubernetes.md.
+# See docs/operations/running.md#on-kubernetes.
 
 # Allows a node with an empty volume to create a ledger. Set it only for the first installation,
 # because a new ledger would perform every repeated request again.
