@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/entries"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/remote"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 )
 
 // guardFileFlags apply to a client's configuration file.
@@ -229,8 +230,9 @@ func (c *guardCmd) chooseLedger(e *env, file *clientconfig.File, o *entries.Opti
 			r.Warnings = append(r.Warnings, "the entries contain the path in --data, which other users may not have")
 		}
 	case r.Data == filepath.Join(e.getenv("HOME"), ".local", "state", "effectd"):
+	case isShared && named == "" && c.Data == "" && workstation.Env(e.getenv).OtherLedger(r.Data) == "": // every guard finds it
 	case isShared && named == "" && file.Entries[0].Dialect != clientconfig.Codex: // Codex never passes them on
-		r.Warnings = append(r.Warnings, "your environment selects this ledger, and a client that does not pass it on uses ~/.local/state/effectd; "+
+		r.Warnings = append(r.Warnings, "your environment selects this ledger, and a client that does not pass it on uses the default one; "+
 			"to name the ledger in the entries, pass --data")
 	default:
 		o.NewData = word

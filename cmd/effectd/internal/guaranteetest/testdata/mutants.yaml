@@ -352,6 +352,13 @@ guard relays a batch with a call:
   new: "case false:"
   test: cmd/effectd/internal/guard.TestAmbiguousInputIsRefused
 
+guard allows a tool in --ask:
+  guarantee: A tool that guard must ask about is never allowed
+  file: cmd/effectd/internal/guard/choices.go
+  old: " && !g.isListed(g.Ask, tool)"
+  new: ""
+  test: cmd/effectd/internal/guard.TestAskOverridesOtherChoices
+
 guard sends a canceled write:
   guarantee: A guarded write is sent only with its claim
   file: cmd/effectd/internal/guard/perform.go

@@ -128,6 +128,17 @@ func TestAskLastsUntilItsToolIsNamed(t *testing.T) {
 	}
 }
 
+func TestAskWarnsOfAnotherProgram(t *testing.T) {
+	o := newOptions()
+	o.Ask = []string{"drop"}
+	for program, want := range map[string]int{"/old/effectd": 1, o.Program: 0} {
+		_, r := mustGuard(t, fileOf(`{"command":"`+program+`","args":["guard","--name","s","--","x"]}`), o)
+		if len(r[0].Warnings) != want {
+			t.Errorf("warnings for %s = %q, want %d", program, r[0].Warnings, want)
+		}
+	}
+}
+
 func TestWindowsClientsAreRefused(t *testing.T) {
 	o := newOptions()
 	o.Getenv = func(name string) string { return map[string]string{"WSL_DISTRO_NAME": "Ubuntu"}[name] }

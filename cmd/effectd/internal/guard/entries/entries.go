@@ -146,6 +146,9 @@ func (o *Options) findWarnings(e *clientconfig.Entry, d clientconfig.Draft) (war
 			warnings = append(warnings, `its "`+e.Dialect.EnvMember()+`" sets `+name+", so its guard may use another ledger; give the entry an absolute --data")
 		}
 	}
+	if program := d.Command()[0]; len(o.Ask) > 0 && valueOf(d, askFlag) != "" && filepath.IsAbs(program) && program != o.Program {
+		warnings = append(warnings, "it runs "+program+", which rejects --ask if it is 0.5.0; upgrade that program, or use --undo and guard the entry again")
+	}
 	// A smaller number is in seconds, for another client.
 	if ms, _ := strconv.Atoi(d.Scalar("timeout")); ms >= 5000 && ms <= 50_000 && valueOf(d, "--hold") == "" {
 		warnings = append(warnings, `its "timeout" can cancel a write that is waiting for you; raise it to 60000, or pass a shorter --hold`)
