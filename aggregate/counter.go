@@ -211,7 +211,7 @@ func (e *Effect) maxAmount(u events.Unit) int64 {
 
 // heldAmount returns the amount that stays reserved in the given unit until the effect is settled.
 func (e *Effect) heldAmount(u events.Unit) int64 {
-	if !e.holdsReservation() || len(e.reservation()) == 0 {
+	if !e.holdsReservation() || e.CountsAsSent || len(e.reservation()) == 0 {
 		return 0
 	}
 	return e.maxAmount(u)

@@ -42,8 +42,13 @@ func (s *State) earlierCalls(c Caller, e *Effect, at events.Instant) (calls []wi
 }
 
 // repeatedCalls returns the guarded calls with e's tool and arguments that are open, or that were open
-// when e was requested and have been performed since. The most advanced come first.
+// or had a lost result when e was requested, and have been performed. The most advanced come first.
 func (s *State) repeatedCalls(e *Effect, at events.Instant) (found []*Effect) {
+	if x := s.lostCall(e); x != nil && x.Settled != nil && !slices.Contains(e.SameCalls, x.ID) {
+		found = append(found, x)
+	} else if x != nil && x.State == wire.StateUnknown && e.CreatedAt.Sub(x.Unknown.Since) >= earlierCallWindow {
+		found = append(found, x)
+	}
 	for _, id := range e.SameCalls {
 		if x := s.Effect(id); x != nil && x.Settled != nil && x.finalOutcome() != events.OutcomeNoEffect {
 			found = append(found, x)

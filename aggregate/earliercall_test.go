@@ -19,14 +19,17 @@ type toolWorld struct {
 	t *testing.T
 }
 
-func newToolWorld(t *testing.T) toolWorld {
+func newToolWorld(t *testing.T) toolWorld { return addTools(t, rehearsal.New()) }
+
+func addTools(t *testing.T, world *rehearsal.World) toolWorld {
 	const guarded, mcp = "{kind: nats, guarded: true}", `{kind: mcp, url: "http://127.0.0.1:1/mcp", tool: t}`
-	w := toolWorld{rehearsal.New(), t}
+	w := toolWorld{world, t}
 	for name, adapter := range map[string]string{"asked": guarded, "allowed": guarded, "edit": mcp, "move": mcp} {
 		w.must(aggregate.RegisterOperation{Contract: rehearsal.Contract("name: " + name + "\nadapter: " + adapter + `
 version: 1
-input: {type: object, required: [tool], properties: {tool: {type: string}, path: {type: string}, source: {type: string}, text: {type: string}}}
-exposes: [tool, path, source, text]
+input: {type: object, required: [tool], properties: {tool: {type: string}, path: {type: string}, source: {type: string}, text: {type: string},
+  arguments: {type: string}}}
+exposes: [tool, path, source, text, arguments]
 resource: files/${payload.tool}
 outcomes: [{when: response.status == 0, outcome: succeeded}]
 `)})
@@ -118,5 +121,25 @@ func TestToolErrorMarksOnlyRelatedCalls(t *testing.T) {
 		{"move", `"text":"x"`, ""},
 	} {
 		w.wantEarlier(c.operation+" "+c.members, w.request(events.OperationName(c.operation), "t", c.members), c.want)
+	}
+}
+
+func TestApproverSeesCallWithLostResult(t *testing.T) {
+	w := newToolWorld(t)
+	lost := w.request("allowed", "write", digestMember("a"))
+	w.must(w.Claim(lost))
+	w.must(w.Report(lost, events.OutcomeSucceeded, nil))
+	session := `,"session":"S repeats ` + string(lost) + `"`
+	w.wantEarlier("the same call", w.request("asked", "write", digestMember("a")+session), "allowed settled")
+	w.wantEarlier("other arguments", w.request("asked", "write", digestMember("b")+session), "")
+}
+
+func TestListedCallHasOnlyShortExposedArguments(t *testing.T) {
+	w := newToolWorld(t)
+	const arguments = `{"title":"a b","body":"x\ny","to":[{"id":12345678901234567890}],"env":{"API_KEY":"k"},"max_tokens":5}`
+	e := w.State.Effect(w.request("allowed", "write", fmt.Sprintf(`"directory":"/unexposed","arguments":%q`, arguments)))
+	const want = "to.0.id 12345678901234567890, max_tokens 5, title a b, env.API_KEY (hidden)"
+	if v := w.State.ListedView(e, w.At); v.ShortArguments != want || v.Directory != "" {
+		t.Errorf("arguments = %q in %q, want %q and no directory", v.ShortArguments, v.Directory, want)
 	}
 }

@@ -64,6 +64,8 @@ type Effect struct {
 	// SameCalls lists guarded calls with the same tool and arguments that were open when this one was
 	// prepared. Its approver is warned of them even after they have settled.
 	SameCalls []events.EffectID `json:"same_calls,omitempty"`
+	// CountsAsSent is set if limits count the unknown effect like a settled one; see [State.countToolError].
+	CountsAsSent bool `json:"counts_as_sent,omitzero"`
 	// AlreadySent is set if the effect ended because the owner had recorded its key as already sent.
 	AlreadySent bool `json:"already_sent,omitzero"`
 

@@ -55,6 +55,9 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
 		s.head.Format = d.Format
+		if s.head.Format6From == pos {
+			s.countEarlierToolErrors()
+		}
 		if !d.Standby {
 			s.head.Store = d.Store
 		}
@@ -332,6 +335,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.foldEnding(&e, ev.Time)
 	}
 	s.updateLimitCounters(old, &e, ev.Data)
+	s.countToolError(&e)
 	s.replaceEffect(old, &e, size)
 }
 

@@ -3,6 +3,7 @@ package aggregate
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/go-json-experiment/json"
@@ -19,8 +20,7 @@ func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.Effe
 		return nil
 	}
 	member := sync.OnceValue(func() []byte {
-		var call wire.GuardedCall
-		_ = json.Unmarshal(loggedFields(e), &call) // an empty digest matches no guard's call
+		call := guardedCallOf(e) // an empty digest matches no guard's call
 		// The payload is canonical, and a quote inside its arguments is escaped.
 		return []byte(`"arguments_sha256":"` + call.ArgumentsSHA256 + `"`)
 	})
@@ -29,14 +29,36 @@ func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.Effe
 			if len(found) == maxEarlierCalls {
 				return false
 			}
-			isSameTool := x.ID != e.ID && x.Prepared.Binding.Resource == e.Prepared.Binding.Resource && x.Actor() == e.Actor()
-			if isSameTool && at.Sub(since) < earlierCallWindow && bytes.Contains(loggedFields(x), member()) {
+			if callsSameTool(x, e) && at.Sub(since) < earlierCallWindow && bytes.Contains(loggedFields(x), member()) {
 				found = append(found, x.ID)
 			}
 			return true
 		})
 	}
 	return found
+}
+
+// lostCall returns the same call whose result, according to e's guard, did not reach the client.
+func (s *State) lostCall(e *Effect) *Effect {
+	call := guardedCallOf(e)
+	_, id, isRepeat := strings.Cut(call.Session, " repeats ")
+	if !isRepeat {
+		return nil
+	}
+	x := s.Effect(events.EffectID(id))
+	if x == nil || !callsSameTool(x, e) || guardedCallOf(x).ArgumentsSHA256 != call.ArgumentsSHA256 {
+		return nil
+	}
+	return x
+}
+
+func callsSameTool(x, e *Effect) bool {
+	return x.ID != e.ID && x.Prepared.Binding.Resource == e.Prepared.Binding.Resource && x.Actor() == e.Actor()
+}
+
+func guardedCallOf(e *Effect) (call wire.GuardedCall) {
+	_ = json.Unmarshal(loggedFields(e), &call) // another payload leaves the members empty
+	return call
 }
 
 // loggedFields returns e's payload or, if that is protected, its exposed fields.

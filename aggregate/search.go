@@ -12,6 +12,7 @@ import (
 // A Search matches effects by a substring of their resource, step, run, business key or references:
 // those of the provider, and those that an operator cited as evidence. Strings are normalized like
 // business keys, so matching is case-insensitive. The zero Search matches every effect.
+// In a [State.ListedView], it also matches the directory and the short arguments.
 type Search struct{ term string }
 
 // SearchFor returns a Search for the given text.
@@ -24,6 +25,7 @@ func (s Search) String() string { return s.term }
 func (s Search) Matches(x *wire.Effect) bool {
 	return s.term == "" || s.occursIn(x.Resource) || s.occursIn(string(x.CausalID)) || s.occursIn(string(x.RunID)) || s.occursIn(x.ProviderRef) ||
 		s.occursIn(x.BusinessKey) || x.Completion != nil && (s.occursIn(x.Completion.ProviderRef) || s.occursIn(x.Completion.Evidence.Reference)) ||
+		s.occursIn(x.Directory) || s.occursIn(x.ShortArguments) ||
 		x.Evidence != nil && s.occursIn(x.Evidence.Reference) ||
 		slices.ContainsFunc(x.Corrections, func(c wire.Correction) bool { return s.occursIn(c.Evidence.Reference) }) ||
 		slices.ContainsFunc(x.Contradicted, func(c events.Contradicted) bool { return s.occursIn(c.ProviderRef) || s.occursIn(c.Evidence.Reference) })

@@ -20,7 +20,7 @@ func (s *State) allowsCorrectedCall(e *Effect) bool {
 		return false
 	}
 	u := e.Unknown
-	if u == nil || u.Reason != events.ReasonUnclassified || u.Evidence == nil || u.Evidence.Status != 1 {
+	if !u.isErrorResponse() {
 		return false
 	}
 	if op.Contract.Guarded { // the guard asks a person before it repeats the call, even an allowed one
@@ -35,4 +35,35 @@ func (s *State) allowsCorrectedCall(e *Effect) bool {
 // That is an everyday event which the agent handles, so it raises no alarm.
 func (s *State) IsGuardedToolError(e *Effect) bool {
 	return s.allowsCorrectedCall(e) && s.isGuarded(e)
+}
+
+// countToolError makes a guarded tool's error count toward limits only in the window of its claim. Such a
+// call has ended, and is rarely settled. The caller must own the record e.
+func (s *State) countToolError(e *Effect) {
+	if s.isHeldToolError(e) {
+		old := *e
+		e.CountsAsSent = true
+		s.countUsage(&old, e, events.Amounts{UnitEffects: 1}, nil)
+	}
+}
+
+func (s *State) isHeldToolError(e *Effect) bool {
+	if e.State != wire.StateUnknown || e.CountsAsSent || s.Format() < 6 {
+		return false
+	}
+	return e.Unknown.isErrorResponse() && len(e.Prepared.Binding.MaxCost) == 0 && s.isGuarded(e)
+}
+
+// countEarlierToolErrors applies [State.countToolError] at the upgrade to log format 6.
+func (s *State) countEarlierToolErrors() {
+	s.Longest(wire.StateUnknown, func(e *Effect, _ events.Instant) bool {
+		if s.isHeldToolError(e) {
+			s.markEffect(e.ID, s.countToolError)
+		}
+		return true
+	})
+}
+
+func (u *Unknown) isErrorResponse() bool {
+	return u != nil && u.Reason == events.ReasonUnclassified && u.Evidence != nil && u.Evidence.Status == 1
 }

@@ -51,6 +51,9 @@ func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
 	case events.Admitted, events.Unknown:
 	case events.Settled:
 		cost = d.Cost
+		if old.CountsAsSent {
+			released = events.Amounts{UnitEffects: 1}
+		}
 	case events.Completed:
 		cost, released = d.Cost, d.Released
 	case events.Contradicted:
@@ -60,6 +63,11 @@ func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
 	default: // other events change neither the held amount nor the cost
 		return
 	}
+	s.countUsage(old, e, cost, released)
+}
+
+// countUsage applies the change of an effect's held amount, a cost and a release to its counters.
+func (s *State) countUsage(old, e *Effect, cost, released events.Amounts) {
 	happened := old.Settled == nil && e.Settled != nil && e.Settled.Outcome != events.OutcomeNoEffect
 	// The depth is bounded because a forged log can contain a cycle.
 	for id, depth := e.TaskID(), 0; id != "" && depth < MaxTaskDepth; depth++ {
@@ -86,8 +94,9 @@ func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
 				if returned > 0 {
 					c.subtract(bucket{Until: counted.Until, Amount: returned})
 				}
-				// The number of effects is never released.
-				if counted.Amount = clampAmount(counted.Amount + spent - returned); s.Format() >= 4 && l.Unit != UnitEffects && spent+returned > 0 {
+				// The number of effects is released only when a tool error is settled.
+				isReleasable := l.Unit != UnitEffects || e.CountsAsSent
+				if counted.Amount = clampAmount(counted.Amount + spent - returned); s.Format() >= 4 && isReleasable && spent+returned > 0 {
 					e.Counted = append(slices.DeleteFunc(slices.Clone(e.Counted), counted.hasSameCounter), counted)
 				}
 			})

@@ -116,7 +116,7 @@ func (x *concernList) view(id events.EffectID) (v *wire.Effect) {
 	case e == nil:
 		v = x.collectedView(*c.Step)
 	case s.MaySee(x.filter.caller, e):
-		v = s.View(e, x.now)
+		v = s.ListedView(e, x.now)
 	}
 	if v == nil {
 		return nil

@@ -56,7 +56,7 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 			if f.excludesRecord(e) {
 				return nil, 0
 			}
-			v := s.View(e, at)
+			v := s.ListedView(e, at)
 			if !f.matches(v) || !f.unindexed.Matches(v) || !f.search.Matches(v) || !s.MaySee(c, e) {
 				return nil, 0
 			}

@@ -54,6 +54,9 @@ func (x *notDoneScreen) summarize(id events.EffectID, value []byte) (_ *wire.Eff
 	if err != nil {
 		return nil, true, err
 	}
+	if f.needsRecord(v) {
+		return nil, false, nil
+	}
 	v.EffectID, v.MaxCost, v.NotDone = id, n.Requested, &wire.NotDone{Dropped: n.IsDropped(x.now)}
 	return v, !f.selects(v), nil
 }

@@ -141,7 +141,17 @@ func (f *filter) isExcludedBySummary(rows pebble.Reader, id events.EffectID, val
 	if err != nil {
 		return false, err
 	}
+	if f.needsRecord(is) {
+		return !f.matches(is), nil
+	}
 	return !f.selects(is), nil
+}
+
+// needsRecord reports whether the filter searches the directory and the arguments of a guarded call,
+// which its summary lacks.
+func (f *filter) needsRecord(summary *wire.Effect) bool {
+	isGuarded := summary.Operation == wire.GuardOperation || summary.Operation == wire.GuardAllowedOperation
+	return isGuarded && f.search.String() != ""
 }
 
 // selects reports whether x passes all conditions. The caller's access still has to be checked.

@@ -142,8 +142,15 @@ func (x *survey) add(id events.EffectID, summary []byte) (err error) {
 			return err
 		}
 		v.EffectID = id
-	} else if e := x.state.Effect(id); e != nil && !f.excludesRecord(e) {
-		v = x.state.View(e, x.now)
+	}
+	if v != nil && f.needsRecord(v) {
+		v, summary = nil, nil
+		x.records++
+	}
+	if v == nil {
+		if e := x.state.Effect(id); e != nil && !f.excludesRecord(e) {
+			v = x.state.ListedView(e, x.now)
+		}
 	}
 	if v != nil && f.selects(v) {
 		x.visitIfVisible(v, len(summary) > 0)

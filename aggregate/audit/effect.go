@@ -41,6 +41,8 @@ type effectRecord struct {
 	// of the reservation or, if the effect was settled in log format 4 or later, of its latest send.
 	CountsAt events.Instant `json:"counts_at,omitzero"`
 	Counted  []countedCost  `json:"counted,omitempty"`
+	// IsToolError is true if a guarded call without a cost became unknown by its tool's error.
+	IsToolError bool `json:"is_tool_error,omitzero"`
 
 	At events.Position `json:"at"` // position of the prepared event
 	// TaskExpires is the expiry time that the task had when the effect was prepared.
@@ -284,6 +286,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	case events.Unknown:
 		a.checkUnknownReservation(e, d)
 		a.checkUnknownRead(e, d)
+		a.noteToolError(e, d)
 		e.Incomplete = d.AuditIncomplete
 		a.checkCleanupEvidence(d.Evidence)
 		a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown += n })

@@ -119,7 +119,7 @@ func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	}
 	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
 		for _, l := range added {
-			if !e.isFinished() && e.Settled == nil && e.Tenant == key.tenant {
+			if !e.isFinished() && e.Settled == nil && e.Tenant == key.tenant && !a.countsAsSent(e) {
 				a.getOrCreateUsage(l.usageName(e)).Held += reservedAmount(e.Lines, key.id, l.Terms.Unit)
 			}
 		}

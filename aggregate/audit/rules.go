@@ -134,6 +134,9 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 		"by the leader, and only in log format 2 or later")
 	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the ledger's limits must not be changed by "+
 		"the event that opens the ledger")
+	if a.head.Format < 6 && format >= 6 {
+		a.countEarlierToolErrors()
+	}
 	if a.head.Format, a.rules.format = format, format; len(a.rules.generations) == 0 {
 		a.rules.recordNewUsers(nil)
 	}

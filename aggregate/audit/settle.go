@@ -34,7 +34,11 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 		a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Unknown -= n })
 	}
 	a.books.updateAccounts(e.Tenant, e.Lines, func(c *account, n int64) { c.Reserved -= n })
-	a.adjustLimitReservations(e, -1)
+	if a.countsAsSent(e) {
+		a.releaseLimits(e, events.Amounts{aggregate.UnitEffects: 1})
+	} else {
+		a.adjustLimitReservations(e, -1)
+	}
 	e.Charged = spentAmounts(d.Outcome, d.Cost)
 	a.charge(e, e.Charged, d.Overrun)
 	e.Settled, e.Conclusive, e.Attempts = &d, "", 0

@@ -78,7 +78,7 @@ func (m Moment) filterEffects(part Part) []*wire.Effect {
 	var out []*wire.Effect
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
 		if part.includesEffect(m.State, e) {
-			if v := m.State.View(e, m.Time); part.matchesView(v) {
+			if v := m.State.ListedView(e, m.Time); part.matchesView(v) {
 				out = append(out, v)
 			}
 		}

@@ -261,6 +261,10 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.BusinessKey != "" }) {
 		columns = append(columns, "KEY")
 	}
+	beforeCall := len(columns)
+	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.Directory != "" }) {
+		columns = append(columns, "DIRECTORY", "ARGUMENTS")
+	}
 	p.row(columns...)
 	for i := range items {
 		x := &items[i]
@@ -284,6 +288,7 @@ func printEffectTable(p *page, items []wire.Effect, now time.Time) {
 		}
 		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), p.amounts(cost), formatAge(x.CreatedAt, now), x.TokenID}
 		cells = append(cells[:beforeKey], x.BusinessKey)
+		cells = append(cells[:beforeCall], x.Directory, truncateTo(x.ShortArguments, 120))
 		p.row(cells[:len(columns)]...)
 	}
 }

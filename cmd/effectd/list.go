@@ -24,7 +24,7 @@ type listCmd struct {
 	Subtasks  bool   `help:"Also show the effects of the subtasks of --task."`
 	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
 	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
-	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence."`
+	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence. A guarded call is also found by its directory and short arguments."`
 	Outcome   string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect. A job that has completed has its final outcome."`
 	Reason    string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects."`
 	User      string `placeholder:"NAME" help:"Filter by the user who requested the effect."`

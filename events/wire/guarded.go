@@ -25,7 +25,9 @@ type GuardedCall struct {
 	URL string `json:"url,omitzero"`
 	// Roots are the URIs of the roots that the client has given the server.
 	Roots []string `json:"roots,omitempty"`
-	// Session identifies the guard's process, which alone can perform the call.
+	// Session identifies the guard's process, which alone can perform the call. If the call repeats one
+	// whose result was lost, " repeats " and that effect's ID follow, because the contracts that ledgers
+	// have stored allow no further member.
 	Session string `json:"session"`
 }
 

@@ -68,6 +68,11 @@ type Effect struct {
 	Tool string `json:"tool,omitzero"`
 	// Guarded is set if only the `effectd guard` that requested the effect can perform it.
 	Guarded bool `json:"guarded,omitzero"`
+	// Directory is the working directory of a guarded call. It is set only in lists.
+	Directory string `json:"directory,omitzero"`
+	// ShortArguments has the names and values of a guarded call's short arguments, for display. It is set
+	// only in lists.
+	ShortArguments string `json:"short_arguments,omitzero"`
 	// ByCaller is set if the effect's operation has the kind "caller", so that its producer performs it.
 	ByCaller bool `json:"by_caller,omitzero"`
 	// Granted is set in the reply to `effect.begin` if the request's secret has the claim.

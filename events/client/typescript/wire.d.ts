@@ -292,6 +292,8 @@ export interface Decided {
   duplicate_of?: string;
   tool?: string;
   guarded?: boolean;
+  directory?: string;
+  short_arguments?: string;
   by_caller?: boolean;
   granted?: boolean;
   deadline?: string;
@@ -472,6 +474,8 @@ export interface Effect {
   duplicate_of?: string;
   tool?: string;
   guarded?: boolean;
+  directory?: string;
+  short_arguments?: string;
   by_caller?: boolean;
   granted?: boolean;
   deadline?: string;
