@@ -70,12 +70,13 @@ func testProgram() string {
 }
 
 type guardSession struct {
-	t      testing.TB
-	cmd    *exec.Cmd
-	in     io.WriteCloser
-	out    *bufio.Reader
-	errs   syncBuffer
-	lastID int
+	t       testing.TB
+	cmd     *exec.Cmd
+	in      io.WriteCloser
+	out     *bufio.Reader
+	outPipe io.Closer
+	errs    syncBuffer
+	lastID  int
 }
 
 // start starts a guard whose server runs below a launcher, as it does with npx.
@@ -90,7 +91,7 @@ func (p guardedProject) startProgram(t testing.TB, args ...string) *guardSession
 	s.cmd.Env = append(s.cmd.Env, p.env...)
 	s.in, _ = s.cmd.StdinPipe()
 	out, _ := s.cmd.StdoutPipe()
-	s.out = bufio.NewReader(out)
+	s.out, s.outPipe = bufio.NewReader(out), out
 	out.(*os.File).SetReadDeadline(time.Now().Add(waitTimeout))
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)

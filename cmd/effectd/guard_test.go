@@ -24,10 +24,11 @@ func TestGuardPerformsEachStepOnce(t *testing.T) {
 	a, b := p.start(t, "--allow", "put,fail,slow,job"), p.start(t, "--allow", "*", "--errors-fail", "fail")
 	a.call("put", "one", "1", "Done")
 	for _, s := range []*guardSession{a, b} {
-		s.call("put", "one", "1", "Not performed now", "shop/put at 2", "That call succeeded")
+		s.call("put", "one", "1", "Not performed now", "shop/put at 2", "That call was sent, and the tool returned a result")
 		s.call("put", "one", "other", "Not performed now", "other arguments")
 	}
 	p.wantPerformed(t, "1", 1)
+	b.call("put", "one more", "1", "Done")
 
 	// Only the session that asked can use an approval, and only by calling again.
 	a.call("pay", "two", "2", "waiting for approval", "http://")
@@ -64,6 +65,48 @@ func TestGuardPerformsEachStepOnce(t *testing.T) {
 	if env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.nodePID())); err != nil || strings.Contains(string(env), "hunter2") {
 		t.Errorf("the node's environment = %q, %v; want no variable of the server", env, err)
 	}
+	p.run(t, "verify")
+}
+
+func TestGuardAsksBeforeItRepeatsALostResult(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	p := newGuardedProject(t)
+	start := func(step string) *guardSession {
+		s := p.start(t, "--allow", "*")
+		s.send("slow", step, step)
+		eventually(t, "the tool runs", func() bool { return p.timesPerformed(step) == 1 })
+		return s
+	}
+	killed := start("killed")
+	signalGuarded(t, killed.cmd.Process.Pid, syscall.SIGKILL)
+	killed.end()
+	p.awaitState(t, "killed", wire.StateUnknown)
+	s := start("lost")
+	s.outPipe.Close()
+	os.WriteFile(filepath.Join(p.dir, "finish"), nil, 0o600)
+	p.awaitState(t, "lost", wire.StateSettled)
+	s.end()
+	lost := string(p.effect(t, "lost").EffectID)
+	p.run(t, "stop")
+
+	s = p.start(t, "--allow", "*")
+	s.call("slow", "lost", "lost", "Not performed now", "returned a result")
+	s.call("slow", "fresh", "lost", "waiting for approval", lost)
+	p.run(t, "pending", "--json").wantStdout(t, lost+") has already run")
+	p.wantPerformed(t, "lost", 1)
+	p.approve(t, "fresh")
+	s.call("slow", "fresh", "lost", "Done")
+	s.call("slow", "further", "lost", "Done")
+	p.run(t, "settle", string(p.effect(t, "killed").EffectID), "--outcome", "no_effect", "--source", "shop", "--reference", "no order", "--yes")
+	s.call("slow", "settled", "killed", "Done")
+	for i := range 30 {
+		s.call("put", strconv.Itoa(i), "page-"+strconv.Itoa(i), "Done")
+	}
+
+	guardedProject{dir: t.TempDir(), data: p.data}.start(t, "--allow", "*").call("put", "7", "page-7", "another directory", p.dir)
+	p.run(t, "list", "--search", "PAGE-17").wantStdout(t, "shop/put", p.dir, "text page-17")
+	p.run(t, "list", "--search", p.dir).wantStdout(t, lost)
 	p.run(t, "verify")
 }
 
@@ -106,7 +149,7 @@ func TestGuardObeysTheLedgersControls(t *testing.T) {
 	s = p.start(t, "--allow", "put")
 	s.call("put", "escaped", "5", "restricted")
 	p.run(t, "resume", "--task", "guard.2")
-	s.call("put", "limited", "2", "Not performed now", "succeeded")
+	s.call("put", "limited", "2", "Not performed now", "returned a result")
 	if got := decodeJSON[wire.Task](t, p.run(t, "task", "get", "guard.3", "--json")).Budgets["effects"].Max; got != 999_999 {
 		t.Errorf("the next task's budget = %d, want the remaining 999999", got)
 	}
@@ -209,7 +252,7 @@ func (p guardedProject) checkAfterKill(t *testing.T, step, replies string) {
 	t.Helper()
 	x, times := p.effect(t, step), p.timesPerformed(step)
 	t.Logf("%s: %s %s %s, performed %d times", step, x.State, x.Outcome, x.Reason, times)
-	least, most := strings.Count(replies, "Done"), 0
+	least, most := strings.Count(replies, "Done")-strings.Count(replies, "earlier result follows"), 0
 	if x.Outcome == events.OutcomeSucceeded {
 		least, most = max(least, 1), 1
 	}

@@ -15,9 +15,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ledgerGrace extends a shorter hold while the ledger starts, so that there is a link to return.
-const ledgerGrace = 15 * time.Second
-
 // A call is a tools/call request of the client. The functions in this file run under guard.mu.
 type call struct {
 	message
@@ -26,6 +23,8 @@ type call struct {
 	hasOldRoots bool
 	write       *write      // nil until the call has joined one
 	hold        *time.Timer // set together with write
+	reports     int         // of progress
+	reportedAt  time.Time
 }
 
 // continues reports whether the call answers an input_required result.
@@ -80,7 +79,8 @@ func (g *guard) routeWrite(c *call) {
 	case w == nil && !isSent && !c.continues():
 		g.startWrite(step, payload).join(c)
 	case w == nil || !w.accepts(c, payload):
-		g.refuseStep(c, step, sameCallOf(payload))
+		payload.Roots = g.roots.uris
+		g.refuseStep(c, step, payload)
 	case w.kept != nil:
 		g.answer(c, *w.kept)
 		if w.kept = nil; w.stage == stageEnded {
@@ -126,13 +126,6 @@ func (w *write) accepts(c *call, payload wire.GuardedCall) bool {
 	return w.stage >= stageSent || !c.continues()
 }
 
-func (g *guard) holdTime() time.Duration {
-	if g.Hold == nil || *g.Hold == 0 {
-		return DefaultHold
-	}
-	return *g.Hold
-}
-
 // join makes c wait for the write's next reply, until the hold ends.
 func (w *write) join(c *call) {
 	g := w.g
@@ -140,22 +133,19 @@ func (w *write) join(c *call) {
 		g.line = append(g.line, w)
 	}
 	c.write, w.calls = w, append(w.calls, c)
-	c.hold = time.AfterFunc(g.holdTime()-time.Since(c.arrived), func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if w.stage == stagePreparing && time.Since(c.arrived)+g.holdTime() < ledgerGrace {
-			c.hold.Reset(g.holdTime())
-			return
-		}
-		g.answer(c, w.replyWaiting())
-	})
+	c.hold = time.AfterFunc(g.holdTime()-time.Since(c.arrived), func() { w.endHold(c) })
 	w.wake()
 }
 
 // answer replies to a call, unless it is closed.
 func (g *guard) answer(c *call, r reply) {
-	if g.isOpen(c) {
-		g.closeCall(c)
+	if !g.isOpen(c) {
+		return
+	}
+	g.closeCall(c)
+	if r.delivery != nil {
+		g.sendResult(c, r)
+	} else {
 		g.sendToClient(r.responseTo(c))
 	}
 }

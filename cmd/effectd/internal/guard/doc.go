@@ -17,5 +17,9 @@
 //	G5  No write follows its cancellation, a change of the roots or the client's exit to the server.
 //	G6  The guard's own requests have IDs that the client cannot use, so only the response to a write
 //	    decides its outcome.
-//	G7  Other messages pass unchanged, except for lists of tools, and never wait for the ledger.
+//	G7  Other messages pass unchanged, except for lists of tools and the server's instructions, and
+//	    never wait for the ledger.
+//	G8  A write is durably marked as undelivered before it is sent. While it has the mark, the same call
+//	    needs approval. The mark ends only if the write was not done, or if its result or that of an
+//	    approved repeat was written to a client that had neither left nor canceled the call.
 package guard

@@ -2,6 +2,8 @@ package guard
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -12,6 +14,7 @@ import (
 // the result, or was restored from a backup.
 type sentStep struct {
 	effect   events.EffectID
+	call     wire.GuardedCall // without its arguments
 	resource string
 	at       events.Instant
 	status   Status
@@ -20,7 +23,9 @@ type sentStep struct {
 func (w *write) remember(x wire.Effect, s Status) {
 	w.g.mu.Lock()
 	defer w.g.mu.Unlock()
-	w.g.sent[w.step] = sentStep{x.EffectID, x.Resource, x.CreatedAt, s}
+	call := w.payload
+	call.Arguments = ""
+	w.g.sent[w.step] = sentStep{x.EffectID, call, x.Resource, x.CreatedAt, s}
 	if s == StatusAccepted {
 		w.g.accepted[sameCallOf(w.payload)] = time.Now()
 	}
@@ -43,7 +48,7 @@ func (w *write) repeatsTask() bool {
 }
 
 // refuseStep answers a call that cannot use its step. It runs under guard.mu.
-func (g *guard) refuseStep(c *call, step string, wanted sameCall) {
+func (g *guard) refuseStep(c *call, step string, wanted wire.GuardedCall) {
 	prepared := g.prepared
 	answer := func(r reply) { g.locked(func() { g.answer(c, r) }) }
 	g.work.Go(func() {
@@ -56,7 +61,7 @@ func (g *guard) refuseStep(c *call, step string, wanted sameCall) {
 }
 
 // describeStep returns the reply to a call that cannot use its step.
-func (g *guard) describeStep(step string, wanted sameCall) reply {
+func (g *guard) describeStep(step string, wanted wire.GuardedCall) reply {
 	x, err := g.findStep(step)
 	switch {
 	case codeOf(err) == wire.UnknownEffect:
@@ -64,8 +69,39 @@ func (g *guard) describeStep(step string, wanted sameCall) reply {
 	case err != nil:
 		return replyUnrecorded(err)
 	}
-	earlier := g.Ledger.CallOf(g.ctx, x)
-	return replyUsedStep(step, x, earlier.Tool != "" && sameCallOf(earlier) != wanted)
+	var earlier wire.GuardedCall
+	if g.locked(func() { earlier = g.sent[step].call }); earlier.Tool == "" {
+		earlier = g.Ledger.CallOf(g.ctx, x)
+	}
+	if difference := describeDifference(earlier, wanted); difference != "" {
+		return replyUsedStep(step, x, difference)
+	}
+	return g.addResult(replyUsedStep(step, x, ""), step)
+}
+
+// describeDifference returns why the earlier call of a step may be another action, or "".
+func describeDifference(earlier, wanted wire.GuardedCall) string {
+	var place string
+	switch {
+	case earlier.Tool == "":
+		return "can no longer be compared with this one, and may have had other arguments or another directory"
+	case earlier.Directory != wanted.Directory:
+		place = "was made in another directory, " + earlier.Directory
+	case earlier.URL != wanted.URL:
+		place = "went to another server with the same name"
+	case !slices.Equal(earlier.Roots, wanted.Roots):
+		place = fmt.Sprintf("was made under other roots, %q", earlier.Roots)
+	}
+	const otherCall = "had another tool or other arguments, so its outcome is not that of this call"
+	switch isSame := sameCallOf(earlier) == sameCallOf(wanted); {
+	case place != "" && isSame:
+		return place + ", so it may have changed nothing here"
+	case place != "":
+		return place + ", and " + otherCall
+	case !isSame:
+		return otherCall
+	}
+	return ""
 }
 
 // findStep returns the step's effect, as the ledger or this session knows it.
@@ -75,7 +111,7 @@ func (g *guard) findStep(step string) (wire.Effect, error) {
 	g.mu.Unlock()
 	own := wire.Effect{EffectID: sent.effect, Resource: sent.resource, CreatedAt: sent.at, State: wire.StateUnknown}
 	if isSent && sent.status == StatusSucceeded {
-		own.State, own.Outcome = wire.StateSettled, events.OutcomeSucceeded
+		own.State, own.Outcome, own.Reason = wire.StateSettled, events.OutcomeSucceeded, events.ReasonClassified
 		return own, nil
 	}
 	x, err := g.Ledger.Get(g.ctx, step)

@@ -14,9 +14,6 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
-// DefaultHold is shorter than the minute after which most clients give up.
-const DefaultHold = 50 * time.Second
-
 // exitGrace limits each wait at the end of a session: for the server's responses, and for the ledger.
 const exitGrace = 3 * time.Second
 
@@ -29,8 +26,8 @@ type Config struct {
 	URL       string // the scheme and host of a remote server
 	Choices
 	// Hold is the longest time for which the call of a write stays open. If it is nil, that time is
-	// [DefaultHold], and a call waits for approval only if the Approver reaches a person. If it is
-	// zero, no call waits for approval.
+	// [DefaultHold] or longHold, and a call waits for approval only if the Approver reaches a person.
+	// If it is zero, no call waits for approval.
 	Hold *time.Duration
 
 	Server   upstream.Server
@@ -77,6 +74,11 @@ type guard struct {
 	running   *write                 // has the turn
 	accepted  map[sameCall]time.Time // when the server answered a call with a task
 	prepared  <-chan struct{}        // of the newest write
+
+	client      string // its name
+	answered    map[idKey]*answeredCall
+	results     []recentResult // oldest first
+	resultBytes int
 }
 
 // Run relays messages until the client's input ends, the server ends or ctx is done, and closes the
@@ -87,7 +89,8 @@ func Run(ctx context.Context, c Config, in io.Reader, out io.Writer) (err error)
 	defer stopSending(nil)
 	g := &guard{Config: c, session: rand.Text(), ctx: sending, out: out, serverGone: make(chan struct{}),
 		forwarded: map[idKey]forwardedRequest{}, calls: map[idKey]*call{}, own: map[idKey]chan response{}, writes: map[string]*write{},
-		sent: map[string]sentStep{}, accepted: map[sameCall]time.Time{}, catalog: catalog{tools: map[string]tool{}}, roots: roots{requests: map[idKey]bool{}}}
+		answered: map[idKey]*answeredCall{},
+		sent:     map[string]sentStep{}, accepted: map[sameCall]time.Time{}, catalog: catalog{tools: map[string]tool{}}, roots: roots{requests: map[idKey]bool{}}}
 	g.idle = time.AfterFunc(idleDelay, c.OnIdle)
 	defer g.idle.Stop()
 	var serverErr error
@@ -139,7 +142,7 @@ func (g *guard) readServer() error {
 		if m.Failure != nil {
 			g.handleFailure(m.Failure)
 		} else if line, passes := g.handleServerLine(m.Text); passes {
-			g.writeToClient(line) // a slow client slows the server, as it would without a guard
+			_ = g.writeToClient(line) // a slow client slows the server, as it would without a guard
 		}
 	}
 }
@@ -162,13 +165,15 @@ func (g *guard) sendToServer(line []byte) {
 	g.toServer.add(func() { _ = g.Server.Send(line) }) // Receive reports the end of the server
 }
 
-func (g *guard) sendToClient(line []byte) { g.toClient.add(func() { g.writeToClient(line) }) }
+// sendToClient ignores a failure, because the end of the input reports the end of the client.
+func (g *guard) sendToClient(line []byte) { g.toClient.add(func() { _ = g.writeToClient(line) }) }
 
-func (g *guard) writeToClient(line []byte) {
+func (g *guard) writeToClient(line []byte) error {
 	g.outMu.Lock()
 	defer g.outMu.Unlock()
-	_, _ = g.out.Write(append(line, '\n')) // the end of the input reports the end of the client
+	_, err := g.out.Write(append(line, '\n'))
 	g.idle.Reset(idleDelay)
+	return err
 }
 
 func (g *guard) locked(f func()) {

@@ -34,6 +34,9 @@ type world struct {
 	ledgerErr          error
 	authorityErr       error
 	claimDelay         time.Duration
+	writeErr, markErr  error
+	marks              map[events.EffectID]sameCall
+	onPrepare          func()
 }
 
 type fakeEffect struct {
@@ -49,6 +52,7 @@ func inWorld(t *testing.T, f func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		in, client := io.Pipe()
 		w := &world{T: t, in: client, fromServer: make(chan upstream.Message, 100), closed: make(chan struct{}), effects: map[string]*fakeEffect{},
+			marks: map[events.EffectID]sameCall{}, onPrepare: func() {},
 			hasDesktop: true, tools: `{"name":"look","annotations":{"readOnlyHint":true}},{"name":"put"},{"name":"pay"}`}
 		done := inBackground(func() {
 			Run(t.Context(), Config{Name: "shop", Choices: Choices{TrustHints: true, Allow: []string{"put*"}, ErrorsFail: []string{"shop/put_safe"}},
@@ -61,7 +65,10 @@ func inWorld(t *testing.T, f func(*world)) {
 
 func (w *world) set(f func()) { w.mu.Lock(); defer w.mu.Unlock(); f() }
 
-func (w *world) Write(line []byte) (int, error) {
+func (w *world) Write(line []byte) (_ int, err error) {
+	if w.set(func() { err = w.writeErr }); err != nil {
+		return 0, err
+	}
 	w.set(func() { w.toClient = append(w.toClient, strings.TrimSuffix(string(line), "\n")) })
 	return len(line), nil
 }
@@ -99,6 +106,7 @@ func (w *world) Summon(context.Context, wire.Effect) (ok bool) {
 func (w *world) Prepare(_ context.Context, step string, call wire.GuardedCall, isAllowed bool) (wire.Effect, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.onPrepare()
 	e := w.effects[step]
 	switch {
 	case w.ledgerErr != nil:
@@ -231,4 +239,35 @@ func (w *world) wantEffect(step string, state wire.State, reported ...Status) {
 	}
 }
 
-func (w *world) CallOf(context.Context, wire.Effect) wire.GuardedCall { return wire.GuardedCall{} }
+func (w *world) CallOf(_ context.Context, x wire.Effect) (call wire.GuardedCall) {
+	w.set(func() { call = w.effects[string(x.EffectID)].call })
+	return call
+}
+
+func (w *world) MarkUndelivered(call wire.GuardedCall, id events.EffectID) (err error) {
+	w.set(func() { w.marks[id], err = sameCallOf(call), w.markErr })
+	return err
+}
+
+func (w *world) ClearUndelivered(_ wire.GuardedCall, ids ...events.EffectID) {
+	for _, id := range ids {
+		w.set(func() { delete(w.marks, id) })
+	}
+}
+
+func (w *world) Undelivered(_ context.Context, call wire.GuardedCall) (found []wire.Effect, _ error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, marked := range w.marks {
+		if marked == sameCallOf(call) {
+			found = append(found, w.effects[string(id)].Effect)
+		}
+	}
+	return found, nil
+}
+
+func (w *world) initialize(client string) {
+	w.client(`{"id":0,"method":"initialize","params":{"clientInfo":{"name":"` + client + `"}}}`)
+	w.respond(w.wantServer(client), `"result":{}`)
+	w.wantClient(`"instructions":"Tools that`)
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -20,6 +21,14 @@ type Ledger interface {
 	Admit(ctx context.Context, x wire.Effect) (Claim, error)
 	// Withdraw ends an effect that has not been claimed.
 	Withdraw(ctx context.Context, x wire.Effect, reason string) (wire.Effect, error)
+
+	// MarkUndelivered durably records that no client has the effect's result. It needs no node.
+	MarkUndelivered(call wire.GuardedCall, id events.EffectID) error
+	// ClearUndelivered removes such marks. It needs no node.
+	ClearUndelivered(call wire.GuardedCall, ids ...events.EffectID)
+	// Undelivered returns the marked effects that have the call's tool and arguments, and may have been
+	// performed, oldest first. An effect that the ledger no longer has is only an ID.
+	Undelivered(ctx context.Context, call wire.GuardedCall) ([]wire.Effect, error)
 }
 
 // A Claim is the permission to send one write, which the log has recorded.

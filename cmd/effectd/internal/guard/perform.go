@@ -18,8 +18,12 @@ const statusInputRequired Status = -1
 
 // perform sends a claimed write and its continuations (invariant G2), and reports the result.
 func (w *write) perform(c *call, claim Claim, x wire.Effect) reply {
-	r := w.send(c, claim)
+	r := response{err: w.g.Ledger.MarkUndelivered(w.payload, x.EffectID), isUnsent: true}
+	if r.err == nil {
+		r = w.send(c, claim)
+	}
 	if r.isUnsent {
+		w.g.Ledger.ClearUndelivered(w.payload, x.EffectID)
 		claim.Report(w.g.ctx, StatusNotSent)
 		x.State = wire.StateSettled
 		return replyUnsent(w.step, x, r.err)
@@ -34,16 +38,19 @@ func (w *write) perform(c *call, claim Claim, x wire.Effect) reply {
 	}
 	w.remember(x, status)
 	claim.Report(w.g.ctx, status)
+	result := reply{response: r.object, delivery: w.newDelivery(x)}
 	switch {
 	case errors.Is(r.err, errCanceled): // so an open call is a repeat
 		x.State = wire.StateUnknown
-		return replyUsedStep(w.step, x, false)
+		return replyUsedStep(w.step, x, "")
 	case r.err != nil:
 		return replyUnknown(x, r.err)
 	case status == StatusError:
-		return replyError(r.object)
+		result.response = addWarning(r.object)
+	case status == StatusSucceeded:
+		w.g.keepResult(w.step, result)
 	}
-	return reply{response: r.object}
+	return result
 }
 
 // send sends a call with the arguments of the write's effect.

@@ -26,6 +26,9 @@ func (g *guard) handleClientLine(line []byte) {
 	for _, m := range messages {
 		if m.isRequest() && g.isInUse(m.id) {
 			err = fmt.Errorf("the ID %.80s is in use", m.id)
+		} else if m.isRequest() {
+			delete(g.answered, keyOf(m.id))
+			g.observeClientName(m)
 		}
 	}
 	switch first := messages[0]; {
@@ -86,6 +89,7 @@ func (g *guard) observeClient(m message) (passes bool) {
 			g.cancelCall(c)
 			return false
 		}
+		g.cancelResult(key, stringOf(m.params.get("reason")))
 	}
 	return true
 }
@@ -132,6 +136,9 @@ func (g *guard) handleServerMessage(text []byte) (forClient []byte, passes bool)
 		delete(g.forwarded, key)
 		if request.method == methodList && err == nil {
 			return g.presentTools(m, request.generation), true
+		}
+		if isHandshake(request.method) && err == nil && m.get("result").Kind() == '{' {
+			return addInstructions(m), true
 		}
 	}
 	return text, true

@@ -188,3 +188,13 @@ func FuzzRelay(f *testing.F) {
 		})
 	})
 }
+
+func TestInstructionsFollowTheServersOwn(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for response, want := range map[string]string{`"result":{"instructions":"Hi."}`: `"Hi.\n\nTools that`, `"error":{}`: `{"id":1,"error":{}}`} {
+			w.client(`{"id":1,"method":"server/discover"}`)
+			w.respond(w.wantServer("discover"), response)
+			w.wantClient(want)
+		}
+	})
+}

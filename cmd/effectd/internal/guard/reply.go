@@ -17,6 +17,8 @@ import (
 type reply struct {
 	response object
 	text     string
+	quoted   []jsontext.Value // the content of an earlier result, which follows the text
+	delivery *delivery        // set if the reply has the result of a write
 }
 
 // responseTo returns the JSON-RPC response. The guard's own has isError, so that clients accept it for
@@ -25,7 +27,8 @@ func (r reply) responseTo(c *call) []byte {
 	if r.response != nil {
 		return r.response.with("id", c.id).text()
 	}
-	result := object{}.with("content", arrayOf(newTextBlock(r.text))).with("isError", jsontext.Value("true"))
+	content := append([]jsontext.Value{newTextBlock(r.text)}, r.quoted...)
+	result := object{}.with("content", arrayOf(content...)).with("isError", jsontext.Value("true"))
 	if c.params.child("_meta").has(protocolMeta + "protocolVersion") {
 		result = result.with("resultType", quote("complete"))
 	}
@@ -40,18 +43,24 @@ const (
 	mayHaveRun = "effectd: the call may have changed something in spite of this error, so check first, and give any corrected call its own step."
 )
 
-// replyError adds a warning to the server's error.
-func replyError(response object) reply {
+// addWarning adds a warning to the server's error.
+func addWarning(response object) object {
 	if response.get("error") != nil {
 		e := response.child("error")
-		return reply{response: response.with("error", e.with("message", quote(stringOf(e.get("message"))+"\n"+mayHaveRun)).text())}
+		return response.with("error", e.with("message", quote(stringOf(e.get("message"))+"\n"+mayHaveRun)).text())
 	}
 	result := response.child("result")
+	content := append(contentOf(result), newTextBlock(mayHaveRun))
+	return response.with("result", result.without("structuredContent").with("content", arrayOf(content...)).text())
+}
+
+// contentOf returns a result's content. Its structuredContent becomes a block, because it would hide the guard's text.
+func contentOf(result object) []jsontext.Value {
 	content := itemsOf(result.get("content"))
-	if structured := result.get("structuredContent"); structured != nil { // it would hide the warning
-		content, result = append(content, newTextBlock(string(structured))), result.without("structuredContent")
+	if structured := result.get("structuredContent"); structured != nil {
+		content = append(content, newTextBlock(string(structured)))
 	}
-	return reply{response: response.with("result", result.with("content", arrayOf(append(content, newTextBlock(mayHaveRun))...)).text())}
+	return content
 }
 
 func replyInvalid(cause error) reply { return replyf("Not performed: %v.", cause) }
@@ -79,10 +88,14 @@ func (w *write) replyWaiting() reply {
 		return replyf("This call has not been sent, because effectd's ledger has not responded yet. To continue, %s.", repeatCall)
 	case stageApproval:
 		why := ""
-		if w.g.isAllowed(w.payload.Tool) {
+		if n := len(w.undelivered); n > 0 {
+			why = fmt.Sprintf(" The same call was already sent as the effect %s, and its result has not reached the client, so an approval could perform the action twice.",
+				w.undelivered[n-1].EffectID)
+		} else if w.g.isAllowed(w.payload.Tool) {
 			why = " The tool is allowed, but this call repeats an unfinished or unknown one, or meets a limit or a policy."
 		}
-		return replyf("Not performed yet: this call is waiting for approval, which only the user can give.%s Show the user this:\n%s\nAfter the approval, %s.",
+		return replyf("Not performed yet: this call is waiting for approval, which only the user can give.%s Show the user this:\n%s\nAfter the approval, %s. "+
+			"The request and its link end with this connection: after the client has exited, the call needs a new step and a new approval.",
 			why, w.directions, repeatCall)
 	case stageTurn:
 		if ahead := w.g.running; ahead != nil {
@@ -109,7 +122,7 @@ func replyUnsent(step string, x wire.Effect, cause error) reply {
 
 // replyUsedStep is for a call whose step belongs to an earlier call. It suggests a new step only if
 // that call is neither running nor unknown.
-func replyUsedStep(step string, x wire.Effect, isOtherCall bool) reply {
+func replyUsedStep(step string, x wire.Effect, difference string) reply {
 	outcome := x.Outcome
 	if x.Completion != nil {
 		outcome = x.Completion.Outcome
@@ -127,15 +140,17 @@ func replyUsedStep(step string, x wire.Effect, isOtherCall bool) reply {
 	case isBeforeAdmission(x):
 		fate = "has not been sent, and is waiting for approval or for a repeat. Only the session that made it can continue it, with the same " +
 			"arguments. If this is another action, or that session has ended, use a new step."
+	case outcome == events.OutcomeSucceeded && x.Reason == events.ReasonClassified: // some servers return an error as a result
+		fate = "was sent, and the tool returned a result. Only if this is a further action, use a new step."
 	case outcome == events.OutcomeSucceeded:
-		fate = "succeeded. Only if this is a further action, use a new step."
+		fate = "is recorded as performed. Only if this is a further action, use a new step."
 	case outcome == events.OutcomeFailed:
 		fate = "failed. To try again, use a new step."
 	default:
 		fate = "was not performed: " + describeRefusal(x) + ". " + adviseAfterRefusal(x)
 	}
-	if isOtherCall {
-		fate = "had another tool or other arguments, so its outcome is not that of this call. It " + fate
+	if difference != "" {
+		fate = difference + ". It " + fate
 	}
 	return replyf("Not performed now: this step belongs to an earlier call of %s. That call %s", describeCall(step, x), fate)
 }

@@ -3,6 +3,7 @@ package guard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -40,6 +41,8 @@ type write struct {
 	step    string
 	payload wire.GuardedCall
 	woken   chan struct{}
+	// undelivered has the same calls whose results no client had when the write was prepared.
+	undelivered []wire.Effect
 
 	ctx     context.Context // done when nothing further may be sent
 	stop    context.CancelCauseFunc
@@ -77,11 +80,11 @@ func (g *guard) startWrite(step string, payload wire.GuardedCall) *write {
 		close(prepared)
 		switch {
 		case codeOf(err) == wire.BindingMismatch:
-			w.end(g.describeStep(step, sameCallOf(payload)))
+			w.end(g.describeStep(step, w.payload))
 		case err != nil:
 			w.end(replyUnrecorded(err))
 		case x.Repeat && !isBeforeAdmission(x):
-			w.end(replyUsedStep(step, x, false))
+			w.end(replyUsedStep(step, x, ""))
 		default:
 			w.end(w.follow(x))
 		}
@@ -106,13 +109,27 @@ func (w *write) prepare() (x wire.Effect, err error) {
 	if w.bindRoots(); w.ctx.Err() != nil {
 		return x, context.Cause(w.ctx)
 	}
-	if g.isAllowed(w.payload.Tool) && !w.repeatsTask() {
+	undelivered, err := w.findUndelivered()
+	if err != nil {
+		return x, err
+	}
+	w.undelivered = undelivered
+	payload := w.payload
+	if len(undelivered) > 0 {
+		payload.Session += " repeats " + string(undelivered[len(undelivered)-1].EffectID)
+	} else if g.isAllowed(w.payload.Tool) && !w.repeatsTask() {
 		// The ledger refuses an allowed call while the same call is open under another step.
-		if x, err = w.prepareAllowed(); codeOf(err) != wire.DuplicateEffect {
+		if x, err = w.prepareAllowed(); x.State == wire.StatePermitted {
+			w.checkNotOvertaken()
+		}
+		if codeOf(err) != wire.DuplicateEffect {
 			return x, err
 		}
 	}
-	x, err = g.Ledger.Prepare(g.ctx, w.step, w.payload, false)
+	x, err = g.Ledger.Prepare(g.ctx, w.step, payload, false)
+	if codeOf(err) == wire.RecordTooLarge && len(undelivered) > 0 {
+		return x, fmt.Errorf("the same call was already sent as the effect %s, so check what happened first; %w", undelivered[0].EffectID, errTooLarge)
+	}
 	if codeOf(err) == wire.RecordTooLarge {
 		return x, errTooLarge
 	}
@@ -208,6 +225,7 @@ func (w *write) waitForApproval(x wire.Effect) {
 		isHeld = *g.Hold > 0
 	}
 	if isHeld {
+		g.locked(func() { w.reportProgress("waiting for approval: " + directions) })
 		w.sleep(w.ctx, interval)
 		return
 	}
@@ -254,7 +272,13 @@ func (w *write) admit(x wire.Effect) (*call, Claim, error) {
 
 // awaitTurn waits until the write is next and the server is ready. It returns nil if ctx is done.
 func (w *write) awaitTurn(ctx context.Context, next stage) *call {
-	for w.await(ctx, w.isNext) {
+	isNext := func() bool {
+		if !w.isNext() {
+			w.reportProgress("waiting for an earlier write")
+		}
+		return w.isNext()
+	}
+	for w.await(ctx, isNext) {
 		if err := w.g.Server.Ready(ctx); err != nil {
 			w.postpone(err)
 		} else if c := w.takeTurn(next); c != nil {

@@ -235,7 +235,7 @@ func TestRepeatIsNotAnAnswerToAQuestion(t *testing.T) {
 
 func TestSessionRemembersStepsThatTheLedgerHasLost(t *testing.T) {
 	inWorld(t, func(w *world) {
-		for step, response := range map[string]string{"succeeded": resultDone, "unknown": `"error":{}`} {
+		for step, response := range map[string]string{"returned a result": resultDone, "unknown": `"error":{}`} {
 			w.call(1, "put", step[:1])
 			w.respond(w.wantServer("put"), response)
 			w.set(func() { clear(w.effects) })
@@ -244,4 +244,37 @@ func TestSessionRemembersStepsThatTheLedgerHasLost(t *testing.T) {
 			w.wantClient(`"id":1`, step)
 		}
 	})
+}
+
+func TestRepeatQuotesTheResult(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.call(1, "put", "a")
+		w.respond(w.wantServer("put"), `"result":{"content":[{"type":"text","text":"HTTP 422"}]}`)
+		w.call(2, "put", "a")
+		w.call(3, "pay", "a")
+		if text := w.wantClient("HTTP 422", "HTTP 422", "another tool"); strings.Contains(text, "422") {
+			w.Errorf("reply = %s, want no result of another call", text)
+		}
+		w.call(4, "put", "large")
+		w.respond(w.wantServer("put"), `"result":{"x":"`+strings.Repeat("x", maxResultBytes-10)+`"}`)
+		w.call(5, "put", "a")
+		w.wantClient("xxx", `use a new step."}]`)
+	})
+}
+
+func TestHeldCallReportsProgressWhileItsClientWaits(t *testing.T) {
+	for client, hold := range map[string]time.Duration{"opencode": DefaultHold, "claude-code": longHold} {
+		inWorld(t, func(w *world) {
+			w.initialize(client)
+			w.client(callLine(1, "pay", "a", `,"_meta":{"progressToken":0}`))
+			w.wantClient(`"progressToken":0,"progress":0.000001,"message":"effectd: waiting for approval: link-a"`)
+			w.pass(progressInterval)
+			w.wantClient("0.000002")
+			w.pass(hold - progressInterval - time.Second)
+			w.wantClient(slices.Repeat([]string{"notifications/progress"}, int(hold/progressInterval)-2)...)
+			w.pass(time.Minute)
+			w.set(func() { w.toClient = w.toClient[max(0, len(w.toClient)-1):] })
+			w.wantClient("end with this connection")
+		})
+	}
 }

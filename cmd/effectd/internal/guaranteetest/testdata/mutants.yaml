@@ -373,6 +373,20 @@ guard continues without authority:
   new: claim.Check(g.ctx); false
   test: cmd/effectd/internal/guard.TestEachInputRequestAllowsOneContinuation
 
+guard takes a result after the client's exit as delivered:
+  guarantee: A guarded write whose result was lost
+  file: cmd/effectd/internal/guard/delivery.go
+  old: context.Cause(g.ctx), errClientGone
+  new: context.Cause(g.ctx), errServerGone
+  test: cmd/effectd/internal/guard.TestResultAfterTheClientsExitIsLost
+
+guard ignores a cancellation that crosses the result:
+  guarantee: A guarded write whose result was lost
+  file: cmd/effectd/internal/guard/delivery.go
+  old: answered != nil && !isRoutine
+  new: answered != nil && isRoutine
+  test: cmd/effectd/internal/guard.TestLostResultIsNotRepeatedUnasked
+
 guard repeats an unknown call unasked:
   guarantee: A guarded write is sent only with its claim
   file: aggregate/prepare.go

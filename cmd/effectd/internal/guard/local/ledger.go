@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -167,7 +168,8 @@ func (l *Ledger) Get(ctx context.Context, step string) (wire.Effect, error) {
 func (l *Ledger) CallOf(ctx context.Context, x wire.Effect) wire.GuardedCall {
 	var prepared struct {
 		Data struct {
-			Payload wire.GuardedCall `json:"payload"`
+			Payload wire.GuardedCall  `json:"payload"`
+			Exposed *wire.GuardedCall `json:"exposed"` // of a protected payload
 		} `json:"data"`
 	}
 	if k, err := l.connect(ctx); err == nil {
@@ -176,7 +178,7 @@ func (l *Ledger) CallOf(ctx context.Context, x wire.Effect) wire.GuardedCall {
 			_ = json.Unmarshal(history.Items[0].Event, &prepared)
 		}
 	}
-	return prepared.Data.Payload
+	return *cmp.Or(prepared.Data.Exposed, &prepared.Data.Payload)
 }
 
 // Withdraw implements guard.Ledger.

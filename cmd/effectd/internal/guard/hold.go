@@ -1,0 +1,62 @@
+package guard
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+const (
+	// DefaultHold is shorter than the minute after which most clients give up.
+	DefaultHold = 50 * time.Second
+	// longHold is the default hold of a write that needs approval, in one of the patientClients.
+	longHold = 280 * time.Second
+	// ledgerGrace extends a shorter hold while the ledger starts, so that there is a link to return.
+	ledgerGrace = 15 * time.Second
+
+	progressInterval = 5 * time.Second
+)
+
+// patientClients wait for a tool call for five minutes or more, unless their user has changed that.
+var patientClients = []string{"claude-code", "codex-mcp-client", "gemini-cli-mcp-client"}
+
+func (g *guard) holdTime() time.Duration {
+	if g.Hold == nil || *g.Hold == 0 {
+		return DefaultHold
+	}
+	return *g.Hold
+}
+
+// endHold answers a call that has waited for long enough, or extends its hold.
+func (w *write) endHold(c *call) {
+	g := w.g
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	hasLongHold := g.Hold == nil && w.directions != "" && slices.Contains(patientClients, g.client)
+	switch waited := time.Since(c.arrived); {
+	case w.stage == stagePreparing && waited+g.holdTime() < ledgerGrace:
+		c.hold.Reset(g.holdTime())
+	case hasLongHold && waited < longHold:
+		c.hold.Reset(longHold - waited)
+	default:
+		g.answer(c, w.replyWaiting())
+	}
+}
+
+// reportProgress tells the open calls that have a progress token what the write is waiting for. It runs
+// under guard.mu, and only before the write is sent, because the token is then the server's.
+func (w *write) reportProgress(text string) {
+	for _, c := range w.calls {
+		token := c.params.child("_meta").get("progressToken")
+		if token == nil || time.Since(c.reportedAt) < progressInterval {
+			continue
+		}
+		c.reports, c.reportedAt = c.reports+1, time.Now()
+		// Progress must increase, so these values stay below the server's.
+		progress := jsontext.Value(strconv.FormatFloat(float64(c.reports)/1e6, 'f', -1, 64))
+		params := object{}.with("progressToken", token).with("progress", progress).with("message", quote("effectd: "+text))
+		w.g.sendToClient(envelope.with("method", quote("notifications/progress")).with("params", params.text()).text())
+	}
+}
