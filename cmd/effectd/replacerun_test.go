@@ -182,7 +182,7 @@ func TestPayoutsContinueAfterBalanceRanOut(t *testing.T) {
 			return
 		}
 		funds--
-		paid[fmt.Sprint(body["items"])]++
+		paid[fmt.Sprint(body["items"].([]any)[0].(map[string]any)["receiver"])]++
 		fmt.Fprintf(w, `{"batch_header":{"batch_status":"PENDING","payout_batch_id":"B%d"}}`, len(paid))
 	})
 	service := httptest.NewServer(mux)

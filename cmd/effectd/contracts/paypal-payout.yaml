@@ -37,10 +37,11 @@ adapter:
     token_url: https://api-m.sandbox.paypal.com/v1/oauth2/token
     client_id: your-client-id
     client_secret: PAYPAL_CLIENT_SECRET
+  # sender_item_id identifies the payout in your accounting, so "effectd match --by key" can look for it. [api]
   body: >-
     {"sender_batch_header": {"sender_batch_id": idempotency_key},
-    "items": [{"recipient_type": "EMAIL", "receiver": payload.receiver, "amount": {"currency": "USD",
-    "value": string(payload.amount / 100) + "." + string(100 + payload.amount % 100).substring(1)}}]}
+    "items": [{"recipient_type": "EMAIL", "receiver": payload.receiver, "sender_item_id": idempotency_key,
+    "amount": {"currency": "USD", "value": string(payload.amount / 100) + "." + string(100 + payload.amount % 100).substring(1)}}]}
 secrets: [PAYPAL_CLIENT_SECRET]
 # PayPal pays at most once per sender_batch_id within 30 days, and rejects any reuse of the ID. [api]
 idempotency: {header: PayPal-Request-Id, format: "${uuid4}", scope: account, retention: 720h, concurrent: true, mismatch: rejected}

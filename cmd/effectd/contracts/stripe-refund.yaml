@@ -1,5 +1,5 @@
-# Refunds a payment that stripe-payment made on this ledger. Put a test key into secrets/STRIPE_KEY
-# first.
+# Refunds a payment that stripe-payment made on this ledger, or any PaymentIntent of the account. Put a
+# test key into secrets/STRIPE_KEY first.
 #
 # Sources:
 # [api]         Stripe's OpenAPI document, version 2026-08-26.dahlia, /v1/refunds
@@ -16,18 +16,22 @@ version: 1
 description: Refund all or part of a Stripe payment.
 input:
   type: object
-  required: [payment, amount]
+  required: [amount]
   additionalProperties: false
   properties:
     payment: {type: string, format: effect-ref, description: The effect id of the payment.}
+    payment_intent: {type: string, pattern: "^pi_[A-Za-z0-9_]+$", maxLength: 255, description: "Instead of payment: Stripe's ID of a payment that effectd did not make."}
     amount: {type: integer, minimum: 1, maximum: 99999999, description: In cents.}
-resource: payment/${references.payment.provider_ref}
-exposes: [payment, amount]
+resource: "payment/${has(payload.payment) ? references.payment.provider_ref : payload.payment_intent}"
+exposes: [payment, payment_intent, amount]
 # These do not limit the sum of several refunds. If you rename stripe-payment, change its name here.
+# Only Stripe checks a payment_intent. To refund only this ledger's payments, add payment to "required".
 conditions:
-  - when: references.payment.operation == "stripe-payment" && references.payment.outcome == "succeeded"
+  - when: has(payload.payment) != has(payload.payment_intent)
+    message: Name either payment or payment_intent.
+  - when: '!has(payload.payment) || (references.payment.operation == "stripe-payment" && references.payment.outcome == "succeeded")'
     message: Only a successful payment can be refunded.
-  - when: payload.amount <= references.payment.cost.usd_cents
+  - when: '!has(payload.payment) || payload.amount <= references.payment.cost.usd_cents'
     message: A refund cannot be larger than its payment.
 cost: {usd_cents: payload.amount}
 expires: 24h # The idempotency key's retention would end a longer permit.
@@ -39,8 +43,9 @@ adapter:
   url: https://api.stripe.com/v1/refunds
   headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
   encoding: form
-  # The PaymentIntent comes from the referenced effect, which approvers can see, and not from the producer.
-  body: '{"payment_intent": references.payment.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
+  body: >-
+    {"payment_intent": has(payload.payment) ? references.payment.provider_ref : payload.payment_intent,
+    "amount": payload.amount, "metadata": {"effect": idempotency_key}}
 secrets: [STRIPE_KEY, STRIPE_REFUND_WEBHOOK_SECRET]
 # Stripe retains an idempotency key for at least 24 hours. It does not execute a concurrent request
 # with the same key, and it rejects a key that is reused with different parameters. [idempotency]
@@ -93,11 +98,12 @@ outcomes:
 reconcile:
   # Refunds cannot be searched by metadata, so the query lists the payment's refunds. [api]
   query:
-    url: https://api.stripe.com/v1/refunds?payment_intent=${references.payment.provider_ref}&limit=100
+    url: "https://api.stripe.com/v1/refunds?payment_intent=${has(payload.payment) ? references.payment.provider_ref : payload.payment_intent}&limit=100"
     headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
     next: >-
       response.json.has_more
-      ? "https://api.stripe.com/v1/refunds?payment_intent=" + references.payment.provider_ref
+      ? "https://api.stripe.com/v1/refunds?payment_intent="
+      + (has(payload.payment) ? references.payment.provider_ref : payload.payment_intent)
       + "&limit=100&starting_after=" + response.json.data[size(response.json.data) - 1].id : null
   rules:
     - when: >-
