@@ -17,12 +17,32 @@ func printNotDoneTable(p *page, items []wire.Effect, now time.Time) {
 		p.line("no effects")
 		return
 	}
-	p.row("EFFECT", "REASON", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
+	p.row("EFFECT", "REASON", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE", "NEXT")
+	var totals batchTotals
 	for i := range items {
 		x := &items[i]
 		p.row(string(x.EffectID), describeNotDone(x), string(x.Operation), x.Resource, string(x.RunID), originalCausalID(x),
-			p.amounts(x.MaxCost), string(x.Advice), formatAge(x.CreatedAt, now))
+			p.amounts(x.MaxCost), string(x.Advice), formatAge(x.CreatedAt, now), nextActionFor(x))
+		totals.add(x.MaxCost, x.CreatedAt)
 	}
+	p.line("total: " + describeRequested(p, totals))
+}
+
+func describeRequested(p *page, t batchTotals) string {
+	return strings.TrimSuffix(formatCount(t.count, "step", "steps")+", "+p.amounts(t.sum), ", ")
+}
+
+// nextActionFor abbreviates the hint that applies to a step that is not done.
+func nextActionFor(x *wire.Effect) string {
+	switch {
+	case x.ByCaller && x.Replaceable:
+		return "call again"
+	case x.Retryable:
+		return "retry"
+	case x.Replaceable:
+		return "submit --replace"
+	}
+	return "get"
 }
 
 // describeNotDone describes why the step of x is not done, or returns "".
@@ -48,11 +68,15 @@ type notDoneNotes struct {
 	hasRetryable, hasCollected, hasDropped bool
 	hasAny, hasReplaceable, hasObstacle    bool
 	hasCall                                bool
+	totals                                 batchTotals
+	pages                                  int
 	beforeGap                              int
 }
 
 func (n *notDoneNotes) add(items []wire.Effect) {
+	n.pages += min(len(items), 1)
 	for _, x := range items {
+		n.totals.add(x.MaxCost, x.CreatedAt)
 		if x.NotDone == nil {
 			continue
 		}
@@ -86,6 +110,9 @@ func (n *notDoneNotes) printWarnings(e *env) {
 }
 
 func (n *notDoneNotes) printHints(e *env) {
+	if n.pages > 1 {
+		e.notePage(func(p *page) { p.line("total of all pages: " + describeRequested(p, n.totals)) })
+	}
 	if n.hasRetryable {
 		e.note("  → where the advice is retry, an operator can run effectd retry EFFECT; or the producer can submit the same request with the same --run-id and --step, and with --retry (or --queue --retry-of EFFECT)")
 	}

@@ -30,7 +30,7 @@ func TestDroppedStepsAreReportedUntilRevoked(t *testing.T) {
 	if got := warnings(); len(got) != 1 || !strings.Contains(got[0], "3 steps were dropped") || !strings.Contains(got[0], "2.10") {
 		t.Errorf("warnings = %q, want one about 3 steps for USD 2.10", got)
 	}
-	do("list", "--not-done", "--dropped").want(t, 0).wantStdout(t, "expired (dropped)", "0.70", "retry").wantStderr(t, "another step may have done the same work")
+	do("list", "--not-done", "--dropped").want(t, 0).wantStdout(t, "expired (dropped)", "0.70", "retry", "NEXT", "total: ").wantStderr(t, "another step may have done the same work")
 	do("list", "--not-done", "--csv", "--run-id", "r2").want(t, 0).wantStdout(t, "not_done,dropped,advice", "expired,true,retry,70")
 	list := decodeJSON[wire.List[wire.Effect]](t, do("list", "--not-done", "--json").want(t, 0))
 	past := decodeJSON[wire.List[wire.Effect]](t, do("list", "--not-done", "--json", "--as-of", list.Position.String()).want(t, 0))
