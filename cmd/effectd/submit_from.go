@@ -21,7 +21,7 @@ import (
 // rowFlags holds the flags of `submit --from`.
 type rowFlags struct {
 	From       string            `placeholder:"FILE" help:"Submit each row of a CSV, TSV or JSON Lines file as one step, after checking all rows. Requires --run-id and --step-column. Running the command again continues."`
-	StepColumn string            `placeholder:"COLUMN" help:"With --from: column that names each row's step, such as the invoice number."`
+	StepColumn string            `placeholder:"COLUMN" help:"With --from: column that names each row's step, such as the invoice number, or several separated by commas."`
 	Column     map[string]string `mapsep:"none" placeholder:"FIELD=COLUMN" help:"With --from: fill a payload field from a column with another name."`
 	Money      map[string]string `mapsep:"none" placeholder:"FIELD=CURRENCY" help:"With --from: read a field's column in this currency, and fill the field in minor units."`
 	Decimal    string            `placeholder:".|," help:"With --from: decimal separator (default: decided by each column)."`

@@ -63,6 +63,15 @@ func printRowSummary(p *page, s batch.Summary) {
 	for _, r := range s.Repeated {
 		remark("ONCE MORE", r.Line, r.Step, r.Message)
 	}
+	for _, r := range s.DoneRows {
+		remark("already done", r.Line, r.Step, r.Message)
+	}
+	if more := s.Done - len(s.DoneRows); more > 0 {
+		p.field("already done", fmt.Sprintf("and %d more, which --out FILE marks as existing", more))
+	}
+	if s.Done > 0 {
+		p.field("note", "these rows are not sent again; if one is a recurring payment, add its period to its name, such as the month")
+	}
 	p.field("rows", fmt.Sprintf("%d: %d new, %d existing", s.Rows, s.New, s.Existing))
 	if s.Resumed > 0 {
 		p.field("resumed", fmt.Sprintf("%d of the existing rows may be sent now", s.Resumed))

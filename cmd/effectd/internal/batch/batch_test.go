@@ -31,7 +31,7 @@ func TestRowsAreCheckedAndTyped(t *testing.T) {
 		good + "Razem;4\n":                    "total row",
 		head + "Total 2026;4\nA;1\nB;3\n":     "total row",
 		good + "A3;0\n":                       "line 4: ",
-		good + "A3;-3\n":                      "negative",
+		good + "A3;-3\n":                      "must not be paid",
 		good + "4,2E+15;3\n":                  "scientific",
 		good + "A3;12":                        "cut off",
 		"amount;invoice\n1;A10\n2;A11\n5;A1":  "cut off",

@@ -17,7 +17,9 @@ type comparison struct {
 	// byTrace has an entry for each key of a row's traces. It collects steps that the file lacks.
 	byTrace map[string][]tracedStep
 	// absent has some of the run's steps that the file lacks.
-	absent map[string]*attempt
+	absent  map[string]*attempt
+	byParts map[string][]*row // see [partsKey]
+	longer  map[*row][]longerStep
 }
 
 type tracedStep struct {
@@ -46,12 +48,13 @@ func (p *Plan) compareWithLedger(ctx context.Context) error {
 }
 
 func (p *Plan) newComparison() *comparison {
-	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}}
+	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}, map[string][]*row{}, map[*row][]longerStep{}}
 	for _, r := range p.rows {
 		c.noteSuccessor(successor{step: r.step})
+		c.indexParts(r)
 		key := fold(r.step)
 		c.byFold[key] = append(c.byFold[key], r)
-		for _, t := range tracesOf(r.step) {
+		for _, t := range c.tracesOf(r.step) {
 			c.byTrace[t.keyAt(r.cost)], c.byTrace[t.keyAt(nil)] = nil, nil
 		}
 	}
@@ -86,11 +89,12 @@ func (c *comparison) add(a *attempt) {
 	if a.advice == wire.AdviceNewStep {
 		return
 	}
+	c.findRegrouped(a)
 	c.noteSuccessor(successor{a.step, a})
 	if isInRun && a.cost != nil {
 		c.rememberAbsent(a)
 	}
-	for _, t := range tracesOf(a.step) {
+	for _, t := range c.tracesOf(a.step) {
 		key := t.keyAt(a.cost)
 		seen, isWanted := c.byTrace[key]
 		// Of two forms, at least one differs from that of any row.
@@ -174,13 +178,18 @@ func (r *row) isReplaceableElsewhere() bool {
 // findStepsInOtherColumns recognizes a file that was submitted with another --step-column. Short cells
 // and numbers can equal a step by chance.
 func (c *comparison) findStepsInOtherColumns() {
-	if len(c.absent) == 0 {
+	if len(c.absent)+len(c.longer) == 0 {
 		return
 	}
 	i := 0
 	for cells := range c.file.Rows() {
 		r := c.rows[i]
 		i++
+		for _, s := range c.longer[r] {
+			if slices.Contains(cells.Cells, s.extra) {
+				r.addLookalike(s.attempt)
+			}
+		}
 		for column, cell := range cells.Cells {
 			if a := c.absent[cell]; a != nil && len(cell) > 2 && !c.isNumeric(column) && slices.Equal(a.cost, r.cost) {
 				r.addLookalike(a)
@@ -228,7 +237,7 @@ func (c *comparison) describeDoubt(r *row) (doubt, remedy string, other *attempt
 			return fmt.Sprintf("differs from %q on line %d only in its spelling", twin.step, twin.line), "remove one of the rows", twin.found
 		}
 	}
-	for _, t := range tracesOf(r.step) {
+	for _, t := range c.tracesOf(r.step) {
 		for _, s := range slices.Concat(c.byTrace[t.keyAt(r.cost)], c.byTrace[t.keyAt(nil)]) {
 			if s.form != t.form {
 				return fmt.Sprintf("may be the existing step %q in %s, as converted by a spreadsheet", s.step, s.describePlace()), "restore that name", s.attempt

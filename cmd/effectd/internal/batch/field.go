@@ -35,7 +35,7 @@ func (f *field) allows(kind string) bool {
 func (f *field) allowsNumbers() bool { return f.allows("integer") || f.allows("number") }
 
 // mapColumns decides which column fills each field.
-func (p *Plan) mapColumns(stepColumn int) error {
+func (p *Plan) mapColumns() error {
 	fields, err := listFields(p.terms.Input)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (p *Plan) mapColumns(stepColumn int) error {
 		}
 	}
 	for i, name := range p.file.Columns {
-		if name != "" && i != stepColumn && p.fieldAt(i) == nil {
+		if name != "" && !slices.Contains(p.stepColumns, i) && p.fieldAt(i) == nil {
 			p.Summary.Unused = append(p.Summary.Unused, name)
 		}
 	}
@@ -202,8 +202,13 @@ func (f *field) takesAsIs(v jsontext.Value) bool {
 	return len(v) > 0
 }
 
+const negativeAmount = "is negative, so it may be a credit note, which must not be paid; remove the row, and deduct a credit from an unpaid invoice"
+
 func (p *Plan) readNumber(f field, r table.Row) (any, error) {
 	number, err := f.numbers.Number(r)
+	if strings.HasPrefix(number, "-") && p.terms.unitOf(f.name) != "" {
+		return nil, p.file.CellErrorf(r, f.column, negativeAmount)
+	}
 	// 12.00 is an integer too, but whoever wrote it did not mean 12 cents.
 	if strings.Contains(number, ".") && !f.allows("number") && p.terms.isCostField(f.name) {
 		return nil, p.file.CellErrorf(r, f.column, "has decimal places, but the field is an integer; for money, pass --money %s=CURRENCY", f.name)
@@ -220,7 +225,7 @@ func (p *Plan) readMoney(f field, r table.Row) (any, error) {
 		return nil, err
 	}
 	if n < 0 {
-		return nil, p.file.CellErrorf(r, f.column, "is negative, which can mean a debit or a credit note; remove the sign or the row")
+		return nil, p.file.CellErrorf(r, f.column, negativeAmount)
 	}
 	for i, code := range r.Cells {
 		if p.isCurrencyColumn(i) && table.IsOtherCurrency(code, f.money.Code) {

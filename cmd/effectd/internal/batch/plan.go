@@ -3,7 +3,7 @@
 //
 // Invariants:
 //
-//	B1  A step is named by its cell, never by its position.
+//	B1  A step is named by its cells, never by its position.
 //	B2  [Check] changes nothing, and returns a plan only if every row is valid.
 //	B3  Without Again, nothing is sent for a row that the ledger shows in another run or spelling.
 //	B4  A retry or replacement names the attempt that Check saw, so a plan creates at most one attempt for a row.
@@ -28,9 +28,9 @@ import (
 // Options describe how a file becomes requests.
 type Options struct {
 	Request      wire.PrepareRequest // the request of every row, without its step and payload
-	StepColumn   string
-	Columns      map[string]string // column by payload field
-	Money        map[string]string // currency by payload field
+	StepColumn   string              // one column, or several separated by commas
+	Columns      map[string]string   // column by payload field
+	Money        map[string]string   // currency by payload field
 	Decimal      string
 	Retry, Again bool
 	Replace      bool
@@ -43,14 +43,15 @@ type Options struct {
 type Plan struct {
 	Summary Summary
 
-	options  Options
-	ledger   *client.Client
-	file     *table.File
-	terms    *terms
-	fields   []field
-	rows     []*row
-	byStep   map[string]*row
-	problems problems
+	options     Options
+	ledger      *client.Client
+	file        *table.File
+	terms       *terms
+	stepColumns []int
+	fields      []field
+	rows        []*row
+	byStep      map[string]*row
+	problems    problems
 }
 
 // A Summary is what a person reviews before the rows are submitted.
@@ -70,6 +71,9 @@ type Summary struct {
 	Skipped  []Remark       `json:"not_replaced,omitempty"`
 	// Repeated lists the rows that Again submits although another step has, or may have, performed them.
 	Repeated []Remark `json:"repeated,omitempty"`
+	// Done counts the rows whose step was done or accepted earlier, and DoneRows names some of them.
+	Done     int      `json:"already_done,omitzero"`
+	DoneRows []Remark `json:"already_done_rows,omitempty"`
 }
 
 type row struct {
@@ -139,6 +143,7 @@ func (p *Plan) summarize(task wire.Task) {
 			s.Changed = append(s.Changed, Change{r.line, r.step, p.terms.amounts(r.found.cost), p.terms.amounts(r.cost)})
 		}
 	}
+	p.nameDoneRows()
 	s.Existing = s.Rows - s.New
 	for unit, budget := range task.Budgets {
 		s.Free[unit] = budget.Available

@@ -13,20 +13,20 @@ import (
 )
 
 // readRows makes the checks that need only the file and the operation.
-func (p *Plan) readRows() error {
-	stepColumn, err := p.file.Column(p.options.StepColumn)
+func (p *Plan) readRows() (err error) {
+	p.stepColumns, err = p.file.ColumnList(p.options.StepColumn)
 	if err != nil {
 		return err
 	}
-	if err := p.mapColumns(stepColumn); err != nil {
+	if err := p.mapColumns(); err != nil {
 		return err
 	}
 	for cells, err := range p.file.Rows() {
 		if err == nil {
-			err = p.addRow(cells, stepColumn)
+			err = p.addRow(cells)
 		}
 		if err == nil && cells.Unterminated {
-			err = p.checkEnd(cells, stepColumn)
+			err = p.checkEnd(cells)
 		}
 		p.problems.add(err)
 	}
@@ -42,20 +42,17 @@ func (p *Plan) readRows() error {
 	return p.checkForTotal()
 }
 
-func (p *Plan) addRow(cells table.Row, stepColumn int) error {
-	step, err := p.file.Text(cells, stepColumn)
+func (p *Plan) addRow(cells table.Row) error {
+	step, err := p.readStep(cells)
 	switch {
 	case err != nil:
 		return err
-	case step == "":
-		return p.file.Errorf(cells.Line, "the step in column %q is empty; name the step, or remove the row if it is a total", p.file.Columns[stepColumn])
-	case table.IsTotal(step):
-		return p.file.CellErrorf(cells, stepColumn, "marks a total row; remove the row")
 	case p.byStep[step] != nil:
-		return p.file.Errorf(cells.Line, "the step %q is repeated from line %d; remove one of the rows", step, p.byStep[step].line)
+		return p.file.Errorf(cells.Line, "the step %q is repeated from line %d; remove one of the rows, or if they are different work, "+
+			"add a column that tells them apart, as in --step-column supplier,invoice", step, p.byStep[step].line)
 	}
 	if invalid := wire.CheckID("step", step); invalid != nil {
-		return p.file.CellErrorf(cells, stepColumn, "cannot name a step: it %s", invalid.Message)
+		return p.file.Errorf(cells.Line, "%.80q in column %q cannot name a step: it %s", step, p.options.StepColumn, invalid.Message)
 	}
 	r := &row{line: cells.Line, step: strings.Clone(step)}
 	p.byStep[r.step] = r
@@ -122,13 +119,13 @@ var twoDecimals = regexp.MustCompile(`[.,]\d\d\D*$`)
 
 // checkEnd examines the last cell of a file without a final line break. Some programs save files that
 // way, so it is refused only if it is shorter than the rest of its column suggests.
-func (p *Plan) checkEnd(last table.Row, stepColumn int) error {
+func (p *Plan) checkEnd(last table.Row) error {
 	column := len(last.Cells) - 1
-	if column != stepColumn && p.fieldAt(column) == nil {
+	if !slices.Contains(p.stepColumns, column) && p.fieldAt(column) == nil {
 		return nil
 	}
 	cell := last.Cells[column]
-	isShortStep, lacksDecimals := column == stepColumn, p.isNumeric(column) && !twoDecimals.MatchString(cell)
+	isShortStep, lacksDecimals := slices.Contains(p.stepColumns, column), p.isNumeric(column) && !twoDecimals.MatchString(cell)
 	for r := range p.file.Rows() {
 		if other := r.Cells[column]; r.Line != last.Line {
 			isShortStep = isShortStep && len(cell) < len(other)

@@ -173,7 +173,8 @@ func parseDigits(pattern *regexp.Regexp, sign, digits string) string {
 	return strings.TrimSuffix(sign+cmp.Or(strings.TrimLeft(whole, "0"), "0")+"."+m[2], ".")
 }
 
-func isAmount(cell string) bool {
+// IsAmount reports whether a cell is a number, with or without a currency.
+func IsAmount(cell string) bool {
 	n := parseAmount(cell)
 	return n.withPoint != "" || n.withComma != ""
 }

@@ -35,16 +35,22 @@ func (h header) isBetterThan(earlier header) bool {
 // findHeader selects the line and the separator that yield the most wanted columns.
 func (f *File) findHeader(wanted []string) error {
 	var best, h header
+	widestNames := 0
 	for line := range bytes.Lines(f.text) {
 		if h.line++; h.line > maxTitleLines {
 			break
 		}
 		for _, h.separator = range ",;\t|" {
 			h.cells, h.found = splitFirst(f.text[h.offset:], h.separator), 0
-			for _, name := range wanted {
-				if slices.ContainsFunc(h.cells, isNamed(name)) {
-					h.found++
+			for _, list := range wanted {
+				for _, name := range splitNames(list, h.cells) {
+					if slices.ContainsFunc(h.cells, isNamed(name)) {
+						h.found += 1 + strings.Count(name, ",")
+					}
 				}
+			}
+			if !strings.ContainsAny(strings.Join(h.cells, ""), "0123456789") {
+				widestNames = max(widestNames, countFilled(h.cells))
 			}
 			if h.isBetterThan(best) {
 				best = h
@@ -54,6 +60,10 @@ func (f *File) findHeader(wanted []string) error {
 	}
 	if best.line == 0 {
 		return f.Errorf(0, "there is no header in the first %d lines; add a row that names the columns", maxTitleLines)
+	}
+	if best.found == 0 && len(wanted) > 0 && widestNames < countFilled(best.cells) && slices.ContainsFunc(best.cells, IsAmount) {
+		return f.Errorf(best.line, "the file seems to have no header, because this line holds values; add a first line that names the columns, "+
+			"including %q", wanted)
 	}
 	if best.isBelowRow() {
 		return f.Errorf(best.line, "the header is below a row of the table, perhaps after sorting; move the header to the top, or "+
@@ -67,7 +77,7 @@ func (f *File) findHeader(wanted []string) error {
 // isBelowRow reports whether the previous line is as full as the header, which a title is not.
 func (h header) isBelowRow() bool {
 	above := splitFirst(h.above, h.separator)
-	return len(above) == len(h.cells) && countFilled(above) >= max(2, countFilled(h.cells)) && slices.ContainsFunc(above, isAmount)
+	return len(above) == len(h.cells) && countFilled(above) >= max(2, countFilled(h.cells)) && slices.ContainsFunc(above, IsAmount)
 }
 
 func newReader(text []byte, separator rune) *csv.Reader {
@@ -140,8 +150,12 @@ func (f *File) readRecords(yield func(Row, error) bool) {
 		if fits && width == 0 {
 			width = len(cells)
 		}
-		const remedy = "check whether the file is cut off, or a cell contains an unquoted %q"
+		remedy := "remove the line if it is a balance, a note or the continuation of a row, or check whether a cell is missing or contains an unquoted %q"
+		if row.Unterminated {
+			remedy = "check whether the file is cut off, the line is a note, or a cell contains an unquoted %q"
+		}
 		if !fits {
+			row.Excess = excess
 			err = f.Errorf(row.Line, "%w: the number of cells is %d instead of %d; "+remedy, ErrShortRow, len(cells), columns, f.separator)
 		} else if len(cells) != width {
 			err = f.Errorf(row.Line, "%w: it has %d cells, and the first row has %d; "+remedy, ErrShortRow, len(cells), width, f.separator)

@@ -66,6 +66,8 @@ type File struct {
 type Row struct {
 	Line  int // where the row starts
 	Cells []string
+	// Excess has the cells beyond the last column, in a row that does not fit the header.
+	Excess []string
 	// JSON has the values of a row of JSON Lines, with nil for an absent member. It is nil for CSV.
 	JSON [][]byte
 	// Unterminated is set if no line break follows the row, so its last cell may be cut off.
@@ -87,7 +89,7 @@ func Open(path string, wanted ...string) (*File, error) {
 }
 
 // Read reads a table. Its header is the first row that has all wanted columns. Empty names in wanted
-// are ignored.
+// are ignored, and each of the others can be a list for [File.ColumnList].
 func Read(name string, r io.Reader, wanted ...string) (*File, error) { return read(name, r, 0, wanted) }
 
 func read(name string, r io.Reader, size int64, wanted []string) (*File, error) {
@@ -112,7 +114,7 @@ func read(name string, r io.Reader, size int64, wanted []string) (*File, error) 
 		return nil, err
 	}
 	for _, name := range wanted {
-		if _, err := f.Column(name); err != nil {
+		if _, err := f.ColumnList(name); err != nil {
 			return nil, err
 		}
 	}
