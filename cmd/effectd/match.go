@@ -23,9 +23,11 @@ type matchCmd struct {
 	target
 	File         string   `arg:"" type:"path" help:"The service's statement, as CSV, TSV or JSON Lines."`
 	Operation    string   `short:"o" required:"" placeholder:"NAME" help:"Operation whose effects the statement lists."`
-	By           match.By `required:"" enum:"key,business-key,provider-ref,step" placeholder:"KIND" help:"Identifier that the statement shows: key (the idempotency key), business-key, provider-ref or step."`
-	KeyColumn    string   `required:"" placeholder:"NAME" help:"Column that contains the identifier, alone or within a longer text."`
+	By           match.By `required:"" placeholder:"KIND" help:"Identifier that the statement shows: key (the idempotency key), business-key, provider-ref, step, or field:NAME,… for exposed fields."`
+	KeyColumn    string   `required:"" placeholder:"NAME" help:"Column that contains the identifier, alone or within a longer text. Separate several columns with commas."`
 	AmountColumn string   `placeholder:"NAME" help:"Column that contains the amount. Without it, amounts are not compared."`
+	CreditColumn string   `placeholder:"NAME" help:"Second column of amounts, which contains the returns and other credits."`
+	Where        []string `sep:"none" placeholder:"COLUMN=VALUE" help:"Compare only the rows with this value. Repeat it to accept another value, or to test another column."`
 	Unit         string   `placeholder:"EUR|UNIT" help:"Currency of the amounts, as in EUR for 12.50, or a unit, as in eur_cents for 1250 (default: the operation's only currency)."`
 	Decimal      string   `placeholder:".|," help:"Decimal separator of the amounts, if the column does not reveal it."`
 	Sign         string   `enum:",negative,positive" default:"" placeholder:"SIGN" help:"Whether payments are negative or positive. The other sign is a return (default: inferred from the file)."`
@@ -43,6 +45,12 @@ type matchCmd struct {
 // Validate checks the combination of flags. It is called by the kong parser.
 func (c *matchCmd) Validate() error {
 	switch {
+	case c.By != "" && !c.By.IsValid():
+		return clierr.Usage(fmt.Sprintf("--by must be key, business-key, provider-ref, step or field:NAME,…, not %q", c.By), "")
+	case slices.ContainsFunc(c.Where, func(w string) bool { return !strings.Contains(w, "=") }):
+		return clierr.Usage("--where must have the form COLUMN=VALUE", "")
+	case c.AmountColumn == "" && c.CreditColumn != "":
+		return clierr.Usage("--credit-column requires --amount-column with the column of the payments", "")
 	case c.AmountColumn == "" && c.Unit+c.Decimal+c.Sign != "":
 		return clierr.Usage("--unit, --decimal and --sign require --amount-column", "")
 	case !slices.Contains([]string{"", ".", ","}, c.Decimal):
@@ -64,6 +72,9 @@ func namesOneFile(a, b string) bool {
 
 // Run implements the command.
 func (c *matchCmd) Run(e *env) error {
+	if c.By == "" {
+		return clierr.Usage("the value of --by is empty", "name the identifier that the statement shows")
+	}
 	if c.KeyColumn == "" {
 		return clierr.Usage("the value of --key-column is empty", "name the column that contains the identifier")
 	}
@@ -76,19 +87,22 @@ func (c *matchCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		rows, source, err := c.readStatement(e, options)
+		statement, source, err := c.readStatement(e, options)
 		if err != nil {
 			return err
 		}
-		options.Gaps = status.Gaps
-		ledger, err := match.ReadBooks(e.ctx, l, options, status.Time)
+		options.Gaps, options.KeyColumns = status.Gaps, statement.KeyColumns
+		ledger, err := match.ReadBooks(e.ctx, match.Node{Client: l}, options, status.Time)
 		if err != nil {
 			return err
 		}
 		if err := c.checkCoverage(e, ledger); err != nil {
 			return err
 		}
-		result := match.Compare(ledger.Entries, rows, *options)
+		result, err := match.Compare(ledger.Entries, statement, *options)
+		if err != nil {
+			return err
+		}
 		c.printWarnings(e, result, ledger)
 		// A file that cannot be written stops the command before it settles anything.
 		if err := c.writeFiles(result); err != nil {
@@ -129,6 +143,12 @@ func (c *matchCmd) buildOptions(e *env, l *client.Client, declared words.Units) 
 	if len(versions) == 0 {
 		return nil, wire.NewError(wire.UnknownOperation, fmt.Sprintf("the ledger has no operation %q", c.Operation))
 	}
+	for _, name := range c.By.Fields() {
+		if !slices.ContainsFunc(versions, func(v wire.Operation) bool { return slices.Contains(v.Exposes, name) }) {
+			return nil, clierr.Usage(fmt.Sprintf("the operation %s does not expose the field %q", c.Operation, name),
+				fmt.Sprintf("its exposed fields are %q", versions[len(versions)-1].Exposes))
+		}
+	}
 	var used []events.Unit
 	for _, v := range versions {
 		if used = append(used, v.Units...); v.Unique != nil {
@@ -168,18 +188,18 @@ func (c *matchCmd) selectUnit(units words.Units, used []events.Unit) (unit event
 }
 
 // readStatement returns the rows, and the name under which evidence cites the file.
-func (c *matchCmd) readStatement(e *env, o *match.Options) (_ []*match.Row, source string, _ error) {
-	file, err := table.Open(c.File, c.KeyColumn, c.AmountColumn, c.DateColumn)
+func (c *matchCmd) readStatement(e *env, o *match.Options) (_ *match.Statement, source string, _ error) {
+	file, err := table.Open(c.File, c.KeyColumn, c.AmountColumn, c.CreditColumn, c.DateColumn)
 	if err != nil {
 		return nil, "", err
 	}
 	layout := match.Layout{KeyColumn: c.KeyColumn, AmountColumn: c.AmountColumn, DateColumn: c.DateColumn, Decimal: c.Decimal,
-		PaidStatuses: c.PaidStatus, By: c.By, Now: e.now()}
+		CreditColumn: c.CreditColumn, Where: c.Where, PaidStatuses: c.PaidStatus, By: c.By, Now: e.now()}
 	if layout.Currency, _ = o.Units.Currency(o.Unit); c.Unit == string(o.Unit) {
 		layout.Currency.Exponent = 0
 	}
-	rows, err := match.ReadRows(file, layout)
-	return rows, citeFile(file), err
+	statement, err := match.ReadStatement(file, layout)
+	return statement, citeFile(file), err
 }
 
 // checkCoverage warns about effects that cannot be compared, and refuses to settle if a row may belong
@@ -213,12 +233,18 @@ func (c *matchCmd) settleResolvable(e *env, s *batchSettler, result *match.Resul
 			totals.add(events.Amounts{result.Unit: f.Entries[0].Amount}, f.Entries[0].At)
 		}
 	}
+	if result.HasFewExamples {
+		e.notePage(func(p *page) { printWholeRows(p, result) })
+	}
 	if len(findings) == 0 {
 		return 0, nil
 	}
 	if err := s.confirm(c.Yes, func(p *page) {
 		totals.print(p, events.OutcomeSucceeded)
 		p.field("evidence", source)
+		if result.HasFewExamples {
+			p.field("WARNING", "fewer than two rows agree, so check that each resolvable row above is a completed payment, and not incoming, pending or reversed")
+		}
 		if c.By.CanRecur() && !findings[0].Rows[0].HasDate() {
 			p.field("WARNING", "no column of dates was found, so another payment with the same key and amount matches too; if there is one, pass --date-column")
 		}

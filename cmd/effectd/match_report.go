@@ -13,7 +13,13 @@ import (
 const maxShownFindings = 20
 
 func (c *matchCmd) printWarnings(e *env, result *match.Result, ledger *match.Books) {
-	if result.MatchedRows == 0 {
+	if n := len(result.Notes); n > 0 {
+		e.note("note: ignored %s with a balance or a note, beginning with line %d", formatCount(n, "line", "lines"), result.Notes[0])
+	}
+	if result.Excluded > 0 {
+		e.note("warning: --where leaves out %s with an effect's key, which may include a return or a second payment", formatCount(result.Excluded, "row", "rows"))
+	}
+	if result.MatchedRows+result.Excluded == 0 {
 		e.note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
 	}
 	if result.IsSignInDoubt {
@@ -92,6 +98,15 @@ func printMatchFindings(p *page, result *match.Result) {
 		p.line(fmt.Sprintf("and %d more, which --out FILE lists", omitted))
 	}
 	p.line("")
+}
+
+// printWholeRows shows every cell of the rows that name an unknown effect.
+func printWholeRows(p *page, result *match.Result) {
+	for _, f := range result.Findings {
+		if f.HasRowOfUnknown() {
+			p.line(fmt.Sprintf("line %d (%s): %s", f.Rows[0].Line, f.Class, result.Cells(f.Rows[0])))
+		}
+	}
 }
 
 func printMatchSummary(p *page, s match.Summary) {

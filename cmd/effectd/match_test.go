@@ -49,7 +49,8 @@ func TestMatchSettlesOnlyWhatTheStatementProves(t *testing.T) {
 	missing, changed := b.pay("missing", "INV-1", http.StatusBadGateway), b.pay("changed", "INV-3", http.StatusBadGateway)
 	const statement = "Text,Amount,Payee\nSEPA INV-10,-50.00,Acme\nSEPA INV-2,-50.00,Acme\n"
 
-	b.match(statement, "--settle").want(t, 1).wantStderr(t, "USD 50.00", "--yes")
+	b.match(statement, "--settle").want(t, 1).wantStderr(t, "USD 50.00", "--yes", "Payee: Acme")
+	b.match(statement, "--by", "field:memo").want(t, 2).wantStderr(t, "does not expose")
 	b.match(statement, "--settle", "--yes", "--amount-column=").want(t, 2).wantStderr(t, "costs money")
 	b.match(statement, "--settle", "--yes", "--unit", "EUR").want(t, 2).wantStderr(t, "usd_cents")
 	b.match(statement, "--settle", "--yes", "--key-column", "Payee").want(t, 1).wantStderr(t, "no row names an effect")

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -22,7 +23,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := fmt.Fprintln(statement, "Date,Reference,Amount"); err != nil {
+	if _, err := fmt.Fprintln(statement, "Date,Payee,Reference,Amount"); err != nil {
 		log.Fatal(err)
 	}
 	b := &bank{statement: statement}
@@ -43,8 +44,9 @@ type bank struct {
 
 func (b *bank) transfer(w http.ResponseWriter, r *http.Request) {
 	var t struct {
-		Invoice string  `json:"invoice"`
-		Amount  float64 `json:"amount"`
+		Invoice  string  `json:"invoice"`
+		Supplier string  `json:"supplier"`
+		Amount   float64 `json:"amount"`
 	}
 	if err := json.NewDecoder(r.Body).Decode(&t); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -56,18 +58,20 @@ func (b *bank) transfer(w http.ResponseWriter, r *http.Request) {
 	if !again && n%90 == 0 {
 		panic(http.ErrAbortHandler) // fail before the transfer
 	}
-	b.book("Transfer "+t.Invoice, -t.Amount)
+	b.book(t.Supplier, "Transfer "+t.Invoice, -t.Amount)
 	if !again && n%150 == 7 {
-		b.book("Return of "+t.Invoice, t.Amount)
+		b.book(t.Supplier, "Return of "+t.Invoice, t.Amount)
 	}
 	if !again && n%6 == 0 {
 		panic(http.ErrAbortHandler) // lose the response
 	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(map[string]string{"id": rand.Text(), "status": "booked"})
 }
 
-func (b *bank) book(text string, cents float64) {
+func (b *bank) book(payee, text string, cents float64) {
 	today := time.Now().Format(time.DateOnly) //nolint:forbidigo // a program of its own
-	_, err := fmt.Fprintf(b.statement, "%s,%s,%.2f\n", today, text, cents/100)
+	_, err := fmt.Fprintf(b.statement, "%s,%q,%s,%.2f\n", today, payee, text, cents/100)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -13,6 +15,7 @@ import (
 type Ledger interface {
 	List(context.Context, wire.ListRequest) (wire.List[wire.Effect], error)
 	Report(context.Context, wire.ReportRequest) (wire.Report, error)
+	Fields(context.Context, events.EffectID) (map[string]jsontext.Value, error)
 }
 
 // Books holds the effects of an operation that the user can see, oldest first.
@@ -56,6 +59,9 @@ func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*
 		return nil, err
 	}
 	slices.Reverse(b.Entries)
+	if err := readFields(ctx, l, o.By.Fields(), b.Entries); err != nil {
+		return nil, err
+	}
 	open := slices.DeleteFunc(slices.Clone(b.Entries), func(e *Entry) bool { return e.standing != unknown })
 	if !o.By.CanRecur() || len(open) == 0 {
 		return b, nil

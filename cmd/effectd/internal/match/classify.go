@@ -22,7 +22,7 @@ func (r *Result) sortRows(rows []*Row) (m movements) {
 			m.void = append(m.void, row)
 		case row.status == unclear:
 			m.unclear = append(m.unclear, row)
-		case row.amount*r.Sign < 0:
+		case row.amount*r.Sign < 0, row.credit > 0:
 			m.returns = append(m.returns, row)
 		case row.refunded > 0:
 			m.payments, m.returns = append(m.payments, row), append(m.returns, row)
@@ -38,7 +38,7 @@ func (r *Result) netOf(row *Row) int64 {
 	if row.status != booked {
 		return 0
 	}
-	return row.amount*r.Sign - row.refunded
+	return row.amount*r.Sign - row.refunded - row.credit
 }
 
 // addAmounts saturates far above any valid amount, so that no sum overflows.
@@ -55,7 +55,7 @@ func (r *Result) classify(g *group) Finding {
 	if len(candidates) == 0 {
 		f.Entries = g.entries
 	}
-	switch {
+	switch split := r.describeSplitReturn(candidates, m); {
 	case g.isShared:
 		f.Class, f.Detail = Ambiguous, "another row names this key together with other keys"
 	case len(candidates) > 1 && isRepayment(candidates, m):
@@ -63,6 +63,8 @@ func (r *Result) classify(g *group) Finding {
 		if len(m.returns) == 0 {
 			f.Detail = "paid by a later attempt"
 		}
+	case split != "":
+		f.Class, f.Detail = Agrees, split
 	case len(candidates) > 1:
 		f.Class, f.Detail = Ambiguous, fmt.Sprintf("%d effects with this key were or may have been performed", len(candidates))
 	case len(m.unclear) > 0:
@@ -84,6 +86,9 @@ func (r *Result) classify(g *group) Finding {
 	}
 	if f.Class == Resolvable && r.By.CanRecur() {
 		f.Class, f.Detail = checkOwner(candidates[0], m.payments[0], g.entries)
+	}
+	if f.Class == Resolvable {
+		f.Class, f.Detail = r.checkExcluded(candidates[0], g)
 	}
 	return f
 }
@@ -125,6 +130,8 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 		return Differs, "the effect is in another currency"
 	case e.standing == inFlight:
 		return Differs, "the effect has no outcome yet"
+	case !isPaid && isReturned && r.isSignedByDirection && m.returns[0].flow == incoming:
+		return Differs, r.describeIncoming(m.returns[0])
 	case !isPaid && isReturned:
 		return Differs, "a return, whose payment is not on this statement"
 	case !isPaid && e.standing == reversed:
@@ -138,7 +145,7 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 	case isReturned:
 		return Agrees, "returned according to both"
 	case e.standing == reversed:
-		return Differs, "on the statement without a return, but not charged"
+		return Differs, "on the statement without a return, but not charged; if the return is on a later statement, pass --until, and if this row is the return, --sign"
 	case e.standing == failedInFull:
 		return Differs, "on the statement, but recorded as failed"
 	case m.net != e.Amount:
@@ -164,19 +171,24 @@ func (r *Result) checkProof(e *Entry, m movements, others int) (Class, string) {
 		return Differs, "the effect is outside the period of --since and --until"
 	case row.doubt != "":
 		return Ambiguous, row.doubt
+	case row.flow == incoming && !r.collects:
+		return Ambiguous, r.describeIncoming(row)
 	case row.mayBeCut:
 		return Ambiguous, "the file may be cut off in this row; if it is complete, add a line break at its end"
 	case r.IsSignInDoubt:
 		return Ambiguous, "the row may be a payment or a return; pass --sign"
+	case r.unkeyed[e.requested] && r.By != ByBusinessKey:
+		return Ambiguous, "another effect with this amount lacks a field of --by"
 	case r.unkeyed[e.requested]:
 		return Ambiguous, "an effect with this amount is older than the operation's current business key"
 	}
 	return Resolvable, ""
 }
 
-// returnStems are the beginnings of the words with which statements describe a return.
-var returnStems = []string{"return", "refund", "revers", "reject", "chargeback", "dispute", "failure",
-	"retour", "storn", "rücküberw", "rueckueberw", "rücklast", "ruecklast", "rückbuch", "rueckbuch", "rückgabe", "rueckgabe", "rückzahl"}
+func (r *Result) describeIncoming(row *Row) string {
+	return fmt.Sprintf("the row is incoming, because its %s is %q; if the operation collects money, select such rows with --where",
+		r.statement.columns[row.flowColumn], row.cells[row.flowColumn])
+}
 
 // findReturnWord returns a word of the row that suggests a return. A word in the operation's name or
 // in the key describes the action itself, which can be a refund.

@@ -33,6 +33,8 @@ type Options struct {
 	By        By
 	// KeyTemplate is the operation's `unique.key`.
 	KeyTemplate string
+	// KeyColumns is [Statement.KeyColumns].
+	KeyColumns int
 	// Unit is the unit of the statement's amounts. If it is empty, amounts are not compared.
 	Unit  events.Unit
 	Units words.Units
@@ -57,6 +59,13 @@ type Finding struct {
 	Entries []*Entry
 	Rows    []*Row
 	Detail  string
+
+	mayBeExcluded bool // a row that --where leaves out may be the payment
+}
+
+// HasRowOfUnknown reports whether a row names an unknown effect.
+func (f *Finding) HasRowOfUnknown() bool {
+	return len(f.Rows) > 0 && slices.ContainsFunc(f.Entries, func(e *Entry) bool { return e.standing == unknown })
 }
 
 // A Result holds the findings of a comparison.
@@ -67,7 +76,16 @@ type Result struct {
 	MatchedRows int
 	// IsSignInDoubt is set if payments cannot be told from returns. Nothing is resolvable then.
 	IsSignInDoubt bool
+	// HasFewExamples is set if too few rows agree to show how a payment looks.
+	HasFewExamples bool
+	// Notes has the lines that were ignored as a balance or a disclaimer.
+	Notes []int
+	// Excluded is the number of rows that name an effect, but that --where leaves out.
+	Excluded int
 
+	statement           *Statement
+	collects            bool // the user has confirmed that the operation's payments are incoming
+	isSignedByDirection bool
 	// unkeyed holds the amounts of the effects that a row may refer to although they lack the key.
 	unkeyed map[int64]bool
 }
@@ -76,28 +94,37 @@ type Result struct {
 const maxNamedEntries = 10
 
 // Compare classifies every row, and every effect that a row names or that is expected in the period.
-func Compare(entries []*Entry, rows []*Row, o Options) *Result {
-	r := &Result{Options: o, unkeyed: map[int64]bool{}, Findings: make([]Finding, 0, max(len(entries), len(rows)))}
+// It fails if an unreadable line names an effect. A statement can be compared only once.
+func Compare(entries []*Entry, s *Statement, o Options) (*Result, error) {
+	r := &Result{Options: o, statement: s, unkeyed: map[int64]bool{}, Findings: make([]Finding, 0, max(len(entries), len(s.rows)))}
 	ix, groups := r.groupEntries(entries)
-	for _, row := range rows {
-		r.assign(row, ix.find(row.Text))
+	rows := make([]*Row, 0, len(s.rows))
+	for _, row := range s.rows {
+		switch named := ix.findIn(row.keys); {
+		case row.isNote && len(named) == 0:
+			r.Notes = append(r.Notes, row.Line)
+		case row.fault != nil:
+			return nil, row.fault
+		default:
+			rows = append(rows, row)
+			r.assign(row, named)
+		}
 	}
-	if r.Sign == 0 {
-		r.Sign, r.IsSignInDoubt = inferSign(groups, rows)
-	}
+	r.orient(groups, rows)
 	for _, g := range groups {
 		if len(g.rows) > 0 {
 			r.Findings = append(r.Findings, r.classify(g))
 		} else if !g.isShared {
-			r.addMissing(g.entries)
+			r.addMissing(g)
 		}
 	}
+	r.checkLikeness(groups)
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.firstLine(), b.firstLine()) })
-	return r
+	return r, nil
 }
 
 func (r *Result) groupEntries(entries []*Entry) (*index, []*group) {
-	ix := &index{by: r.By, groups: make(map[string]*group, len(entries))}
+	ix := &index{by: r.By, groups: make(map[string]*group, len(entries)), paths: map[path]*group{}}
 	var groups []*group
 	for _, e := range entries {
 		key := normalize(e.Key)
@@ -108,6 +135,9 @@ func (r *Result) groupEntries(entries []*Entry) (*index, []*group) {
 		}
 		if g.entries = append(g.entries, e); key != "" {
 			ix.add(key, g)
+		}
+		if len(e.parts) > 1 {
+			ix.addParts(e.parts, g)
 		}
 		if e.lacksCurrentKey && e.standing != notPerformed {
 			r.unkeyed[e.requested] = true
@@ -125,6 +155,13 @@ func (r *Result) groupEntries(entries []*Entry) (*index, []*group) {
 
 // assign adds a row to the group that it names, or else gives it a finding of its own.
 func (r *Result) assign(row *Row, named []*group) {
+	if row.isExcluded {
+		r.Excluded += min(len(named), 1)
+		for _, g := range named {
+			g.excluded = append(g.excluded, row)
+		}
+		return
+	}
 	if len(named) == 0 {
 		r.Findings = append(r.Findings, Finding{Class: OnlyInStatement, Rows: []*Row{row}, Detail: row.remark})
 		return
@@ -142,8 +179,8 @@ func (r *Result) assign(row *Row, named []*group) {
 }
 
 // addMissing reports the effects that the statement should show, but that no row names.
-func (r *Result) addMissing(entries []*Entry) {
-	for _, e := range entries {
+func (r *Result) addMissing(g *group) {
+	for _, e := range g.entries {
 		if !r.isInPeriod(e.At) || e.isForeign {
 			continue
 		}
@@ -156,35 +193,10 @@ func (r *Result) addMissing(entries []*Entry) {
 		default:
 			continue
 		}
+		r.noteExcluded(&f, g)
 		if e.Key == "" {
 			f.Detail = "the effect has no " + string(r.By) + ", so the statement was not searched for it"
 		}
 		r.Findings = append(r.Findings, f)
 	}
-}
-
-// inferSign returns the sign that most keys have. That alone would take the returns on a later
-// statement for payments, so the sign is in doubt unless the file as a whole supports it. Banks show
-// returns as positive amounts, so that sign needs a clearer majority.
-func inferSign(groups []*group, rows []*Row) (sign int64, isInDoubt bool) {
-	keys := map[int]int{}
-	for _, g := range groups {
-		keys[prevailingSign(g.rows)]++
-	}
-	positive, negative, file := keys[1], keys[-1], prevailingSign(rows)
-	switch {
-	case positive > negative:
-		return 1, file <= 0 || positive <= 2*negative
-	case negative > positive:
-		return -1, file > 0
-	}
-	return int64(cmp.Or(file, -1)), positive > 0
-}
-
-func prevailingSign(rows []*Row) int {
-	balance := 0
-	for _, row := range rows {
-		balance += cmp.Compare(row.amount, 0)
-	}
-	return cmp.Compare(balance, 0)
 }

@@ -27,14 +27,14 @@ var (
 		"created date (utc)", "created (utc)", "created utc", "created", "created at", "timestamp", "value date", "wertstellung"}
 	otherDate   = regexp.MustCompile(`(?i)invoice|order|due|birth|expir|period|statement|rechnung|fällig`)
 	timeOfDay   = regexp.MustCompile(`,?[ T]\d\d?:.*`)
-	dateLayouts = []string{"2006-1-2", "2006/1/2", "20060102", "2.1.2006", "2.1.06", "2/1/2006", "1/2/2006", "2/1/06", "1/2/06", "2-1-2006",
+	dateLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "2006.1.2.", "20060102", "2.1.2006", "2.1.06", "2/1/2006", "1/2/2006", "2/1/06", "1/2/06", "2-1-2006",
 		"1-2-2006", "2 Jan 2006", "2 Jan 06", "2-Jan-2006", "2-Jan-06", "Jan 2, 2006", "2 January 2006", "January 2, 2006"}
 )
 
 // findDateColumn returns the column of the booking date, by its name or else by its first cell, or -1.
-func findDateColumn(f *table.File, key int) int {
+func findDateColumn(f *table.File, keys []int) int {
 	for _, name := range dateColumns {
-		if i, err := f.Column(name); err == nil && i != key {
+		if i, err := f.Column(name); err == nil && !slices.Contains(keys, i) {
 			return i
 		}
 	}
@@ -43,7 +43,7 @@ func findDateColumn(f *table.File, key int) int {
 		break
 	}
 	for i, name := range f.Columns[:min(len(f.Columns), len(first.Cells))] {
-		if i != key && !otherDate.MatchString(name) && looksLikeDate(first.Cells[i]) {
+		if !slices.Contains(keys, i) && !otherDate.MatchString(name) && looksLikeDate(first.Cells[i]) {
 			return i
 		}
 	}
@@ -72,7 +72,7 @@ func newDateReader(f *table.File, column int, now time.Time) dateReader {
 	days := map[string]bool{}
 	for row, err := range f.Rows() {
 		if err != nil {
-			break // reported when the rows are read
+			continue // reported when the rows are read
 		}
 		days[dayOf(row.Cells[column])] = true
 	}

@@ -5,8 +5,12 @@
 //	T1  An unknown effect is resolvable only if exactly one payment on the statement has its key and
 //	    its amount, and no other effect that was or may have been performed has that key.
 //	T2  A missing row proves nothing, so no class means that an effect did not happen.
-//	T3  Every row belongs to exactly one finding, and the order of the rows does not change a class.
+//	T3  Every selected row belongs to exactly one finding, and the order of the rows does not change a class.
 //	T4  A period never hides an effect from a row. It only limits which effects are expected.
 //	T5  A step or business key can recur, so its row resolves nothing if a date, another operation or a
 //	    restore suggests that it is another payment.
+//	T6  No incoming, pending or reversed row resolves an effect. Such a row is recognized by its sign, by a
+//	    known word, or by being unlike the rows that agree. Where too few agree, a person sees the whole row.
+//	T7  A line that is left out, by --where or as a footer, is still searched for keys, so that it neither
+//	    hides the return of an unknown effect nor passes for a missing row.
 package match

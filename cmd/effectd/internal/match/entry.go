@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -33,7 +34,10 @@ type Entry struct {
 	Amount int64
 	At     events.Instant
 
-	alias              string // the whole business key, of which Key is the variable part
+	alias              string   // the whole business key, of which Key is the variable part
+	parts              []string // the values of Key, if they are searched separately
+	returned           int64    // the part of the payment that the ledger records as returned
+	returnedAt         events.Instant
 	requested          int64
 	stepKey            events.IdempotencyKey
 	mayBeAbsent        bool // was replaced, and either failed or was sent outside the period
@@ -72,11 +76,20 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 			}
 		}
 	}
+	if e.standing == reversed || len(x.Corrections) > 0 {
+		e.returned = max(0, cmp.Or(x.Cost[o.Unit], e.requested)-e.Amount)
+	}
+	if len(x.Corrections) > 0 {
+		e.returnedAt = x.Corrections[0].At
+	}
 	switch o.By {
 	case ByKey:
 		e.Key = keySent
 	case ByStep:
 		e.Key = e.Step
+		if o.KeyColumns > 1 && strings.Count(e.Step, "/") >= o.KeyColumns-1 {
+			e.parts = table.SplitKey(e.Step, o.KeyColumns)
+		}
 	case ByProviderRef:
 		if e.Key = x.ProviderRef; x.Completion != nil {
 			e.Key, e.alias = cmp.Or(x.Completion.ProviderRef, x.ProviderRef), x.ProviderRef
@@ -84,6 +97,9 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 	case ByBusinessKey:
 		key, fits := variablePart(x.BusinessKey, o.KeyTemplate)
 		e.Key, e.alias, e.lacksCurrentKey = key, x.BusinessKey, !fits
+		if o.KeyColumns > 1 && fits {
+			e.parts = splitBusinessKey(key, o.KeyTemplate)
+		}
 	}
 	return e
 }

@@ -21,7 +21,28 @@ const (
 )
 
 // CanRecur reports whether people choose the identifier, so that another payment can have it too.
-func (b By) CanRecur() bool { return b == ByBusinessKey || b == ByStep }
+func (b By) CanRecur() bool { return b == ByBusinessKey || b == ByStep || b.Fields() != nil }
+
+// Fields returns the names in `field:NAME,…`, or nil for another identifier.
+func (b By) Fields() []string {
+	list, hasFields := strings.CutPrefix(string(b), "field:")
+	if !hasFields {
+		return nil
+	}
+	names := strings.Split(list, ",")
+	for i, name := range names {
+		names[i] = strings.TrimPrefix(strings.TrimSpace(name), "field:")
+	}
+	return names
+}
+
+// IsValid reports whether b is a value of --by.
+func (b By) IsValid() bool {
+	if names := b.Fields(); names != nil {
+		return !slices.Contains(names, "")
+	}
+	return slices.Contains([]By{ByKey, ByBusinessKey, ByProviderRef, ByStep}, b)
+}
 
 // normalize removes the differences that banks introduce: letter case and runs of spaces.
 func normalize(text string) string {
@@ -30,8 +51,9 @@ func normalize(text string) string {
 
 // A group holds the effects that have one key, and the rows that name only that key.
 type group struct {
-	entries []*Entry
-	rows    []*Row
+	entries  []*Entry
+	rows     []*Row
+	excluded []*Row // by --where
 	// isShared is set if a row names this key together with another.
 	isShared bool
 }
@@ -41,6 +63,9 @@ type index struct {
 	by      By
 	groups  map[string]*group
 	lengths []int // the distinct lengths of the keys, in ascending order
+	// parts finds the first, second and further values of the keys that have several.
+	parts []*index
+	paths map[path]*group
 }
 
 func (ix *index) add(key string, g *group) {

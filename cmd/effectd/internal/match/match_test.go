@@ -73,22 +73,23 @@ func newEffect(fate, invoice string, cents int64) wire.Effect {
 
 // compare fills in the options and the layout of a bank's statement in euros.
 func compare(effects []wire.Effect, statement string, o Options, l Layout) (*Result, error) {
-	o.By, o.Unit, o.KeyTemplate = cmp.Or(o.By, ByBusinessKey), "eur_cents", "invoice/${payload.invoice}"
+	o.By, o.Unit, o.KeyTemplate = cmp.Or(o.By, ByBusinessKey), "eur_cents", cmp.Or(o.KeyTemplate, "invoice/${payload.invoice}")
 	l.KeyColumn, l.AmountColumn, l.By = cmp.Or(l.KeyColumn, "Text"), cmp.Or(l.AmountColumn, "Amount"), o.By
-	l.Currency = words.Currency{Code: "EUR", Exponent: 2}
+	l.Currency = cmp.Or(l.Currency, words.Currency{Code: "EUR", Exponent: 2})
 	f, err := table.Read("statement.csv", strings.NewReader(statement), l.KeyColumn, l.AmountColumn)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := ReadRows(f, l)
+	s, err := ReadStatement(f, l)
 	if err != nil {
 		return nil, err
 	}
+	o.KeyColumns = s.KeyColumns
 	books, err := ReadBooks(context.Background(), fixedLedger(effects), &o, sent+1)
 	if err != nil {
 		return nil, err
 	}
-	return Compare(books.Entries, rows, o), nil
+	return Compare(books.Entries, s, o)
 }
 
 func TestClasses(t *testing.T) {
@@ -266,8 +267,11 @@ func TestFilesKeepTextAndCanBeReadBack(t *testing.T) {
 	}
 }
 
-// A pagedLedger lists unknown payments, and reports some more that have been collected.
-type pagedLedger struct{ listed, collected int }
+// A pagedLedger lists unknown and charged payments, and reports some more that have been collected.
+type pagedLedger struct {
+	Ledger
+	listed, collected int
+}
 
 func (l pagedLedger) Report(context.Context, wire.ReportRequest) (wire.Report, error) {
 	return wire.Report{Items: []wire.ReportRow{{Spending: wire.Spending{Unit: "effects", Count: int64(l.listed + l.collected)}}}}, nil
@@ -276,7 +280,7 @@ func (l pagedLedger) Report(context.Context, wire.ReportRequest) (wire.Report, e
 func (l pagedLedger) List(_ context.Context, r wire.ListRequest) (page wire.List[wire.Effect], _ error) {
 	var next int
 	for fmt.Sscan(r.Cursor, &next); next < l.listed && len(page.Items) < int(r.Limit); next++ {
-		page.Items = append(page.Items, newEffect("unknown", fmt.Sprint("INV-", next), 1250))
+		page.Items = append(page.Items, newEffect([]string{"unknown", "paid"}[next%2], fmt.Sprint("INV-", next), 1250))
 	}
 	if next < l.listed {
 		page.Cursor = fmt.Sprint(next)
@@ -286,7 +290,7 @@ func (l pagedLedger) List(_ context.Context, r wire.ListRequest) (page wire.List
 
 func TestCollectedEffectsAreCounted(t *testing.T) {
 	for want := range 2 {
-		b, err := ReadBooks(t.Context(), pagedLedger{1200, want}, &Options{By: ByStep}, sent+1)
+		b, err := ReadBooks(t.Context(), pagedLedger{listed: 1200, collected: want}, &Options{By: ByStep}, sent+1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -296,29 +300,42 @@ func TestCollectedEffectsAreCounted(t *testing.T) {
 	}
 }
 
-// BenchmarkMatch measures everything but the node's replies.
+// BenchmarkMatch measures everything but the node's replies, and fails if 100,000 rows take more than
+// 12 times as long as 10,000. Both sizes process the same number of rows, so that noise affects them alike.
 func BenchmarkMatch(b *testing.B) {
-	for _, n := range []int{10_000, 100_000} {
-		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			var text strings.Builder
-			text.WriteString("Date;Text;Amount;Currency\n")
-			for i := range n {
-				fmt.Fprintf(&text, "17.03.2026;SEPA transfer to Acme Supplies Ltd EREF+INV-%d thank you;-12,50;EUR\n", i)
-			}
-			o := Options{By: ByStep, Unit: "eur_cents"}
-			for b.Loop() {
-				f, _ := table.Read("statement.csv", strings.NewReader(text.String()), "Text")
-				rows, _ := ReadRows(f, Layout{KeyColumn: "Text", AmountColumn: "Amount", By: ByStep, Currency: words.Currency{Code: "EUR", Exponent: 2}})
-				books, _ := ReadBooks(b.Context(), pagedLedger{listed: n}, &o, sent+1)
-				r := Compare(books.Entries, rows, o)
-				r.FindingsCSV()
-				if got := r.Summarize().Counts[Resolvable]; got != n {
-					b.Fatalf("%d are resolvable, want %d", got, n)
-				}
-			}
-			var m runtime.MemStats
-			runtime.ReadMemStats(&m)
-			b.ReportMetric(float64(m.Sys>>20), "peak-MiB")
-		})
+	var small, large time.Duration
+	for b.Loop() {
+		for range 10 {
+			small += timeMatch(b, 10_000) / 10
+		}
+		large += timeMatch(b, 100_000)
 	}
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	ratio := float64(large) / float64(small)
+	b.ReportMetric(float64(m.Sys>>20), "peak-MiB")
+	b.ReportMetric(large.Seconds()/float64(b.N), "s/100000-rows")
+	b.ReportMetric(ratio, "ratio")
+	if ratio > 12 {
+		b.Errorf("100,000 rows take %.1f times as long as 10,000, want at most 12", ratio)
+	}
+}
+
+func timeMatch(b *testing.B, n int) time.Duration {
+	var text strings.Builder
+	text.WriteString("Date;Text;Amount;Currency;Direction;Balance\n")
+	for i := range n {
+		fmt.Fprintf(&text, "17.03.2026;SEPA transfer to Acme Supplies Ltd EREF+INV-%d thank you;12,50;EUR;OUT;%[1]d,00\n", i)
+	}
+	runtime.GC()
+	start, o := time.Now(), Options{By: ByStep, Unit: "eur_cents"}
+	f, _ := table.Read("statement.csv", strings.NewReader(text.String()), "Text")
+	s, _ := ReadStatement(f, Layout{KeyColumn: "Text", AmountColumn: "Amount", By: ByStep, Currency: words.Currency{Code: "EUR", Exponent: 2}})
+	books, _ := ReadBooks(b.Context(), pagedLedger{listed: n}, &o, sent+1)
+	r, _ := Compare(books.Entries, s, o)
+	r.FindingsCSV()
+	if got := r.Summarize().Counts[Resolvable]; got != n/2 {
+		b.Fatalf("%d are resolvable, want %d", got, n/2)
+	}
+	return time.Since(start)
 }

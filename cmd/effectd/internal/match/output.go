@@ -120,7 +120,7 @@ func (r *Result) FindingsCSV() []byte {
 func (r *Result) UnknownCSV() []byte {
 	out := newCSV(idColumn, "run_id", "step", "key", "key_sent", "sent_at", "amount", "unit", reviewColumn)
 	for _, f := range r.Findings {
-		if f.Class != StillUnknown {
+		if f.Class != StillUnknown || f.mayBeExcluded {
 			continue
 		}
 		e := f.Entries[0]

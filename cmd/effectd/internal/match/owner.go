@@ -58,19 +58,30 @@ func (o *Options) lastRestore(sent events.Instant) (at events.Instant) {
 // because one account can serve several operations.
 func findRivals(ctx context.Context, l Ledger, o *Options, report wire.Report, open []*Entry) error {
 	ix, _ := (&Result{Options: *o, unkeyed: map[int64]bool{}}).groupEntries(open)
-	visit := func(x *wire.Effect) {
-		if other := NewEntry(x, o); other.standing != notPerformed {
-			for _, g := range slices.Concat(ix.find(other.Step), ix.find(x.BusinessKey)) {
-				g.markRival(other, x.Operation)
-			}
-		}
+	amounts := map[int64]bool{}
+	for _, e := range open {
+		amounts[e.requested] = true
 	}
 	for _, row := range report.Items {
 		if row.Operation == o.Operation || row.Unit != o.Unit {
 			continue
 		}
-		if err := scan(ctx, l, row.Operation, report.Position, visit); err != nil {
+		var others []*Entry
+		if err := scan(ctx, l, row.Operation, report.Position, func(x *wire.Effect) {
+			other := NewEntry(x, o)
+			if hasAmount := amounts[other.requested] || amounts[other.Amount]; hasAmount && other.standing != notPerformed {
+				other.alias, others = x.BusinessKey, append(others, other)
+			}
+		}); err != nil {
 			return err
+		}
+		if err := readFields(ctx, l, o.By.Fields(), others); err != nil {
+			return err
+		}
+		for _, other := range others {
+			for _, g := range slices.Concat(ix.findIn([]string{other.Step}), ix.findIn([]string{other.alias}), ix.findIn(other.parts)) {
+				g.markRival(other, row.Operation)
+			}
 		}
 	}
 	return nil

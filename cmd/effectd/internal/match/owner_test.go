@@ -7,6 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -43,6 +47,12 @@ func (l fixedLedger) List(_ context.Context, r wire.ListRequest) (wire.List[wire
 	return wire.List[wire.Effect]{Items: slices.DeleteFunc(slices.Clone(l), func(x wire.Effect) bool {
 		return (x.Operation == "express") != (r.Operation == "express")
 	})}, nil
+}
+
+// Fields takes the payload from the effect's result.
+func (l fixedLedger) Fields(_ context.Context, id events.EffectID) (fields map[string]jsontext.Value, err error) {
+	err = json.Unmarshal(l[slices.IndexFunc(l, func(x wire.Effect) bool { return x.EffectID == id })].Result, &fields)
+	return fields, err
 }
 
 func TestRowOfAnotherPaymentResolvesNothing(t *testing.T) {

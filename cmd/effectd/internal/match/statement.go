@@ -1,7 +1,10 @@
 package match
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,8 +26,10 @@ const (
 // A Row is one line of a statement.
 type Row struct {
 	Line int
-	Text string // the cell of the key column
+	Text string // the cells of the key columns
 
+	cells, keys      []string
+	credit           int64
 	amount, refunded int64
 	kind             string // the service's name for the type of transaction
 	remark           string // why the row is not booked
@@ -33,7 +38,13 @@ type Row struct {
 	isDateNamed      bool // the user has named the date's column
 	status           status
 	mayBeCut         bool
-	isDebit          bool // according to a column other than the amount
+	flow             flow
+	flowColumn       int
+	isMarked         bool  // a cell has a word such as Pending
+	hasOpenStatus    bool  // its status means neither a payment nor a failure
+	isExcluded       bool  // by --where
+	isNote           bool  // a balance or a disclaimer, unless it names an effect
+	fault            error // why a note cannot be read as a row
 }
 
 func (r *Row) isBefore(at events.Instant) bool { return r.HasDate() && r.date.latest < at }
@@ -44,6 +55,8 @@ func (r *Row) HasDate() bool { return r.date.latest != 0 }
 // A Layout describes a statement. Only KeyColumn is required.
 type Layout struct {
 	KeyColumn, AmountColumn, DateColumn string
+	CreditColumn                        string
+	Where                               []string // COLUMN=VALUE
 	Decimal                             string
 	// Currency is that of the amounts. Its exponent is 0 if they are in minor units.
 	Currency words.Currency
@@ -53,65 +66,82 @@ type Layout struct {
 	Now          time.Time
 }
 
-// The names of the columns that qualify a row, and their values.
-var (
-	statusColumns    = []string{"status", "transaction status", "payment status", "payout status"}
-	currencyColumns  = []string{"currency", "currency code", "währung", "waehrung", "ccy"}
-	directionColumns = []string{"balance impact", "debit/credit", "credit/debit", "dr/cr", "d/c", "soll/haben", "s/h", "type"}
-	kindColumns      = []string{"type", "transaction type", "reporting category", "typ", "buchungstext", "umsatzart"}
+// A Statement holds the rows of a file.
+type Statement struct {
+	// KeyColumns is the number of key columns.
+	KeyColumns int
 
-	paidStatuses = []string{"paid", "succeeded", "success", "successful", "completed", "complete", "booked", "posted", "settled",
-		"cleared", "executed", "processed", "available", "ok", "gebucht", "abgeschlossen", "ausgeführt"}
-	voidStatuses = []string{"failed", "denied", "declined", "rejected", "canceled", "cancelled", "voided", "abgelehnt", "fehlgeschlagen"}
-	unpaidMarks  = slices.Concat(voidStatuses, []string{"pending", "scheduled", "unpaid", "returned", "reversed", "reverted", "bounced",
-		"vorgemerkt", "umsatz vorgemerkt", "ausstehend", "storniert"})
-	signByWord = map[string]int64{"debit": -1, "dr": -1, "d": -1, "soll": -1, "s": -1, "credit": 1, "cr": 1, "c": 1, "haben": 1, "h": 1}
-)
+	rows                      []*Row
+	columns                   []string
+	compared                  []int   // the columns in which a payment must be like the rows that agree
+	paid                      wordSet // the statuses of a payment
+	hasCredits, hasSignColumn bool
+	selectsIncoming           bool
+}
 
 // A rowReader holds the indexes of a statement's columns. An absent column has the index -1.
 type rowReader struct {
 	Layout
 	file                                        *table.File
-	key, amount, date                           int
+	keys, directions                            []int
+	amount, credit, date                        int
 	status, currency, direction, kind, refunded int
 	captured, dispute                           int
-	amounts, refunds                            *table.Amounts
+	amounts, credits, refunds                   *table.Amounts
 	dates                                       dateReader
+	where                                       selection
+	paid                                        wordSet
 }
 
-// ReadRows reads a statement. It fails at the first row that is incomplete or unreadable, because that
-// row could be a return or a second payment.
-func ReadRows(f *table.File, l Layout) ([]*Row, error) {
+// ReadStatement reads a statement. It fails at the first row that is incomplete or unreadable, because that
+// row could be a return or a second payment. Balances and the notes below the last row are exempt.
+func ReadStatement(f *table.File, l Layout) (*Statement, error) {
 	r, err := newRowReader(f, l)
 	if err != nil {
 		return nil, err
 	}
-	var rows []*Row
-	for cells, err := range f.Rows() {
-		if err != nil {
-			return nil, err
-		}
-		row, err := r.read(cells)
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, row)
+	s := &Statement{KeyColumns: len(r.keys), columns: labelColumns(f), paid: r.paid, hasCredits: r.credit >= 0}
+	if s.rows, err = r.readAll(); err != nil {
+		return nil, err
 	}
-	signDebits(rows)
-	return rows, nil
+	for i := range f.Columns {
+		if r.where[i] == nil && !slices.Contains(r.keys, i) && !slices.Contains([]int{r.amount, r.credit, r.refunded, r.date}, i) {
+			s.compared = append(s.compared, i)
+		}
+	}
+	s.hasSignColumn = slices.ContainsFunc(s.rows, func(row *Row) bool { return row.flow != 0 && row.flowColumn == r.direction })
+	s.selectsIncoming = r.where.selectsIncoming(s.rows)
+	return s, nil
 }
 
-// signDebits negates the debits of a statement whose amounts have no signs. In any other statement,
-// the sign is the better evidence: the type D can stand for a deposit.
-func signDebits(rows []*Row) {
-	if slices.ContainsFunc(rows, func(r *Row) bool { return r.amount < 0 }) {
-		return
-	}
-	for _, row := range rows {
-		if row.isDebit {
-			row.amount = -row.amount
+func (r *rowReader) readAll() (rows []*Row, _ error) {
+	var previous, footer *Row
+	for cells, err := range r.file.Rows() {
+		row := &Row{Line: cells.Line, cells: cells.Cells}
+		if err == nil {
+			row.isExcluded, row.isNote = r.where.excludes(cells), r.isNote(cells)
+			err = r.read(cells, row)
+		} else if !errors.Is(err, table.ErrShortRow) {
+			return nil, err
 		}
+		switch {
+		case err == nil:
+		case row.isExcluded:
+			row.status, row.amount = unclear, 0
+		case isBalance(cells):
+			row.markAsNote(cells, err)
+		case r.mayBeFooter(cells, err, previous):
+			row.markAsNote(cells, err)
+			footer = cmp.Or(footer, row)
+		default:
+			return nil, err
+		}
+		if footer != nil && !row.isNote {
+			return nil, footer.fault
+		}
+		rows, previous = append(rows, row), row
 	}
+	return rows, nil
 }
 
 func newRowReader(f *table.File, l Layout) (_ *rowReader, err error) {
@@ -128,8 +158,8 @@ func newRowReader(f *table.File, l Layout) (_ *rowReader, err error) {
 		}
 		return -1
 	}
-	r := &rowReader{Layout: l, file: f, key: named(l.KeyColumn), amount: named(l.AmountColumn), date: named(l.DateColumn),
-		status: optional(statusColumns...), direction: optional(directionColumns...), kind: optional(kindColumns...),
+	r := &rowReader{Layout: l, file: f, credit: named(l.CreditColumn), amount: named(l.AmountColumn), date: named(l.DateColumn),
+		status: optional(statusColumns...), direction: optional(signColumns...), kind: optional(kindColumns...),
 		refunded: optional("amount refunded", "amount reversed"), captured: optional("captured"), dispute: optional("dispute status")}
 	// Some banks repeat the currency's column after each column of amounts.
 	if next := r.amount + 1; next < len(f.Columns) && slices.Contains(currencyColumns, normalize(f.Columns[next])) {
@@ -140,11 +170,22 @@ func newRowReader(f *table.File, l Layout) (_ *rowReader, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.key == r.amount {
+	if r.keys, err = f.ColumnList(l.KeyColumn); err != nil {
+		return nil, err
+	}
+	if r.where, err = newSelection(f, l.Where); err != nil {
+		return nil, err
+	}
+	r.findDirections()
+	r.collectPaidStatuses()
+	if r.credit >= 0 && r.credit == r.amount {
+		return nil, f.Errorf(f.HeaderLine, "the column %q cannot hold both the payments and the credits; omit --credit-column", l.CreditColumn)
+	}
+	if slices.Contains(r.keys, r.amount) || slices.Contains(r.keys, r.credit) {
 		return nil, f.Errorf(f.HeaderLine, "the column %q cannot hold both the key and the amount", l.KeyColumn)
 	}
 	if r.date < 0 && l.By.CanRecur() {
-		r.date = findDateColumn(f, r.key)
+		r.date = findDateColumn(f, r.keys)
 	}
 	if r.date >= 0 {
 		r.dates = newDateReader(f, r.date, l.Now)
@@ -155,7 +196,30 @@ func newRowReader(f *table.File, l Layout) (_ *rowReader, err error) {
 	if r.amounts, err = f.Amounts(r.amount, l.Decimal); err == nil && r.refunded >= 0 {
 		r.refunds, err = f.Amounts(r.refunded, l.Decimal)
 	}
+	if err == nil && r.credit >= 0 {
+		r.credits, err = f.Amounts(r.credit, l.Decimal)
+	}
 	return r, err
+}
+
+func (r *rowReader) findDirections() {
+	for _, name := range slices.Concat(directionColumns, signColumns, looseDirectionColumns) {
+		if i, err := r.file.Column(name); err == nil && !slices.Contains(r.directions, i) {
+			r.directions = append(r.directions, i)
+		}
+	}
+}
+
+// collectPaidStatuses accepts a status that --where selects, unless it is known to mean something else.
+func (r *rowReader) collectPaidStatuses() {
+	r.paid = maps.Clone(paidStatuses)
+	for status := range r.where[r.status] {
+		isReturn := slices.ContainsFunc(returnStems, func(stem string) bool { return strings.Contains(status, stem) })
+		r.paid[status] = !unpaidMarks[status] && !isReturn
+	}
+	for _, status := range r.PaidStatuses {
+		r.paid[normalize(status)] = true
+	}
 }
 
 // word returns a normalized cell, or "" if the statement lacks the column.
@@ -166,33 +230,57 @@ func word(cells table.Row, column int) string {
 	return normalize(cells.Cells[column])
 }
 
-func (r *rowReader) read(cells table.Row) (*Row, error) {
-	text, err := r.file.Text(cells, r.key)
-	if err != nil {
-		return nil, err
+func (r *rowReader) read(cells table.Row, row *Row) error {
+	for _, column := range r.keys {
+		text, err := r.file.Text(cells, column)
+		if err != nil {
+			return err
+		}
+		row.keys = append(row.keys, text)
 	}
-	// The copies let go of the rest of the line.
-	row := &Row{Line: cells.Line, Text: strings.Clone(text), kind: strings.Clone(word(cells, r.kind)), mayBeCut: r.mayBeCut(cells)}
+	row.Text, row.mayBeCut = strings.Join(row.keys, " "), r.mayBeCut(cells)
+	row.kind = word(cells, r.kind)
 	if status, column := r.statusOf(cells); status != booked {
 		row.status, row.remark = status, fmt.Sprintf("the row's %s is %q", r.file.Columns[column], cells.Cells[column])
-		return row, nil
+		row.hasOpenStatus = status == unclear && column == r.status
+		row.kind += " " + word(cells, r.status)
+		if row.hasOpenStatus && !unpaidMarks[word(cells, column)] {
+			row.remark += "; if that means a completed payment, pass it to --paid-status"
+		} else if column == r.amount && r.credit < 0 {
+			row.remark += "; if credits have their own column, pass --credit-column"
+		}
+		r.readMarks(cells, row)
+		return nil
 	}
-	row.doubt = r.findUnpaidMark(cells)
-	if err := r.readDate(cells, row); err != nil {
-		return nil, err
+	if err := r.readAmounts(cells, row); err != nil {
+		return err
 	}
-	if r.amounts == nil {
-		return row, nil
+	if r.readMarks(cells, row); row.isMarked && !strings.ContainsAny(word(cells, r.date), "0123456789") {
+		return nil // a pending row may lack its date
 	}
-	if row.amount, err = r.amounts.Minor(cells, r.Currency.Code, r.Currency.Exponent); err != nil {
-		return nil, err
+	return r.readDate(cells, row)
+}
+
+func (r *rowReader) readAmounts(cells table.Row, row *Row) (err error) {
+	read := func(column int, amounts *table.Amounts) (n int64) {
+		if amounts == nil || err != nil {
+			return 0
+		}
+		if r.credit >= 0 && strings.Trim(cells.Cells[column], "-–") == "" {
+			return 0
+		}
+		n, err = amounts.Minor(cells, r.Currency.Code, r.Currency.Exponent)
+		return n
 	}
-	row.isDebit = signByWord[word(cells, r.direction)] < 0
+	abs := func(n int64) int64 { return max(n, -n) }
+	row.amount, row.credit = read(r.amount, r.amounts), abs(read(r.credit, r.credits))
 	if r.hasRefund(cells) {
-		row.refunded, err = r.refunds.Minor(cells, r.Currency.Code, r.Currency.Exponent)
-		row.refunded = max(row.refunded, -row.refunded)
+		row.refunded = abs(read(r.refunded, r.refunds))
 	}
-	return row, err
+	if row.amount != 0 && row.credit != 0 {
+		row.status, row.remark, row.amount = unclear, "the row has both a debit and a credit", 0
+	}
+	return err
 }
 
 // readDate fails for an unreadable date only if the user has named the column.
@@ -211,15 +299,31 @@ func (r *rowReader) readDate(cells table.Row, row *Row) (err error) {
 	return nil
 }
 
-// findUnpaidMark finds a status in a column whose name, such as State or Info, can mean something else.
-func (r *rowReader) findUnpaidMark(cells table.Row) string {
+// readMarks finds a row's direction, and a status in a column whose name, such as State or Info, can
+// mean something else.
+func (r *rowReader) readMarks(cells table.Row, row *Row) {
 	for i, cell := range cells.Cells {
-		isCell := func(s string) bool { return strings.EqualFold(s, cell) }
-		if i != r.key && slices.ContainsFunc(unpaidMarks, isCell) && !slices.ContainsFunc(r.PaidStatuses, isCell) {
-			return fmt.Sprintf("the row may not be a payment, because its %s is %q", r.file.Columns[i], cell)
+		if slices.Contains(r.keys, i) {
+			continue
+		}
+		switch mark := normalize(cell); {
+		case unpaidMarks[mark] && !r.paid[mark]:
+			row.isMarked, row.doubt = true, fmt.Sprintf("the row may not be a payment, because its %s is %q", r.file.Columns[i], cell)
+		case cancellationColumns[strings.ToLower(r.file.Columns[i])] && !denials[mark]:
+			row.isMarked, row.doubt = true, fmt.Sprintf("the row may be reversed, because its %s is %q", r.file.Columns[i], cell)
+		case incomingMarks[mark] && row.amount >= 0:
+			row.flow, row.flowColumn = incoming, i
 		}
 	}
-	return ""
+	for _, i := range slices.Backward(r.directions) {
+		switch mark := word(cells, i); {
+		case row.amount < 0 && slices.Contains(looseDirectionColumns, normalize(r.file.Columns[i])): // C can stand for a check
+		case inflows[mark]:
+			row.flow, row.flowColumn = incoming, i
+		case outflows[mark] && !mixedKindColumns[normalize(r.file.Columns[i])]:
+			row.flow, row.flowColumn = outgoing, i
+		}
+	}
 }
 
 func (r *rowReader) hasRefund(cells table.Row) bool {
@@ -230,7 +334,7 @@ func (r *rowReader) hasRefund(cells table.Row) bool {
 func (r *rowReader) statusOf(cells table.Row) (_ status, column int) {
 	currency := word(cells, r.currency)
 	switch {
-	case slices.Contains(voidStatuses, word(cells, r.status)):
+	case voidStatuses[word(cells, r.status)]:
 		return void, r.status
 	case r.status >= 0 && !r.isPaid(cells):
 		return unclear, r.status
@@ -242,7 +346,7 @@ func (r *rowReader) statusOf(cells table.Row) (_ status, column int) {
 		return unclear, r.dispute
 	case r.currency >= 0 && r.Currency.Code != "" && !strings.EqualFold(currency, r.Currency.Code):
 		return unclear, r.currency
-	case r.amount >= 0 && cells.Cells[r.amount] == "":
+	case r.amount >= 0 && cells.Cells[r.amount] == "" && word(cells, r.credit) == "":
 		return unclear, r.amount
 	case r.amount < 0 && r.hasRefund(cells):
 		return unclear, r.refunded
@@ -255,7 +359,7 @@ func (r *rowReader) isPaid(cells table.Row) bool {
 	if strings.HasSuffix(status, "refunded") && r.hasRefund(cells) {
 		return true
 	}
-	return slices.Contains(paidStatuses, status) || slices.ContainsFunc(r.PaidStatuses, func(s string) bool { return normalize(s) == status })
+	return r.paid[status]
 }
 
 // mayBeCut reports whether the file ends in a cell whose beginning could pass for another value, as
@@ -264,15 +368,17 @@ func (r *rowReader) mayBeCut(cells table.Row) bool {
 	if !cells.Unterminated {
 		return false
 	}
-	switch last := len(cells.Cells) - 1; last {
-	case r.key:
+	last := len(cells.Cells) - 1
+	if slices.Contains(r.keys, last) {
 		return r.By != ByKey
+	}
+	switch last {
 	case r.amount:
 		cell := cells.Cells[last]
 		separator := strings.LastIndexAny(cell, ".,")
 		return separator < 0 || len(cell)-separator-1 != r.Currency.Exponent
 	case r.direction:
-		return signByWord[word(cells, last)] == 0
+		return !inflows[word(cells, last)] && !outflows[word(cells, last)]
 	case r.kind, r.refunded, r.captured, r.dispute:
 		return true
 	case r.date:

@@ -1347,6 +1347,20 @@ old evidence reaches the replacement:
   new: "recorded == citation{}"
   test: cmd/effectd.TestOldEvidenceDoesNotReachTheReplacement
 
+unlike row settles:
+  guarantee: "`match` settles nothing from a row that is unlike the rows that agree"
+  file: cmd/effectd/internal/match/likeness.go
+  old: "if t.isCommon || t.isQualifier {"
+  new: "if t.isQualifier {"
+  test: cmd/effectd/internal/match.TestRowMustBeLikeThoseThatAgree
+
+excluded row is missing:
+  guarantee: A row that `--where` leaves out is not listed as missing
+  file: cmd/effectd/internal/match/output.go
+  old: "StillUnknown || f.mayBeExcluded"
+  new: "StillUnknown"
+  test: cmd/effectd/internal/match.TestExcludedRowIsNotListedAsMissing
+
 replaced row is done:
   guarantee: A waiting `submit` does not report the success of the request that has replaced its own
   file: cmd/effectd/internal/batch/submit.go
