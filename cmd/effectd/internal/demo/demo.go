@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -45,7 +46,8 @@ func Run(ctx context.Context, o Options) (err error) {
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
 	s := &demoState{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shopTask: shopBudgetCents, saleTask: saleOrdersInBudget * orderCents}}
-	chapters := []func() error{s.showFirstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend, s.reconcile, s.auditLog}
+	chapters := []func() error{s.showFirstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend,
+		s.reconcile, s.finishBacklog, s.auditLog}
 	if o.Agent {
 		s.policy, s.tasks, s.limits = agentPolicy, map[events.TaskID]int64{billsTask: billsBudgetCents}, billsLimits
 		chapters = []func() error{s.showAgentPayment, s.showAgentRetry, s.showRenamedStepRefused, s.showSplitPayment, s.showAgentApproval,
@@ -74,6 +76,7 @@ type demoState struct {
 	tasks   map[events.TaskID]int64 // the budget of each task, in cents
 	limits  []events.TaskLimit      // limits that apply to every task
 	service *payments.Service
+	mailer  *mailer     // nil unless this is the producer demo
 	node    *child.Node // nil while the node is down
 
 	producer, operator *client.Client
@@ -96,10 +99,17 @@ func (s *demoState) setUp() error {
 		return err
 	}
 	contract := payments.Contract(s.service.URL)
+	files := map[string]string{"operations/charge.yaml": contract, "secrets/" + payments.Token: token, "policy.cedar": s.policy}
 	if s.Agent {
-		contract = addInvoiceField(contract)
+		files["operations/charge.yaml"] = addInvoiceField(contract)
+	} else {
+		s.mailer, err = startMailer()
+		if err != nil {
+			return err
+		}
+		files["operations/send_receipt.yaml"] = strings.ReplaceAll(receiptContract, "SERVICE", s.mailer.url)
 	}
-	for name, text := range map[string]string{"operations/charge.yaml": contract, "secrets/" + payments.Token: token, "policy.cedar": s.policy} {
+	for name, text := range files {
 		file := filepath.Join(s.data, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendToFile(file, text)); err != nil {
 			return fmt.Errorf("demo: %w", err)
@@ -187,6 +197,9 @@ func (s *demoState) close() (err error) {
 	}
 	if s.node != nil {
 		err = errors.Join(err, s.node.Stop(ctx))
+	}
+	if s.mailer != nil {
+		err = errors.Join(err, s.mailer.server.Close())
 	}
 	if s.service != nil {
 		err = errors.Join(err, s.service.Close(ctx))
