@@ -58,3 +58,17 @@ jobs:
           init-shell: none
       - run: npm install --global npm@11
       - run: .ci/run ${{ matrix.thorough && '--thorough' || '' }} ${{ matrix.step }}
+
+  # The tests need Linux, so macOS runs the demos, which check every result that they report.
+  # This job has not been run yet.
+  macos:
+    name: demo on macOS
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: brew install go
+      - run: go run ./cmd/effectd demo
+      - run: go run ./cmd/effectd demo --agent
