@@ -160,7 +160,7 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 	helper := strings.TrimSpace(kind) == "helper"
 	background := helper || strings.TrimSpace(kind) == "background"
 	if background {
-		cmd = exec.Command("sh", "-eu", "-c", "exec "+b.text)
+		cmd = exec.Command("sh", "-eu", "-c", "exec "+strings.TrimSuffix(b.text, " &\n"))
 	}
 	if merged { // the expected text may appear on standard error
 		cmd.Args[3] = "exec 2>&1; " + cmd.Args[3]

@@ -27,7 +27,7 @@ type screenshotSpec struct {
 
 // guideScreenshots lists the screenshots in docs/guides/console.md.
 var guideScreenshots = []screenshotSpec{
-	{"console-needs.png", "operator > /", 1000, false, true},
+	{"console-needs.png", "operator > /", 1000, false, false},
 	{"console-effect.png", "operator > /effects?state=unknown&operation=pay_invoice > a.what", 1000, false, true},
 	{"console-task.png", "operator > /task?id=invoice-agent", 1000, false, false},
 	{"console-phone.png", "approver > /approvals > a.what", 390, true, false},
