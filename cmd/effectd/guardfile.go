@@ -170,8 +170,12 @@ func remember[T any](results map[string]T, key string, compute func() T) T {
 func (c *guardCmd) chooseEntryOptions(e *env, file *clientconfig.File, o entries.Options, r *guardReport) (_ entries.Options, err error) {
 	connections, answers := map[string]error{}, map[string]bool{}
 	o.Connect = func(server remote.Options) error {
-		key := fmt.Sprintln(server.Name, server.URL, server.Header, server.Client)
-		return remember(connections, key, func() error { return remote.Check(e.ctx, e.withSignIn(server, r.Data)) })
+		dir, err := (&stateDirFlag{cmp.Or(server.Data, r.Data)}).dir(e, nil)
+		if err != nil {
+			return err
+		}
+		key := fmt.Sprintln(dir, server.Name, server.URL, server.Header, server.Client)
+		return remember(connections, key, func() error { return remote.Check(e.ctx, e.withSignIn(server, dir)) })
 	}
 	o.Agree = func(server, host string) bool {
 		if !(yesFlag{}).asks(e) || e.ctx.Err() != nil {

@@ -82,7 +82,7 @@ func (c *guardCmd) readRemoteOptions(e *env) (remote.Options, error) {
 // withSignIn adds what an OAuth sign-in needs from this process.
 func (e *env) withSignIn(o remote.Options, dir string) remote.Options {
 	if o.Data = dir; o.Client.ID != "" {
-		o.Client.Secret = e.getenv("EFFECTD_OAUTH_CLIENT_SECRET")
+		o.Client.Secret = cmp.Or(o.Client.Secret, e.getenv("EFFECTD_OAUTH_CLIENT_SECRET"))
 	}
 	o.ShowSignIn = func(link string) {
 		_, _ = fmt.Fprintf(e.err, "To let effectd guard use %s, sign in within 5 minutes:\n  %s\n", sanitize(o.Name), sanitize(link))

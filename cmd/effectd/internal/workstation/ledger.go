@@ -40,7 +40,7 @@ func (env Env) dirInHome() string {
 func (env Env) DefaultDir() string {
 	inState := env.dirInState()
 	if inState == "" {
-		return env.DirWithoutXDG()
+		return env.dirWithoutXDG()
 	}
 	if _, err := os.Stat(env.dirInHome()); err == nil && !hasLedger(inState) && hasLedger(env.dirInHome()) {
 		return env.dirInHome()
@@ -48,8 +48,8 @@ func (env Env) DefaultDir() string {
 	return inState
 }
 
-// DirWithoutXDG returns the default data directory of a process that lacks XDG_STATE_HOME.
-func (env Env) DirWithoutXDG() string {
+// dirWithoutXDG returns the default data directory of a process that lacks XDG_STATE_HOME.
+func (env Env) dirWithoutXDG() string {
 	inHome := env.dirInHome()
 	if inHome == "" || hasLedger(inHome) {
 		return inHome
@@ -64,7 +64,7 @@ func (env Env) DirWithoutXDG() string {
 // OtherLedger returns the ledger that a process without XDG_STATE_HOME uses, if it exists and is
 // not the one in dir. Otherwise it returns "".
 func (env Env) OtherLedger(dir string) string {
-	other := env.DirWithoutXDG()
+	other := env.dirWithoutXDG()
 	own, _ := os.Stat(dir)
 	if info, _ := os.Stat(other); !hasLedger(other) || os.SameFile(own, info) {
 		return ""
@@ -75,7 +75,7 @@ func (env Env) OtherLedger(dir string) string {
 // RecordLedger makes the ledger in dir the default of processes without XDG_STATE_HOME, if that
 // variable selects it and they have no ledger yet.
 func (env Env) RecordLedger(dir string) error {
-	if dir != env.dirInState() || env.dirInHome() == "" || hasLedger(env.DirWithoutXDG()) {
+	if dir != env.dirInState() || env.dirInHome() == "" || hasLedger(env.dirWithoutXDG()) {
 		return nil
 	}
 	pointer := env.dirInHome() + pointerSuffix

@@ -127,6 +127,11 @@ func (o *Options) edit(f *clientconfig.File, change func(*clientconfig.Entry, cl
 		}
 		r.Guarded, r.TrustHints, r.Warnings = isGuarded(d), valueOf(d, trustFlag) == "true", o.findWarnings(e, d)
 		r.ReadOnly, r.Allow, r.Ask, r.ErrorsFail = listOf(d, "--read-only"), listOf(d, "--allow"), listOf(d, askFlag), listOf(d, "--errors-fail")
+		if r.Guarded && r.Reason == "" && isGuarded(e.Draft()) {
+			if err := o.renewSignIn(e, d); err != nil {
+				r.Warnings = append(r.Warnings, "its sign-in could not be checked or renewed: "+err.Error())
+			}
+		}
 		reports = append(reports, r)
 		return r.Changed
 	})

@@ -140,7 +140,8 @@ func (a *account) token(ctx context.Context, how renewal) (string, error) {
 	case result := <-a.startRenewal(how):
 		return result.Val.(string), result.Err
 	case <-ctx.Done():
-		return "", errors.New("guard is still waiting for a token; if the user must sign in, the link is in the browser or in the MCP client's log for this server")
+		return "", errors.New("guard is still waiting for a token; if the user must sign in, the link is in the browser or in the MCP client's log for this server; " +
+			"with the client closed, effectd guard FILE --only SERVER also signs in")
 	}
 }
 

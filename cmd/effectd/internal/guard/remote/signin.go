@@ -75,7 +75,7 @@ func (a *account) signIn(g *grant) error {
 	case err == nil:
 		return nil
 	case hasLink:
-		return fmt.Errorf("sign in to %s: %s; connect again for a new link", a.resource.Host, a.describe(err))
+		return fmt.Errorf("sign in to %s: %s; for a new link, connect again, or run effectd guard FILE --only SERVER", a.resource.Host, a.describe(err))
 	}
 	return &setupError{fmt.Errorf("an OAuth sign-in could not start (%s); if the server needs a key or a registered client, pass --header-env or --oauth-client-id", a.describe(err))}
 }
