@@ -56,10 +56,11 @@ func serveGuardedTools() {
 type guardedProject struct {
 	dir, data string
 	env       []string // more variables for its guards
+	launch    func(*exec.Cmd) error
 }
 
 func newGuardedProject(t testing.TB) guardedProject {
-	p := guardedProject{dir: t.TempDir(), data: filepath.Join(t.TempDir(), "effectd")}
+	p := guardedProject{launch: (*exec.Cmd).Start, dir: t.TempDir(), data: filepath.Join(t.TempDir(), "effectd")}
 	t.Cleanup(func() { exec.Command(testProgram(), "stop", "--data", p.data).Run() })
 	return p
 }
@@ -93,7 +94,7 @@ func (p guardedProject) startProgram(t testing.TB, args ...string) *guardSession
 	out, _ := s.cmd.StdoutPipe()
 	s.out, s.outPipe = bufio.NewReader(out), out
 	out.(*os.File).SetReadDeadline(time.Now().Add(waitTimeout))
-	if err := s.cmd.Start(); err != nil {
+	if err := p.launch(s.cmd); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.end)

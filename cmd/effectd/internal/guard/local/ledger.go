@@ -120,6 +120,11 @@ func (l *Ledger) request(ctx context.Context, send func(context.Context, link) (
 		if err == nil {
 			x, err = send(context.WithoutCancel(ctx), k)
 		}
+		if codeOf(err) == wire.ClockUntrusted {
+			if err = l.resumeAfterSleep(ctx); err == nil {
+				x, err = send(context.WithoutCancel(ctx), k)
+			}
+		}
 		if !isInterrupted(err) || n == maxRequests || !wait.For(ctx, requestPause) {
 			return x, err
 		}
