@@ -359,6 +359,27 @@ guard allows a tool in --ask:
   new: ""
   test: cmd/effectd/internal/guard.TestAskOverridesOtherChoices
 
+guard takes any 403 as proof:
+  guarantee: No HTTP error but a 403 for a missing scope
+  file: cmd/effectd/internal/guard/remote/http.go
+  old: http.StatusForbidden && asksForScope(resp)
+  new: http.StatusForbidden
+  test: cmd/effectd/internal/guard/remote.TestNoCallIsSentTwice
+
+guard leaves the ledger in the home:
+  guarantee: A guard that lacks `XDG_STATE_HOME`
+  file: cmd/effectd/internal/workstation/ledger.go
+  old: err == nil && !hasLedger(inState)
+  new: err == nil && false
+  test: cmd/effectd.TestGuardWithoutVariablesKeepsItsSteps
+
+guard confirms the clock beside an unknown call:
+  guarantee: A guard confirms no clock
+  file: cmd/effectd/internal/guard/local/sleep.go
+  old: return x.UpdatedAt >= since
+  new: return false
+  test: cmd/effectd.TestGuardConfirmsOnlyAHarmlessSleep
+
 guard sends a canceled write:
   guarantee: A guarded write is sent only with its claim
   file: cmd/effectd/internal/guard/perform.go
