@@ -60,7 +60,7 @@ type guardedProject struct {
 }
 
 func newGuardedProject(t testing.TB) guardedProject {
-	p := guardedProject{launch: (*exec.Cmd).Start, dir: t.TempDir(), data: filepath.Join(t.TempDir(), "effectd")}
+	p := guardedProject{dir: t.TempDir(), data: filepath.Join(t.TempDir(), "effectd")}
 	t.Cleanup(func() { exec.Command(testProgram(), "stop", "--data", p.data).Run() })
 	return p
 }
@@ -94,6 +94,9 @@ func (p guardedProject) startProgram(t testing.TB, args ...string) *guardSession
 	out, _ := s.cmd.StdoutPipe()
 	s.out, s.outPipe = bufio.NewReader(out), out
 	out.(*os.File).SetReadDeadline(time.Now().Add(waitTimeout))
+	if p.launch == nil {
+		p.launch = (*exec.Cmd).Start
+	}
 	if err := p.launch(s.cmd); err != nil {
 		t.Fatal(err)
 	}
