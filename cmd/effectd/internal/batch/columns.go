@@ -95,6 +95,32 @@ func (c *comparison) findRegrouped(a *attempt) {
 	}
 }
 
+// absentBeginnings returns the beginnings of the absent steps, up to each slash.
+func (c *comparison) absentBeginnings() map[string]bool {
+	beginnings := map[string]bool{}
+	for step := range c.absent {
+		for i := range step {
+			if step[i] == '/' {
+				beginnings[step[:i+1]] = true
+			}
+		}
+	}
+	return beginnings
+}
+
+// findJoined returns the absent steps of several values that some of the cells complete, in any order.
+func (c *comparison) findJoined(beginning string, cells []string, beginnings map[string]bool) (found []*attempt) {
+	for i, cell := range cells {
+		if a := c.absent[beginning+cell]; a != nil && beginning != "" {
+			found = append(found, a)
+		}
+		if next := beginning + table.JoinKey([]string{cell, ""}); beginnings[next] && slices.Index(cells, cell) == i {
+			found = append(found, c.findJoined(next, slices.Concat(cells[:i], cells[i+1:]), beginnings)...)
+		}
+	}
+	return found
+}
+
 // A longerStep has a row's step and one more value. It resembles the row if that is one of its cells.
 type longerStep struct {
 	*attempt

@@ -18,6 +18,9 @@ func TestStepOfSeveralColumns(t *testing.T) {
 	f.wantRefusal(head+"Acme;1,001.00;5\n", `existing step "Acme/1001"`, both)
 	f.wantRefusal(head+"Acme;1001;5\n", `existing step "Acme/1001"`, by("invoice,memo"))
 	f.wantRefusal(head+"Acme;1001;5\n", `existing step "Acme/1001"`, inRun("other"))
+	for _, columns := range []string{"id", "iban,invoice", "id,iban,memo,invoice"} {
+		f.wantRefusal("id;iban;"+head+"X1;DE01;a/b;c;6\n", `existing step "a%2Fb/c"`, by(columns))
+	}
 	f.submit("No., ours;invoice;amount\n7;7;8\n", "done:1", by("No., ours"))
 	f.wantRefusal(head+"Acme;7;8\n", `existing step "7"`, both, inRun("other"))
 	f.wantPaidOnce(6)

@@ -181,13 +181,18 @@ func (c *comparison) findStepsInOtherColumns() {
 	if len(c.absent)+len(c.longer) == 0 {
 		return
 	}
-	i := 0
+	i, beginnings := 0, c.absentBeginnings()
 	for cells := range c.file.Rows() {
 		r := c.rows[i]
 		i++
 		for _, s := range c.longer[r] {
 			if slices.Contains(cells.Cells, s.extra) {
 				r.addLookalike(s.attempt)
+			}
+		}
+		for _, a := range c.findJoined("", cells.Cells, beginnings) {
+			if slices.Equal(a.cost, r.cost) {
+				r.addLookalike(a)
 			}
 		}
 		for column, cell := range cells.Cells {
