@@ -186,8 +186,11 @@ func (r *Result) checkProof(e *Entry, m movements, others int) (Class, string) {
 }
 
 func (r *Result) describeIncoming(row *Row) string {
-	return fmt.Sprintf("the row is incoming, because its %s is %q; if the operation collects money, select such rows with --where",
-		r.statement.columns[row.flowColumn], row.cells[row.flowColumn])
+	cause := fmt.Sprintf("the row is incoming, because its %s is %q", r.statement.columns[row.flowColumn], row.cells[row.flowColumn])
+	if r.paysOut {
+		return cause + ", unlike most payments of the operation"
+	}
+	return cause + "; if the operation collects money, select such rows with --where"
 }
 
 // findReturnWord returns a word of the row that suggests a return. A word in the operation's name or

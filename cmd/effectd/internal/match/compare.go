@@ -84,7 +84,8 @@ type Result struct {
 	Excluded int
 
 	statement           *Statement
-	collects            bool // the user has confirmed that the operation's payments are incoming
+	collects            bool // the operation's payments are incoming
+	paysOut             bool // the rows of most charged effects are not incoming
 	isSignedByDirection bool
 	// unkeyed holds the amounts of the effects that a row may refer to although they lack the key.
 	unkeyed map[int64]bool
@@ -119,6 +120,7 @@ func Compare(entries []*Entry, s *Statement, o Options) (*Result, error) {
 		}
 	}
 	r.checkLikeness(groups)
+	r.checkPartialKeys(ix)
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.firstLine(), b.firstLine()) })
 	return r, nil
 }

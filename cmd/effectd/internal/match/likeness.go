@@ -12,31 +12,41 @@ import (
 // minExamples is the number of agreeing rows from which a common value counts as the mark of a payment.
 const minExamples = 2
 
+// A column with at most maxLabels values can be a status or a direction. A value is unusual there if
+// fewer than one in `rarity` of the agreeing rows have it.
+const (
+	maxLabels = 3
+	rarity    = 4
+)
+
 // These stand for any date and any amount. No cell equals them, because a table has no NUL.
 const (
 	anyDate   = "\x00date"
 	anyAmount = "\x00amount"
 )
 
-// A trait is the value that the agreeing rows have in one column.
+// A trait describes the values that the agreeing rows have in one column.
 type trait struct {
 	column           int
 	value, example   string
-	isCommon         bool
+	counts           map[string]int // by value
+	total            int
+	isCommon         bool // all of them have `value`
 	isDate, isAmount bool // according to the column's name
 	isQualifier      bool // the column's name means a status or a direction
 }
 
 var (
-	dateOrTime = regexp.MustCompile(`^(\d{1,4}[-./ ]+(\d\d?|\pL{3,9})[-./ ]+\d{1,4}\.?(,? ?[ T]\d.*)?|\pL{3,9} \d\d?, \d{4}.*|\d\d?:\d\d.*|20\d\d[01]\d[0-3]\d)$`)
-	decimals   = regexp.MustCompile(`[.,]\d`)
+	dateOrTime = regexp.MustCompile(`^(\d{1,4}[-./ ]+(\d\d?|\pL{3,9})[-./ ]+\d{1,4}\.?(,? ?[ T]\d.*)?|\pL{3,9} \d\d?, \d{4}.*|` +
+		`\d\d?[./]\d\d?\.|\d\d?/\d\d?|\d{4}[年년].*|\d\d?:\d\d.*|20\d\d[01]\d[0-3]\d)$`)
+	decimals = regexp.MustCompile(`[.,]\d`)
 )
 
 // valueOf hides the differences between dates, and between amounts. A whole number can be a status code.
 func (t *trait) valueOf(cell string) string {
 	switch {
 	case !strings.ContainsAny(cell, "0123456789"):
-	case t.isDate, dateOrTime.MatchString(cell):
+	case t.isDate && len(cell) > 2, dateOrTime.MatchString(cell):
 		return anyDate
 	case t.isAmount, decimals.MatchString(cell) && table.IsAmount(cell):
 		return anyAmount
@@ -48,41 +58,74 @@ func (t *trait) valueOf(cell string) string {
 func (s *Statement) findTraits(examples []*Row) (traits []trait) {
 	for _, column := range s.compared {
 		name := s.columns[column]
-		t := trait{column: column, isDate: dateName.MatchString(name), isAmount: amountName.MatchString(name),
+		t := trait{column: column, isDate: dateName.MatchString(name), isAmount: amountName.MatchString(name) && !labelName.MatchString(name),
 			isQualifier: otherStatusColumns[normalize(name)] || slices.Contains(directionColumns, normalize(name))}
-		if len(examples) > 0 {
-			t.example = examples[0].cells[column]
-			t.value = t.valueOf(t.example)
-			t.isCommon = !slices.ContainsFunc(examples, func(row *Row) bool { return !t.fits(row.cells[column]) })
-		}
 		if len(examples) < minExamples && !t.isQualifier {
 			continue
 		}
-		if t.isCommon || t.isQualifier {
+		t.count(examples)
+		if t.isCommon || t.isQualifier || t.holdsLabels(name) {
 			traits = append(traits, t)
 		}
 	}
 	return traits
 }
 
-func (t *trait) fits(cell string) bool { return cell == t.example || t.valueOf(cell) == t.value }
+// count stops once the column has too many values to be a status or a direction.
+func (t *trait) count(examples []*Row) {
+	t.counts, t.total = map[string]int{}, len(examples)
+	for i, row := range examples {
+		cell := row.cells[t.column]
+		if i == 0 || cell != t.example {
+			t.example, t.value = cell, t.valueOf(cell)
+		}
+		if t.counts[t.value]++; len(t.counts) > maxLabels && !t.isQualifier {
+			return
+		}
+	}
+	t.isCommon = len(t.counts) == 1
+}
+
+// holdsLabels reports whether a few values recur in the column. Payees can do that too, and only the
+// column's name tells them from statuses.
+func (t *trait) holdsLabels(name string) bool {
+	if detailName.MatchString(name) && !labelName.MatchString(name) {
+		return false
+	}
+	return len(t.counts) <= min(maxLabels, t.total/minExamples) && t.counts[anyAmount] == 0
+}
 
 // describeDifference returns how a row is unlike the rows that agree, or "".
 func (s *Statement) describeDifference(row *Row, traits []trait) string {
 	var all []string
 	for _, t := range traits {
-		switch cell, name := row.cells[t.column], s.columns[t.column]; {
-		case !t.isCommon:
-			if word := normalize(cell); word != "" && !s.paid[word] && !outflows[word] && !inflows[word] {
-				all = append(all, fmt.Sprintf("%s is %q, which may not mean a payment", name, cell))
-			}
-		case t.fits(cell), t.valueOf(cell) == anyAmount:
-		case t.value == anyAmount && table.IsAmount(cell):
-		default:
-			all = append(all, fmt.Sprintf("%s is %q, but %q in a row that agrees", name, cell, t.example))
+		cell := row.cells[t.column]
+		if reason := s.compareCell(cell, &t); reason != "" {
+			all = append(all, fmt.Sprintf("%s is %q, %s", s.columns[t.column], cell, reason))
 		}
 	}
 	return strings.Join(all, ", and its ")
+}
+
+// compareCell returns why a cell may not be that of a payment, or "".
+func (s *Statement) compareCell(cell string, t *trait) string {
+	switch value := t.valueOf(cell); {
+	case value == anyAmount, s.declaredPaid[normalize(cell)]:
+	case t.isCommon && value == t.value:
+	case t.value == anyAmount && table.IsAmount(cell):
+	case t.value == anyAmount && cell == "" && feeName.MatchString(s.columns[t.column]):
+	case t.isCommon:
+		return fmt.Sprintf("but %q in a row that agrees", t.example)
+	case s.paid[value]:
+	case t.isQualifier && value != "":
+		if !outflows[value] && !inflows[value] {
+			return "which may not mean a payment"
+		}
+	case value == anyDate, t.total < minExamples:
+	case t.counts[value] < minExamples, t.counts[value]*rarity < t.total:
+		return "which is unusual among the rows that agree"
+	}
+	return ""
 }
 
 // examplesIn returns the payments that agree, unless a cell marks them as unpaid or refunded.

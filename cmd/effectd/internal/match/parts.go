@@ -1,6 +1,7 @@
 package match
 
 import (
+	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
@@ -79,6 +80,46 @@ func (ix *index) findIn(cells []string) []*group {
 		beginnings = longer
 	}
 	return union(found, beginnings)
+}
+
+// A partialKey is one value of a key, and the amount that its row paid.
+type partialKey struct {
+	value *group
+	net   int64
+}
+
+// checkPartialKeys looks for the return or the payment of an unknown effect among the rows that name
+// no effect. Banks shorten a payee's name, and omit it from a return.
+func (r *Result) checkPartialKeys(ix *index) {
+	lines := map[partialKey]int{}
+	for _, f := range r.Findings {
+		if f.Class != OnlyInStatement || r.netOf(f.Rows[0]) == 0 {
+			continue
+		}
+		for _, values := range ix.parts {
+			for _, value := range values.findInAny(f.Rows[0].keys) {
+				lines[partialKey{value, r.netOf(f.Rows[0])}] = f.Rows[0].Line
+			}
+		}
+	}
+	find := func(e *Entry, net int64) (line int) {
+		for i, part := range e.parts[:min(len(e.parts), len(ix.parts))] {
+			line = max(line, lines[partialKey{ix.parts[i].groups[normalize(part)], net}])
+		}
+		return line
+	}
+	for i := range r.Findings {
+		switch f := &r.Findings[i]; {
+		case f.Class == Resolvable:
+			if line := find(f.Entries[0], -f.Entries[0].Amount); line > 0 {
+				f.Class, f.Detail = Ambiguous, fmt.Sprintf("line %d has a part of this key, and may be the return of this payment", line)
+			}
+		case f.Class == StillUnknown && f.Detail == "":
+			if line := find(f.Entries[0], f.Entries[0].Amount); line > 0 {
+				f.Detail = fmt.Sprintf("line %d has this amount and a part of this key, so check whether it is the payment", line)
+			}
+		}
+	}
 }
 
 func (ix *index) findInAny(cells []string) (found []*group) {

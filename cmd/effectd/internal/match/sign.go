@@ -26,14 +26,20 @@ func (r *Result) orient(groups []*group, rows []*Row) {
 			votes[cmp.Or(all[0].flow, outgoing)]++
 		}
 	}
-	// Unrecorded returns look the same as payments that the operation collects, so only the user can confirm those.
+	// Unrecorded returns look the same as payments that the operation collects, so those need more evidence.
 	seemsToCollect := r.Sign >= 0 && votes[incoming] >= minExamples && votes[incoming] > 2*votes[outgoing]
 	switch {
-	case votes[outgoing] > votes[incoming]: // the operation pays out, whatever the flags select
+	case votes[outgoing] > votes[incoming]: // whatever the flags select
+		r.paysOut = true
 	case s.selectsIncoming:
 		r.collects = true
 	case r.Sign > 0:
 		r.collects = seemsToCollect || s.hasSignColumn
+	case seemsToCollect && votes[outgoing] == 0:
+		r.collects = r.isMostlyIncome(groups, rows)
+	}
+	if r.Sign > 0 && !r.paysOut && isSignedLikeAnAccount(rows) {
+		r.collects = true
 	}
 	has := func(f flow) bool { return slices.ContainsFunc(rows, func(row *Row) bool { return row.flow == f }) }
 	hasDirections := has(outgoing) || has(incoming)
@@ -53,6 +59,26 @@ func (r *Result) orient(groups []*group, rows []*Row) {
 		negate(rows, incoming)
 		r.Sign = 1
 	}
+}
+
+// isMostlyIncome reports whether most rows are incoming, and none of those is described as a return.
+func (r *Result) isMostlyIncome(groups []*group, rows []*Row) bool {
+	for _, g := range groups {
+		if slices.ContainsFunc(g.rows, func(row *Row) bool { return row.flow == incoming && r.findReturnWord(g.entries[0], row) != "" }) {
+			return false
+		}
+	}
+	balance := 0
+	for _, row := range rows {
+		balance += int(cmp.Or(row.flow, outgoing))
+	}
+	return balance > 0
+}
+
+// isSignedLikeAnAccount reports whether the positive rows are exactly the incoming ones, among negative others.
+func isSignedLikeAnAccount(rows []*Row) bool {
+	return slices.ContainsFunc(rows, isNegative) &&
+		!slices.ContainsFunc(rows, func(row *Row) bool { return row.amount > 0 && row.flow != incoming })
 }
 
 func negate(rows []*Row, f flow) {
@@ -98,7 +124,8 @@ func (r *Result) inferSign(groups []*group, rows []*Row) (sign int64, isInDoubt 
 		mayBeIncome := ofCharged == 0 && hasOtherDebits && r.By.CanRecur()
 		return 1, file <= 0 || positive <= 2*negative || ofCharged < 0 || mayBeIncome
 	case negative > positive:
-		return -1, file > 0 || ofCharged > 0
+		mayBeReversals := file == 0 && ofCharged == 0 && r.statement.hasCredits
+		return -1, file > 0 || ofCharged > 0 || mayBeReversals
 	case lateCredits > 0: // their payments precede the period
 		return -1, positive > 0
 	}

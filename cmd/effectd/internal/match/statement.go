@@ -75,6 +75,7 @@ type Statement struct {
 	columns                   []string
 	compared                  []int   // the columns in which a payment must be like the rows that agree
 	paid                      wordSet // the statuses of a payment
+	declaredPaid              wordSet // those that --paid-status names
 	hasCredits, hasSignColumn bool
 	selectsIncoming           bool
 }
@@ -100,7 +101,10 @@ func ReadStatement(f *table.File, l Layout) (*Statement, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Statement{KeyColumns: len(r.keys), columns: labelColumns(f), paid: r.paid, hasCredits: r.credit >= 0}
+	s := &Statement{KeyColumns: len(r.keys), columns: labelColumns(f), paid: r.paid, declaredPaid: wordSet{}, hasCredits: r.credit >= 0}
+	for _, status := range l.PaidStatuses {
+		s.declaredPaid[normalize(status)] = normalize(status) != ""
+	}
 	if s.rows, err = r.readAll(); err != nil {
 		return nil, err
 	}

@@ -40,9 +40,14 @@ func TestRowMustBeLikeThoseThatAgree(t *testing.T) {
 		{"Direction", "-|-|IN", "", "the row is incoming"},
 		{"Type", "-|-|Credit", "", "the row is incoming"},
 		{"Direction", "OUT|IN|IN", "", "ambiguous"},
-		{"Direction", "IN|IN|IN", "", "the row is incoming"},
+		{"Direction", "IN|IN|IN", "", "resolvable"},
+		{"Direction;Type", "IN;Return|IN;Return|IN;Transfer", "", "the row is incoming"},
+		{"Validated", "1|1|0", "", "ambiguous"},
+		{"Amount indicator", "1|1|2", "", "ambiguous"},
+		{"Fee;Päivä;日付", "0.10;17.3.;2026年3月17日|0.10;17.3.;2026年3月17日|;18.3.;2026年3月18日", "", "resolvable"},
+		{"Balance", "1.00|2.00|", "", "ambiguous"},
 		{"Direction", "IN|IN|IN", "Direction=in", "resolvable"},
-		{"Direction", "OUT|OUT|IN", "Direction=IN", "the row is incoming"},
+		{"Direction", "OUT|OUT|IN", "Direction=IN", "unlike most payments"},
 		{"Durum", "Tamam|Bekliyor|Bekliyor", "", "ambiguous"},
 		{"Info", "ok|Pending|Pending", "", "ambiguous"},
 		{"Country;Card", "IN;credit|IN;credit|IN;credit", "", "resolvable"},
@@ -78,13 +83,67 @@ func TestRowMustBeLikeThoseThatAgree(t *testing.T) {
 	}
 }
 
-func TestExcludedRowIsNotListedAsMissing(t *testing.T) {
-	r, err := compare(twoPaidAndUnknown, "Text,Amount,Status\nINV-3,-12.50,Pending\n", Options{}, Layout{Where: []string{"Status=Paid"}})
-	if err != nil {
-		t.Fatal(err)
+func TestRowAmongMixedRowsThatAgree(t *testing.T) {
+	// Each letter is the cell of one row. The last row is that of the unknown effect.
+	for _, c := range []struct{ column, cells, where, want string }{
+		{"Vaihe", "xxxxxxxxxxyy", "", `ambiguous: the row's Vaihe is "y"`},
+		{"Vaihe", "yyxxxxxxxxxxy", "", "ambiguous"},
+		{"Vaihe", "xxxyy", "", "ambiguous"},
+		{"Vaihe", "xxyyz", "", "ambiguous"},
+		{"Vaihe", "xxyy ", "", "ambiguous"},
+		{"Status description", "xxyyz", "", "ambiguous"},
+		{"Vaihe", "xxyyz", "Vaihe=z", "resolvable"},
+		{"Vaihe", "xxxxxxxxxxyx", "", "resolvable"},
+		{"Vaihe", "xxxyyy", "", "resolvable"},
+		{"Kuka", "vvwwxxyyz", "", "resolvable"},
+		{"Payee", "xxyyz", "", "resolvable"},
+		{"Verwendungszweck", "xxxyy", "", "resolvable"},
+		{"Balance", "1234  ", "", "resolvable"},
+	} {
+		var effects []wire.Effect
+		file := "Text,Amount," + c.column + "\n"
+		for i, cell := range c.cells {
+			fate := "paid"
+			if i == len(c.cells)-1 {
+				fate = "unknown"
+			}
+			effects = append(effects, newEffect(fate, fmt.Sprint("INV-", i), 1250))
+			file += fmt.Sprintf("INV-%d,-12.50,%c\n", i, cell)
+		}
+		if got := describeLast(effects, file, Options{}, Layout{Where: strings.Fields(c.where)}); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%+v: finding = %q, want %q", c, got, c.want)
+		}
 	}
-	if got := string(r.UnknownCSV()); strings.Contains(got, "INV-3") {
-		t.Errorf("unknown effects = %s, want none", got)
+}
+
+func TestOtherRowsAndFlagsDecideARow(t *testing.T) {
+	for _, c := range []struct {
+		file, want string
+		o          Options
+		l          Layout
+	}{
+		{file: "Direction\nINV-1,12.50,IN\nINV-2,12.50,IN\nINV-3,12.50,IN\n" + strings.Repeat("Rent,9.00,OUT\n", 3), want: "ambiguous"},
+		{file: "Umsatzart\nINV-3,12.50,Gutschrift\nFee,-1.00,Entgelt\n", want: "resolvable", o: Options{Sign: 1}},
+		{file: "Direction\nINV-1,-12.50,OUT\nINV-3,12.50,IN\n", want: "ambiguous", o: Options{Sign: 1}},
+		{file: "Direction\nINV-3,12.50,IN\nRent,9.00,OUT\nFee,-1.00,OUT\n", want: "ambiguous", o: Options{Sign: 1}},
+		{file: "Status\nINV-1,-12.50,Paid\nINV-2,-12.50,Paid\nINV-3,-12.50,Sent\n", want: "resolvable", l: Layout{PaidStatuses: []string{"Sent"}}},
+		{file: "Credit\nINV-3,-12.50,\nRent,9.00,\n", want: "ambiguous", l: Layout{CreditColumn: "Credit"}},
+	} {
+		if got := describeLast(twoPaidAndUnknown, "Text,Amount,"+c.file, c.o, c.l); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%q: finding = %q, want %q", c.file, got, c.want)
+		}
+	}
+}
+
+func TestExcludedRowIsNotListedAsMissing(t *testing.T) {
+	for _, row := range []string{"INV-3,-12.50,Pending\n", "INV-3,12.50,Booked\n"} {
+		r, err := compare(twoPaidAndUnknown, "Text,Amount,Status\n"+row, Options{}, Layout{Where: []string{"Status=Paid"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(r.UnknownCSV()); strings.Contains(got, "INV-3") {
+			t.Errorf("%q: unknown effects = %s, want none", row, got)
+		}
 	}
 }
 
@@ -135,6 +194,7 @@ func TestKeyOfSeveralValues(t *testing.T) {
 	effects := []wire.Effect{invoice("Beta", "7"), invoice("Acme A", "S/7"), invoice("7", "Acme A/S"), invoice("Acme A/S", "7")}
 	for _, by := range []By{ByStep, ByBusinessKey, "field:supplier,invoice"} {
 		for row, want := range map[string]string{"ACME A/S;7": "resolvable", "To Acme A/S, Oslo;7": "resolvable",
+			";7;12.50\nAcme A/S;7": "ambiguous: line 2", "Acm;7": "still_unknown: line 2",
 			"Beta;7": "still_unknown", "Acme A;S/7": "still_unknown", "7;Acme A/S": "still_unknown", ";7": "still_unknown"} {
 			o := Options{By: by, KeyTemplate: "invoice/${payload.supplier}/${payload.invoice}"}
 			got := describeLast(effects, "Name, place;Text;Amount\n"+row+";-12.50\n", o, Layout{KeyColumn: "Name, place,Text"})

@@ -70,5 +70,12 @@ var (
 		`(balance|(end|anfangs|schluss|eind|begin)?saldo|kontostand|solde)` +
 		`( (final|finale|inicial|iniziale|końcowe|as of|as at|on|at|am|per|au|al|carried forward|brought forward))?[^\pL]*([a-z]{3}[^\pL]*)?$`)
 	amountName = regexp.MustCompile(`(?i)amount|balance|(\b|_)(fees?|net|gross|tax|total)(\b|_)|betrag|gebühr|saldo|bedrag|montant|solde|frais|import[eo]|kwota|belopp`)
-	dateName   = regexp.MustCompile(`(?i)dat[eau]|time|created|fecha|zeit|heure|hora`)
+	feeName    = regexp.MustCompile(`(?i)(\b|_)(fees?|tax)(\b|_)|gebühr|frais`)
+	labelName  = regexp.MustCompile(`(?i)statu|state\b|typ|direction|indicator|sign\b|kennzeichen`)
+	// detailName matches the columns that describe the other party or the purpose.
+	detailName = regexp.MustCompile(`(?i)payee|payer|party|partner|supplier|vendor|merchant|customer|recipient|receiver|b[eé]n[eé]fici|name|mail|` +
+		`iban|\bbic\b|swift|bank|account|country|purpose|descri|r[eé]f[eé]ren|memo|note|[ck]at[eé]gor|` +
+		`empf(ä|ae)nger|beg(ü|ue)nstigt|auftraggeber|lieferant|konto|blz|zweck|naam|rekening|omschrijving|mededeling|` +
+		`\bnom(e|bre)?\b|libell|concepto|causale|kontrahent|odbiorca|tytuł|název|mottagare|saaja`)
+	dateName = regexp.MustCompile(`(?i)dat[eau]|time|created|fecha|zeit|heure|hora`)
 )

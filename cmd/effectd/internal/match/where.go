@@ -74,13 +74,26 @@ func (r *Result) checkExcluded(e *Entry, g *group) (Class, string) {
 	return Resolvable, ""
 }
 
+// mayBePayment trusts a row's sign only if the selected rows show the sign of a payment.
+func (r *Result) mayBePayment(row *Row) bool {
+	switch {
+	case row.status == void:
+		return false
+	case r.netOf(row) >= 0:
+		return true
+	case row.credit > 0, row.flow == incoming && r.paysOut:
+		return false
+	}
+	return r.MatchedRows == 0 || r.IsSignInDoubt
+}
+
 // noteExcluded keeps a row that --where leaves out from passing for a missing one (invariant T7).
 func (r *Result) noteExcluded(f *Finding, g *group) {
 	if len(g.excluded) == 0 {
 		return
 	}
 	f.Detail = fmt.Sprintf("line %d has this key, but --where leaves it out", g.excluded[0].Line)
-	f.mayBeExcluded = slices.ContainsFunc(g.excluded, func(row *Row) bool { return row.status != void && r.netOf(row) >= 0 })
+	f.mayBeExcluded = slices.ContainsFunc(g.excluded, r.mayBePayment)
 	if f.mayBeExcluded && f.Class == StillUnknown {
 		f.Detail += "; it may be the payment, so --write-unknown omits the effect"
 	}

@@ -1371,9 +1371,16 @@ old evidence reaches the replacement:
 unlike row settles:
   guarantee: "`match` settles nothing from a row that is unlike the rows that agree"
   file: cmd/effectd/internal/match/likeness.go
-  old: "if t.isCommon || t.isQualifier {"
-  new: "if t.isQualifier {"
+  old: "t.isCommon = len(t.counts) == 1"
+  new: "t.isCommon = false"
   test: cmd/effectd/internal/match.TestRowMustBeLikeThoseThatAgree
+
+unusual status settles:
+  guarantee: "`match` settles nothing from a status that is unusual among the rows that agree"
+  file: cmd/effectd/internal/match/likeness.go
+  old: "t.isQualifier || t.holdsLabels(name) {"
+  new: "t.isQualifier {"
+  test: cmd/effectd/internal/match.TestRowAmongMixedRowsThatAgree
 
 excluded row is missing:
   guarantee: A row that `--where` leaves out is not listed as missing
