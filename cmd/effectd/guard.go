@@ -113,9 +113,13 @@ func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
 	})
 	defer ledger.Close()
 	defer opening.Wait()
+	var countUnread func() int
+	if e.in == os.Stdin {
+		countUnread = func() int { return guard.CountUnread(syscall.Stdout) }
+	}
 	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.freeMemory, Warn: e.note,
-		Choices: c.choices(),
-		Server:  server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node}}, e.in, e.out)
+		Choices: c.choices(), CountUnread: countUnread,
+		Server: server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node}}, e.in, e.out)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		e.note("effectd guard: the server %s ended: %v", c.Name, exit)
 		return exitStatus(max(exit.ExitCode(), 1))

@@ -28,6 +28,12 @@ type answeredCall struct {
 	isCanceled bool
 }
 
+// A deliveredResult was written to the client, and ends at an offset in the output.
+type deliveredResult struct {
+	*delivery
+	end int64
+}
+
 func (w *write) newDelivery(x wire.Effect) *delivery {
 	d := &delivery{call: w.payload, effect: x.EffectID}
 	d.call.Arguments = ""
@@ -47,11 +53,13 @@ func (g *guard) sendResult(c *call, r reply) {
 	g.toClient.add(func() {
 		// A pipe accepts a write for as long as any process has it open.
 		isGone := errors.Is(context.Cause(g.ctx), errClientGone)
-		err := g.writeToClient(line)
+		end, err := g.writeToClient(line)
 		g.locked(func() {
 			if err == nil && !isGone && !answered.isCanceled {
 				g.Ledger.ClearUndelivered(answered.call, answered.effect)
 				g.Ledger.ClearUndelivered(answered.call, answered.repeated...)
+				g.delivered = append(g.delivered, deliveredResult{answered.delivery, end})
+				g.delivered = g.delivered[max(0, len(g.delivered)-maxResults):]
 			}
 		})
 		time.AfterFunc(crossingTime, func() {
@@ -72,6 +80,21 @@ func (g *guard) cancelResult(key idKey, reason string) {
 	if answered != nil && !isRoutine {
 		answered.isCanceled = true
 		_ = g.Ledger.MarkUndelivered(answered.call, answered.effect) // while marks fail, no write is sent
+	}
+}
+
+// markUnread marks the writes again whose results the client has left unread at the end of its session.
+func (g *guard) markUnread() {
+	if g.CountUnread == nil {
+		return
+	}
+	g.outMu.Lock()
+	read := g.written - int64(g.CountUnread())
+	g.outMu.Unlock()
+	for _, d := range g.delivered {
+		if d.end > read {
+			_ = g.Ledger.MarkUndelivered(d.call, d.effect) // while marks fail, no write is sent
+		}
 	}
 }
 

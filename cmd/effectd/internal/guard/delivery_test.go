@@ -88,3 +88,18 @@ func TestResultLostDuringThePreparationStopsTheWrite(t *testing.T) {
 		w.wantClient(resultDone, "has just been sent")
 	})
 }
+
+func TestUnreadResultIsLost(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for id, step := range []string{"read", "unread"} {
+			w.call(id, "put", step)
+			w.respond(w.wantServer("put"), resultDone)
+			w.unread = len(w.wantClient(resultDone) + "\n")
+		}
+		w.in.Close()
+		w.pass(time.Second)
+		if _, isMarked := w.marks["unread"]; !isMarked || len(w.marks) != 1 {
+			w.Errorf("marks = %v, want only that of the unread result", w.marks)
+		}
+	})
+}

@@ -33,6 +33,8 @@ type Config struct {
 	Server   upstream.Server
 	Ledger   Ledger
 	Approver Approver
+	// CountUnread, if set, returns a lower bound on the bytes of the output that the client has not read.
+	CountUnread func() int
 	// OnIdle is called shortly after each burst of messages, whose memory it can release.
 	OnIdle func()
 	// Warn writes a line to the client's log of the server.
@@ -60,6 +62,8 @@ type guard struct {
 	out       io.Writer
 	idle      *time.Timer
 	outMu     sync.Mutex
+	written   int64             // bytes, under outMu
+	delivered []deliveredResult // oldest first; only the jobs of toClient use it
 
 	mu        sync.Mutex
 	forwarded map[idKey]forwardedRequest // the client's requests that the server has to answer
@@ -107,6 +111,7 @@ func Run(ctx context.Context, c Config, in io.Reader, out io.Writer) (err error)
 	}
 	g.locked(func() { stopSending(cause) })
 	if err == nil {
+		g.toClient.add(g.markUnread)
 		waitUntil(ctx, g.isServerIdle)
 	}
 	closeErr := g.Server.Close()
@@ -142,7 +147,7 @@ func (g *guard) readServer() error {
 		if m.Failure != nil {
 			g.handleFailure(m.Failure)
 		} else if line, passes := g.handleServerLine(m.Text); passes {
-			_ = g.writeToClient(line) // a slow client slows the server, as it would without a guard
+			_, _ = g.writeToClient(line) // a slow client slows the server, as it would without a guard
 		}
 	}
 }
@@ -166,14 +171,16 @@ func (g *guard) sendToServer(line []byte) {
 }
 
 // sendToClient ignores a failure, because the end of the input reports the end of the client.
-func (g *guard) sendToClient(line []byte) { g.toClient.add(func() { _ = g.writeToClient(line) }) }
+func (g *guard) sendToClient(line []byte) { g.toClient.add(func() { _, _ = g.writeToClient(line) }) }
 
-func (g *guard) writeToClient(line []byte) error {
+// writeToClient returns the offset of the line's end in the output.
+func (g *guard) writeToClient(line []byte) (end int64, err error) {
 	g.outMu.Lock()
 	defer g.outMu.Unlock()
-	_, err := g.out.Write(append(line, '\n'))
+	n, err := g.out.Write(append(line, '\n'))
+	g.written += int64(n)
 	g.idle.Reset(idleDelay)
-	return err
+	return g.written, err
 }
 
 func (g *guard) locked(f func()) {

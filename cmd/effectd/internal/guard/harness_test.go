@@ -29,6 +29,7 @@ type world struct {
 	toClient, toServer []string
 	tools              string
 	effects            map[string]*fakeEffect
+	unread             int
 	summons            int
 	hasDesktop         bool
 	ledgerErr          error
@@ -56,7 +57,7 @@ func inWorld(t *testing.T, f func(*world)) {
 			hasDesktop: true, tools: `{"name":"look","annotations":{"readOnlyHint":true}},{"name":"put"},{"name":"pay"}`}
 		done := inBackground(func() {
 			Run(t.Context(), Config{Name: "shop", Choices: Choices{TrustHints: true, Allow: []string{"put*"}, ErrorsFail: []string{"shop/put_safe"}},
-				Server: w, Ledger: w, Approver: w, OnIdle: func() {}}, in, w)
+				Server: w, Ledger: w, Approver: w, OnIdle: func() {}, CountUnread: func() int { return w.unread }}, in, w)
 		})
 		defer func() { client.Close(); <-done; time.Sleep(time.Hour) }()
 		f(w)
