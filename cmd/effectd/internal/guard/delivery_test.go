@@ -1,12 +1,14 @@
 package guard
 
 import (
+	"errors"
 	"io"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/guard/upstream"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -101,5 +103,14 @@ func TestUnreadResultIsLost(t *testing.T) {
 		if _, isMarked := w.marks["unread"]; !isMarked || len(w.marks) != 1 {
 			w.Errorf("marks = %v, want only that of the unread result", w.marks)
 		}
+	})
+}
+
+func TestRejectedWriteIsNotCalledUnsent(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.call(1, "put", "a")
+		w.fromServer <- upstream.Message{Failure: &upstream.Failure{ID: []byte(idOf(w.wantServer("put"))), Cause: errors.New("status 403"), NotSent: true}}
+		w.pass(time.Second)
+		w.wantClient("did not reach the tool: status 403")
 	})
 }

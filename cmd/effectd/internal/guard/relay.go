@@ -144,11 +144,16 @@ func (g *guard) handleServerMessage(text []byte) (forClient []byte, passes bool)
 	return text, true
 }
 
+// A transportError is the failure of a request that may have left the guard, such as an HTTP status.
+type transportError struct{ error }
+
+func (e transportError) Unwrap() error { return e.error }
+
 func (g *guard) handleFailure(f *upstream.Failure) {
 	key := keyOf(f.ID)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.resolve(key, response{err: f.Cause, isUnsent: f.NotSent})
+	g.resolve(key, response{err: transportError{f.Cause}, isUnsent: f.NotSent})
 	if _, isForwarded := g.forwarded[key]; isForwarded {
 		delete(g.forwarded, key)
 		g.sendToClient(newErrorResponse(f.ID, codeInternalError, f.Cause.Error()))

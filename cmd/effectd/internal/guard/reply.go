@@ -89,7 +89,7 @@ func (w *write) replyWaiting() reply {
 	case stageApproval:
 		why := ""
 		if n := len(w.undelivered); n > 0 {
-			why = fmt.Sprintf(" The same call was already sent as the effect %s, and its result has not reached the client, so an approval could perform the action twice.",
+			why = fmt.Sprintf(" The same call was already sent as the effect %s, and its result may not have reached the client, so an approval could perform the action twice.",
 				w.undelivered[n-1].EffectID)
 		} else if w.g.isAllowed(w.payload.Tool) {
 			why = " The tool is allowed, but this call repeats an unfinished or unknown one, or meets a limit or a policy."
@@ -117,7 +117,11 @@ func replyUnsent(step string, x wire.Effect, cause error) reply {
 	if cause != nil && !isDenied(x) {
 		why = cause.Error()
 	}
-	return replyf("Not performed now: the call of %s was not sent: %s. %s", describeCall(step, x), why, next)
+	fate := "was not sent"
+	if _, ok := errors.AsType[transportError](cause); ok {
+		fate = "did not reach the tool"
+	}
+	return replyf("Not performed now: the call of %s %s: %s. %s", describeCall(step, x), fate, why, next)
 }
 
 // replyUsedStep is for a call whose step belongs to an earlier call. It suggests a new step only if
