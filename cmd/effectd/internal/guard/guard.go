@@ -26,7 +26,7 @@ type Config struct {
 	URL       string // the scheme and host of a remote server
 	Choices
 	// Hold is the longest time for which the call of a write stays open. If it is nil, that time is
-	// [DefaultHold] or longHold, and a call waits for approval only if the Approver reaches a person.
+	// [DefaultHold] or LongHold, and a call waits for approval only if the Approver reaches a person.
 	// If it is zero, no call waits for approval.
 	Hold *time.Duration
 

@@ -11,8 +11,8 @@ import (
 const (
 	// DefaultHold is shorter than the minute after which most clients give up.
 	DefaultHold = 50 * time.Second
-	// longHold is the default hold of a write that needs approval, in one of the patientClients.
-	longHold = 280 * time.Second
+	// LongHold is the default hold of a write that needs approval, in one of the patientClients.
+	LongHold = 280 * time.Second
 	// ledgerGrace extends a shorter hold while the ledger starts, so that there is a link to return.
 	ledgerGrace = 15 * time.Second
 
@@ -38,8 +38,8 @@ func (w *write) endHold(c *call) {
 	switch waited := time.Since(c.arrived); {
 	case w.stage == stagePreparing && waited+g.holdTime() < ledgerGrace:
 		c.hold.Reset(g.holdTime())
-	case hasLongHold && waited < longHold:
-		c.hold.Reset(longHold - waited)
+	case hasLongHold && waited < LongHold:
+		c.hold.Reset(LongHold - waited)
 	default:
 		g.answer(c, w.replyWaiting())
 	}

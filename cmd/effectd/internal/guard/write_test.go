@@ -263,7 +263,7 @@ func TestRepeatQuotesTheResult(t *testing.T) {
 }
 
 func TestHeldCallReportsProgressWhileItsClientWaits(t *testing.T) {
-	for client, hold := range map[string]time.Duration{"opencode": DefaultHold, "claude-code": longHold} {
+	for client, hold := range map[string]time.Duration{"opencode": DefaultHold, "claude-code": LongHold} {
 		inWorld(t, func(w *world) {
 			w.initialize(client)
 			w.client(callLine(1, "pay", "a", `,"_meta":{"progressToken":0}`))

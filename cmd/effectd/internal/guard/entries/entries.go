@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard"
@@ -154,14 +155,28 @@ func (o *Options) findWarnings(e *clientconfig.Entry, d clientconfig.Draft) (war
 	if program := d.Command()[0]; len(o.Ask) > 0 && valueOf(d, askFlag) != "" && filepath.IsAbs(program) && program != o.Program {
 		warnings = append(warnings, "it runs "+program+", which rejects --ask if it is 0.5.0; upgrade that program, or use --undo and guard the entry again")
 	}
-	// A smaller number is in seconds, for another client.
-	if ms, _ := strconv.Atoi(d.Scalar("timeout")); ms >= 5000 && ms <= 50_000 && valueOf(d, "--hold") == "" {
-		warnings = append(warnings, `its "timeout" can cancel a write that is waiting for you; raise it to 60000, or pass a shorter --hold`)
-	}
-	if s, _ := strconv.ParseFloat(d.Scalar("tool_timeout_sec"), 64); s > 0 && s <= 50 && valueOf(d, "--hold") == "" {
-		warnings = append(warnings, `its "tool_timeout_sec" can cancel a write that is waiting for you; raise it to 60, or pass a shorter --hold`)
+	if valueOf(d, "--hold") == "" {
+		warnings = append(warnings, findShortTimeouts(e, d)...)
 	}
 	return append(warnings, o.findOverruled(e, d)...)
+}
+
+// findShortTimeouts returns a warning for each timeout that can end before the default hold.
+func findShortTimeouts(e *clientconfig.Entry, d clientconfig.Draft) (warnings []string) {
+	const format = "its %q can cancel a write that is waiting for you; raise it to %v, or pass a shorter --hold"
+	hold := guard.LongHold
+	if e.Dialect == clientconfig.Opencode {
+		hold = guard.DefaultHold
+	}
+	enough := hold.Truncate(time.Minute) + time.Minute
+	// A smaller number is in seconds, for another client.
+	if ms, _ := strconv.ParseInt(d.Scalar("timeout"), 10, 64); ms >= 5000 && ms <= hold.Milliseconds() {
+		warnings = append(warnings, fmt.Sprintf(format, "timeout", enough.Milliseconds()))
+	}
+	if s, _ := strconv.ParseFloat(d.Scalar("tool_timeout_sec"), 64); s > 0 && s <= hold.Seconds() {
+		warnings = append(warnings, fmt.Sprintf(format, "tool_timeout_sec", enough.Seconds()))
+	}
+	return warnings
 }
 
 // guardEntry also guards a local server that is turned off, so that it is guarded when it is turned on.

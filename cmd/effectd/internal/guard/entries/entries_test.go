@@ -189,7 +189,8 @@ func TestRejectedServerIsNotContacted(t *testing.T) {
 }
 
 func TestWarnings(t *testing.T) {
-	for member, want := range map[string]string{`"timeout":30000`: "--hold", `"env":{"HOME":"/x"}`: "--data", `"timeout":600000`: ""} {
+	for member, want := range map[string]string{`"timeout":30000`: "--hold", `"env":{"HOME":"/x"}`: "--data", `"timeout":600000`: "",
+		`"timeout":60000`: "to 300000,", `"tool_timeout_sec":60`: "to 300,"} {
 		_, r := mustGuard(t, fileOf(`{"command":"x",`+member+`}`), newOptions())
 		if got := strings.Join(r[0].Warnings, ""); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("warnings for %s = %q, want %q", member, got, want)
