@@ -110,7 +110,7 @@ func (e *env) readClientFiles(run *guardRun) (files []*clientconfig.File, err er
 		return nil, err
 	}
 	for _, path := range clientconfig.Find(dir, e.getenv) {
-		if file, err := clientconfig.Read(path); err == nil {
+		if file, err := clientconfig.ReadFound(path); err == nil {
 			files = append(files, file)
 		} else if !errors.Is(err, clientconfig.ErrNoServers) {
 			run.Failures = append(run.Failures, guardFailure{path, err.Error()})

@@ -1,10 +1,13 @@
 package clientconfig
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -154,5 +157,31 @@ func TestEditsAreMergedIntoTheOriginal(t *testing.T) {
 		if text, edits := e.MergeInto(original); text != want[0] || fmt.Sprint(edits) != want[1] {
 			t.Errorf("%s: text, edits = %q, %v, want %q", members, text, edits, want)
 		}
+	}
+}
+
+func TestWriteKeepsTheOwner(t *testing.T) {
+	user, group := 12, 34
+	if os.Getuid() != 0 { // other users can choose only among their groups
+		groups, _ := os.Getgroups()
+		user, group = os.Getuid(), slices.Min(append(groups, os.Getgid()))
+	}
+	f := &File{Path: filepath.Join(t.TempDir(), "mcp.json")}
+	var got syscall.Stat_t
+	if err := errors.Join(os.WriteFile(f.Path, nil, 0o600), os.Chown(f.Path, user, group), f.Write([]byte("{}")), syscall.Stat(f.Path, &got)); err != nil {
+		t.Fatal(err)
+	}
+	if int(got.Uid) != user || int(got.Gid) != group {
+		t.Errorf("owner = %d:%d, want %d:%d", got.Uid, got.Gid, user, group)
+	}
+}
+
+func TestReadFoundRefusesANamedPipe(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "mcp.json")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ReadFound(path); !strings.Contains(fmt.Sprint(err), "named pipe") {
+		t.Errorf("ReadFound = %v, want an error about the named pipe", err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/tailscale/hujson"
 
@@ -189,8 +190,9 @@ func (f *File) Replace(texts map[*Entry]string) []byte {
 	return append(out, f.Text[done:]...)
 }
 
-// Write replaces the file atomically, and keeps its permissions and any symbolic link to it. It
-// fails if the file has changed since it was read, because clients write to it too.
+// Write replaces the file atomically, and keeps its permissions, any symbolic link to it and, if
+// possible, its owner. It fails if the file has changed since it was read, because clients write
+// to it too.
 func (f *File) Write(text []byte) error {
 	path, err := filepath.EvalSymlinks(f.Path)
 	if err != nil {
@@ -212,6 +214,10 @@ func (f *File) Write(text []byte) error {
 		}
 	}
 	return atomicfile.Replace(path, 0o600, func(out *os.File) error {
+		if old, ok := info.Sys().(*syscall.Stat_t); ok {
+			_ = out.Chown(-1, int(old.Gid)) // fails unless the user is in that group
+			_ = out.Chown(int(old.Uid), -1) // only root can give a file away
+		}
 		_, err := out.Write(text)
 		return errors.Join(err, out.Chmod(info.Mode().Perm()))
 	})

@@ -3,6 +3,7 @@ package clientconfig
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +32,14 @@ func Find(dir string, getenv func(string) string) (found []string) {
 		}
 	}
 	return found
+}
+
+// ReadFound is like [Read] for a path from [Find]. It refuses a named pipe, which may never have a writer.
+func ReadFound(path string) (*File, error) {
+	if info, err := os.Stat(path); err == nil && info.Mode().Type() == os.ModeNamedPipe {
+		return nil, fmt.Errorf("%s is a named pipe, not a regular file", path)
+	}
+	return Read(path)
 }
 
 func followLinks(path string) string {
