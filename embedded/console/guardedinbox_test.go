@@ -100,7 +100,7 @@ func (d *guardedDesk) inspect(name string, shown ...string) {
 
 func (d *guardedDesk) approveOpenCalls() {
 	d.files.call("write_file", "new", fmt.Sprintf(`"content":%q,"path":"cart/total.go"`, "package cart\n\n// Total adds\u200b the prices.  \n"+oldTotal+"\n"))
-	d.inspect("new-file", "package cart", d.project, `adds\u{200b}`, "--allow filesystem/write_file --write")
+	d.inspect("new-file", "package cart", d.project, `adds\u{200b}`, "--all --allow filesystem/write_file --write")
 	d.approve("package cart")
 	d.files.wantResult("Successfully wrote")
 

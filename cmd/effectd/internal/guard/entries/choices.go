@@ -130,12 +130,22 @@ func (o *Options) isForgotten(e *clientconfig.Entry, earlier string) bool {
 func (o *Options) isAdjustment() bool {
 	for _, e := range o.Scope {
 		for _, choice := range slices.Concat(o.lists()...) {
-			if toolOf(choice, e) != "" && !isGuarded(e.Draft()) {
+			if toolOf(choice, e) != "" && !isGuarded(e.Draft()) && !o.namesGuardedServer(choice) {
 				return false
 			}
 		}
 	}
 	return len(o.allChoices()) > 0 && len(o.Only) == 0 && !o.TrustHints
+}
+
+// namesGuardedServer reports whether a choice is SERVER/TOOL with the full name of a guarded entry.
+// Another file or project may have an unguarded entry of that name.
+func (o *Options) namesGuardedServer(choice string) bool {
+	server, _, isQualified := strings.Cut(choice, "/")
+	if !isQualified || strings.Contains(server, "*") {
+		return false
+	}
+	return slices.ContainsFunc(o.Scope, func(e *clientconfig.Entry) bool { return toolOf(choice, e) != "" && isGuarded(e.Draft()) })
 }
 
 func (o *Options) applyChoices(e *clientconfig.Entry, d clientconfig.Draft) {

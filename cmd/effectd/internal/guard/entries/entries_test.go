@@ -197,3 +197,14 @@ func TestWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestAllowingOneToolGuardsNoNamesake(t *testing.T) {
+	const others = `"/q":{"mcpServers":{"s":{"command":"x"},"t":{"command":"x"}}}`
+	o := newOptions()
+	o.Allow = []string{"s/put"}
+	got, _ := mustGuard(t, `{"projects":{"/p":`+fileOf(`{`+head+`"--ask","put","--","x"]}`)+`,`+others+`}}`, o)
+	want := `{"projects":{"/p":` + fileOf(`{`+head+`"--allow","put","--","x"]}`) + `,` + others + `}}`
+	if minimize(got) != minimize(want) {
+		t.Errorf("Guard = %s, want %s", got, want)
+	}
+}
