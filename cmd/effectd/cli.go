@@ -18,7 +18,7 @@ type cli struct {
 
 	Demo   demoCmd   `cmd:"" group:"start" users:"anyone" help:"Run a short demo of effectd's guarantees against a local payment service."`
 	Dev    devCmd    `cmd:"" group:"start" users:"owner" help:"Run a node for development, which creates this project's ledger and its operation files."`
-	Guard  guardCmd  `cmd:"" group:"start" users:"owner" help:"Stand between an agent and its MCP servers, so that writes need approval and run at most once."`
+	Guard  guardCmd  `cmd:"" group:"start" users:"owner" help:"Stand between an agent and its MCP servers, so that writes are logged and each step runs at most once."`
 	Init   initCmd   `cmd:"" group:"start" users:"owner" help:"Create a ledger in a data directory, or on an external NATS server."`
 	Serve  serveCmd  `cmd:"" group:"start" users:"owner" help:"Run a node for the ledger in a data directory."`
 	Stop   stopCmd   `cmd:"" group:"start" users:"owner" help:"Stop the node that guard or wrap has started in the background."`

@@ -8,7 +8,7 @@ A gateway for actions that cannot be undone. Each effect is sent at most once.
 
   demo        See a payment survive a crash, without any setup
   dev         Run a node that keeps your own functions from running twice
-  guard       Make an agent's MCP writes wait for approval
+  guard       Log an agent's MCP writes, and catch its retries
   init        Create a ledger; add --example for a first operation
   serve       Run the ledger's node
   task open   Open a task with a budget
