@@ -43,6 +43,7 @@ func TestReconcileAll(t *testing.T) {
 			t.Errorf("%+v", x)
 		}
 	}
+	do("attention").want(t, 1).wantStdout(t, "look each up at the service")
 	left := decodeJSON[reconcileSummary](t, do("reconcile", "--all", "--json").want(t, 3))
 	if left.Refused != 1 || len(left.Items) != 1 || left.Items[0].Error.Code != wire.ReconciliationUnsupported {
 		t.Fatalf("%+v", left)

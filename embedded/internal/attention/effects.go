@@ -48,9 +48,11 @@ var troubles = map[wire.AttentionCause]string{
 	wire.AttentionCause(wire.HeldByCredential):   "waiting: the credential is missing or cannot be used",
 }
 
+// unknownWithoutQuery replaces the trouble of unknown effects whose operation has no query.
+const unknownWithoutQuery = "may have happened; look each up at the service, and record the outcome with effectd settle"
+
 // callTroubles replaces the troubles that differ if the producer performs the effects.
 var callTroubles = map[wire.AttentionCause]string{
-	wire.AttentionUnknown:     "may have happened; look each up at the service, and record the outcome with effectd settle",
 	wire.AttentionRetrying:    "delayed, because the earlier attempts did not perform the action",
 	wire.AttentionNotAdmitted: "got a permit, but did not begin",
 	wire.AttentionExpiring:    "may expire before beginning",
@@ -64,7 +66,7 @@ var callTroubles = map[wire.AttentionCause]string{
 type traits struct {
 	canRetry, canReplace, canDismiss, hasKey bool
 	isHeld, awaitsApproval, hasOlderVersion  bool
-	isCall, awaitsCall                       bool
+	isCall, awaitsCall, hasQuery             bool
 	secrets                                  []string
 	pause                                    *wire.Pause
 }
@@ -92,8 +94,12 @@ func (b *builder) examine(samples []events.EffectID) (t traits) {
 		if newest := s.Operation(e.Operation(), 0); newest != nil && newest.Contract.Version > v.Version {
 			t.hasOlderVersion = true
 		}
-		if o := s.Operation(e.Operation(), v.Version); o != nil && o.Contract.ShowsSecrets() {
+		o := s.Operation(e.Operation(), v.Version)
+		if o != nil && o.Contract.ShowsSecrets() {
 			t.secrets = o.Contract.SentSecrets()
+		}
+		if o != nil && o.Contract.Supports()["query"] {
+			t.hasQuery = true
 		}
 		t.pause = cmp.Or(t.pause, s.PauseOf(e))
 		if e.State == wire.StateAdmitted && s.IsHeld(e) {
@@ -118,6 +124,9 @@ func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 	hint, remedy := b.advise(g, t)
 	if t.isCall {
 		trouble = cmp.Or(callTroubles[g.Cause], trouble)
+	}
+	if g.Cause == wire.AttentionUnknown && !t.hasQuery {
+		trouble = unknownWithoutQuery
 	}
 	parts := []string{words.Count(int(g.Count), "effect", "effects") + " " + trouble}
 	if hint != "" {
