@@ -14,6 +14,7 @@ func TestStepOfSeveralColumns(t *testing.T) {
 	for range 2 {
 		f.submit(head+"Acme;1001;5\nTotal;1001;5\na/b;c;6\na;b/c;6\na%2Fb;c;6\n", "done:5", both)
 	}
+	f.wantRefusal("Lieferant;invoice;amount\nA;9;5\nB;9;6\n", `"COLUMN,invoice", where COLUMN tells them apart and is one of ["Lieferant"`, by("invoice"))
 	f.wantRefusal(head+";1002;5\n", `column "memo" is empty`, both)
 	f.wantRefusal(head+"Acme;1,001.00;5\n", `existing step "Acme/1001"`, both)
 	f.wantRefusal(head+"Acme;1001;5\n", `existing step "Acme/1001"`, by("invoice,memo"))

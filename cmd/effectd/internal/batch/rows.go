@@ -49,7 +49,7 @@ func (p *Plan) addRow(cells table.Row) error {
 		return err
 	case p.byStep[step] != nil:
 		return p.file.Errorf(cells.Line, "the step %q is repeated from line %d; remove one of the rows, or if they are different work, "+
-			"add a column that tells them apart, as in --step-column supplier,invoice", step, p.byStep[step].line)
+			"pass --step-column %q, where COLUMN tells them apart and is one of %q", step, p.byStep[step].line, "COLUMN,"+p.options.StepColumn, p.file.Columns)
 	}
 	if invalid := wire.CheckID("step", step); invalid != nil {
 		return p.file.Errorf(cells.Line, "%.80q in column %q cannot name a step: it %s", step, p.options.StepColumn, invalid.Message)
