@@ -22,6 +22,7 @@ func (c *matchCmd) printWarnings(e *env, result *match.Result, ledger *match.Boo
 	if result.MatchedRows+result.Excluded == 0 {
 		e.note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
 	}
+	printMatchDoubts(e, result.Doubts())
 	if result.IsSignInDoubt {
 		e.note("warning: the file does not show whether payments are negative or positive; pass --sign negative or --sign positive")
 	}
@@ -30,6 +31,20 @@ func (c *matchCmd) printWarnings(e *env, result *match.Result, ledger *match.Boo
 	}
 	if ledger.Foreign > 0 {
 		e.note("warning: the comparison leaves out %s in other currencies", formatCount(ledger.Foreign, "effect", "effects"))
+	}
+}
+
+func printMatchDoubts(e *env, doubts []*match.Doubt) {
+	for _, d := range doubts {
+		lines := fmt.Sprint("line ", d.Lines[0])
+		for _, line := range d.Lines[1:min(len(d.Lines), maxShownFindings)] {
+			lines += fmt.Sprint(", line ", line)
+		}
+		if n := len(d.Lines) - maxShownFindings; n > 0 {
+			lines += fmt.Sprintf(" and %d more", n)
+		}
+		e.note("warning: %s: the row counts as agreeing, but may not be a payment, because its %s is %.80q; "+
+			"check it with the service, and select the payments with --where COLUMN=VALUE", lines, sanitize(d.Column), d.Value)
 	}
 }
 

@@ -60,7 +60,7 @@ type Finding struct {
 	Rows    []*Row
 	Detail  string
 
-	mayBeExcluded bool // a row that --where leaves out may be the payment
+	mayBeExcluded bool // the payment may be a row that --where leaves out, or that has only a part of the key
 }
 
 // HasRowOfUnknown reports whether a row names an unknown effect.
@@ -84,8 +84,9 @@ type Result struct {
 	Excluded int
 
 	statement           *Statement
-	collects            bool // the operation's payments are incoming
-	paysOut             bool // the rows of most charged effects are not incoming
+	unmatched           []*Row // the rows that name no effect, including those that --where leaves out
+	collects            bool   // the operation's payments are incoming
+	paysOut             bool   // the rows of most charged effects are not incoming
 	isSignedByDirection bool
 	// unkeyed holds the amounts of the effects that a row may refer to although they lack the key.
 	unkeyed map[int64]bool
@@ -157,6 +158,9 @@ func (r *Result) groupEntries(entries []*Entry) (*index, []*group) {
 
 // assign adds a row to the group that it names, or else gives it a finding of its own.
 func (r *Result) assign(row *Row, named []*group) {
+	if len(named) == 0 {
+		r.unmatched = append(r.unmatched, row)
+	}
 	if row.isExcluded {
 		r.Excluded += min(len(named), 1)
 		for _, g := range named {

@@ -13,4 +13,6 @@
 //	    known word, or by being unlike the rows that agree. Where too few agree, a person sees the whole row.
 //	T7  A line that is left out, by --where or as a footer, is still searched for keys, so that it neither
 //	    hides the return of an unknown effect nor passes for a missing row.
+//	    Nor does a row with the effect's amount and a part of its key.
+//	T8  A charged effect's row that seems pending or incoming may agree, but then a warning names it.
 package match

@@ -54,12 +54,17 @@ func (t *trait) valueOf(cell string) string {
 	return strings.TrimSuffix(normalize(cell), ".")
 }
 
+func (s *Statement) newTrait(column int) trait {
+	name := s.columns[column]
+	return trait{column: column, isDate: dateName.MatchString(name), isAmount: amountName.MatchString(name) && !labelName.MatchString(name),
+		isQualifier: otherStatusColumns[normalize(name)] || slices.Contains(directionColumns, normalize(name))}
+}
+
 // findTraits describes the examples in each column that holds no key or amount, and that --where does not name.
 func (s *Statement) findTraits(examples []*Row) (traits []trait) {
 	for _, column := range s.compared {
 		name := s.columns[column]
-		t := trait{column: column, isDate: dateName.MatchString(name), isAmount: amountName.MatchString(name) && !labelName.MatchString(name),
-			isQualifier: otherStatusColumns[normalize(name)] || slices.Contains(directionColumns, normalize(name))}
+		t := s.newTrait(column)
 		if len(examples) < minExamples && !t.isQualifier {
 			continue
 		}
@@ -89,11 +94,13 @@ func (t *trait) count(examples []*Row) {
 // holdsLabels reports whether a few values recur in the column. Payees can do that too, and only the
 // column's name tells them from statuses.
 func (t *trait) holdsLabels(name string) bool {
-	if detailName.MatchString(name) && !labelName.MatchString(name) {
+	if isDetail(name) {
 		return false
 	}
 	return len(t.counts) <= min(maxLabels, t.total/minExamples) && t.counts[anyAmount] == 0
 }
+
+func isDetail(name string) bool { return detailName.MatchString(name) && !labelName.MatchString(name) }
 
 // describeDifference returns how a row is unlike the rows that agree, or "".
 func (s *Statement) describeDifference(row *Row, traits []trait) string {

@@ -1,6 +1,7 @@
 package match
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -82,41 +83,49 @@ func (ix *index) findIn(cells []string) []*group {
 	return union(found, beginnings)
 }
 
-// A partialKey is one value of a key, and the amount that its row paid.
+// A partialKey is one value of a key, and the unsigned amount of its row.
 type partialKey struct {
-	value *group
-	net   int64
+	value  *group
+	amount int64
 }
 
 // checkPartialKeys looks for the return or the payment of an unknown effect among the rows that name
 // no effect. Banks shorten a payee's name, and omit it from a return.
 func (r *Result) checkPartialKeys(ix *index) {
-	lines := map[partialKey]int{}
-	for _, f := range r.Findings {
-		if f.Class != OnlyInStatement || r.netOf(f.Rows[0]) == 0 {
+	returns, payments := map[partialKey]int{}, map[partialKey]int{}
+	for _, row := range r.unmatched {
+		net := cmp.Or(r.netOf(row), row.openAmount)
+		if net == 0 {
 			continue
 		}
 		for _, values := range ix.parts {
-			for _, value := range values.findInAny(f.Rows[0].keys) {
-				lines[partialKey{value, r.netOf(f.Rows[0])}] = f.Rows[0].Line
+			for _, value := range values.findInAny(row.keys) {
+				key := partialKey{value, max(net, -net)}
+				if r.netOf(row) < 0 {
+					returns[key] = row.Line
+				}
+				if r.mayBePayment(row) {
+					payments[key] = row.Line
+				}
 			}
 		}
 	}
-	find := func(e *Entry, net int64) (line int) {
+	find := func(e *Entry, lines map[partialKey]int) (line int) {
 		for i, part := range e.parts[:min(len(e.parts), len(ix.parts))] {
-			line = max(line, lines[partialKey{ix.parts[i].groups[normalize(part)], net}])
+			line = max(line, lines[partialKey{ix.parts[i].groups[normalize(part)], e.Amount}])
 		}
 		return line
 	}
 	for i := range r.Findings {
 		switch f := &r.Findings[i]; {
 		case f.Class == Resolvable:
-			if line := find(f.Entries[0], -f.Entries[0].Amount); line > 0 {
+			if line := find(f.Entries[0], returns); line > 0 {
 				f.Class, f.Detail = Ambiguous, fmt.Sprintf("line %d has a part of this key, and may be the return of this payment", line)
 			}
-		case f.Class == StillUnknown && f.Detail == "":
-			if line := find(f.Entries[0], f.Entries[0].Amount); line > 0 {
-				f.Detail = fmt.Sprintf("line %d has this amount and a part of this key, so check whether it is the payment", line)
+		case f.Class == StillUnknown && !f.mayBeExcluded:
+			if line := find(f.Entries[0], payments); line > 0 {
+				f.Detail = fmt.Sprintf("line %d has this amount and a part of this key; it may be the payment, so --write-unknown omits the effect", line)
+				f.mayBeExcluded = true
 			}
 		}
 	}

@@ -31,6 +31,7 @@ type Row struct {
 	cells, keys      []string
 	credit           int64
 	amount, refunded int64
+	openAmount       int64  // of a row with an open status, if it is readable
 	kind             string // the service's name for the type of transaction
 	remark           string // why the row is not booked
 	doubt            string // why the row proves nothing, although it counts as booked
@@ -40,6 +41,7 @@ type Row struct {
 	mayBeCut         bool
 	flow             flow
 	flowColumn       int
+	markColumn       int
 	isMarked         bool  // a cell has a word such as Pending
 	hasOpenStatus    bool  // its status means neither a payment nor a failure
 	isExcluded       bool  // by --where
@@ -218,8 +220,7 @@ func (r *rowReader) findDirections() {
 func (r *rowReader) collectPaidStatuses() {
 	r.paid = maps.Clone(paidStatuses)
 	for status := range r.where[r.status] {
-		isReturn := slices.ContainsFunc(returnStems, func(stem string) bool { return strings.Contains(status, stem) })
-		r.paid[status] = !unpaidMarks[status] && !isReturn
+		r.paid[status] = !unpaidMarks[status] && !hasReturnStem(status)
 	}
 	for _, status := range r.PaidStatuses {
 		r.paid[normalize(status)] = true
@@ -252,6 +253,9 @@ func (r *rowReader) read(cells table.Row, row *Row) error {
 			row.remark += "; if that means a completed payment, pass it to --paid-status"
 		} else if column == r.amount && r.credit < 0 {
 			row.remark += "; if credits have their own column, pass --credit-column"
+		}
+		if open := new(Row); row.hasOpenStatus && r.readAmounts(cells, open) == nil {
+			row.openAmount = open.amount
 		}
 		r.readMarks(cells, row)
 		return nil
@@ -312,9 +316,11 @@ func (r *rowReader) readMarks(cells table.Row, row *Row) {
 		}
 		switch mark := normalize(cell); {
 		case unpaidMarks[mark] && !r.paid[mark]:
-			row.isMarked, row.doubt = true, fmt.Sprintf("the row may not be a payment, because its %s is %q", r.file.Columns[i], cell)
+			row.isMarked, row.markColumn = true, i
+			row.doubt = fmt.Sprintf("the row may not be a payment, because its %s is %q", r.file.Columns[i], cell)
 		case cancellationColumns[strings.ToLower(r.file.Columns[i])] && !denials[mark]:
-			row.isMarked, row.doubt = true, fmt.Sprintf("the row may be reversed, because its %s is %q", r.file.Columns[i], cell)
+			row.isMarked, row.markColumn = true, i
+			row.doubt = fmt.Sprintf("the row may be reversed, because its %s is %q", r.file.Columns[i], cell)
 		case incomingMarks[mark] && row.amount >= 0:
 			row.flow, row.flowColumn = incoming, i
 		}

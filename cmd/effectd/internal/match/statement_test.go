@@ -207,3 +207,23 @@ func TestKeyOfSeveralValues(t *testing.T) {
 		t.Errorf("by the invoice alone: finding = %q, want ambiguous", got)
 	}
 }
+
+func TestRowWithPartOfTheKeyIsNotListedAsMissing(t *testing.T) {
+	effects := []wire.Effect{newEffect("paid", "Acme/INV-1", 1250), newEffect("unknown", "Weber KG/INV-1", 1250)}
+	for row, want := range map[string]bool{
+		"INV-1,-12.50,Booked": true, "INV-1,-12.50,Pending": true,
+		"INV-1,-12.50,Failed": false, "INV-1,12.50,Booked": false, "INV-1,-9.00,Booked": false, "INV-2,-12.50,Booked": false,
+	} {
+		for _, where := range [][]string{nil, {"Status=Paid"}} {
+			r, err := compare(effects, "Payee,Text,Amount,Status\nAcme,INV-1,-12.50,Paid\nWEBER K.G.,"+row+"\n",
+				Options{By: ByStep}, Layout{KeyColumn: "Payee,Text", Where: where})
+			if err != nil {
+				t.Fatal(err)
+			}
+			isNamed, isOmitted := strings.Contains(string(r.FindingsCSV()), "line 3"), !strings.Contains(string(r.UnknownCSV()), "Weber")
+			if isNamed != want || isOmitted != want {
+				t.Errorf("%s with --where %q: row named = %v, effect omitted = %v, want both %v", row, where, isNamed, isOmitted, want)
+			}
+		}
+	}
+}

@@ -1382,6 +1382,20 @@ unusual status settles:
   new: "t.isQualifier {"
   test: cmd/effectd/internal/match.TestRowAmongMixedRowsThatAgree
 
+pending row agrees silently:
+  guarantee: "`match` warns of a pending or incoming row that agrees"
+  file: cmd/effectd/internal/match/doubts.go
+  old: "return row.markColumn"
+  new: "return -1"
+  test: cmd/effectd/internal/match.TestDoubtfulRowThatAgreesIsNamed
+
+misspelled row is missing:
+  guarantee: A row with the amount and a part of the key is not listed as missing
+  file: cmd/effectd/internal/match/parts.go
+  old: "f.mayBeExcluded = true"
+  new: "f.mayBeExcluded = false"
+  test: cmd/effectd/internal/match.TestRowWithPartOfTheKeyIsNotListedAsMissing
+
 excluded row is missing:
   guarantee: A row that `--where` leaves out is not listed as missing
   file: cmd/effectd/internal/match/output.go
