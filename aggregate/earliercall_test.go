@@ -136,9 +136,9 @@ func TestApproverSeesCallWithLostResult(t *testing.T) {
 
 func TestListedCallHasOnlyShortExposedArguments(t *testing.T) {
 	w := newToolWorld(t)
-	const arguments = `{"title":"a b","body":"x\ny","to":[{"id":12345678901234567890}],"env":{"API_KEY":"k"},"max_tokens":5}`
+	const arguments = `{"title":"a b","body":"x\ny","to":[{"id":12345678901234567890}],"env":{"API_KEY":"k"},"max_tokens":5,"db":"pg://u:p@h"}`
 	e := w.State.Effect(w.request("allowed", "write", fmt.Sprintf(`"directory":"/unexposed","arguments":%q`, arguments)))
-	const want = "to.0.id 12345678901234567890, max_tokens 5, title a b, env.API_KEY (hidden)"
+	const want = "to.0.id 12345678901234567890, max_tokens 5, title a b, env.API_KEY (hidden), db (hidden)"
 	if v := w.State.ListedView(e, w.At); v.ShortArguments != want || v.Directory != "" {
 		t.Errorf("arguments = %q in %q, want %q and no directory", v.ShortArguments, v.Directory, want)
 	}

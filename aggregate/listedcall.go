@@ -18,7 +18,10 @@ const (
 )
 
 // secretName matches the path of an argument that probably holds a credential.
-var secretName = regexp.MustCompile(`(?i)passw|passphrase|secret|credential|authorization|cookie|token($|/)|(api|access|private)[-_]?key`)
+var secretName = regexp.MustCompile(`(?i)passw|pwd($|/)|passphrase|secret|credential|authorization|cookie|token($|/)|(api|access|private)[-_]?key`)
+
+// secretValue matches a URL with a password, or the value of an Authorization header.
+var secretValue = regexp.MustCompile(`(?i)://[^/@\s]*:[^/@\s]+@|\bbearer \S{12}`)
 
 // ListedView is like [State.View], and adds the directory and the short arguments of a guarded call,
 // if its contract exposes them. Other views lack them, because feeds carry those to other systems.
@@ -52,7 +55,7 @@ func shortArguments(object string) string {
 		label := strings.Join(slices.Collect(path.Tokens()), ".")
 		switch {
 		case !isShortText(label), !isShortText(value):
-		case secretName.MatchString(string(path)):
+		case secretName.MatchString(string(path)), secretValue.MatchString(value):
 			prose = append(prose, label+" (hidden)")
 		case strings.Contains(value, " "):
 			prose = append(prose, label+" "+value)
