@@ -114,6 +114,10 @@ type clientPair struct {
 func (l guardLedger) startPair(reads string, server ...string) clientPair {
 	p := clientPair{l, startScriptedClient(l.t, server), startScriptedClient(l.t, l.guardCommand(reads, server))}
 	p.same("greeting", `{}`, "tools")
+	own, got := strings.TrimSuffix(p.direct.do("instructions", `{}`), `"`), p.guarded.do("instructions", `{}`)
+	if !strings.HasPrefix(got, own) || !strings.Contains(got, "Steps are shared") {
+		l.t.Fatalf("instructions = %s, want the server's own, and then the advice on steps", got)
+	}
 	return p
 }
 

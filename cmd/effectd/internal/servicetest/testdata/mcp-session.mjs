@@ -27,7 +27,8 @@ const patient = { timeout: 3_600_000 } // the test has its own timeout
 await client.connect(transport, patient)
 
 const methods = {
-  greeting: () => [client.getServerVersion(), client.getServerCapabilities(), client.getInstructions()],
+  greeting: () => [client.getServerVersion(), client.getServerCapabilities()],
+  instructions: () => client.getInstructions() ?? "",
   received: () => received,
   callTool: (params) => client.callTool({ ...params, _meta: { progressToken: params.name } }, undefined, patient),
   setRoot: (name) => {
