@@ -2,9 +2,7 @@ package aggregate
 
 import "github.com/tidwall/btree"
 
-// A sortedMap is a copy-on-write B-tree. It is an interface only to shorten the build: the compiler
-// instantiates the generic types of a struct's fields again in every package that uses the struct. For
-// the same reason, no method may mention a type of package btree.
+// A sortedMap is a copy-on-write B-tree. See "Build time" in CONTRIBUTING.md for why it is an interface.
 type sortedMap[V any] interface {
 	Len() int
 	Get(key string) (V, bool)

@@ -34,14 +34,14 @@ func (ra *resumableAudit) saveAndResume() {
 		ra.Fatalf("%v, %+v", err, ra.Report().First)
 	}
 	to, state := tempDirectory(ra.TempDir()+"/store"), (*aggregate.State)(nil)
-	err = errors.Join(CloneScratch(to.Dir(), ra.store.dir.Dir()), ra.store.dir.Remove())
+	err = errors.Join(CloneScratch(to.Dir(), storeOf(ra.store).dir.Dir()), storeOf(ra.store).dir.Remove())
 	if err == nil {
 		ra.store, state, err = OpenScratch(to)
 	}
 	if err != nil {
 		ra.Fatal(err)
 	}
-	ra.store.writeThreshold, ra.store.resident = 1+ra.pick(30), ra.pick(8)
+	storeOf(ra.store).writeThreshold, storeOf(ra.store).resident = 1+ra.pick(30), ra.pick(8)
 	text, err = ra.store.Get("audit")
 	if err == nil {
 		ra.Audit, err = audit.Resume(text, ra.store, ra.pick(8), state)
@@ -60,7 +60,7 @@ func TestAuditResumesFromScratchStore(t *testing.T) {
 		w.Pick = pick
 		n := &resumableAudit{T: t, Audit: audit.New(), pick: pick}
 		n.store = NewScratch(n.createStoreDir)
-		n.store.writeThreshold, n.store.resident = 1+pick(30), pick(8)
+		storeOf(n.store).writeThreshold, storeOf(n.store).resident = 1+pick(30), pick(8)
 		n.Keep(n.store, pick(8))
 		n.WillSave()
 		read := 0

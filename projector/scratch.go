@@ -1,42 +1,26 @@
 package projector
 
 import (
-	"errors"
-	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
-	"sync"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/events"
 )
 
 // Scratch stores terminal records on disk during a full replay of the log, so that memory use does
 // not grow with the log. Its temporary directory is created lazily and removed by Close. A Scratch
 // must be used from a single goroutine, except that Close may be called from any goroutine.
 type Scratch struct {
-	// held by every method, but not by the goroutine that writes in the background
-	mu      sync.Mutex
-	closed  bool
-	newDir  func() (Directory, error)
-	dir     Directory // nil until the first write
-	monitor *storeMonitor
-	db      *pebble.DB
-	views   *viewRegistry
-	stored  *aggregate.State           // the state as of the last completed write
-	dirty   map[aggregate.Key]struct{} // records changed since the last write
-	puts    *pebble.Batch              // uncommitted writes from Put, or nil
-	// storing receives the result of the background write. It is nil if no write is running.
-	storing        chan error
-	next           *aggregate.State
-	writeThreshold int // defaults to scratchRecords
-	resident       int // defaults to aggregate.Resident
+	// store is a *scratchStore. See "Build time" in CONTRIBUTING.md for why it is an interface.
+	store interface {
+		LimitRecords(n int)
+		Relieve(state *aggregate.State) error
+		Put(key string, value []byte) error
+		Get(key string) ([]byte, error)
+		Leave(state *aggregate.State) error
+		Close() error
+	}
 }
 
 // Directory is a temporary directory.
@@ -47,234 +31,32 @@ type Directory interface {
 
 // NewScratch returns an empty Scratch. The given function is called lazily to create the temporary
 // directory.
-func NewScratch(in func() (Directory, error)) *Scratch {
-	return &Scratch{newDir: in, monitor: newStoreMonitor(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(), dirty: map[aggregate.Key]struct{}{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
-}
+//
+//go:noinline
+func NewScratch(in func() (Directory, error)) *Scratch { return &Scratch{newScratchStore(in)} }
 
 // LimitRecords sets how many changed records trigger a write, and how many finished records stay in
 // memory. It must be called before [Scratch.Relieve].
-func (s *Scratch) LimitRecords(n int) { s.writeThreshold, s.resident = n, n }
-
-// scratchRecords is the number of changed records that triggers a background write. If twice that
-// many records change while a write is in progress, the replay blocks until the write finishes.
-const scratchRecords = storeThresholdEvents
+func (s *Scratch) LimitRecords(n int) { s.store.LimitRecords(n) }
 
 // Relieve evicts terminal records from the state to the scratch store, from which the state reads
 // them on demand. Call Relieve after applying each entry. It also clears the state's set of touched
 // records.
-func (s *Scratch) Relieve(state *aggregate.State) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, k := range state.Touched() {
-		s.dirty[k] = struct{}{}
-	}
-	state.ClearTouched()
-	if len(s.dirty) < s.writeThreshold {
-		return nil
-	}
-	if s.storing != nil {
-		if len(s.storing) == 0 && len(s.dirty) < 2*s.writeThreshold {
-			return nil
-		}
-		if err := s.waitAndEvict(state); err != nil {
-			return err
-		}
-	}
-	if err := s.open(); err != nil {
-		return err
-	}
-	changed := s.dirty
-	s.dirty, s.next, s.storing = map[aggregate.Key]struct{}{}, state.Branch(), make(chan error, 1)
-	go func() { s.storing <- s.writeChangedRecords(s.next, changed) }()
-	return nil
-}
-
-// waitAndEvict blocks until the background write finishes, and then evicts the written records from
-// the state.
-func (s *Scratch) waitAndEvict(state *aggregate.State) error {
-	err := <-s.storing
-	if s.storing = nil; err != nil {
-		return fmt.Errorf("%s: %w", s.dir.Dir(), err)
-	}
-	head := s.next.Head()
-	is := s.views.openView(s.db, s.monitor, head.Seq, head.SHA256)
-	state.Evict(is, s.resident)
-	s.next.Evict(is, 0)
-	s.stored = s.next
-	return nil
-}
-
-// writeChangedRecords writes the records listed in `changed` to the scratch store, taking their
-// values from `state`.
-func (s *Scratch) writeChangedRecords(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
-	b := s.db.NewBatchWithSize(2 * initialBatchBytes)
-	if err := s.views.dicts.maybeAddDictionary(b, state, changed); err != nil {
-		return err
-	}
-	// Visit the keys in ID order to improve locality, both in memory and in the store.
-	for _, k := range slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int { return strings.Compare(a.ID, b.ID) }) {
-		err := errors.Join(updateSecondaryRows(b, s.storedSecondaryKeys(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.dicts), writeNameRow(b, state, k))
-		if err != nil {
-			return err
-		}
-	}
-	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
-}
-
-// storedSecondaryKeys returns the secondary index keys of the version of a record that is currently
-// on disk. It skips the lookup for an effect that was created after the last write, because such an
-// effect has not been stored yet.
-func (s *Scratch) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) []aggregate.Key {
-	if k.Kind == aggregate.KindEffect {
-		if e := state.Effect(events.EffectID(k.ID)); e != nil && e.CreatedAt > s.stored.Head().Time && !s.stored.InMemory(e.ID) {
-			return nil
-		}
-	}
-	return s.stored.Leads(k)
-}
-
-// writeNameRow adds the index row that maps an effect's [Name] to its ID, so that the effect can be
-// found by name after it has been evicted or collected.
-func writeNameRow(b *pebble.Batch, s *aggregate.State, k aggregate.Key) error {
-	switch k.Kind {
-	case aggregate.KindEffect:
-		if e := s.Effect(events.EffectID(k.ID)); e != nil {
-			c := &e.Prepared.Context
-			return b.Set(nameKey(Name{e.Tenant, c.RunID, c.CausalID}), []byte(e.ID), nil)
-		}
-	case aggregate.KindCausal:
-		n := strings.SplitN(k.ID, "\x00", 3)
-		if c := s.Causal(events.Tenant(n[0]), events.RunID(n[1]), events.CausalID(n[2])); c != nil {
-			return b.Set(makeKey(tableName, n...), []byte(c.EffectID), nil)
-		}
-	default: // other kinds of records are looked up by ID
-	}
-	return nil
-}
-
-func (s *Scratch) commit(b *pebble.Batch) error {
-	return s.monitor.runGuarded(func() error { return errors.Join(b.Commit(pebble.NoSync), b.Close()) })
-}
-
-func (s *Scratch) open() (err error) {
-	switch {
-	case s.closed:
-		return ErrClosed
-	case s.db != nil:
-		return s.monitor.firstError()
-	}
-	if s.dir == nil {
-		if s.dir, err = s.newDir(); err != nil {
-			s.dir = nil
-			return err
-		}
-	}
-	s.db, err = openStore(s.dir.Dir(), s.monitor, scratchConfig)
-	return err
-}
-
-// putBatchBytes is the size at which Put commits its batch. Pebble reuses batches of up to 1 MiB.
-const putBatchBytes = 512 << 10
+func (s *Scratch) Relieve(state *aggregate.State) error { return s.store.Relieve(state) }
 
 // Put stores a value under a caller-defined key. A nil value deletes the key.
-func (s *Scratch) Put(key string, value []byte) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err := s.open(); err != nil {
-		return err
-	}
-	if s.puts == nil {
-		s.puts = s.db.NewBatch()
-	}
-	row := append([]byte{tableUser}, key...)
-	if value == nil {
-		return s.puts.Delete(row, nil)
-	}
-	var err error
-	s.views.dicts.pack(value, func(value []byte) { err = s.puts.Set(row, value, nil) })
-	if err == nil && s.puts.Len() >= putBatchBytes {
-		return s.commitPuts()
-	}
-	return err
-}
-
-// commitPuts commits the pending writes from Put.
-func (s *Scratch) commitPuts() error {
-	if s.puts == nil {
-		return nil
-	}
-	b := s.puts
-	s.puts = nil
-	return s.commit(b)
-}
+func (s *Scratch) Put(key string, value []byte) error { return s.store.Put(key, value) }
 
 // Get returns the value that Put stored under key, or nil.
-func (s *Scratch) Get(key string) ([]byte, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case s.closed:
-		return nil, ErrClosed
-	case s.db == nil:
-		return nil, nil
-	}
-	if err := s.commitPuts(); err != nil {
-		return nil, err
-	}
-	value, err := s.views.dicts.get(s.db, append([]byte{tableUser}, key...))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil
-	}
-	return value, err
-}
+func (s *Scratch) Get(key string) ([]byte, error) { return s.store.Get(key) }
 
 // Leave writes the entire state to disk and closes the store, so that a later call to [OpenScratch]
 // can resume from that state.
-func (s *Scratch) Leave(state *aggregate.State) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.storing != nil {
-		if err := s.waitAndEvict(state); err != nil {
-			return err
-		}
-	}
-	for _, k := range append(state.Touched(), aggregate.Key{Kind: aggregate.KindHead}, aggregate.Key{Kind: aggregate.KindRules}) {
-		s.dirty[k] = struct{}{}
-	}
-	if err := s.open(); err != nil {
-		return err
-	}
-	if err := errors.Join(s.commitPuts(), s.writeChangedRecords(state, s.dirty), s.db.Set(formatVersionKey(), []byte(scratchFormatVersion), pebble.NoSync), s.monitor.runGuarded(s.db.Flush)); err != nil {
-		return err
-	}
-	s.closed = true
-	return s.closeStore()
-}
+func (s *Scratch) Leave(state *aggregate.State) error { return s.store.Leave(state) }
 
-// OpenScratch reopens a store that was saved by [Scratch.Leave], and returns the store together
-// with the saved state.
-func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
-	s := NewScratch(func() (Directory, error) { return in, nil })
-	if err := s.open(); err != nil {
-		return nil, nil, errors.Join(err, s.Close())
-	}
-	found, err := get(s.db, formatVersionKey())
-	if err == nil && string(found) != scratchFormatVersion {
-		err = fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
-	}
-	if err == nil {
-		err = s.views.dicts.open(s.db)
-	}
-	var state *aggregate.State
-	if err == nil {
-		state, err = aggregate.Restore(s.views.openView(s.db, s.monitor, 0, ""), s.resident)
-	}
-	if err != nil {
-		return nil, nil, errors.Join(err, s.Close())
-	}
-	s.stored = state.Branch()
-	return s, state, nil
-}
+// Close removes the temporary directory. After that, a state can no longer read the records that
+// were evicted to this store. Close is idempotent.
+func (s *Scratch) Close() error { return s.store.Close() }
 
 // CloneScratch copies a store that was saved by [Scratch.Leave] to another directory. Immutable
 // files are hard-linked instead of copied if the file system supports hard links.
@@ -297,32 +79,4 @@ func CloneScratch(to, from string) error {
 		}
 	}
 	return err
-}
-
-// Close removes the temporary directory. After that, a state can no longer read the records that
-// were evicted to this store. Close is idempotent.
-func (s *Scratch) Close() (err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		return nil
-	}
-	if s.closed = true; s.dir == nil {
-		return nil
-	}
-	if s.storing != nil {
-		err = <-s.storing
-		s.storing = nil
-	}
-	return errors.Join(err, s.closeStore(), s.dir.Remove())
-}
-
-func (s *Scratch) closeStore() error {
-	if s.db == nil {
-		return nil
-	}
-	if s.puts != nil { // discard uncommitted writes
-		_ = s.puts.Close()
-	}
-	return errors.Join(s.views.close(), s.monitor.close(s.db))
 }

@@ -32,7 +32,7 @@ func TestScratchStoreDoesNotChangeAuditResult(t *testing.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 		w.Pick = random.IntN
 		whole, relieved, s := audit.New(), audit.New(), NewScratch(newTempDirectory)
-		s.writeThreshold, s.resident = 1+int(seed)*4, int(seed)
+		storeOf(s).writeThreshold, storeOf(s).resident = 1+int(seed)*4, int(seed)
 		relieved.Keep(s, int(seed))
 		for n := range 600 {
 			before := len(w.Entries)
@@ -62,7 +62,7 @@ func TestScratchStoreDoesNotChangeAuditResult(t *testing.T) {
 // checkReopen saves a scratch store and verifies that a copy of it can be reopened.
 func checkReopen(t *testing.T, s *Scratch, state *aggregate.State) {
 	t.Helper()
-	want, dir, again := state.Digest(), s.dir, tempDirectory(t.TempDir()+"/again")
+	want, dir, again := state.Digest(), storeOf(s).dir, tempDirectory(t.TempDir()+"/again")
 	if err := errors.Join(s.Put("a", []byte("b")), s.Leave(state)); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestUnwritableScratchFailsAudit(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
 	a, s := audit.New(), NewScratch(newTempDirectory)
-	s.writeThreshold = 1
+	storeOf(s).writeThreshold = 1
 	a.Keep(s, 0)
 	for range 20 {
 		w.Step()
@@ -113,7 +113,7 @@ func TestClosingScratchStoreAbortsReplay(t *testing.T) {
 	}
 	for n := range 20 {
 		s, state, begun, ended := NewScratch(newTempDirectory), aggregate.New(), make(chan struct{}), make(chan error, 1)
-		s.writeThreshold, s.resident = 1, 0
+		storeOf(s).writeThreshold, storeOf(s).resident = 1, 0
 		go func() {
 			for i := range w.Entries {
 				if i == n*len(w.Entries)/20 {
@@ -139,3 +139,5 @@ func TestClosingScratchStoreAbortsReplay(t *testing.T) {
 		}
 	}
 }
+
+func storeOf(s *Scratch) *scratchStore { return s.store.(*scratchStore) }

@@ -65,7 +65,7 @@ func (p *Policy) Decide(r Request) Decision {
 	if p == nil {
 		return out
 	}
-	readings := r.newViews(p.hasUnnormalized)
+	readings := newViews(&r, p.hasUnnormalized)
 	var permits, forbids []string
 	for i := range p.policies {
 		n := &p.policies[i]
@@ -154,7 +154,7 @@ func (p *Policy) DecideAsCedar(r Request) Decision {
 		return out
 	}
 	who := newPrincipalEntity(r)
-	decision, diagnostic := cedar.Authorize(p.policies, who, cedar.Request{
+	decision, diagnostic := cedar.Authorize(sortedPolicies(p.policies), who, cedar.Request{
 		Principal: who.UID,
 		Action:    types.NewEntityUID(typeAction, types.String(r.Action)),
 		Resource:  types.NewEntityUID(typeOperation, types.String(r.Operation)),

@@ -25,7 +25,7 @@ func (p *Policy) Coverage(r Request) Coverage {
 		return CoversNone
 	}
 	var permitted, mayPermit, mayForbid bool
-	views := r.newViews(p.hasUnnormalized)
+	views := newViews(&r, p.hasUnnormalized)
 	for i := range p.policies {
 		n := &p.policies[i]
 		forbid := n.policy.Effect() == cedar.Forbid

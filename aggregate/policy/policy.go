@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/cedar-policy/cedar-go"
+	cedarast "github.com/cedar-policy/cedar-go/ast"
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
 	"github.com/cedar-policy/cedar-go/x/exp/eval"
 
@@ -57,9 +58,9 @@ const (
 // A Policy is a parsed policy file. It is immutable and safe for concurrent use. A nil *Policy
 // allows nothing.
 type Policy struct {
-	policies        sortedPolicies
-	hasUnnormalized bool // the policy contains strings that are not normalized (invariant P8)
-	readsGuarantees bool // the policy reads context.supports
+	policies        []namedPolicy // sorted by ID
+	hasUnnormalized bool          // the policy contains strings that are not normalized (invariant P8)
+	readsGuarantees bool          // the policy reads context.supports
 
 	quorums      map[string]Quorum // by policy ID
 	quorumFaults Faults
@@ -71,15 +72,23 @@ type sortedPolicies []namedPolicy
 
 type namedPolicy struct {
 	id              cedar.PolicyID
-	policy          *cedar.Policy
+	policy          parsedPolicy
 	condition       ast.IsNode // scope and conditions as a single expression
 	singleOperation bool       // whether the scope is restricted to a single operation
+}
+
+// A parsedPolicy is a *cedar.Policy. See "Build time" in CONTRIBUTING.md for why it is an interface.
+type parsedPolicy interface {
+	Effect() cedar.Effect
+	Annotations() cedar.Annotations
+	Position() cedar.Position
+	AST() *cedarast.Policy
 }
 
 func (o sortedPolicies) All() iter.Seq2[cedar.PolicyID, *cedar.Policy] {
 	return func(yield func(cedar.PolicyID, *cedar.Policy) bool) {
 		for _, p := range o {
-			if !yield(p.id, p.policy) {
+			if !yield(p.id, p.policy.(*cedar.Policy)) {
 				return
 			}
 		}

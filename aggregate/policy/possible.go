@@ -24,7 +24,7 @@ func (p *Policy) Possible(r Request) bool {
 	if p == nil {
 		return false
 	}
-	q, permitted := r.newPartialEnv(), false
+	q, permitted := newPartialEnv(r), false
 	for i := range p.policies {
 		n := &p.policies[i]
 		holds, f := (&evaluation{q, true, n.singleOperation && n.policy.Effect() == cedar.Forbid}).evalBool(n.condition)
@@ -42,8 +42,8 @@ func (p *Policy) Possible(r Request) bool {
 
 // newPartialEnv returns an environment in which the attributes that vary between requests are
 // unknown.
-func (r Request) newPartialEnv() *requestEnv {
-	q := r.newEnv(&converter{})
+func newPartialEnv(r Request) *requestEnv {
+	q := newEnv(&r, &converter{})
 	actual := q.conv.convertContext(&r.Context)
 	context := types.RecordMap{
 		"target": unknownValue{}, "task": unknownValue{}, "payload": unknownValue{}, "subject": unknownValue{optional: true},

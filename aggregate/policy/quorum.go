@@ -101,7 +101,7 @@ func (p *Policy) UnmetQuorums(users []events.User) (faults Faults) {
 
 // addQuorum records the quorum that a policy declares in its annotations. If the declaration is
 // invalid, addQuorum records a fault instead.
-func (p *Policy) addQuorum(id string, one *cedar.Policy) {
+func (p *Policy) addQuorum(id string, one parsedPolicy) {
 	count, hasCount := one.Annotations()["approvals"]
 	group, hasGroup := one.Annotations()["approvers"]
 	if !hasCount && !hasGroup {

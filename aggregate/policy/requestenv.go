@@ -18,8 +18,8 @@ type requestViews struct {
 	hasUnnormalized bool // whether the policy contains a string that is not in normalized form
 }
 
-func (r *Request) newViews(folds bool) *requestViews {
-	return &requestViews{literal: r.newEnv(&converter{}), hasUnnormalized: folds}
+func newViews(r *Request, folds bool) *requestViews {
+	return &requestViews{literal: newEnv(r, &converter{}), hasUnnormalized: folds}
 }
 
 // forEach calls f with the literal view of the request and then, if f returns true, with the
@@ -28,7 +28,7 @@ func (r *Request) newViews(folds bool) *requestViews {
 func (r *requestViews) forEach(f func(*requestEnv) bool) {
 	if f(r.literal) && (r.hasUnnormalized || r.literal.conv.differs) {
 		if r.folded == nil {
-			r.folded = r.literal.request.newEnv(&converter{folded: true})
+			r.folded = newEnv(r.literal.request, &converter{folded: true})
 		}
 		f(r.folded)
 	}
@@ -53,7 +53,7 @@ type requestEnv struct {
 	cache map[types.String]types.Value
 }
 
-func (r *Request) newEnv(as *converter) *requestEnv {
+func newEnv(r *Request, as *converter) *requestEnv {
 	q := &requestEnv{
 		request: r, conv: as, principal: newPrincipalEntity(*r), lacks: r.Context.Lacks, free: r.Context.Free, folded: as.folded,
 		action:   types.NewEntityUID(typeAction, types.String(r.Action)),

@@ -36,7 +36,7 @@ func TestVerdictComparesLedgerWithSends(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := &harness{gateway: &gateway{started: map[string]int{"k": c.sends}, done: map[string]int{"k": c.served}}}
 			var got Tried
-			got.judge(c.x, w)
+			w.judge(&got, c.x)
 			if got.Verdict != c.want {
 				t.Errorf("verdict: %s, want %s", got.Verdict, c.want)
 			}

@@ -52,16 +52,16 @@ type Tried struct {
 
 // judge sets the trial's verdict by comparing the outcome that the ledger recorded with what was
 // actually sent to the service.
-func (t *Tried) judge(x wire.Effect, w *harness) {
+func (hn *harness) judge(t *Tried, x wire.Effect) {
 	t.EffectID, t.State, t.Outcome = x.EffectID, x.State, x.Outcome
 	if x.Unknown != nil && x.State == wire.StateUnknown {
 		t.Reason, t.reservation = x.Unknown.Reason, x.Reservation
 	}
-	key := string(w.contract.KeySent(x.IdempotencyKey))
-	t.Sends, t.Served = w.gateway.sendCounts(key)
+	key := string(hn.contract.KeySent(x.IdempotencyKey))
+	t.Sends, t.Served = hn.gateway.sendCounts(key)
 	wrong := t.Served == 0 && x.Outcome != events.OutcomeNoEffect
-	if w.service != nil {
-		wrong = w.service.Booked(key) != (x.Outcome == events.OutcomeSucceeded)
+	if hn.service != nil {
+		wrong = hn.service.Booked(key) != (x.Outcome == events.OutcomeSucceeded)
 	}
 	switch {
 	case t.Sends > 1:

@@ -63,7 +63,7 @@ func (hn *harness) runTrial(ctx context.Context, t trial, n int) (Tried, error) 
 	case err != nil:
 		tried.Error = err.Error()
 	}
-	tried.judge(x, hn)
+	hn.judge(&tried, x)
 	return tried, nil
 }
 

@@ -162,15 +162,16 @@ func (a *authenticator) users() (users []events.User) {
 // just connecting. Any connection that was checked against the old table already has its nkey
 // recorded, and therefore appears in the list.
 func (s *Server) SetUsers(users []events.User) error {
-	s.authenticator.mu.Lock()
-	defer s.authenticator.mu.Unlock()
-	before, err := s.authenticator.replaceUsers(users)
+	auth := backendOf(s).authenticator
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	before, err := auth.replaceUsers(users)
 	if err != nil {
 		return err
 	}
-	s.authenticator.markLoaded()
-	after := *s.authenticator.table.Load()
-	running := s.nats.Load()
+	auth.markLoaded()
+	after := *auth.table.Load()
+	running := backendOf(s).nats.Load()
 	if running == nil {
 		return nil // no connections to close
 	}

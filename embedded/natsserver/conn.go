@@ -31,7 +31,7 @@ func (s *Server) Conn(ctx context.Context, svc Service, opts ...nats.Option) (*n
 // It fails until the streams have been restored. Unlike the TCP listener, the server would accept
 // the connection earlier and report the log as missing, so the ledger would stop trusting it.
 func (s *Server) InProcessConn() (net.Conn, error) {
-	if running := s.nats.Load(); running != nil && s.restored.Load() {
+	if running := backendOf(s).nats.Load(); running != nil && s.restored.Load() {
 		return running.InProcessConn()
 	}
 	return nil, errors.New("the NATS server is not running")

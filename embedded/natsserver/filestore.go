@@ -25,7 +25,7 @@ var errNoFileStoreSettings = errors.New("cannot access the file store settings i
 // BoundCaches reduces the block size and the block cache expiry of all existing streams. It runs
 // automatically at startup, and must be called again after a stream is created.
 func (s *Server) BoundCaches() {
-	running := s.nats.Load()
+	running := backendOf(s).nats.Load()
 	if running == nil {
 		return
 	}
@@ -40,7 +40,7 @@ func (s *Server) BoundCaches() {
 // Compress turns S2 compression on or off for the blocks that a stream fills in the future. It is
 // needed because the server itself applies a stream's compression setting only at startup.
 func (s *Server) Compress(stream string, s2 bool) error {
-	running := s.nats.Load()
+	running := backendOf(s).nats.Load()
 	if running == nil {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (s *Server) Compress(stream string, s2 bool) error {
 // denies purges. Deleting them through the API would cost an fsync for each. The stream must not have
 // consumers.
 func (s *Server) PurgeThrough(stream, subject string, seq uint64) error {
-	running := s.nats.Load()
+	running := backendOf(s).nats.Load()
 	if running == nil {
 		return server.ErrServerNotRunning
 	}

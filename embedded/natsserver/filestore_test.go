@@ -26,7 +26,7 @@ func TestBoundCachesShortensCacheExpiry(t *testing.T) {
 	keeps := func(when string, want time.Duration, blockBytes uint64) {
 		t.Helper()
 		var got []time.Duration
-		err := forEachFileStore(s.nats.Load(), func(c *server.FileStoreConfig) {
+		err := forEachFileStore(backendOf(s).nats.Load(), func(c *server.FileStoreConfig) {
 			got = append(got, c.CacheExpire)
 			if c.BlockSize != blockBytes {
 				t.Errorf("%s: block size = %d, want %d", when, c.BlockSize, blockBytes)
@@ -65,7 +65,7 @@ func TestPurgeThroughKeepsOtherMessages(t *testing.T) {
 	if err := errors.Join(s.PurgeThrough("Q", "effects.node.a", 4), s.PurgeThrough("Q", "effects.node.b", 0), s.Reopen(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	stores, err := listStores(s.nats.Load())
+	stores, err := listStores(backendOf(s).nats.Load())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -79,16 +79,23 @@ func (o Options) Validate() error {
 
 // A Server is an embedded NATS server.
 type Server struct {
-	opts Options
-	nats atomic.Pointer[server.Server] // nil while stopped
+	opts    Options
+	backend any // a *backend; see "Build time" in CONTRIBUTING.md
 	// true once the running server has restored its streams
-	restored      atomic.Bool
-	authenticator *authenticator
-	keys          map[Service]nkeys.KeyPair
-	log           *slog.Logger
-	serverLog     *serverLogger
-	port          int // port to reuse in Reopen; guarded by authenticator.mu
+	restored  atomic.Bool
+	keys      map[Service]nkeys.KeyPair
+	log       *slog.Logger
+	serverLog *serverLogger
+	port      int // port to reuse in Reopen; guarded by authenticator.mu
 }
+
+// A backend has the fields of a [Server] whose types refer to nats-server.
+type backend struct {
+	nats          atomic.Pointer[server.Server] // nil while stopped
+	authenticator *authenticator
+}
+
+func backendOf(s *Server) *backend { return s.backend.(*backend) }
 
 // Start starts the server and returns once JetStream is ready. The server runs until
 // [Server.Shutdown]. Start never creates a stream.
@@ -97,7 +104,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
-	s := &Server{opts: o, authenticator: newAuthenticator(o.UsersLater), log: o.Logger, serverLog: &serverLogger{log: o.Logger}}
+	s := &Server{opts: o, backend: &backend{authenticator: newAuthenticator(o.UsersLater)}, log: o.Logger, serverLog: &serverLogger{log: o.Logger}}
 	if err := s.run(ctx, o.Port, o.Users); err != nil {
 		return nil, err
 	}
@@ -110,7 +117,7 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 		s.stop()
 		return fmt.Errorf("nats server: %w", err)
 	}
-	running := s.nats.Load()
+	running := backendOf(s).nats.Load()
 	running.SetLoggerV2(s.serverLog, s.log.Enabled(ctx, slog.LevelDebug), false, false)
 	running.Start() // returns after JetStream has restored the streams
 	s.restored.Store(true)
@@ -132,9 +139,10 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 // connections are dropped, and the services reconnect automatically. If Reopen fails, the server
 // remains stopped and the caller should retry.
 func (s *Server) Reopen(ctx context.Context) error {
-	s.authenticator.mu.Lock()
-	defer s.authenticator.mu.Unlock()
-	if running := s.nats.Load(); running != nil {
+	auth := backendOf(s).authenticator
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	if running := backendOf(s).nats.Load(); running != nil {
 		if at, ok := running.Addr().(*net.TCPAddr); ok {
 			s.port = at.Port
 		}
@@ -142,7 +150,7 @@ func (s *Server) Reopen(ctx context.Context) error {
 	s.stop()
 	s.serverLog.fatal.Store(nil)
 	s.serverLog.stuck.Store(false)
-	err := s.run(ctx, s.port, s.authenticator.users())
+	err := s.run(ctx, s.port, auth.users())
 	if err != nil {
 		s.serverLog.stuck.Store(true)
 	}
@@ -175,7 +183,7 @@ func (s *Server) build(port int, users []events.User) error {
 	so.JetStream, so.StoreDir, so.SyncAlways = true, o.StoreDir, !o.Unsynced
 	so.JetStreamMaxStore, so.JetStreamMaxMemory = o.MaxStore, o.MaxMemory
 	so.DisableJetStreamBanner = true
-	so.CustomClientAuthentication, so.AlwaysEnableNonce = s.authenticator, true
+	so.CustomClientAuthentication, so.AlwaysEnableNonce = backendOf(s).authenticator, true
 	so.AuthTimeout = authTimeoutSeconds
 	so.DisableShortFirstPing = true // a slow client mistakes an early ping for a protocol error
 	if o.TLS != nil {
@@ -185,21 +193,22 @@ func (s *Server) build(port int, users []events.User) error {
 	if err != nil {
 		return err
 	}
-	s.nats.Store(built)
-	return s.initAuth(built, users)
+	backendOf(s).nats.Store(built)
+	return s.initAuth(users)
 }
 
 // initAuth loads the service keys and users into the authenticator. It generates the service keys
 // on the first call.
-func (s *Server) initAuth(built *server.Server, users []events.User) (err error) {
+func (s *Server) initAuth(users []events.User) (err error) {
 	if s.keys == nil {
 		if s.keys, err = generateServiceKeys(); err != nil {
 			return err
 		}
 	}
-	s.authenticator.accounts, s.authenticator.services = map[string]*server.Account{}, map[string]*identity{}
+	built, auth := backendOf(s).nats.Load(), backendOf(s).authenticator
+	auth.accounts, auth.services = map[string]*server.Account{}, map[string]*identity{}
 	for _, name := range []string{LedgerAccount, UsersAccount} {
-		if s.authenticator.accounts[name], err = built.LookupAccount(name); err != nil {
+		if auth.accounts[name], err = built.LookupAccount(name); err != nil {
 			return err
 		}
 	}
@@ -212,10 +221,10 @@ func (s *Server) initAuth(built *server.Server, users []events.User) (err error)
 		if svc == Answer { // only an embedded server wakes an idle intake
 			permissions.Subscribe = append(permissions.Subscribe, wire.RequestPrefix+"*.*")
 		}
-		s.authenticator.services[pub] = &identity{key: key, account: s.authenticator.accounts[svc.account()],
+		auth.services[pub] = &identity{key: key, account: auth.accounts[svc.account()],
 			permissions: permissions.toServerPermissions(), local: true}
 	}
-	_, err = s.authenticator.replaceUsers(users)
+	_, err = auth.replaceUsers(users)
 	return err
 }
 
@@ -238,7 +247,7 @@ func generateServiceKeys() (map[Service]nkeys.KeyPair, error) {
 // request, because the server reports JetStream as enabled before JetStream is able to respond.
 func (s *Server) waitReady(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
-	if !s.nats.Load().ReadyForConnections(time.Until(deadline)) {
+	if !backendOf(s).nats.Load().ReadyForConnections(time.Until(deadline)) {
 		return errors.New("timed out waiting for the server to accept connections")
 	}
 	nc, err := s.Conn(ctx, Ledger)
@@ -257,7 +266,9 @@ func (s *Server) waitReady(ctx context.Context) error {
 }
 
 // ClientURL returns the URL that clients connect to.
-func (s *Server) ClientURL() string { return s.nats.Load().ClientURL() }
+//
+//go:noinline
+func (s *Server) ClientURL() string { return backendOf(s).nats.Load().ClientURL() }
 
 // Stuck reports whether a write to the store has failed. The server then rejects all writes until
 // [Server.Reopen], even if space becomes available.
@@ -265,7 +276,7 @@ func (s *Server) Stuck() bool { return s.serverLog.stuck.Load() }
 
 func (s *Server) stop() {
 	s.restored.Store(false)
-	if running := s.nats.Swap(nil); running != nil {
+	if running := backendOf(s).nats.Swap(nil); running != nil {
 		running.Shutdown()
 		running.WaitForShutdown()
 	}

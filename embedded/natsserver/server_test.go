@@ -77,7 +77,7 @@ func TestConnectWaitsForUserList(t *testing.T) {
 		}()
 	}
 	for waiting := 0; waiting < 2; { // wait until both are connected
-		open, err := s.nats.Load().Connz(nil)
+		open, err := backendOf(s).nats.Load().Connz(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -210,7 +210,7 @@ func TestSetUsersRejectsInvalidList(t *testing.T) {
 // The server starts with the default limits and with fsync enabled (invariant N8).
 func TestStartAppliesDefaults(t *testing.T) {
 	s := startServer(t)
-	js := s.nats.Load().JetStreamConfig()
+	js := backendOf(s).nats.Load().JetStreamConfig()
 	if !js.SyncAlways || js.MaxStore != defaultMaxStore || js.MaxMemory != defaultMaxMemory {
 		t.Errorf("jetstream: %+v", js)
 	}

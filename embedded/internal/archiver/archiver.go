@@ -24,7 +24,6 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wait"
-	"github.com/effectd/effectd/projector"
 )
 
 // An Archiver moves old entries from the log's stream to the archive while this node is the leader
@@ -59,6 +58,12 @@ type Archiver struct {
 	}
 }
 
+// A Projection must have stored the entries that are purged from the stream.
+type Projection interface {
+	AwaitPosition(context.Context, events.Position) error
+	Sync() error
+}
+
 // Config contains the dependencies of an [Archiver].
 type Config struct {
 	Home       *home.Home
@@ -67,7 +72,7 @@ type Config struct {
 	Ledger     *leadership.Authority
 	Log        *eventlog.Stream
 	Segments   *archive.Segments
-	Projection *projector.Projection
+	Projection Projection
 	Problems   *monitor.Problems
 	Step       site.StepHook
 
