@@ -18,12 +18,12 @@ type acknowledgeCmd struct {
 
 // Run implements the command.
 func (c *acknowledgeCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := c.resolveForEvidence(e, l, nil)
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		id, err := resolveForEvidence(e, &c.effectRef, l, nil)
 		if err != nil {
 			return err
 		}
 		x, err := l.Acknowledge(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return e.showEffect(&x, markOutcomeUnknown(err), false)
+		return showEffect(e, &x, markOutcomeUnknown(err), false)
 	})
 }

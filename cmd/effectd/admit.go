@@ -29,13 +29,13 @@ func (c *admitCmd) Validate() error {
 
 // Run implements the command.
 func (c *admitCmd) Run(e *env) error {
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		r, err := c.buildRequest(ctx, l)
 		if err != nil {
 			return err
 		}
 		x, err := l.Admit(ctx, r)
-		return e.showEffect(&x, markOutcomeUnknown(err), true)
+		return showEffect(e, &x, markOutcomeUnknown(err), true)
 	})
 }
 

@@ -4,11 +4,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -142,4 +145,158 @@ func nodeURL(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	return n.NATSURL
+}
+
+// An effect that receives both of its required approvals during a pause is sent once the pause is
+// lifted.
+func TestEffectApprovedDuringPauseIsSentAfterResume(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	setUpChargeService(t, dir)
+	serve(t, dir)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	wantOutput := func(r cmdResult, parts ...string) {
+		t.Helper()
+		if !containsInOrder(r.out, parts...) {
+			t.Errorf("want %q in:\n%s", parts, r.out)
+		}
+	}
+	submit := func(step string) cmdResult {
+		t.Helper()
+		return do("submit", "--json", "-t", "shop", "-o", "charge", "--run-id", "r", "--step", step, "--wait", "none", `{"account":"a","amount":5}`)
+	}
+	do("user", "add", "ann", "--role", "approver", "--group", "Finance Team").want(t, 1).wantStderr(t, "groups", "a-z 0-9")
+	for _, name := range []string{"ann", "ben"} {
+		do("user", "add", name, "--role", "approver", "--group", "finance").want(t, 0)
+	}
+	wantOutput(do("user", "list").want(t, 0), "main/ann", "approver (finance)")
+	file := filepath.Join(dir, "policy.cedar")
+	original, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	require := func(count string) {
+		editFile(t, file, func(string) string {
+			return string(original) + `permit (principal in Role::"producer", action == Action::"request_approval", resource);
+@approvals("` + count + `") @approvers("finance") forbid (principal, action == Action::"commit", resource);`
+		})
+	}
+	require("two")
+	do("policy", "check").want(t, 1).wantStderr(t, "policy.cedar:", `@approvals("2")`)
+	do("policy", "apply").want(t, 1).wantStderr(t, "policy.cedar", `@approvals("2")`)
+	require("3")
+	const tooFew = "too few approvers in the group finance (3 required, 2 available)"
+	do("policy", "check").want(t, 0).wantStdout(t, tooFew)
+	do("policy", "apply").want(t, 0).wantStderr(t, tooFew)
+	do("doctor").want(t, 0).wantStdout(t, tooFew)
+	require("2")
+	do("policy", "apply").want(t, 0)
+	do("task", "open", "shop", "-b", "usd_cents=100", "--holder", "main/producer").want(t, 0)
+	id := string(decodeJSON[wire.Effect](t, submit("1").want(t, 0)).EffectID)
+
+	do("pause").want(t, 2)
+	do("pause", "--task", "shop", "--operation", "charge", "--reason", "x").want(t, 2)
+	do("pause", "--task", "", "--reason", "x").want(t, 2)
+	do("pause", "--operation", "chrage", "--reason", "x").want(t, 1).wantStderr(t, "unknown_operation")
+	wantOutput(do("pause", "--principal", "main/producer", "--reason", "under review").want(t, 0), "paused", "principal producer", "under review")
+	if r := decodeJSON[wire.ErrorReply](t, submit("2").want(t, 1)); r.Error.Code != wire.Paused {
+		t.Errorf("%+v", r.Error)
+	}
+
+	do("approve", id, "--yes", "--as", "approver").want(t, 1).wantStderr(t, "forbidden", "group finance", "ask a member of the required group")
+	do("pending", "--as", "approver").want(t, 0).wantStderr(t, "a different group", "--as NAME")
+	for range 2 {
+		wantOutput(do("approve", id, "--yes", "--as", "ann").want(t, 0), "waiting for approval", "1 of 2, by main/ann; requires 2 from finance")
+	}
+	wantOutput(do("pending", "--as", "ann").want(t, 0), "no effects")
+	wantOutput(do("pending", "--as", "ben").want(t, 0), id, "1 of 2 approvals")
+	do("approve", id, "--yes", "--as", "ben").want(t, 0)
+	wantOutput(do("get", id).want(t, 0), "held by", "paused", "under review", "2 of 2, by main/ann, main/ben")
+	wantOutput(do("ledger", "status").want(t, 0), "paused", "under review", "held", "1 effect of operation charge: paused")
+	wantOutput(do("ledger", "status").want(t, 0), "effectd resume", "--principal producer")
+	wantOutput(do("doctor").want(t, 0), "principal producer was paused", "effectd resume", "--principal producer")
+	wantOutput(do("replay").want(t, 0), "paused", "under review")
+
+	wantOutput(do("resume").want(t, 0), "no pause to lift", "in force", "principal producer")
+	wantOutput(do("resume", "--principal", "producer").want(t, 0), "resumed", "principal producer")
+	do("get", id, "--wait", "terminal", "--timeout", "20s").want(t, 0)
+	wantOutput(do("history", id).want(t, 0), "approved", "main/ann", "permitted", "main/ben")
+	require("1")
+	wantOutput(do("replay", "--policy", file), "2 from finance", "1 from finance")
+	do("verify").want(t, 0)
+}
+
+// An unset permit_ttl means the default of the format in which the ledger was created, whatever has
+// happened to the ledger since.
+func TestUnsetPermitTTLIsTheLedgersOwnDefault(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		dir  func(*testing.T) string
+		want time.Duration
+	}{
+		"new":                 {newLedgerDir, 0},
+		"older, and archived": {func(t *testing.T) string { return filepath.Join(unpackFixture(t, "format3.tgz"), "ledger") }, 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := c.dir(t)
+			do := func(args ...string) cmdResult {
+				t.Helper()
+				return effectd(t, append(args, "--data", dir)...).want(t, 0)
+			}
+			wantTTL := func(when string, want time.Duration) {
+				t.Helper()
+				// The exit code is ignored, because the older ledger has an open alarm.
+				limits := decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir)).Limits
+				if got := time.Duration(limits.PermitTTLMS) * time.Millisecond; got != want {
+					t.Errorf("permit TTL %s = %v, want %v", when, got, want)
+				}
+			}
+			unset, err := os.ReadFile(filepath.Join(dir, "effectd.yaml"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			node := serve(t, dir)
+			wantTTL("after the start", c.want)
+
+			writeFileInDir(t, dir, "effectd.yaml", string(unset)+"\npermit_ttl: 7h\n")
+			do("policy", "apply")
+			wantTTL("with the key", 7*time.Hour)
+
+			node.signalAndWait(t, syscall.SIGTERM)
+			do("rebuild")
+			serve(t, dir)
+			writeFileInDir(t, dir, "effectd.yaml", string(unset))
+			do("policy", "apply")
+			wantTTL("without the key again", c.want)
+			do("verify")
+		})
+	}
+}
+
+// Each command that checks an operation gives the line that lets its effects wait as long as it says.
+func TestShortPermitTTLIsReportedWithTheLineToAdd(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir := filepath.Join(unpackFixture(t, "format3.tgz"), "ledger")
+	paced := strings.NewReplacer("name: pay", "name: mail", "ADDRESS", newStoppedService(t).address).Replace(patientContract)
+	file := writeFileInDir(t, dir, "operations/mail.yaml", paced)
+	writeFileInDir(t, dir, "operations/unpaced.yaml", strings.NewReplacer("name: mail", "name: unpaced", "on_unreachable: wait\n", "", "24h", "48h").Replace(paced))
+	writeFileInDir(t, dir, "operations/unstated.yaml", strings.NewReplacer("name: mail", "name: unstated", "expires: 24h\n", "").Replace(paced))
+	const line = "permit_ttl: 24h"
+	check := func(when string, want int) {
+		t.Helper()
+		for _, args := range [][]string{{"operation", "check", file}, {"policy", "apply", "--data", dir}, {"doctor", "--data", dir}} {
+			r := effectd(t, args...)
+			text := r.out + r.err
+			if strings.Count(text, "permit_ttl is shorter") != want || strings.Count(text, line+"\n") != want {
+				t.Errorf("%s, %s printed:\n%s\nwant %d warnings with %q", when, args[0], text, want, line)
+			}
+		}
+	}
+	check("with a stopped node", 1)
+	serve(t, dir)
+	check("with a running node", 1)
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\n" + line + "\n" })
+	check("with the line", 0)
 }

@@ -52,7 +52,7 @@ type approvalOffer struct {
 // signs and sends each decision separately. A statement is never fetched again, because the approver
 // would sign an override that they have not seen.
 func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pending) string, send sendFunc) error {
-	return f.callWithIdentity(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
+	return f.CallWithIdentity(e, events.RoleApprover, func(who connect.Identity, l *client.Client) error {
 		refs := []effectRef{f.effectRef}
 		for _, id := range f.More {
 			refs = append(refs, effectRef{Effect: id})
@@ -60,7 +60,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 		var offers []approvalOffer
 		var errs []error
 		for _, ref := range refs {
-			o, err := ref.fetchOffer(e, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
+			o, err := fetchOffer(e, &ref, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
 			if o != nil && len(refs) > 1 && decision == policy.DecisionApprove {
 				err = checkBulkApproval(&o.effect)
 			}
@@ -71,14 +71,15 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 			}
 		}
 		if len(offers) > 0 {
-			if f.Yes && e.json { // the statements are not shown
+			if f.Yes && e.JSON { // the statements are not shown
 				for i := range offers {
-					for _, w := range e.newPage(e.err).approvalWarnings(decision, &offers[i].effect) {
-						e.note("warning: effect %s: %s", offers[i].effect.EffectID, sanitize(w))
+					p := e.NewPage(e.Err)
+					for _, w := range approvalWarnings(p, decision, &offers[i].effect) {
+						e.Note("warning: effect %s: %s", offers[i].effect.EffectID, sanitize(w))
 					}
 				}
 			}
-			if err := e.confirm(f.Yes, func(p *page) { printOffers(p, offers, e.now()) }); err != nil {
+			if err := e.Confirm(f.Yes, func(p *page) { printOffers(p, offers, e.Now()) }); err != nil {
 				return err
 			}
 		}
@@ -95,7 +96,7 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 			if err != nil {
 				return err
 			}
-			x, err := send(l, e.ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
+			x, err := send(l, e.Ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
 			if err == nil && x.Guarded && x.State == wire.StatePermitted {
 				guarded = append(guarded, x)
 				continue
@@ -103,30 +104,30 @@ func (f *decisionFlags) decide(e *env, decision string, offered func(wire.Pendin
 			if x.AdmitError != nil {
 				unadmitted++
 			}
-			if err := e.showEffect(&x, o.explainOutdated(e, l, markOutcomeUnknown(err)), false); err != nil {
+			if err := showEffect(e, &x, o.explainOutdated(e, l, markOutcomeUnknown(err)), false); err != nil {
 				errs = append(errs, err)
 			}
 		}
 		if unadmitted > 0 && len(offers) > 1 {
-			e.note("warning: the ledger did not admit %d of these %d effects, for the reasons above; to list them, run: effectd list --state permitted", unadmitted, len(offers))
+			e.Note("warning: the ledger did not admit %d of these %d effects, for the reasons above; to list them, run: effectd list --state permitted", unadmitted, len(offers))
 		}
-		return e.reportErrors(append(errs, e.showApprovedCalls(l, guarded)...))
+		return e.ReportErrors(append(errs, showApprovedCalls(e, l, guarded)...))
 	})
 }
 
 // fetchOffer fetches the pending effect and the statement that the approver must sign. It returns a
 // nil offer if the same decision has already been recorded.
-func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*approvalOffer, error) {
-	id, err := ref.resolveLatest(e.ctx, l)
+func fetchOffer(e *env, ref *effectRef, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*approvalOffer, error) {
+	id, err := ref.ResolveLatest(e.Ctx, l)
 	if err != nil {
 		return nil, err
 	}
-	list, err := l.Pending(e.ctx, wire.PendingRequest{EffectID: id})
+	list, err := l.Pending(e.Ctx, wire.PendingRequest{EffectID: id})
 	if err != nil {
 		return nil, err
 	}
 	if len(list.Pending) == 0 || list.Pending[0].EffectID != id {
-		return nil, e.reportAlreadyDecided(l, id, decision)
+		return nil, reportAlreadyDecided(e, l, id, decision)
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
@@ -134,7 +135,7 @@ func (ref *effectRef) fetchOffer(e *env, l *client.Client, approver events.Actor
 			"not match the decision made by %s", approver), "to check that this program and the node have the same "+
 			"version, run effectd ledger status")
 	}
-	return &approvalOffer{list.Pending[0], s, e.describeOtherHolders(l, &list.Pending[0])}, nil
+	return &approvalOffer{list.Pending[0], s, describeOtherHolders(e, l, &list.Pending[0])}, nil
 }
 
 // explainOutdated adds a hint to err if the approval was refused because another effect acquired
@@ -145,7 +146,7 @@ func (o *approvalOffer) explainOutdated(e *env, l *client.Client, err error) err
 		return err
 	}
 	// if the lookup fails, the hint is just less specific
-	list, _ := l.Pending(e.ctx, wire.PendingRequest{EffectID: o.effect.EffectID})
+	list, _ := l.Pending(e.Ctx, wire.PendingRequest{EffectID: o.effect.EffectID})
 	for _, x := range list.Pending {
 		if unseen := slices.DeleteFunc(keyHolders(&x), o.statement.Lifts.OrZero().Names); len(unseen) > 0 {
 			return clierr.Hint(err, "effect %s was not approved, because %s acquired the same business key after you were shown the statement; "+
@@ -163,39 +164,22 @@ func matchesShownDuplicate(lifts events.Lifts, x *wire.Pending) bool {
 		lifts.DuplicateOf == "" && len(lifts.Holders) == 0
 }
 
-// reportErrors combines errs into a single error. If there is only one error, it is returned
-// unchanged. If there are several, reportErrors prints them all and returns an error that carries
-// the highest of their exit codes.
-func (e *env) reportErrors(errs []error) error {
-	switch len(errs) {
-	case 0:
-		return nil
-	case 1:
-		return errs[0]
-	}
-	worst := 0
-	for _, err := range errs {
-		worst = max(worst, e.reportError(err))
-	}
-	return exitStatus(worst)
-}
-
 // printOffers shows the statements that are about to be signed.
 func printOffers(p *page, all []approvalOffer, now time.Time) {
 	for i := range all {
 		if i > 0 {
-			p.line("")
+			p.Line("")
 		}
 		printDenial(p, all[i].effect.Denied, now)
 		printDuplicate(p, all[i].effect.Duplicate, all[i].holders, now)
 		if j := slices.IndexFunc(all[:i], all[i].sharesKey); j >= 0 && all[i].statement.Decision == policy.DecisionApprove {
-			p.field("SAME KEY", "effect "+string(all[j].effect.EffectID)+" above has the same business key, and this statement does not cover a duplicate of it")
+			p.Field("SAME KEY", "effect "+string(all[j].effect.EffectID)+" above has the same business key, and this statement does not cover a duplicate of it")
 		}
 		printStatement(p, &all[i].statement, &all[i].effect, now)
 	}
 	if len(all) > 1 {
-		p.line("")
-		p.field("effects", strconv.Itoa(len(all)))
+		p.Line("")
+		p.Field("effects", strconv.Itoa(len(all)))
 		total := events.Amounts{}
 		for _, o := range all {
 			for unit, amount := range o.statement.MaxCost {
@@ -203,7 +187,7 @@ func printOffers(p *page, all []approvalOffer, now time.Time) {
 			}
 		}
 		if len(total) > 0 {
-			p.field("total", "at most "+p.amounts(total))
+			p.Field("total", "at most "+p.Amounts(total))
 		}
 	}
 }
@@ -215,57 +199,57 @@ func (o *approvalOffer) sharesKey(other approvalOffer) bool {
 
 // printStatement shows one statement together with the ledger's details of the effect.
 func printStatement(p *page, s *policy.Statement, x *wire.Pending, now time.Time) {
-	p.field(s.Decision, string(s.Operation)+" "+s.Resource)
+	p.Field(s.Decision, string(s.Operation)+" "+s.Resource)
 	printRequest(p, x)
-	p.field("replaces", p.describeReplaced(x))
-	p.field("business key", x.BusinessKey)
-	p.field("requested by", string(x.Principal))
-	p.field("on behalf of", x.Subject)
+	p.Field("replaces", describeReplaced(p, x))
+	p.Field("business key", x.BusinessKey)
+	p.Field("requested by", string(x.Principal))
+	p.Field("on behalf of", x.Subject)
 	for _, r := range x.References {
-		p.field(r.Field, p.describeReference(&r))
+		p.Field(r.Field, describeReference(p, &r))
 	}
 	printPreview(p, x.Preview, x.Previewed, now)
-	p.field("reason", p.allUnits().ApprovalReason(x))
+	p.Field("reason", p.AllUnits().ApprovalReason(x))
 	for _, call := range x.Earlier {
-		p.field("earlier call", string(call.Operation)+" "+cmp.Or(display.Fields(call.Exposed), string(call.EffectID))+", "+formatTime(call.At, now))
+		p.Field("earlier call", string(call.Operation)+" "+cmp.Or(display.Fields(call.Exposed), string(call.EffectID))+", "+formatTime(call.At, now))
 	}
-	p.field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
-	p.field("maximum cost", p.amounts(s.MaxCost))
+	p.Field("approvals", describeApprovals(x.Approvals, x.Needed, x.Quorums))
+	p.Field("maximum cost", p.Amounts(s.MaxCost))
 	if s.Decision == policy.DecisionApprove { // the budget is irrelevant to a denial
-		p.field("budget", p.describeBudget(x.Budget))
-		for _, control := range p.describeLifts(s.Lifts.OrZero(), x) {
-			p.field("lifts", control)
+		p.Field("budget", describeBudget(p, x.Budget))
+		for _, control := range describeLifts(p, s.Lifts.OrZero(), x) {
+			p.Field("lifts", control)
 		}
 	}
-	p.field("expires", formatTime(min(s.ExpiresAt, x.ExpiresAt), now)) // the statement has ledger time
+	p.Field("expires", formatTime(min(s.ExpiresAt, x.ExpiresAt), now)) // the statement has ledger time
 	if s.Decision == policy.DecisionApprove && x.PermitMS > 0 {
-		p.field("once approved", "it expires unless it is sent within "+formatPermitTime(x))
+		p.Field("once approved", "it expires unless it is sent within "+formatPermitTime(x))
 	}
-	p.field("effect", string(s.EffectID))
-	p.field("binding", string(s.BindingDigest))
-	p.field("ledger", string(s.LedgerID))
-	p.field("signed by", string(s.Approver))
-	for _, w := range p.approvalWarnings(s.Decision, x) {
-		p.field("WARNING", w)
+	p.Field("effect", string(s.EffectID))
+	p.Field("binding", string(s.BindingDigest))
+	p.Field("ledger", string(s.LedgerID))
+	p.Field("signed by", string(s.Approver))
+	for _, w := range approvalWarnings(p, s.Decision, x) {
+		p.Field("WARNING", w)
 	}
 }
 
 func formatPermitTime(x *wire.Pending) string {
-	return formatDuration(time.Duration(x.PermitMS) * time.Millisecond)
+	return words.Duration(time.Duration(x.PermitMS) * time.Millisecond)
 }
 
 // approvalWarnings returns what an approver must know before approving x: that it would not be
 // sent, and which of its words can be mistaken for others.
-func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []string) {
+func approvalWarnings(p *page, decision string, x *wire.Pending) (warnings []string) {
 	if decision != policy.DecisionApprove {
 		return nil
 	}
-	warnings = append(guardedCallWarnings(x), p.rivalWarnings(x)...)
+	warnings = append(guardedCallWarnings(x), rivalWarnings(p, x)...)
 	if d := x.Denied; d != nil {
 		warnings = append(warnings, "effect "+string(d.EffectID)+" has the same business key, and was denied by "+string(d.By))
 	}
 	if b := x.BlockedBy; b != nil {
-		cause := p.allUnits().AdmitError(b)
+		cause := p.AllUnits().AdmitError(b)
 		if unit, rest, _ := strings.Cut(cause, ": "); cause != b.Message && pendingCost(x)[events.Unit(unit)] > 0 {
 			cause = rest // the amounts name their currency
 		}
@@ -294,8 +278,8 @@ func (p *page) approvalWarnings(decision string, x *wire.Pending) (warnings []st
 
 // reportAlreadyDecided handles an attempt to approve or deny an effect that is not pending. It
 // succeeds if the same decision has already been recorded, and returns an error otherwise.
-func (e *env) reportAlreadyDecided(l *client.Client, id events.EffectID, decision string) error {
-	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: id})
+func reportAlreadyDecided(e *env, l *client.Client, id events.EffectID, decision string) error {
+	x, err := l.Get(e.Ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
 		return err
 	}
@@ -303,7 +287,7 @@ func (e *env) reportAlreadyDecided(l *client.Client, id events.EffectID, decisio
 	approved := x.State != wire.StateRefused && x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval
 	if decision == policy.DecisionDeny && denied || decision == policy.DecisionApprove && approved {
 		x.Repeat = true
-		return e.showEffect(&x, nil, false)
+		return showEffect(e, &x, nil, false)
 	}
 	refusal := wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
 	if x.State == wire.StateRefused {

@@ -2,15 +2,16 @@ package main
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // asOfFlag holds the --as-of flag, which makes a read command show a past state by replaying the
@@ -20,20 +21,21 @@ type asOfFlag struct {
 	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Replay the log to show a past state. Specify a log position, a time, or a duration such as 1h for one hour ago."`
 }
 
-// loadState returns the ledger state at the log position or time given by --as-of.
-func (a *asOfFlag) loadState(e *env, t target) (replay.Moment, *eventlog.Distrust, error) {
-	return (&logSourceFlags{target: t}).loadStateFromFlag(e, "--as-of", a.AsOf)
+// LoadState returns the ledger state at the log position or time given by --as-of.
+func (a *asOfFlag) LoadState(e *env, t target) (replay.Moment, *eventlog.Distrust, error) {
+	return (&logSourceFlags{target: t}).LoadStateFromFlag(e, "--as-of", a.AsOf)
 }
 
-// loadStates returns the ledger state at each of the given log positions or times. If the log is
-// damaged before one of those points, loadStates returns the last readable state instead, along
+// LoadStates returns the ledger state at each of the given log positions or times. If the log is
+// damaged before one of those points, LoadStates returns the last readable state instead, along
 // with a description of the damage.
-func (s *logSourceFlags) loadStates(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
-	return s.foldLog(e, replay.New(points...))
+func (s *logSourceFlags) LoadStates(e *env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
+	return s.FoldLog(e, replay.New(points...))
 }
 
-func (s *logSourceFlags) foldLog(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
-	if !s.isOwner { // a restore must fit on a machine that is sized for the node
+// FoldLog reads the log into fold, and returns the resulting states and any damage that it found.
+func (s *logSourceFlags) FoldLog(e *env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
+	if !s.IsOwner { // a restore must fit on a machine that is sized for the node
 		raiseMemoryLimitForReplay()
 	}
 	var scratchErr error
@@ -42,11 +44,11 @@ func (s *logSourceFlags) foldLog(e *env, fold *replay.Fold) ([]replay.Moment, *e
 		scratchErr = verify.HintScratchSpace(scratch.Relieve(state))
 		return scratchErr
 	}
-	e.cleanups = append(e.cleanups, func() error {
+	e.AddCleanup(func() error {
 		err := firstReadError(fold.Cut())
 		return errors.Join(err, scratch.Close())
 	})
-	err := s.read(e, "replay", func(stored *events.Stored) (bool, error) {
+	err := s.Read(e, "replay", func(stored *events.Stored) (bool, error) {
 		err := fold.Entry(stored)
 		var beyond *replay.BeyondError
 		if err != nil && scratchErr == nil && !errors.As(err, &beyond) {
@@ -76,30 +78,23 @@ func firstReadError(moments []replay.Moment) error {
 	return nil
 }
 
-// loadStateFromFlag returns the ledger state at the log position or time given by a flag's value.
-func (s *logSourceFlags) loadStateFromFlag(e *env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
-	point, err := parseReplayPoint(flag, text, e.now())
+// LoadStateFromFlag returns the ledger state at the log position or time given by a flag's value.
+func (s *logSourceFlags) LoadStateFromFlag(e *env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
+	point, err := parseReplayPoint(flag, text, e.Now())
 	if err != nil {
 		return replay.Moment{}, nil, err
 	}
-	moments, damage, err := s.loadStates(e, point)
+	moments, damage, err := s.LoadStates(e, point)
 	if err != nil {
 		return replay.Moment{}, nil, err
 	}
 	return moments[0], damage, nil
 }
 
-func toWireDamage(d *eventlog.Distrust) *wire.Damage {
-	if d == nil {
-		return nil
-	}
-	return &wire.Damage{Seq: d.Seq, Reason: d.Reason}
-}
-
-// reportDamage prints the position at which the log became unreadable, and returns an error that
+// ReportDamage prints the position at which the log became unreadable, and returns an error that
 // carries the exit code. It returns nil if d is nil. Call it after printing the output for the
 // readable part of the log.
-func (e *env) reportDamage(d *eventlog.Distrust) error {
+func (e *env) ReportDamage(d *eventlog.Distrust) error {
 	if d == nil {
 		return nil
 	}
@@ -109,8 +104,17 @@ func (e *env) reportDamage(d *eventlog.Distrust) error {
 		next = clierr.StartNewer
 	}
 	if d.Seq > 0 {
-		next = "the output only covers the part of the log before entry " + formatNumber(int64(d.Seq)) + "; " + next
+		next = "the output only covers the part of the log before entry " + words.Number(int64(d.Seq)) + "; " + next
 	}
 	e.printError(refusal, true, next)
 	return code
+}
+
+// derefAll returns the values that the items point to.
+func derefAll[T any](items []*T) []T {
+	out := make([]T, 0, len(items))
+	for x := range slices.Values(items) {
+		out = append(out, *x)
+	}
+	return out
 }

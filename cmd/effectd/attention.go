@@ -19,7 +19,7 @@ type attentionCmd struct{ target }
 
 // Run implements the command.
 func (c *attentionCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		if err := checkAttentionSupport(ctx, l); err != nil {
 			return err
 		}
@@ -27,9 +27,9 @@ func (c *attentionCmd) Run(e *env) error {
 		if err != nil {
 			return err
 		}
-		e.show(a, func(p *page) { printAttention(p, a, e.now()) })
+		e.Show(a, func(p *page) { printAttention(p, a, e.Now()) })
 		if a.Restricted {
-			e.note("warning: work that the policy does not let you observe needs attention")
+			e.Note("warning: work that the policy does not let you observe needs attention")
 		}
 		if len(a.Items) > 0 {
 			return exitRefused
@@ -38,45 +38,35 @@ func (c *attentionCmd) Run(e *env) error {
 	})
 }
 
-// checkAttentionSupport keeps an older ledger from looking as if nothing needed attention.
-func checkAttentionSupport(ctx context.Context, l *client.Client) error {
-	status, err := l.Status(ctx)
-	if err != nil || status.Format >= 6 {
-		return err
-	}
-	return clierr.Hint(wire.NewError(wire.Unsupported, "attention, retry and dismiss require log format 6"),
-		"until then, use effectd list --not-done; once every node is running version 0.6.0 or later, an operator can run: effectd ledger upgrade")
-}
-
 func printAttention(p *page, a wire.Attention, now time.Time) {
 	switch {
 	case len(a.Items) > 0:
 	case a.Restricted:
-		p.line("nothing that you may see needs attention")
+		p.Line("nothing that you may see needs attention")
 	default:
-		p.line("nothing needs attention")
+		p.Line("nothing needs attention")
 	}
-	p.width = 0 // a wrapped command could not be copied
+	p.Width = 0 // a wrapped command could not be copied
 	for _, item := range a.Items {
-		name, what := cmp.Or(string(item.Operation), "-"), p.describeItem(item)+", since "+formatSince(item.Since, now)
+		name, what := cmp.Or(string(item.Operation), "-"), describeItem(p, item)+", since "+formatSince(item.Since, now)
 		if item.Remedy == "" {
-			p.row(name, what, "→ "+p.addConnectionFlags(item.Message))
+			p.Row(name, what, "→ "+p.AddConnectionFlags(item.Message))
 			continue
 		}
-		p.row(name, what, "→ "+p.addConnectionFlags(item.Remedy))
+		p.Row(name, what, "→ "+p.AddConnectionFlags(item.Remedy))
 		if !strings.HasSuffix(item.Message, " "+string(item.Cause)) { // otherwise it adds nothing
-			p.row("", p.addConnectionFlags(item.Message))
+			p.Row("", p.AddConnectionFlags(item.Message))
 		}
 	}
 }
 
-func (p *page) describeItem(item wire.AttentionItem) string {
+func describeItem(p *page, item wire.AttentionItem) string {
 	if item.Count == 0 { // the work cannot be counted
 		return string(item.Cause)
 	}
 	text := fmt.Sprintf("%d %s", item.Count, item.Cause)
 	if len(item.Amounts) > 0 {
-		text += ", " + p.cost(item.Amounts)
+		text += ", " + p.Cost(item.Amounts)
 	}
 	return text
 }

@@ -74,35 +74,35 @@ func (s *backlogStep) skip(why string) {
 
 // load returns the named effects, or those that match r.
 func (f *backlogFlags) load(e *env, l *client.Client, r wire.ListRequest) (backlog, error) {
-	if err := cmp.Or(checkAttentionSupport(e.ctx, l), checkCause(e.ctx, l, f.Cause)); err != nil {
+	if err := cmp.Or(checkAttentionSupport(e.Ctx, l), checkCause(e.Ctx, l, f.Cause)); err != nil {
 		return nil, err
 	}
 	if len(f.Effects) > 0 {
-		return e.getBacklog(l, f.Effects)
+		return getBacklog(e, l, f.Effects)
 	}
-	b, err := e.listBacklog(l, r)
+	b, err := listBacklog(e, l, r)
 	if err != nil {
 		return nil, err
 	}
-	e.noteOmittedSubtasks(l, r)
-	e.noteRequestsWithoutEffects(l, r)
+	noteOmittedSubtasks(e, l, r)
+	noteRequestsWithoutEffects(e, l, r)
 	if len(b) > 0 {
 		return b, nil
 	}
-	if why := explainOperation(r.Operation, listOperations(e.ctx, l)); why != "" {
+	if why := explainOperation(r.Operation, listOperations(e.Ctx, l)); why != "" {
 		return nil, clierr.Usage(why, seeAttention)
 	}
 	if f.Task != "" {
-		_, err = l.TaskGet(e.ctx, wire.TaskGetRequest{TaskID: r.TaskID})
+		_, err = l.TaskGet(e.Ctx, wire.TaskGetRequest{TaskID: r.TaskID})
 	}
-	e.note("note: no unfinished work that you may see matches; %s", seeAttention)
+	e.Note("note: no unfinished work that you may see matches; %s", seeAttention)
 	return nil, err
 }
 
-func (e *env) getBacklog(l *client.Client, names []string) (b backlog, _ error) {
+func getBacklog(e *env, l *client.Client, names []string) (b backlog, _ error) {
 	seen := map[events.EffectID]bool{}
 	for _, name := range names {
-		x, err := l.Get(e.ctx, (&effectRef{Effect: name}).buildGetRequest())
+		x, err := l.Get(e.Ctx, (&effectRef{Effect: name}).BuildGetRequest())
 		switch refusal, isRefused := refusalOfOneStep(err); {
 		case isRefused:
 			b = append(b, &backlogStep{EffectID: events.EffectID(name), Error: refusal})
@@ -118,9 +118,9 @@ func (e *env) getBacklog(l *client.Client, names []string) (b backlog, _ error) 
 	return b, nil
 }
 
-func (e *env) listBacklog(l *client.Client, r wire.ListRequest) (b backlog, _ error) {
+func listBacklog(e *env, l *client.Client, r wire.ListRequest) (b backlog, _ error) {
 	for r.Limit = maxPageRows; ; {
-		list, err := l.List(e.ctx, r)
+		list, err := l.List(e.Ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -177,8 +177,8 @@ const backlogConcurrency = 64
 
 // apply calls `do` for the open steps, `width` at a time. It stops at an error that is not about one step.
 func (b backlog) apply(e *env, width int, do func(*backlogStep) error) error {
-	bars, open, finished := newProgress(e.err), b.open(), 0
-	defer bars.close()
+	bars, open, finished := newProgress(e.Err), b.open(), 0
+	defer bars.Close()
 	for chunk := range slices.Chunk(open, width) {
 		var g errgroup.Group
 		for _, s := range chunk {
@@ -197,7 +197,7 @@ func (b backlog) apply(e *env, width int, do func(*backlogStep) error) error {
 			return fmt.Errorf("stopped early: %w", markOutcomeUnknown(err))
 		}
 		finished += len(chunk)
-		bars.updateBar("steps", uint64(finished), uint64(len(open)))
+		bars.UpdateBar("steps", uint64(finished), uint64(len(open)))
 	}
 	return nil
 }

@@ -18,28 +18,20 @@ type backlogResult struct {
 	Unconfirmed int `json:"unconfirmed,omitzero"`
 }
 
-func (b backlog) describe(p *page) string {
-	if sum := b.sum(); len(sum) > 0 {
-		return formatCount(len(b), "step", "steps") + " for " + p.cost(sum)
-	}
-	return formatCount(len(b), "step", "steps")
-}
+func (b backlog) describe(p *page) string { return describeSteps(p, len(b), b.sum()) }
 
-// printNames names the first steps.
-func (b backlog) printNames(p *page, whereTheRestIs string) {
-	for _, s := range b[:min(len(b), maxRowsShown)] {
-		p.row("", string(s.EffectID), strings.Trim(string(s.RunID)+"/"+s.Step, "/"))
+func (b backlog) names() (names []stepName) {
+	for _, s := range b {
+		names = append(names, stepName{s.EffectID, s.RunID, s.Step})
 	}
-	if len(b) > maxRowsShown {
-		p.row("", fmt.Sprintf("and %d more; %s", len(b)-maxRowsShown, whereTheRestIs))
-	}
+	return names
 }
 
 func (b backlog) printSkipped(e *env, p *page, label string) {
-	why := func(s *backlogStep) string { return e.restateRefusal(s.Error) + " (" + string(s.Error.Code) + ")" }
+	why := func(s *backlogStep) string { return e.RestateRefusal(s.Error) + " (" + string(s.Error.Code) + ")" }
 	b.skipped().eachGroup(why, func(text string, group backlog) {
-		p.field(label, group.describe(p)+": "+text)
-		group.printNames(p, "--json lists them all")
+		p.Field(label, group.describe(p)+": "+text)
+		printStepNames(p, group.names(), "--json lists them all")
 	})
 }
 
@@ -49,18 +41,18 @@ func (b backlog) confirm(e *env, yes bool, question, consequence string) error {
 	if len(open) == 0 {
 		return nil
 	}
-	return e.requireConsent(yes, question, func(p *page) {
-		p.field("selected", open.describe(p))
+	return e.RequireConsent(yes, question, func(p *page) {
+		p.Field("selected", open.describe(p))
 		kind := func(s *backlogStep) string {
 			return strings.TrimSpace(string(s.operation) + " " + string(s.concern.Cause))
 		}
-		open.eachGroup(kind, func(name string, group backlog) { p.row("", name, group.describe(p)) })
+		open.eachGroup(kind, func(name string, group backlog) { p.Row("", name, group.describe(p)) })
 		for _, s := range open {
 			if d := s.dismissal; d != nil {
-				p.field("warning", fmt.Sprintf("%s was dismissed by %s: %s", s.EffectID, d.By, d.Reason))
+				p.Field("warning", fmt.Sprintf("%s was dismissed by %s: %s", s.EffectID, d.By, d.Reason))
 			}
 		}
-		p.field("note", consequence)
+		p.Field("note", consequence)
 		if !yes { // the result names them too
 			b.printSkipped(e, p, "skips")
 		}
@@ -72,18 +64,18 @@ func (b backlog) confirm(e *env, yes bool, question, consequence string) error {
 func (b backlog) report(e *env, label string, err error) error {
 	done := b.done()
 	r := backlogResult{Count: int64(len(done)), Amounts: done.sum(), Skipped: b.skipped(), Unconfirmed: len(b.open())}
-	e.show(r, func(p *page) {
-		p.field(label, done.describe(p))
+	e.Show(r, func(p *page) {
+		p.Field(label, done.describe(p))
 		b.printSkipped(e, p, "skipped")
 		if r.Unconfirmed > 0 {
-			p.field("unconfirmed", b.open().describe(p))
+			p.Field("unconfirmed", b.open().describe(p))
 		}
 	})
 	switch {
 	case err != nil:
 		return clierr.Hint(err, "once the cause is fixed, run the same command again; it never performs an action twice")
 	case len(r.Skipped) > 0:
-		e.note("  → to see what to do about a skipped step, run: effectd get EFFECT")
+		e.Note("  → to see what to do about a skipped step, run: effectd get EFFECT")
 		if len(done) == 0 || slices.ContainsFunc(r.Skipped, func(s *backlogStep) bool { return s.isRequested }) {
 			return exitRefused
 		}

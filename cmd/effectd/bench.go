@@ -12,6 +12,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/bench"
 )
 
@@ -69,14 +70,14 @@ func (c *benchCmd) Run(e *env) error {
 	if c.Service != "" {
 		return c.runTransportBench(e, o)
 	}
-	steps := newStepBar(e.err)
+	steps := newStepBar(e.Err)
 	o.Progress = steps.setStep
-	result, err := bench.Run(e.ctx, o)
+	result, err := bench.Run(e.Ctx, o)
 	steps.close()
 	if err != nil {
 		return err
 	}
-	e.show(result, func(p *page) { printBenchResult(p, &result) })
+	e.Show(result, func(p *page) { printBenchResult(p, &result) })
 	return nil
 }
 
@@ -86,22 +87,22 @@ func (c *benchCmd) selectsOtherThanQueue() bool {
 
 // runQueueBench runs the benchmark that compares the request queue with direct requests.
 func (c *benchCmd) runQueueBench(e *env, o bench.Options) error {
-	steps := newStepBar(e.err)
+	steps := newStepBar(e.Err)
 	o.Progress = steps.setStep
-	result, err := bench.RunQueue(e.ctx, o)
+	result, err := bench.RunQueue(e.Ctx, o)
 	steps.close()
 	if err != nil {
 		return err
 	}
-	e.show(result, func(p *page) {
-		p.row("IN FLIGHT", "QUEUED/S", "DIRECT/S", "RATIO", "RATIO TO PUBLISHES", "ENTRIES/EFFECT")
+	e.Show(result, func(p *page) {
+		p.Row("IN FLIGHT", "QUEUED/S", "DIRECT/S", "RATIO", "RATIO TO PUBLISHES", "ENTRIES/EFFECT")
 		for _, row := range result.Rows {
-			p.row(strconv.Itoa(row.InFlight), formatRate(row.QueuedPerS), formatRate(row.DirectPerS), fmt.Sprintf("%.2f", row.Ratio),
+			p.Row(strconv.Itoa(row.InFlight), formatRate(row.QueuedPerS), formatRate(row.DirectPerS), fmt.Sprintf("%.2f", row.Ratio),
 				fmt.Sprintf("%.2f", row.RawRatio), fmt.Sprintf("%.3f", row.EntriesPerEffect))
 		}
-		p.line("")
-		p.line("Sequential durable publishes: " + formatRate(result.RawPublishPerS) + "/s. The other rates count settled effects.")
-		p.line(fmt.Sprintf("A lone request is settled in %s through the queue, and in %s directly (medians).",
+		p.Line("")
+		p.Line("Sequential durable publishes: " + formatRate(result.RawPublishPerS) + "/s. The other rates count settled effects.")
+		p.Line(fmt.Sprintf("A lone request is settled in %s through the queue, and in %s directly (medians).",
 			formatMilliseconds(result.LoneQueuedMS.P50), formatMilliseconds(result.LoneDirectMS.P50)))
 	})
 	return nil
@@ -109,44 +110,44 @@ func (c *benchCmd) runQueueBench(e *env, o bench.Options) error {
 
 // runAPIBench runs the benchmark that compares the HTTP API with NATS.
 func (c *benchCmd) runAPIBench(e *env, o bench.Options) error {
-	steps := newStepBar(e.err)
+	steps := newStepBar(e.Err)
 	o.Progress = steps.setStep
-	result, err := bench.RunAPI(e.ctx, o)
+	result, err := bench.RunAPI(e.Ctx, o)
 	steps.close()
 	if err != nil {
 		return err
 	}
-	e.show(result, func(p *page) {
-		p.row("IN FLIGHT", "BY HTTP/S", "BY NATS/S", "RATIO", "HTTP P50", "P99", "NATS P50", "P99")
+	e.Show(result, func(p *page) {
+		p.Row("IN FLIGHT", "BY HTTP/S", "BY NATS/S", "RATIO", "HTTP P50", "P99", "NATS P50", "P99")
 		for _, row := range result.Rows {
-			p.row(strconv.Itoa(row.InFlight), formatRate(row.HTTPPerS), formatRate(row.NATSPerS), fmt.Sprintf("%.2f", row.Ratio),
+			p.Row(strconv.Itoa(row.InFlight), formatRate(row.HTTPPerS), formatRate(row.NATSPerS), fmt.Sprintf("%.2f", row.Ratio),
 				formatMilliseconds(row.HTTPSettledMS.P50), formatMilliseconds(row.HTTPSettledMS.P99),
 				formatMilliseconds(row.NATSSettledMS.P50), formatMilliseconds(row.NATSSettledMS.P99))
 		}
-		p.line("")
-		p.line("Each request waits until its effect is settled. The clients run in this process, without TLS.")
+		p.Line("")
+		p.Line("Each request waits until its effect is settled. The clients run in this process, without TLS.")
 	})
 	return nil
 }
 
 // runTransportBench benchmarks the real HTTP adapter.
 func (c *benchCmd) runTransportBench(e *env, o bench.Options) error {
-	steps := newStepBar(e.err)
+	steps := newStepBar(e.Err)
 	o.Progress = steps.setStep
-	result, err := bench.RunTransport(e.ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
+	result, err := bench.RunTransport(e.Ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
 	steps.close()
 	if err != nil {
 		return err
 	}
-	e.show(result, func(p *page) {
-		p.row("IN FLIGHT", "EFFECTS/S", "PLAIN HTTP/S", "RATIO", "SETTLED P50", "P99", "CONNECTIONS/EFFECT", "FULL HANDSHAKES/EFFECT")
+	e.Show(result, func(p *page) {
+		p.Row("IN FLIGHT", "EFFECTS/S", "PLAIN HTTP/S", "RATIO", "SETTLED P50", "P99", "CONNECTIONS/EFFECT", "FULL HANDSHAKES/EFFECT")
 		for _, row := range result.Rows {
-			p.row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.PlainHTTPPerS), fmt.Sprintf("%.2f", row.Ratio),
+			p.Row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.PlainHTTPPerS), fmt.Sprintf("%.2f", row.Ratio),
 				formatMilliseconds(row.SettledMS.P50), formatMilliseconds(row.SettledMS.P99),
 				fmt.Sprintf("%.3f", row.ConnectionsPerEffect), fmt.Sprintf("%.3f", row.FullHandshakesPerEffect))
 		}
-		p.line("")
-		p.line("The plain HTTP client opens a new connection for each effect. The web server runs in this process.")
+		p.Line("")
+		p.Line("The plain HTTP client opens a new connection for each effect. The web server runs in this process.")
 	})
 	return nil
 }
@@ -171,20 +172,20 @@ func (c *benchCmd) runControlsBench(e *env) error {
 	if err != nil {
 		return err
 	}
-	steps := newStepBar(e.err)
+	steps := newStepBar(e.Err)
 	o.Progress = steps.setStep
-	result, err := bench.RunControls(e.ctx, o)
+	result, err := bench.RunControls(e.Ctx, o)
 	steps.close()
 	if err != nil {
 		return err
 	}
-	e.show(result, func(p *page) {
-		p.row("CONTROLS", "EFFECTS/S", "SETTLED P50", "P99", "PEAK MEMORY")
+	e.Show(result, func(p *page) {
+		p.Row("CONTROLS", "EFFECTS/S", "SETTLED P50", "P99", "PEAK MEMORY")
 		for i, r := range []bench.ControlsRun{result.Without, result.With} {
-			p.row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), formatSize(r.PeakResidentBytes))
+			p.Row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), display.Size(r.PeakResidentBytes))
 		}
-		p.line("")
-		p.line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, with %d in flight at a time. Every "+
+		p.Line("")
+		p.Line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, with %d in flight at a time. Every "+
 			"effect used a different invoice and account.",
 			result.Ratio, result.Effects, result.InFlight))
 	})
@@ -198,61 +199,61 @@ func (c *benchCmd) runGrowthBench(e *env) error {
 	if err != nil {
 		return err
 	}
-	steps := newStepBar(e.err)
+	steps := newStepBar(e.Err)
 	o.Progress = steps.setStep
 	if c.Archive {
-		result, err := bench.GrowArchived(e.ctx, o)
+		result, err := bench.GrowArchived(e.Ctx, o)
 		if steps.close(); err == nil {
-			e.show(result, func(p *page) { printArchiveBench(p, &result) })
+			e.Show(result, func(p *page) { printArchiveBench(p, &result) })
 		}
 		return err
 	}
-	result, err := bench.Grow(e.ctx, o)
+	result, err := bench.Grow(e.Ctx, o)
 	steps.close()
 	if err != nil {
 		return err
 	}
-	e.show(result, func(p *page) {
+	e.Show(result, func(p *page) {
 		printGrowthRows(p, result.Tenths)
-		p.line(fmt.Sprintf("Measured with %d in flight. After being killed, the node restarts in %.0f ms; a bare NATS server "+
+		p.Line(fmt.Sprintf("Measured with %d in flight. After being killed, the node restarts in %.0f ms; a bare NATS server "+
 			"starts in %.0f ms on the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
-		p.line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
+		p.Line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
 			"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection and the Merkle tree.",
-			formatRate(result.FreshPerS), formatSize(result.PeakResidentBytes), formatSize(int64(result.LogBytesPerEffect)), c.Compression))
+			formatRate(result.FreshPerS), display.Size(result.PeakResidentBytes), display.Size(int64(result.LogBytesPerEffect)), c.Compression))
 	})
 	return nil
 }
 
 func printGrowthRows(p *page, tenths []bench.Tenth) {
-	p.row("EFFECTS", "EFFECTS/S", "SETTLED P50", "P99", "MEMORY", "DISK")
+	p.Row("EFFECTS", "EFFECTS/S", "SETTLED P50", "P99", "MEMORY", "DISK")
 	for _, t := range tenths {
-		p.row(strconv.Itoa(t.Effects), formatRate(t.EffectsPerS), formatMilliseconds(t.SettledMS.P50), formatMilliseconds(t.SettledMS.P99), formatSize(t.ResidentBytes), formatSize(t.DiskBytes))
+		p.Row(strconv.Itoa(t.Effects), formatRate(t.EffectsPerS), formatMilliseconds(t.SettledMS.P50), formatMilliseconds(t.SettledMS.P99), display.Size(t.ResidentBytes), display.Size(t.DiskBytes))
 	}
-	p.line("")
+	p.Line("")
 }
 
 func printArchiveBench(p *page, r *bench.ArchiveGrowth) {
 	printGrowthRows(p, r.Tenths)
-	p.field("rate", fmt.Sprintf("%s/s, which is %.2f times the rate without archiving (%s/s), with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
-	p.field("largest stream", formatSize(r.MaxStreamBytes))
-	p.field("archive", formatSize(int64(r.ArchiveBytesPerEffect))+" per effect")
-	p.field("projection, tree", formatSize(int64(r.OtherBytesPerEffect))+" per effect")
-	p.field("peak memory", formatSize(r.PeakResidentBytes))
-	p.field("restart after kill", fmt.Sprintf("%.0f ms at the end of the run, %.0f ms after the first 10%% of the effects (medians of 5)", r.StartMS, r.FirstStartMS))
-	p.field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
+	p.Field("rate", fmt.Sprintf("%s/s, which is %.2f times the rate without archiving (%s/s), with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
+	p.Field("largest stream", display.Size(r.MaxStreamBytes))
+	p.Field("archive", display.Size(int64(r.ArchiveBytesPerEffect))+" per effect")
+	p.Field("projection, tree", display.Size(int64(r.OtherBytesPerEffect))+" per effect")
+	p.Field("peak memory", display.Size(r.PeakResidentBytes))
+	p.Field("restart after kill", fmt.Sprintf("%.0f ms at the end of the run, %.0f ms after the first 10%% of the effects (medians of 5)", r.StartMS, r.FirstStartMS))
+	p.Field("verify", fmt.Sprintf("%.1f s", r.VerifyMS/1000))
 }
 
 // printBenchResult shows the benchmark results.
 func printBenchResult(p *page, r *bench.Result) {
-	p.row("IN FLIGHT", "EFFECTS/S", "BARE/S", "RATIO", "ADMITTED P50", "P99", "SETTLED P50", "P99", "ENTRIES/EFFECT", "LOG/EFFECT")
+	p.Row("IN FLIGHT", "EFFECTS/S", "BARE/S", "RATIO", "ADMITTED P50", "P99", "SETTLED P50", "P99", "ENTRIES/EFFECT", "LOG/EFFECT")
 	for _, row := range r.Rows {
-		p.row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.BarePerS), fmt.Sprintf("%.2f", row.Ratio),
+		p.Row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.BarePerS), fmt.Sprintf("%.2f", row.Ratio),
 			formatMilliseconds(row.AdmittedMS.P50), formatMilliseconds(row.AdmittedMS.P99), formatMilliseconds(row.SettledMS.P50), formatMilliseconds(row.SettledMS.P99),
-			fmt.Sprintf("%.3f", row.EntriesPerEffect), formatSize(int64(row.LogBytesPerEffect)))
+			fmt.Sprintf("%.3f", row.EntriesPerEffect), display.Size(int64(row.LogBytesPerEffect)))
 	}
-	p.line("")
-	p.line("Sequential durable publishes: " + formatRate(r.RawPublishPerS) + "/s. BARE is the baseline, which runs the same pipeline as effectd but without rules, digests, policy or projection.")
+	p.Line("")
+	p.Line("Sequential durable publishes: " + formatRate(r.RawPublishPerS) + "/s. BARE is the baseline, which runs the same pipeline as effectd but without rules, digests, policy or projection.")
 }
 
 func formatRate(v float64) string { return fmt.Sprintf("%.0f", v) }

@@ -43,10 +43,13 @@ func (m bootstrapMode) prepare(e *env, o embedded.Options) error {
 	}
 	var last string
 	var logged time.Time
-	return embedded.Bootstrap(e.ctx, embedded.BootstrapOptions{Options: o, Create: m.mayCreate, Waiting: func(reason error) {
+	return embedded.Bootstrap(e.Ctx, embedded.BootstrapOptions{Options: o, Create: m.mayCreate, Waiting: func(reason error) {
 		if reason.Error() != last || time.Since(logged) >= time.Minute {
 			last, logged = reason.Error(), time.Now()
 			o.Logger.Warn("waiting to prepare the data directory", "reason", reason)
 		}
 	}})
 }
+
+// CanCreateLedger implements [ledgerCreator].
+func (c *serveCmd) CanCreateLedger() bool { return c.Bootstrap.isOn }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
@@ -46,21 +47,21 @@ func (c *chaosCmd) Run(e *env) error {
 	o.Dir = dir
 	report, signed, err := c.runTrials(e, o)
 	if c.Keep {
-		e.note("The temporary ledger is in %s.", dir)
+		e.Note("The temporary ledger is in %s.", dir)
 	} else {
 		err = errors.Join(err, os.RemoveAll(dir))
 	}
 	if err != nil {
 		return err
 	}
-	return e.showChaosReport(&report, signed)
+	return showChaosReport(e, &report, signed)
 }
 
 // runTrials runs the trials and writes the signed report.
 func (c *chaosCmd) runTrials(e *env, o chaos.Options) (chaos.Report, chaos.Signed, error) {
-	steps := newStepBar(e.err)
+	steps := newStepBar(e.Err)
 	o.Progress = steps.setStep
-	report, err := chaos.Run(e.ctx, o)
+	report, err := chaos.Run(e.Ctx, o)
 	steps.close()
 	if err != nil {
 		return report, chaos.Signed{}, err
@@ -105,7 +106,7 @@ func (c *chaosCmd) buildOptions(e *env) (o chaos.Options, err error) {
 	if o.Program, err = os.Executable(); err != nil {
 		return o, fmt.Errorf("chaos: %w", err)
 	}
-	o.Secrets, o.Version, o.Now = c.Secrets, embedded.Version, e.now
+	o.Secrets, o.Version, o.Now = c.Secrets, embedded.Version, e.Now
 	if c.Contract != "" {
 		text, err := home.ReadText(c.Contract)
 		if err != nil {
@@ -114,12 +115,12 @@ func (c *chaosCmd) buildOptions(e *env) (o chaos.Options, err error) {
 		o.Contract, o.File = string(text), filepath.Base(c.Contract)
 	}
 	if c.Payload != "" {
-		if o.Payload, err = e.readJSON("payload", c.Payload); err != nil {
+		if o.Payload, err = e.ReadJSON("payload", c.Payload); err != nil {
 			return o, err
 		}
 	}
 	if c.Precondition != "" {
-		if o.Precondition, err = e.readJSON("precondition", c.Precondition); err != nil {
+		if o.Precondition, err = e.ReadJSON("precondition", c.Precondition); err != nil {
 			return o, err
 		}
 	}
@@ -143,13 +144,13 @@ func (c *chaosCmd) checkReport(e *env) error {
 	if err != nil {
 		return fmt.Errorf("verify report: %w", err)
 	}
-	return e.showChaosReport(&report, signed)
+	return showChaosReport(e, &report, signed)
 }
 
 // showChaosReport prints the report, or the signed report if --json is set. It returns an error if
 // any trial failed.
-func (e *env) showChaosReport(r *chaos.Report, s chaos.Signed) error {
-	e.show(s, func(p *page) { printChaosReport(p, r, s.PublicKey) })
+func showChaosReport(e *env, r *chaos.Report, s chaos.Signed) error {
+	e.Show(s, func(p *page) { printChaosReport(p, r, s.PublicKey) })
 	if !r.Passed() {
 		return exitRefused
 	}
@@ -158,29 +159,29 @@ func (e *env) showChaosReport(r *chaos.Report, s chaos.Signed) error {
 
 // printChaosReport shows each injected fault and its result.
 func printChaosReport(p *page, r *chaos.Report, signer string) {
-	p.row("BOUNDARY", "FAULT", "FINAL STATE", "SENDS", "SERVED", "VERDICT")
+	p.Row("BOUNDARY", "FAULT", "FINAL STATE", "SENDS", "SERVED", "VERDICT")
 	for i := range r.Tried {
 		t := &r.Tried[i]
-		p.row(string(t.Boundary), string(t.Fault), describeFinalState(t), strconv.Itoa(t.Sends), strconv.Itoa(t.Served), describeVerdict(t))
+		p.Row(string(t.Boundary), string(t.Fault), describeFinalState(t), strconv.Itoa(t.Sends), strconv.Itoa(t.Served), describeVerdict(t))
 	}
-	p.line("")
-	p.field("operation", string(r.Operation)+", service "+r.Service)
-	p.field("boundaries tried", fmt.Sprintf("%d, with %s", r.Boundaries, formatCount(r.Struck, "fault", "faults")))
-	p.field("not reached", strconv.Itoa(r.NotReached))
-	p.field("sent twice", strconv.Itoa(r.SentTwice))
-	p.field("lost", strconv.Itoa(r.Lost))
-	p.field("misjudged", strconv.Itoa(r.Misjudged))
-	p.field("unknown", fmt.Sprintf("%d (their budget stays reserved, because no outcome has been proven)", r.Unknown))
-	p.field("reconciled", fmt.Sprintf("%d (their outcomes were proven by querying the service)", r.Reconciled))
-	p.field("budget leaked", cmp.Or(p.amounts(r.Leaked), "0"))
-	p.field("log", fmt.Sprintf("%s audited, %s", formatCount(r.Entries, "entry", "entries"), formatCount(r.Violations, "violation", "violations")))
+	p.Line("")
+	p.Field("operation", string(r.Operation)+", service "+r.Service)
+	p.Field("boundaries tried", fmt.Sprintf("%d, with %s", r.Boundaries, words.Count(r.Struck, "fault", "faults")))
+	p.Field("not reached", strconv.Itoa(r.NotReached))
+	p.Field("sent twice", strconv.Itoa(r.SentTwice))
+	p.Field("lost", strconv.Itoa(r.Lost))
+	p.Field("misjudged", strconv.Itoa(r.Misjudged))
+	p.Field("unknown", fmt.Sprintf("%d (their budget stays reserved, because no outcome has been proven)", r.Unknown))
+	p.Field("reconciled", fmt.Sprintf("%d (their outcomes were proven by querying the service)", r.Reconciled))
+	p.Field("budget leaked", cmp.Or(p.Amounts(r.Leaked), "0"))
+	p.Field("log", fmt.Sprintf("%s audited, %s", words.Count(r.Entries, "entry", "entries"), words.Count(r.Violations, "violation", "violations")))
 	if r.First != nil {
-		p.field("first violation", display.Finding(r.First))
+		p.Field("first violation", display.Finding(r.First))
 	}
 	for _, line := range r.NotTried {
-		p.field("not tried", line)
+		p.Field("not tried", line)
 	}
-	p.field("signed by", signer)
+	p.Field("signed by", signer)
 }
 
 func describeFinalState(t *chaos.Tried) string {

@@ -2,8 +2,7 @@ package main
 
 import (
 	"cmp"
-	_ "embed"
-	"reflect"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -15,19 +14,14 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"Shell to print the script for: ${enum}."`
 }
 
-//go:embed completion/effectd.bash
-var bashCompletion string
-
-//go:embed completion/_effectd
-var zshCompletion string
-
-//go:embed completion/effectd.fish
-var fishCompletion string
-
 // Run implements the command.
 func (c *completionCmd) Run(e *env) error {
-	text := map[string]string{"bash": bashCompletion, "zsh": zshCompletion, "fish": fishCompletion}[c.Shell]
-	e.printf("%s", strings.TrimSuffix(text, "\n"))
+	name := map[string]string{"bash": "effectd.bash", "zsh": "_effectd", "fish": "effectd.fish"}[c.Shell]
+	text, err := fs.ReadFile(e.Bundled, "completion/"+name)
+	if err != nil {
+		return err
+	}
+	e.Printf("%s", strings.TrimSuffix(string(text), "\n"))
 	return nil
 }
 
@@ -47,15 +41,15 @@ func (c *completeCmd) Run(e *env) error {
 		return err
 	}
 	for _, s := range completions(parser.Model.Node, c.Words) {
-		e.printf("%s", strings.TrimSuffix(s.word+"\t"+s.help, "\t"))
+		e.Printf("%s", strings.TrimSuffix(s.Word+"\t"+s.help, "\t"))
 	}
 	return nil
 }
 
 // A suggestion is a completion candidate.
-type suggestion struct{ word, help string }
+type suggestion struct{ Word, help string }
 
-var fileSuggestion = suggestion{word: ":files"}
+var fileSuggestion = suggestion{Word: ":files"}
 
 // completions returns the candidates for the last word of a command line.
 func completions(at *kong.Node, words []string) []suggestion {
@@ -102,7 +96,7 @@ func completions(at *kong.Node, words []string) []suggestion {
 	case arguments < len(at.Positional):
 		all = valueSuggestions(at.Positional[arguments])
 	}
-	return slices.DeleteFunc(all, func(s suggestion) bool { return s != fileSuggestion && !strings.HasPrefix(s.word, typed) })
+	return slices.DeleteFunc(all, func(s suggestion) bool { return s != fileSuggestion && !strings.HasPrefix(s.Word, typed) })
 }
 
 func findChild(at *kong.Node, word string) *kong.Node {
@@ -151,13 +145,8 @@ func valueSuggestions(v *kong.Value) (all []suggestion) {
 	}
 	for _, word := range v.EnumSlice() {
 		if word != "" {
-			all = append(all, suggestion{word: word})
+			all = append(all, suggestion{Word: word})
 		}
 	}
 	return all
-}
-
-// isRepeatable reports whether a flag collects the values of all of its occurrences.
-func isRepeatable(flag *kong.Flag) bool {
-	return flag.IsCumulative() || flag.Target.Kind() == reflect.Slice
 }

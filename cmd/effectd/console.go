@@ -11,7 +11,6 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -43,19 +42,19 @@ func (c *consoleCmd) Run(e *env) error {
 	user := events.ActorOf(who.Tenant, who.Principal)
 	client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: who.Trust}}
 	defer client.CloseIdleConnections()
-	url, err := console.LocalLink(e.ctx, client, at, c.localToken(), user, func(text string) (policy.Signed, error) { return who.Sign(text) })
+	url, err := console.LocalLink(e.Ctx, client, at, c.localToken(), user, func(text string) (policy.Signed, error) { return who.Sign(text) })
 	if err != nil {
 		return fmt.Errorf("sign in to %s as %s: %w", at, user, err)
 	}
 	path := strings.TrimPrefix(url, at)
 	url = public + path
-	if !c.NoOpen && !e.json && isTerminal(e.in) {
-		e.openBrowser(url)
+	if !c.NoOpen && !e.JSON && isTerminal(e.In) {
+		e.OpenBrowser(url)
 	}
-	e.show(consoleLink{URL: url, User: user}, func(p *page) { p.line(url) })
-	e.note("This link signs you in as %s. It works once and expires in one minute.", user)
+	e.Show(consoleLink{URL: url, User: user}, func(p *page) { p.Line(url) })
+	e.Note("This link signs you in as %s. It works once and expires in one minute.", user)
 	if public != at {
-		e.note("If that address is unreachable, open this link on the node's machine: %s%s", at, path)
+		e.Note("If that address is unreachable, open this link on the node's machine: %s%s", at, path)
 	}
 	return nil
 }
@@ -83,11 +82,11 @@ func (c *consoleCmd) resolveUserAndAddresses() (who connect.Identity, at, public
 		// The command never connects to NATS. The URL is set only so that `t.identity` treats the
 		// ledger as remote.
 		t.NATS = c.URL
-		who, err = t.identity(events.RoleOperator)
+		who, err = t.Identity(events.RoleOperator)
 		at = strings.TrimSuffix(c.URL, "/")
 		return who, at, at, err
 	}
-	if who, err = t.identity(events.RoleOperator); err != nil {
+	if who, err = t.Identity(events.RoleOperator); err != nil {
 		return who, "", "", err
 	}
 	h, err := home.Open(c.Data, "")
@@ -99,10 +98,4 @@ func (c *consoleCmd) resolveUserAndAddresses() (who connect.Identity, at, public
 		err = clierr.Hint(errors.New("the console is disabled on this node"), "restart the node with --console 127.0.0.1:8222")
 	}
 	return who, cmp.Or(node.LocalURL, node.Console), node.Console, err
-}
-
-// openBrowser opens url if a desktop is available. It ignores errors, because the caller also
-// prints the link.
-func (e *env) openBrowser(url string) {
-	workstation.Env(e.getenv).Browser().Open(url)
 }

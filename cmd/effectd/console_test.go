@@ -21,10 +21,10 @@ func TestConsoleSignsInUserWithKeyFile(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--example", "--data", dir).want(t, 0)
-	node := serve(t, dir, "--console", "127.0.0.1:0")
+	server := serve(t, dir, "--console", "127.0.0.1:0")
 	var ready embedded.Ready
-	if err := json.Unmarshal([]byte(node.first), &ready); err != nil || !strings.HasPrefix(ready.ConsoleURL, "http://localhost:") {
-		t.Fatalf("%s, %v", node.first, err)
+	if err := json.Unmarshal([]byte(server.first), &ready); err != nil || !strings.HasPrefix(ready.ConsoleURL, "http://localhost:") {
+		t.Fatalf("%s, %v", server.first, err)
 	}
 	link := decodeJSON[consoleLink](t, effectd(t, "console", "--as", "auditor", "--json", "--data", dir).want(t, 0))
 	if !strings.HasPrefix(link.URL, ready.ConsoleURL+"/sign-in/") || link.User != "main/auditor" {

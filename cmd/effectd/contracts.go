@@ -1,10 +1,11 @@
 package main
 
 import (
-	"embed"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -14,14 +15,9 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// contracts contains the operation files that "init --example" can write.
-//
-//go:embed contracts/*.yaml
-var contracts embed.FS
-
-// contractNames returns the sorted names of the embedded contracts.
-func contractNames() []string {
-	files, err := contracts.ReadDir("contracts")
+// contractNames returns the sorted names of the operation files that "init --example" can write.
+func contractNames(bundled fs.FS) []string {
+	files, err := fs.ReadDir(bundled, "contracts")
 	if err != nil {
 		panic(err) // cannot happen, because the directory is embedded in the binary
 	}
@@ -38,15 +34,23 @@ type exampleName string
 // noteExample is the default example because it does not require an external service.
 const noteExample exampleName = "note"
 
-// IsBool tells kong that the flag is valid without a value.
-func (*exampleName) IsBool() bool { return true }
+// exampleOption returns the parser option that decodes "init --example".
+func exampleOption(bundled fs.FS) kong.Option {
+	return kong.TypeMapper(reflect.TypeFor[exampleName](), exampleMapper{bundled})
+}
 
-// Decode implements [kong.MapperValue]. It consumes the example name that follows the flag, if
-// there is one.
-func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
+type exampleMapper struct{ bundled fs.FS }
+
+// IsBool tells kong that the flag is valid without a value.
+func (exampleMapper) IsBool() bool { return true }
+
+// Decode implements [kong.Mapper]. It consumes the example name that follows the flag, if there is
+// one.
+func (m exampleMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+	n := target.Addr().Interface().(*exampleName)
 	next := ctx.Scan.Peek()
 	given := fmt.Sprint(next.Value)
-	known := append(contractNames(), string(noteExample))
+	known := append(contractNames(m.bundled), string(noteExample))
 	switch {
 	case next.Type != kong.FlagValueToken && (next.Type != kong.UntypedToken || strings.HasPrefix(given, "-")):
 		*n = noteExample
@@ -63,11 +67,11 @@ func (n *exampleName) Decode(ctx *kong.DecodeContext) error {
 }
 
 // write creates the example's operation file in a data directory and returns the file's path.
-func (n exampleName) write(dir string) (string, error) {
+func (n exampleName) write(bundled fs.FS, dir string) (string, error) {
 	if n == noteExample {
 		return writeNoteExample(dir)
 	}
-	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
+	text, err := fs.ReadFile(bundled, "contracts/"+string(n)+".yaml")
 	file := filepath.Join(dir, "operations", string(n)+".yaml")
 	if err := errors.Join(err, atomicfile.Write(file, text, 0o600), atomicfile.MkdirAll(filepath.Join(dir, "secrets"), 0o700)); err != nil {
 		return "", fmt.Errorf("the ledger was created, but writing the example failed: %w", err)
@@ -77,8 +81,8 @@ func (n exampleName) write(dir string) (string, error) {
 
 // secretPaths returns the paths of the files from which the node reads the example operation's
 // secrets.
-func (n exampleName) secretPaths(dir string) (files []string) {
-	text, err := contracts.ReadFile("contracts/" + string(n) + ".yaml")
+func (n exampleName) secretPaths(bundled fs.FS, dir string) (files []string) {
+	text, err := fs.ReadFile(bundled, "contracts/"+string(n)+".yaml")
 	if err != nil {
 		return nil
 	}

@@ -27,7 +27,7 @@ import (
 // contractText returns the text of a bundled contract, as written by `effectd init`.
 func contractText(t *testing.T, name string) string {
 	t.Helper()
-	text, err := contracts.ReadFile("contracts/" + name + ".yaml")
+	text, err := os.ReadFile("contracts/" + name + ".yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestInitPrintsSecretPaths(t *testing.T) {
 func TestInitHelpListsContracts(t *testing.T) {
 	t.Parallel()
 	help := strings.FieldsFunc(effectd(t, "init", "--help").want(t, 0).out, func(r rune) bool { return strings.ContainsRune(" \n,.", r) })
-	for _, name := range contractNames() {
+	for _, name := range contractNames(bundledFiles) {
 		if !slices.Contains(help, name) {
 			t.Errorf("the help does not list %s", name)
 		}
@@ -97,7 +97,7 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 			t.Errorf("%s concludes %q for %s", c.Name, got, line)
 		}
 	}
-	for _, name := range contractNames() {
+	for _, name := range contractNames(bundledFiles) {
 		if rows[name] < 4 {
 			t.Errorf("%s: only %d responses are documented", name, rows[name])
 		}
@@ -109,7 +109,7 @@ func TestContractsClassifyDocumentedResponses(t *testing.T) {
 func TestShippedContractsCanWait(t *testing.T) {
 	t.Parallel()
 	texts := map[string]string{"note": strings.Replace(noteContract, "ROOT", "/notes", 1)}
-	for _, name := range contractNames() {
+	for _, name := range contractNames(bundledFiles) {
 		texts[name] = contractText(t, name)
 	}
 	for name, text := range texts {
@@ -135,7 +135,7 @@ func TestShippedContractsCanWait(t *testing.T) {
 			texts[fmt.Sprintf("%s, file %d", page, i+1)] = file
 		}
 	}
-	if inManual := len(texts) - len(contractNames()) - 1; inManual < 10 {
+	if inManual := len(texts) - len(contractNames(bundledFiles)) - 1; inManual < 10 {
 		t.Errorf("found %d operation files in the manual, want at least 10", inManual)
 	}
 	for name, text := range texts {
@@ -157,7 +157,7 @@ func TestShippedContractsCanWait(t *testing.T) {
 func TestContractsCiteSourcesForRefusals(t *testing.T) {
 	t.Parallel()
 	citation := regexp.MustCompile(`\[([a-z]+)[] ]`)
-	for _, name := range contractNames() {
+	for _, name := range contractNames(bundledFiles) {
 		text := contractText(t, name)
 		conclusions := `outcome: "?(no_effect|failed)`
 		if strings.Contains(text, "not_found_is_conclusive: true") {
@@ -199,7 +199,7 @@ func TestDoctorReportsOutdatedExamples(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--data", dir).want(t, 0)
 	operations := filepath.Join(dir, "operations")
-	for _, name := range contractNames() {
+	for _, name := range contractNames(bundledFiles) {
 		writeFileInDir(t, operations, name+".yaml", contractText(t, name))
 	}
 	old, err := os.ReadFile("testdata/delete-object-0.3.0.yaml")
@@ -377,4 +377,34 @@ func (s *idempotentService) handleQuery(r *http.Request) (int, map[string]any) {
 		data = append(data, a.body)
 	}
 	return http.StatusOK, map[string]any{"data": data}
+}
+
+func TestContractsClassifyWebhooks(t *testing.T) {
+	t.Parallel()
+	stripe := func(kind, object, status string) string {
+		return fmt.Sprintf(`{"type":%q,"data":{"object":{"id":"id_1","object":%q,"status":%q,"amount_received":500,"metadata":{"effect":"x"}}}}`, kind, object, status)
+	}
+	resend := func(kind string) string { return fmt.Sprintf(`{"type":%q,"data":{"email_id":"x"}}`, kind) }
+	for _, c := range []struct{ contract, body, want string }{
+		{"stripe-payment", stripe("payment_intent.succeeded", "payment_intent", "succeeded"), "succeeded completed"},
+		{"stripe-payment", stripe("payment_intent.canceled", "payment_intent", "canceled"), "failed "},
+		{"stripe-payment", stripe("payment_intent.payment_failed", "payment_intent", "requires_payment_method"), " "},
+		{"stripe-payment", stripe("charge.failed", "charge", "failed"), " "},
+		{"stripe-refund", stripe("refund.created", "refund", "pending"), "succeeded accepted"},
+		{"stripe-refund", stripe("refund.failed", "refund", "failed"), "failed "},
+		{"stripe-refund", stripe("payment_intent.canceled", "payment_intent", "canceled"), " "},
+		{"resend-email", resend("email.delivered"), "succeeded completed"},
+		{"resend-email", resend("email.bounced"), "failed "},
+		{"resend-email", resend("email.delivery_delayed"), " "},
+	} {
+		contract, err := operation.Propose(c.contract, []byte(contractText(t, c.contract)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := operation.NewWebhookRequest(nil, []byte(c.body))
+		v, _ := contract.ClassifyWebhook(request, operation.Input{})
+		if got := fmt.Sprint(v.Outcome, " ", v.Means); got != c.want || v.CostInvalid || v.ResultError != "" || contract.Webhook.Subject(request) != "x" {
+			t.Errorf("%s concludes %+v from %s", c.contract, v, c.body)
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -20,73 +21,73 @@ func printLaterEvidence(p *page, x *wire.Effect, now time.Time) {
 		} else if x.Advice != "" { // a node before 0.4.0 does not close contradictions
 			status = "closed: "
 		}
-		p.field("contradicted", status+p.describeContradiction(&x.Contradicted[i]))
+		p.Field("contradicted", status+describeContradiction(p, &x.Contradicted[i]))
 	}
 	for _, c := range x.Corrections {
-		text := "cost " + p.cost(c.Cost)
+		text := "cost " + p.Cost(c.Cost)
 		if c.JobFinished {
 			text += ", job finished"
 		}
 		if c.ReleaseKey && x.BusinessKey != "" {
 			text += ", business key released"
 		}
-		p.field("correction "+strconv.Itoa(c.Number), text+"; "+describeEvidence(&c.Evidence)+", "+formatTime(c.At, now))
+		p.Field("correction "+strconv.Itoa(c.Number), text+"; "+words.Evidence(&c.Evidence)+", "+formatTime(c.At, now))
 	}
 	if x.LateJob {
-		p.field("job", "reported after the settlement, and has no result yet")
+		p.Field("job", "reported after the settlement, and has no result yet")
 	}
 	if u := x.Unapplied; u != nil {
 		why := map[events.UnappliedCause]string{events.UnappliedCollected: "the effect had been collected", events.UnappliedShredded: "the payload had been shredded"}
-		p.field("not applied", "evidence arrived after "+why[u.Cause]+", "+formatTime(u.Since, now))
+		p.Field("not applied", "evidence arrived after "+why[u.Cause]+", "+formatTime(u.Since, now))
 	}
 }
 
-func (p *page) describeContradiction(c *events.Contradicted) string {
+func describeContradiction(p *page, c *events.Contradicted) string {
 	text := words.Contradiction(c)
 	if len(c.StatedCost) > 0 {
-		text += "; stated cost " + p.amounts(c.StatedCost)
+		text += "; stated cost " + p.Amounts(c.StatedCost)
 	}
-	return text + "; " + describeEvidence(&c.Evidence)
+	return text + "; " + words.Evidence(&c.Evidence)
 }
 
 // printAlarmHints prints how an operator closes the effect's open alarms.
-func (e *env) printAlarmHints(x *wire.Effect) {
-	id := shellQuote(string(x.EffectID))
+func printAlarmHints(e *env, x *wire.Effect) {
+	id := display.ShellWord(string(x.EffectID))
 	switch {
-	case e.json:
+	case e.JSON:
 	case x.ContradictionsOpen > 0:
-		e.note("  → later evidence contradicts this effect; an operator can check the service's records, and then correct the cost with "+
+		e.Note("  → later evidence contradicts this effect; an operator can check the service's records, and then correct the cost with "+
 			"effectd correct %s --cost UNIT=N --source TEXT --reference TEXT; or, if the cost is right, close the alarm: effectd acknowledge %[1]s --reason TEXT", id)
 		if x.BusinessKey != "" {
-			e.note("  → if the action was undone, such as a returned payment, correct the cost to 0 and add --release-key, so that it can be requested again")
+			e.Note("  → if the action was undone, such as a returned payment, correct the cost to 0 and add --release-key, so that it can be requested again")
 		}
 		if same := cmp.Or(x.BusinessKey, x.Resource); same != "" {
-			e.note("  → another step may have performed the same action; to check, run: effectd list --search %s", sanitize(shellQuote(same)))
+			e.Note("  → another step may have performed the same action; to check, run: effectd list --search %s", sanitize(display.ShellWord(same)))
 		}
 	case x.Unapplied != nil:
-		e.note("  → the recorded outcome may be wrong; an operator can check the service's records, and then clear the warning: "+
+		e.Note("  → the recorded outcome may be wrong; an operator can check the service's records, and then clear the warning: "+
 			"effectd acknowledge %s --reason TEXT", id)
 	case x.LateJob:
-		e.note("  → the job can still perform the action; if its result does not arrive, an operator can check that it has finished, "+
+		e.Note("  → the job can still perform the action; if its result does not arrive, an operator can check that it has finished, "+
 			"and record that: effectd correct %s --job-finished --source TEXT --reference TEXT", id)
 	}
 }
 
 // printCurrentCost follows a view of an effect's past, such as its history or its receipt, with its
 // current cost and alarms. It prints nothing unless something was recorded after the settlement.
-func (e *env) printCurrentCost(id events.EffectID) {
-	if e.json || e.ledger == nil {
+func printCurrentCost(e *env, id events.EffectID) {
+	if e.JSON || e.Ledger == nil {
 		return
 	}
-	x, err := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: id})
+	x, err := e.Ledger.Get(e.Ctx, wire.GetRequest{EffectID: id})
 	if err != nil || len(x.Contradicted)+len(x.Corrections) == 0 && x.Completion == nil && x.Unapplied == nil {
 		return // the view itself is complete, so a failed lookup does not fail the command
 	}
-	e.printPage(func(p *page) {
-		p.line("")
-		p.field("state now", describeState(&x))
-		p.field("cost now", p.amounts(words.Charged(&x)))
-		printLaterEvidence(p, &x, e.now())
+	e.PrintPage(func(p *page) {
+		p.Line("")
+		p.Field("state now", words.State(&x))
+		p.Field("cost now", p.Amounts(words.Charged(&x)))
+		printLaterEvidence(p, &x, e.Now())
 	})
-	e.printAlarmHints(&x)
+	printAlarmHints(e, &x)
 }

@@ -41,15 +41,15 @@ func (c *correctCmd) Validate() error {
 
 // Run implements the command.
 func (c *correctCmd) Run(e *env) error {
-	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.correct(e, who, l) })
+	return c.CallWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.correct(e, who, l) })
 }
 
 func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) error {
-	cost, err := c.Cost.resolve(e, "cost")
+	cost, err := c.Cost.Resolve(e, "cost")
 	if err != nil {
 		return err
 	}
-	status, err := l.Status(e.ctx)
+	status, err := l.Status(e.Ctx)
 	if err != nil {
 		return err
 	}
@@ -59,11 +59,11 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 	}
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()
-	id, err := c.resolveForEvidence(e, l, evidence)
+	id, err := resolveForEvidence(e, &c.effectRef, l, evidence)
 	if err != nil {
 		return err
 	}
-	x, err := l.Get(e.ctx, wire.GetRequest{EffectID: id})
+	x, err := l.Get(e.Ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
 		return err
 	}
@@ -76,30 +76,30 @@ func (c *correctCmd) correct(e *env, who connect.Identity, l *client.Client) err
 		delete(r.Cost, aggregate.UnitEffects)
 	}
 	if c.ReleaseKey && x.BusinessKey == "" && x.Operation != "" {
-		e.note("warning: the effect has no business key (\"unique\" in the operation file) for --release-key to release")
+		e.Note("warning: the effect has no business key (\"unique\" in the operation file) for --release-key to release")
 	}
 	var refusal *wire.Error
 	if x.Repeat, refusal = words.CheckCorrection(&x, r); refusal != nil {
-		return e.showEffect(&x, explainUncorrectable(refusal, &x), false)
+		return showEffect(e, &x, explainUncorrectable(refusal, &x), false)
 	}
 	if x.Repeat {
-		return e.showEffect(&x, nil, false)
+		return showEffect(e, &x, nil, false)
 	}
 	s := policy.NewCorrection(status.LedgerID, operator, 0, &x, r) // issued after the prompt
-	if err := e.confirm(c.Yes, func(p *page) { printCorrection(p, &s, &x, r) }); err != nil {
+	if err := e.Confirm(c.Yes, func(p *page) { printCorrection(p, &s, &x, r) }); err != nil {
 		return err
 	}
 	if !c.Yes {
 		r.UnchangedSince = x.Position.String()
 	}
-	s.IssuedAt = events.InstantOf(e.now())
+	s.IssuedAt = events.InstantOf(e.Now())
 	signed, err := who.Sign(s.Text())
 	if err != nil {
 		return err
 	}
 	r.Statement, r.Signature, r.PublicKey = signed.Statement, signed.Signature, signed.PublicKey
-	x, err = client.Call[wire.CorrectRequest, wire.Effect](e.ctx, l, wire.EffectCorrect, r)
-	return e.showEffect(&x, explainCorrection(markOutcomeUnknown(err), r.EffectID), false)
+	x, err = client.Call[wire.CorrectRequest, wire.Effect](e.Ctx, l, wire.EffectCorrect, r)
+	return showEffect(e, &x, explainCorrection(markOutcomeUnknown(err), r.EffectID), false)
 }
 
 // explainUncorrectable adds the next step to an error of [words.CheckCorrection].
@@ -136,26 +136,26 @@ func explainCorrection(err error, id events.EffectID) error {
 // printCorrection prints the statement to sign, and what it changes.
 func printCorrection(p *page, s *policy.Correction, x *wire.Effect, r wire.CorrectRequest) {
 	f := words.ForecastCorrectRequest(x, r)
-	p.field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
-	p.field("state", describeState(x))
-	p.field("old cost", p.cost(f.Before))
-	p.field("new cost", p.cost(f.After))
+	p.Field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
+	p.Field("state", words.State(x))
+	p.Field("old cost", p.Cost(f.Before))
+	p.Field("new cost", p.Cost(f.After))
 	for _, u := range slices.Sorted(maps.Keys(s.Cost)) {
 		if s.Cost[u] != f.Before[u] {
-			p.field("change", p.unitsFor(u).FormatChange(u, f.Before[u], s.Cost[u]))
+			p.Field("change", p.UnitsFor(u).FormatChange(u, f.Before[u], s.Cost[u]))
 		}
 	}
 	if s.JobFinished {
-		p.field("job", "has finished, and can no longer perform the action")
+		p.Field("job", "has finished, and can no longer perform the action")
 	}
 	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)
 	for i := len(x.Contradicted) - x.ContradictionsOpen; i < len(x.Contradicted); i++ {
-		p.field("closes", p.describeContradiction(&x.Contradicted[i]))
+		p.Field("closes", describeContradiction(p, &x.Contradicted[i]))
 	}
-	p.field("evidence", display.Fields(r.Evidence))
-	p.field("effect", string(s.EffectID))
-	p.field("binding", string(s.BindingDigest))
-	p.field("ledger", string(s.LedgerID))
-	p.field("signed by", string(s.Operator))
+	p.Field("evidence", display.Fields(r.Evidence))
+	p.Field("effect", string(s.EffectID))
+	p.Field("binding", string(s.BindingDigest))
+	p.Field("ledger", string(s.LedgerID))
+	p.Field("signed by", string(s.Operator))
 }

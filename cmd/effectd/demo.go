@@ -23,72 +23,72 @@ func (c *demoCmd) Run(e *env) error {
 		return fmt.Errorf("demo: %w", err)
 	}
 	if c.Console {
-		return demo.RunConsole(e.ctx, demo.Options{Keep: c.Keep, Program: program, Now: e.now}, func(l demo.Links) { c.printSignInLinks(e, l) })
+		return demo.RunConsole(e.Ctx, demo.Options{Keep: c.Keep, Program: program, Now: e.Now}, func(l demo.Links) { c.printSignInLinks(e, l) })
 	}
-	return e.handleDemoError(demo.Run(e.ctx, demo.Options{Agent: c.Agent, Keep: c.Keep, Program: program, Now: e.now, Output: demoOutput{e}}))
+	return HandleDemoError(e, demo.Run(e.Ctx, demo.Options{Agent: c.Agent, Keep: c.Keep, Program: program, Now: e.Now, Output: demoOutput{e}}))
 }
 
 // printSignInLinks prints the sign-in links for the demo's console. If a desktop is available, it
 // opens the first link in a browser.
 func (c *demoCmd) printSignInLinks(e *env, l demo.Links) {
-	if e.json {
-		e.printJSON(l)
+	if e.JSON {
+		e.PrintJSON(l)
 		return
 	}
-	if isTerminal(e.in) {
-		e.openBrowser(l.URL)
+	if isTerminal(e.In) {
+		e.OpenBrowser(l.URL)
 	}
-	e.printf("A sample shop is running on this machine, using simulated services. The shop's bank has just had an outage,")
-	e.printf("and some invoices are waiting for approval. To sign in as the operator, open this link within a minute:\n\n  %s\n", l.URL)
-	e.printf("To approve invoices, register a passkey as the approver:\n\n  %s\n", l.InvitationURL)
-	e.printf("To get another sign-in link, run: effectd console --data %s [--as auditor]", display.ShellWord(l.Data))
+	e.Printf("A sample shop is running on this machine, using simulated services. The shop's bank has just had an outage,")
+	e.Printf("and some invoices are waiting for approval. To sign in as the operator, open this link within a minute:\n\n  %s\n", l.URL)
+	e.Printf("To approve invoices, register a passkey as the approver:\n\n  %s\n", l.InvitationURL)
+	e.Printf("To get another sign-in link, run: effectd console --data %s [--as auditor]", display.ShellWord(l.Data))
 	if c.Keep {
-		e.printf("Press Ctrl-C to stop the demo. The ledger will not be deleted.")
+		e.Printf("Press Ctrl-C to stop the demo. The ledger will not be deleted.")
 	} else {
-		e.printf("Press Ctrl-C to stop the demo and delete the ledger.")
+		e.Printf("Press Ctrl-C to stop the demo and delete the ledger.")
 	}
 }
 
-// handleDemoError checks whether err is a [demo.FalseClaimError], which means that the demo could
+// HandleDemoError checks whether err is a [demo.FalseClaimError], which means that the demo could
 // not verify one of its own statements. If so, it prints that statement and returns exitRefused.
 // Any other error is returned unchanged.
-func (e *env) handleDemoError(err error) error {
+func HandleDemoError(e *env, err error) error {
 	var claim *demo.FalseClaimError
 	if !errors.As(err, &claim) {
 		return err
 	}
-	e.note("effectd: the demo failed: %s", claim)
+	e.Note("effectd: the demo failed: %s", claim)
 	return exitRefused
 }
 
 // demoOutput prints the demo's narration. If --json is set, it prints only the statements that the
 // demo verifies (see [demo.Claim]).
-type demoOutput struct{ e *env }
+type demoOutput struct{ Env *env }
 
 func (o demoOutput) Line(text string) {
-	if !o.e.json {
-		o.e.printf("%s", text)
+	if !o.Env.JSON {
+		o.Env.Printf("%s", text)
 	}
 }
 
 func (o demoOutput) Table(rows [][]string) {
-	if o.e.json {
+	if o.Env.JSON {
 		return
 	}
-	o.e.printPage(func(p *page) {
+	o.Env.PrintPage(func(p *page) {
 		for _, cells := range rows {
-			p.row(cells...)
+			p.Row(cells...)
 		}
 	})
 }
 
 func (o demoOutput) Claim(c demo.Claim) {
 	switch {
-	case o.e.json:
-		o.e.printJSON(c)
+	case o.Env.JSON:
+		o.Env.PrintJSON(c)
 	case c.OK:
-		o.e.printf("   ✓ %s", c.Text)
+		o.Env.Printf("   ✓ %s", c.Text)
 	default:
-		o.e.printf("   ✗ %s", c.Text)
+		o.Env.Printf("   ✗ %s", c.Text)
 	}
 }

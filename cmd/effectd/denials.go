@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -19,24 +20,25 @@ type denialsCmd struct {
 // Run implements the command.
 func (c *denialsCmd) Run(e *env) error {
 	r := wire.DenialListRequest{Limit: c.Limit}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		return c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.Denials(ctx, r)
 			if err == nil {
-				e.show(list, func(p *page) { printDenials(p, list.Items) })
+				e.Show(list, func(p *page) { printDenials(p, list.Items) })
 			}
 			return list.Cursor, err
 		})
 	})
 }
 
+// printDenials prints a table of denied requests.
 func printDenials(p *page, denials []wire.Denial) {
 	if len(denials) == 0 {
-		p.line("no denials")
+		p.Line("no denials")
 		return
 	}
-	p.row("TIME", "USER", "VERB", "CODE", "ABOUT", "MESSAGE")
+	p.Row("TIME", "USER", "VERB", "CODE", "ABOUT", "MESSAGE")
 	for i := range denials {
 		d := &denials[i]
 		message := d.Message
@@ -44,12 +46,12 @@ func printDenials(p *page, denials []wire.Denial) {
 			message = d.Field + ": " + message
 		}
 		if d.Code == wire.BudgetExceeded || d.Code == wire.LimitExceeded || d.Code == wire.ExposureExceeded {
-			message = p.allUnits().Refusal("", message, d.Shortfall)
+			message = p.AllUnits().Refusal("", message, d.Shortfall)
 		}
 		if d.Advice != "" {
 			message = "(may have taken effect; check the service's records) " + message
 		}
-		p.row(formatClockTime(d.Time), string(d.Principal), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d), message)
+		p.Row(display.Time(d.Time), string(d.Principal), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d), message)
 	}
 }
 

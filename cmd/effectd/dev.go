@@ -6,12 +6,12 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -42,10 +42,10 @@ func (c *devCmd) Run(e *env) error {
 	if err := c.chooseDirectory(e); err != nil {
 		return err
 	}
-	isNew, err := dev.Prepare(e.ctx, c.Data)
+	isNew, err := dev.Prepare(e.Ctx, c.Data)
 	if err == nil {
 		if isNew && !c.Temporary {
-			e.note("Created a new ledger in %s. It has no record of earlier calls, so every key runs again.", c.Data)
+			e.Note("Created a new ledger in %s. It has no record of earlier calls, so every key runs again.", c.Data)
 		}
 		err = c.serve(e)
 	}
@@ -57,18 +57,18 @@ func (c *devCmd) Run(e *env) error {
 
 func (c *devCmd) chooseDirectory(e *env) (err error) {
 	if c.Temporary {
-		if len(e.connectionFlags) > 0 {
+		if len(e.ConnectionFlags) > 0 {
 			return clierr.Usage("--temporary cannot be combined with --data", "omit one of them")
 		}
 		c.Console = cmp.Or(c.Console, anyLoopbackPort)
 		c.Data, err = os.MkdirTemp("", "effectd-dev-")
-		e.cleanups = append(e.cleanups, func() error { return os.RemoveAll(c.Data) })
+		e.AddCleanup(func() error { return os.RemoveAll(c.Data) })
 		return err
 	}
-	if e.getenv("EFFECTD_URL") != "" {
-		e.note("warning: EFFECTD_URL is set, so programs in this environment use that address instead of looking for this node")
+	if e.Getenv("EFFECTD_URL") != "" {
+		e.Note("warning: EFFECTD_URL is set, so programs in this environment use that address instead of looking for this node")
 	}
-	if !e.hasDataFlag() {
+	if !e.HasDataFlag() {
 		c.Data, err = dev.Discover(c.Data)
 	}
 	return err
@@ -76,12 +76,12 @@ func (c *devCmd) chooseDirectory(e *env) (err error) {
 
 func (c *devCmd) serve(e *env) error {
 	// A test may read only the first line, so the node must never wait for its output.
-	out, errs := newAsyncLog(e.out, logFormatText), newAsyncLog(e.err, logFormatText)
+	out, errs := newAsyncLog(e.Out, logFormatText), newAsyncLog(e.Err, logFormatText)
 	out.direct = logFormatText.newLogger(errs, slog.LevelWarn)
 	defer out.flush()
 	defer errs.flush()
 	queued := *e
-	queued.out, queued.err = out, errs
+	queued.Out, queued.Err = out, errs
 	var isReady atomic.Bool
 	node := serveCmd{nodeFlags: nodeFlags{dataDirFlag: c.dataDirFlag}, Listen: cmp.Or(c.Listen, anyLoopbackPort), Console: c.Console}
 	bars := newProgress(io.Discard)
@@ -92,12 +92,12 @@ func (c *devCmd) serve(e *env) error {
 	o.Dev = func(notice string) {
 		// The ready line of a temporary node comes first, even if both streams go to one pipe.
 		if !c.Temporary || isReady.Load() || strings.HasPrefix(notice, "error:") {
-			queued.note("%s", notice)
+			queued.Note("%s", notice)
 		}
 	}
 	o.OnEntry = func(entry *events.Stored) {
 		if isReady.Load() {
-			queued.printEffectLines(entry)
+			printEffectLines(&queued, entry)
 		}
 	}
 	return node.runNode(e, o, bars, func(r embedded.Ready) {
@@ -113,44 +113,27 @@ func (c *devCmd) printReady(e *env, r embedded.Ready) {
 		token = strings.TrimSpace(string(saved))
 	}
 	switch {
-	case e.json:
-		e.printJSON(struct {
+	case e.JSON:
+		e.PrintJSON(struct {
 			embedded.Ready `json:",inline"`
 			Token          string `json:"token,omitzero"`
 		}{r, token})
 	case !r.Trusted:
-		e.printReady(r)
+		printReady(e, r)
 	case c.Temporary:
-		e.printf("effectd serves a temporary ledger in %s, console on %s\nexport EFFECTD_URL=%s EFFECTD_TOKEN=%s", r.Data, r.ConsoleURL, r.APIURL, token)
+		e.Printf("effectd serves a temporary ledger in %s, console on %s\nexport EFFECTD_URL=%s EFFECTD_TOKEN=%s", r.Data, r.ConsoleURL, r.APIURL, token)
 	default:
-		e.printf("effectd serves ledger %s in %s, console on %s\n%s", r.LedgerID, r.Data, r.ConsoleURL,
-			e.addInheritedFlags("To sign in to the console, run: effectd console"))
+		e.Printf("effectd serves ledger %s in %s, console on %s\n%s", r.LedgerID, r.Data, r.ConsoleURL,
+			e.AddInheritedFlags("To sign in to the console, run: effectd console"))
 	}
 }
 
-func (e *env) printEffectLines(entry *events.Stored) {
+func printEffectLines(e *env, entry *events.Stored) {
 	for _, l := range dev.Lines(entry) {
-		if e.json {
-			e.printJSON(l)
+		if e.JSON {
+			e.PrintJSON(l)
 		} else {
-			e.printf("%s  %s  %s %s  %s", formatClockTime(l.Time), l.EffectID, l.Operation, sanitize(l.Key), l.Status)
+			e.Printf("%s  %s  %s %s  %s", display.Time(l.Time), l.EffectID, l.Operation, sanitize(l.Key), l.Status)
 		}
-	}
-}
-
-// directoryCreators are the commands for which a missing data directory is the one to create.
-var directoryCreators = []string{"dev", "init", "join", "recover", "nats-config"}
-
-// preferProjectLedger selects the ledger of `effectd dev` in a parent directory, if no other is named or
-// present.
-func (f *dataDirFlag) preferProjectLedger(e *env) {
-	if slices.Contains(directoryCreators, e.command.Path()) || e.hasDataFlag() {
-		return
-	}
-	if serve, ok := e.command.Target.Addr().Interface().(*serveCmd); ok && serve.Bootstrap.isOn {
-		return
-	}
-	if nearest := dev.Nearest(f.Data); dev.IsOwn(nearest) && dev.IsOwn(dev.TokenFile(nearest)) {
-		f.Data = nearest
 	}
 }

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -47,11 +49,11 @@ func (c *diffCmd) Run(e *env) error {
 	var points [2]replay.Point
 	var err error
 	for i, text := range []string{c.From, c.To} {
-		if points[i], err = parseReplayPoint([]string{"from", "to"}[i], text, e.now()); err != nil {
+		if points[i], err = parseReplayPoint([]string{"from", "to"}[i], text, e.Now()); err != nil {
 			return err
 		}
 	}
-	m, damage, err := c.loadStates(e, points[:]...)
+	m, damage, err := c.LoadStates(e, points[:]...)
 	if err != nil {
 		return err
 	}
@@ -63,50 +65,50 @@ func (c *diffCmd) Run(e *env) error {
 		return refusal
 	}
 	d.Damage = toWireDamage(damage)
-	e.show(d, func(p *page) { printDifference(p, d) })
-	return e.reportDamage(damage)
+	e.Show(d, func(p *page) { printDifference(p, d) })
+	return e.ReportDamage(damage)
 }
 
 // printDifference shows the changes to the rules, the budgets and the effects, in that order.
 func printDifference(p *page, d *wire.Difference) {
 	if d.From.Time.IsZero() {
-		p.field("from", "before the first entry")
-		p.field("to", d.To.Position.String()+"  "+formatClockTime(d.To.Time))
+		p.Field("from", "before the first entry")
+		p.Field("to", d.To.Position.String()+"  "+display.Time(d.To.Time))
 	} else {
-		p.field("from", d.From.Position.String()+"  "+formatClockTime(d.From.Time))
-		p.field("to", d.To.Position.String()+"  "+formatClockTime(d.To.Time)+"  "+formatDuration(d.To.Time.Sub(d.From.Time))+" later")
+		p.Field("from", d.From.Position.String()+"  "+display.Time(d.From.Time))
+		p.Field("to", d.To.Position.String()+"  "+display.Time(d.To.Time)+"  "+words.Duration(d.To.Time.Sub(d.From.Time))+" later")
 	}
 	if c := d.Policy; c != nil {
-		p.field("policy", "revision "+formatNumber(c.Was.Revision)+" → "+formatNumber(c.Is.Revision))
+		p.Field("policy", "revision "+words.Number(c.Was.Revision)+" → "+words.Number(c.Is.Revision))
 	}
 	for _, c := range d.Users {
-		p.field("user", describeChange(c, func(u *events.User) string {
+		p.Field("user", describeChange(c, func(u *events.User) string {
 			return string(events.ActorOf(u.Tenant, u.Principal)) + ", " + describeRole(*u)
 		}))
 	}
 	for _, c := range d.Operations {
-		p.field("operation", describeChange(c, func(o *wire.Operation) string { return formatOperationNames([]wire.Operation{*o}) }))
+		p.Field("operation", describeChange(c, func(o *wire.Operation) string { return formatOperationNames([]wire.Operation{*o}) }))
 	}
 	for _, c := range d.Pauses {
-		p.field("pause", describeChange(c, func(x *wire.Pause) string { return x.Describe() + " (tenant " + string(x.Tenant) + "): " + x.Reason }))
+		p.Field("pause", describeChange(c, func(x *wire.Pause) string { return x.Describe() + " (tenant " + string(x.Tenant) + "): " + x.Reason }))
 	}
 	ended := describeEndedRuns(d.Runs)
 	for _, run := range ended {
-		p.field("run", run)
+		p.Field("run", run)
 	}
 	printBudgetChanges(p, d.Tasks)
 	if len(d.Effects) > 0 {
-		p.line("")
-		p.row("EFFECT", "BEFORE", "AFTER", "OPERATION", "RESOURCE", "TASK")
+		p.Line("")
+		p.Row("EFFECT", "BEFORE", "AFTER", "OPERATION", "RESOURCE", "TASK")
 	}
 	for _, c := range d.Effects[:min(maxRows, len(d.Effects))] {
-		p.row(formatEffectChangeRow(c)...)
+		p.Row(formatEffectChangeRow(c)...)
 	}
 	if more := len(d.Effects) - maxRows; more > 0 {
-		p.line(formatNumber(int64(more)) + " older effects are not shown; use --json to see all of them")
+		p.Line(words.Number(int64(more)) + " older effects are not shown; use --json to see all of them")
 	}
 	if d.Policy == nil && len(d.Users)+len(d.Operations)+len(d.Tasks)+len(d.Effects)+len(d.Pauses)+len(ended) == 0 {
-		p.line("Nothing changed.")
+		p.Line("Nothing changed.")
 	}
 }
 
@@ -144,8 +146,8 @@ func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 	if len(tasks) == 0 {
 		return
 	}
-	p.line("")
-	p.row("TASK", "UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE")
+	p.Line("")
+	p.Row("TASK", "UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE")
 	for _, c := range tasks {
 		if c.Was == nil {
 			c.Was = &wire.TenantTask{}
@@ -162,36 +164,36 @@ func printBudgetChanges(p *page, tasks []wire.Change[wire.TenantTask]) {
 		for _, u := range slices.Sorted(maps.Keys(c.Is.Budgets)) {
 			was, is := c.Was.Budgets[u], c.Is.Budgets[u]
 			if was != is {
-				p.row(name, string(u), p.change(u, was.Max, is.Max), p.change(u, was.Spent, is.Spent), p.change(u, was.Reserved, is.Reserved),
-					p.change(u, was.Unknown, is.Unknown), p.change(u, was.Available, is.Available))
+				p.Row(name, string(u), change(p, u, was.Max, is.Max), change(p, u, was.Spent, is.Spent), change(p, u, was.Reserved, is.Reserved),
+					change(p, u, was.Unknown, is.Unknown), change(p, u, was.Available, is.Available))
 				name = ""
 			}
 		}
 		if name != "" {
-			p.row(name)
+			p.Row(name)
 		}
 	}
 }
 
 // change formats an old and a new amount, as in "0 → 500". If the two are equal, it returns just the
 // amount.
-func (p *page) change(unit events.Unit, was, is int64) string {
+func change(p *page, unit events.Unit, was, is int64) string {
 	if was == is {
-		return p.figure(unit, is)
+		return p.Figure(unit, is)
 	}
-	return p.figure(unit, was) + " → " + p.figure(unit, is)
+	return p.Figure(unit, was) + " → " + p.Figure(unit, is)
 }
 
 func formatEffectChangeRow(c wire.Change[wire.Effect]) []string {
 	was, is, x := "-", "-", c.Is
 	if c.Was != nil {
-		was, x = describeState(c.Was), c.Was
+		was, x = words.State(c.Was), c.Was
 	}
 	if c.Is != nil {
-		is = describeState(c.Is)
+		is = words.State(c.Is)
 		if c.Is.Operation == "" {
 			is += ", collected"
 		}
 	}
-	return []string{string(x.EffectID), was, is, string(x.Operation) + " v" + formatNumber(x.Version), x.Resource, string(x.TaskID)}
+	return []string{string(x.EffectID), was, is, string(x.Operation) + " v" + words.Number(x.Version), x.Resource, string(x.TaskID)}
 }

@@ -1,8 +1,8 @@
 package main
 
 import (
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -27,7 +27,7 @@ func (c *diffCmd) diffProjection(e *env) error {
 	}
 	defer stored.Close() //nolint:errcheck // a copy
 	found := projectionDiff{Seq: stored.Seq(), Rows: []projector.RowDifference{}}
-	err = stored.Compare(e.ctx, c.logEntries(e, "projection"), func(d projector.RowDifference) {
+	err = stored.Compare(e.Ctx, c.Entries(e, "projection"), func(d projector.RowDifference) {
 		if found.Count++; found.Count <= maxDifferences {
 			found.Rows = append(found.Rows, d)
 		}
@@ -36,7 +36,7 @@ func (c *diffCmd) diffProjection(e *env) error {
 		return err
 	}
 	found.Equal = found.Count == 0
-	e.show(found, func(p *page) { printProjectionDiff(p, &found) })
+	e.Show(found, func(p *page) { printProjectionDiff(p, &found) })
 	if !found.Equal {
 		return exitRefused
 	}
@@ -44,24 +44,19 @@ func (c *diffCmd) diffProjection(e *env) error {
 }
 
 func printProjectionDiff(p *page, d *projectionDiff) {
-	upTo := " up to entry " + formatNumber(int64(d.Seq))
+	upTo := " up to entry " + words.Number(int64(d.Seq))
 	if d.Seq == 0 {
-		p.line("The projection is still empty. If the node is running, it adds new entries to the projection within a minute or two.")
+		p.Line("The projection is still empty. If the node is running, it adds new entries to the projection within a minute or two.")
 		return
 	}
 	if d.Equal {
-		p.line("The projection matches the log" + upTo + ".")
+		p.Line("The projection matches the log" + upTo + ".")
 		return
 	}
-	p.row("TABLE", "ROW", "DIFFERENCE")
+	p.Row("TABLE", "ROW", "DIFFERENCE")
 	for _, row := range d.Rows[:min(maxRows, len(d.Rows))] {
-		p.row(row.Table, row.ID, row.How)
+		p.Row(row.Table, row.ID, row.How)
 	}
-	p.line("")
-	p.line(p.addConnectionFlags(formatCount(d.Count, "row differs", "rows differ") + " between the stored projection and one rebuilt from the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
-}
-
-// logEntries returns a [projector.Entries] iterator that reads the log entries from s.
-func (s *logSourceFlags) logEntries(e *env, what string) projector.Entries {
-	return func(use func(*events.Stored) (bool, error)) error { return s.read(e, what, use) }
+	p.Line("")
+	p.Line(p.AddConnectionFlags(words.Count(d.Count, "row differs", "rows differ") + " between the stored projection and one rebuilt from the log" + upTo + ". To find the first entry that causes a difference, run effectd doctor --bisect. To rebuild the projection, run: effectd rebuild"))
 }

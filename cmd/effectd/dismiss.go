@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -34,7 +35,7 @@ func (c *dismissCmd) Validate() error {
 
 // Run implements the command.
 func (c *dismissCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		if c.Cause == wire.AttentionDenied {
 			return c.dismissDenials(e, l)
 		}
@@ -57,10 +58,10 @@ func (c *dismissCmd) Run(e *env) error {
 }
 
 func (c *dismissCmd) dismissDenials(e *env, l *client.Client) error {
-	if err := checkAttentionSupport(e.ctx, l); err != nil {
+	if err := checkAttentionSupport(e.Ctx, l); err != nil {
 		return err
 	}
-	a, err := l.Attention(e.ctx)
+	a, err := l.Attention(e.Ctx)
 	if err != nil {
 		return err
 	}
@@ -70,10 +71,10 @@ func (c *dismissCmd) dismissDenials(e *env, l *client.Client) error {
 	})
 	name := func(item wire.AttentionItem) string { return cmp.Or(string(item.Operation), "no registered operation") }
 	if len(items) == 0 {
-		e.noteUnknownOperation(l, c.Operation)
-	} else if err := e.requireConsent(c.Yes, "Dismiss them?", func(p *page) {
+		e.NoteUnknownOperation(l, c.Operation)
+	} else if err := e.RequireConsent(c.Yes, "Dismiss them?", func(p *page) {
 		for _, item := range items {
-			p.row("selected", name(item), p.describeItem(item))
+			p.Row("selected", name(item), describeItem(p, item))
 		}
 	}); err != nil {
 		return err
@@ -81,7 +82,7 @@ func (c *dismissCmd) dismissDenials(e *env, l *client.Client) error {
 	var result backlogResult
 	for _, item := range items {
 		r := wire.DenialDismissRequest{Operation: item.Operation, Through: item.Through, Reason: c.Reason}
-		_, failure := client.Call[wire.DenialDismissRequest, wire.DenialDismissReply](e.ctx, l, wire.DenialDismiss, r)
+		_, failure := client.Call[wire.DenialDismissRequest, wire.DenialDismissReply](e.Ctx, l, wire.DenialDismiss, r)
 		if failure == nil {
 			result.Count += item.Count
 			continue
@@ -90,10 +91,10 @@ func (c *dismissCmd) dismissDenials(e *env, l *client.Client) error {
 		if _, isRefused := refusalOfOneStep(failure); !isRefused {
 			break
 		}
-		e.note("skipped the denied requests of %s", sanitize(name(item)+": "+failure.Error()))
+		e.Note("skipped the denied requests of %s", sanitize(name(item)+": "+failure.Error()))
 	}
-	e.show(result, func(p *page) {
-		p.field("dismissed", formatCount(int(result.Count), "denied request", "denied requests"))
+	e.Show(result, func(p *page) {
+		p.Field("dismissed", words.Count(int(result.Count), "denied request", "denied requests"))
 	})
 	return err
 }

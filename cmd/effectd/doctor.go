@@ -32,29 +32,29 @@ func (c *doctorCmd) Validate() error {
 // Run implements the command. The most severe finding determines the exit code.
 func (c *doctorCmd) Run(e *env) error {
 	worst := exitDone
-	found := e.newPage(e.out)
+	found := e.NewPage(e.Out)
 	for _, d := range c.runChecks(e) {
 		worst = max(worst, diagnosisExitCode(d))
 		isComplete := d.Cause != "" // a remedy has all of its flags
 		if !isComplete {
-			d.Do = e.addInheritedFlags(d.Do)
+			d.Do = e.AddInheritedFlags(d.Do)
 		}
 		if !isComplete && d.Verdict != doctor.OK {
-			d.Says = e.addInheritedFlags(d.Says)
+			d.Says = e.AddInheritedFlags(d.Says)
 		}
-		if e.json {
-			e.printJSON(d)
+		if e.JSON {
+			e.PrintJSON(d)
 			continue
 		}
 		if d.Check == "law" { // the JSON output keeps the name that scripts know
 			d.Check = "rules"
 		}
-		found.row(string(d.Verdict), d.Check, strings.ReplaceAll(d.Says, "\n", "; "))
+		found.Row(string(d.Verdict), d.Check, strings.ReplaceAll(d.Says, "\n", "; "))
 		for choice := range strings.Lines(d.Do) {
-			found.row("", "", "→ "+strings.TrimSpace(choice))
+			found.Row("", "", "→ "+strings.TrimSpace(choice))
 		}
 	}
-	found.flush()
+	found.Flush()
 	if worst != exitDone {
 		return worst
 	}
@@ -62,16 +62,16 @@ func (c *doctorCmd) Run(e *env) error {
 }
 
 func (c *doctorCmd) runChecks(e *env) []doctor.Diagnosis {
-	d := doctor.Doctor{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATS: c.NATS, NKey: c.NKey, Settings: c.settings(), Monitors: c.Monitors, Replicas: c.Replicas, Now: e.now, Getenv: e.getenv}
+	d := doctor.Doctor{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATS: c.NATS, NKey: c.NKey, Settings: c.Settings(), Monitors: c.Monitors, Replicas: c.Replicas, Now: e.Now, Getenv: e.Getenv}
 	if c.Bisect {
 		log := logSourceFlags{target: target{dataDirFlag: c.dataDirFlag}}
-		return []doctor.Diagnosis{d.Bisect(log.logEntries(e, "replay"), c.Other)}
+		return []doctor.Diagnosis{d.Bisect(log.Entries(e, "replay"), c.Other)}
 	}
 	var err error
-	if d.Backup, err = e.backupFromEnvironment(); err != nil {
+	if d.Backup, err = e.BackupFromEnvironment(); err != nil {
 		return []doctor.Diagnosis{{Check: "configuration", Verdict: doctor.Fault, Says: err.Error()}}
 	}
-	return d.Examine(e.ctx)
+	return d.Examine(e.Ctx)
 }
 
 func diagnosisExitCode(d doctor.Diagnosis) exitStatus {

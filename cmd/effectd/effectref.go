@@ -23,6 +23,7 @@ type effectRef struct {
 // Validate checks that the effect is identified in exactly one way. It is called by kong.
 func (ref *effectRef) Validate() error { return validateEffectRef(ref.Effect, ref.RunID, ref.CausalID) }
 
+// validateEffectRef checks that an effect is named either by itself or by its run and step.
 func validateEffectRef(effect, run, causal string) error {
 	switch {
 	case effect == "" && (run == "" || causal == ""):
@@ -33,8 +34,8 @@ func validateEffectRef(effect, run, causal string) error {
 	return nil
 }
 
-// namesLaterAttempts reports whether ref, which has found x, is the name of a step with several attempts.
-func (ref *effectRef) namesLaterAttempts(x *wire.Effect) bool {
+// NamesLaterAttempts reports whether ref, which has found x, is the name of a step with several attempts.
+func (ref *effectRef) NamesLaterAttempts(x *wire.Effect) bool {
 	namesRetry := x.RetryNumber > 0 && string(x.CausalID) == ref.CausalID
 	return ref.Effect == "" && !namesRetry && x.LatestAttempt != ""
 }
@@ -42,25 +43,25 @@ func (ref *effectRef) namesLaterAttempts(x *wire.Effect) bool {
 // resolveEnds returns the first and the latest attempt of the named step. Any other reference
 // identifies one effect, which is returned twice.
 func (ref *effectRef) resolveEnds(ctx context.Context, l *client.Client) (first, latest events.EffectID, err error) {
-	req := ref.buildGetRequest()
+	req := ref.BuildGetRequest()
 	if req.EffectID != "" {
 		return req.EffectID, req.EffectID, nil
 	}
 	x, err := getUnambiguous(ctx, l, req)
-	if ref.namesLaterAttempts(&x) {
+	if ref.NamesLaterAttempts(&x) {
 		return x.EffectID, x.LatestAttempt, err
 	}
 	return x.EffectID, x.EffectID, err
 }
 
-// resolveLatest returns the named effect, or the latest attempt of the named step.
-func (ref *effectRef) resolveLatest(ctx context.Context, l *client.Client) (events.EffectID, error) {
+// ResolveLatest returns the named effect, or the latest attempt of the named step.
+func (ref *effectRef) ResolveLatest(ctx context.Context, l *client.Client) (events.EffectID, error) {
 	_, latest, err := ref.resolveEnds(ctx, l)
 	return latest, err
 }
 
-// resolveAll returns the named effect, or every attempt of the named step, oldest first.
-func (ref *effectRef) resolveAll(ctx context.Context, l *client.Client) ([]events.EffectID, error) {
+// ResolveAll returns the named effect, or every attempt of the named step, oldest first.
+func (ref *effectRef) ResolveAll(ctx context.Context, l *client.Client) ([]events.EffectID, error) {
 	first, latest, err := ref.resolveEnds(ctx, l)
 	all := []events.EffectID{first}
 	for err == nil && all[len(all)-1] != latest {
@@ -74,9 +75,9 @@ func (ref *effectRef) resolveAll(ctx context.Context, l *client.Client) ([]event
 // idempotencyKeyPrefix is the prefix of every idempotency key.
 const idempotencyKeyPrefix = "ek_"
 
-// buildGetRequest builds the request to fetch the effect. Effect IDs are ULIDs, so they cannot be
+// BuildGetRequest builds the request to fetch the effect. Effect IDs are ULIDs, so they cannot be
 // mistaken for idempotency keys or digests.
-func (ref *effectRef) buildGetRequest() wire.GetRequest {
+func (ref *effectRef) BuildGetRequest() wire.GetRequest {
 	switch {
 	case ref.Effect == "":
 		return wire.GetRequest{RunID: events.RunID(ref.RunID), CausalID: events.CausalID(ref.CausalID)}

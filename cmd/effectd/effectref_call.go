@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -22,9 +23,10 @@ func rivalKeyRequest(r wire.GetRequest) (_ wire.GetRequest, ok bool) {
 	return wire.GetRequest{RunID: r.RunID, CausalID: step}, step != r.CausalID && strings.HasPrefix(string(r.RunID), string(wire.CallerRun("")))
 }
 
+// newAmbiguousStepError reports that the step in r may also mean the rival effect.
 func newAmbiguousStepError(r wire.GetRequest, rival events.EffectID) error {
 	return clierr.Hint(fmt.Errorf("--step %q is ambiguous: it can mean the key %[1]q (effect %s), or an attempt of the key %q", r.CausalID, rival, wire.KeyOfStep(r.CausalID)),
-		"pass the effect ID instead of --run-id and --step; to find it, run: effectd list --run-id %s", shellQuote(string(r.RunID)))
+		"pass the effect ID instead of --run-id and --step; to find it, run: effectd list --run-id %s", display.ShellWord(string(r.RunID)))
 }
 
 // getUnambiguous is like [client.Client.Get], but refuses a step that is also the key of another call.

@@ -12,17 +12,17 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// resolveForEvidence is like [effectRef.resolveLatest], but reports its choice, because evidence can
+// resolveForEvidence is like [effectRef.ResolveLatest], but reports its choice, because evidence can
 // concern any attempt. It refuses a document that an earlier attempt cites: a repeated command would
 // otherwise settle or release the attempt that has followed. The document may be nil.
-func (ref *effectRef) resolveForEvidence(e *env, l *client.Client, document events.Raw) (events.EffectID, error) {
-	all, err := ref.resolveAll(e.ctx, l)
+func resolveForEvidence(e *env, ref *effectRef, l *client.Client, document events.Raw) (events.EffectID, error) {
+	all, err := ref.ResolveAll(e.Ctx, l)
 	earlier, latest := all[:len(all)-1], all[len(all)-1]
 	if err != nil || len(earlier) == 0 {
 		return latest, err
 	}
 	for i := 0; i < len(earlier) && document != nil; i++ {
-		x, err := l.Get(e.ctx, wire.GetRequest{EffectID: earlier[i]})
+		x, err := l.Get(e.Ctx, wire.GetRequest{EffectID: earlier[i]})
 		switch {
 		case err != nil:
 			return "", err
@@ -35,7 +35,7 @@ func (ref *effectRef) resolveForEvidence(e *env, l *client.Client, document even
 		}
 		return "", clierr.Hint(err, "only if the evidence concerns the latest attempt, pass its effect ID %s instead of --run-id and --step", latest)
 	}
-	e.note("the step has several attempts, and this command concerns the latest, %s; for an earlier one, pass its effect ID", latest)
+	e.Note("the step has several attempts, and this command concerns the latest, %s; for an earlier one, pass its effect ID", latest)
 	return latest, nil
 }
 

@@ -21,7 +21,7 @@ func TestEffectRefIsRecognizedByFormat(t *testing.T) {
 		"order-" + short:                  {IdempotencyKey: "order-" + short},
 		"never":                           {EffectID: "never"},
 	} {
-		if got := (&effectRef{Effect: name}).buildGetRequest(); got != want {
+		if got := (&effectRef{Effect: name}).BuildGetRequest(); got != want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

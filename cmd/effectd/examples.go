@@ -9,7 +9,7 @@ import (
 )
 
 // A helpExample is a command line, with a sentence that states what it does.
-type helpExample struct{ comment, command string }
+type helpExample struct{ comment, Command string }
 
 // walkthroughExamples holds the help examples that build on each other. TestHelpExamplesRun runs them
 // in this order on one ledger, which has the operation "note" of `init --example`, and an operation
@@ -130,11 +130,13 @@ var standaloneExamples = []helpExample{
 	{"Measure sends to a local HTTPS service, with 64 effects in flight.", `effectd bench --service https --in-flight 64`},
 }
 
+// helpExamples returns the examples of all commands.
 func helpExamples() []helpExample { return slices.Concat(walkthroughExamples, standaloneExamples) }
 
+// examplesOf returns the examples that a command's help shows.
 func examplesOf(command *kong.Node) (found []helpExample) {
 	for _, x := range helpExamples() {
-		if strings.HasPrefix(x.command+" ", command.FullPath()+" ") {
+		if strings.HasPrefix(x.Command+" ", command.FullPath()+" ") {
 			found = append(found, x)
 		}
 	}
@@ -150,7 +152,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	}
 	heading := "Examples:\n"
 	for _, x := range examplesOf(command) {
-		if _, err := fmt.Fprintf(ctx.Stdout, "\n%s  # %s\n  %s\n", heading, x.comment, x.command); err != nil {
+		if _, err := fmt.Fprintf(ctx.Stdout, "\n%s  # %s\n  %s\n", heading, x.comment, x.Command); err != nil {
 			return err
 		}
 		heading = ""

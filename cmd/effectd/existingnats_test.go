@@ -17,6 +17,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -186,7 +187,7 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 		t.Fatalf("the script moved the ledger to other accounts: %v\n%s", err, out)
 	}
 
-	sh("nsc describe jwt --file " + shellQuote(x.keyPath("producer.creds")) + " --json | grep -q WEBSOCKET")
+	sh("nsc describe jwt --file " + display.ShellWord(x.keyPath("producer.creds")) + " --json | grep -q WEBSOCKET")
 
 	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.keyPath("ledger.creds")}
 	x.runCommand("init", "--nats", x.url, "--creds", x.keyPath("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
@@ -289,7 +290,7 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + shellQuote(x.keyPath("approver.creds")))
+	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + display.ShellWord(x.keyPath("approver.creds")))
 	x.runCommand("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same NATS account as the log")
 	x.runCommand("verify").want(t, 0)
 

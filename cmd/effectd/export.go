@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
@@ -44,19 +45,19 @@ func (c *exportCmd) Run(e *env) error {
 		return c.exportPassport(e)
 	}
 	var err error
-	if c.from, err = parseReplayPoint("--from", c.From, e.now()); err != nil {
+	if c.from, err = parseReplayPoint("--from", c.From, e.Now()); err != nil {
 		return err
 	}
-	if c.until, err = parseReplayPoint("--until", c.Until, e.now()); err != nil {
+	if c.until, err = parseReplayPoint("--until", c.Until, e.Now()); err != nil {
 		return err
 	}
-	entries, err := c.open(e)
+	entries, err := c.Open(e)
 	if err != nil {
 		return err
 	}
 	defer entries.Close()
 	if c.Out == "" {
-		return c.writeEntries(e, entries, 0, lineWriter{e.out}, &exportResult{})
+		return c.writeEntries(e, entries, 0, lineWriter{e.Out}, &exportResult{})
 	}
 	_, absent := os.Lstat(c.Out)
 	file, err := archive.Append(c.Out)
@@ -77,14 +78,14 @@ func (c *exportCmd) Run(e *env) error {
 		}
 		return err
 	}
-	e.show(done, func(p *page) {
+	e.Show(done, func(p *page) {
 		switch {
 		case done.Entries > 0:
-			p.line(fmt.Sprintf("%s written to %s (sequence numbers %d to %d).", formatCount(done.Entries, "entry", "entries"), c.Out, done.First, done.Last))
+			p.Line(fmt.Sprintf("%s written to %s (sequence numbers %d to %d).", words.Count(done.Entries, "entry", "entries"), c.Out, done.First, done.Last))
 		case from > 0:
-			p.line(c.Out + " is already up to date.")
+			p.Line(c.Out + " is already up to date.")
 		default:
-			p.line("No entries match, so " + c.Out + " is empty.")
+			p.Line("No entries match, so " + c.Out + " is empty.")
 		}
 	})
 	return nil
@@ -105,12 +106,12 @@ func (c *exportCmd) findResumePoint(e *env, entries *logsource.Entries, file *ar
 		return 0, nil
 	}
 	var first, same events.Stored
-	err := entries.At(e.ctx, 0, func(s events.Stored) { first = s })
+	err := entries.At(e.Ctx, 0, func(s events.Stored) { first = s })
 	if err == nil && first.LedgerID != last.LedgerID {
 		err = clierr.Hint(fmt.Errorf("--out: %s is an export of another ledger", c.Out), "specify another file")
 	}
 	if err == nil {
-		err = entries.At(e.ctx, last.Seq, func(s events.Stored) { same = s })
+		err = entries.At(e.Ctx, last.Seq, func(s events.Stored) { same = s })
 	}
 	if err == nil && same.Seq == 0 && entries.File != nil {
 		err = clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: "this is the last entry in " + c.Out + ", but the log being exported ends before it"}, "export from a newer copy of the log, or "+
@@ -127,8 +128,8 @@ func (c *exportCmd) findResumePoint(e *env, entries *logsource.Entries, file *ar
 
 // writeEntries writes the selected entries, starting at the given sequence number.
 func (c *exportCmd) writeEntries(e *env, entries *logsource.Entries, from uint64, out io.Writer, done *exportResult) error {
-	bars := newProgress(e.err)
-	defer bars.close()
+	bars := newProgress(e.Err)
+	defer bars.Close()
 	start, err := c.startSeq(e, entries)
 	if err != nil {
 		return err
@@ -136,7 +137,7 @@ func (c *exportCmd) writeEntries(e *env, entries *logsource.Entries, from uint64
 	if from > 0 && start > from {
 		return clierr.Usage(fmt.Sprintf("--from would leave a gap, because %s ends before entry %d", c.Out, from), "omit --from, or specify another file")
 	}
-	return entries.Each(e.ctx, max(from, start), func(n, total uint64) { bars.updateBar("export", n, total) }, func(s events.Stored) error {
+	return entries.Each(e.Ctx, max(from, start), func(n, total uint64) { bars.UpdateBar("export", n, total) }, func(s events.Stored) error {
 		switch {
 		case c.until.Compare(&s) > 0:
 			return logsource.ErrStop
@@ -165,7 +166,7 @@ func (c *exportCmd) startSeq(e *env, entries *logsource.Entries) (uint64, error)
 	if entries.Log == nil || c.From == "" {
 		return c.from.Entry(), nil
 	}
-	return findFirstEntryAtOrAfter(e.ctx, entries.Log, c.from)
+	return findFirstEntryAtOrAfter(e.Ctx, entries.Log, c.from)
 }
 
 // findFirstEntryAtOrAfter returns the sequence number of the first entry at or after the given log

@@ -7,6 +7,7 @@ import (
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -15,7 +16,7 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
-	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+	"github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/porttest"
@@ -309,4 +310,31 @@ forbid (principal, action == Action::"commit", resource == Operation::"pay") whe
 	check("after the suggested amendment")
 	do("task", "amend", "ap", "--approve-above", "usd_cents=5000/day", "--approvers", "legal")
 	check("a group without members", "too few approvers in the group legal (2 required, 0 available)")
+}
+
+// promtool accepts the generated rules, and the alerts fire when expected.
+func TestAlertRulesAreValidAndFireWhenExpected(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	promtool, err := exec.LookPath("promtool")
+	skipUnless(t, err == nil, "promtool")
+	dir := t.TempDir()
+	effectd(t, "monitoring", "--out", dir).want(t, 0)
+	cases, err := os.ReadFile("testdata/alerts_test.yaml")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(dir, "cases.yaml"), cases, 0o600)
+	}
+	if err == nil {
+		err = os.Rename(filepath.Join(dir, "effectd-alerts.yaml"), filepath.Join(dir, "alerts.yaml"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"check", "rules", "--lint-fatal", "alerts.yaml"}, {"test", "rules", "cases.yaml"}} {
+		command := exec.Command(promtool, args...)
+		command.Dir = dir
+		if out, err := command.CombinedOutput(); err != nil {
+			t.Errorf("promtool %v: %v\n%s", args, err, out)
+		}
+	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -25,29 +27,29 @@ func (c *getCmd) Run(e *env) error {
 	if c.AsOf != "" {
 		return c.runAsOf(e)
 	}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		r := c.buildGetRequest()
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		r := c.BuildGetRequest()
 		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitTimeoutMillis(c.Wait, c.Timeout), c.MinPosition
 		x, err := getUnambiguous(ctx, l, r)
 		if err == nil && c.showsLatest(e, &x) {
 			first := x
 			x, err = l.Get(ctx, wire.GetRequest{EffectID: first.LatestAttempt, Wait: r.Wait, TimeoutMS: r.TimeoutMS})
 			if x.Request = first.Request; err == nil {
-				defer e.printFirstAttempt(&first)
+				defer printFirstAttempt(e, &first)
 			}
 		}
 		var refusal *wire.Error
 		if c.Wait != wire.WaitNone && errors.As(err, &refusal) && refusal.Request != nil && refusal.Request.State == wire.RequestQueued {
-			e.reportError(err)
+			e.ReportError(err)
 			return exitUnknown // as for any other wait that times out
 		}
 		if err == nil && x.Request != nil {
 			return c.showEarlierEffect(e, &x)
 		}
 		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
-		err = e.showEffect(&x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
+		err = showEffect(e, &x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
 		if x.Retryable && !x.Guarded && !x.ByCaller { // the ledger does not record whether a request came from the queue
-			e.note("  → with --queue, use --retry-of %s instead of --retry", sanitize(shellQuote(string(x.EffectID))))
+			e.Note("  → with --queue, use --retry-of %s instead of --retry", sanitize(display.ShellWord(string(x.EffectID))))
 		}
 		return err
 	})
@@ -55,27 +57,27 @@ func (c *getCmd) Run(e *env) error {
 
 // showsLatest reports whether the output describes the step's latest attempt rather than x. JSON always
 // has the ledger's reply.
-func (c *getCmd) showsLatest(e *env, x *wire.Effect) bool { return !e.json && c.namesLaterAttempts(x) }
+func (c *getCmd) showsLatest(e *env, x *wire.Effect) bool { return !e.JSON && c.NamesLaterAttempts(x) }
 
-func (e *env) printFirstAttempt(x *wire.Effect) {
-	e.printPage(func(p *page) {
-		p.line("")
-		p.field("first attempt", string(x.EffectID)+", "+describeState(x))
+func printFirstAttempt(e *env, x *wire.Effect) {
+	e.PrintPage(func(p *page) {
+		p.Line("")
+		p.Field("first attempt", string(x.EffectID)+", "+words.State(x))
 	})
-	e.printAlarmHints(x)
-	e.note("  → to see all attempts, run: effectd history %s", sanitize(formatStepFlags(string(x.RunID), string(x.CausalID))))
+	printAlarmHints(e, x)
+	e.Note("  → to see all attempts, run: effectd history %s", sanitize(formatStepFlags(string(x.RunID), string(x.CausalID))))
 }
 
 // showEarlierEffect shows the effect of a step whose newest queued request is undecided or was denied.
 // The hint and the exit code describe that request.
 func (c *getCmd) showEarlierEffect(e *env, x *wire.Effect) error {
-	e.show(x, func(p *page) { printEffect(p, x, e.now()) })
+	e.Show(x, func(p *page) { printEffect(p, x, e.Now()) })
 	next := adviceForRequest(x.Request)
 	if x.Replaceable && x.Request.Code == wire.BindingMismatch {
 		next = "this request had no effect; if it corrects the step, submit it with --replace"
 	}
-	e.note("  → the step's newest request %s; %s", sanitize(describeNewestRequest(x)), next)
-	e.printAlarmHints(x)
+	e.Note("  → the step's newest request %s; %s", sanitize(describeNewestRequest(x)), next)
+	printAlarmHints(e, x)
 	switch waits := c.Wait != wire.WaitNone; {
 	case waits && x.Request.State == wire.RequestDenied:
 		return exitRefused
@@ -96,47 +98,24 @@ func describeNewestRequest(x *wire.Effect) string {
 	return ""
 }
 
-// adviceForRequest returns the next step for a published request that has not created an effect.
-func adviceForRequest(r *wire.RequestStatus) string {
-	if r.State == wire.RequestQueued {
-		return "the request may still take effect; to wait for it, repeat this command with --wait terminal; if it stays queued, " +
-			"check effectd ledger status"
-	}
-	if r.Advice != "" {
-		return r.Advice.Meaning()
-	}
-	if r.Code == wire.LedgerUnavailable {
-		return "if the action is still needed, publish the request again with the same run and step, never a new step"
-	}
-	if r.Code == wire.BindingMismatch {
-		return "this request had no effect; check the effect that the step already has, and use a new --step only for a different action"
-	}
-	if r.Code == wire.UnknownRun || r.Code == wire.RunCancelled || r.Code == wire.RunFinished {
-		return "this request had no effect, and its run accepts no requests from this user; use another run only for an action that " +
-			"has not been submitted before"
-	}
-	return "this request had no effect; remove the cause of the denial, and publish the request again with the same run and step, " +
-		"never a new step"
-}
-
 // runAsOf shows the effect as of an earlier log position or time.
 func (c *getCmd) runAsOf(e *env) error {
-	snapshot, damage, err := c.loadState(e, c.target)
+	snapshot, damage, err := c.LoadState(e, c.target)
 	if err != nil {
 		return err
 	}
-	if rival, ok := rivalKeyRequest(c.buildGetRequest()); ok {
-		if x, refusal := snapshot.Find(c.tenant(), rival); refusal == nil && x.ByCaller {
-			return newAmbiguousStepError(c.buildGetRequest(), x.EffectID)
+	if rival, ok := rivalKeyRequest(c.BuildGetRequest()); ok {
+		if x, refusal := snapshot.Find(c.Tenant(), rival); refusal == nil && x.ByCaller {
+			return newAmbiguousStepError(c.BuildGetRequest(), x.EffectID)
 		}
 	}
-	x, refusal := snapshot.Find(c.tenant(), c.buildGetRequest())
+	x, refusal := snapshot.Find(c.Tenant(), c.BuildGetRequest())
 	if refusal == nil && c.showsLatest(e, x) {
-		x, refusal = snapshot.Find(c.tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
+		x, refusal = snapshot.Find(c.Tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
 	}
 	if refusal != nil {
 		return refusal
 	}
-	e.show(x, func(p *page) { printEffect(p, x, snapshot.Time.Time()) })
-	return e.reportDamage(damage)
+	e.Show(x, func(p *page) { printEffect(p, x, snapshot.Time.Time()) })
+	return e.ReportDamage(damage)
 }

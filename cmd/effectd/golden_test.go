@@ -13,7 +13,6 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/cmd/effectd/internal/demo"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -113,7 +112,7 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 	budgets := func(most, spent, held, unknown, free int64) map[events.Unit]wire.Budget {
 		return map[events.Unit]wire.Budget{"usd_cents": {Max: most, Spent: spent, Reserved: held, Unknown: unknown, Available: free}, "effects": {Max: 9, Available: 9}}
 	}
-	tasks := []wire.Task{
+	tree := []wire.Task{
 		{TaskID: "anna", Parent: "shop", ExpiresAt: goldenInstant(time.Hour), Budgets: budgets(2000, 500, 0, 0, 1500)},
 		{TaskID: "bert", Parent: "shop", ExpiresAt: goldenInstant(-time.Minute), Budgets: budgets(3000, 700, 700, 700, 1600), Exposure: events.Amounts{"usd_cents": 1000}},
 		{TaskID: "one", Parent: "anna", ExpiresAt: goldenInstant(time.Hour), Budgets: budgets(1000, 0, 0, 0, 1000)},
@@ -143,7 +142,7 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 		},
 		"history":    func(p *page) { printTimeline(p, newGoldenTimeline()) },
 		"task":       func(p *page) { printTask(p, task, goldenNow) },
-		"tree":       func(p *page) { printTaskTree(p, tasks, goldenNow) },
+		"tree":       func(p *page) { printTaskTree(p, tree, goldenNow) },
 		"status":     func(p *page) { printStatus(p, status) },
 		"denials":    func(p *page) { printDenials(p, denials) },
 		"operations": func(p *page) { printOperations(p, operations, time.Time{}) },
@@ -159,7 +158,7 @@ func TestTablesMatchGoldenFiles(t *testing.T) {
 			var b bytes.Buffer
 			p := newPage(&b)
 			write(p)
-			p.flush()
+			p.Flush()
 			checkGoldenFile(t, name, b.Bytes())
 		})
 	}
@@ -178,7 +177,7 @@ func TestEmptyListPrintsMessage(t *testing.T) {
 		var b bytes.Buffer
 		p := newPage(&b)
 		write(p)
-		p.flush()
+		p.Flush()
 		if b.String() != says+"\n" {
 			t.Errorf("%q, want %q", b.String(), says)
 		}
@@ -210,28 +209,8 @@ func TestDurationsAreFormattedReadably(t *testing.T) {
 		"1 m": time.Minute, "2 m 5 s": 125 * time.Second, "1 h": time.Hour + 59*time.Second, "3 h 4 m": 3*time.Hour + 4*time.Minute,
 		"2 d 3 h": 51 * time.Hour, "-1.5 s": -1500 * time.Millisecond,
 	} {
-		if got := formatDuration(d); got != want {
+		if got := words.Duration(d); got != want {
 			t.Errorf("%v: got %q, want %q", d, got, want)
 		}
-	}
-}
-
-// If one of the demo's claims turns out to be false, the demo prints the expected and actual
-// values, and then fails (invariant M4).
-func TestFalseClaimFailsDemo(t *testing.T) {
-	t.Parallel()
-	var out, errs bytes.Buffer
-	e := &env{out: &out, err: &errs}
-	wrong := demo.Claim{Text: "one is two", Want: "2", Got: "1"}
-	demoOutput{e}.Claim(demo.Claim{Text: "one is one", OK: true})
-	demoOutput{e}.Claim(wrong)
-	if code := e.reportError(e.handleDemoError(&demo.FalseClaimError{Claim: wrong})); code != int(exitRefused) {
-		t.Errorf("exit code %d", code)
-	}
-	if want := "   ✓ one is one\n   ✗ one is two\n"; out.String() != want {
-		t.Errorf("stdout %q, want %q", &out, want)
-	}
-	if want := "effectd: the demo failed: one is two: expected 2, got 1\n"; errs.String() != want {
-		t.Errorf("stderr %q, want %q", &errs, want)
 	}
 }

@@ -69,10 +69,10 @@ func (c *guardCmd) Run(e *env) error {
 		return clierr.Usage("the server's command is missing", guardForms)
 	}
 	// Some clients expand "~" in an entry's command, but not in its arguments.
-	if rest, ok := strings.CutPrefix(c.Target[0], "~/"); ok && e.getenv("HOME") != "" {
-		c.Target[0] = filepath.Join(e.getenv("HOME"), rest)
+	if rest, ok := strings.CutPrefix(c.Target[0], "~/"); ok && e.Getenv("HOME") != "" {
+		c.Target[0] = filepath.Join(e.Getenv("HOME"), rest)
 	}
-	server, err := upstream.Start(c.Target, e.err)
+	server, err := upstream.Start(c.Target, e.Err)
 	if err != nil {
 		return clierr.Hint(err, "check the command after --, and the PATH that the MCP client gives it")
 	}
@@ -92,36 +92,36 @@ func (c *guardCmd) choices() guard.Choices {
 // relay guards the server until the session ends. For a remote server, origin is its scheme and host.
 func (c *guardCmd) relay(e *env, server upstream.Server, origin string) error {
 	// The guard withdraws its writes even if the terminal closes, or the client stops reading.
-	ctx, stop := signal.NotifyContext(e.ctx, syscall.SIGHUP)
+	ctx, stop := signal.NotifyContext(e.Ctx, syscall.SIGHUP)
 	defer stop()
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	defer signal.Stop(brokenPipe)
-	e.setGCPercent(50) // a guard is idle most of the time, and a user has many
+	e.SetGCPercent(50) // a guard is idle most of the time, and a user has many
 
 	data, dataErr := (&stateDirFlag{c.Data}).dir(e, nil)
-	directory, err := filepath.Abs(e.resolvePath("."))
+	directory, err := filepath.Abs(e.ResolvePath("."))
 	if err := errors.Join(dataErr, err); err != nil {
 		return errors.Join(err, server.Close())
 	}
-	ledger := &local.Ledger{Node: e.guardNode(data), Name: c.Name}
+	ledger := &local.Ledger{Node: guardNode(e, data), Name: c.Name}
 	var opening sync.WaitGroup
 	opening.Go(func() {
 		if err := ledger.Open(ctx); err != nil && ctx.Err() == nil {
-			e.note("effectd guard: writes are refused while %v", err)
+			e.Note("effectd guard: writes are refused while %v", err)
 		}
 	})
 	defer ledger.Close()
 	defer opening.Wait()
 	var countUnread func() int
-	if e.in == os.Stdin {
+	if e.In == os.Stdin {
 		countUnread = func() int { return guard.CountUnread(syscall.Stdout) }
 	}
-	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.freeMemory, Warn: e.note,
+	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.FreeMemory, Warn: e.Note,
 		Choices: c.choices(), CountUnread: countUnread,
-		Server: server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node}}, e.in, e.out)
+		Server: server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node}}, e.In, e.Out)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		e.note("effectd guard: the server %s ended: %v", c.Name, exit)
+		e.Note("effectd guard: the server %s ended: %v", c.Name, exit)
 		return exitStatus(max(exit.ExitCode(), 1))
 	}
 	return err

@@ -45,12 +45,12 @@ func (c *guardCmd) editFiles(e *env) error {
 	if err != nil {
 		return err
 	}
-	o := entries.Options{Choices: c.choices(), Forget: c.Forget, DistrustHints: c.NoTrustHints, Only: c.Only, Getenv: e.getenv}
+	o := entries.Options{Choices: c.choices(), Forget: c.Forget, DistrustHints: c.NoTrustHints, Only: c.Only, Getenv: e.Getenv}
 	for _, file := range files {
 		o.Scope = append(o.Scope, file.Entries...)
 	}
 	if err := o.Check(); err != nil && len(files) > 0 {
-		run.printFailures(newPage(e.err))
+		run.printFailures(newPage(e.Err))
 		return clierr.Usage(err.Error()+"; nothing was changed", guardHelp)
 	}
 	for _, file := range files {
@@ -78,9 +78,9 @@ func (c *guardCmd) editFiles(e *env) error {
 // readFiles returns the files that list a server. With --all, it records the unreadable ones in run.
 func (c *guardCmd) readFiles(e *env, run *guardRun) ([]*clientconfig.File, error) {
 	if c.All {
-		return e.readClientFiles(run)
+		return readClientFiles(e, run)
 	}
-	file, err := clientconfig.Read(e.resolvePath(c.Target[0]))
+	file, err := clientconfig.Read(e.ResolvePath(c.Target[0]))
 	if err == nil {
 		return []*clientconfig.File{file}, nil
 	}
@@ -91,7 +91,7 @@ func (c *guardCmd) readFiles(e *env, run *guardRun) ([]*clientconfig.File, error
 		return nil, err
 	}
 	var paths []string
-	others, _ := e.readClientFiles(run) // only for the hint
+	others, _ := readClientFiles(e, run) // only for the hint
 	for _, other := range others {
 		paths = append(paths, other.Path)
 	}
@@ -104,12 +104,12 @@ func (c *guardCmd) readFiles(e *env, run *guardRun) ([]*clientconfig.File, error
 	return nil, clierr.Hint(err, "use --all instead of the file, or name one of these: %s", strings.Join(paths, ", "))
 }
 
-func (e *env) readClientFiles(run *guardRun) (files []*clientconfig.File, err error) {
-	dir, err := filepath.Abs(e.resolvePath("."))
+func readClientFiles(e *env, run *guardRun) (files []*clientconfig.File, err error) {
+	dir, err := filepath.Abs(e.ResolvePath("."))
 	if err != nil {
 		return nil, err
 	}
-	for _, path := range clientconfig.Find(dir, e.getenv) {
+	for _, path := range clientconfig.Find(dir, e.Getenv) {
 		if file, err := clientconfig.ReadFound(path); err == nil {
 			files = append(files, file)
 		} else if !errors.Is(err, clientconfig.ErrNoServers) {
@@ -139,11 +139,11 @@ func (c *guardCmd) guardFile(e *env, file *clientconfig.File, o entries.Options,
 	if !c.Write && !c.All {
 		r.Configuration = string(text)
 	}
-	if !c.Write || !r.hasGuarded() || e.ctx.Err() != nil {
-		return e.ctx.Err()
+	if !c.Write || !r.hasGuarded() || e.Ctx.Err() != nil {
+		return e.Ctx.Err()
 	}
 	if !slices.Contains(run.ledgers(), r.Data) {
-		if r.Invitation, err = e.setUpGuardLedger(r.Data); err != nil {
+		if r.Invitation, err = setUpGuardLedger(e, r.Data); err != nil {
 			return fmt.Errorf("%s was not changed: %w", file.Path, err)
 		}
 	}
@@ -175,10 +175,10 @@ func (c *guardCmd) chooseEntryOptions(e *env, file *clientconfig.File, o entries
 			return err
 		}
 		key := fmt.Sprintln(dir, server.Name, server.URL, server.Header, server.Client)
-		return remember(connections, key, func() error { return remote.Check(e.ctx, e.withSignIn(server, dir)) })
+		return remember(connections, key, func() error { return remote.Check(e.Ctx, withSignIn(e, server, dir)) })
 	}
 	o.Agree = func(server, host string) bool {
-		if !(yesFlag{}).asks(e) || e.ctx.Err() != nil {
+		if !(yesFlag{}).Asks(e) || e.Ctx.Err() != nil {
 			return false
 		}
 		if c.All {
@@ -186,11 +186,11 @@ func (c *guardCmd) chooseEntryOptions(e *env, file *clientconfig.File, o entries
 		}
 		question := fmt.Sprintf("%s is a remote server. Connect to %s with the entry's credentials, and guard it?", server, host)
 		return remember(answers, question, func() bool {
-			answer, _ := e.prompt(question)
+			answer, _ := e.Prompt(question)
 			return checkAnswer(answer, "") == nil
 		})
 	}
-	if file.IsOnWindowsDrive(e.getenv) {
+	if file.IsOnWindowsDrive(e.Getenv) {
 		r.Warnings = append(r.Warnings, "only a client inside WSL can start these entries; if a client on Windows reads this file, use --undo")
 	}
 	if c.Hold != nil {
@@ -199,7 +199,7 @@ func (c *guardCmd) chooseEntryOptions(e *env, file *clientconfig.File, o entries
 	if o.Program, err = findOwnProgram(); err != nil {
 		return o, err
 	}
-	if file.IsShared(e.getenv) {
+	if file.IsShared(e.Getenv) {
 		onPath, _ := exec.LookPath("effectd")
 		if o.IsPortable = onPath == o.Program; !o.IsPortable {
 			r.Warnings = append(r.Warnings, "this program is not the effectd on your PATH, so new entries contain its path, which other users may not have")
@@ -215,17 +215,17 @@ func (c *guardCmd) chooseEntryOptions(e *env, file *clientconfig.File, o entries
 // chooseLedger selects the data directory, and how the entries name it. Many clients do not pass the
 // variables that select a directory on to their servers.
 func (c *guardCmd) chooseLedger(e *env, file *clientconfig.File, o *entries.Options, r *guardReport) (err error) {
-	named, isFlag := c.Data, c.Data != "" && slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
+	named, isFlag := c.Data, c.Data != "" && slices.ContainsFunc(e.ConnectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
 	if !isFlag {
-		if named, err = entries.DataDir(file, e.getenv); err != nil {
+		if named, err = entries.DataDir(file, e.Getenv); err != nil {
 			return err
 		}
 	}
 	if r.Data, err = (&stateDirFlag{cmp.Or(named, c.Data)}).dir(e, nil); err != nil {
 		return err
 	}
-	word, isShared := r.Data, file.IsShared(e.getenv)
-	if rest, err := filepath.Rel(e.getenv("HOME"), r.Data); isShared && err == nil && filepath.IsLocal(rest) {
+	word, isShared := r.Data, file.IsShared(e.Getenv)
+	if rest, err := filepath.Rel(e.Getenv("HOME"), r.Data); isShared && err == nil && filepath.IsLocal(rest) {
 		word = "~/" + rest
 	}
 	switch {
@@ -233,8 +233,8 @@ func (c *guardCmd) chooseLedger(e *env, file *clientconfig.File, o *entries.Opti
 		if o.Data = word; isShared && filepath.IsAbs(word) {
 			r.Warnings = append(r.Warnings, "the entries contain the path in --data, which other users may not have")
 		}
-	case r.Data == filepath.Join(e.getenv("HOME"), ".local", "state", "effectd"):
-	case isShared && named == "" && c.Data == "" && workstation.Env(e.getenv).OtherLedger(r.Data) == "": // every guard finds it
+	case r.Data == filepath.Join(e.Getenv("HOME"), ".local", "state", "effectd"):
+	case isShared && named == "" && c.Data == "" && workstation.Env(e.Getenv).OtherLedger(r.Data) == "": // every guard finds it
 	case isShared && named == "" && file.Entries[0].Dialect != clientconfig.Codex: // Codex never passes them on
 		r.Warnings = append(r.Warnings, "your environment selects this ledger, and a client that does not pass it on uses the default one; "+
 			"to name the ledger in the entries, pass --data")

@@ -33,7 +33,7 @@ func (c *guardCmd) relayRemote(e *env) error {
 	if err != nil {
 		return err
 	}
-	server, err := remote.New(e.withSignIn(o, dir))
+	server, err := remote.New(withSignIn(e, o, dir))
 	if err != nil {
 		return clierr.Usage(err.Error(), guardHelp)
 	}
@@ -43,7 +43,7 @@ func (c *guardCmd) relayRemote(e *env) error {
 // readRemoteOptions quotes no flag's value in an error, because a misplaced secret could be in any.
 func (c *guardCmd) readRemoteOptions(e *env) (remote.Options, error) {
 	const setVariable = `set the variable in the "env" of the server's entry`
-	o := remote.Options{Name: c.Name, URL: cmp.Or(c.URL, e.getenv(c.URLEnv)), Header: http.Header{},
+	o := remote.Options{Name: c.Name, URL: cmp.Or(c.URL, e.Getenv(c.URLEnv)), Header: http.Header{},
 		Client: remote.Client{ID: c.OAuthClientID, Port: int(c.OAuthPort), Scopes: c.OAuthScope}}
 	if c.URL != "" && c.URLEnv != "" {
 		return o, clierr.Usage("--url and --url-env cannot be used together", guardHelp)
@@ -59,7 +59,7 @@ func (c *guardCmd) readRemoteOptions(e *env) (remote.Options, error) {
 		o.Header.Add(strings.TrimSpace(name), strings.TrimSpace(value))
 	}
 	if c.BearerEnv != "" {
-		token := strings.TrimSpace(e.getenv(c.BearerEnv))
+		token := strings.TrimSpace(e.Getenv(c.BearerEnv))
 		if token == "" {
 			return o, clierr.Usage("the variable that --bearer-env names is not set", `set it for the client, and in Codex, list it in the entry's "env_vars"`)
 		}
@@ -71,22 +71,22 @@ func (c *guardCmd) readRemoteOptions(e *env) (remote.Options, error) {
 			return o, clierr.Usage("--header-env must have the form NAME=VARIABLE", guardHelp)
 		}
 		// An entry may have an optional key, as in "${KEY:-}".
-		if e.getenv(variable) == "" {
-			e.note("warning: the variable for the header %s is empty; %s", name, setVariable)
+		if e.Getenv(variable) == "" {
+			e.Note("warning: the variable for the header %s is empty; %s", name, setVariable)
 		}
-		o.Header.Add(name, strings.TrimSpace(e.getenv(variable)))
+		o.Header.Add(name, strings.TrimSpace(e.Getenv(variable)))
 	}
 	return o, nil
 }
 
 // withSignIn adds what an OAuth sign-in needs from this process.
-func (e *env) withSignIn(o remote.Options, dir string) remote.Options {
+func withSignIn(e *env, o remote.Options, dir string) remote.Options {
 	if o.Data = dir; o.Client.ID != "" {
-		o.Client.Secret = cmp.Or(o.Client.Secret, e.getenv("EFFECTD_OAUTH_CLIENT_SECRET"))
+		o.Client.Secret = cmp.Or(o.Client.Secret, e.Getenv("EFFECTD_OAUTH_CLIENT_SECRET"))
 	}
 	o.ShowSignIn = func(link string) {
-		_, _ = fmt.Fprintf(e.err, "To let effectd guard use %s, sign in within 5 minutes:\n  %s\n", sanitize(o.Name), sanitize(link))
-		go workstation.Env(e.getenv).BrowserFor(dir).Open(link)
+		_, _ = fmt.Fprintf(e.Err, "To let effectd guard use %s, sign in within 5 minutes:\n  %s\n", sanitize(o.Name), sanitize(link))
+		go workstation.Env(e.Getenv).BrowserFor(dir).Open(link)
 	}
 	return o
 }

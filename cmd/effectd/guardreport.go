@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/entries"
 )
 
@@ -79,20 +80,20 @@ func (run *guardRun) label(r *guardReport, s entries.Report) string {
 // only the configuration.
 func (run *guardRun) report(e *env, isComplete bool, printText func(*page)) error {
 	switch {
-	case e.json && run.isAll:
-		e.printJSON(run)
-	case e.json:
-		e.printJSON(run.Files[0])
+	case e.JSON && run.isAll:
+		e.PrintJSON(run)
+	case e.JSON:
+		e.PrintJSON(run.Files[0])
 	case !run.isAll && run.Files[0].Configuration != "":
-		_, _ = e.out.Write([]byte(run.Files[0].Configuration)) // recorded by the errorRecordingWriter
-		printText(newPage(e.err))
+		_, _ = e.Out.Write([]byte(run.Files[0].Configuration)) // recorded by the errorRecordingWriter
+		printText(newPage(e.Err))
 	case len(run.Files)+len(run.Failures) == 0:
-		p := newPage(e.out)
-		p.line("No MCP server was found in the files of Claude Code, Claude Desktop, Codex, Cursor, Gemini CLI, opencode or VS Code.")
-		p.line("Add one to your client, run this command in the project's folder, or name a file instead of --all.")
+		p := newPage(e.Out)
+		p.Line("No MCP server was found in the files of Claude Code, Claude Desktop, Codex, Cursor, Gemini CLI, opencode or VS Code.")
+		p.Line("Add one to your client, run this command in the project's folder, or name a file instead of --all.")
 	default:
-		printText(newPage(e.out))
-		run.printFailures(newPage(e.err))
+		printText(newPage(e.Out))
+		run.printFailures(newPage(e.Err))
 	}
 	if !isComplete || len(run.Failures) > 0 {
 		return exitRefused
@@ -102,13 +103,13 @@ func (run *guardRun) report(e *env, isComplete bool, printText func(*page)) erro
 
 func (run *guardRun) printFailures(p *page) {
 	if len(run.Failures) > 0 {
-		p.line("These files were left alone. Remove the cause, and run the command again:")
+		p.Line("These files were left alone. Remove the cause, and run the command again:")
 	}
 	for _, f := range run.Failures {
 		if strings.Contains(f.Error, f.File) {
-			p.line("  " + f.Error)
+			p.Line("  " + f.Error)
 		} else {
-			p.line("  " + f.File + ": " + f.Error)
+			p.Line("  " + f.File + ": " + f.Error)
 		}
 	}
 }
@@ -131,14 +132,14 @@ func (run *guardRun) reportGuard(e *env) error {
 			run.printNotes(p)
 			run.printSteps(p)
 		} else {
-			p.line("No server was guarded, so nothing was changed.")
+			p.Line("No server was guarded, so nothing was changed.")
 		}
 		if len(left) > 0 {
-			p.line("")
-			p.line("These servers are not guarded:")
+			p.Line("")
+			p.Line("These servers are not guarded:")
 		}
 		for _, line := range left {
-			p.line(line)
+			p.Line(line)
 		}
 	})
 }
@@ -149,7 +150,7 @@ func (run *guardRun) printServers(p *page) {
 		if run.isAll {
 			cells = append(cells, file)
 		}
-		p.row(cells...)
+		p.Row(cells...)
 	}
 	row("FILE", "SERVER", "READS", "ALLOWED WRITES", "ERRORS FAIL")
 	for _, r := range run.Files {
@@ -166,7 +167,7 @@ func (run *guardRun) printServers(p *page) {
 			}
 		}
 	}
-	p.line("")
+	p.Line("")
 }
 
 func (run *guardRun) printNotes(p *page) {
@@ -196,18 +197,18 @@ func (run *guardRun) printNotes(p *page) {
 		}
 	}
 	if len(withoutReads) > 0 {
-		p.line("Every tool of " + strings.Join(withoutReads, ", ") + " will need your approval, even one that only reads, unless --allow names it.")
-		p.line("To let reads pass, add --trust-hints, which relies on each server's own description, or --read-only TOOL.")
+		p.Line("Every tool of " + strings.Join(withoutReads, ", ") + " will need your approval, even one that only reads, unless --allow names it.")
+		p.Line("To let reads pass, add --trust-hints, which relies on each server's own description, or --read-only TOOL.")
 	}
 	if hasAsk {
-		p.line("Check the names in --ask against each server's tools: a misspelled tool stays allowed.")
+		p.Line("Check the names in --ask against each server's tools: a misspelled tool stays allowed.")
 	}
-	p.line("The arguments of every write enter the log in " + strings.Join(run.ledgers(), " or ") + ". Command lines, environments and headers do not.")
-	p.line("Guard prevents mistakes. It does not confine an agent that has a shell or can edit its configuration.")
+	p.Line("The arguments of every write enter the log in " + strings.Join(run.ledgers(), " or ") + ". Command lines, environments and headers do not.")
+	p.Line("Guard prevents mistakes. It does not confine an agent that has a shell or can edit its configuration.")
 	for _, w := range warnings {
-		p.line("warning: " + w)
+		p.Line("warning: " + w)
 	}
-	p.line("")
+	p.Line("")
 }
 
 func (run *guardRun) printSteps(p *page) {
@@ -215,11 +216,11 @@ func (run *guardRun) printSteps(p *page) {
 	for _, r := range files {
 		switch {
 		case !r.hasChanged():
-			p.line(r.File + " already has these choices.")
+			p.Line(r.File + " already has these choices.")
 		case r.Written:
-			p.line("Updated " + r.File + ". Restart your MCP client.")
+			p.Line("Updated " + r.File + ". Restart your MCP client.")
 		default:
-			p.line(r.File + " was not changed. To replace it, run this command again with --write.")
+			p.Line(r.File + " was not changed. To replace it, run this command again with --write.")
 		}
 	}
 	if !files[0].Written {
@@ -227,18 +228,18 @@ func (run *guardRun) printSteps(p *page) {
 	}
 	target := "--all"
 	if !run.isAll {
-		target = shellQuote(files[0].File)
+		target = display.ShellWord(files[0].File)
 	}
 	if slices.ContainsFunc(files, (*guardReport).hasChanged) {
-		p.line("To remove the guards, run: effectd guard " + target + " --undo")
+		p.Line("To remove the guards, run: effectd guard " + target + " --undo")
 	}
 	for _, dir := range run.ledgers() {
-		p.line("A node is running. To stop it, run: effectd stop --data " + shellQuote(dir))
+		p.Line("A node is running. To stop it, run: effectd stop --data " + display.ShellWord(dir))
 	}
 	for _, r := range files {
 		if r.Invitation != "" {
-			p.line("To register the passkey with which you approve writes, open this link within an hour:")
-			p.line("  " + r.Invitation)
+			p.Line("To register the passkey with which you approve writes, open this link within an hour:")
+			p.Line("  " + r.Invitation)
 		}
 	}
 }
@@ -263,7 +264,7 @@ func (run *guardRun) reportUndo(e *env) error {
 	}
 	return run.report(e, len(kept) == 0, func(p *page) {
 		for _, line := range append(lines, kept...) {
-			p.line(line)
+			p.Line(line)
 		}
 	})
 }

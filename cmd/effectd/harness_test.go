@@ -9,11 +9,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/tiertest"
@@ -36,7 +39,7 @@ func TestMain(m *testing.M) {
 	// The `demo`, `chaos` and `bench` commands start a node by re-executing the current program.
 	// When those commands run in process, the current program is this test binary.
 	if len(os.Args) > 1 && !strings.HasPrefix(os.Args[1], "-") {
-		main()
+		os.Exit(runProcess(bundledFiles))
 	}
 	os.Unsetenv("EFFECTD_DATA")
 	restore := tiertest.Tune()
@@ -45,6 +48,9 @@ func TestMain(m *testing.M) {
 	restore()
 	os.Exit(code)
 }
+
+// bundledFiles has the files that the program embeds.
+var bundledFiles = os.DirFS(".")
 
 // waitTimeout bounds every wait in these tests. It is meant to detect hangs, not to measure speed.
 const waitTimeout = 5 * time.Minute
@@ -67,29 +73,29 @@ type testProcess map[string]string
 // receives reload requests.
 var inProcessNodes sync.Map
 
-func (p testProcess) getenv(name string) string { return p[name] }
-func (testProcess) exitOnNextSignal()           {}
-func (testProcess) notify(string) error         { return nil }
-func (testProcess) setGCPercent(int)            {}
-func (testProcess) freeMemory()                 {}
+func (p testProcess) Getenv(name string) string { return p[name] }
+func (testProcess) ExitOnNextSignal()           {}
+func (testProcess) Notify(string) error         { return nil }
+func (testProcess) SetGCPercent(int)            {}
+func (testProcess) FreeMemory()                 {}
 
-func (p testProcess) cacheDir() (string, error) {
+func (p testProcess) CacheDir() (string, error) {
 	if dir := p["XDG_CACHE_HOME"]; dir != "" {
 		return dir, nil
 	}
 	return "", errors.New("XDG_CACHE_HOME is not set")
 }
 
-func (testProcess) reloadRequests(data string) (<-chan os.Signal, func()) {
+func (testProcess) ReloadRequests(data string) (<-chan os.Signal, func()) {
 	requests := make(chan os.Signal, signalBuffer)
 	// don't overwrite: a second node will fail to lock the directory
 	inProcessNodes.LoadOrStore(data, requests)
 	return requests, func() { inProcessNodes.CompareAndDelete(data, requests) }
 }
 
-func (testProcess) signalNode(node nodefile.Info, sig syscall.Signal) error {
+func (testProcess) SignalNode(node nodefile.Info, sig syscall.Signal) error {
 	if node.PID != os.Getpid() {
-		return osProcess{}.signalNode(node, sig)
+		return osProcess{}.SignalNode(node, sig)
 	}
 	requests, ok := inProcessNodes.Load(node.Data)
 	if !ok {
@@ -111,7 +117,7 @@ type invocation struct {
 
 // execute runs a command and returns its exit code.
 func (i invocation) execute(ctx context.Context, in io.Reader, out, errs io.Writer, args []string) int {
-	return run(ctx, args, &env{process: testProcess(i.env), dir: i.dir, in: in, out: out, err: errs, now: time.Now})
+	return run(ctx, args, &env{process: testProcess(i.env), Bundled: bundledFiles, Dir: i.dir, In: in, Out: out, Err: errs, Now: time.Now})
 }
 
 // run runs a command to completion.
@@ -301,4 +307,57 @@ func skipUnless(t *testing.T, installed bool, what string) {
 	if !installed {
 		t.Skipf("needs %s, which .ci/run installs", what)
 	}
+}
+
+// A cmdResult is the exit code and output of a command.
+type cmdResult struct {
+	code     int
+	out, err string
+}
+
+var connectionFlagsPattern = regexp.MustCompile(` --(?:data|config|as|nats|nkey|tls-ca) [^ ;,\n]+`)
+
+// want checks the exit code.
+func (r cmdResult) want(t *testing.T, code int) cmdResult {
+	t.Helper()
+	if r.code != code {
+		t.Fatalf("exit code %d, want %d\nstdout: %s\nstderr: %s", r.code, code, r.out, r.err)
+	}
+	return r
+}
+
+// wantStderr checks that standard error contains all the given strings. It ignores the connection
+// flags, such as `--data`, that effectd adds to the commands it suggests.
+func (r cmdResult) wantStderr(t *testing.T, words ...string) cmdResult {
+	t.Helper()
+	for _, w := range words {
+		if !strings.Contains(r.err, w) && !strings.Contains(connectionFlagsPattern.ReplaceAllString(r.err, ""), w) {
+			t.Errorf("stderr lacks %q: %s", w, r.err)
+		}
+	}
+	return r
+}
+
+// wantStdout checks that standard output contains all the strings.
+func (r cmdResult) wantStdout(t *testing.T, words ...string) cmdResult {
+	t.Helper()
+	for _, w := range words {
+		if !strings.Contains(r.out, w) {
+			t.Errorf("stdout lacks %q: %s", w, r.out)
+		}
+	}
+	return r
+}
+
+// decodeJSON decodes the single line of JSON on standard output.
+func decodeJSON[T any](t *testing.T, r cmdResult) T {
+	t.Helper()
+	var v T
+	if strings.Count(r.out, "\n") != 1 {
+		t.Fatalf("want one line, got %q (stderr %s)", r.out, r.err)
+	}
+	if err := json.Unmarshal([]byte(r.out), &v); err != nil {
+		t.Fatalf("%v: %s", err, r.out)
+	}
+	return v
 }

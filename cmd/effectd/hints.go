@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -29,16 +30,16 @@ type placeholders map[string]string
 // placeholderByArg maps the names of arguments and flags to their placeholders.
 var placeholderByArg = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "step": "STEP"}
 
-// collectPlaceholders returns the values to substitute for the placeholders in a hint. They are
+// CollectPlaceholders returns the values to substitute for the placeholders in a hint. They are
 // taken from the command line and, if x is not nil, from that effect.
-func (e *env) collectPlaceholders(x *wire.Effect) placeholders {
+func (e *env) CollectPlaceholders(x *wire.Effect) placeholders {
 	n := placeholders{}
-	if e.command != nil {
-		n["COMMAND"] = strings.TrimPrefix(e.command.FullPath(), "effectd ")
-		for _, v := range e.command.Positional {
+	if e.Command != nil {
+		n["COMMAND"] = strings.TrimPrefix(e.Command.FullPath(), "effectd ")
+		for _, v := range e.Command.Positional {
 			n.setFromArg(v)
 		}
-		for _, f := range e.command.Flags {
+		for _, f := range e.Command.Flags {
 			n.setFromArg(f.Value)
 		}
 	}
@@ -51,8 +52,8 @@ func (e *env) collectPlaceholders(x *wire.Effect) placeholders {
 		n.set("RUN", string(x.RunID))
 		n.set("STEP", originalCausalID(x))
 	}
-	if e.producer != "" { // A hint may suggest adding this producer to the task's holders.
-		n["TENANT/NAME"] = string(e.producer)
+	if e.Producer != "" { // A hint may suggest adding this producer to the task's holders.
+		n["TENANT/NAME"] = string(e.Producer)
 	}
 	return n
 }
@@ -69,14 +70,14 @@ func (p placeholders) setFromArg(v *kong.Value) {
 // set shell-quotes value and stores it for the given placeholder. Empty values are ignored.
 func (p placeholders) set(word, value string) {
 	if value != "" {
-		p[word] = shellQuote(value)
+		p[word] = display.ShellWord(value)
 	}
 }
 
 var placeholderPattern = regexp.MustCompile(`\b(TENANT/NAME|[A-Z]+)\b`)
 
-// expand substitutes the values into a hint. A placeholder without a value is left unchanged.
-func (p placeholders) expand(hint hintTemplate) string {
+// Expand substitutes the values into a hint. A placeholder without a value is left unchanged.
+func (p placeholders) Expand(hint hintTemplate) string {
 	return placeholderPattern.ReplaceAllStringFunc(string(hint), func(word string) string {
 		if value := p[word]; value != "" {
 			return value
@@ -114,9 +115,9 @@ func (p placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 	return &detailed
 }
 
-// printErrorWithHint prints an error followed by the suggested next step.
-func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
-	n := e.collectPlaceholders(refusal.Effect)
+// PrintErrorWithHint prints an error followed by the suggested next step.
+func (e *env) PrintErrorWithHint(err error, refusal *wire.Error) {
+	n := e.CollectPlaceholders(refusal.Effect)
 	detailed := n.addMissingObjectName(refusal)
 	short := cmp.Or(refusal.Shortfall, &events.Shortfall{}) // an older node sends none
 	n["OWN"] = cmp.Or(n["TASK"], "TASK")                    // its holder may be unable to read the ancestor that lacks the amount
@@ -131,10 +132,10 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	n.set("UNIT", string(short.Unit))
 	next := n.adviceForError(err, refusal)
 	switch remote := remoteAdviceByCode[refusal.Code]; {
-	case remote != "" && next == n.expand(adviceByCode[refusal.Code]) && e.isRemote():
+	case remote != "" && next == n.Expand(adviceByCode[refusal.Code]) && e.isRemote():
 		next = remote
 	case short.Kind == events.ShortfallParent:
-		next = n.expand("lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N")
+		next = n.Expand("lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N")
 	case refusal.Code == wire.BudgetExceeded && n["COMMAND"] == "task amend":
 		next = "--budget is the new total, which includes the amounts that are already spent and reserved"
 	case refusal.Code == wire.UnknownTask && (roleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
@@ -142,9 +143,9 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 	}
 	// Suggest `effectd init` only if the user did not specify a directory. If they did, the path is
 	// probably mistyped, and creating a new ledger there would hide the mistake.
-	if next == clierr.SpecifyDirectory && !e.hasDataFlag() {
+	if next == clierr.SpecifyDirectory && !e.HasDataFlag() {
 		if dir := e.findStateLedger(); dir != "" {
-			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + shellQuote(dir) + "; for another ledger, " + next
+			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + display.ShellWord(dir) + "; for another ledger, " + next
 		} else {
 			next += "; to create a new ledger, run: effectd init"
 		}
@@ -154,22 +155,17 @@ func (e *env) printErrorWithHint(err error, refusal *wire.Error) {
 
 // isRemote reports whether the command connects as a user who may have no data directory.
 func (e *env) isRemote() bool {
-	if e.command == nil {
+	if e.Command == nil {
 		return false
 	}
-	t, ok := e.command.Target.Addr().Interface().(interface{ resolver() connect.Target })
-	return ok && t.resolver().IsRemote()
-}
-
-// hasDataFlag reports whether a flag or the environment specifies the data directory.
-func (e *env) hasDataFlag() bool {
-	return e.getenv("EFFECTD_DATA") != "" || slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
+	t, ok := e.Command.Target.Addr().Interface().(interface{ Resolver() connect.Target })
+	return ok && t.Resolver().IsRemote()
 }
 
 // rememberProducer records the requesting producer for use in hints.
 func (e *env) rememberProducer(role events.Role, who connect.Identity) {
 	if role == events.RoleProducer {
-		e.producer = events.ActorOf(who.Tenant, who.Principal)
+		e.Producer = events.ActorOf(who.Tenant, who.Principal)
 	}
 }
 
@@ -209,7 +205,7 @@ var roleByCommand = map[string]events.Role{
 
 var effectdCommandPattern = regexp.MustCompile(`\beffectd(?: [a-z][a-z-]*)+`)
 
-// quotedValuePattern matches a value that [shellQuote] has quoted. Unlike an apostrophe, the opening
+// quotedValuePattern matches a value that [display.ShellWord] has quoted. Unlike an apostrophe, the opening
 // quote does not follow a letter.
 var quotedValuePattern = regexp.MustCompile(`\B'[^'\n]*'(?:\\''[^'\n]*')*\B`)
 
@@ -218,10 +214,10 @@ func maskQuotedValues(text string) string {
 	return quotedValuePattern.ReplaceAllStringFunc(text, func(value string) string { return strings.Repeat("'", len(value)) })
 }
 
-// addInheritedFlags adds the inherited flags to each command in text. It skips quoted values, which
+// AddInheritedFlags adds the inherited flags to each command in text. It skips quoted values, which
 // belong to the user, and lines that start with + or -, because they may belong to a diff.
-func (e *env) addInheritedFlags(text string) string {
-	if len(e.connectionFlags) == 0 {
+func (e *env) AddInheritedFlags(text string) string {
+	if len(e.ConnectionFlags) == 0 {
 		return text
 	}
 	var out strings.Builder
@@ -229,7 +225,7 @@ func (e *env) addInheritedFlags(text string) string {
 	masked := maskQuotedValues(text)
 	for _, at := range effectdCommandPattern.FindAllStringIndex(masked, -1) {
 		line := strings.TrimSpace(text[strings.LastIndexByte(text[:at[0]], '\n')+1 : at[0]])
-		command, length := parseCommand(text[at[0]:at[1]])
+		command, length := e.FindCommand(text[at[0]:at[1]])
 		if command == nil || strings.HasPrefix(line, "+") || strings.HasPrefix(line, "-") {
 			continue
 		}
@@ -238,32 +234,6 @@ func (e *env) addInheritedFlags(text string) string {
 		done = end
 	}
 	return out.String() + text[done:]
-}
-
-// parseCommand returns the command at the start of text and the length of its name. It returns nil
-// if text does not start with a command.
-func parseCommand(text string) (*kong.Node, int) {
-	words := strings.Split(text, " ")
-	parser, err := newParser(restrictToCommand(words[1]))
-	if err != nil {
-		return nil, 0
-	}
-	node := parser.Model.Node
-	length := len(words[0])
-	for _, word := range words[1:] {
-		i := slices.IndexFunc(node.Children, func(n *kong.Node) bool { return n.Name == word })
-		if i < 0 {
-			break
-		}
-		node, length = node.Children[i], length+1+len(word)
-	}
-	if node.DefaultCmd != nil {
-		node = node.DefaultCmd
-	}
-	if !node.Leaf() {
-		return nil, 0
-	}
-	return node, length
 }
 
 // formatInheritedFlags returns the inherited flags to add to a command, omitting any flag that
@@ -278,7 +248,7 @@ func (e *env) formatInheritedFlags(command *kong.Node, follows string) (flags st
 	}
 	role := roleByCommand[command.Path()]
 	needsOtherRole := role != "" && role != e.inferRole()
-	for _, f := range e.connectionFlags {
+	for _, f := range e.ConnectionFlags {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		switch {
 		case strings.Contains(follows, " --"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
@@ -288,7 +258,7 @@ func (e *env) formatInheritedFlags(command *kong.Node, follows string) (flags st
 		case (f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file") && needsOtherRole:
 			flags += " --" + f.Name + " FILE"
 		default:
-			flags += " --" + f.Name + " " + shellQuote(f.Target.String())
+			flags += " --" + f.Name + " " + display.ShellWord(f.Target.String())
 		}
 	}
 	return flags
@@ -300,7 +270,7 @@ func isConnectionFlag(f *kong.Flag) bool { return f.Group != nil && f.Group.Key 
 
 // inferRole infers the caller's role from the command line.
 func (e *env) inferRole() events.Role {
-	for _, f := range e.connectionFlags {
+	for _, f := range e.ConnectionFlags {
 		name := f.Target.String()
 		switch f.Name {
 		case "as":
@@ -315,5 +285,5 @@ func (e *env) inferRole() events.Role {
 			return role
 		}
 	}
-	return roleByCommand[e.command.Path()]
+	return roleByCommand[e.Command.Path()]
 }

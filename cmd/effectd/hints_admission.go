@@ -1,6 +1,7 @@
 package main
 
 import (
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -12,7 +13,7 @@ func admissionRemedy(refusal *wire.AdmitError) string {
 	if s == nil { // an older node or log format
 		s = &events.Shortfall{TaskID: "TASK", Unit: "UNIT", Limit: &events.TaskLimit{Window: "WINDOW"}}
 	}
-	amend := "effectd task amend " + shellQuote(string(s.TaskID))
+	amend := "effectd task amend " + display.ShellWord(string(s.TaskID))
 	if refusal.Code == wire.BudgetExceeded {
 		return "an operator can raise the budget: " + amend + " --budget " + string(s.Unit) + "=N"
 	}

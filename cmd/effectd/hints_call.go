@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -17,7 +18,7 @@ func callHint(x *wire.Effect) string {
 	case isUnperformedBeforeGap(x):
 		return "the log has this call as not done, but it may have been repeated during a gap in the history, so its key gets no further attempt; " +
 			"check the service's records; only if the action is missing there, perform it by hand or under a new key; " +
-			"then run: effectd dismiss " + shellQuote(string(x.EffectID)) + " --reason TEXT"
+			"then run: effectd dismiss " + display.ShellWord(string(x.EffectID)) + " --reason TEXT"
 	case x.AdmitError != nil && x.Advice == wire.AdviceRepeat:
 		return admissionRemedy(x.AdmitError) + "; " + x.Next()
 	case x.Advice == wire.AdviceStop:
@@ -34,13 +35,14 @@ func isUnperformedBeforeGap(x *wire.Effect) bool {
 func unknownCallHint(x *wire.Effect, hasQuery bool) string {
 	hint := "the action may have happened, so do not use another key; "
 	if hasQuery {
-		hint += placeholders{"EFFECT": shellQuote(string(x.EffectID))}.expand(queryHint) + "; or "
+		hint += placeholders{"EFFECT": display.ShellWord(string(x.EffectID))}.Expand(queryHint) + "; or "
 	}
 	return hint + settleCallHint(x)
 }
 
+// settleCallHint tells how to record the outcome of an effect that its producer performed.
 func settleCallHint(x *wire.Effect) string {
-	return "an operator can find out what happened, and record succeeded or no_effect: effectd settle " + shellQuote(string(x.EffectID)) +
+	return "an operator can find out what happened, and record succeeded or no_effect: effectd settle " + display.ShellWord(string(x.EffectID)) +
 		" --outcome OUTCOME --source TEXT --reference TEXT"
 }
 
@@ -50,4 +52,31 @@ func callDeadlineHint(x *wire.Effect) string {
 		return ""
 	}
 	return "without a result, the call becomes unknown just after its deadline, " + display.Time(x.Deadline) + "; then " + settleCallHint(x)
+}
+
+// guardedCallHint returns the next step for a guarded call, or "" if the usual hint applies. Only
+// the agent can send or repeat such a call.
+func guardedCallHint(x *wire.Effect) string {
+	if !x.Guarded || x.LatestAttempt != "" {
+		return ""
+	}
+	switch x.Advice {
+	case wire.AdviceCheckFirst:
+		return "the tool returned an error, and may have changed something; check what happened before the agent repeats the call"
+	case wire.AdviceStop:
+		if x.State == wire.StateRefused {
+			return "the call was not sent, and will not be"
+		}
+	case wire.AdviceRepeat:
+		if x.AdmitError != nil {
+			return "the call has not started; " + admissionRemedy(x.AdmitError) + "; then tell the agent to continue"
+		}
+		return "the call has not started; tell the agent to continue, unless it is still waiting for an earlier call"
+	case wire.AdviceRetry, wire.AdviceNewStep:
+		if x.Outcome == events.OutcomeFailed {
+			return "the call failed; if you still need the action, ask the agent for a corrected call"
+		}
+		return "if you still need the action, ask the agent to call the tool again"
+	}
+	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -23,83 +24,83 @@ const (
 )
 
 // recoveryOptions lists the reconciliation methods that are available for unknown effects.
-type recoveryOptions struct{ query, resubmit bool }
+type recoveryOptions struct{ Query, Resubmit bool }
 
-// hint returns the hint for a single effect whose outcome is unknown, listing the available ways to
+// Hint returns the hint for a single effect whose outcome is unknown, listing the available ways to
 // resolve it.
-func (r recoveryOptions) hint() hintTemplate {
+func (r recoveryOptions) Hint() hintTemplate {
 	hint := hintTemplate(unknownOutcomeWarning)
-	if r.query {
+	if r.Query {
 		hint += queryHint + "; or "
 	}
-	if r.resubmit {
+	if r.Resubmit {
 		hint += resubmitHint + "; or "
 	}
 	return hint + settleHint
 }
 
-// lookUpRecoveryOptions returns the reconciliation methods available for at least one of the
+// LookUpRecoveryOptions returns the reconciliation methods available for at least one of the
 // effects. If a contract cannot be read, the operation is assumed to support queries, because a
 // query is always safe to try. Only the ledger decides whether a resubmission is safe.
-func (e *env) lookUpRecoveryOptions(effects ...wire.Effect) (r recoveryOptions) {
-	if e.ledger == nil || len(effects) == 0 {
-		return recoveryOptions{query: true}
+func (e *env) LookUpRecoveryOptions(effects ...wire.Effect) (r recoveryOptions) {
+	if e.Ledger == nil || len(effects) == 0 {
+		return recoveryOptions{Query: true}
 	}
 	// if the lookup fails, the hint is just less specific
-	registered, _ := e.ledger.Operations(e.ctx)
+	registered, _ := e.Ledger.Operations(e.Ctx)
 	for _, x := range effects {
 		i := slices.IndexFunc(registered.Items, func(o wire.Operation) bool { return o.Name == x.Operation && o.Version == x.Version })
-		r.query = r.query || i < 0 || registered.Items[i].Supports[string(events.GuaranteeQuery)]
-		r.resubmit = r.resubmit || x.Resubmittable
+		r.Query = r.Query || i < 0 || registered.Items[i].Supports[string(events.GuaranteeQuery)]
+		r.Resubmit = r.Resubmit || x.Resubmittable
 	}
 	return r
 }
 
-// printUnknownEffectHint prints the hint for an unknown effect.
-func (e *env) printUnknownEffectHint(x *wire.Effect) {
-	if e.json {
+// PrintUnknownEffectHint prints the hint for an unknown effect.
+func (e *env) PrintUnknownEffectHint(x *wire.Effect) {
+	if e.JSON {
 		return
 	}
-	ways := e.lookUpRecoveryOptions(*x)
-	hint := e.collectPlaceholders(x).expand(ways.hint())
+	ways := e.LookUpRecoveryOptions(*x)
+	hint := e.CollectPlaceholders(x).Expand(ways.Hint())
 	if x.ByCaller {
-		hint = unknownCallHint(x, ways.query)
+		hint = unknownCallHint(x, ways.Query)
 	}
-	e.note("  → %s", hint)
+	e.Note("  → %s", hint)
 }
 
-// printUnknownListingHint prints the hint for a listing that contains unknown effects. The effects
+// PrintUnknownListingHint prints the hint for a listing that contains unknown effects. The effects
 // argument is optional, and is used to make the hint more specific.
-func (e *env) printUnknownListingHint(effects ...wire.Effect) {
-	if e.json {
+func (e *env) PrintUnknownListingHint(effects ...wire.Effect) {
+	if e.JSON {
 		return
 	}
-	text, ways := "effects in the unknown state may have happened, so do not submit them as new requests; ", e.lookUpRecoveryOptions(effects...)
-	if ways.query {
+	text, ways := "effects in the unknown state may have happened, so do not submit them as new requests; ", e.LookUpRecoveryOptions(effects...)
+	if ways.Query {
 		text += "an operator can query the services: effectd reconcile --all"
 	} else {
 		text += settleHint
 	}
-	if ways.resubmit {
+	if ways.Resubmit {
 		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
 			"resubmit_same_key"
 	}
-	e.note("  → %s", text)
+	e.Note("  → %s", text)
 }
 
 // adviceHint puts the ledger's advice for an effect into words, with the commands that carry it
 // out.
 func adviceHint(x *wire.Effect) string {
-	advice, id := x.AdviceOrFallback(), shellQuote(string(x.EffectID))
+	advice, id := x.AdviceOrFallback(), display.ShellWord(string(x.EffectID))
 	step := formatStepFlags(string(x.RunID), originalCausalID(x))
 	hint, hasReplacements := advice.Meaning(), x.Replaceable || x.NotReplaceable != ""
 	switch guarded := guardedCallHint(x); {
 	case guarded != "":
 		hint = guarded
 	case x.LatestAttempt != "":
-		hint = "this step has been retried; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
+		hint = "this step has been retried; to see the latest attempt, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
 		if x.ReplacedBy != "" {
-			hint = "this attempt has been replaced; to see the latest attempt, run: effectd get " + shellQuote(string(x.LatestAttempt))
+			hint = "this attempt has been replaced; to see the latest attempt, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
 		}
 		if advice == wire.AdviceAskOperator {
 			hint = advice.Meaning() + "; " + hint
@@ -107,7 +108,7 @@ func adviceHint(x *wire.Effect) string {
 	case x.ByCaller:
 		return callHint(x)
 	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
-		hint = placeholders{"EFFECT": id}.expand(recoveryOptions{query: !x.Guarded, resubmit: x.Resubmittable}.hint())
+		hint = placeholders{"EFFECT": id}.Expand(recoveryOptions{Query: !x.Guarded, Resubmit: x.Resubmittable}.Hint())
 	case advice == wire.AdviceCheckFirst:
 		hint += "; an operator can record what happened: effectd settle " + id
 	case advice == wire.AdviceWait && x.BlockedBy != nil:
@@ -131,7 +132,7 @@ func adviceHint(x *wire.Effect) string {
 	case advice == wire.AdviceRetry:
 		delay := ""
 		if x.RetryAfterMS > 0 {
-			delay = "wait " + formatDuration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
+			delay = "wait " + words.Duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
 		}
 		hint = "the effect did not happen; "
 		if x.Replaceable {
@@ -163,9 +164,9 @@ func adviceHint(x *wire.Effect) string {
 func formatStepFlags(run, step string) string {
 	flag := func(name, value string) string {
 		if strings.HasPrefix(value, "-") { // as a separate word, the value would be parsed as a flag
-			return name + "=" + shellQuote(value)
+			return name + "=" + display.ShellWord(value)
 		}
-		return name + " " + shellQuote(value)
+		return name + " " + display.ShellWord(value)
 	}
 	return flag("--run-id", run) + " " + flag("--step", step)
 }
@@ -179,17 +180,17 @@ func stopDetail(x *wire.Effect) string {
 	case x.AlreadySent:
 		return "; " + alreadySentHint
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "":
-		return duplicate + "to see the outcome of the earlier effect, run: effectd get " + shellQuote(string(x.DuplicateOf))
+		return duplicate + "to see the outcome of the earlier effect, run: effectd get " + display.ShellWord(string(x.DuplicateOf))
 	case x.Reason == events.ReasonDuplicate:
-		return duplicate + "an operator can find the earlier effect by running: effectd get " + shellQuote(string(x.EffectID))
+		return duplicate + "an operator can find the earlier effect by running: effectd get " + display.ShellWord(string(x.EffectID))
 	case x.Undone && x.BusinessKey != "":
-		return "; another effect may have replaced it; to list the effects with its business key, run: effectd list --search " + shellQuote(x.BusinessKey)
+		return "; another effect may have replaced it; to list the effects with its business key, run: effectd list --search " + display.ShellWord(x.BusinessKey)
 	case x.Reason == events.ReasonPolicyDenied:
 		return "; " + string(adviceByCode[wire.PolicyDenied])
 	case x.Advice == "":
 		return "; the node is too old to give advice, so this is the most cautious advice"
 	}
-	return "; to see what happened to the effect, run: effectd history " + shellQuote(string(x.EffectID))
+	return "; to see what happened to the effect, run: effectd history " + display.ShellWord(string(x.EffectID))
 }
 
 // originalCausalID returns the causal ID under which the effect's step was first submitted, without
@@ -201,32 +202,32 @@ func originalCausalID(x *wire.Effect) string {
 	return strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber))
 }
 
-// printEffectHints prints the next-step hints for an effect after the effect has been displayed.
-func (e *env) printEffectHints(x *wire.Effect) {
+// PrintEffectHints prints the next-step hints for an effect after the effect has been displayed.
+func (e *env) PrintEffectHints(x *wire.Effect) {
 	switch advice := x.AdviceOrFallback(); {
 	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
-		e.printUnknownEffectHint(x)
-	case advice == wire.AdviceDone && x.LatestAttempt == "", e.json && !x.State.Terminal():
+		e.PrintUnknownEffectHint(x)
+	case advice == wire.AdviceDone && x.LatestAttempt == "", e.JSON && !x.State.Terminal():
 	default:
-		e.note("  → %s", sanitize(adviceHint(e.restateBlocker(x))))
+		e.Note("  → %s", sanitize(adviceHint(e.restateBlocker(x))))
 	}
 	if x.NotDone != nil && x.NotDone.BeforeGap {
-		e.note("warning: the step is %s", words.GapWarning)
+		e.Note("warning: the step is %s", words.GapWarning)
 	}
 	if hint := operatorHint(x); hint != "" {
-		e.note("  → %s", sanitize(hint))
+		e.Note("  → %s", sanitize(hint))
 	}
-	if !e.json && !x.Guarded && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
-		e.note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
+	if !e.JSON && !x.Guarded && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
+		e.Note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
 	}
-	if !e.json && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Source == "caller" {
-		e.note("  → an operator can read the producer's error, if it reported one: effectd response %s", x.EffectID)
+	if !e.JSON && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Source == "caller" {
+		e.Note("  → an operator can read the producer's error, if it reported one: effectd response %s", x.EffectID)
 	}
 }
 
 // operatorHint tells what an operator can do about a step that its producer has left, or returns "".
 func operatorHint(x *wire.Effect) string {
-	id := shellQuote(string(x.EffectID))
+	id := display.ShellWord(string(x.EffectID))
 	isOverLimit := x.Advice == wire.AdviceRepeat && x.AdmitError != nil && x.AdmitError.Shortfall != nil
 	isZeroed := len(x.Corrections) > 0 && !x.HasCost() && !words.IsFree(x.MaxCost)
 	hasLogFormat6 := x.Replaceable || x.NotReplaceable != ""
@@ -250,6 +251,31 @@ func (e *env) restateBlocker(x *wire.Effect) *wire.Effect {
 		return x
 	}
 	shown := *x
-	shown.BlockedBy = &wire.AdmitError{Code: x.BlockedBy.Code, Message: e.units().AdmitError(x.BlockedBy)}
+	shown.BlockedBy = &wire.AdmitError{Code: x.BlockedBy.Code, Message: e.Units().AdmitError(x.BlockedBy)}
 	return &shown
+}
+
+// keepsKeyAfterCorrection reports whether x or its job failed at a cost, and its corrections have left
+// its business key held.
+func keepsKeyAfterCorrection(x *wire.Effect) bool {
+	isHeld := len(x.Corrections) > 0 && x.Outcome == events.OutcomeFailed && !words.IsFree(x.Cost)
+	if job := x.Completion; job != nil {
+		isHeld = len(x.Corrections) > 0 && x.Corrections[0].At > job.At && job.Outcome == events.OutcomeFailed && isJobCharged(x)
+	}
+	for _, c := range x.Corrections {
+		isHeld = !c.ReleaseKey && (isHeld || !words.IsFree(c.Cost))
+	}
+	return isHeld && x.BusinessKey != ""
+}
+
+// isJobCharged reports whether anything remained charged for x when its job completed.
+func isJobCharged(x *wire.Effect) bool {
+	for _, amounts := range []events.Amounts{x.Cost, x.Completion.Cost} {
+		for u := range amounts {
+			if x.Cost[u]+x.Completion.Cost[u] > x.Completion.Released[u] {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"slices"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -11,6 +12,7 @@ import (
 // newStepHint is for a ledger before log format 6, which has no replacements.
 const newStepHint = "if you still need the action, fix the cause and submit it with a new --step"
 
+// checkBeforeNewStep warns against requesting an action that an earlier step may have performed.
 const checkBeforeNewStep = "do not request the action in another way until an operator has confirmed from the service's records that no step has performed it"
 
 // nextAttemptHint tells how to get the action of a step whose advice is new_step.
@@ -27,7 +29,7 @@ func nextAttemptHint(x *wire.Effect) string {
 
 // adviceForMismatch returns the next step for a request that differs from its step's.
 func adviceForMismatch(m *wire.Mismatch) string {
-	id := shellQuote(string(m.LatestAttempt))
+	id := display.ShellWord(string(m.LatestAttempt))
 	see := "to see the step's current request, run: effectd get " + id
 	isOpen := m.Advice == wire.AdviceWait || m.Advice == wire.AdviceRepeat
 	switch {
@@ -52,6 +54,6 @@ func notReplacedHint(refusal *wire.Error) string {
 	if refusal.NotReplaced == "" {
 		return ""
 	}
-	return "to keep the earlier request from being sent, run: effectd withdraw " + shellQuote(string(refusal.NotReplaced)) +
+	return "to keep the earlier request from being sent, run: effectd withdraw " + display.ShellWord(string(refusal.NotReplaced)) +
 		"; once the cause is fixed, submit the correction with --replace"
 }

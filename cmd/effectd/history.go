@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
@@ -22,8 +24,8 @@ type historyCmd struct {
 
 // Run implements the command.
 func (c *historyCmd) Run(e *env) error {
-	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		attempts, err := c.resolveAll(ctx, l)
+	err := c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		attempts, err := c.ResolveAll(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -32,8 +34,8 @@ func (c *historyCmd) Run(e *env) error {
 			if err != nil {
 				return err
 			}
-			e.printAttemptHeading(attempts, i)
-			if err := e.printHistory(pages); err != nil {
+			printAttemptHeading(e, attempts, i)
+			if err := printHistory(e, pages); err != nil {
 				return err
 			}
 		}
@@ -45,22 +47,22 @@ func (c *historyCmd) Run(e *env) error {
 	return err
 }
 
-func (e *env) printAttemptHeading(attempts []events.EffectID, i int) {
-	if e.json || len(attempts) == 1 {
+func printAttemptHeading(e *env, attempts []events.EffectID, i int) {
+	if e.JSON || len(attempts) == 1 {
 		return
 	}
-	e.printPage(func(p *page) {
+	e.PrintPage(func(p *page) {
 		if i > 0 {
-			p.line("")
+			p.Line("")
 		}
-		p.line(fmt.Sprintf("attempt %d of %d: effect %s", i+1, len(attempts), attempts[i]))
+		p.Line(fmt.Sprintf("attempt %d of %d: effect %s", i+1, len(attempts), attempts[i]))
 	})
 }
 
-func (e *env) printHistory(pages []wire.History) error {
-	if e.json {
+func printHistory(e *env, pages []wire.History) error {
+	if e.JSON {
 		for _, page := range pages {
-			e.printJSON(page)
+			e.PrintJSON(page)
 		}
 		return nil
 	}
@@ -68,18 +70,18 @@ func (e *env) printHistory(pages []wire.History) error {
 	if err != nil {
 		return err
 	}
-	e.printPage(func(p *page) { printTimeline(p, steps) })
+	e.PrintPage(func(p *page) { printTimeline(p, steps) })
 	if len(steps) > 0 {
-		e.printCurrentCost(steps[0].ev.EffectID)
+		printCurrentCost(e, steps[0].Event.EffectID)
 	}
 	if id := unresolvedEffectID(steps); id != "" {
 		x := wire.Effect{EffectID: id}
-		if e.ledger != nil { // Fetch the effect, because the hint depends on its contract.
-			if current, err := e.ledger.Get(e.ctx, wire.GetRequest{EffectID: id}); err == nil {
+		if e.Ledger != nil { // Fetch the effect, because the hint depends on its contract.
+			if current, err := e.Ledger.Get(e.Ctx, wire.GetRequest{EffectID: id}); err == nil {
 				x = current
 			}
 		}
-		e.printUnknownEffectHint(&x)
+		e.PrintUnknownEffectHint(&x)
 	}
 	return nil
 }
@@ -88,9 +90,9 @@ func (e *env) printHistory(pages []wire.History) error {
 // is still unknown and has not been acknowledged. Otherwise it returns "".
 func unresolvedEffectID(steps []timelineEvent) (id events.EffectID) {
 	for _, s := range steps {
-		switch s.ev.Type {
+		switch s.Event.Type {
 		case events.TypeUnknown:
-			id = s.ev.EffectID
+			id = s.Event.EffectID
 		case events.TypeSettled, events.TypeAcknowledged:
 			id = ""
 		}
@@ -100,7 +102,7 @@ func unresolvedEffectID(steps []timelineEvent) (id events.EffectID) {
 
 // runOffline reads the history from the log of a stopped node.
 func (c *historyCmd) runOffline(e *env) error {
-	effect := c.buildGetRequest().EffectID
+	effect := c.BuildGetRequest().EffectID
 	if effect == "" {
 		var err error
 		if effect, err = c.findUnambiguousID(e); err != nil {
@@ -109,7 +111,7 @@ func (c *historyCmd) runOffline(e *env) error {
 	}
 	attempts, items := []events.EffectID{effect}, map[events.EffectID][]wire.HistoryItem{}
 	var at events.Position
-	err := (&logSourceFlags{target: c.target}).read(e, "history", func(s *events.Stored) (bool, error) {
+	err := (&logSourceFlags{target: c.target}).Read(e, "history", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
 			ev := &s.Events[i]
 			at = events.Position{Seq: s.Seq, Index: i}
@@ -132,17 +134,17 @@ func (c *historyCmd) runOffline(e *env) error {
 		return wire.NoSuchEffect()
 	}
 	for i, id := range attempts {
-		e.printAttemptHeading(attempts, i)
-		if err := e.printHistory([]wire.History{{Items: items[id], Position: at}}); err != nil {
+		printAttemptHeading(e, attempts, i)
+		if err := printHistory(e, []wire.History{{Items: items[id], Position: at}}); err != nil {
 			return err
 		}
 	}
-	return e.reportDamage(damage)
+	return e.ReportDamage(damage)
 }
 
 // findUnambiguousID is like [getUnambiguous] for a stopped node.
 func (c *historyCmd) findUnambiguousID(e *env) (events.EffectID, error) {
-	r := c.buildGetRequest()
+	r := c.BuildGetRequest()
 	if rival, ok := rivalKeyRequest(r); ok {
 		switch id, err := c.findEffectID(e, rival); {
 		case err != nil:
@@ -157,12 +159,12 @@ func (c *historyCmd) findUnambiguousID(e *env) (events.EffectID, error) {
 // findEffectID scans the log for the first event that matches the effect reference, and returns
 // that event's effect ID.
 func (c *historyCmd) findEffectID(e *env, r wire.GetRequest) (id events.EffectID, err error) {
-	err = (&logSourceFlags{target: c.target}).read(e, "find", func(s *events.Stored) (bool, error) {
+	err = (&logSourceFlags{target: c.target}).Read(e, "find", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
 			ev := &s.Events[i]
 			p, prepared := ev.Data.(events.Prepared)
 			if r.IntentSHA256 != "" && ev.IntentSHA256 == r.IntentSHA256 || prepared && r.IdempotencyKey != "" && operation.KeyIn(r.IdempotencyKey, p.Binding.IdempotencyKey) ||
-				prepared && r.RunID != "" && ev.Tenant == c.tenant() && ev.RunID == r.RunID && ev.CausalID == r.CausalID {
+				prepared && r.RunID != "" && ev.Tenant == c.Tenant() && ev.RunID == r.RunID && ev.CausalID == r.CausalID {
 				id = ev.EffectID
 				return false, nil
 			}
@@ -178,8 +180,8 @@ func (c *historyCmd) findEffectID(e *env, r wire.GetRequest) (id events.EffectID
 
 // A timelineEvent pairs an event with its log position.
 type timelineEvent struct {
-	at events.Position
-	ev events.Event
+	At    events.Position
+	Event events.Event
 }
 
 func decodeHistory(pages []wire.History) ([]timelineEvent, error) {
@@ -198,13 +200,13 @@ func decodeHistory(pages []wire.History) ([]timelineEvent, error) {
 
 // printTimeline shows each event with the time since the previous event.
 func printTimeline(p *page, steps []timelineEvent) {
-	p.row("TIME", "AFTER", "EVENT", "WHAT", "BY", "POSITION")
+	p.Row("TIME", "AFTER", "EVENT", "WHAT", "BY", "POSITION")
 	for i, s := range steps {
 		after := ""
 		if i > 0 {
-			after = "+" + formatDuration(s.ev.Time.Sub(steps[i-1].ev.Time))
+			after = "+" + words.Duration(s.Event.Time.Sub(steps[i-1].Event.Time))
 		}
-		p.row(formatClockTime(s.ev.Time), after, string(s.ev.Type), p.event(&s.ev), describeActor(s.ev.Actor), s.at.String())
+		p.Row(display.Time(s.Event.Time), after, string(s.Event.Type), p.Event(&s.Event), describeActor(s.Event.Actor), s.At.String())
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -29,20 +30,20 @@ func (c *initCmd) Validate() error {
 	if c.NATS == "" && c.NKey != "" {
 		return clierr.Usage("--nkey requires --nats", "effectd init --help")
 	}
-	return c.check(c.NATS)
+	return c.Check(c.NATS)
 }
 
 // Run implements the command.
 func (c *initCmd) Run(e *env) error {
-	o := embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Profile: c.Profile}
-	existing, err := embedded.FindExisting(e.ctx, o)
+	o := embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(), Profile: c.Profile}
+	existing, err := embedded.FindExisting(e.Ctx, o)
 	if err != nil {
 		return err
 	}
 	var created embedded.InitResult
 	if existing != nil {
 		created = existing.InitResult
-	} else if created, err = embedded.Init(e.ctx, o); err != nil {
+	} else if created, err = embedded.Init(e.Ctx, o); err != nil {
 		return c.withSetupHint(err)
 	}
 	if c.ForTools && existing == nil {
@@ -52,41 +53,41 @@ func (c *initCmd) Run(e *env) error {
 	}
 	var example string
 	if c.Example != "" && existing == nil {
-		if example, err = c.Example.write(created.Data); err != nil {
+		if example, err = c.Example.write(e.Bundled, created.Data); err != nil {
 			return err
 		}
 	}
-	e.show(struct {
+	e.Show(struct {
 		embedded.InitResult
 		Existing bool `json:"existing,omitzero"`
 	}{created, existing != nil}, func(p *page) {
-		p.field("ledger", created.LedgerID)
-		p.field("directory", created.Data)
-		p.field("operation", example)
+		p.Field("ledger", created.LedgerID)
+		p.Field("directory", created.Data)
+		p.Field("operation", example)
 		for i, key := range created.Keys {
 			name := ""
 			if i == 0 {
 				name = "keys"
 			}
-			p.row(name, key)
+			p.Row(name, key)
 		}
-		p.line("")
-		serve := "effectd serve --data " + shellQuote(created.Data)
+		p.Line("")
+		serve := "effectd serve --data " + display.ShellWord(created.Data)
 		if c.NATS != "" {
-			serve += c.formatFlags(c.NATS, created.NKeyFile)
+			serve += c.FormatFlags(c.NATS, created.NKeyFile)
 		}
 		if existing != nil {
-			p.line("The ledger already exists, so nothing was changed. Start the node: " + serve)
+			p.Line("The ledger already exists, so nothing was changed. Start the node: " + serve)
 			return
 		}
 		if example == "" {
-			p.line("Add operation files to " + created.Data + "/operations, then run: " + serve)
+			p.Line("Add operation files to " + created.Data + "/operations, then run: " + serve)
 			return
 		}
 		if c.Example != noteExample {
-			p.line("Check the URLs and account details in the operation file. Then write the credentials to " + strings.Join(c.Example.secretPaths(created.Data), " and ") + ", and make sure that only you can read them (chmod 600). For details, see docs/reference/contracts.md.")
+			p.Line("Check the URLs and account details in the operation file. Then write the credentials to " + strings.Join(c.Example.secretPaths(e.Bundled, created.Data), " and ") + ", and make sure that only you can read them (chmod 600). For details, see docs/reference/contracts.md.")
 		}
-		p.line("Start the node: " + serve)
+		p.Line("Start the node: " + serve)
 	})
 	return nil
 }
@@ -99,9 +100,9 @@ func (c *initCmd) withSetupHint(err error) error {
 	}
 	key := ""
 	if c.NKey != "" {
-		key = " --nkey " + shellQuote(c.NKey)
+		key = " --nkey " + display.ShellWord(c.NKey)
 	}
-	retry := "effectd init --data " + shellQuote(c.Data) + c.formatFlags(c.NATS, c.NKey)
+	retry := "effectd init --data " + display.ShellWord(c.Data) + c.FormatFlags(c.NATS, c.NKey)
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
 	case c.Creds != "" && (errors.Is(err, embedded.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
@@ -114,7 +115,7 @@ func (c *initCmd) withSetupHint(err error) error {
       %s
     if a cluster is still starting, wait for it and retry
     if you run a single server, it can store only one copy of the log, so first set %s
-    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, shellQuote(c.Data), key, retry, replicas)
+    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, display.ShellWord(c.Data), key, retry, replicas)
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, `use a cluster with at least one server per replica, or set %s if one copy of the log is enough; then retry:
       %s`, replicas, retry)

@@ -1,11 +1,22 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -115,4 +126,187 @@ func encodeUTF16LE(text string) string {
 		out.Write([]byte{text[i], 0})
 	}
 	return out.String()
+}
+
+// echoContract copies a payload into every part of an event that can contain arbitrary JSON: the
+// policy request, the result and the preview. The service drops the connection if "lose" is set.
+const echoContract = `
+name: NAME
+version: 1
+input: {type: object, required: [data], additionalProperties: false, properties: {data: {}, lose: {type: boolean}}}
+resource: echo
+exposes: [data]
+cost: {}
+adapter: {kind: http, method: POST, url: URL/echo}
+outcomes: [{when: response.status == 200, outcome: succeeded, means: completed, result: response.json}]
+preview: {query: {url: URL/preview}, show: response.json, guarantees: Nothing., checked_again: Nothing.}
+reconcile:
+  query: {url: URL/unavailable}
+  rules: [{when: response.status == 200, outcome: succeeded}]
+`
+
+// nestedJSON returns a value that is nested to the given depth.
+func nestedJSON(depth int) string {
+	return strings.Repeat(`{"a":`, depth) + "1.5" + strings.Repeat("}", depth)
+}
+
+// startEchoLedger starts a node with the operations "echo" and "sealed", and opens the task "bills".
+func startEchoLedger(t *testing.T) (dir, backup string, node *backgroundCmd) {
+	t.Helper()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch body, _ := io.ReadAll(r.Body); {
+		case r.URL.Path == "/preview":
+			_, _ = io.WriteString(w, nestedJSON(events.MaxDepth+6))
+		case r.URL.Path == "/unavailable":
+			w.WriteHeader(http.StatusServiceUnavailable)
+		case strings.Contains(string(body), `"lose":true`):
+			panic(http.ErrAbortHandler)
+		default:
+			_, _ = w.Write(body)
+		}
+	}))
+	t.Cleanup(service.Close)
+	dir, backup = newLedgerDir(t), t.TempDir()
+	contract := strings.ReplaceAll(echoContract, "URL", service.URL)
+	writeFileInDir(t, dir, "operations/echo.yaml", strings.Replace(contract, "NAME", "echo", 1))
+	writeFileInDir(t, dir, "operations/sealed.yaml", strings.Replace(contract, "NAME", "sealed", 1)+"payload: protected\n")
+	writeFileInDir(t, dir, "effectd.yaml", "backup: "+backup+"\nbackup_every: 250ms\n")
+	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
+		return text + `permit (principal in Role::"producer", action == Action::"preview", resource);`
+	})
+	node = serve(t, dir, "--api", "127.0.0.1:0")
+	effectd(t, "task", "open", "bills", "--holder", "main/producer", "--data", dir).want(t, 0)
+	return dir, backup, node
+}
+
+// Whatever the ledger accepts can be verified in every form in which it leaves the ledger.
+func TestAcceptedInputCanBeVerified(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir, backup, node := startEchoLedger(t)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	request := func(command, operation, step, payload string, flags ...string) cmdResult {
+		t.Helper()
+		return do(append([]string{command, "--json", "-t", "bills", "-o", operation, "--run-id", operation, "--step", step, payload}, flags...)...)
+	}
+	// The request and the payload each add one level around the data.
+	const deepest = events.MaxDepth - 2
+	request("submit", "echo", "too deep", `{"data":`+nestedJSON(deepest+1)+`}`).want(t, 1).wantStderr(t, "invalid_payload", "64 levels")
+	var effects []wire.Effect
+	for i, data := range []string{
+		nestedJSON(deepest), nestedJSON(45), strings.Repeat("[", deepest) + strings.Repeat("]", deepest),
+		`"` + strings.Repeat("x", 60<<10) + `"`,
+		`[9007199254740991,-9007199254740991,1e-7,5e-324,-0,0.1,1E3,null]`,
+		`{"\ud83d\ude00":1,"\ue000":"\u0000\u001b\u007f\u2028\ufeff\u202e<\\","":{"version":0},"__extn":{"fn":"ip"}}`,
+	} {
+		for _, operation := range []string{"echo", "sealed"} {
+			r := request("submit", operation, fmt.Sprint(i), `{"data":`+data+`}`, "--wait", "terminal")
+			effects = append(effects, decodeJSON[wire.Effect](t, r.want(t, 0)))
+		}
+	}
+	previewed := decodeJSON[wire.Effect](t, request("prepare", "echo", "previewed", `{"data":1}`).want(t, 0))
+	if want := nestedJSON(events.MaxDepth + 6); string(previewed.Preview) != want {
+		t.Errorf("preview = %s (%+v), want %s", previewed.Preview, previewed.Previewed, want)
+	}
+	lost := decodeJSON[wire.Effect](t, request("submit", "echo", "lost", `{"data":1,"lose":true}`, "--wait", "terminal").want(t, int(exitUnknown)))
+	do("settle", string(lost.EffectID), "--outcome", "succeeded", "--yes", "--evidence",
+		`{"source":"bank","reference":"1","data":`+nestedJSON(deepest)+`}`).want(t, 0)
+	for _, x := range append(effects, previewed, lost) {
+		do("verify", "--passport", writeTempFile(t, "passport.json", do("export", "--effect", string(x.EffectID)).want(t, 0).out)).want(t, 0)
+		do("history", string(x.EffectID)).want(t, 0)
+	}
+	export := filepath.Join(t.TempDir(), "log.jsonl.zst")
+	do("export", "--out", export).want(t, 0)
+	do("verify", "--head", "latest").want(t, 0)
+	awaitSettledInBackup(t, backup, len(effects)+1)
+	stopNode(t, node)
+	do("verify", "--export", export).want(t, 0)
+	do("verify", "--export", filepath.Join(backup, "log.jsonl")).want(t, 0)
+	do("rebuild").want(t, 0)
+}
+
+// An effect that was queried for months has a proof that does not fit in one message.
+func TestPassportOfLongHistoryVerifies(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir, _, _ := startEchoLedger(t)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	id := decodeJSON[wire.Effect](t, do("submit", "--json", "-t", "bills", "-o", "echo", "--wait", "terminal", `{"data":1,"lose":true}`).want(t, int(exitUnknown))).EffectID
+	operator := openClient(t, client.Config{Data: dir, User: "operator"})
+	const queries = 1500
+	for range queries {
+		if _, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := client.Call[wire.InclusionRequest, wire.Inclusion](t.Context(), operator, wire.ProofInclusion, wire.InclusionRequest{EffectID: id, TimeoutMS: waitTimeout.Milliseconds()})
+	if refusal := (*wire.Error)(nil); !errors.As(err, &refusal) || refusal.Code != wire.RecordTooLarge {
+		t.Fatalf("proof in one message: error = %v, want record_too_large", err)
+	}
+	if _, err = operator.Inclusion(t.Context(), wire.InclusionRequest{EffectID: id, Head: "forged", Limit: 1}); !strings.Contains(fmt.Sprint(err), "invalid_request: head") {
+		t.Errorf("proof for a forged head: error = %v, want invalid_request for the head", err)
+	}
+	passport := writeTempFile(t, "passport.json", do("export", "--effect", string(id)).want(t, 0).out)
+	if got, want := runVerify(t, 0, "--passport", passport, "--data", dir).Events, int64(5+2*queries); got != want {
+		t.Errorf("the passport has %d events, want %d", got, want)
+	}
+}
+
+// Every interface refuses an oversized request with record_too_large and the limit that it exceeds.
+func TestOversizedRequestNamesTheLimit(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir, _, node := startEchoLedger(t)
+	url, token := parseReadyLine(t, node).APIURL, issueToken(t, dir, "producer").Token
+	clients := map[string]*client.Client{
+		"NATS": openClient(t, client.Config{Data: dir, User: "producer"}),
+		"HTTP": openClient(t, client.Config{APIURL: url, Token: token}),
+	}
+	agents := map[string]*testAgent{
+		"stdio": connectAgent(t, dir, "--profile", "ordinary"),
+		"HTTP":  connectAgentOverTransport(t, &sdk.StreamableClientTransport{Endpoint: startMCPHTTPServer(t, dir, "--open-loopback", "--profile", "ordinary")}),
+	}
+	for size, limit := range map[int]string{64<<10 - 100: "65536 bytes", 1 << 20: "65536 bytes", 5 << 20: "2097152 bytes"} {
+		payload := events.Raw(`{"data":"` + strings.Repeat("x", size) + `"}`)
+		check := func(through, got string) {
+			t.Helper()
+			if !strings.Contains(got, "record_too_large") || !strings.Contains(got, limit) {
+				t.Errorf("%d bytes through %s: got %.300q, want record_too_large and %q", size, through, got, limit)
+			}
+		}
+		for _, command := range [][]string{{"submit", "--data", dir}, {"prepare", "--data", dir}, {"submit", "--api-url", url}} {
+			cli := invocation{stdin: string(payload), env: map[string]string{}}
+			if command[1] == "--api-url" {
+				cli.env["EFFECTD_TOKEN"] = token
+			}
+			check(strings.Join(command, " "), cli.run(t, append(command, "--json", "-t", "bills", "-o", "echo", "-")...).want(t, 1).out)
+		}
+		if size >= 1<<20 { // the queue stores a smaller request, and the ledger denies it later
+			check("the queue", effectdWithStdin(t, string(payload), "submit", "--queue", "--data", dir, "-t", "bills", "-o", "echo", "-").want(t, 1).err)
+		}
+		for name, c := range clients {
+			result, err := c.Do(t.Context(), client.Request{Task: "bills", Run: "r", Step: "s", Operation: "echo", Payload: map[string]string{"data": strings.Repeat("x", size)}})
+			if r, isRefused := result.(client.Refused); isRefused {
+				err = wire.NewError(r.Code, r.Message)
+			} else if !errors.Is(err, client.ErrInvalid) || !errors.Is(err, nats.ErrMaxPayload) || !errors.As(err, new(*wire.Error)) {
+				t.Errorf("Do over %s: error = %v, want ErrInvalid, ErrMaxPayload and a refusal", name, err)
+			}
+			check("Do over "+name, fmt.Sprint(err))
+		}
+		for name, agent := range agents {
+			r := agent.call(t, "echo", map[string]any{"step": "s", "payload": map[string]string{"data": strings.Repeat("x", size)}})
+			check("MCP over "+name, string(r.Code)+" "+r.text)
+		}
+	}
+}
+
+// openClient returns a client that is closed when the test ends.
+func openClient(t *testing.T, cfg client.Config) *client.Client {
+	t.Helper()
+	c, err := client.Open(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -19,10 +20,10 @@ type joinCmd struct {
 
 // Run implements the command.
 func (c *joinCmd) Run(e *env) error {
-	if err := c.checkWithCredentials(c.NATS, c.NKey); err != nil {
+	if err := c.CheckWithCredentials(c.NATS, c.NKey); err != nil {
 		return err
 	}
-	existing, err := embedded.FindExisting(e.ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings()})
+	existing, err := embedded.FindExisting(e.Ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings()})
 	if err != nil {
 		return err
 	}
@@ -30,9 +31,9 @@ func (c *joinCmd) Run(e *env) error {
 	if existing != nil {
 		joined = embedded.JoinResult{LedgerID: existing.LedgerID, Data: existing.Data, Checked: existing.Anchored}
 	} else {
-		bars := newProgress(e.err)
-		joined, err = embedded.Join(e.ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.settings(), Archive: c.Archive, Progress: bars.updateBar})
-		bars.close()
+		bars := newProgress(e.Err)
+		joined, err = embedded.Join(e.Ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.Settings(), Archive: c.Archive, Progress: bars.UpdateBar})
+		bars.Close()
 	}
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return clierr.Hint(err, "the log failed verification, so nothing was created on this machine; for details, run this command on an "+
@@ -41,18 +42,18 @@ func (c *joinCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(struct {
+	e.Show(struct {
 		embedded.JoinResult
 		Existing bool `json:"existing,omitzero"`
 	}{joined, existing != nil}, func(p *page) {
-		p.field("ledger", joined.LedgerID)
-		p.field("directory", joined.Data)
-		p.field("log checked", "up to "+joined.Checked.String())
-		p.line("")
+		p.Field("ledger", joined.LedgerID)
+		p.Field("directory", joined.Data)
+		p.Field("log checked", "up to "+joined.Checked.String())
+		p.Line("")
 		if existing != nil {
-			p.line("The directory already belongs to this ledger, so nothing was changed.")
+			p.Line("The directory already belongs to this ledger, so nothing was changed.")
 		}
-		p.line("Copy the operations' secrets to " + joined.Data + "/secrets, set EFFECTD_ROOT_KEY as on the other nodes, then run: effectd serve --data " + shellQuote(joined.Data) + c.formatFlags(c.NATS, c.NKey))
+		p.Line("Copy the operations' secrets to " + joined.Data + "/secrets, set EFFECTD_ROOT_KEY as on the other nodes, then run: effectd serve --data " + display.ShellWord(joined.Data) + c.FormatFlags(c.NATS, c.NKey))
 	})
 	return nil
 }

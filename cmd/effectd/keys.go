@@ -56,23 +56,23 @@ func (c *keysShowCmd) Run(e *env) error {
 		return clierr.Hint(err, "the key is generated the first time that the node starts; to start the node, run: effectd serve")
 	}
 	if c.Ledger {
-		e.show(keys.Ledger, func(p *page) { p.line(keys.Ledger) })
+		e.Show(keys.Ledger, func(p *page) { p.Line(keys.Ledger) })
 		return nil
 	}
 	if keys.Users, err = h.Users(); err != nil {
 		return err
 	}
 	if !h.HoldsFiles() {
-		e.note("This node has no user list. To read the users' keys from the log, run: effectd user list")
+		e.Note("This node has no user list. To read the users' keys from the log, run: effectd user list")
 	}
-	e.show(keys, func(p *page) {
-		p.row("OWNER", "ROLE", "PUBLIC KEY")
-		p.row("the ledger", "signs heads", cmp.Or(keys.Ledger, "not on this node"))
+	e.Show(keys, func(p *page) {
+		p.Row("OWNER", "ROLE", "PUBLIC KEY")
+		p.Row("the ledger", "signs heads", cmp.Or(keys.Ledger, "not on this node"))
 		for _, former := range keys.Former {
-			p.row("the ledger", "previous key", former)
+			p.Row("the ledger", "previous key", former)
 		}
 		for _, u := range keys.Users {
-			p.row(string(events.ActorOf(u.Tenant, u.Principal)), string(u.Role), u.PublicKey)
+			p.Row(string(events.ActorOf(u.Tenant, u.Principal)), string(u.Role), u.PublicKey)
 		}
 	})
 	return nil

@@ -52,7 +52,7 @@ func (c *keysRotateCmd) Run(e *env) error {
 		inUse = "once this node becomes the leader; until then the leader signs with the previous key"
 	}
 	if changed.PublicKey != "" && changed.Key != events.KeyOfLedger {
-		node, err := e.requestChange(h, home.Request{})
+		node, err := RequestChange(e, h, home.Request{})
 		if known = err == nil || node.Refused != "" && !node.Waits; !known && !errors.Is(err, connect.ErrNotRunning) {
 			return clierr.Hint(err, "the key was rotated, and the node will use it after a restart")
 		}
@@ -70,15 +70,15 @@ func (c *keysRotateCmd) Run(e *env) error {
 			inUse = "by the running node"
 		}
 	}
-	e.show(struct {
+	e.Show(struct {
 		events.KeyChanged
 		Known bool   `json:"known"`
 		Next  string `json:"next"`
 	}{changed, known, next}, func(p *page) {
-		p.field("key", c.Key)
-		p.field("public", changed.PublicKey)
-		p.field("in use", inUse)
-		p.field("next", p.addConnectionFlags(next))
+		p.Field("key", c.Key)
+		p.Field("public", changed.PublicKey)
+		p.Field("in use", inUse)
+		p.Field("next", p.AddConnectionFlags(next))
 	})
 	return nil
 }
@@ -116,7 +116,7 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 		}
 	}
 	// The embedded server does not need the key, so its node can store the key at the next start.
-	if isStored := e.storeInKeyring(h, h.NextLedgerKeyFile(file)); !isStored && c.Finish && !isEmbedded {
+	if isStored := storeInKeyring(e, h, h.NextLedgerKeyFile(file)); !isStored && c.Finish && !isEmbedded {
 		return changed, "", clierr.Hint(errors.New("the new key is not in the backup's keyring yet"), "nothing was changed; run this "+
 			"command while the node is running and effectd ledger status shows no problem with the keyring; with a backup in object "+
 			"storage, the node must be the leader")
@@ -138,12 +138,12 @@ func (c *keysRotateCmd) rotateLedgerKey(e *env, h *home.Home) (changed events.Ke
 
 // storeInKeyring makes the running node add the ledger key in a file to its keyring. It returns false
 // if the node maintains a keyring that still lacks the key.
-func (e *env) storeInKeyring(h *home.Home, file string) bool {
+func storeInKeyring(e *env, h *home.Home, file string) bool {
 	public, err := home.PublicKeyOf(file)
 	if err != nil || !embedded.KeyringLacks(h, public) {
 		return true // finishing the rotation reports an unreadable file
 	}
-	_, _ = e.requestChange(h, home.Request{}) // only the keyring's content matters
+	_, _ = RequestChange(e, h, home.Request{}) // only the keyring's content matters
 	return !embedded.KeyringLacks(h, public)
 }
 
@@ -161,7 +161,7 @@ func (c *keysRotateCmd) checkServerAcceptsKey(e *env, h *home.Home, next string)
 	if err != nil {
 		return err
 	}
-	err = embedded.LetsIn(e.ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, NATS: node.Settings(), Logger: slog.New(slog.DiscardHandler)})
+	err = embedded.LetsIn(e.Ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, NATS: node.Settings(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return clierr.Hint(fmt.Errorf("connect with the new key: %w", err), "first reload the NATS servers with the configuration printed by "+
 			"effectd nats-config %s, so that they accept both the old and the new key", repeatFlagsReminder)

@@ -33,15 +33,15 @@ type ledgerStatusCmd struct{ target }
 
 // Run implements the command.
 func (c *ledgerStatusCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		s, err := l.Status(ctx)
 		if err != nil {
 			return err
 		}
-		e.show(s, func(p *page) {
+		e.Show(s, func(p *page) {
 			printStatus(p, &s)
 			for _, older := range c.describeOutdatedFiles(&s) {
-				p.field("outdated file", older)
+				p.Field("outdated file", older)
 			}
 		})
 		if !s.Trusted || !s.ClockTrusted {
@@ -58,7 +58,7 @@ func (c *ledgerStatusCmd) Run(e *env) error {
 // the revision recorded in the log.
 func (c *ledgerStatusCmd) describeOutdatedFiles(s *wire.Status) []string {
 	h, err := home.Open(c.Data, "")
-	if c.resolver().IsRemote() || err != nil || !h.HoldsFiles() {
+	if c.Resolver().IsRemote() || err != nil || !h.HoldsFiles() {
 		return nil
 	}
 	return datadir.OutdatedFiles(h, s)
@@ -70,7 +70,7 @@ func describeStore(s events.Store) string {
 	if s.Sync == events.SyncServer {
 		synced = "entries are synced to disk according to the servers' sync_interval"
 	}
-	return string(s.Kind) + ", " + formatCount(s.Replicas, "copy", "copies") + "; " + synced
+	return string(s.Kind) + ", " + words.Count(s.Replicas, "copy", "copies") + "; " + synced
 }
 
 // describeMark describes how far a mark has reached, and the age of that entry.
@@ -85,71 +85,72 @@ func describeMark(m wire.MarkStatus, withNode bool) string {
 	if m.Seq == 0 {
 		return text + ": no entry"
 	}
-	return text + ": entry " + formatNumber(int64(m.Seq)) + ", " + words.Duration(time.Duration(m.AgeMS)*time.Millisecond) + " old"
+	return text + ": entry " + words.Number(int64(m.Seq)) + ", " + words.Duration(time.Duration(m.AgeMS)*time.Millisecond) + " old"
 }
 
+// printStatus prints the ledger's status.
 func printStatus(p *page, s *wire.Status) {
-	p.field("ledger", string(s.LedgerID))
+	p.Field("ledger", string(s.LedgerID))
 	trusted := "yes"
 	if s.Newer {
 		trusted = "read only: " + s.Reason + "; " + clierr.StartNewer
 	} else if !s.Trusted {
 		trusted = "NO: " + s.Reason
 	}
-	p.field("trusted", trusted)
-	p.field("cause", string(s.Cause))
+	p.Field("trusted", trusted)
+	p.Field("cause", string(s.Cause))
 	printChoices(p, embedded.Verdict{Cause: s.Cause, Remedy: s.Remedy})
 	if !s.ClockTrusted {
-		p.field("clock", "NOT TRUSTED: writes are blocked until an operator confirms that the system time is correct")
+		p.Field("clock", "NOT TRUSTED: writes are blocked until an operator confirms that the system time is correct")
 	}
-	p.field("dispatching", formatYesNo(s.Dispatching))
+	p.Field("dispatching", formatYesNo(s.Dispatching))
 	for i, pause := range s.Pauses {
 		printPauses(p, "paused", s.Pauses[i:i+1], s.WallTime().Time())
-		p.row("", "→ to lift the pause: "+p.addConnectionFlags(words.ResumeCommand(pause.PauseScope)))
+		p.Row("", "→ to lift the pause: "+p.AddConnectionFlags(words.ResumeCommand(pause.PauseScope)))
 	}
 	for _, trouble := range s.Troubles {
-		p.field("trouble", p.addConnectionFlags(trouble))
+		p.Field("trouble", p.AddConnectionFlags(trouble))
 	}
 	for _, w := range s.Warnings {
-		p.field("warning", p.addConnectionFlags(w))
+		p.Field("warning", p.AddConnectionFlags(w))
 	}
 	for _, h := range s.Held {
-		p.field("held", formatCount(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+describeHold(h.HeldBy, h.Until, h.Detail, s.WallTime().Time()))
+		p.Field("held", words.Count(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+describeHold(h.HeldBy, h.Until, h.Detail, s.WallTime().Time()))
 	}
-	p.field("intake", display.Intake(&s.Intake))
-	p.field("signed", display.Heads(&s.Heads))
-	p.field("feed", display.Feed(&s.Feed))
-	p.field("position", s.Position.String())
+	p.Field("intake", display.Intake(&s.Intake))
+	p.Field("signed", display.Heads(&s.Heads))
+	p.Field("feed", display.Feed(&s.Feed))
+	p.Field("position", s.Position.String())
 	for _, m := range s.Marks {
-		p.field("mark", describeMark(m, len(s.Nodes) > 1))
+		p.Field("mark", describeMark(m, len(s.Nodes) > 1))
 	}
 	if s.Store.Kind != "" {
-		p.field("store", describeStore(s.Store))
+		p.Field("store", describeStore(s.Store))
 	}
-	p.field("log format", formatNumber(int64(max(s.Format, 1)))+p.addConnectionFlags(upgradeHint(s.Format)))
-	p.field("ledger time", formatClockTime(s.Time))
+	p.Field("log format", words.Number(int64(max(s.Format, 1)))+p.AddConnectionFlags(upgradeHint(s.Format)))
+	p.Field("ledger time", display.Time(s.Time))
 	printClockOffset(p, s.ClockOffsetMS)
-	p.field("node", s.Node+", "+s.Program+standbySuffix(s.Standby))
+	p.Field("node", s.Node+", "+s.Program+standbySuffix(s.Standby))
 	if len(s.Nodes) > 1 {
 		for _, n := range s.Nodes {
-			p.field("member", display.Node(n))
+			p.Field("member", display.Node(n))
 		}
 	}
-	p.field("policy", "revision "+formatNumber(s.PolicyRevision))
-	p.field("profile", s.Limits.Profile)
-	p.field("records", formatUsage(s.Usage.EffectRecords, s.Limits.EffectRecords, formatNumber))
-	p.field("live state", formatUsage(s.Usage.LiveBytes, s.Limits.LiveBytes, formatSize))
-	p.field("log", formatSize(s.Usage.LogBytes)+" of "+formatSize(s.Limits.LogBytes))
+	p.Field("policy", "revision "+words.Number(s.PolicyRevision))
+	p.Field("profile", s.Limits.Profile)
+	p.Field("records", formatUsage(s.Usage.EffectRecords, s.Limits.EffectRecords, words.Number))
+	p.Field("live state", formatUsage(s.Usage.LiveBytes, s.Limits.LiveBytes, display.Size))
+	p.Field("log", display.Size(s.Usage.LogBytes)+" of "+display.Size(s.Limits.LogBytes))
 	for _, state := range wire.States() {
 		if n := s.Effects[state]; n > 0 {
-			p.field(string(state), formatNumber(n))
+			p.Field(string(state), words.Number(n))
 		}
 	}
 }
 
 func printClockOffset(p *page, offsetMS int64) {
 	if offsetMS != 0 {
-		p.field("clock offset", "ledger time is "+words.Duration(time.Duration(offsetMS)*time.Millisecond)+" ahead of the wall clock; the log has ledger time, and replies are converted")
+		p.Field("clock offset", "ledger time is "+words.Duration(time.Duration(offsetMS)*time.Millisecond)+" ahead of the wall clock; the log has ledger time, and replies are converted")
 	}
 }
 
@@ -158,18 +159,18 @@ type ledgerConfirmClockCmd struct{ target }
 
 // Run implements the command.
 func (c *ledgerConfirmClockCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := client.Call[wire.EmptyRequest, wire.ClockReply](ctx, l, wire.LedgerConfirm, wire.EmptyRequest{})
 		if err != nil {
 			return markOutcomeUnknown(err)
 		}
-		e.show(r, func(p *page) {
-			p.field("ledger time", formatClockTime(r.Time))
+		e.Show(r, func(p *page) {
+			p.Field("ledger time", display.Time(r.Time))
 			printClockOffset(p, r.ClockOffsetMS)
-			p.field("clock", map[bool]string{true: "trusted", false: "NOT TRUSTED"}[r.ClockTrusted])
-			p.line("Warning: if the ledger ran with a clock that was ahead, limits and business keys may have ended early. " +
+			p.Field("clock", map[bool]string{true: "trusted", false: "NOT TRUSTED"}[r.ClockTrusted])
+			p.Line("Warning: if the ledger ran with a clock that was ahead, limits and business keys may have ended early. " +
 				"This command does not undo what was sent or discarded in that time. Check those effects for duplicates and exceeded limits.")
-			p.line("Unsent effects whose limit is now exceeded are stopped. To find them, run: effectd list --not-done")
+			p.Line("Unsent effects whose limit is now exceeded are stopped. To find them, run: effectd list --not-done")
 		})
 		return nil
 	})
@@ -189,12 +190,12 @@ type ledgerUpgradeCmd struct{ target }
 
 // Run implements the command.
 func (c *ledgerUpgradeCmd) Run(e *env) error {
-	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	err := c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](ctx, l, wire.LedgerUpgrade, wire.EmptyRequest{})
 		if err != nil {
 			return markOutcomeUnknown(err)
 		}
-		e.show(r, func(p *page) { p.field("log format", formatNumber(int64(r.Format))) })
+		e.Show(r, func(p *page) { p.Field("log format", words.Number(int64(r.Format))) })
 		return nil
 	})
 	if errors.Is(err, client.ErrDenied) {
@@ -209,4 +210,11 @@ func standbySuffix(standby bool) string {
 		return ", standby"
 	}
 	return ""
+}
+
+func formatYesNo(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
 }

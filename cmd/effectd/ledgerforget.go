@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/objectstore"
@@ -41,7 +42,7 @@ func (c *ledgerForgetMarkCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
+	ctx, cancel := context.WithTimeout(e.Ctx, reloadTimeout)
 	defer cancel()
 	for isRunning {
 		// A waiting node restarts, and removes node.json before it accepts the request.
@@ -58,16 +59,16 @@ func (c *ledgerForgetMarkCmd) Run(e *env) error {
 	if c.Mark == "archive" {
 		r.Backup = describeBackupWithoutArchive(e, h)
 	}
-	e.show(r, func(p *page) {
+	e.Show(r, func(p *page) {
 		from := "no longer waits"
 		if !isRunning {
 			from = "will not wait at its next start"
 		}
-		p.line("The node " + from + " for the " + c.Mark + ", and records this in the log when it leads. A rollback that only the " + c.Mark + " could have shown will not be detected.")
+		p.Line("The node " + from + " for the " + c.Mark + ", and records this in the log when it leads. A rollback that only the " + c.Mark + " could have shown will not be detected.")
 		if c.Mark == "backup" {
-			p.line("If the backup returns, it is compared with the log before anything is written to it, and is required again. " + describeNewBackup(c.Data))
+			p.Line("If the backup returns, it is compared with the log before anything is written to it, and is required again. " + describeNewBackup(c.Data))
 		} else {
-			p.line(r.Backup)
+			p.Line(r.Backup)
 		}
 	})
 	return nil
@@ -92,7 +93,7 @@ func describeBackupWithoutArchive(e *env, h *home.Home) string {
 	if location == "" {
 		return rule + "Keep any older backup or export, and check it with: effectd verify --from LOCATION"
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, backupCheckTimeout)
+	ctx, cancel := context.WithTimeout(e.Ctx, backupCheckTimeout)
 	defer cancel()
 	entries, err := countBackupEntries(ctx, location)
 	switch {
@@ -100,7 +101,7 @@ func describeBackupWithoutArchive(e *env, h *home.Home) string {
 		return fmt.Sprintf("The backup in %s has entries 1 to %d, and may be their only copy. A restore needs all of them, "+
 			"so keep that backup, and remove any lifecycle rule from it.", location, entries)
 	case ctx.Err() != nil, errors.Is(err, objectstore.ErrUnavailable):
-		return rule + "The backup could not be checked here, so run: effectd verify --from " + shellQuote(location)
+		return rule + "The backup could not be checked here, so run: effectd verify --from " + display.ShellWord(location)
 	}
 	return fmt.Sprintf("Warning: the backup in %s could not be read in full: %v. ", location, err) + rule +
 		"Bring the deleted files back if you can. Until then, keep copies of the whole data directory, and any export."
@@ -108,7 +109,7 @@ func describeBackupWithoutArchive(e *env, h *home.Home) string {
 
 // findBackupLocation returns "" if neither the environment nor the settings name a backup.
 func findBackupLocation(e *env, h *home.Home) string {
-	if location, _ := e.backupFromEnvironment(); location != "" {
+	if location, _ := e.BackupFromEnvironment(); location != "" {
 		return location
 	}
 	h, err := home.Open(h.Dir(), h.LoadedConfigDir())

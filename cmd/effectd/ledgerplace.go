@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -56,17 +57,17 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	from := logSourceFlags{target: c.target, isOwner: true}
-	now, damage, err := from.loadStateFromFlag(e, "", "")
+	from := logSourceFlags{target: c.target, IsOwner: true}
+	now, damage, err := from.LoadStateFromFlag(e, "", "")
 	if err != nil {
 		return err
 	}
 	if damage != nil {
-		return e.reportDamage(damage)
+		return e.ReportDamage(damage)
 	}
 	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules, TakeBackup: c.TakeBackup}
 	o.EachEntry = func(use func(*events.Stored)) error {
-		return from.read(e, "compare", func(s *events.Stored) (bool, error) { use(s); return true, nil })
+		return from.Read(e, "compare", func(s *events.Stored) (bool, error) { use(s); return true, nil })
 	}
 	node, err := connect.Node(h)
 	if err == nil {
@@ -79,7 +80,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 		return err
 	}
 	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, clock: now.State.Head().Clock, rules: c.Rules}
-	r.command = "effectd ledger confirm-place --data " + shellQuote(h.Dir())
+	r.command = "effectd ledger confirm-place --data " + display.ShellWord(h.Dir())
 	r.Policy, _, _ = now.State.Policy()
 	now.State.EachTask(func(t *aggregate.Task) bool {
 		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
@@ -93,10 +94,10 @@ func (c *ledgerConfirmPlaceCmd) Run(e *env) error {
 		return err
 	}
 	if !c.Show {
-		err = e.resumeWritesAndWait(h, c.TakeBackup)
+		err = resumeWritesAndWait(e, h, c.TakeBackup)
 	}
 	r.KeysPending = h.HasUnloggedKeys()
-	e.show(&r, func(p *page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
+	e.Show(&r, func(p *page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
 	return err
 }
 
@@ -128,15 +129,15 @@ func isConfirmationInForce(h *home.Home, isExternal bool) bool {
 
 // resumeWritesAndWait signals the running node to resume writes, and blocks until writes are
 // enabled.
-func (e *env) resumeWritesAndWait(h *home.Home, takeBackup bool) error {
+func resumeWritesAndWait(e *env, h *home.Home, takeBackup bool) error {
 	node, err := connect.Node(h)
 	if err == nil {
-		err = e.signalRequests(h, node)
+		err = SignalRequests(e, h, node)
 	}
 	if errors.Is(err, connect.ErrNotRunning) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
+	ctx, cancel := context.WithTimeout(e.Ctx, reloadTimeout)
 	defer cancel()
 	for {
 		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && !(takeBackup && node.Restored) && isConfirmationInForce(h, node.External) {
@@ -149,7 +150,7 @@ func (e *env) resumeWritesAndWait(h *home.Home, takeBackup bool) error {
 		}
 		if err != nil { // The node was still starting up, so try to signal it again.
 			if node, err = connect.Node(h); err == nil {
-				err = e.signalRequests(h, node)
+				err = SignalRequests(e, h, node)
 			}
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 )
@@ -17,7 +19,7 @@ import (
 func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 	blocked := printBlocked(p, r)
 	if r.Confirmed {
-		p.line("Confirmed: the ledger will run from this location.")
+		p.Line("Confirmed: the ledger will run from this location.")
 	} else {
 		printPlaceReview(p, r, now)
 	}
@@ -26,21 +28,21 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 		printGap(p, r)
 	}
 	if r.HeadKey != "" {
-		p.line("New key in keys/heads.key, for auditors, witnesses and other nodes: " + r.HeadKey)
+		p.Line("New key in keys/heads.key, for auditors, witnesses and other nodes: " + r.HeadKey)
 	}
 	switch {
 	case r.OwnBackup && r.BackupTaken:
-		p.line("This ledger has its own backup, and may now write to archive.dir. The original must stop only if it uses that archive, or gets the same requests.")
+		p.Line("This ledger has its own backup, and may now write to archive.dir. The original must stop only if it uses that archive, or gets the same requests.")
 	case r.OwnBackup:
-		p.line("This ledger has its own backup. It archives nothing; if it needs to, see effectd archive status.")
+		p.Line("This ledger has its own backup. It archives nothing; if it needs to, see effectd archive status.")
 	case r.BackupTaken:
-		p.line("This ledger has taken the original's backup and archive. Stop the original, which can still send.")
+		p.Line("This ledger has taken the original's backup and archive. Stop the original, which can still send.")
 	case r.BackupWithheld:
-		p.line("The original keeps its backup and archive. To replace it, add --take-backup, which stops the original.")
+		p.Line("The original keeps its backup and archive. To replace it, add --take-backup, which stops the original.")
 	case r.SharedBackup != "":
-		p.line("If this is a copy, writing to the backup in " + r.SharedBackup + " stops the original. A separate ledger needs its own backup.")
+		p.Line("If this is a copy, writing to the backup in " + r.SharedBackup + " stops the original. A separate ledger needs its own backup.")
 	case r.HistoryMissing:
-		p.line("Do not run any other copy of this ledger.")
+		p.Line("Do not run any other copy of this ledger.")
 	}
 	printSentKeys(p, r)
 	if len(r.allowed) > 0 {
@@ -48,7 +50,7 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 		if r.Confirmed {
 			verb = "accept"
 		}
-		p.line("These operations " + verb + " new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
+		p.Line("These operations " + verb + " new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
 	}
 	printUnblockCommand(p, r, blocked)
 }
@@ -56,64 +58,64 @@ func printConfirmPlaceResult(p *page, r *confirmPlaceResult, now time.Time) {
 // printPlaceReview shows the last state recorded in this copy of the ledger, and explains what could
 // happen if later entries are missing from its log.
 func printPlaceReview(p *page, r *confirmPlaceResult, now time.Time) {
-	p.line("")
-	p.field("place", r.Place)
-	p.field("log ends", r.Position.String()+", "+r.clock.WallTime(events.InstantOf(now)).Time().Format(time.RFC3339))
+	p.Line("")
+	p.Field("place", r.Place)
+	p.Field("log ends", r.Position.String()+", "+r.clock.WallTime(events.InstantOf(now)).Time().Format(time.RFC3339))
 	if r.HistoryMissing {
-		p.field("gap began", formatClockTime(r.Since))
+		p.Field("gap began", display.Time(r.Since))
 	}
 	for i, u := range r.Users {
-		p.row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
+		p.Row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
 	}
 	for _, tenant := range groupByTenant(r.Tasks) {
-		p.line("")
-		if tenant.name != "main" {
-			p.line("Tenant " + string(tenant.name))
+		p.Line("")
+		if tenant.Name != "main" {
+			p.Line("Tenant " + string(tenant.Name))
 		}
-		printTaskTree(p, tenant.tasks, now)
+		printTaskTree(p, tenant.Tasks, now)
 	}
-	p.line("")
-	p.line("Policy:")
+	p.Line("")
+	p.Line("Policy:")
 	for line := range strings.Lines(r.Policy) {
 		if text := strings.TrimSpace(line); text != "" && !strings.HasPrefix(text, "//") {
-			p.line("  " + strings.TrimRight(line, "\n"))
+			p.Line("  " + strings.TrimRight(line, "\n"))
 		}
 	}
-	p.line("")
-	p.line("This is the ledger's state as of the last entry in the log. If you changed any users, tasks or policies after that entry, apply " +
+	p.Line("")
+	p.Line("This is the ledger's state as of the last entry in the log. If you changed any users, tasks or policies after that entry, apply " +
 		"those changes again.")
 	if r.Reason != "" {
-		p.line("Confirmation is required because " + r.Reason + ".")
+		p.Line("Confirmation is required because " + r.Reason + ".")
 	}
 	if !r.HistoryMissing {
 		return
 	}
 	queued := "Any requests in the queue"
 	if r.RestoredRequests > 0 {
-		queued = formatCount(r.RestoredRequests, "request", "requests") + " from the backup, and any in the queue,"
+		queued = words.Count(r.RestoredRequests, "request", "requests") + " from the backup, and any in the queue,"
 	}
-	p.line(queued + " will be decided again. A request that was denied in the missing period may then be sent, which is a duplicate " +
+	p.Line(queued + " will be decided again. A request that was denied in the missing period may then be sent, which is a duplicate " +
 		"if its producer has since used another step for the same action.")
-	p.line("All other data in the missing entries is also lost, including business keys, limit usage, pauses, task amendments and " +
+	p.Line("All other data in the missing entries is also lost, including business keys, limit usage, pauses, task amendments and " +
 		"token revocations. As a result, the ledger may accept effects that a limit or a business key would otherwise have blocked. " +
 		"Reapply any pauses, amendments and revocations that you still need.")
 }
 
 func printGap(p *page, r *confirmPlaceResult) {
-	p.line("The log may be missing effects after " + formatClockTime(r.Since) + ". Check each service.")
+	p.Line("The log may be missing effects after " + display.Time(r.Since) + ". Check each service.")
 	if r.SinceIsUncertain {
-		p.line("That time may come from a wrong clock. Check everything after the last action that both the service and the log have.")
+		p.Line("That time may come from a wrong clock. Check everything after the last action that both the service and the log have.")
 	}
 	if r.Unknown > 0 {
-		p.line(formatCount(r.Unknown, "open effect becomes", "open effects become") + " unknown, and will not be sent.")
+		p.Line(words.Count(r.Unknown, "open effect becomes", "open effects become") + " unknown, and will not be sent.")
 	}
 	if !r.Confirmed {
 		return
 	}
 	if r.RestoredRequests > 0 {
-		p.line(formatCount(r.RestoredRequests, "request", "requests") + " from the backup will be decided again.")
+		p.Line(words.Count(r.RestoredRequests, "request", "requests") + " from the backup will be decided again.")
 	}
-	p.line("Reapply later pauses, revocations and changes to users, budgets and policy (see --show).")
+	p.Line("Reapply later pauses, revocations and changes to users, budgets and policy (see --show).")
 }
 
 // printBlocked shows and returns the operations that refuse new effects after the confirmation, or will.
@@ -123,14 +125,14 @@ func printBlocked(p *page, r *confirmPlaceResult) (names []string) {
 	}
 	switch {
 	case len(names) > 0:
-		p.line("Still blocked: " + strings.Join(names, ", ") + ".")
+		p.Line("Still blocked: " + strings.Join(names, ", ") + ".")
 	case r.Confirmed:
-		p.line("No operation is blocked now.")
+		p.Line("No operation is blocked now.")
 	default:
-		p.line("No operation would be blocked after this confirmation.")
+		p.Line("No operation would be blocked after this confirmation.")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
-		p.line("Operation " + string(name) + " accepts new effects only until " + formatClockTime(r.Until[name]) + ".")
+		p.Line("Operation " + string(name) + " accepts new effects only until " + display.Time(r.Until[name]) + ".")
 		names = append(names, string(name))
 	}
 	return names
@@ -144,8 +146,8 @@ func printUnblockCommand(p *page, r *confirmPlaceResult, names []string) {
 	if len(names) > 1 {
 		next = "Next, for each operation: "
 	}
-	p.line(next + r.command + " --allow " + names[0] + " --already-sent FILE")
-	p.line(aggregate.SentKeysFile + ". Keys of once also work.")
+	p.Line(next + r.command + " --allow " + names[0] + " --already-sent FILE")
+	p.Line(aggregate.SentKeysFile + ". Keys of once also work.")
 }
 
 // printSentKeys shows the result of --already-sent and --not-sent.
@@ -155,17 +157,17 @@ func printSentKeys(p *page, r *confirmPlaceResult) {
 		verb = "to record"
 	}
 	for _, s := range r.AlreadySent {
-		p.line(fmt.Sprintf("Operation %s: the file has %s, and %s that the log knows; %s %s as already sent. They do not count against budgets and limits.",
-			s.Operation, formatCount(s.New, "new key", "new keys"), formatNumber(int64(s.Known)), formatCount(s.Recorded, "key", "keys"), verb))
+		p.Line(fmt.Sprintf("Operation %s: the file has %s, and %s that the log knows; %s %s as already sent. They do not count against budgets and limits.",
+			s.Operation, words.Count(s.New, "new key", "new keys"), words.Number(int64(s.Known)), words.Count(s.Recorded, "key", "keys"), verb))
 		if s.Skipped > 0 {
-			p.line("Skipped " + formatCount(s.Skipped, "line", "lines") + " without a key of this operation, starting with " + s.FirstSkipped + ".")
+			p.Line("Skipped " + words.Count(s.Skipped, "line", "lines") + " without a key of this operation, starting with " + s.FirstSkipped + ".")
 		}
 		if s.KeysLapse {
-			p.line("Warning: business keys lapse after the operation's \"within\", and a repeated step is then sent again. " +
+			p.Line("Warning: business keys lapse after the operation's \"within\", and a repeated step is then sent again. " +
 				"To stop those steps forever, also pass the idempotency keys.")
 		}
 		if s.LacksBusinessKeys {
-			p.line("Warning: before the producers resume, make sure that you have passed every business key. Otherwise, a step that was declined or refused " +
+			p.Line("Warning: before the producers resume, make sure that you have passed every business key. Otherwise, a step that was declined or refused " +
 				"during the gap can repeat an action that another step performed.")
 		}
 	}
@@ -174,11 +176,11 @@ func printSentKeys(p *page, r *confirmPlaceResult) {
 		if !r.Confirmed {
 			heading = "To remove as not sent: "
 		}
-		p.line(heading + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
+		p.Line(heading + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
 			"If that is refused too, also remove the action's business key.")
 	}
 	if r.KeysPending {
-		p.line("The keys are not in the log yet. The node of this data directory logs them, and allows their operations, when it next becomes the leader. " +
+		p.Line("The keys are not in the log yet. The node of this data directory logs them, and allows their operations, when it next becomes the leader. " +
 			"If it starts as a standby, run effectd ledger confirm-place again.")
 	}
 }
@@ -188,20 +190,20 @@ func printRuleDifferences(p *page, r *confirmPlaceResult) {
 	for _, d := range r.Differences {
 		switch {
 		case d.ByRevision && d.Outdated:
-			p.line(d.File + " differs from the log, but the revision in effectd.yaml has not been raised, so the log's rules hold. Loading it would have removed (-) and added (+):")
+			p.Line(d.File + " differs from the log, but the revision in effectd.yaml has not been raised, so the log's rules hold. Loading it would have removed (-) and added (+):")
 		case d.ByRevision:
-			p.line(d.File + " belongs to a newer revision, so the node loads it if all files are valid, regardless of --rules. That removes (-) and adds (+):")
+			p.Line(d.File + " belongs to a newer revision, so the node loads it if all files are valid, regardless of --rules. That removes (-) and adds (+):")
 		case d.Outdated:
-			p.line(d.File + " is outdated, so the log's rules hold. Loading it would have removed (-) and added (+):")
+			p.Line(d.File + " is outdated, so the log's rules hold. Loading it would have removed (-) and added (+):")
 		case r.rules == embedded.RulesFromLog:
-			p.line(d.File + " differs from the log, and the log's rules hold. Loading it would have removed (-) and added (+):")
+			p.Line(d.File + " differs from the log, and the log's rules hold. Loading it would have removed (-) and added (+):")
 		case r.rules == embedded.RulesFromFiles:
-			p.line(d.File + " differs from the log, and the node loads it. That removes (-) and adds (+):")
+			p.Line(d.File + " differs from the log, and the node loads it. That removes (-) and adds (+):")
 		default:
-			p.line(d.File + " differs from the log, so confirming requires --rules log or --rules files. Loading it would remove (-) and add (+):")
+			p.Line(d.File + " differs from the log, so confirming requires --rules log or --rules files. Loading it would remove (-) and add (+):")
 		}
 		for line := range strings.SplitSeq(d.Change, "\n") {
-			p.line("  " + line)
+			p.Line("  " + line)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/nodefile"
@@ -25,17 +26,17 @@ func (c *ledgerRestartCmd) Run(e *env) error {
 	}
 	if !isNodeRunning(h.Dir()) {
 		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: effectd serve --data %s; "+
-			"if the directory was replaced while a node was running, first stop that process", shellQuote(h.Dir()))
+			"if the directory was replaced while a node was running, first stop that process", display.ShellWord(h.Dir()))
 	}
-	if err := embedded.RestartWaiting(e.ctx, c.Data); err != nil {
+	if err := embedded.RestartWaiting(e.Ctx, c.Data); err != nil {
 		return err
 	}
-	node, ok := e.awaitRestart(c.Data)
+	node, ok := awaitRestart(e, c.Data)
 	if !ok {
 		return errors.New("the node has stopped, and has not started again yet; check its log")
 	}
 	v := embedded.Verdict{Cause: node.Cause, Reason: node.Reason, Remedy: node.Remedy}
-	e.show(v, func(p *page) { p.line("The node has restarted."); printVerdict(p, v) })
+	e.Show(v, func(p *page) { p.Line("The node has restarted."); printVerdict(p, v) })
 	return nil
 }
 
@@ -47,27 +48,12 @@ func isNodeRunning(dir string) bool {
 
 // awaitRestart waits for a node that has given up its directory, so that the next command finds it
 // running. It returns false if the start takes long, as when the projection is rebuilt.
-func (e *env) awaitRestart(dir string) (_ nodefile.Info, ok bool) {
-	ctx, cancel := context.WithTimeout(e.ctx, reloadTimeout)
+func awaitRestart(e *env, dir string) (_ nodefile.Info, ok bool) {
+	ctx, cancel := context.WithTimeout(e.Ctx, reloadTimeout)
 	defer cancel()
 	for {
 		if node, err := nodefile.Read(dir); err == nil || !wait.For(ctx, 50*time.Millisecond) {
 			return node, err == nil
 		}
-	}
-}
-
-// printVerdict prints why a node does not write, and nothing if it may.
-func printVerdict(p *page, v embedded.Verdict) {
-	if !v.MayWrite() {
-		p.field("trusted", "NO: "+v.Reason)
-		p.field("cause", string(v.Cause))
-		printChoices(p, v)
-	}
-}
-
-func printChoices(p *page, v embedded.Verdict) {
-	for _, choice := range v.Choices() {
-		p.field("remedy", choice)
 	}
 }

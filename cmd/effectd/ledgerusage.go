@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -14,41 +16,41 @@ type ledgerUsageCmd struct{ target }
 
 // Run implements the command.
 func (c *ledgerUsageCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		u, err := l.Usage(ctx)
 		if err != nil {
 			return err
 		}
-		e.show(u, func(p *page) { printStorageUsage(p, &u) })
+		e.Show(u, func(p *page) { printStorageUsage(p, &u) })
 		return nil
 	})
 }
 
 func printStorageUsage(p *page, u *wire.UsageReply) {
-	p.field("records", formatUsage(u.Usage.EffectRecords, u.Limits.EffectRecords, formatNumber))
-	p.field("live state", formatUsage(u.Usage.LiveBytes, u.Limits.LiveBytes, formatSize)+", "+formatSize(u.LiveKept)+" reserved for unsettled effects")
-	p.field("log", formatSize(u.Usage.LogBytes)+" of "+formatSize(u.Limits.LogBytes)+", "+formatSize(u.LogKept)+" reserved for unsettled effects, "+formatSize(u.LogFree)+" free")
-	payloads := formatNumber(u.Payloads.Count) + ", " + formatSize(u.Payloads.Bytes) + " of " + formatSize(u.Payloads.Max)
+	p.Field("records", formatUsage(u.Usage.EffectRecords, u.Limits.EffectRecords, words.Number))
+	p.Field("live state", formatUsage(u.Usage.LiveBytes, u.Limits.LiveBytes, display.Size)+", "+display.Size(u.LiveKept)+" reserved for unsettled effects")
+	p.Field("log", display.Size(u.Usage.LogBytes)+" of "+display.Size(u.Limits.LogBytes)+", "+display.Size(u.LogKept)+" reserved for unsettled effects, "+display.Size(u.LogFree)+" free")
+	payloads := words.Number(u.Payloads.Count) + ", " + display.Size(u.Payloads.Bytes) + " of " + display.Size(u.Payloads.Max)
 	if u.Payloads.Reason != "" {
 		payloads = "disabled: " + u.Payloads.Reason
 	}
-	p.field("protected payloads", payloads)
-	p.line("")
+	p.Field("protected payloads", payloads)
+	p.Line("")
 	if len(u.Items) > 0 {
-		p.row("USER", "OPERATION", "RECORDS", "BYTES", "OPEN", "PROTECTED")
+		p.Row("USER", "OPERATION", "RECORDS", "BYTES", "OPEN", "PROTECTED")
 		for _, h := range u.Items {
 			who, what := string(h.Principal), string(h.Operation)
 			if who == "" {
 				who, what = "(other tenants)", "(all)"
 			}
-			p.row(who, what, formatNumber(h.Records), formatSize(h.Bytes), formatNumber(h.Open), formatNumber(h.Protected))
+			p.Row(who, what, words.Number(h.Records), display.Size(h.Bytes), words.Number(h.Open), words.Number(h.Protected))
 		}
-		p.line("")
+		p.Line("")
 	}
-	p.row("CAN BE GARBAGE-COLLECTED BY", "RECORDS")
+	p.Row("CAN BE GARBAGE-COLLECTED BY", "RECORDS")
 	for i, c := range u.Collectable {
 		if i == 0 || c.Records > u.Collectable[i-1].Records {
-			p.row(formatClockTime(c.By), formatNumber(c.Records))
+			p.Row(display.Time(c.By), words.Number(c.Records))
 		}
 	}
 }

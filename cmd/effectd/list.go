@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -60,14 +59,14 @@ func (c *listCmd) Run(e *env) error {
 		return err
 	}
 	if c.CSV && hasLimit {
-		e.note("warning: --csv exports all pages, and --limit only sets the page size; to export fewer effects, use a filter " +
+		e.Note("warning: --csv exports all pages, and --limit only sets the page size; to export fewer effects, use a filter " +
 			"such as --since")
 	}
 	if c.AsOf != "" {
 		return c.runAsOf(e, r)
 	}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		if err := e.checkAttentionFilter(l, r); err != nil {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		if err := checkAttentionFilter(e, l, r); err != nil {
 			return err
 		}
 		var unknown []wire.Effect
@@ -84,22 +83,22 @@ func (c *listCmd) Run(e *env) error {
 					unknown = append(unknown, x)
 				}
 			}
-			return listedPage{list, list.Items, list.Cursor, e.now()}, explainUnknownFilter(err)
+			return listedPage{list, list.Items, list.Cursor, e.Now()}, explainUnknownFilter(err)
 		})
 		if err != nil {
 			return err
 		}
 		if isEmpty {
-			e.explainEmptyList(r, c.tenant(), c.lookUpFacts(ctx, l, r))
+			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
 		}
-		e.noteOmittedSubtasks(l, r)
-		e.noteRequestsWithoutEffects(l, r)
+		noteOmittedSubtasks(e, l, r)
+		noteRequestsWithoutEffects(e, l, r)
 		gap.note(e)
 		if len(unknown) > 0 {
-			e.printUnknownListingHint(unknown...)
+			e.PrintUnknownListingHint(unknown...)
 		}
-		if contradicted && !c.CSV && !e.json {
-			e.note("  → to see the evidence of an open contradiction and how to close it, run: effectd get EFFECT")
+		if contradicted && !c.CSV && !e.JSON {
+			e.Note("  → to see the evidence of an open contradiction and how to close it, run: effectd get EFFECT")
 		}
 		return nil
 	})
@@ -120,7 +119,7 @@ func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (i
 	if c.selectsNotDone() || c.selectsAttention() {
 		printTable = printNotDoneTable
 		defer func() {
-			if notes.printWarnings(e); !c.CSV && !e.json && c.AsOf == "" {
+			if notes.printWarnings(e); !c.CSV && !e.JSON && c.AsOf == "" {
 				notes.printHints(e)
 			}
 		}()
@@ -132,7 +131,7 @@ func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (i
 		return c.forEachPage(e, func(cursor string) (string, error) {
 			list, err := read(cursor)
 			// A page ends after a number of effects were scanned, even if none of them matched.
-			for err == nil && len(list.effects) == 0 && list.cursor != "" && !e.json {
+			for err == nil && len(list.effects) == 0 && list.cursor != "" && !e.JSON {
 				list, err = read(list.cursor)
 			}
 			if err == nil {
@@ -146,8 +145,8 @@ func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (i
 	if !c.CSV {
 		isFirst := true
 		err := each(func(list listedPage) error {
-			if len(list.effects) > 0 || isFirst || e.json {
-				e.show(list.reply, func(p *page) { printTable(p, list.effects, list.now) })
+			if len(list.effects) > 0 || isFirst || e.JSON {
+				e.Show(list.reply, func(p *page) { printTable(p, list.effects, list.now) })
 			}
 			isFirst = false
 			return nil
@@ -156,7 +155,7 @@ func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (i
 	}
 	// An export with missing currencies would look complete, so a failed lookup fails it. A past
 	// state must stay readable while the node or its settings are broken.
-	units, err := e.loadUnits()
+	units, err := e.LoadUnits()
 	if err != nil && c.AsOf == "" {
 		return false, err
 	}
@@ -164,7 +163,7 @@ func (c *listCmd) print(e *env, read func(cursor string) (listedPage, error)) (i
 	if c.Timezone != "" {
 		export.Zone, _ = parseZone(c.Timezone) // already validated
 	}
-	err = export.Write(e.out, func(add func(*wire.Effect) error) error {
+	err = export.Write(e.Out, func(add func(*wire.Effect) error) error {
 		return each(func(list listedPage) (err error) {
 			for i := 0; i < len(list.effects) && err == nil; i++ {
 				err = add(&list.effects[i])
@@ -182,7 +181,7 @@ func (c *listCmd) selectsAttention() bool { return c.Attention || c.Cause != "" 
 func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
 	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
 		Subtasks: c.Subtasks, Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
-			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: c.principal(c.User), Subject: c.Subject, Contradicted: c.Contradicted,
+			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: c.PrincipalOf(c.User), Subject: c.Subject, Contradicted: c.Contradicted,
 			NotDone: c.NotDone, Dropped: c.Dropped, Attention: c.selectsAttention(), Cause: c.Cause}}
 	if r.Attention && c.AsOf != "" {
 		return r, clierr.Usage("--attention and --cause cannot be used with --as-of, because the log does not record every wait", "for a past state, use --not-done")
@@ -194,14 +193,14 @@ func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
 		}
 	}
 	if c.ApprovedBy != nil {
-		if r.ApprovedBy = c.principal(*c.ApprovedBy); r.ApprovedBy == "" {
+		if r.ApprovedBy = c.PrincipalOf(*c.ApprovedBy); r.ApprovedBy == "" {
 			return r, clierr.Usage("the value of --approved-by is empty", "specify a user, or omit the flag")
 		}
 	}
 	if c.Subtasks && c.Task == "" {
 		return r, clierr.Usage("--subtasks requires --task", "specify a task, or omit the flag to list the effects of all tasks")
 	}
-	least, err := c.MinCost.resolve(e, "min-cost")
+	least, err := c.MinCost.Resolve(e, "min-cost")
 	if err != nil {
 		return r, err
 	}
@@ -213,27 +212,22 @@ func (c *listCmd) buildRequest(e *env) (wire.ListRequest, error) {
 		return r, err
 	}
 	if c.CSV {
-		e.warnAboutMinutes("since", c.Since)
+		e.WarnAboutMinutes("since", c.Since)
 	}
-	if r.Since, err = parsePastTime("since", c.Since, e.now(), zone); err != nil {
+	if r.Since, err = parsePastTime("since", c.Since, e.Now(), zone); err != nil {
 		return r, err
 	}
-	r.Until, err = parsePastTime("until", c.Until, e.now(), zone)
+	r.Until, err = parsePastTime("until", c.Until, e.Now(), zone)
 	return r, err
-}
-
-// principal returns the principal for a user's name, which may start with the tenant.
-func (t *target) principal(name string) events.Principal {
-	return events.Principal(strings.TrimPrefix(name, string(t.tenant())+"/"))
 }
 
 // runAsOf lists the effects as of an earlier log position or time.
 func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
-	snapshot, damage, err := c.loadState(e, c.target)
+	snapshot, damage, err := c.LoadState(e, c.target)
 	if err != nil {
 		return err
 	}
-	part := replay.Part{Tenant: c.tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
+	part := replay.Part{Tenant: c.Tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
 	part.Search = aggregate.SearchFor(r.Search)
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
@@ -245,7 +239,7 @@ func (c *listCmd) runAsOf(e *env, r wire.ListRequest) error {
 		return err
 	}
 	if isEmpty {
-		e.explainEmptyList(r, c.tenant(), factsAt(snapshot, c.tenant(), r))
+		explainEmptyList(e, r, c.Tenant(), factsAt(snapshot, c.Tenant(), r))
 	}
-	return e.reportDamage(damage)
+	return e.ReportDamage(damage)
 }

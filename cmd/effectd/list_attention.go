@@ -9,14 +9,14 @@ import (
 
 func printAttentionTable(p *page, items []wire.Effect, now time.Time) {
 	if len(items) == 0 {
-		p.line("no effects")
+		p.Line("no effects")
 		return
 	}
-	p.row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
+	p.Row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), string(concernOf(x).Cause), string(x.Operation), x.Resource, string(x.RunID), originalCausalID(x),
-			p.amounts(x.MaxCost), string(x.Advice), formatAge(x.CreatedAt, now))
+		p.Row(string(x.EffectID), string(concernOf(x).Cause), string(x.Operation), x.Resource, string(x.RunID), originalCausalID(x),
+			p.Amounts(x.MaxCost), string(x.Advice), formatAge(x.CreatedAt, now))
 	}
 }
 
@@ -28,21 +28,21 @@ func concernOf(x *wire.Effect) wire.Concern {
 }
 
 // checkAttentionFilter refuses a filter that would give an empty list for the wrong reason.
-func (e *env) checkAttentionFilter(l *client.Client, r wire.ListRequest) error {
+func checkAttentionFilter(e *env, l *client.Client, r wire.ListRequest) error {
 	if !r.Attention {
 		return nil
 	}
-	if err := checkAttentionSupport(e.ctx, l); err != nil || hintForRequests[r.Cause] != "" {
+	if err := checkAttentionSupport(e.Ctx, l); err != nil || hintForRequests[r.Cause] != "" {
 		return err
 	}
-	return checkCause(e.ctx, l, r.Cause)
+	return checkCause(e.Ctx, l, r.Cause)
 }
 
 // noteRequestsWithoutEffects points to the work that needs attention, but that no list of effects has.
-func (e *env) noteRequestsWithoutEffects(l *client.Client, r wire.ListRequest) {
+func noteRequestsWithoutEffects(e *env, l *client.Client, r wire.ListRequest) {
 	causes := map[wire.AttentionCause]bool{r.Cause: true}
 	if r.Attention && r.Cause == "" {
-		a, _ := l.Attention(e.ctx) // not every role may ask
+		a, _ := l.Attention(e.Ctx) // not every role may ask
 		for _, item := range a.Items {
 			if r.Operation == "" || r.Operation == item.Operation {
 				causes[item.Cause] = true
@@ -51,7 +51,7 @@ func (e *env) noteRequestsWithoutEffects(l *client.Client, r wire.ListRequest) {
 	}
 	for _, cause := range []wire.AttentionCause{wire.AttentionDenied, wire.AttentionQueued} {
 		if causes[cause] {
-			e.note("note: %s requests are not included; %s", cause, hintForRequests[cause])
+			e.Note("note: %s requests are not included; %s", cause, hintForRequests[cause])
 		}
 	}
 }

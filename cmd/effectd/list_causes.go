@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
@@ -32,17 +31,8 @@ func (c *listCmd) lookUpFacts(ctx context.Context, l *client.Client, r wire.List
 		var refusal *wire.Error
 		f.isTaskMissing = errors.As(err, &refusal) && refusal.Code == wire.UnknownTask
 	}
-	f.users = c.localUsers()
+	f.users = c.LocalUsers()
 	return f
-}
-
-// listOperations returns the registered operations, or nil if they cannot be listed.
-func listOperations(ctx context.Context, l *client.Client) []wire.Operation {
-	list, err := l.Operations(ctx)
-	if err != nil {
-		return nil
-	}
-	return append([]wire.Operation{}, list.Items...)
 }
 
 func factsAt(m replay.Moment, tenant events.Tenant, r wire.ListRequest) filterFacts {
@@ -54,7 +44,7 @@ func factsAt(m replay.Moment, tenant events.Tenant, r wire.ListRequest) filterFa
 }
 
 // explainEmptyList names the filters of r that probably caused an empty list.
-func (e *env) explainEmptyList(r wire.ListRequest, tenant events.Tenant, f filterFacts) {
+func explainEmptyList(e *env, r wire.ListRequest, tenant events.Tenant, f filterFacts) {
 	causes := slices.DeleteFunc([]string{
 		explainOperation(r.Operation, f.operations),
 		explainUser("--user", r.Principal, events.RoleProducer, tenant, f.users),
@@ -66,7 +56,7 @@ func (e *env) explainEmptyList(r wire.ListRequest, tenant events.Tenant, f filte
 	switch {
 	case until != 0 && until <= since:
 		causes = append(causes, "the time range is empty, because --until is not later than --since; the --until time is exclusive")
-	case since > events.InstantOf(e.now()):
+	case since > events.InstantOf(e.Now()):
 		causes = append(causes, "--since is in the future")
 	}
 	if f.isTaskMissing {
@@ -87,29 +77,8 @@ func (e *env) explainEmptyList(r wire.ListRequest, tenant events.Tenant, f filte
 		}
 	}
 	for _, cause := range causes {
-		e.note("note: %s", sanitize(cause))
+		e.Note("note: %s", sanitize(cause))
 	}
-}
-
-// explainOperation returns a note if no registered operation has the name, and "" otherwise.
-func explainOperation(name events.OperationName, registered []wire.Operation) string {
-	if name == "" || registered == nil || slices.ContainsFunc(registered, func(o wire.Operation) bool { return o.Name == name }) {
-		return ""
-	}
-	text := fmt.Sprintf("--operation: there is no operation %s", name)
-	switch name {
-	case "json", "yaml", "wide", "table", "csv":
-		return text + "; -o is short for --operation, and the output formats are --json and, for list, --csv"
-	}
-	var names []string
-	for _, o := range registered {
-		names = append(names, string(o.Name))
-	}
-	const mostNames = 10
-	if names = slices.Compact(names); len(names) == 0 || len(names) > mostNames {
-		return text + "; to list the operations, run: effectd operation list"
-	}
-	return text + "; the operations are: " + strings.Join(names, ", ")
 }
 
 func explainUser(flag string, name events.Principal, role events.Role, tenant events.Tenant, users []events.User) string {
@@ -140,26 +109,19 @@ func explainMinCost(least *events.Amounts, registered []wire.Operation) string {
 }
 
 // noteOmittedSubtasks tells the user if the list leaves out the effects of subtasks.
-func (e *env) noteOmittedSubtasks(l *client.Client, r wire.ListRequest) {
+func noteOmittedSubtasks(e *env, l *client.Client, r wire.ListRequest) {
 	if r.TaskID == "" || r.Subtasks {
 		return
 	}
 	r.Subtasks, r.Cursor, r.Limit = true, "", defaultPageRows
 	// If a lookup fails, only the note is missing. An approver may list effects, but not tasks.
-	tasks, err := l.TaskList(e.ctx, wire.TaskListRequest{Under: r.TaskID, Limit: 2})
+	tasks, err := l.TaskList(e.Ctx, wire.TaskListRequest{Under: r.TaskID, Limit: 2})
 	hasSubtasks := len(tasks.Items) > 1
 	if err != nil {
-		list, _ := l.List(e.ctx, r)
+		list, _ := l.List(e.Ctx, r)
 		hasSubtasks = slices.ContainsFunc(list.Items, func(x wire.Effect) bool { return x.TaskID != r.TaskID })
 	}
 	if hasSubtasks {
-		e.note("note: the task %s has subtasks, whose effects are not listed; to include them, add --subtasks", sanitize(string(r.TaskID)))
-	}
-}
-
-// noteUnknownOperation tells the user if a filter names an operation that is not registered.
-func (e *env) noteUnknownOperation(l *client.Client, name string) {
-	if cause := explainOperation(events.OperationName(name), listOperations(e.ctx, l)); cause != "" {
-		e.note("note: %s", sanitize(cause))
+		e.Note("note: the task %s has subtasks, whose effects are not listed; to include them, add --subtasks", sanitize(string(r.TaskID)))
 	}
 }

@@ -105,12 +105,12 @@ func (g *exportGap) note(e *env) {
 		return
 	}
 	if g.isUnmeasured {
-		e.note("warning: the ledger may have collected old effects, and this file omits any that have been collected; effectd report includes their spending")
+		e.Note("warning: the ledger may have collected old effects, and this file omits any that have been collected; effectd report includes their spending")
 		return
 	}
 	maps.DeleteFunc(g.amounts, func(_ events.Unit, n int64) bool { return n <= 0 })
 	if len(g.amounts) > 0 {
-		e.note("warning: this file lacks %s of the spending that effectd report shows for the period; an export omits effects that "+
-			"have been collected, and those that were requested before the period", e.units().FormatCost(g.amounts))
+		e.Note("warning: this file lacks %s of the spending that effectd report shows for the period; an export omits effects that "+
+			"have been collected, and those that were requested before the period", e.Units().FormatCost(g.amounts))
 	}
 }

@@ -14,22 +14,22 @@ import (
 
 func printNotDoneTable(p *page, items []wire.Effect, now time.Time) {
 	if len(items) == 0 {
-		p.line("no effects")
+		p.Line("no effects")
 		return
 	}
-	p.row("EFFECT", "REASON", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE", "NEXT")
+	p.Row("EFFECT", "REASON", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE", "NEXT")
 	var totals batchTotals
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), describeNotDone(x), string(x.Operation), x.Resource, string(x.RunID), originalCausalID(x),
-			p.amounts(x.MaxCost), string(x.Advice), formatAge(x.CreatedAt, now), nextActionFor(x))
+		p.Row(string(x.EffectID), describeNotDone(x), string(x.Operation), x.Resource, string(x.RunID), originalCausalID(x),
+			p.Amounts(x.MaxCost), string(x.Advice), formatAge(x.CreatedAt, now), nextActionFor(x))
 		totals.add(x.MaxCost, x.CreatedAt)
 	}
-	p.line("total: " + describeRequested(p, totals))
+	p.Line("total: " + describeRequested(p, totals))
 }
 
 func describeRequested(p *page, t batchTotals) string {
-	return strings.TrimSuffix(formatCount(t.count, "step", "steps")+", "+p.amounts(t.sum), ", ")
+	return strings.TrimSuffix(words.Count(t.count, "step", "steps")+", "+p.Amounts(t.sum), ", ")
 }
 
 // nextActionFor abbreviates the hint that applies to a step that is not done.
@@ -101,40 +101,40 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 
 func (n *notDoneNotes) printWarnings(e *env) {
 	if n.beforeGap > 0 {
-		e.note("warning: %s %s", formatCount(n.beforeGap, "step is", "steps are"), words.GapWarning)
+		e.Note("warning: %s %s", words.Count(n.beforeGap, "step is", "steps are"), words.GapWarning)
 	}
 	if len(n.keyless) > 0 {
-		e.note("warning: steps of %s were requested without a business key (\"unique\" in the operation file); %s",
+		e.Note("warning: steps of %s were requested without a business key (\"unique\" in the operation file); %s",
 			sanitize(strings.Join(slices.Sorted(maps.Keys(n.keyless)), ", ")), words.KeylessWarning)
 	}
 }
 
 func (n *notDoneNotes) printHints(e *env) {
 	if n.pages > 1 {
-		e.notePage(func(p *page) { p.line("total of all pages: " + describeRequested(p, n.totals)) })
+		e.NotePage(func(p *page) { p.Line("total of all pages: " + describeRequested(p, n.totals)) })
 	}
 	if n.hasRetryable {
-		e.note("  → where the advice is retry, an operator can run effectd retry EFFECT; or the producer can submit the same request with the same --run-id and --step, and with --retry (or --queue --retry-of EFFECT)")
+		e.Note("  → where the advice is retry, an operator can run effectd retry EFFECT; or the producer can submit the same request with the same --run-id and --step, and with --retry (or --queue --retry-of EFFECT)")
 	}
 	if n.hasReplaceable {
-		e.note("  → once the cause is fixed, the producer can submit the request or its file with the same --run-id and step, and with --replace")
+		e.Note("  → once the cause is fixed, the producer can submit the request or its file with the same --run-id and step, and with --replace")
 	}
 	if n.hasCall {
-		e.note("  → a step that its producer performs with once gets another attempt when the program calls again with the same key")
+		e.Note("  → a step that its producer performs with once gets another attempt when the program calls again with the same key")
 	}
 	if n.hasObstacle {
-		e.note("  → some steps cannot be replaced, and their details give the reason")
+		e.Note("  → some steps cannot be replaced, and their details give the reason")
 	}
 	if n.hasCollected {
-		e.note("  → a collected step cannot be retried or replaced, and its advice is stop; %s", checkBeforeNewStep)
+		e.Note("  → a collected step cannot be retried or replaced, and its advice is stop; %s", checkBeforeNewStep)
 	}
 	if n.hasAny {
-		e.note("  → to see a step's details and what to do next, run: effectd get EFFECT")
+		e.Note("  → to see a step's details and what to do next, run: effectd get EFFECT")
 	}
 	if n.hasCall { // revoking would block its key permanently
-		e.note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT")
+		e.Note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT")
 	} else if n.hasDropped {
-		e.note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT; to end every dropped step permanently, run: effectd revoke --dropped")
+		e.Note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT; to end every dropped step permanently, run: effectd revoke --dropped")
 	}
 }
 

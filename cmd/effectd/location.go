@@ -12,14 +12,14 @@ import (
 	"github.com/effectd/effectd/events/objectstore"
 )
 
-// backupFromEnvironment returns the location in EFFECTD_BACKUP, or "" if the variable is not set.
-func (e *env) backupFromEnvironment() (string, error) {
-	location := e.getenv("EFFECTD_BACKUP")
+// BackupFromEnvironment returns the location in EFFECTD_BACKUP, or "" if the variable is not set.
+func (e *env) BackupFromEnvironment() (string, error) {
+	location := e.Getenv("EFFECTD_BACKUP")
 	switch {
 	case location == "":
 		return "", nil
 	case !objectstore.IsURL(location):
-		return filepath.Abs(e.resolvePath(location))
+		return filepath.Abs(e.ResolvePath(location))
 	}
 	if err := objectstore.CheckURL(location); err != nil {
 		return "", clierr.Usage("EFFECTD_BACKUP: "+err.Error(), "set it to a directory or to s3://BUCKET/PREFIX")
@@ -28,7 +28,7 @@ func (e *env) backupFromEnvironment() (string, error) {
 }
 
 // A locationMapper decodes a flag that is either a directory or an s3:// URL.
-type locationMapper struct{ mustExist bool }
+type locationMapper struct{ MustExist bool }
 
 // Decode implements [kong.Mapper].
 func (m locationMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
@@ -42,7 +42,7 @@ func (m locationMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) er
 	}
 	location = kong.ExpandPath(location)
 	target.SetString(location)
-	if !m.mustExist {
+	if !m.MustExist {
 		return nil
 	}
 	info, err := os.Stat(location)

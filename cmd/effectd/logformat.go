@@ -33,13 +33,13 @@ func formatStringerAttr(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// reportErrorToLog is like [env.reportError], but instead of printing the error, it writes the
+// reportErrorToLog is like [env.ReportError], but instead of printing the error, it writes the
 // error and the suggested next step to log as a single record.
-func (e *env) reportErrorToLog(log *slog.Logger, err error) exitStatus {
+func reportErrorToLog(e *env, log *slog.Logger, err error) exitStatus {
 	var text strings.Builder
 	captured := *e
-	captured.err = &text
-	code := captured.reportError(err)
+	captured.Err = &text
+	code := captured.ReportError(err)
 	attrs := []any{"err", err, "exit_code", code}
 	if _, next, ok := strings.Cut(text.String(), "→ "); ok {
 		attrs = append(attrs, "next", strings.TrimSpace(next))

@@ -20,7 +20,7 @@ func (manCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.printf("%s", strings.TrimSuffix(renderManual(parser.Model), "\n"))
+	e.Printf("%s", strings.TrimSuffix(renderManual(parser.Model), "\n"))
 	return nil
 }
 
@@ -61,7 +61,7 @@ func renderManual(app *kong.Application) string {
 			m.writeMacro("PP")
 			m.writeParagraph("Example: " + x.comment)
 			m.writeMacro("IP")
-			m.writeParagraph(x.command)
+			m.writeParagraph(x.Command)
 		}
 	}
 	m.writeMacro("SH", "COMMON FLAGS")

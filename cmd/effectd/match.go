@@ -78,8 +78,8 @@ func (c *matchCmd) Run(e *env) error {
 	if c.KeyColumn == "" {
 		return clierr.Usage("the value of --key-column is empty", "name the column that contains the identifier")
 	}
-	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error {
-		status, err := l.Status(e.ctx)
+	return c.CallWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error {
+		status, err := l.Status(e.Ctx)
 		if err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func (c *matchCmd) Run(e *env) error {
 			return err
 		}
 		options.Gaps, options.KeyColumns = status.Gaps, statement.KeyColumns
-		ledger, err := match.ReadBooks(e.ctx, match.Node{Client: l}, options, status.Time)
+		ledger, err := match.ReadBooks(e.Ctx, match.Node{Client: l}, options, status.Time)
 		if err != nil {
 			return err
 		}
@@ -124,18 +124,18 @@ func (c *matchCmd) buildOptions(e *env, l *client.Client, declared words.Units) 
 	if err != nil {
 		return nil, err
 	}
-	since, sinceErr := parsePastTime("since", c.Since, e.now(), zone)
-	until, untilErr := parsePastTime("until", c.Until, e.now(), zone)
+	since, sinceErr := parsePastTime("since", c.Since, e.Now(), zone)
+	until, untilErr := parsePastTime("until", c.Until, e.Now(), zone)
 	if err := cmp.Or(sinceErr, untilErr); err != nil {
 		return nil, err
 	}
-	e.warnAboutMinutes("since", c.Since)
+	e.WarnAboutMinutes("since", c.Since)
 	o.Since, _ = events.ParseInstant(since) // already validated; empty means unbounded
 	o.Until, _ = events.ParseInstant(until)
 	if o.Until != 0 && o.Until <= o.Since {
 		return nil, clierr.Usage("--until must be later than --since", "pass the statement's first day, and the day after its last")
 	}
-	operations, err := l.Operations(e.ctx)
+	operations, err := l.Operations(e.Ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -194,7 +194,7 @@ func (c *matchCmd) readStatement(e *env, o *match.Options) (_ *match.Statement, 
 		return nil, "", err
 	}
 	layout := match.Layout{KeyColumn: c.KeyColumn, AmountColumn: c.AmountColumn, DateColumn: c.DateColumn, Decimal: c.Decimal,
-		CreditColumn: c.CreditColumn, Where: c.Where, PaidStatuses: c.PaidStatus, By: c.By, Now: e.now()}
+		CreditColumn: c.CreditColumn, Where: c.Where, PaidStatuses: c.PaidStatus, By: c.By, Now: e.Now()}
 	if layout.Currency, _ = o.Units.Currency(o.Unit); c.Unit == string(o.Unit) {
 		layout.Currency.Exponent = 0
 	}
@@ -211,7 +211,7 @@ func (c *matchCmd) checkCoverage(e *env, ledger *match.Books) error {
 		cause, next = "the policy may hide effects of "+c.Operation+" from you", "use --as NAME with an operator who may observe all of them"
 	case ledger.Unlisted > 0:
 		cause = fmt.Sprintf("%s of %s cannot be compared, because of collection or a change while the ledger was read",
-			formatCount(ledger.Unlisted, "effect", "effects"), c.Operation)
+			words.Count(ledger.Unlisted, "effect", "effects"), c.Operation)
 		next = "if effects have been collected, match with --by key, or check each one and use effectd settle EFFECT; otherwise, run the command again"
 	default:
 		return nil
@@ -219,7 +219,7 @@ func (c *matchCmd) checkCoverage(e *env, ledger *match.Books) error {
 	if mayHideOwner := ledger.IsRestricted || c.By != match.ByKey; c.Settle && mayHideOwner {
 		return clierr.Hint(errors.New("nothing was settled, since a row may belong to another effect: "+cause), "%s", next)
 	}
-	e.note("warning: %s; a row may belong to such an effect", cause)
+	e.Note("warning: %s; a row may belong to such an effect", cause)
 	return nil
 }
 
@@ -234,25 +234,25 @@ func (c *matchCmd) settleResolvable(e *env, s *batchSettler, result *match.Resul
 		}
 	}
 	if result.HasFewExamples {
-		e.notePage(func(p *page) { printWholeRows(p, result) })
+		e.NotePage(func(p *page) { printWholeRows(p, result) })
 	}
 	if len(findings) == 0 {
 		return 0, nil
 	}
 	if err := s.confirm(c.Yes, func(p *page) {
 		totals.print(p, events.OutcomeSucceeded)
-		p.field("evidence", source)
+		p.Field("evidence", source)
 		if result.HasFewExamples {
-			p.field("WARNING", "fewer than two rows agree, so check that each resolvable row above is a completed payment, and not incoming, pending or reversed")
+			p.Field("WARNING", "fewer than two rows agree, so check that each resolvable row above is a completed payment, and not incoming, pending or reversed")
 		}
 		if c.By.CanRecur() && !findings[0].Rows[0].HasDate() {
-			p.field("WARNING", "no column of dates was found, so another payment with the same key and amount matches too; if there is one, pass --date-column")
+			p.Field("WARNING", "no column of dates was found, so another payment with the same key and amount matches too; if there is one, pass --date-column")
 		}
 	}); err != nil {
 		return 0, err
 	}
-	bar := newProgress(e.err)
-	defer bar.close()
+	bar := newProgress(e.Err)
+	defer bar.Close()
 	for i, f := range findings {
 		evidence := wire.OperatorEvidence{Who: string(s.operator()), Source: source, Reference: citeLine(f.Rows[0].Line)}
 		refusal, err := s.settle(f.Entries[0].Review, wire.SettleRequest{Outcome: events.OutcomeSucceeded, Evidence: evidence.Document()}, false)
@@ -265,7 +265,7 @@ func (c *matchCmd) settleResolvable(e *env, s *batchSettler, result *match.Resul
 			f.Class, f.Detail = match.Agrees, "settled from this statement"
 			settled++
 		}
-		bar.updateBar("settling", uint64(i+1), uint64(len(findings)))
+		bar.UpdateBar("settling", uint64(i+1), uint64(len(findings)))
 	}
 	return settled, c.writeFiles(result)
 }

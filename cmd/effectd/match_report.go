@@ -6,6 +6,8 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/match"
 )
 
@@ -14,23 +16,23 @@ const maxShownFindings = 20
 
 func (c *matchCmd) printWarnings(e *env, result *match.Result, ledger *match.Books) {
 	if n := len(result.Notes); n > 0 {
-		e.note("note: ignored %s with a balance or a note, beginning with line %d", formatCount(n, "line", "lines"), result.Notes[0])
+		e.Note("note: ignored %s with a balance or a note, beginning with line %d", words.Count(n, "line", "lines"), result.Notes[0])
 	}
 	if result.Excluded > 0 {
-		e.note("warning: --where leaves out %s with an effect's key, which may include a return or a second payment", formatCount(result.Excluded, "row", "rows"))
+		e.Note("warning: --where leaves out %s with an effect's key, which may include a return or a second payment", words.Count(result.Excluded, "row", "rows"))
 	}
 	if result.MatchedRows+result.Excluded == 0 {
-		e.note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
+		e.Note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
 	}
 	printMatchDoubts(e, result.Doubts())
 	if result.IsSignInDoubt {
-		e.note("warning: the file does not show whether payments are negative or positive; pass --sign negative or --sign positive")
+		e.Note("warning: the file does not show whether payments are negative or positive; pass --sign negative or --sign positive")
 	}
 	if c.AmountColumn == "" {
-		e.note("warning: without --amount-column, amounts are not compared, and a return counts as a payment")
+		e.Note("warning: without --amount-column, amounts are not compared, and a return counts as a payment")
 	}
 	if ledger.Foreign > 0 {
-		e.note("warning: the comparison leaves out %s in other currencies", formatCount(ledger.Foreign, "effect", "effects"))
+		e.Note("warning: the comparison leaves out %s in other currencies", words.Count(ledger.Foreign, "effect", "effects"))
 	}
 }
 
@@ -43,7 +45,7 @@ func printMatchDoubts(e *env, doubts []*match.Doubt) {
 		if n := len(d.Lines) - maxShownFindings; n > 0 {
 			lines += fmt.Sprintf(" and %d more", n)
 		}
-		e.note("warning: %s: the row counts as agreeing, but may not be a payment, because its %s is %.80q; "+
+		e.Note("warning: %s: the row counts as agreeing, but may not be a payment, because its %s is %.80q; "+
 			"check it with the service, and select the payments with --where COLUMN=VALUE", lines, sanitize(d.Column), d.Value)
 	}
 }
@@ -67,20 +69,20 @@ func (c *matchCmd) report(e *env, result *match.Result, settled int) error {
 	summary := result.Summarize()
 	summary.Settled = settled
 	allAgree := summary.Counts[match.Agrees] == len(result.Findings)
-	if e.json {
+	if e.JSON {
 		for _, f := range result.Findings {
 			if f.Class != match.Agrees {
-				e.printJSON(result.Describe(f))
+				e.PrintJSON(result.Describe(f))
 			}
 		}
 	} else if !allAgree {
-		e.printPage(func(p *page) { printMatchFindings(p, result) })
+		e.PrintPage(func(p *page) { printMatchFindings(p, result) })
 	}
-	e.show(summary, func(p *page) { printMatchSummary(p, summary) })
+	e.Show(summary, func(p *page) { printMatchSummary(p, summary) })
 	if allAgree {
 		return nil
 	}
-	if !e.json {
+	if !e.JSON {
 		c.printHints(e, summary.Counts)
 	}
 	return exitRefused
@@ -91,9 +93,9 @@ func printMatchFindings(p *page, result *match.Result) {
 		if n == nil {
 			return "-"
 		}
-		return p.figure(result.Unit, *n)
+		return p.Figure(result.Unit, *n)
 	}
-	p.row("CLASS", "KEY", "LINE", "LEDGER", "STATEMENT", "EFFECT", "DETAIL")
+	p.Row("CLASS", "KEY", "LINE", "LEDGER", "STATEMENT", "EFFECT", "DETAIL")
 	omitted := 0
 	for _, class := range match.Classes {
 		shown := 0
@@ -106,20 +108,20 @@ func printMatchFindings(p *page, result *match.Result) {
 				continue
 			}
 			l := result.Describe(f)
-			p.row(string(class), l.Key, l.JoinLines(), figure(l.Ledger), figure(l.Statement), cmp.Or(l.JoinEffects(), "-"), l.Detail)
+			p.Row(string(class), l.Key, l.JoinLines(), figure(l.Ledger), figure(l.Statement), cmp.Or(l.JoinEffects(), "-"), l.Detail)
 		}
 	}
 	if omitted > 0 {
-		p.line(fmt.Sprintf("and %d more, which --out FILE lists", omitted))
+		p.Line(fmt.Sprintf("and %d more, which --out FILE lists", omitted))
 	}
-	p.line("")
+	p.Line("")
 }
 
 // printWholeRows shows every cell of the rows that name an unknown effect.
 func printWholeRows(p *page, result *match.Result) {
 	for _, f := range result.Findings {
 		if f.HasRowOfUnknown() {
-			p.line(fmt.Sprintf("line %d (%s): %s", f.Rows[0].Line, f.Class, result.Cells(f.Rows[0])))
+			p.Line(fmt.Sprintf("line %d (%s): %s", f.Rows[0].Line, f.Class, result.Cells(f.Rows[0])))
 		}
 	}
 }
@@ -129,37 +131,37 @@ func printMatchSummary(p *page, s match.Summary) {
 	if s.Unit != "" {
 		header = append(header, "LEDGER", "STATEMENT")
 	}
-	p.row(header...)
+	p.Row(header...)
 	for _, class := range match.Classes {
 		if s.Counts[class] == 0 && class != match.Agrees {
 			continue
 		}
-		cells := []string{string(class), strconv.Itoa(s.Counts[class]), p.figure(s.Unit, s.Sums[class].Ledger), p.figure(s.Unit, s.Sums[class].Statement)}
-		p.row(cells[:len(header)]...)
+		cells := []string{string(class), strconv.Itoa(s.Counts[class]), p.Figure(s.Unit, s.Sums[class].Ledger), p.Figure(s.Unit, s.Sums[class].Statement)}
+		p.Row(cells[:len(header)]...)
 	}
 	if s.Settled > 0 {
-		p.line("settled " + formatCount(s.Settled, "effect", "effects") + " as succeeded")
+		p.Line("settled " + words.Count(s.Settled, "effect", "effects") + " as succeeded")
 	}
 }
 
 func (c *matchCmd) printHints(e *env, counts map[match.Class]int) {
 	if counts[match.Resolvable] > 0 && !c.Settle {
-		e.note("  → to record the resolvable effects as succeeded, add --settle")
+		e.Note("  → to record the resolvable effects as succeeded, add --settle")
 	}
 	if counts[match.StillUnknown] > 0 {
 		if c.WriteUnknown == "" {
-			e.note("  → to list the effects that are still unknown for the service, add --write-unknown FILE")
+			e.Note("  → to list the effects that are still unknown for the service, add --write-unknown FILE")
 		}
-		e.note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: effectd settle --from %s "+
-			"--outcome no_effect --source TEXT --reference TEXT", shellQuote(cmp.Or(c.WriteUnknown, "FILE")))
+		e.Note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: effectd settle --from %s "+
+			"--outcome no_effect --source TEXT --reference TEXT", display.ShellWord(cmp.Or(c.WriteUnknown, "FILE")))
 	}
 	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
-		e.note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
+		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
 	}
 	if counts[match.Differs] > 0 {
-		e.note("  → if a payment with a business key was returned in full, run: effectd correct EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT")
+		e.Note("  → if a payment with a business key was returned in full, run: effectd correct EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT")
 	}
 	if counts[match.OnlyInLedger] > 0 && c.Since+c.Until == "" {
-		e.note("  → to expect only the effects of the statement's period, add --since and --until")
+		e.Note("  → to expect only the effects of the statement's period, add --since and --until")
 	}
 }

@@ -40,7 +40,7 @@ func (c *mcpCmd) Run(e *env) error {
 		if !strings.Contains(text, "effectd serve") {
 			text += "; if no node is running, start one with effectd serve"
 		}
-		e.note("effectd: waiting for the ledger: %s", text)
+		e.Note("effectd: waiting for the ledger: %s", text)
 	})
 	if err != nil {
 		return err
@@ -57,30 +57,30 @@ func (c *mcpCmd) Run(e *env) error {
 		run = mcp.RunOf(who.Principal, events.TaskID(c.Task))
 	}
 	server, err := mcp.New(mcp.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, Profile: c.Profile, Wrapped: c.Server, Version: embedded.Version,
-		Logger: slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: level}))})
+		Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}
 	server.BeforeRequest(restart)
 	// A failed check is not fatal, because the task may be opened later.
-	if err := server.Check(e.ctx); err != nil && !errors.Is(err, client.ErrUnreachable) {
+	if err := server.Check(e.Ctx); err != nil && !errors.Is(err, client.ErrUnreachable) {
 		refusal, _ := classifyError(err)
-		e.printErrorWithHint(err, refusal)
+		e.PrintErrorWithHint(err, refusal)
 	}
 	if c.HTTP != "" {
 		return c.serve(e, server, who)
 	}
-	return server.Serve(e.ctx, mcp.Stdio(e.in, e.out))
+	return server.Serve(e.Ctx, mcp.Stdio(e.In, e.Out))
 }
 
 // printMCPReady prints the address of the MCP server.
-func (e *env) printMCPReady(url string) {
-	if e.json {
-		e.printJSON(struct {
+func printMCPReady(e *env, url string) {
+	if e.JSON {
+		e.PrintJSON(struct {
 			Ready bool   `json:"ready"`
 			URL   string `json:"url"`
 		}{true, url})
 		return
 	}
-	e.printf("effectd serves agents on %s", url)
+	e.Printf("effectd serves agents on %s", url)
 }

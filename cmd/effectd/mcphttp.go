@@ -45,12 +45,6 @@ func (f *httpFlags) check() error {
 	return nil
 }
 
-// isLoopback reports whether host is reachable only from this machine.
-func isLoopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
-}
-
 // serve runs the MCP server over HTTP until the command is canceled.
 func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	host, _, _ := net.SplitHostPort(c.HTTP)
@@ -76,7 +70,7 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 	}
 	token := ""
 	if c.OpenLoopback {
-		e.note("effectd: serving without a token; any program on this machine can spend the budget of task %s", c.Task)
+		e.Note("effectd: serving without a token; any program on this machine can spend the budget of task %s", c.Task)
 	} else {
 		var err error
 		if token, err = home.Token(c.TokenFile); err != nil {
@@ -91,8 +85,8 @@ func (c *mcpCmd) serve(e *env, server *mcp.Server, who connect.Identity) error {
 		listener = tls.NewListener(listener, secure)
 	}
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	e.printMCPReady(scheme + "://" + net.JoinHostPort(name, port) + mcp.Path)
-	return serveHTTP(e.ctx, listener, server, server.HTTP(token, hosts...))
+	printMCPReady(e, scheme+"://"+net.JoinHostPort(name, port)+mcp.Path)
+	return serveHTTP(e.Ctx, listener, server, server.HTTP(token, hosts...))
 }
 
 // loadCertificate loads the node's TLS certificate, for listening on a non-loopback address.

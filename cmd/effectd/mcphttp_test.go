@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"github.com/go-json-experiment/json"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/payments"
@@ -248,4 +250,126 @@ func TestUnsafeMCPFlagsAreRejected(t *testing.T) {
 	effectd(t, "mcp", "--data", dir, "--task", "bills").want(t, 0).wantStderr(t, "effectd serve")
 	serve(t, dir)
 	effectd(t, "mcp", "--data", dir, "--task", "bills", "--http", "0.0.0.0:0", "--token-file", filepath.Join(dir, "token")).want(t, 1).wantStderr(t, "TLS")
+}
+
+// On both MCP transports, the log records the credential that the server presented to the ledger.
+// The token that protects the MCP endpoint is not a ledger credential.
+func TestMCPRecordsHowServerAuthenticated(t *testing.T) {
+	t.Parallel()
+	var node *backgroundCmd
+	dir, _ := startAgentLedgerUsing(t, func(t *testing.T, dir string, _ ...string) *backgroundCmd {
+		node = serve(t, dir, "--api", "127.0.0.1:0")
+		return node
+	})
+	api, token := decodeJSON[embedded.Ready](t, cmdResult{out: node.first + "\n"}).APIURL, issueToken(t, dir, "producer")
+	local := t.TempDir()
+	writeFileInDir(t, local, "ledger.token", token.Token)
+
+	overStdio := func(args []string) *testAgent {
+		stdin, requests := io.Pipe()
+		responses, stdout := io.Pipe()
+		invocation{}.startInBackground(t, stdin, stdout, args...)
+		return connectAgentOverTransport(t, &sdk.IOTransport{Reader: responses, Writer: requests})
+	}
+	overHTTP := func(args []string) *testAgent {
+		file := filepath.Join(local, "agent.token")
+		server := invocation{}.start(t, append(args, "--json", "--http", "127.0.0.1:0", "--token-file", file)...)
+		secret, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return connectAgentOverTransport(t, &sdk.StreamableClientTransport{
+			Endpoint:   decodeJSON[map[string]any](t, cmdResult{out: server.first + "\n"})["url"].(string),
+			HTTPClient: &http.Client{Transport: bearerTransport{strings.TrimSpace(string(secret)), http.DefaultTransport}}})
+	}
+	for transport, connect := range map[string]func([]string) *testAgent{"stdio": overStdio, "http": overHTTP} {
+		for credential, c := range map[string]struct{ flags, want []string }{
+			"key": {[]string{"--data", dir}, []string{`"source":"nkey"`, `"strength":"signature"`}},
+			"token": {[]string{"--api-url", api, "--api-token-file", filepath.Join(local, "ledger.token")},
+				[]string{`"source":"token"`, `"strength":"bearer"`, `"token_id":"` + token.ID + `"`}},
+		} {
+			paid := connect(append([]string{"mcp", "--task", "bills"}, c.flags...)).pay(t, transport+"-"+credential, "anna", 5)
+			effectd(t, "history", string(paid.EffectID), "--json", "--data", dir).want(t, 0).wantStdout(t, c.want...)
+		}
+	}
+}
+
+// runOfficialMCPScript runs a script that uses the official MCP packages, and returns its output.
+func runOfficialMCPScript(t *testing.T, script string, args ...string) string {
+	t.Helper()
+	modules, err := filepath.Abs("../../bin/node_modules")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Use the Node.js binary in bin/node_modules, because the MCP packages may require a newer
+	// version than the one installed on the system.
+	engines, err := filepath.Glob(filepath.Join(modules, "node-linux-*", "bin", "node"))
+	skipUnless(t, err == nil && len(engines) == 1, "node-linux-… in bin")
+	file := filepath.Join(modules, filepath.FromSlash(script))
+	if strings.HasPrefix(script, "testdata/") {
+		file, err = filepath.Abs(script)
+		args = append([]string{modules}, args...)
+	}
+	skipUnless(t, err == nil && exists(file) && exists(filepath.Join(modules, "@modelcontextprotocol/sdk")), script+" in bin")
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	dir := t.TempDir() // for the script's output files
+	cmd := exec.CommandContext(ctx, engines[0], append([]string{file}, args...)...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return string(out)
+}
+
+// Every applicable scenario of the official conformance suite passes.
+func TestMCPServerPassesConformanceSuite(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir, _ := startAgentLedger(t)
+	known, err := filepath.Abs("testdata/mcp-conformance.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := runOfficialMCPScript(t, "@modelcontextprotocol/conformance/dist/index.js", "server", "--url", startMCPHTTPServer(t, dir, "--open-loopback"), "--expected-failures", known)
+	passed := regexp.MustCompile(`(?m)^✓ (\S+):`).FindAllStringSubmatch(out, -1)
+	if len(passed) < 8 || !strings.Contains(out, "✓ dns-rebinding-protection") {
+		t.Errorf("%d scenarios passed:\n%s", len(passed), out)
+	}
+}
+
+// Both the official TypeScript client and the MCP Inspector can list the tools and call one of
+// them. The clients all submit the same step, and it is charged only once.
+func TestOfficialMCPClientsCanCallTools(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir, service := startAgentLedger(t)
+	const arguments = `{"step":"pay-anna","payload":{"account":"anna","amount":100}}`
+	server := []string{effectdBinaryPath(t), "mcp", "--data", dir, "--task", "bills"}
+	out := runOfficialMCPScript(t, "testdata/mcp-client.mjs", append([]string{`{"name":"charge","arguments":` + arguments + `}`}, server...)...)
+	if lines := strings.Split(out, "\n"); len(lines) < 3 || lines[0] != `["budget","charge","effect_status"]` || !strings.Contains(lines[1], `"repeat":false`) || !strings.Contains(lines[2], `"repeat":true`) {
+		t.Errorf("the client: %s", out)
+	}
+	const inspector = "@modelcontextprotocol/inspector/clients/launcher/build/index.js"
+	url := startMCPHTTPServer(t, dir, "--open-loopback")
+	http, stdio := []string{"--transport", "http", "--server-url", url}, server
+	inspect := func(via []string, era string, args ...string) string {
+		return runOfficialMCPScript(t, inspector, slices.Concat([]string{"--cli"}, via, []string{"--protocol-era", era}, args)...)
+	}
+	// The Inspector is slow to start, so only the soak tier combines every transport with every era.
+	eras := []string{"legacy", "modern"}
+	for range tiertest.Pick(1, 1, 2) {
+		if out := inspect(http, eras[1], "--method", "tools/list", "--strict"); !strings.Contains(out, `"name": "charge"`) {
+			t.Errorf("tools in the %s era = %s, want charge", eras[1], out)
+		}
+		for i, via := range [][]string{stdio, http} {
+			out := inspect(via, eras[i], "--method", "tools/call", "--tool-name", "charge", "--tool-arg", "step=pay-anna", "--tool-arg", `payload={"account":"anna","amount":100}`)
+			if !strings.Contains(out, `"repeat": true`) {
+				t.Errorf("result from %s in the %s era = %s, want a repeat", via, eras[i], out)
+			}
+		}
+		slices.Reverse(eras)
+	}
+	wantCharged(t, service, "anna", 1)
 }

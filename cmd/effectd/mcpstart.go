@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -21,10 +22,10 @@ func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.
 		return who, nil, clierr.Usage("--entry requires --start", "effectd mcp --help")
 	}
 	if !c.Start {
-		who, err = c.identity(events.RoleProducer)
+		who, err = c.Identity(events.RoleProducer)
 		return who, nil, err
 	}
-	if c.NATS != "" || e.givenList("api-url", nil) != nil {
+	if c.NATS != "" || givenList(e, "api-url", nil) != nil {
 		return who, nil, clierr.Usage("--start starts a local node, so it cannot be used with --nats or --api-url", "specify the ledger with --data DIR")
 	}
 	h, err := home.Open(c.Data, "")
@@ -34,12 +35,12 @@ func (c *mcpCmd) findLedger(e *env) (who connect.Identity, restart func(context.
 	if err := c.checkEntry(e, h); err != nil {
 		return who, nil, err
 	}
-	node := background.Node{Home: h, Warn: e.note}
-	info, err := node.Start(e.ctx)
+	node := background.Node{Home: h, Warn: e.Note}
+	info, err := node.Start(e.Ctx)
 	if err != nil {
 		return who, nil, err
 	}
-	t := c.resolver()
+	t := c.Resolver()
 	if t.API = (connect.API{}); c.APITokenFile != "" {
 		t.API = connect.API{URL: connect.LocalAPIURL(info), TokenFile: c.APITokenFile, Data: h.Dir()}
 		if t.API.URL == "" {
@@ -67,13 +68,13 @@ func (c *mcpCmd) checkEntry(e *env, h *home.Home) error {
 		return clierr.Hint(fmt.Errorf("this entry was wrapped with another ledger than the one in %s", h.Dir()),
 			"put that ledger back, or replace the entry with the server's own settings and run effectd wrap again")
 	}
-	dir, err := filepath.Abs(e.resolvePath("."))
+	dir, err := filepath.Abs(e.ResolvePath("."))
 	if err != nil {
 		return err
 	}
-	if file, wrappedIn := records.FindOtherCheckout(c.Entry, dir, e.getenv("HOME")); file != "" {
+	if file, wrappedIn := records.FindOtherCheckout(c.Entry, dir, e.Getenv("HOME")); file != "" {
 		return clierr.Hint(fmt.Errorf("this entry is in %s, but was wrapped in %s, so its server would read and change that folder", file, wrappedIn),
-			"run effectd wrap %s --write, and restart your MCP client; if the file is a symbolic link, replace it with a copy first", shellQuote(file))
+			"run effectd wrap %s --write, and restart your MCP client; if the file is a symbolic link, replace it with a copy first", display.ShellWord(file))
 	}
 	return nil
 }

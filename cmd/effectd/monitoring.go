@@ -1,17 +1,11 @@
 package main
 
 import (
-	"embed"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 )
-
-// monitoringFiles contains the alert rules and the dashboard.
-//
-//go:embed monitoring
-var monitoringFiles embed.FS
 
 // monitoringCmd writes the alert rules and the dashboard to a directory.
 type monitoringCmd struct {
@@ -20,14 +14,14 @@ type monitoringCmd struct {
 
 // Run implements the command.
 func (c *monitoringCmd) Run(e *env) error {
-	files, err := fs.Glob(monitoringFiles, "monitoring/*")
+	files, err := fs.Glob(e.Bundled, "monitoring/*")
 	if err == nil {
 		err = os.MkdirAll(c.Out, 0o755)
 	}
 	written := make([]string, len(files))
 	for i, name := range files {
 		var text []byte
-		if text, err = monitoringFiles.ReadFile(name); err != nil {
+		if text, err = fs.ReadFile(e.Bundled, name); err != nil {
 			return err
 		}
 		written[i] = filepath.Join(c.Out, "effectd-"+filepath.Base(name))
@@ -38,8 +32,8 @@ func (c *monitoringCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(struct {
+	e.Show(struct {
 		Written []string `json:"written"`
-	}{written}, func(p *page) { p.field("written", strings.Join(written, ", ")) })
+	}{written}, func(p *page) { p.Field("written", strings.Join(written, ", ")) })
 	return nil
 }

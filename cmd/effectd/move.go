@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 )
 
@@ -21,25 +22,25 @@ func (c *moveCmd) Run(e *env) error {
 	to, dir := c.To, ""
 	if !strings.Contains(to, ":") {
 		var err error
-		if dir, err = filepath.Abs(e.resolvePath(to)); err != nil {
+		if dir, err = filepath.Abs(e.ResolvePath(to)); err != nil {
 			return err
 		}
 		to = dir
 	}
-	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
-	r, err := embedded.Move(e.ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, Logger: log}, to, dir)
+	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
+	r, err := embedded.Move(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, Logger: log}, to, dir)
 	if err != nil {
 		return err
 	}
-	e.show(r, func(p *page) {
-		p.field("ledger", r.LedgerID)
-		p.field("moved to", r.To)
-		p.line("You can no longer start a node in " + r.From + ".")
+	e.Show(r, func(p *page) {
+		p.Field("ledger", r.LedgerID)
+		p.Field("moved to", r.To)
+		p.Line("You can no longer start a node in " + r.From + ".")
 		if r.Copied {
-			p.line("Start the node: effectd serve --data " + shellQuote(r.To))
+			p.Line("Start the node: effectd serve --data " + display.ShellWord(r.To))
 			return
 		}
-		p.line("Copy the whole directory to the destination and start the node there. Then enable writes: effectd ledger " +
+		p.Line("Copy the whole directory to the destination and start the node there. Then enable writes: effectd ledger " +
 			"confirm-place --data DIR")
 	})
 	return nil

@@ -2,7 +2,7 @@ package main
 
 import (
 	"cmp"
-	"encoding/json" // The JetStream types are designed for encoding/json.
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -73,16 +73,16 @@ func (c *natsConfigCmd) Run(e *env) error {
 		return err
 	}
 	for _, w := range warnings {
-		e.note("warning: %s", w)
+		e.Note("warning: %s", w)
 	}
-	if e.json {
-		e.printJSON(struct {
+	if e.JSON {
+		e.PrintJSON(struct {
 			Config   string   `json:"config"`
 			Warnings []string `json:"warnings,omitempty"`
 		}{text, warnings})
 		return nil
 	}
-	e.printf("%s", strings.TrimSuffix(text, "\n"))
+	e.Printf("%s", strings.TrimSuffix(text, "\n"))
 	return nil
 }
 
@@ -103,16 +103,16 @@ func (c *natsConfigCmd) openOrPrepare(e *env) (*home.Home, error) {
 		h, err = embedded.PrepareKeys(c.Data, c.Config)
 	}
 	if err == nil {
-		_, _ = fmt.Fprintf(e.err, "%s has no ledger, so this configuration is for a new ledger, whose keys are now in %s. If you meant an "+
+		_, _ = fmt.Fprintf(e.Err, "%s has no ledger, so this configuration is for a new ledger, whose keys are now in %s. If you meant an "+
 			"existing ledger, do not load it, and check --data.\n", c.Data, h.KeysDir())
 	}
 	return h, err
 }
 
 func (c *natsConfigCmd) restoreFiles(e *env) error {
-	rootKeys, err := home.ReadRootKeys(e.getenv)
+	rootKeys, err := home.ReadRootKeys(e.Getenv)
 	if err == nil {
-		err = embedded.RestoreFiles(e.ctx, embedded.Options{Data: c.Data, RootKeys: rootKeys}, c.From)
+		err = embedded.RestoreFiles(e.Ctx, embedded.Options{Data: c.Data, RootKeys: rootKeys}, c.From)
 	}
 	if errors.Is(err, home.ErrExists) {
 		return clierr.Hint(err, "nothing was changed; specify an empty directory with --data, or omit --from to configure the servers for that ledger")
@@ -137,12 +137,12 @@ func (c *natsConfigCmd) buildServerConfig(e *env, h *home.Home) (text string, wa
 	if err != nil {
 		return "", nil, err
 	}
-	list, err := e.readUserList(h, connect.Server{NKey: cmp.Or(connect.LedgerKeyFile(h), file)})
+	list, err := readUserList(e, h, connect.Server{NKey: cmp.Or(connect.LedgerKeyFile(h), file)})
 	if err != nil {
 		return "", nil, err
 	}
 	l.Users = slices.Clone(list.users)
-	now := events.InstantOf(e.now())
+	now := events.InstantOf(e.Now())
 	l.StoreDir, l.Accounts = c.Store, c.accounts()
 	for i := range l.Users {
 		// A user's previous key stays in the user list even after its grace period has ended, so
@@ -182,6 +182,6 @@ func (c *natsConfigCmd) printStreamConfig(e *env, h *home.Home) error {
 	if err != nil {
 		return fmt.Errorf("stream definition: %w", err)
 	}
-	e.printf("%s", text)
+	e.Printf("%s", text)
 	return nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -15,26 +16,27 @@ type natsFlags struct {
 	JSDomain string `name:"js-domain" placeholder:"NAME" help:"JetStream domain of the ledger's streams."`
 }
 
-func (f natsFlags) settings() natsconn.Settings {
+// Settings returns the connection settings that the flags specify.
+func (f natsFlags) Settings() natsconn.Settings {
 	return natsconn.Settings{Creds: f.Creds, CA: f.TLSCA, Cert: f.TLSCert, Key: f.TLSKey, Domain: f.JSDomain}
 }
 
-// check validates the flags. An empty url means that the command uses the embedded server.
-func (f natsFlags) check(url string) error {
+// Check validates the flags. An empty url means that the command uses the embedded server.
+func (f natsFlags) Check(url string) error {
 	if url == "" && f != (natsFlags{}) {
 		return clierr.Usage("--creds, --js-domain and the --tls flags require --nats", "pass --nats URL; to configure a certificate "+
 			"for the embedded server, set \"tls\" in effectd.yaml instead")
 	}
-	if err := f.settings().Validate(); err != nil {
+	if err := f.Settings().Validate(); err != nil {
 		return clierr.Usage(err.Error(), "check --tls-cert, --tls-key and --js-domain")
 	}
 	return nil
 }
 
-// checkWithCredentials is like check, but it also verifies that url and the credentials (`--nkey`
+// CheckWithCredentials is like check, but it also verifies that url and the credentials (`--nkey`
 // or `--creds`) are either both set or both empty.
-func (f natsFlags) checkWithCredentials(url, nkey string) error {
-	if err := f.check(url); err != nil {
+func (f natsFlags) CheckWithCredentials(url, nkey string) error {
+	if err := f.Check(url); err != nil {
 		return err
 	}
 	if (url == "") != (nkey == "" && f.Creds == "") {
@@ -43,16 +45,16 @@ func (f natsFlags) checkWithCredentials(url, nkey string) error {
 	return nil
 }
 
-// formatFlags returns the flags that another effectd command would need in order to connect to the
+// FormatFlags returns the flags that another effectd command would need in order to connect to the
 // same server. Each flag is preceded by a space, so the result can be appended directly to a
 // command.
-func (f natsFlags) formatFlags(url, nkey string) (text string) {
+func (f natsFlags) FormatFlags(url, nkey string) (text string) {
 	if nkey == f.Creds {
 		nkey = ""
 	}
 	for _, flag := range [][2]string{{"nats", url}, {"nkey", nkey}, {"creds", f.Creds}, {"tls-ca", f.TLSCA}, {"tls-cert", f.TLSCert}, {"tls-key", f.TLSKey}, {"js-domain", f.JSDomain}} {
 		if flag[1] != "" {
-			text += " --" + flag[0] + " " + shellQuote(flag[1])
+			text += " --" + flag[0] + " " + display.ShellWord(flag[1])
 		}
 	}
 	return text

@@ -10,7 +10,6 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/demo"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
@@ -119,7 +118,7 @@ func TestReloadRegistersNewOperations(t *testing.T) {
 	}
 	var announced nodefile.Info
 	readJSON(t, filepath.Join(dir, "node.json"), &announced)
-	if err := (testProcess{}).signalNode(announced, reloadSignal); err != nil {
+	if err := (testProcess{}).SignalNode(announced, reloadSignal); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the operation is loaded", func() bool { return known() > 0 })
@@ -227,26 +226,4 @@ func containsInOrder(text string, words ...string) bool {
 		at += i + 1
 		return i < 0
 	})
-}
-
-// Every check that the demo performs and prints must pass (invariant M4).
-func TestDemoChecksAllPass(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	for _, story := range []struct {
-		args   []string
-		claims int
-	}{{[]string{"demo"}, 20}, {[]string{"demo", "--agent"}, 15}} {
-		r := runBinary(t, story.args...).want(t, 0)
-		if strings.Contains(r.out, "✗") || strings.Count(r.out, "✓") < story.claims {
-			t.Error(r.out)
-		}
-		t.Log(r.out)
-		for line := range strings.Lines(runBinary(t, append(story.args, "--json")...).want(t, 0).out) {
-			var c demo.Claim
-			if err := json.Unmarshal([]byte(line), &c); err != nil || !c.OK {
-				t.Errorf("%s: %v", line, err)
-			}
-		}
-	}
 }

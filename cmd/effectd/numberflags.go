@@ -65,10 +65,10 @@ func (f *amountsFlag) Decode(ctx *kong.DecodeContext) error {
 	return nil
 }
 
-// resolve returns the amounts in stored units, or nil if there are none. `name` is the flag's name.
-func (f amountsFlag) resolve(e *env, name string) (all events.Amounts, _ error) {
+// Resolve returns the amounts in stored units, or nil if there are none. `name` is the flag's name.
+func (f amountsFlag) Resolve(e *env, name string) (all events.Amounts, _ error) {
 	for _, text := range f {
-		units, err := e.unitsToRead(text)
+		units, err := e.UnitsToRead(text)
 		if err != nil {
 			return nil, err
 		}
@@ -78,8 +78,8 @@ func (f amountsFlag) resolve(e *env, name string) (all events.Amounts, _ error) 
 		}
 		if earlier, isRepeated := all[unit]; isRepeated && earlier != n {
 			// A released script may set a default that its caller overrides.
-			e.note("warning: --%s: the unit %s is given more than once; %s replaces %s, and is not added to it",
-				name, sanitize(string(unit)), sanitize(e.units().Format(unit, n)), sanitize(e.units().Format(unit, earlier)))
+			e.Note("warning: --%s: the unit %s is given more than once; %s replaces %s, and is not added to it",
+				name, sanitize(string(unit)), sanitize(e.Units().Format(unit, n)), sanitize(e.Units().Format(unit, earlier)))
 		}
 		if all == nil {
 			all = events.Amounts{}
@@ -92,8 +92,8 @@ func (f amountsFlag) resolve(e *env, name string) (all events.Amounts, _ error) 
 // isInCurrency reports whether an amount starts with a currency's code. Units are in lower case.
 func isInCurrency(text string) bool { return text != "" && text[0] >= 'A' && text[0] <= 'Z' }
 
-// unitsToRead returns the currencies that are needed to read an amount.
-func (e *env) unitsToRead(text string) (words.Units, error) {
+// UnitsToRead returns the currencies that are needed to read an amount.
+func (e *env) UnitsToRead(text string) (words.Units, error) {
 	if !isInCurrency(text) {
 		return nil, nil
 	}
@@ -114,6 +114,7 @@ func splitAmounts(text string) (parts []string) {
 	return parts
 }
 
+// parseAmount parses one amount of the form UNIT=N.
 func parseAmount(units words.Units, text string) (events.Unit, int64, error) {
 	if !isInCurrency(text) && strings.Contains(text, ",") {
 		return "", 0, fmt.Errorf("%s: commas are used to separate units, so write the number without them, as in %s", text, strings.ReplaceAll(text, ",", ""))

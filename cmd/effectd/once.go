@@ -52,32 +52,32 @@ func (c *onceCmd) Run(e *env) (err error) {
 			return clierr.Usage(fmt.Sprintf("--nothing-done: %d is not the exit code of a failure", code), "pass a code from 1 to 255")
 		}
 	}
-	if !e.hasDataFlag() && !c.resolver().IsRemote() {
+	if !e.HasDataFlag() && !c.Resolver().IsRemote() {
 		c.Data, err = dev.Discover(c.Data)
 		if err != nil {
 			return err
 		}
 	}
-	l, err := once.Dial(c.resolver())
+	l, err := once.Dial(c.Resolver())
 	if err != nil {
 		return err
 	}
 	defer l.Close()
-	e.producer = l.User()
-	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Dir: e.dir,
-		Enclosing: e.getenv(once.EnclosingVariable), Environ: once.Environ(c.resolver()), Stdin: e.in, Stdout: e.out, Stderr: e.err}
+	e.Producer = l.User()
+	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Dir: e.Dir,
+		Enclosing: e.Getenv(once.EnclosingVariable), Environ: once.Environ(c.Resolver()), Stdin: e.In, Stdout: e.Out, Stderr: e.Err}
 	_, call.OwnsProcess = e.process.(osProcess)
-	if out, ok := e.out.(*errorRecordingWriter); ok {
-		call.Stdout = out.w // the program inherits the file itself, which may be a terminal
+	if out, ok := e.Out.(*errorRecordingWriter); ok {
+		call.Stdout = out.W // the program inherits the file itself, which may be a terminal
 	}
 	var x wire.Effect
-	isGranted, err := call.Run(e.ctx, client.WithClient(l), client.WithTask(c.Task), client.WithWait(c.Wait), client.WithSnapshot(&x),
-		once.WithWarnings(func(text string) { e.note("warning: %s", sanitize(text)) }))
+	isGranted, err := call.Run(e.Ctx, client.WithClient(l), client.WithTask(c.Task), client.WithWait(c.Wait), client.WithSnapshot(&x),
+		once.WithWarnings(func(text string) { e.Note("warning: %s", sanitize(text)) }))
 	if err != nil && !isGranted {
 		return c.explainNotRun(e, err, &x)
 	}
-	if e.json {
-		e.printJSON(&x)
+	if e.JSON {
+		e.PrintJSON(&x)
 	}
 	if failure, ok := errors.AsType[*once.ExitError](err); ok {
 		c.noteFailure(e, failure, &x)
@@ -94,16 +94,16 @@ func (c *onceCmd) noteRepeat(e *env, x *wire.Effect) {
 	if at := cmp.Or(x.SentAt, x.UpdatedAt); at != 0 {
 		when = " at " + display.Time(at)
 	}
-	e.note("%s %s already ran%s (effect %s), so it was not run again", c.Name, sanitize(c.Key), when, x.EffectID)
+	e.Note("%s %s already ran%s (effect %s), so it was not run again", c.Name, sanitize(c.Key), when, x.EffectID)
 }
 
 func (c *onceCmd) noteFailure(e *env, failure error, x *wire.Effect) {
-	e.note("effectd: %s: %s", sanitize(c.Program[0]), sanitize(failure.Error()))
+	e.Note("effectd: %s: %s", sanitize(c.Program[0]), sanitize(failure.Error()))
 	switch {
 	case x.Replaceable:
-		e.note("  → to try again, use the same key")
+		e.Note("  → to try again, use the same key")
 	case x.State == wire.StateUnknown:
-		e.note("  → the outcome is unknown, so do not use another key; %s", settleCallHint(x))
+		e.Note("  → the outcome is unknown, so do not use another key; %s", settleCallHint(x))
 	}
 }
 
@@ -125,9 +125,9 @@ func (c *onceCmd) explainNotRun(e *env, err error, x *wire.Effect) error {
 		next = settleCallHint(x)
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		next = "for the next step, run: effectd get " + string(x.EffectID)
-	case isRefusal && refusal.Code == wire.UnknownOperation && !e.json:
+	case isRefusal && refusal.Code == wire.UnknownOperation && !e.JSON:
 		for line := range strings.Lines("effectd: " + string(refusal.Code) + ": " + refusal.Message) { // includes the file to add
-			e.note("%s", sanitize(strings.TrimSuffix(line, "\n")))
+			e.Note("%s", sanitize(strings.TrimSuffix(line, "\n")))
 		}
 		return exitRefused
 	case errors.Is(err, client.ErrNoAnswer):
@@ -135,18 +135,18 @@ func (c *onceCmd) explainNotRun(e *env, err error, x *wire.Effect) error {
 	case isRefusal && refusal.Effect != nil && effectStateCodes[refusal.Code], isRefusal && isStoredRefusal(refusal):
 		return clierr.Hint(err, "the program was not run; for details, run: effectd history %s", refusal.Effect.EffectID)
 	default:
-		return c.resolver().ExplainDenial(events.RoleProducer, err)
+		return c.Resolver().ExplainDenial(events.RoleProducer, err)
 	}
-	if e.json {
+	if e.JSON {
 		reply := wire.NewError(code, err.Error())
 		if x.EffectID != "" {
 			reply.Effect = x
 		}
-		e.printJSON(wire.ErrorReply{Error: reply})
+		e.PrintJSON(wire.ErrorReply{Error: reply})
 	}
-	e.note("effectd: %s", sanitize(err.Error()))
+	e.Note("effectd: %s", sanitize(err.Error()))
 	if next != "" {
-		e.note("  → %s", sanitize(next))
+		e.Note("  → %s", sanitize(next))
 	}
 	return status
 }

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -32,24 +34,25 @@ type operationListCmd struct{ target }
 
 // Run implements the command.
 func (c *operationListCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		list, err := l.Operations(ctx)
 		if err != nil {
 			return err
 		}
-		e.show(list, func(p *page) { printOperations(p, list.Items, e.now()) })
+		e.Show(list, func(p *page) { printOperations(p, list.Items, e.Now()) })
 		return nil
 	})
 }
 
+// printOperations prints a table of operations.
 func printOperations(p *page, items []wire.Operation, now time.Time) {
 	if len(items) == 0 {
-		p.line("no operations")
+		p.Line("no operations")
 		return
 	}
-	p.row("OPERATION", "ADAPTER", "COSTS", "GUARANTEES", "DESCRIPTION")
+	p.Row("OPERATION", "ADAPTER", "COSTS", "GUARANTEES", "DESCRIPTION")
 	for _, o := range items {
-		name := string(o.Name) + " v" + formatNumber(o.Version)
+		name := string(o.Name) + " v" + words.Number(o.Version)
 		if o.Retired {
 			name += " (retired)"
 		}
@@ -58,21 +61,21 @@ func printOperations(p *page, items []wire.Operation, now time.Time) {
 			units[i] = string(u)
 		}
 		lines := wrapList(supportedGuarantees(o), 34)
-		p.row(name, o.Adapter, cmp.Or(strings.Join(units, ", "), "-"), lines[0], o.Description)
+		p.Row(name, o.Adapter, cmp.Or(strings.Join(units, ", "), "-"), lines[0], o.Description)
 		for _, more := range lines[1:] {
-			p.row("", "", "", more, "")
+			p.Row("", "", "", more, "")
 		}
 	}
 	for _, o := range items {
 		if o.Unique != nil && !o.Retired {
-			p.line(string(o.Name) + " v" + formatNumber(o.Version) + " " + describeUnique(o.Unique))
+			p.Line(string(o.Name) + " v" + words.Number(o.Version) + " " + describeUnique(o.Unique))
 		}
 		if !o.Until.IsZero() && !o.Retired {
 			state := " is blocked. Part of the ledger's history has been lost, so"
 			if o.Until.Time().After(now) {
-				state = " accepts new effects only until " + formatClockTime(o.Until) + ". Part of the ledger's history has been lost, so after that time"
+				state = " accepts new effects only until " + display.Time(o.Until) + ". Part of the ledger's history has been lost, so after that time"
 			}
-			p.line(p.addConnectionFlags(string(o.Name) + " v" + formatNumber(o.Version) + state + " a new effect could duplicate one that is missing from the log. To allow new effects, run: " + aggregate.HowToUnblock(o.Name)))
+			p.Line(p.AddConnectionFlags(string(o.Name) + " v" + words.Number(o.Version) + state + " a new effect could duplicate one that is missing from the log. To allow new effects, run: " + aggregate.HowToUnblock(o.Name)))
 		}
 	}
 }
@@ -119,9 +122,9 @@ func (c *operationRetireCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	if err := c.ask(e, "Retire it?", func(p *page) {
-		p.field("retires", c.Name+" v"+formatNumber(c.Version)+", permanently")
-		p.field("cancels", "the unsent effects of this version, in every tenant")
+	if err := c.Ask(e, "Retire it?", func(p *page) {
+		p.Field("retires", c.Name+" v"+words.Number(c.Version)+", permanently")
+		p.Field("cancels", "the unsent effects of this version, in every tenant")
 	}); err != nil {
 		return err
 	}
@@ -137,12 +140,12 @@ func (c *operationRetireCmd) Run(e *env) error {
 		}
 		return clierr.Hint(err, "list the registered operations: effectd operation list")
 	}
-	e.show(struct {
+	e.Show(struct {
 		home.Retired
 		Known bool `json:"known"`
 	}{retired, known}, func(p *page) {
-		p.field("retired", c.Name+" v"+formatNumber(c.Version))
-		p.field("status", map[bool]string{true: "the running node refuses new effects for this version and cancels unsent ones", false: "takes effect the next time the node starts"}[known])
+		p.Field("retired", c.Name+" v"+words.Number(c.Version))
+		p.Field("status", map[bool]string{true: "the running node refuses new effects for this version and cancels unsent ones", false: "takes effect the next time the node starts"}[known])
 	})
 	return nil
 }
@@ -152,11 +155,11 @@ func (c *operationRetireCmd) Run(e *env) error {
 // by an operation file, because retiring an undefined version would make the node fail at its next
 // startup.
 func (c *operationRetireCmd) applyRetirement(e *env, h *home.Home, retired home.Retired) (known bool, err error) {
-	_, err = e.requestChange(h, home.Request{Retire: []home.Retired{retired}})
+	_, err = RequestChange(e, h, home.Request{Retire: []home.Retired{retired}})
 	if !errors.Is(err, connect.ErrNotRunning) {
 		return err == nil, err
 	}
-	contracts, err := datadir.Contracts(e.ctx, h)
+	contracts, err := datadir.Contracts(e.Ctx, h)
 	if err != nil {
 		return false, err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -91,13 +92,13 @@ func (c *operationCheckCmd) Run(e *env) error {
 			k.Found = append(k.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
 		}
 		bad = bad || !k.Good
-		if e.json {
-			e.printJSON(k)
+		if e.JSON {
+			e.PrintJSON(k)
 			continue
 		}
-		e.printPage(func(p *page) {
+		e.PrintPage(func(p *page) {
 			if i > 0 {
-				p.line("")
+				p.Line("")
 			}
 			k.show(p)
 		})
@@ -126,7 +127,7 @@ func (c *operationCheckCmd) checkPermitTTL(e *env) map[string][]operation.Doubt 
 			}
 		}
 	}
-	return datadir.PermitTTLWarnings(e.ctx, h, contracts)
+	return datadir.PermitTTLWarnings(e.Ctx, h, contracts)
 }
 
 // checkReferences compares a file's conditions with the operations that they name. It looks for
@@ -201,27 +202,27 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 // that was found and its location in the file.
 func (r *checkResult) show(p *page) {
 	if r.Operation != "" {
-		p.line(string(r.Operation) + " v" + formatNumber(r.Version) + ", " + r.File)
+		p.Line(string(r.Operation) + " v" + words.Number(r.Version) + ", " + r.File)
 		for _, part := range []struct {
 			title string
 			all   []guaranteeReport
 		}{{"Guarantees", r.Promises}, {"Not guaranteed", r.Lacks}} {
 			if len(part.all) > 0 {
-				p.line("")
-				p.line(part.title)
+				p.Line("")
+				p.Line(part.title)
 			}
 			for _, x := range part.all {
-				p.row("  "+string(x.Guarantee), x.Says)
+				p.Row("  "+string(x.Guarantee), x.Says)
 			}
 		}
-		p.line("")
-		p.line("Tested with " + formatCount(r.Payloads, "valid payload", "valid payloads") + " and sample responses for " + formatCount(r.Rules, "rule", "rules") + ".")
+		p.Line("")
+		p.Line("Tested with " + words.Count(r.Payloads, "valid payload", "valid payloads") + " and sample responses for " + words.Count(r.Rules, "rule", "rules") + ".")
 		if len(r.Untried) > 0 {
-			p.line("These rules were not tested, because no matching response could be generated: " + strings.Join(r.Untried, ", ") + ".")
+			p.Line("These rules were not tested, because no matching response could be generated: " + strings.Join(r.Untried, ", ") + ".")
 		}
 	}
 	for _, s := range r.Suggestions {
-		p.line("Suggestion: " + s + ".")
+		p.Line("Suggestion: " + s + ".")
 	}
 	for _, f := range r.Found {
 		kind := ""
@@ -232,9 +233,9 @@ func (r *checkResult) show(p *page) {
 		if f.Key != "" {
 			key = f.Key + ": "
 		}
-		p.line(fmt.Sprintf("%s:%d:%d: %s%s%s", r.File, f.Line, f.Column, kind, key, f.Says))
+		p.Line(fmt.Sprintf("%s:%d:%d: %s%s%s", r.File, f.Line, f.Column, kind, key, f.Says))
 		if f.Next != "" {
-			p.line("    " + f.Next)
+			p.Line("    " + f.Next)
 		}
 	}
 }

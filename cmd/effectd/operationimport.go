@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
 	"github.com/effectd/effectd/embedded/home"
@@ -85,7 +86,7 @@ func (c *operationImportCmd) Run(e *env) error {
 	}
 	report, failed := importReport{Imported: []importedFile{}, Skipped: []skippedItem{}}, false
 	for _, candidate := range chosen {
-		if err := e.ctx.Err(); err != nil {
+		if err := e.Ctx.Err(); err != nil {
 			return err
 		}
 		path := filepath.Join(c.Out, candidate.Name+".yaml")
@@ -104,7 +105,7 @@ func (c *operationImportCmd) Run(e *env) error {
 			candidate.LooksReadOnly && !candidate.ReadOnly, file.Notes})
 		report.Secrets, report.Origins = appendUnique(report.Secrets, file.Secrets...), appendUnique(report.Origins, file.Origin)
 	}
-	e.show(report, func(p *page) { report.show(p, c.Out) })
+	e.Show(report, func(p *page) { report.show(p, c.Out) })
 	if failed || len(report.Imported) == 0 {
 		return exitRefused
 	}
@@ -153,8 +154,8 @@ func (c *operationImportCmd) loadCandidates(e *env) (all []*importer.Candidate, 
 			return nil, clierr.Usage("--mcp-command: "+err.Error(), "effectd operation import --help")
 		}
 	}
-	if len(server.Env) > 0 && !e.json {
-		e.note("The environment variables in --mcp-command are written to the operation files, which a node stores permanently " +
+	if len(server.Env) > 0 && !e.JSON {
+		e.Note("The environment variables in --mcp-command are written to the operation files, which a node stores permanently " +
 			"in its log. If a variable contains a credential, delete the files and pass the variable's name with " +
 			"--secret instead.")
 	}
@@ -166,7 +167,7 @@ func (c *operationImportCmd) loadCandidates(e *env) (all []*importer.Candidate, 
 				"or pass --secrets DIR")
 		}
 	}
-	listing, err := importer.Inspect(e.ctx, server, secrets, c.Timeout)
+	listing, err := importer.Inspect(e.Ctx, server, secrets, c.Timeout)
 	if err != nil {
 		return nil, clierr.Hint(errors.New(sanitize(err.Error())), "check the command or URL; note that the server receives only the "+
 			"credentials listed with --secret and the environment variables set in the command")
@@ -201,7 +202,7 @@ func appendUnique(list []string, items ...string) []string {
 func (r importReport) show(p *page, dir string) {
 	hasWrites, hasHints := false, false
 	if len(r.Imported) > 0 {
-		p.row("OPERATION", "FROM", "READ-ONLY")
+		p.Row("OPERATION", "FROM", "READ-ONLY")
 	}
 	for _, f := range r.Imported {
 		kind := "no"
@@ -211,30 +212,30 @@ func (r importReport) show(p *page, dir string) {
 			kind = "no (suggested)"
 		}
 		hasWrites, hasHints = hasWrites || !f.ReadOnly, hasHints || f.LooksReadOnly
-		p.row(f.Operation, f.Source, kind)
+		p.Row(f.Operation, f.Source, kind)
 	}
-	p.line("")
+	p.Line("")
 	for _, f := range r.Imported {
 		for _, note := range f.Notes {
-			p.line("note: " + f.Operation + ": " + note)
+			p.Line("note: " + f.Operation + ": " + note)
 		}
 	}
 	for _, s := range r.Skipped {
-		p.line("skipped " + s.Source + ": " + s.Reason)
+		p.Line("skipped " + s.Source + ": " + s.Reason)
 	}
-	p.line("Imported " + formatCount(len(r.Imported), "operation", "operations") + " into " + dir + ", and skipped " + formatNumber(int64(len(r.Skipped))) + ".")
+	p.Line("Imported " + words.Count(len(r.Imported), "operation", "operations") + " into " + dir + ", and skipped " + words.Number(int64(len(r.Skipped))) + ".")
 	if len(r.Origins) > 0 {
-		p.line("Requests go to: " + strings.Join(r.Origins, ", "))
+		p.Line("Requests go to: " + strings.Join(r.Origins, ", "))
 	}
 	if len(r.Secrets) > 0 {
-		p.line("The node needs these secrets, either as environment variables or as files in its secrets directory: " + strings.Join(r.Secrets, ", "))
+		p.Line("The node needs these secrets, either as environment variables or as files in its secrets directory: " + strings.Join(r.Secrets, ", "))
 	}
 	if hasHints {
-		p.line("Operations marked \"suggested\" are read-only according to the service. Once you have verified this for an operation, set " +
+		p.Line("Operations marked \"suggested\" are read-only according to the service. Once you have verified this for an operation, set " +
 			"\"read_only: true\" and \"cost: {}\" in its file.")
 	}
 	if hasWrites {
-		p.line("Except for the read-only ones, the imported operations do not declare a cost, an idempotency guarantee or a query. " +
+		p.Line("Except for the read-only ones, the imported operations do not declare a cost, an idempotency guarantee or a query. " +
 			"To expose them to agents, run effectd mcp with --profile ordinary.")
 	}
 }

@@ -61,7 +61,7 @@ func (s *standaloneEffect) load(e *env) (c *operation.Contract, references event
 	if c, err = operation.Propose(s.File, source); err != nil || s.References == "" {
 		return c, nil, err
 	}
-	raw, err := e.readJSON("references", s.References)
+	raw, err := e.ReadJSON("references", s.References)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,7 +74,7 @@ func (s *standaloneEffect) load(e *env) (c *operation.Contract, references event
 // parseInput parses the given payload and the `--precondition` flag. flag is the name of the flag
 // that supplied the payload, and is used in error messages.
 func (s *standaloneEffect) parseInput(e *env, c *operation.Contract, references events.References, flag, payload string) (in operation.Input, err error) {
-	raw, err := e.readJSON(flag, payload)
+	raw, err := e.ReadJSON(flag, payload)
 	if err != nil {
 		return in, err
 	}
@@ -82,7 +82,7 @@ func (s *standaloneEffect) parseInput(e *env, c *operation.Contract, references 
 		return in, fmt.Errorf("%s, --%s: %w", s.File, flag, err)
 	}
 	if s.Precondition != "" {
-		in.Precondition, err = e.readJSON("precondition", s.Precondition)
+		in.Precondition, err = e.ReadJSON("precondition", s.Precondition)
 	}
 	return in, err
 }
@@ -118,10 +118,10 @@ func (c *operationRenderCmd) Run(e *env) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
-	if e.json {
-		e.printJSON(request)
+	if e.JSON {
+		e.PrintJSON(request)
 	} else {
-		e.printf("%s", request)
+		e.Printf("%s", request)
 	}
 	return nil
 }
@@ -147,21 +147,21 @@ func (c *operationProbeCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	report, err := probe.Run(e.ctx, o)
+	report, err := probe.Run(e.Ctx, o)
 	if err != nil {
 		return err
 	}
-	e.show(report, func(p *page) {
+	e.Show(report, func(p *page) {
 		for _, r := range report.Promises {
-			p.line(fmt.Sprintf("%-20s  %-14s  %s", r.Promise, r.Verdict, r.Detail))
+			p.Line(fmt.Sprintf("%-20s  %-14s  %s", r.Promise, r.Verdict, r.Detail))
 		}
 		if len(report.Promises) == 0 {
-			p.line("The file does not declare an idempotency guarantee, a precondition or a query, so there is nothing to " +
+			p.Line("The file does not declare an idempotency guarantee, a precondition or a query, so there is nothing to " +
 				"test. Nothing was sent.")
 		}
 	})
 	if report.IsInconclusive() {
-		e.note("warning: no guarantee could be tested, so this probe proves nothing")
+		e.Note("warning: no guarantee could be tested, so this probe proves nothing")
 	}
 	if report.IsBroken() {
 		return exitRefused

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -18,61 +19,61 @@ import (
 // matches the encoding that the wire protocol uses.
 var singleLineJSON = json.JoinOptions(json.Deterministic(true), jsontext.Multiline(false))
 
-// printJSON prints v, a wire protocol object, as a single line of JSON (invariant M2).
-func (e *env) printJSON(v any) {
+// PrintJSON prints v, a wire protocol object, as a single line of JSON (invariant M2).
+func (e *env) PrintJSON(v any) {
 	text, err := json.Marshal(v, singleLineJSON)
 	if err != nil {
 		panic(fmt.Sprintf("encode %T: %v", v, err)) // a programming error
 	}
-	e.printf("%s", text)
+	e.Printf("%s", text)
 }
 
-// show prints v as JSON if --json is set. Otherwise it calls the given function to print a table.
-func (e *env) show(v any, table func(*page)) {
-	if e.json {
-		e.printJSON(v)
+// Show prints v as JSON if --json is set. Otherwise it calls the given function to print a table.
+func (e *env) Show(v any, table func(*page)) {
+	if e.JSON {
+		e.PrintJSON(v)
 		return
 	}
-	e.printPage(table)
+	e.PrintPage(table)
 }
 
-// printPage calls write to fill in a new page, and then prints the page to standard output with its
+// PrintPage calls write to fill in a new page, and then prints the page to standard output with its
 // columns aligned.
-func (e *env) printPage(write func(*page)) { e.writePage(e.out, write) }
+func (e *env) PrintPage(write func(*page)) { e.writePage(e.Out, write) }
 
-// notePage is like [env.printPage] for standard error.
-func (e *env) notePage(write func(*page)) { e.writePage(e.err, write) }
+// NotePage is like [env.PrintPage] for standard error.
+func (e *env) NotePage(write func(*page)) { e.writePage(e.Err, write) }
 
 func (e *env) writePage(w io.Writer, write func(*page)) {
-	p := e.newPage(w)
+	p := e.NewPage(w)
 	write(p)
-	p.flush()
+	p.Flush()
 }
 
-// printf prints a formatted line to standard output. It ignores write errors, because the
+// Printf prints a formatted line to standard output. It ignores write errors, because the
 // [errorRecordingWriter] that wraps standard output records them.
-func (e *env) printf(format string, args ...any) { _, _ = fmt.Fprintf(e.out, format+"\n", args...) }
+func (e *env) Printf(format string, args ...any) { _, _ = fmt.Fprintf(e.Out, format+"\n", args...) }
 
-// note prints a human-readable message to standard error (invariant M3). If the message suggests an
+// Note prints a human-readable message to standard error (invariant M3). If the message suggests an
 // effectd command, note adds the current command's connection flags to the suggestion.
-func (e *env) note(format string, args ...any) {
-	text := e.addInheritedFlags(fmt.Sprintf(format, args...))
-	if e.hasColor(e.err) {
+func (e *env) Note(format string, args ...any) {
+	text := e.AddInheritedFlags(fmt.Sprintf(format, args...))
+	if e.hasColor(e.Err) {
 		text = colorNote(text)
 	}
-	_, _ = io.WriteString(e.err, text+"\n")
+	_, _ = io.WriteString(e.Err, text+"\n")
 }
 
 // An errorRecordingWriter wraps standard output and records the first write error, so that the exit
 // code can report the failure.
 type errorRecordingWriter struct {
-	w   io.Writer
+	W   io.Writer
 	err error
 }
 
-// isOutputBroken reports whether a write to standard output has failed.
-func (e *env) isOutputBroken() bool {
-	s, ok := e.out.(*errorRecordingWriter)
+// IsOutputBroken reports whether a write to standard output has failed.
+func (e *env) IsOutputBroken() bool {
+	s, ok := e.Out.(*errorRecordingWriter)
 	return ok && s.err != nil
 }
 
@@ -80,7 +81,7 @@ func (s *errorRecordingWriter) Write(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
 	}
-	n, err := s.w.Write(p)
+	n, err := s.W.Write(p)
 	s.err = err
 	return n, err
 }
@@ -88,60 +89,61 @@ func (s *errorRecordingWriter) Write(p []byte) (int, error) {
 // A page prints aligned tables and name-value lists. On a terminal, cells are wrapped to fit the
 // terminal's width where possible.
 type page struct {
-	out      io.Writer
-	width    int // 0 means unlimited
-	rows     [][]string
-	addFlags func(string) string // optional; see [env.addInheritedFlags]
-	units    func() words.Units  // optional; see [env.units]
-	// operations is optional. It returns the registered operations, or nil if they cannot be listed.
-	operations func() []wire.Operation
+	Out      io.Writer
+	Width    int // 0 means unlimited
+	Rows     [][]string
+	addFlags func(string) string // optional; see [env.AddInheritedFlags]
+	Units    func() words.Units  // optional; see [env.Units]
+	// Operations is optional. It returns the registered operations, or nil if they cannot be listed.
+	Operations func() []wire.Operation
 	hasColor   bool
 }
 
-func newPage(w io.Writer) *page { return &page{out: w, width: terminalWidth(w)} }
+// newPage returns a page without connection flags, currencies or colors.
+func newPage(w io.Writer) *page { return &page{Out: w, Width: terminalWidth(w)} }
 
-// newPage returns a page that uses the command's connection flags, currencies and colors.
-func (e *env) newPage(w io.Writer) *page {
+// NewPage returns a page that uses the command's connection flags, currencies and colors.
+func (e *env) NewPage(w io.Writer) *page {
 	p := newPage(w)
-	p.addFlags, p.units, p.hasColor = e.addInheritedFlags, e.units, e.hasColor(w)
-	p.operations = sync.OnceValue(e.lookUpOperations)
+	p.addFlags, p.Units, p.hasColor = e.AddInheritedFlags, e.Units, e.hasColor(w)
+	p.Operations = sync.OnceValue(e.lookUpOperations)
 	return p
 }
 
-// row adds a row to the current table. Empty cells at the end of the row are dropped, so the line
+// Row adds a row to the current table. Empty cells at the end of the row are dropped, so the line
 // is not padded with trailing spaces.
-func (p *page) row(cells ...string) {
+func (p *page) Row(cells ...string) {
 	for i, c := range cells {
 		cells[i] = sanitize(c)
 	}
-	p.rows = append(p.rows, cells)
+	p.Rows = append(p.Rows, cells)
 }
 
-// field adds a name and its value, unless the value is empty.
-func (p *page) field(name, value string) {
+// Field adds a name and its value, unless the value is empty.
+func (p *page) Field(name, value string) {
 	if value != "" {
-		p.row(name, value)
+		p.Row(name, value)
 	}
 }
 
-// line flushes the current table and prints text on a separate line.
-func (p *page) line(text string) {
-	p.flush()
-	_, _ = io.WriteString(p.out, sanitize(text)+"\n")
+// Line flushes the current table and prints text on a separate line.
+func (p *page) Line(text string) {
+	p.Flush()
+	_, _ = io.WriteString(p.Out, sanitize(text)+"\n")
 }
 
-// addConnectionFlags returns text with the current command's connection flags added to every
+// AddConnectionFlags returns text with the current command's connection flags added to every
 // effectd command that the text suggests.
-func (p *page) addConnectionFlags(text string) string {
+func (p *page) AddConnectionFlags(text string) string {
 	if p.addFlags == nil {
 		return text
 	}
 	return p.addFlags(text)
 }
 
-// flush prints the current table and starts a new one.
-func (p *page) flush() {
-	wrapped := wrapTable(p.rows, p.width)
+// Flush prints the current table and starts a new one.
+func (p *page) Flush() {
+	wrapped := wrapTable(p.Rows, p.Width)
 	var columns []int
 	for _, lines := range wrapped {
 		for _, cells := range lines {
@@ -164,7 +166,7 @@ func (p *page) flush() {
 				if cell != "" {
 					s := plain
 					if p.hasColor {
-						s = cellStyle(p.rows, row, i)
+						s = cellStyle(p.Rows, row, i)
 					}
 					out.WriteString(strings.Repeat(" ", padding) + s.apply(cell))
 					padding = 0
@@ -175,11 +177,19 @@ func (p *page) flush() {
 		}
 	}
 	if out.Len() > 0 {
-		_, _ = io.WriteString(p.out, out.String())
+		_, _ = io.WriteString(p.Out, out.String())
 	}
-	p.rows = nil
+	p.Rows = nil
 }
 
 // sanitize escapes untrusted text, so that it cannot control the terminal, break columns, change
 // the reading direction or imitate other text.
 func sanitize(s string) string { return policy.Legible(s) }
+
+// checkCSV returns an error if both --csv and --json are set.
+func checkCSV(e *env, csv bool) error {
+	if csv && e.JSON {
+		return clierr.Usage("--csv and --json cannot be combined", "choose one format")
+	}
+	return nil
+}

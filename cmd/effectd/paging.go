@@ -1,11 +1,5 @@
 package main
 
-// Default and maximum values of --limit.
-const (
-	defaultPageRows = 50
-	maxPageRows     = 500
-)
-
 // pagingFlags holds the pagination flags.
 type pagingFlags struct {
 	Limit  int64  `default:"50" placeholder:"N" help:"Maximum rows per page (default: ${default})."`
@@ -23,7 +17,7 @@ func (pg *pagingFlags) forEachPage(e *env, showPage func(cursor string) (string,
 			return err
 		}
 		if !pg.All {
-			e.note("there are more results: use --cursor %s to see the next page, or --all to see every page", next)
+			e.Note("there are more results: use --cursor %s to see the next page, or --all to see every page", next)
 			return nil
 		}
 		cursor = next

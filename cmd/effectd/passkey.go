@@ -47,22 +47,22 @@ func (c *userInviteCmd) Run(e *env) error {
 	if node.Console == "" {
 		return clierr.Hint(errors.New("cannot register a passkey, because the console is disabled on this node"), "restart the node with --console 127.0.0.1:8222")
 	}
-	until := events.InstantOf(e.now().Add(home.InvitationLife))
+	until := events.InstantOf(e.Now().Add(home.InvitationLife))
 	secret, err := h.Invite(home.Invitation{User: who, PublicKey: u.PublicKey, InvitedBy: inviterName(), Until: until, SignInOnly: !aggregate.Signs(u.Role)})
 	if err != nil {
 		return err
 	}
 	url := node.Console + "/invitations/" + secret
-	e.show(struct {
+	e.Show(struct {
 		URL   string         `json:"url"` // can be used once, to register one passkey
 		User  events.Actor   `json:"user"`
 		Until events.Instant `json:"until"`
-	}{url, who, until}, func(p *page) { p.line(url) })
+	}{url, who, until}, func(p *page) { p.Line(url) })
 	use := "sign"
 	if !aggregate.Signs(u.Role) {
 		use = "sign in"
 	}
-	e.note("Share this link only with %s. Anyone who opens it within the next hour can register a passkey and use it to %s as %s.", who, use, who)
+	e.Note("Share this link only with %s. Anyone who opens it within the next hour can register a passkey and use it to %s as %s.", who, use, who)
 	return nil
 }
 
@@ -73,19 +73,6 @@ func inviterName() string {
 		return "the owner of the data directory"
 	}
 	return u.Username
-}
-
-// lookupUser looks up a user in the data directory's user list.
-func lookupUser(h *home.Home, tenant events.Tenant, name events.Principal) (events.User, error) {
-	users, err := h.Users()
-	if err != nil {
-		return events.User{}, err
-	}
-	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == tenant && u.Principal == name })
-	if i < 0 {
-		return events.User{}, clierr.Hint(fmt.Errorf("%s/%s: %w", tenant, name, home.ErrUnknownUser), "list the users: effectd user list")
-	}
-	return users[i], nil
 }
 
 // userRemovePasskeyCmd removes a passkey, for example after a phone was lost.
@@ -116,48 +103,49 @@ func (c *userRemovePasskeyCmd) Run(e *env) error {
 		return clierr.Hint(fmt.Errorf("%s has %d passkeys whose ID begins with %s", who, len(found), c.ID), "list the user's passkeys: effectd user "+
 			"remove-passkey %s", c.Name)
 	}
-	if err := c.ask(e, "Remove the passkey?", func(p *page) {
-		p.field("removes", "the passkey "+found[0].ID+" of "+string(who)+", added "+formatTime(found[0].AddedAt, e.now()))
-		p.field("cancels", "the unsent effects that were approved with it")
+	if err := c.Ask(e, "Remove the passkey?", func(p *page) {
+		p.Field("removes", "the passkey "+found[0].ID+" of "+string(who)+", added "+formatTime(found[0].AddedAt, e.Now()))
+		p.Field("cancels", "the unsent effects that were approved with it")
 	}); err != nil {
 		return err
 	}
 	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
 		return err
 	}
-	if _, err = e.requestChange(h, home.Request{}); err != nil {
+	if _, err = RequestChange(e, h, home.Request{}); err != nil {
 		return clierr.Hint(err, "the passkey will be removed at the next successful reload; fix the error, then run effectd policy apply")
 	}
-	e.show(struct {
+	e.Show(struct {
 		Removed string       `json:"removed"`
 		User    events.Actor `json:"user"`
 	}{found[0].ID, who}, func(p *page) {
-		p.field("removed", found[0].ID)
-		p.field("user", string(who))
-		p.field("status", "the running node rejects this passkey and will not send any unsent effects that were approved with it")
+		p.Field("removed", found[0].ID)
+		p.Field("user", string(who))
+		p.Field("status", "the running node rejects this passkey and will not send any unsent effects that were approved with it")
 	})
 	return nil
 }
 
+// listPasskeys prints a user's passkeys.
 func listPasskeys(e *env, who events.Actor, has []events.Passkey) error {
-	if e.json {
+	if e.JSON {
 		for _, p := range has {
-			e.printJSON(p)
+			e.PrintJSON(p)
 		}
 		return nil
 	}
 	if len(has) == 0 {
-		e.note("%s does not have any passkeys.", who)
+		e.Note("%s does not have any passkeys.", who)
 		return nil
 	}
-	e.printPage(func(p *page) {
-		p.row("PASSKEY", "ADDED", "ORIGIN", "INVITED BY")
+	e.PrintPage(func(p *page) {
+		p.Row("PASSKEY", "ADDED", "ORIGIN", "INVITED BY")
 		for _, k := range has {
-			p.row(k.ID, formatTime(k.AddedAt, e.now()), k.Origin, cmp.Or(k.InvitedBy, "-"))
+			p.Row(k.ID, formatTime(k.AddedAt, e.Now()), k.Origin, cmp.Or(k.InvitedBy, "-"))
 		}
 	})
 	if slices.ContainsFunc(has, func(k events.Passkey) bool { return strings.HasPrefix(k.ID, "-") }) {
-		e.note("an ID that begins with a hyphen looks like a flag; to remove that passkey, end the command with: -- ID")
+		e.Note("an ID that begins with a hyphen looks like a flag; to remove that passkey, end the command with: -- ID")
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
@@ -47,7 +46,7 @@ func (sel *pauseSelector) sendPauseRequest(e *env, t *target, send pauseFunc, re
 	if err != nil {
 		return err
 	}
-	return t.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return t.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r, err := send(l, ctx, wire.PauseRequest{PauseScope: scope, Reason: reason})
 		if err != nil {
 			return markOutcomeUnknown(err)
@@ -55,20 +54,13 @@ func (sel *pauseSelector) sendPauseRequest(e *env, t *target, send pauseFunc, re
 		if r.Repeat {
 			done = unchanged
 		}
-		e.show(r, func(p *page) {
-			p.field(done, scope.Describe())
-			printPauses(p, "in force", r.Pauses, e.now())
-			p.field("as of", "position "+r.Position.String())
+		e.Show(r, func(p *page) {
+			p.Field(done, scope.Describe())
+			printPauses(p, "in force", r.Pauses, e.Now())
+			p.Field("as of", "position "+r.Position.String())
 		})
 		return nil
 	})
-}
-
-// printPauses adds a line to p for each pause, showing its scope, who created it, when and why.
-func printPauses(p *page, label string, pauses []wire.Pause, now time.Time) {
-	for _, x := range pauses {
-		p.field(label, x.Describe()+", paused by "+string(x.By)+" at "+formatTime(x.Since, now)+": "+x.Reason)
-	}
 }
 
 // pauseCmd pauses the selected effects, so that new requests are not accepted and nothing is sent.

@@ -24,14 +24,14 @@ type payloadShredCmd struct {
 
 // Run implements the command.
 func (c *payloadShredCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		attempts, err := c.resolveAll(ctx, l)
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		attempts, err := c.ResolveAll(ctx, l)
 		if err != nil {
 			return err
 		}
-		if err := c.ask(e, "Erase the data?", func(p *page) {
+		if err := c.Ask(e, "Erase the data?", func(p *page) {
 			for _, id := range attempts {
-				p.field("erases", "the stored responses and the protected payload of effect "+string(id)+", permanently")
+				p.Field("erases", "the stored responses and the protected payload of effect "+string(id)+", permanently")
 			}
 		}); err != nil {
 			return err
@@ -40,12 +40,12 @@ func (c *payloadShredCmd) Run(e *env) error {
 		for _, id := range attempts {
 			if err := c.shred(ctx, e, l, id); err != nil {
 				if len(attempts) > 1 {
-					e.note("warning: the command failed for the attempt %s", id)
+					e.Note("warning: the command failed for the attempt %s", id)
 				}
 				errs = append(errs, err)
 			}
 		}
-		return e.reportErrors(errs)
+		return e.ReportErrors(errs)
 	})
 }
 
@@ -54,13 +54,13 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *env, l *client.Client, i
 	if err != nil {
 		return markOutcomeUnknown(err)
 	}
-	e.show(x, func(p *page) {
+	e.Show(x, func(p *page) {
 		if x.Repeat {
-			p.line("The payload of " + string(x.EffectID) + " has already been erased.")
+			p.Line("The payload of " + string(x.EffectID) + " has already been erased.")
 			return
 		}
-		p.line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
-		p.line("If the payload was not protected, it remains in the log. The log can still be verified.")
+		p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
+		p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
 	})
 	return nil
 }

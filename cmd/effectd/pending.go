@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -28,14 +29,14 @@ type pendingCmd struct {
 // Run implements the command.
 func (c *pendingCmd) Run(e *env) error {
 	r := wire.PendingRequest{Limit: c.Limit, MinPosition: c.MinPosition}
-	return c.call(e, events.RoleApprover, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleApprover, func(ctx context.Context, l *client.Client) error {
 		return c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.Pending(ctx, r)
 			if err == nil {
-				e.show(list, func(p *page) { printPending(p, list.Pending, e.now()) })
-				if len(list.Pending) == 0 && cursor == "" && !e.json {
-					e.note("  → effects waiting for a different group or approver are not listed; to check as another " +
+				e.Show(list, func(p *page) { printPending(p, list.Pending, e.Now()) })
+				if len(list.Pending) == 0 && cursor == "" && !e.JSON {
+					e.Note("  → effects waiting for a different group or approver are not listed; to check as another " +
 						"approver, run effectd pending --as NAME; to list all prepared effects visible to you, run: effectd list --state prepared")
 				}
 			}
@@ -47,24 +48,24 @@ func (c *pendingCmd) Run(e *env) error {
 // printPending shows pending effects as a table.
 func printPending(p *page, items []wire.Pending, now time.Time) {
 	if len(items) == 0 {
-		p.line("no effects are waiting for your approval")
+		p.Line("no effects are waiting for your approval")
 		return
 	}
-	p.row("EFFECT", "WHAT", "COST", "PREVIEW", "WHY", "BUDGET", "LEFT")
+	p.Row("EFFECT", "WHAT", "COST", "PREVIEW", "WHY", "BUDGET", "LEFT")
 	for i := range items {
 		x := &items[i]
-		p.row(string(x.EffectID), p.summarizeRequest(x), p.cost(pendingCost(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(p.pendingReason(x)), p.describeBudget(x.Budget),
-			formatDuration(max(0, x.ExpiresAt.Time().Sub(now))))
+		p.Row(string(x.EffectID), summarizeRequest(p, x), p.Cost(pendingCost(x)), truncate(describePreview(x.Preview, x.Previewed)), truncate(pendingReason(p, x)), describeBudget(p, x.Budget),
+			words.Duration(max(0, x.ExpiresAt.Time().Sub(now))))
 	}
 	for i := range items {
-		if replaced := p.describeReplaced(&items[i]); replaced != "" {
-			p.line(string(items[i].EffectID) + " replaces " + replaced)
+		if replaced := describeReplaced(p, &items[i]); replaced != "" {
+			p.Line(string(items[i].EffectID) + " replaces " + replaced)
 		}
-		for _, control := range p.describeLifts(items[i].Lifts.OrZero(), &items[i]) {
-			p.line("approving " + string(items[i].EffectID) + " lifts " + control)
+		for _, control := range describeLifts(p, items[i].Lifts.OrZero(), &items[i]) {
+			p.Line("approving " + string(items[i].EffectID) + " lifts " + control)
 		}
-		for _, w := range p.approvalWarnings(policy.DecisionApprove, &items[i]) {
-			p.line("warning: " + string(items[i].EffectID) + ": " + w)
+		for _, w := range approvalWarnings(p, policy.DecisionApprove, &items[i]) {
+			p.Line("warning: " + string(items[i].EffectID) + ": " + w)
 		}
 	}
 }
@@ -82,20 +83,20 @@ func pendingCost(x *wire.Pending) events.Amounts {
 
 // costFields returns the amounts of money that x's exposed fields stand for. A field qualifies only if
 // the operation uses it, unmodified, as the cost in exactly one currency.
-func (p *page) costFields(x *wire.Pending) map[string]string {
+func costFields(p *page, x *wire.Pending) map[string]string {
 	var values map[string]jsontext.Value
-	if p.operations == nil || json.Unmarshal(x.Exposed, &values) != nil {
+	if p.Operations == nil || json.Unmarshal(x.Exposed, &values) != nil {
 		return nil
 	}
 	found, isAmbiguous := map[string]string{}, map[string]bool{}
 	for unit, n := range pendingCost(x) {
-		if _, isMoney := p.unitsFor(unit).Currency(unit); !isMoney {
+		if _, isMoney := p.UnitsFor(unit).Currency(unit); !isMoney {
 			continue
 		}
 		// x does not name its version, so the field must also equal the cost.
-		for _, o := range p.operations() {
-			if name, isField := strings.CutPrefix(o.Cost[unit], "payload."); o.Name == x.Operation && isField && string(values[name]) == formatNumber(n) {
-				amount := p.figure(unit, n)
+		for _, o := range p.Operations() {
+			if name, isField := strings.CutPrefix(o.Cost[unit], "payload."); o.Name == x.Operation && isField && string(values[name]) == words.Number(n) {
+				amount := p.Figure(unit, n)
 				isAmbiguous[name], found[name] = isAmbiguous[name] || found[name] != "" && found[name] != amount, amount
 			}
 		}
@@ -106,13 +107,13 @@ func (p *page) costFields(x *wire.Pending) map[string]string {
 
 // describeReference returns a one-line summary of r, which is an effect that another effect refers
 // to.
-func (p *page) describeReference(r *wire.Referenced) string {
+func describeReference(p *page, r *wire.Referenced) string {
 	if r.Operation == "" {
 		return string(r.EffectID) + ", no longer stored"
 	}
 	text := string(r.Operation) + " " + r.Resource + ", " + cmp.Or(string(r.Outcome), string(r.State))
 	if len(r.Cost) > 0 {
-		text += ", " + p.amounts(r.Cost)
+		text += ", " + p.Amounts(r.Cost)
 	}
 	return text
 }
@@ -120,15 +121,15 @@ func (p *page) describeReference(r *wire.Referenced) string {
 // describeBudget formats the remaining budget before and after an effect, in each unit that the
 // effect costs. It omits the built-in `effects` unit, unless that is the only unit or there is not
 // enough of it left.
-func (p *page) describeBudget(budget map[events.Unit]wire.BudgetChange) string {
+func describeBudget(p *page, budget map[events.Unit]wire.BudgetChange) string {
 	var parts []string
 	for _, u := range slices.Sorted(maps.Keys(budget)) {
 		b := budget[u]
 		if u == aggregate.UnitEffects && b.After >= 0 && len(budget) > 1 {
 			continue
 		}
-		units := p.unitsFor(u)
-		text := p.figure(u, b.Before) + " → " + units.Format(u, b.After)
+		units := p.UnitsFor(u)
+		text := p.Figure(u, b.Before) + " → " + units.Format(u, b.After)
 		if b.After < 0 {
 			text += " NOT ENOUGH"
 		}
@@ -139,10 +140,3 @@ func (p *page) describeBudget(budget map[events.Unit]wire.BudgetChange) string {
 
 // truncate shortens text to fit a column.
 func truncate(text string) string { return truncateTo(text, 60) }
-
-func truncateTo(text string, maxRunes int) string {
-	if runes := []rune(sanitize(text)); len(runes) > maxRunes {
-		return string(runes[:maxRunes-1]) + "…"
-	}
-	return text
-}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -13,37 +14,37 @@ import (
 // This file shows an approver how a pending effect differs from other requests for the same work.
 
 // describeReplaced describes the attempt that x has replaced, or returns "".
-func (p *page) describeReplaced(x *wire.Pending) string {
+func describeReplaced(p *page, x *wire.Pending) string {
 	if x.Replaces == nil {
 		return ""
 	}
-	return "effect " + string(x.Replaces.EffectID) + ": " + p.describeChanges(x, x.Replaces, "%s %s → %s")
+	return "effect " + string(x.Replaces.EffectID) + ": " + describeChanges(p, x, x.Replaces, "%s %s → %s")
 }
 
-func (p *page) rivalWarnings(x *wire.Pending) (warnings []string) {
+func rivalWarnings(p *page, x *wire.Pending) (warnings []string) {
 	for _, rival := range x.Rivals {
 		age := "an older"
 		if rival.Newer {
 			age = "a newer"
 		}
 		warnings = append(warnings, fmt.Sprintf("%s request with the same business key is also waiting, effect %s of %s: %s",
-			age, rival.EffectID, rival.Principal, p.describeChanges(x, &rival, "%s is %s there, and %s here")))
+			age, rival.EffectID, rival.Principal, describeChanges(p, x, &rival, "%s is %s there, and %s here")))
 	}
 	return warnings
 }
 
 // describeChanges formats the name, the other value and x's value of each field that differs.
-func (p *page) describeChanges(x *wire.Pending, other *wire.OtherRequest, format string) string {
+func describeChanges(p *page, x *wire.Pending, other *wire.OtherRequest, format string) string {
 	if other.Collected {
 		return "its values are no longer stored"
 	}
 	var parts []string
-	money := p.costFields(x)
+	money := costFields(p, x)
 	for _, c := range other.Changes {
 		value, otherValue := cmp.Or(money[c.Field], string(c.Value), "(absent)"), cmp.Or(string(c.Other), "(absent)")
 		for unit, n := range pendingCost(x) {
-			if money[c.Field] == p.figure(unit, n) && string(c.Other) == formatNumber(other.MaxCost[unit]) {
-				otherValue = p.figure(unit, other.MaxCost[unit])
+			if money[c.Field] == p.Figure(unit, n) && string(c.Other) == words.Number(other.MaxCost[unit]) {
+				otherValue = p.Figure(unit, other.MaxCost[unit])
 			}
 		}
 		if other.Hidden {

@@ -12,9 +12,11 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -43,23 +45,23 @@ type loggedPolicy struct {
 
 // Run implements the command.
 func (c *policyShowCmd) Run(e *env) error {
-	log, closeLog, err := c.resolver().OpenLog(e.ctx)
+	log, closeLog, err := c.Resolver().OpenLog(e.Ctx)
 	if err != nil {
 		return err
 	}
 	defer closeLog()
-	found, err := latestPolicy(e.ctx, log)
+	found, err := latestPolicy(e.Ctx, log)
 	if err != nil {
 		return err
 	}
-	e.show(found, func(p *page) {
-		p.field("revision", formatNumber(found.Revision))
-		p.field("sha256", string(found.PolicySHA256))
-		p.field("position", found.Position.String())
-		p.field("since", formatClockTime(found.Time))
-		p.line("")
+	e.Show(found, func(p *page) {
+		p.Field("revision", words.Number(found.Revision))
+		p.Field("sha256", string(found.PolicySHA256))
+		p.Field("position", found.Position.String())
+		p.Field("since", display.Time(found.Time))
+		p.Line("")
 		for line := range strings.Lines(found.Policy) {
-			p.line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+			p.Line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
 		}
 	})
 	return nil
@@ -144,7 +146,7 @@ func (pf *policyFileFlags) openRules(file string) (*home.Home, error) {
 
 // read parses a policy and validates it against the operation files.
 func (pf *policyFileFlags) read(e *env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
-	contracts, err := datadir.Contracts(e.ctx, h)
+	contracts, err := datadir.Contracts(e.Ctx, h)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -179,17 +181,17 @@ func (c *policyCheckCmd) Run(e *env) error {
 	for _, w := range policyWarnings(p, contracts) {
 		warnings = append(warnings, fmt.Sprintf("%s:%d: %s", file, w.Line, w.Says))
 	}
-	warnings = append(warnings, datadir.AnnotationWarnings(h, file, p, e.now())...)
-	e.show(struct {
+	warnings = append(warnings, datadir.AnnotationWarnings(h, file, p, e.Now())...)
+	e.Show(struct {
 		File       string   `json:"file"`
 		Policies   int      `json:"policies"`
 		Operations int      `json:"operations"`
 		Warnings   []string `json:"warnings"`
 	}{file, p.Len(), len(contracts), warnings}, func(out *page) {
 		for _, w := range warnings {
-			out.line("warning: " + out.addConnectionFlags(w))
+			out.Line("warning: " + out.AddConnectionFlags(w))
 		}
-		out.line(file + ": " + formatCount(p.Len(), "policy", "policies") + ", valid for " + formatCount(len(contracts), "contract", "contracts"))
+		out.Line(file + ": " + words.Count(p.Len(), "policy", "policies") + ", valid for " + words.Count(len(contracts), "contract", "contracts"))
 	})
 	return nil
 }
@@ -238,16 +240,16 @@ func (c *policyApplyCmd) Run(e *env) error {
 			return err
 		}
 	}
-	contracts, _ := datadir.Contracts(e.ctx, h) // errors in the files are reported below
+	contracts, _ := datadir.Contracts(e.Ctx, h) // errors in the files are reported below
 	// After the reload, the node lists the new key for every version, so compare the keys first.
-	keyWarnings := e.checkBusinessKeys(h.Dir(), contracts)
-	node, err := e.reloadNode(h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
+	keyWarnings := checkBusinessKeys(e, h.Dir(), contracts)
+	node, err := Reload(e, h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
 	known := err == nil
 	if errors.Is(err, connect.ErrNotRunning) {
 		node = nodefile.Info{} // a killed node may have left the result of its last reload
 		if _, _, err = c.read(e, h, h.PolicyFile()); err == nil {
 			var added []*operation.Contract
-			added, node.Warnings, err = datadir.CheckNewVersions(e.ctx, h, contracts)
+			added, node.Warnings, err = datadir.CheckNewVersions(e.Ctx, h, contracts)
 			node.Warnings = append(node.Warnings, listCutoffWarnings(e, h, added)...)
 		}
 	}
@@ -269,14 +271,14 @@ func (c *policyApplyCmd) Run(e *env) error {
 		}
 	}
 	if parseErr == nil {
-		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.now())...)
+		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.Now())...)
 	}
 	for _, w := range warnings {
-		e.note("warning: %s", sanitize(w))
+		e.Note("warning: %s", sanitize(w))
 	}
-	e.printContractWarnings(contracts, keyWarnings)
-	e.printContractWarnings(contracts, datadir.PermitTTLWarnings(e.ctx, h, contracts))
-	e.show(struct {
+	printContractWarnings(e, contracts, keyWarnings)
+	printContractWarnings(e, contracts, datadir.PermitTTLWarnings(e.Ctx, h, contracts))
+	e.Show(struct {
 		PolicySHA256 events.Digest `json:"policy_sha256"`
 		Revision     int64         `json:"revision,omitzero"`
 		Changed      bool          `json:"changed"`
@@ -289,21 +291,21 @@ func (c *policyApplyCmd) Run(e *env) error {
 		// Loaded describes every change that the node recorded in the log.
 		Loaded []string `json:"loaded,omitempty"`
 	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later, node.Loaded}, func(p *page) {
-		p.field("policy", h.PolicyFile())
-		p.field("sha256", string(digest))
+		p.Field("policy", h.PolicyFile())
+		p.Field("sha256", string(digest))
 		switch {
 		case !known:
-			p.field("status", "the policy is valid, and takes effect the next time the node starts")
-			p.field("collection", describeConfiguredCollection(h))
+			p.Field("status", "the policy is valid, and takes effect the next time the node starts")
+			p.Field("collection", describeConfiguredCollection(h))
 		case node.PolicyRevision == before.PolicyRevision:
-			p.field("revision", formatNumber(node.PolicyRevision)+", unchanged")
+			p.Field("revision", words.Number(node.PolicyRevision)+", unchanged")
 		default:
-			p.field("revision", formatNumber(node.PolicyRevision)+", now applies to all unsent effects")
+			p.Field("revision", words.Number(node.PolicyRevision)+", now applies to all unsent effects")
 		}
-		p.field("also changed", strings.Join(node.AlsoChanged, ", "))
+		p.Field("also changed", strings.Join(node.AlsoChanged, ", "))
 		printLoaded(p, node.Loaded)
 		if known && len(node.Later) > 0 {
-			p.field("needs restart", datadir.DescribePending(h, node))
+			p.Field("needs restart", datadir.DescribePending(h, node))
 		}
 	})
 	return nil
@@ -314,9 +316,9 @@ func listCutoffWarnings(e *env, h *home.Home, added []*operation.Contract) (warn
 	if len(added) == 0 || h.Elsewhere() {
 		return nil
 	}
-	from := logSourceFlags{isOwner: true}
+	from := logSourceFlags{IsOwner: true}
 	from.Data = h.Dir()
-	end, damage, err := from.loadStateFromFlag(e, "", "")
+	end, damage, err := from.LoadStateFromFlag(e, "", "")
 	if err != nil || damage != nil {
 		return nil // the node's start reports it
 	}
@@ -357,7 +359,7 @@ func (c *policyApplyCmd) checkOutdated(e *env, h *home.Home, node nodefile.Info)
 		return err
 	}
 	if b.Users.Number < node.UsersRevision {
-		e.note("%s", datadir.DescribeOutdated(h.UsersFile(), b.Users.Number, node.UsersRevision))
+		e.Note("%s", datadir.DescribeOutdated(h.UsersFile(), b.Users.Number, node.UsersRevision))
 	}
 	if b.Policy.Number < node.PolicyRevision {
 		return clierr.Hint(errors.New(datadir.DescribeOutdated(h.PolicyFile(), b.Policy.Number, node.PolicyRevision)),

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
@@ -30,7 +31,7 @@ type policyFetchCmd struct {
 
 // Run implements the command.
 func (c *policyFetchCmd) Run(e *env) error {
-	if err := c.check(c.NATS); err != nil {
+	if err := c.Check(c.NATS); err != nil {
 		return err
 	}
 	h, err := c.openHome()
@@ -41,7 +42,7 @@ func (c *policyFetchCmd) Run(e *env) error {
 	if node, err := home.Open(c.Data, ""); err == nil && node.HasUsersInConfig() && !h.HasUsersInConfig() {
 		return clierr.Hint(fmt.Errorf("the node uses the user list in %s", node.UsersFile()), "pass that file's directory to --config")
 	}
-	rules, err := c.readRules(e.ctx, h)
+	rules, err := c.readRules(e.Ctx, h)
 	if err != nil {
 		return err
 	}
@@ -52,23 +53,23 @@ func (c *policyFetchCmd) Run(e *env) error {
 		return err
 	}
 	if isWatched {
-		e.note("Only the users were fetched, because the node runs with --watch, so its rules change only by revision.")
+		e.Note("Only the users were fetched, because the node runs with --watch, so its rules change only by revision.")
 	}
-	e.show(struct {
+	e.Show(struct {
 		PolicyRevision int64    `json:"policy_revision"`
 		UsersRevision  int64    `json:"users_revision"`
 		Changed        []string `json:"changed"`
 	}{rules.policy.Revision, rules.access.Revision, changed}, func(p *page) {
-		p.field("policy", "revision "+formatNumber(rules.policy.Revision))
-		p.field("users", "revision "+formatNumber(rules.access.Revision))
-		p.field("changed", cmp.Or(strings.Join(changed, ", "), "nothing; the files already match the log"))
+		p.Field("policy", "revision "+words.Number(rules.policy.Revision))
+		p.Field("users", "revision "+words.Number(rules.access.Revision))
+		p.Field("changed", cmp.Or(strings.Join(changed, ", "), "nothing; the files already match the log"))
 	})
 	return nil
 }
 
 // openLog prefers the ledger's key, because the local users and their keys may be outdated.
 func (c *policyFetchCmd) openLog(ctx context.Context, h *home.Home) (eventlog.Log, func(), error) {
-	log, closeLog, err := connect.Server{URL: c.NATS, NKey: c.NKey, Settings: c.settings()}.OpenLog(ctx, h)
+	log, closeLog, err := connect.Server{URL: c.NATS, NKey: c.NKey, Settings: c.Settings()}.OpenLog(ctx, h)
 	if err == nil || c.NATS != "" {
 		return log, closeLog, err
 	}

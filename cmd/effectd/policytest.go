@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 )
 
@@ -36,6 +37,7 @@ type actionDecision struct {
 	Errors []policyCitation `json:"errors,omitzero"`
 }
 
+// policyCitation identifies a policy that took part in a decision.
 type policyCitation struct {
 	ID   string `json:"id"`
 	Line int    `json:"line"`
@@ -72,26 +74,26 @@ func (c *policyTestCmd) Run(e *env) error {
 	for i, x := range examples {
 		results[i] = eval.evaluate(x)
 	}
-	return e.printResults(results)
+	return printResults(e, results)
 }
 
 // printResults prints each example's result, followed by a count of the examples that passed.
-func (e *env) printResults(all []exampleResult) error {
+func printResults(e *env, all []exampleResult) error {
 	wrong := 0
-	out := newPage(e.out)
+	out := newPage(e.Out)
 	for _, a := range all {
 		if !a.OK {
 			wrong++
 		}
-		if e.json {
-			e.printJSON(a)
+		if e.JSON {
+			e.PrintJSON(a)
 			continue
 		}
-		out.row(map[bool]string{true: "✓", false: "✗"}[a.OK], a.Name, a.summary(), a.formatReasons())
+		out.Row(map[bool]string{true: "✓", false: "✗"}[a.OK], a.Name, a.summary(), a.formatReasons())
 	}
-	out.flush()
-	if !e.json {
-		e.printf("%d of %s as expected", len(all)-wrong, formatCount(len(all), "example", "examples"))
+	out.Flush()
+	if !e.JSON {
+		e.Printf("%d of %s as expected", len(all)-wrong, words.Count(len(all), "example", "examples"))
 	}
 	if wrong > 0 {
 		return exitRefused

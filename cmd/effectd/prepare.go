@@ -19,10 +19,10 @@ func (c *prepareCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		x, err := l.Prepare(ctx, r)
-		if err = e.showEffect(&x, markOutcomeUnknown(err), false); err == nil && !e.json && !x.State.Terminal() {
-			e.note("to admit and send the effect, run: effectd admit %s", x.EffectID)
+		if err = showEffect(e, &x, markOutcomeUnknown(err), false); err == nil && !e.JSON && !x.State.Terminal() {
+			e.Note("to admit and send the effect, run: effectd admit %s", x.EffectID)
 		}
 		return err
 	})

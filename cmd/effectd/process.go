@@ -21,36 +21,36 @@ import (
 // process-wide state only through this interface, so that tests can run many commands and nodes in
 // one process.
 type process interface {
-	// getenv returns an environment variable, or "" if it is not set.
-	getenv(name string) string
-	// cacheDir returns the user's cache directory.
-	cacheDir() (string, error)
+	// Getenv returns an environment variable, or "" if it is not set.
+	Getenv(name string) string
+	// CacheDir returns the user's cache directory.
+	CacheDir() (string, error)
 
-	// reloadRequests returns a channel that receives the signals reloadSignal and requestSignal for
+	// ReloadRequests returns a channel that receives the signals reloadSignal and requestSignal for
 	// the node in the given data directory. Call stop to stop receiving them.
-	reloadRequests(data string) (requests <-chan os.Signal, stop func())
-	// signalNode sends one of those signals to a running node. It does not wait for the result.
-	signalNode(node nodefile.Info, sig syscall.Signal) error
-	// exitOnNextSignal makes the next SIGINT or SIGTERM kill the process.
-	exitOnNextSignal()
-	// notify sends a status update, such as "READY=1", to the service manager if there is one. See
+	ReloadRequests(data string) (requests <-chan os.Signal, stop func())
+	// SignalNode sends one of those signals to a running node. It does not wait for the result.
+	SignalNode(node nodefile.Info, sig syscall.Signal) error
+	// ExitOnNextSignal makes the next SIGINT or SIGTERM kill the process.
+	ExitOnNextSignal()
+	// Notify sends a status update, such as "READY=1", to the service manager if there is one. See
 	// sd_notify(3).
-	notify(state string) error
+	Notify(state string) error
 
-	setGCPercent(percent int)
-	freeMemory()
+	SetGCPercent(percent int)
+	FreeMemory()
 }
 
 // osProcess implements process using the real operating-system process.
 type osProcess struct{}
 
-func (osProcess) getenv(name string) string { return os.Getenv(name) }
-func (osProcess) cacheDir() (string, error) { return os.UserCacheDir() }
-func (osProcess) exitOnNextSignal()         { signal.Reset(os.Interrupt, syscall.SIGTERM) }
-func (osProcess) setGCPercent(percent int)  { debug.SetGCPercent(percent) }
-func (osProcess) freeMemory()               { debug.FreeOSMemory() }
+func (osProcess) Getenv(name string) string { return os.Getenv(name) }
+func (osProcess) CacheDir() (string, error) { return os.UserCacheDir() }
+func (osProcess) ExitOnNextSignal()         { signal.Reset(os.Interrupt, syscall.SIGTERM) }
+func (osProcess) SetGCPercent(percent int)  { debug.SetGCPercent(percent) }
+func (osProcess) FreeMemory()               { debug.FreeOSMemory() }
 
-func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
+func (osProcess) ReloadRequests(string) (<-chan os.Signal, func()) {
 	requests := make(chan os.Signal, signalBuffer)
 	signal.Notify(requests, reloadSignal, requestSignal)
 	// The node must keep running even if the process that reads its output exits. We catch SIGPIPE
@@ -64,26 +64,26 @@ func (osProcess) reloadRequests(string) (<-chan os.Signal, func()) {
 	}
 }
 
-func (osProcess) signalNode(node nodefile.Info, sig syscall.Signal) error {
+func (osProcess) SignalNode(node nodefile.Info, sig syscall.Signal) error {
 	return syscall.Kill(node.PID, sig)
 }
 
-func (osProcess) notify(state string) error {
+func (osProcess) Notify(state string) error {
 	_, err := daemon.SdNotify(false, state)
 	return err
 }
 
-// resolvePath resolves a relative path against the command's working directory.
-func (e *env) resolvePath(name string) string {
-	if e.dir == "" || filepath.IsAbs(name) {
+// ResolvePath resolves a relative path against the command's working directory.
+func (e *env) ResolvePath(name string) string {
+	if e.Dir == "" || filepath.IsAbs(name) {
 		return name
 	}
-	return filepath.Join(e.dir, name)
+	return filepath.Join(e.Dir, name)
 }
 
-// parserOptions returns options that make the kong parser use the command's own environment
+// ParserOptions returns options that make the kong parser use the command's own environment
 // variables and working directory.
-func (e *env) parserOptions() []kong.Option {
+func (e *env) ParserOptions() []kong.Option {
 	options := []kong.Option{kong.Resolvers(kong.ResolverFunc(e.resolveFlag))}
 	mappers := kong.NewRegistry().RegisterDefaults()
 	for _, name := range []string{"path", "existingfile", "existingdir"} {
@@ -101,10 +101,10 @@ func (e *env) parserOptions() []kong.Option {
 // environment.
 func (e *env) resolveFlag(ctx *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 	if len(flag.Envs) > 0 {
-		return cmp.Or(e.getenv(flag.Envs[0]), flag.Default), nil
+		return cmp.Or(e.Getenv(flag.Envs[0]), flag.Default), nil
 	}
 	if c := ctx.Selected(); c != nil && c.Path() == "serve" && flag.Name != "help" {
-		if value := e.getenv(serveVariable(flag)); value != "" {
+		if value := e.Getenv(serveVariable(flag)); value != "" {
 			return value, nil
 		}
 	}
@@ -124,8 +124,17 @@ func (e *env) pathMapper(next kong.Mapper) kong.MapperFunc {
 		isSpecial := name == "" || name == "-" || strings.HasPrefix(name, "~/") || objectstore.IsURL(name)
 		if target.Kind() == reflect.String && token.IsValue() && !isSpecial {
 			ctx.Scan.Pop()
-			ctx.Scan.PushTyped(e.resolvePath(name), kong.FlagValueToken)
+			ctx.Scan.PushTyped(e.ResolvePath(name), kong.FlagValueToken)
 		}
 		return next.Decode(ctx, target)
 	}
 }
+
+const (
+	// reloadSignal makes a node load all of its configuration files.
+	reloadSignal = syscall.SIGHUP
+	// requestSignal makes a node apply only what commands have queued.
+	requestSignal = syscall.SIGUSR1
+	// signalBuffer is large, because a signal of one kind cannot stand in for one of the other.
+	signalBuffer = 1024
+)

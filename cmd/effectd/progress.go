@@ -17,10 +17,11 @@ type progress struct {
 	bars map[string]*mpb.Bar
 }
 
+// newProgress returns a set of progress bars that are drawn on out.
 func newProgress(out io.Writer) *progress { return &progress{out: out, bars: map[string]*mpb.Bar{}} }
 
-// updateBar updates the bar with the given label.
-func (p *progress) updateBar(label string, done, total uint64) {
+// UpdateBar updates the bar with the given label.
+func (p *progress) UpdateBar(label string, done, total uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all == nil {
@@ -41,8 +42,8 @@ func (p *progress) updateBar(label string, done, total uint64) {
 	}
 }
 
-// close removes the remaining bars.
-func (p *progress) close() {
+// Close removes the remaining bars.
+func (p *progress) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, bar := range p.bars {

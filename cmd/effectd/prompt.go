@@ -13,35 +13,35 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 )
 
-// confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
+// Confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
 // unless --yes is set. If standard input is empty and is not a terminal, confirm assumes that the
 // answer is yes, because scripts for released versions rely on that.
-func (e *env) confirm(yes bool, show func(*page)) error {
-	if yes && e.json {
+func (e *env) Confirm(yes bool, show func(*page)) error {
+	if yes && e.JSON {
 		return nil
 	}
-	e.notePage(show)
+	e.NotePage(show)
 	if yes {
 		return nil
 	}
-	answer, err := e.prompt("Sign this?")
-	if answer == "" && errors.Is(err, io.EOF) && !isTerminal(e.in) {
-		e.note("yes (assumed, because standard input is empty and is not a terminal)")
-		e.note("warning: signing without confirmation although --yes is missing; in a script, pass --yes")
+	answer, err := e.Prompt("Sign this?")
+	if answer == "" && errors.Is(err, io.EOF) && !isTerminal(e.In) {
+		e.Note("yes (assumed, because standard input is empty and is not a terminal)")
+		e.Note("warning: signing without confirmation although --yes is missing; in a script, pass --yes")
 		return nil
 	}
 	return checkAnswer(answer, "nothing was signed")
 }
 
-// requireConsent shows what a command would do, and asks unless --yes is set. Empty input is not consent.
-func (e *env) requireConsent(yes bool, question string, show func(*page)) error {
-	e.notePage(show)
+// RequireConsent shows what a command would do, and asks unless --yes is set. Empty input is not consent.
+func (e *env) RequireConsent(yes bool, question string, show func(*page)) error {
+	e.NotePage(show)
 	if yes {
 		return nil
 	}
-	answer, err := e.prompt(question)
+	answer, err := e.Prompt(question)
 	if err != nil {
-		e.note("")
+		e.Note("")
 	}
 	return checkAnswer(answer, "nothing was changed")
 }
@@ -51,10 +51,10 @@ type yesFlag struct {
 	Yes bool `short:"y" help:"Do not ask for confirmation on a terminal."`
 }
 
-// asks reports whether the command asks for confirmation. It does so only if a person can see and
+// Asks reports whether the command asks for confirmation. It does so only if a person can see and
 // answer the question, because a script that was started on a terminal would otherwise hang.
-func (f yesFlag) asks(e *env) bool {
-	return !f.Yes && !e.json && isTerminal(e.in) && !isBackgroundJob(e.in) && (isTerminal(e.err) || !isFile(e.err))
+func (f yesFlag) Asks(e *env) bool {
+	return !f.Yes && !e.JSON && isTerminal(e.In) && !isBackgroundJob(e.In) && (isTerminal(e.Err) || !isFile(e.Err))
 }
 
 // isBackgroundJob reports whether another process group controls the terminal, so that a read from it
@@ -78,37 +78,38 @@ func isFile(w io.Writer) bool {
 	return err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) == 0
 }
 
-// ask shows the consequences of a command and asks whether to go on, if [yesFlag.asks] is true.
-func (f yesFlag) ask(e *env, question string, show func(*page)) error {
-	if !f.asks(e) {
+// Ask shows the consequences of a command and asks whether to go on, if [yesFlag.Asks] is true.
+func (f yesFlag) Ask(e *env, question string, show func(*page)) error {
+	if !f.Asks(e) {
 		return nil
 	}
-	e.notePage(show)
-	answer, _ := e.prompt(question) // an error leaves the answer empty
+	e.NotePage(show)
+	answer, _ := e.Prompt(question) // an error leaves the answer empty
 	return checkAnswer(answer, "nothing was changed")
 }
 
-// prompt asks a question and reads one line. It returns early if the command is interrupted.
-func (e *env) prompt(question string) (string, error) {
-	_, _ = fmt.Fprint(e.err, sanitize(question)+" [y/N] ")
+// Prompt asks a question and reads one line. It returns early if the command is interrupted.
+func (e *env) Prompt(question string) (string, error) {
+	_, _ = fmt.Fprint(e.Err, sanitize(question)+" [y/N] ")
 	type line struct {
 		text string
 		err  error
 	}
 	read := make(chan line, 1)
 	go func() {
-		text, err := bufio.NewReader(e.in).ReadString('\n')
+		text, err := bufio.NewReader(e.In).ReadString('\n')
 		read <- line{text, err}
 	}()
 	select {
 	case l := <-read:
 		return l.text, l.err
-	case <-e.ctx.Done():
-		e.note("")
-		return "", e.ctx.Err()
+	case <-e.Ctx.Done():
+		e.Note("")
+		return "", e.Ctx.Err()
 	}
 }
 
+// checkAnswer returns an error unless the answer to a prompt is yes.
 func checkAnswer(answer, otherwise string) error {
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":

@@ -46,7 +46,7 @@ func formatPermitApprovals(p *wire.Permit) string {
 }
 
 // describeLifts describes each control that an approval of x overrides, and who may override it.
-func (p *page) describeLifts(lifts events.Lifts, x *wire.Pending) (controls []string) {
+func describeLifts(p *page, lifts events.Lifts, x *wire.Pending) (controls []string) {
 	if lifts.DuplicateOf != "" {
 		var key wire.Quorum
 		if i := slices.IndexFunc(x.Quorums, func(q wire.Quorum) bool { return q.Policy == "business key" }); i >= 0 {
@@ -55,7 +55,7 @@ func (p *page) describeLifts(lifts events.Lifts, x *wire.Pending) (controls []st
 		controls = append(controls, "the business key "+x.BusinessKey+", held by "+joinIDs(keyHolders(x))+describeLifters(key.Group, key.Needed))
 	}
 	for _, l := range lifts.Limits {
-		controls = append(controls, "the soft limit "+p.limit(l.TaskLimit)+" of task "+string(l.TaskID)+describeLifters(l.Approvers, l.Approvals))
+		controls = append(controls, "the soft limit "+p.Limit(l.TaskLimit)+" of task "+string(l.TaskID)+describeLifters(l.Approvers, l.Approvals))
 	}
 	return controls
 }
@@ -69,8 +69,8 @@ func describeLifters(group string, approvals int) string {
 
 // pendingReason explains why an effect is waiting for approval. If the effect needs several
 // approvals, the text starts with the number received so far, as in "1 of 2 approvals".
-func (p *page) pendingReason(x *wire.Pending) string {
-	reason := p.allUnits().ApprovalReason(x)
+func pendingReason(p *page, x *wire.Pending) string {
+	reason := p.AllUnits().ApprovalReason(x)
 	if x.Needed <= 1 {
 		return reason
 	}

@@ -13,20 +13,20 @@ type rebuildCmd struct{ nodeFlags }
 func (c *rebuildCmd) Run(e *env) error {
 	// Limit memory growth, because a rebuild can take a long time and other programs may be running
 	// on the same machine.
-	e.setGCPercent(200)
-	bars := newProgress(e.err)
-	defer bars.close()
+	e.SetGCPercent(200)
+	bars := newProgress(e.Err)
+	defer bars.Close()
 	o, err := c.options(e, slog.New(slog.DiscardHandler), bars)
 	if err != nil {
 		return err
 	}
-	if err := embedded.Rebuild(e.ctx, o); err != nil {
+	if err := embedded.Rebuild(e.Ctx, o); err != nil {
 		return err
 	}
-	bars.close()
-	e.show(struct {
+	bars.Close()
+	e.Show(struct {
 		Rebuilt bool   `json:"rebuilt"`
 		Data    string `json:"data"`
-	}{true, c.Data}, func(p *page) { p.line("Rebuilt the projection of " + c.Data + " from the log.") })
+	}{true, c.Data}, func(p *page) { p.Line("Rebuilt the projection of " + c.Data + " from the log.") })
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -19,7 +20,7 @@ import (
 // --all, it makes one attempt per unknown effect.
 type reconcileCmd struct {
 	target
-	effectRef
+	optionalEffectRef
 	All       bool          `help:"Make one attempt to reconcile each unknown effect."`
 	Operation string        `short:"o" placeholder:"NAME" help:"Reconcile only the effects of this operation. Requires --all."`
 	Method    string        `enum:"query,resubmit_same_key" default:"query" help:"How to reconcile: \"query\" asks the service for the outcome, and \"resubmit_same_key\" resends the request with the same idempotency key, if the contract allows it."`
@@ -42,21 +43,21 @@ func (c *reconcileCmd) Validate() error {
 
 // Run implements the command.
 func (c *reconcileCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		if c.All {
 			return c.reconcileAll(ctx, e, l)
 		}
-		id, err := c.resolveLatest(ctx, l)
+		id, err := c.ResolveLatest(ctx, l)
 		if err != nil {
 			return err
 		}
 		x, err := l.Reconcile(ctx, c.newRequest(id))
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
-			hint := e.lookUpRecoveryOptions(*refusal.Effect).hint() + "; or accept the risk: effectd acknowledge EFFECT --reason TEXT"
-			return clierr.Hint(err, "%s", e.collectPlaceholders(refusal.Effect).expand(hint))
+			hint := e.LookUpRecoveryOptions(*refusal.Effect).Hint() + "; or accept the risk: effectd acknowledge EFFECT --reason TEXT"
+			return clierr.Hint(err, "%s", e.CollectPlaceholders(refusal.Effect).Expand(hint))
 		}
-		return e.showEffect(&x, markOutcomeUnknown(err), true)
+		return showEffect(e, &x, markOutcomeUnknown(err), true)
 	})
 }
 
@@ -96,24 +97,24 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 		return err
 	}
 	if len(items) == 0 && c.Operation != "" {
-		e.noteUnknownOperation(l, c.Operation)
+		e.NoteUnknownOperation(l, c.Operation)
 	}
-	bars := newProgress(e.err)
-	defer bars.close()
+	bars := newProgress(e.Err)
+	defer bars.Close()
 	var done atomic.Uint64
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxConcurrentAttempts)
 	for i := range items {
 		g.Go(func() error {
 			err := c.reconcileOne(ctx, l, &items[i])
-			bars.updateBar("reconcile", done.Add(1), uint64(len(items)))
+			bars.UpdateBar("reconcile", done.Add(1), uint64(len(items)))
 			return err
 		})
 	}
 	err = g.Wait()
-	bars.close()
+	bars.Close()
 	all := summarize(items)
-	e.show(all, func(p *page) { printReconcileSummary(p, all) })
+	e.Show(all, func(p *page) { printReconcileSummary(p, all) })
 	switch {
 	case err != nil:
 		return markOutcomeUnknown(err)
@@ -127,7 +128,7 @@ func (c *reconcileCmd) reconcileAll(ctx context.Context, e *env, l *client.Clien
 // printHintForUnknownEffects prints a hint about what to do with the effects whose outcome is still
 // unknown.
 func (c *reconcileCmd) printHintForUnknownEffects(e *env, items []reconcileResult) {
-	if e.json {
+	if e.JSON {
 		return
 	}
 	var remaining []wire.Effect
@@ -138,11 +139,11 @@ func (c *reconcileCmd) printHintForUnknownEffects(e *env, items []reconcileResul
 	}
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
 		"effectd settle EFFECT"
-	if events.Method(c.Method) == events.MethodQuery && e.lookUpRecoveryOptions(remaining...).resubmit {
+	if events.Method(c.Method) == events.MethodQuery && e.LookUpRecoveryOptions(remaining...).Resubmit {
 		text += "; or resend the request with the same key, if the contract allows it: effectd reconcile EFFECT --method " +
 			"resubmit_same_key"
 	}
-	e.note("  → %s", text)
+	e.Note("  → %s", text)
 }
 
 // listUnknown returns the effects that are currently unknown.
@@ -175,10 +176,10 @@ func (c *reconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *re
 	if err != nil {
 		return err
 	}
-	a.tried, a.State, a.Outcome, a.result = true, x.State, x.Outcome, describeState(&x)
+	a.tried, a.State, a.Outcome, a.result = true, x.State, x.Outcome, words.State(&x)
 	if n := len(x.Attempts); x.State == wire.StateUnknown && n > 0 {
 		a.Attempt = &x.Attempts[n-1]
-		a.result += "; attempt: " + describeAttempt(a.Attempt, string(a.Attempt.Result))
+		a.result += "; attempt: " + words.Attempt(a.Attempt, string(a.Attempt.Result))
 	}
 	return nil
 }
@@ -205,10 +206,10 @@ func summarize(items []reconcileResult) reconcileSummary {
 
 func printReconcileSummary(p *page, all reconcileSummary) {
 	if len(all.Items) > 0 {
-		p.row("EFFECT", "RESOURCE", "RESULT")
+		p.Row("EFFECT", "RESOURCE", "RESULT")
 	}
 	for _, a := range all.Items {
-		p.row(string(a.EffectID), a.effect.Resource, a.result)
+		p.Row(string(a.EffectID), a.effect.Resource, a.result)
 	}
-	p.line(fmt.Sprintf("%d processed: %d settled, %d still unknown, %d not attempted", len(all.Items), all.Settled, all.Unknown, all.Refused))
+	p.Line(fmt.Sprintf("%d processed: %d settled, %d still unknown, %d not attempted", len(all.Items), all.Settled, all.Unknown, all.Refused))
 }

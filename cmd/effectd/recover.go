@@ -9,8 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
@@ -45,8 +47,8 @@ type recoverCmd struct {
 
 // Run implements the command.
 func (c *recoverCmd) Run(e *env) error {
-	bars := newProgress(e.err)
-	defer bars.close()
+	bars := newProgress(e.Err)
+	defer bars.Close()
 	c.recognizeCopy()
 	if hasSource := c.From != "" || c.hasRecoverySource(); hasSource && c.Fork != "" {
 		return clierr.Usage("--fork cannot be used with a source", "effectd recover --help")
@@ -59,8 +61,8 @@ func (c *recoverCmd) Run(e *env) error {
 	}
 	c.isBesideNode = isNodeRunning(c.Data)
 	done, err := c.recover(e, bars)
-	if bars.close(); c.isBesideNode {
-		e.awaitRestart(c.Data)
+	if bars.Close(); c.isBesideNode {
+		awaitRestart(e, c.Data)
 	}
 	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
@@ -72,7 +74,7 @@ func (c *recoverCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	e.show(done, func(p *page) { printRecovered(p, &done, c) })
+	e.Show(done, func(p *page) { printRecovered(p, &done, c) })
 	return nil
 }
 
@@ -120,7 +122,7 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	if c.NATS == "" {
 		c.TLSCA = ""
 	}
-	if err := c.check(c.NATS); err != nil {
+	if err := c.Check(c.NATS); err != nil {
 		return r, err
 	}
 	if (c.Mirror == "") != (c.MirrorNKey+c.MirrorServer.Creds == "") || (c.NATS == "") != (c.NKey+c.Creds == "") {
@@ -130,29 +132,29 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	if !c.hasRecoverySource() && c.NATS == "" && !c.AcceptLoss && c.Fork == "" {
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
-	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
-	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(), Logger: log, Progress: bars.updateBar}
-	if opts.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
+	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
+	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(), Logger: log, Progress: bars.UpdateBar}
+	if opts.RootKeys, err = home.ReadRootKeys(e.Getenv); err != nil {
 		return r, err
 	}
-	if opts.Backup, err = e.backupFromEnvironment(); err != nil {
+	if opts.Backup, err = e.BackupFromEnvironment(); err != nil {
 		return r, err
 	}
 	if c.Fork == "keep" {
-		return embedded.KeepFork(e.ctx, opts)
+		return embedded.KeepFork(e.Ctx, opts)
 	}
 	if c.NATS != "" && !c.hasRecoverySource() && c.AcceptLoss {
-		return embedded.AdoptWithLoss(e.ctx, opts)
+		return embedded.AdoptWithLoss(e.Ctx, opts)
 	}
 	if c.NATS != "" && !c.hasRecoverySource() {
-		return embedded.Adopt(e.ctx, opts)
+		return embedded.Adopt(e.Ctx, opts)
 	}
 	if !c.hasRecoverySource() {
-		return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
+		return embedded.Recover(e.Ctx, embedded.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
 			Entries: func(context.Context, func(events.Stored) error) error { return nil }})
 	}
 	if isBackupLocation(c.Export) {
-		return embedded.RecoverFromBackup(e.ctx, embedded.RecoverOptions{Options: opts, AcceptLoss: c.AcceptLoss}, c.Export)
+		return embedded.RecoverFromBackup(e.Ctx, embedded.RecoverOptions{Options: opts, AcceptLoss: c.AcceptLoss}, c.Export)
 	}
 	copied, from, err := c.openSource(e)
 	if err != nil {
@@ -163,8 +165,8 @@ func (c *recoverCmd) recover(e *env, bars *progress) (r embedded.Recovered, err 
 	if c.Export != "" {
 		exportDir = filepath.Dir(c.Export)
 	}
-	return embedded.Recover(e.ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
-		err := copied.EachAgain(ctx, 1, func(done, total uint64) { bars.updateBar("recover", done, total) }, use)
+	return embedded.Recover(e.Ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
+		err := copied.EachAgain(ctx, 1, func(done, total uint64) { bars.UpdateBar("recover", done, total) }, use)
 		if archive.IsTorn(err) && isBackupLog(c.Export) {
 			return nil // the node was killed while it appended this line, which is not part of the backup
 		}
@@ -182,19 +184,19 @@ func isBackupLog(path string) bool {
 // that identifies the kind of source (a backup, an export or a mirror).
 func (c *recoverCmd) openSource(e *env) (*logsource.Entries, string, error) {
 	if c.Mirror != "" {
-		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, Server: c.MirrorServer}).identity(events.RoleAuditor)
+		who, err := (&target{NATS: c.Mirror, NKey: c.MirrorNKey, Server: c.MirrorServer}).Identity(events.RoleAuditor)
 		if err != nil {
 			return nil, "", err
 		}
 		who.Archive = connect.ArchiveDir(c.Data, c.Config)
-		log, closeLog, err := who.OpenLog(e.ctx, c.MirrorStream)
+		log, closeLog, err := who.OpenLog(e.Ctx, c.MirrorStream)
 		return logsource.FromLog(log, closeLog), "nats", err
 	}
 	from := "backup"
 	if c.Export != "" {
 		from = "export"
 	}
-	copied, err := (&logSourceFlags{Backup: c.Backup, Export: c.Export, ArchiveDir: connect.ArchiveDir(c.Data, c.Config)}).open(e)
+	copied, err := (&logSourceFlags{Backup: c.Backup, Export: c.Export, ArchiveDir: connect.ArchiveDir(c.Data, c.Config)}).Open(e)
 	if c.Backup != "" && errors.Is(err, os.ErrNotExist) && logsource.KindOf(c.Backup) == logsource.Unrecognized {
 		err = fmt.Errorf("there is no backup in %s; check the path, or mount the directory", c.Backup)
 	}
@@ -202,79 +204,79 @@ func (c *recoverCmd) openSource(e *env) (*logsource.Entries, string, error) {
 }
 
 func printRecovered(p *page, r *embedded.Recovered, by *recoverCmd) {
-	p.field("ledger", r.LedgerID)
-	p.field("last good", r.LastGood.String())
-	p.field("new store", string(r.Store))
+	p.Field("ledger", r.LedgerID)
+	p.Field("last good", r.LastGood.String())
+	p.Field("new store", string(r.Store))
 	if by.Fork != "" {
-		p.field("previous store", r.Damaged)
+		p.Field("previous store", r.Damaged)
 	} else {
-		p.field("damaged store", r.Damaged)
+		p.Field("damaged store", r.Damaged)
 	}
 	if r.AlreadySent > 0 {
-		p.line("Recorded " + formatCount(r.AlreadySent, "send", "sends") + " of the other copy as already sent. Its history stays in the backup as an older generation.")
+		p.Line("Recorded " + words.Count(r.AlreadySent, "send", "sends") + " of the other copy as already sent. Its history stays in the backup as an older generation.")
 	}
 	if by.Fork != "" {
-		p.line("The other copy must not run again. It may have sent more after its last backup.")
+		p.Line("The other copy must not run again. It may have sent more after its last backup.")
 	}
 	if r.MissingKey != "" {
-		p.line(describeMissingKey(r.MissingKey))
+		p.Line(describeMissingKey(r.MissingKey))
 	}
 	if r.Own > 0 && by.Fork == "" {
-		p.line(fmt.Sprintf("Recovered the last %s from the damaged store, because no other source had the end of the log.", formatCount(int64(r.Own), "entry", "entries")))
+		p.Line(fmt.Sprintf("Recovered the last %s from the damaged store, because no other source had the end of the log.", words.Count(int64(r.Own), "entry", "entries")))
 	}
 	if len(r.Fresh) > 0 {
-		p.line("These streams were lost and have been recreated as empty streams: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued in them.")
+		p.Line("These streams were lost and have been recreated as empty streams: " + strings.Join(r.Fresh, ", ") + ". Resubmit any requests that were queued in them.")
 	}
 	if r.DeniedRequests > 0 {
-		p.line("Denied " + formatCount(r.DeniedRequests, "queued request", "queued requests") + " that may already have been decided, because the copy of the " +
+		p.Line("Denied " + words.Count(r.DeniedRequests, "queued request", "queued requests") + " that may already have been decided, because the copy of the " +
 			"queue was older than the log (see effectd denials). If an action is still needed, publish its request again with the same run and step.")
 	}
-	next := "effectd serve --data " + shellQuote(r.Data)
+	next := "effectd serve --data " + display.ShellWord(r.Data)
 	if by.NATS != "" {
-		next += by.formatFlags(by.NATS, by.NKey)
+		next += by.FormatFlags(by.NATS, by.NKey)
 	}
 	if r.Unread != "" {
-		p.line("The log has not been compared with every mark, so the node will wait: " + r.Unread)
+		p.Line("The log has not been compared with every mark, so the node will wait: " + r.Unread)
 	}
 	if r.Awaits != "" {
-		p.line("No node will write until the log has been compared with the anchors of these nodes: " + r.Awaits + ". On each of them, run: effectd recover" + by.formatFlags(by.NATS, by.NKey))
-		p.line("If one of them is permanently lost, run this instead: effectd recover --data " + shellQuote(r.Data) + by.formatFlags(by.NATS, by.NKey) + " --accept-loss")
+		p.Line("No node will write until the log has been compared with the anchors of these nodes: " + r.Awaits + ". On each of them, run: effectd recover" + by.FormatFlags(by.NATS, by.NKey))
+		p.Line("If one of them is permanently lost, run this instead: effectd recover --data " + display.ShellWord(r.Data) + by.FormatFlags(by.NATS, by.NKey) + " --accept-loss")
 		return
 	}
-	confirm := "effectd ledger confirm-place --data " + shellQuote(r.Data)
+	confirm := "effectd ledger confirm-place --data " + display.ShellWord(r.Data)
 	switch {
 	case !r.Unconfirmed || !r.BackupWithheld:
 	case isCopiedDirectory(r.Data):
-		p.line("This directory is a copy, so it leaves the backup and the archive to the original.")
+		p.Line("This directory is a copy, so it leaves the backup and the archive to the original.")
 	default:
-		p.line(takeBackupWarning)
+		p.Line(takeBackupWarning)
 		confirm += " --take-backup"
 	}
 	if by.isBesideNode {
-		p.line("The node restarts automatically; see effectd ledger status --data " + shellQuote(r.Data))
+		p.Line("The node restarts automatically; see effectd ledger status --data " + display.ShellWord(r.Data))
 		if r.Unconfirmed {
-			p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
+			p.Line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
 		}
 		return
 	}
 	if r.Unconfirmed && by.NATS != "" {
-		p.line("The log may be missing effects that were already sent. First, start a node (it will be read-only): " + next)
-		p.line("Review the ledger, then enable writes: " + confirm)
+		p.Line("The log may be missing effects that were already sent. First, start a node (it will be read-only): " + next)
+		p.Line("Review the ledger, then enable writes: " + confirm)
 		return
 	}
 	if r.Unconfirmed {
-		p.line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
-		p.line("Then start the node: " + next)
+		p.Line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
+		p.Line("Then start the node: " + next)
 		return
 	}
 	if r.Unread != "" {
-		p.line("Then start the node, which makes the comparison: " + next)
+		p.Line("Then start the node, which makes the comparison: " + next)
 		return
 	}
 	if r.MissingKey != "" {
 		return
 	}
-	p.line("The ledger is complete. Start the node: " + next)
+	p.Line("The ledger is complete. Start the node: " + next)
 }
 
 func isCopiedDirectory(data string) bool {

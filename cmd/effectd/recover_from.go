@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -62,7 +63,7 @@ func (c *recoverCmd) needsWholeRestore() bool {
 
 // restore implements --from.
 func (c *recoverCmd) restore(e *env, bars *progress) error {
-	if err := c.check(c.NATS); err != nil {
+	if err := c.Check(c.NATS); err != nil {
 		return err
 	}
 	if c.NATS == "" && c.NKey+c.Creds != "" {
@@ -74,17 +75,17 @@ func (c *recoverCmd) restore(e *env, bars *progress) error {
 	if !c.AcceptLoss {
 		return clierr.Usage("--from requires --accept-loss, because the ledger may have sent effects after its last backup", "add --accept-loss")
 	}
-	rootKeys, err := home.ReadRootKeys(e.getenv)
+	rootKeys, err := home.ReadRootKeys(e.Getenv)
 	if err != nil {
 		return err
 	}
-	log := slog.New(slog.NewTextHandler(e.err, &slog.HandlerOptions{Level: slog.LevelError}))
-	r, err := embedded.Restore(e.ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.settings(),
-		RootKeys: rootKeys, Logger: log, Progress: bars.updateBar}, c.From)
-	bars.close()
+	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
+	r, err := embedded.Restore(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(),
+		RootKeys: rootKeys, Logger: log, Progress: bars.UpdateBar}, c.From)
+	bars.Close()
 	switch {
 	case errors.Is(err, embedded.ErrServer):
-		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again", shellQuote(c.Data))
+		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again", display.ShellWord(c.Data))
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, "use a cluster, or set \"replicas: 1\" in the restored effectd.yaml if one replica is enough; then run the same command again")
 	case errors.Is(err, embedded.ErrRestoreUnfinished):
@@ -92,24 +93,24 @@ func (c *recoverCmd) restore(e *env, bars *progress) error {
 	case err != nil:
 		return err
 	}
-	e.show(r, func(p *page) { c.printRestored(p, &r) })
+	e.Show(r, func(p *page) { c.printRestored(p, &r) })
 	return nil
 }
 
 const takeBackupWarning = "Warning: " + home.TakeBackupWarning + ". Leave that flag out in a drill."
 
 func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
-	p.field("ledger", r.LedgerID)
-	p.field("last good", r.LastGood.String())
+	p.Field("ledger", r.LedgerID)
+	p.Field("last good", r.LastGood.String())
 	if r.Damage != "" {
-		p.line("Warning: " + r.Damage + ". Everything else was restored.")
+		p.Line("Warning: " + r.Damage + ". Everything else was restored.")
 	}
-	data := " --data " + shellQuote(r.Data)
-	p.line("The ledger was restored. It may be missing effects that were sent after the last backup.")
-	p.line("If this is a drill, skip the steps below, and review the ledger: effectd ledger confirm-place" + data + " --show")
-	p.line("To replace the original, make sure that it cannot start again. The remaining steps are:")
+	data := " --data " + display.ShellWord(r.Data)
+	p.Line("The ledger was restored. It may be missing effects that were sent after the last backup.")
+	p.Line("If this is a drill, skip the steps below, and review the ledger: effectd ledger confirm-place" + data + " --show")
+	p.Line("To replace the original, make sure that it cannot start again. The remaining steps are:")
 	number := 0
-	step := func(text string) { number++; p.line(strconv.Itoa(number) + ". " + text) }
+	step := func(text string) { number++; p.Line(strconv.Itoa(number) + ". " + text) }
 	if len(r.Secrets) > 0 {
 		step("Put these secrets in " + filepath.Join(cmp.Or(c.Config, r.Data), "secrets") + " or in the node's environment: " + strings.Join(r.Secrets, ", "))
 	}
@@ -141,27 +142,27 @@ func (c *recoverCmd) printRestored(p *page, r *embedded.Restored) {
 			". If a key is lost, replace it; a producer's repeated requests are still recognized. For example:")
 	}
 	for _, users := range keyless {
-		p.line("   " + rotate(users[0]))
+		p.Line("   " + rotate(users[0]))
 	}
 	if len(keyless) > 0 && c.NATS != "" {
 		step("If you replaced a key, reload the NATS servers with the output of: effectd nats-config" + data)
 	}
 	serve := "effectd serve" + data
 	if c.Config != "" {
-		serve += " --config " + shellQuote(c.Config)
+		serve += " --config " + display.ShellWord(c.Config)
 	}
 	if c.Anchor != "" {
-		serve += " --anchor " + shellQuote(c.Anchor)
+		serve += " --anchor " + display.ShellWord(c.Anchor)
 	}
 	if c.NATS != "" {
 		if c.Creds == "" {
 			c.NKey = r.NKeyFile
 		}
-		serve += c.formatFlags(c.NATS, c.NKey)
+		serve += c.FormatFlags(c.NATS, c.NKey)
 	}
 	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data + " --take-backup")
 	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
 	step("Start the node, with the root key in its environment: " + serve)
 	step("Resolve the unknown effects before the producers resume: effectd reconcile" + data + " --all")
-	p.line(takeBackupWarning)
+	p.Line(takeBackupWarning)
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"log/slog"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 )
 
@@ -13,24 +15,24 @@ func (c *recoverCmd) retire(e *env, bars *progress) error {
 	if err != nil {
 		return err
 	}
-	if opts.Backup, err = e.backupFromEnvironment(); err != nil {
+	if opts.Backup, err = e.BackupFromEnvironment(); err != nil {
 		return err
 	}
-	r, err := embedded.RetireFork(e.ctx, opts)
+	r, err := embedded.RetireFork(e.Ctx, opts)
 	if err != nil {
 		return err
 	}
-	e.show(r, func(p *page) {
-		p.line("This copy is retired. Its log can still be read, but its node will not start again.")
-		p.line("It made " + formatCount(r.Sends, "send", "sends") + " after the histories parted at entry " + formatNumber(int64(r.Shared)) + ".")
+	e.Show(r, func(p *page) {
+		p.Line("This copy is retired. Its log can still be read, but its node will not start again.")
+		p.Line("It made " + words.Count(r.Sends, "send", "sends") + " after the histories parted at entry " + words.Number(int64(r.Shared)) + ".")
 		if r.KeysDiscarded {
-			p.line("This copy never logged the keys that you passed to it with --already-sent. Pass them to the other copy too, before you direct any producer to it.")
+			p.Line("This copy never logged the keys that you passed to it with --already-sent. Pass them to the other copy too, before you direct any producer to it.")
 		}
 		if len(r.Lists) > 0 {
-			p.line("If those sends were real, the other copy could repeat them. Before you direct any producer to it, copy these files to its machine, and run there:")
+			p.Line("If those sends were real, the other copy could repeat them. Before you direct any producer to it, copy these files to its machine, and run there:")
 		}
 		for _, l := range r.Lists {
-			p.line("  effectd ledger confirm-place --allow " + string(l.Operation) + " --already-sent " + shellQuote(l.File))
+			p.Line("  effectd ledger confirm-place --allow " + string(l.Operation) + " --already-sent " + display.ShellWord(l.File))
 		}
 	})
 	return nil

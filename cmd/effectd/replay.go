@@ -1,10 +1,12 @@
 package main
 
 import (
-	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -22,7 +24,7 @@ func (c *replayCmd) Run(e *env) error {
 	if c.Policy != "" {
 		return c.replayPolicy(e)
 	}
-	now, damage, err := c.loadStateFromFlag(e, "--until", c.Until)
+	now, damage, err := c.LoadStateFromFlag(e, "--until", c.Until)
 	if err != nil {
 		return err
 	}
@@ -32,8 +34,8 @@ func (c *replayCmd) Run(e *env) error {
 		return refusal
 	}
 	shown.Damage = toWireDamage(damage)
-	e.show(shown, func(p *page) { printReplay(p, shown) })
-	return e.reportDamage(damage)
+	e.Show(shown, func(p *page) { printReplay(p, shown) })
+	return e.ReportDamage(damage)
 }
 
 // maxRows is the maximum number of effects shown in a table. JSON output is not limited.
@@ -42,50 +44,50 @@ const maxRows = 50
 // printReplay prints the replayed ledger's summary, rules, tasks and effects.
 func printReplay(p *page, r *wire.Replay) {
 	if r.Position.IsZero() {
-		p.line(map[bool]string{true: "The log has no entries before that point.", false: "No entries could be read."}[r.Damage == nil])
+		p.Line(map[bool]string{true: "The log has no entries before that point.", false: "No entries could be read."}[r.Damage == nil])
 		return
 	}
 	now := r.Time.Time()
-	p.field("ledger", string(r.LedgerID))
-	p.field("position", r.Position.String())
-	p.field("time", formatClockTime(r.Time))
-	p.field("digest", string(r.Digest))
-	p.field("records", formatUsage(r.EffectRecords, r.Limits.EffectRecords, formatNumber))
-	p.field("policy", "revision "+formatNumber(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
-	p.field("operations", formatOperationNames(r.Operations))
+	p.Field("ledger", string(r.LedgerID))
+	p.Field("position", r.Position.String())
+	p.Field("time", display.Time(r.Time))
+	p.Field("digest", string(r.Digest))
+	p.Field("records", formatUsage(r.EffectRecords, r.Limits.EffectRecords, words.Number))
+	p.Field("policy", "revision "+words.Number(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
+	p.Field("operations", formatOperationNames(r.Operations))
 	printPauses(p, "paused", r.Pauses, now)
 	for i, u := range r.Users {
 		name := ""
 		if i == 0 {
 			name = "users"
 		}
-		p.row(name, string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
+		p.Row(name, string(events.ActorOf(u.Tenant, u.Principal))+", "+describeRole(u))
 	}
 	for _, tenant := range groupByTenant(r.Tasks) {
-		p.line("")
-		if tenant.name != "main" {
-			p.line("Tenant " + string(tenant.name))
+		p.Line("")
+		if tenant.Name != "main" {
+			p.Line("Tenant " + string(tenant.Name))
 		}
-		printTaskTree(p, tenant.tasks, now)
+		printTaskTree(p, tenant.Tasks, now)
 	}
 	if len(r.Effects) == 0 {
-		p.line("")
-		p.line("No effects.")
+		p.Line("")
+		p.Line("No effects.")
 		return
 	}
-	p.line("")
-	p.line(formatStateCounts(r.States))
+	p.Line("")
+	p.Line(formatStateCounts(r.States))
 	items := r.Effects[:min(maxRows, len(r.Effects))]
 	printEffectTable(p, derefAll(items), now)
 	if more := len(r.Effects) - len(items); more > 0 {
-		p.line(p.addConnectionFlags(formatNumber(int64(more)) + " older effects are not shown; to see them, use --json or run effectd list --as-of " + r.Position.String()))
+		p.Line(p.AddConnectionFlags(words.Number(int64(more)) + " older effects are not shown; to see them, use --json or run effectd list --as-of " + r.Position.String()))
 	}
 }
 
 func formatOperationNames(all []wire.Operation) string {
 	names := make([]string, len(all))
 	for i, o := range all {
-		names[i] = string(o.Name) + " v" + formatNumber(o.Version)
+		names[i] = string(o.Name) + " v" + words.Number(o.Version)
 		if o.Retired {
 			names[i] += " (retired)"
 		}
@@ -100,33 +102,15 @@ func formatStateCounts(states map[wire.State]int64) string {
 	for _, s := range wire.States() {
 		if n := states[s]; n > 0 {
 			all += n
-			parts = append(parts, formatNumber(n)+" "+string(s))
+			parts = append(parts, words.Number(n)+" "+string(s))
 		}
 	}
-	return formatCount(all, "effect", "effects") + ": " + strings.Join(parts, ", ")
+	return words.Count(all, "effect", "effects") + ": " + strings.Join(parts, ", ")
 }
 
-type tenantTasks struct {
-	name  events.Tenant
-	tasks []wire.Task
-}
-
-// groupByTenant groups tasks, which must be sorted by tenant.
-func groupByTenant(all []wire.TenantTask) (out []tenantTasks) {
-	for _, t := range all {
-		if len(out) == 0 || out[len(out)-1].name != t.Tenant {
-			out = append(out, tenantTasks{name: t.Tenant})
-		}
-		last := &out[len(out)-1]
-		last.tasks = append(last.tasks, t.Task)
+func toWireDamage(d *eventlog.Distrust) *wire.Damage {
+	if d == nil {
+		return nil
 	}
-	return out
-}
-
-func derefAll[T any](items []*T) []T {
-	out := make([]T, 0, len(items))
-	for x := range slices.Values(items) {
-		out = append(out, *x)
-	}
-	return out
+	return &wire.Damage{Seq: d.Seq, Reason: d.Reason}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -17,7 +18,7 @@ import (
 // replayPolicy re-evaluates the effects in the log under the policy given by `--policy`, and lists
 // those that would have been decided differently.
 func (c *replayCmd) replayPolicy(e *env) error {
-	until, err := parseReplayPoint("--until", c.Until, e.now())
+	until, err := parseReplayPoint("--until", c.Until, e.Now())
 	if err != nil {
 		return err
 	}
@@ -30,7 +31,7 @@ func (c *replayCmd) replayPolicy(e *env) error {
 		return err
 	}
 	trial := replay.Try(other, until, c.replayScope())
-	m, damage, err := c.foldLog(e, trial.Fold)
+	m, damage, err := c.FoldLog(e, trial.Fold)
 	if err != nil {
 		return err
 	}
@@ -40,8 +41,8 @@ func (c *replayCmd) replayPolicy(e *env) error {
 	}
 	found := trial.Result(m[0])
 	found.PolicySHA256, found.Damage = events.DigestBytes(text), toWireDamage(damage)
-	e.show(found, func(p *page) { printPolicyReplay(p, found) })
-	return e.reportDamage(damage)
+	e.Show(found, func(p *page) { printPolicyReplay(p, found) })
+	return e.ReportDamage(damage)
 }
 
 // parseProposedPolicy parses a policy. If any operations are registered, it also validates the
@@ -67,20 +68,20 @@ func parseProposedPolicy(file string, text []byte, registered []*aggregate.Opera
 func printPolicyReplay(p *page, r *wire.Retrial) {
 	shown := r.Otherwise[:min(maxRows, len(r.Otherwise))]
 	if len(shown) > 0 {
-		p.row("EFFECT", "POSITION", "DECIDED", "WOULD DECIDE", "OPERATION", "RESOURCE", "NOW")
+		p.Row("EFFECT", "POSITION", "DECIDED", "WOULD DECIDE", "OPERATION", "RESOURCE", "NOW")
 	}
 	for _, o := range shown {
 		x := o.Effect
-		p.row(string(x.EffectID), o.Position.String(), describeDecision(o.Logged), describeDecision(o.Other), string(x.Operation), x.Resource, describeState(x))
+		p.Row(string(x.EffectID), o.Position.String(), describeDecision(o.Logged), describeDecision(o.Other), string(x.Operation), x.Resource, words.State(x))
 	}
-	p.line("")
+	p.Line("")
 	if more := len(r.Otherwise) - len(shown); more > 0 {
-		p.line(formatNumber(int64(more)) + " more effects are not shown; use --json to see all of them")
+		p.Line(words.Number(int64(more)) + " more effects are not shown; use --json to see all of them")
 	}
 	for _, f := range r.Errors {
-		p.line("warning: " + aggregate.ErrorWords([]events.PolicyError{f}))
+		p.Line("warning: " + aggregate.ErrorWords([]events.PolicyError{f}))
 	}
-	p.line(formatCount(r.Judged, "effect", "effects") + " evaluated up to " + r.Position.String() + ", " + formatNumber(int64(len(r.Otherwise))) + " decided differently" + summarizeChanges(r.Otherwise))
+	p.Line(words.Count(r.Judged, "effect", "effects") + " evaluated up to " + r.Position.String() + ", " + words.Number(int64(len(r.Otherwise))) + " decided differently" + summarizeChanges(r.Otherwise))
 }
 
 // describeDecision formats a decision together with the IDs of the policies that determined it, for
@@ -111,7 +112,7 @@ func summarizeChanges(all []wire.Otherwise) string {
 	}
 	slices.Sort(order)
 	for i, change := range order {
-		order[i] = formatNumber(int64(counts[change])) + " " + change
+		order[i] = words.Number(int64(counts[change])) + " " + change
 	}
 	if len(order) == 0 {
 		return ""

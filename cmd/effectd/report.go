@@ -32,32 +32,32 @@ func (c *reportCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		report, err := wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) { return l.Report(ctx, r) })
 		if err != nil {
 			return err
 		}
 		switch {
 		case c.CSV:
-			_, _ = e.out.Write(sheet.Report(&report, c.By)) // e.out records any write error
-		case e.json || !isEmptyRange(r):
-			e.show(report, func(p *page) { printReportRows(p, &report, c.By) })
+			_, _ = e.Out.Write(sheet.Report(&report, c.By)) // e.out records any write error
+		case e.JSON || !isEmptyRange(r):
+			e.Show(report, func(p *page) { printReportRows(p, &report, c.By) })
 		}
 		if isEmptyRange(r) {
-			e.note("the time range is empty, because --until is not later than --since. The --until time is exclusive, so to report on a single " +
+			e.Note("the time range is empty, because --until is not later than --since. The --until time is exclusive, so to report on a single " +
 				"day, set it to the following day")
 		}
-		if !e.json && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
-			e.note("each task's amounts include those of its subtasks; to get the total, add up only the rows that have no parent")
+		if !e.JSON && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
+			e.Note("each task's amounts include those of its subtasks; to get the total, add up only the rows that have no parent")
 		}
 		if len(report.Restricted) > 0 {
-			e.note("warning: %s", words.Restriction(report.Restricted))
+			e.Note("warning: %s", words.Restriction(report.Restricted))
 		}
-		if !e.json {
+		if !e.JSON {
 			// if the lookup fails, only the warning is missing
 			open, _ := l.List(ctx, wire.ListRequest{Limit: 1, EffectFilter: wire.EffectFilter{Contradicted: true}})
 			if len(open.Items) > 0 {
-				e.note("warning: some effects have an open contradiction, so their cost may be wrong; to see them, run: effectd list --contradicted")
+				e.Note("warning: some effects have an open contradiction, so their cost may be wrong; to see them, run: effectd list --contradicted")
 			}
 		}
 		return nil
@@ -78,8 +78,8 @@ func (c *reportCmd) buildRequest(e *env) (r wire.ReportRequest, err error) {
 	if err != nil {
 		return r, err
 	}
-	e.warnAboutMinutes("since", c.Since)
-	now := e.now()
+	e.WarnAboutMinutes("since", c.Since)
+	now := e.Now()
 	if r.Since, err = parsePastTime("since", c.Since, now, zone); err != nil {
 		return r, err
 	}
@@ -94,25 +94,17 @@ func isEmptyRange(r wire.ReportRequest) bool {
 	return badSince == nil && badUntil == nil && until <= since
 }
 
-// checkCSV returns an error if both --csv and --json are set.
-func checkCSV(e *env, csv bool) error {
-	if csv && e.json {
-		return clierr.Usage("--csv and --json cannot be combined", "choose one format")
-	}
-	return nil
-}
-
 // printReportRows prints a report's rows. For a grouped report, it also prints the totals.
 func printReportRows(p *page, r *wire.Report, by []wire.Dimension) {
 	if len(r.Totals) == 0 {
-		p.line("nothing has been spent or reserved")
+		p.Line("nothing has been spent or reserved")
 		return
 	}
 	units := words.UnitsOf(r)
-	p.units = func() words.Units { return units }
+	p.Units = func() words.Units { return units }
 	figures := func(labels []string, s wire.Spending) {
-		amount := func(n int64) string { return p.figure(s.Unit, n) }
-		p.row(append(slices.Clone(labels), string(s.Unit), words.Number(s.Count), amount(s.Spent), amount(s.Held), amount(s.Unknown))...)
+		amount := func(n int64) string { return p.Figure(s.Unit, n) }
+		p.Row(append(slices.Clone(labels), string(s.Unit), words.Number(s.Count), amount(s.Spent), amount(s.Held), amount(s.Unknown))...)
 	}
 	var labels []string
 	for _, d := range by {
@@ -120,7 +112,7 @@ func printReportRows(p *page, r *wire.Report, by []wire.Dimension) {
 			labels = append(labels, "PARENT")
 		}
 	}
-	p.row(append(slices.Clone(labels), "UNIT", "COUNT", "SPENT", "HELD", "UNKNOWN")...)
+	p.Row(append(slices.Clone(labels), "UNIT", "COUNT", "SPENT", "HELD", "UNKNOWN")...)
 	for i := range r.Items {
 		labels = labels[:0]
 		for _, d := range by {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -21,10 +22,10 @@ type responseCmd struct {
 
 // Run implements the command.
 func (c *responseCmd) Run(e *env) error {
-	err := c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		ref := c.buildGetRequest()
+	err := c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		ref := c.BuildGetRequest()
 		if c.Effect == "" {
-			id, err := c.resolveLatest(ctx, l)
+			id, err := c.ResolveLatest(ctx, l)
 			if err != nil {
 				return err
 			}
@@ -32,7 +33,7 @@ func (c *responseCmd) Run(e *env) error {
 		}
 		r, err := l.Response(ctx, wire.ResponseRequest{EffectID: ref.EffectID, IntentSHA256: ref.IntentSHA256, IdempotencyKey: ref.IdempotencyKey})
 		if err == nil {
-			e.show(r, func(p *page) { printResponse(p, &r) })
+			e.Show(r, func(p *page) { printResponse(p, &r) })
 		}
 		return err
 	})
@@ -46,21 +47,21 @@ func (c *responseCmd) Run(e *env) error {
 // printResponse prints the status, headers and body. Control characters are escaped, so the exact
 // body is available only with --json.
 func printResponse(p *page, r *wire.Response) {
-	p.field("effect", string(r.EffectID))
+	p.Field("effect", string(r.EffectID))
 	if r.Status != 0 { // a reply without a status also has 0, which would read as a success
-		p.field("status", formatNumber(r.Status))
+		p.Field("status", words.Number(r.Status))
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Headers)) {
-		p.field("header", name+": "+r.Headers[name])
+		p.Field("header", name+": "+r.Headers[name])
 	}
-	p.field("encoding", r.Encoding)
+	p.Field("encoding", r.Encoding)
 	if r.Truncated {
-		p.field("truncated", "yes: only the beginning of the body was stored")
+		p.Field("truncated", "yes: only the beginning of the body was stored")
 	}
 	if r.Body != "" {
-		p.line("")
+		p.Line("")
 	}
 	for line := range strings.Lines(r.Body) {
-		p.line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+		p.Line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
 	}
 }

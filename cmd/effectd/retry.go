@@ -26,7 +26,7 @@ func (c *retryCmd) Validate() error { return c.validate() }
 
 // Run implements the command.
 func (c *retryCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r := c.buildRequest()
 		r.ForRetry = true
 		b, err := c.load(e, l, r)
@@ -65,10 +65,10 @@ func (c *retryCmd) Run(e *env) error {
 		})
 		err = b.report(e, "retried", err)
 		if n := repeats.Load(); n > 0 {
-			e.note("note: %s already had a later attempt, so no new one was made", formatCount(int(n), "step", "steps"))
+			e.Note("note: %s already had a later attempt, so no new one was made", words.Count(int(n), "step", "steps"))
 		}
 		if n := pending.Load(); n > 0 {
-			e.note("%s waiting for approval; an approver can run: effectd pending", formatCount(int(n), "step is", "steps are"))
+			e.Note("%s waiting for approval; an approver can run: effectd pending", words.Count(int(n), "step is", "steps are"))
 		}
 		return err
 	})

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -85,24 +84,6 @@ func TestSubmitRetry(t *testing.T) {
 
 	do(submitStepArgs("--retry", "--queue")...).want(t, 2).wantStderr(t, "--queue")
 	do("submit", "--retry", "-t", "shop", "-o", "charge", "--run-id", "r", "{}").want(t, 2).wantStderr(t, "--step")
-}
-
-func TestHintDependsOnAttemptOutcome(t *testing.T) {
-	t.Parallel()
-	for want, x := range map[string]wire.Effect{
-		"--retry --run-id r --step 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
-		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2"},
-		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500},
-		"effectd get LATER":               {State: wire.StateRefused, LatestAttempt: "LATER"},
-		"may have happened":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
-	} {
-		x.RunID = "r"
-		for code := range effectStateCodes {
-			if got := (placeholders{}).adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
-				t.Errorf("%s: got %q, want %q", code, got, want)
-			}
-		}
-	}
 }
 
 // The hint for an unknown effect suggests all the reconciliation methods that the effect's contract

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -17,7 +18,7 @@ import (
 // revokeCmd revokes the authority of an effect that has not been claimed yet, or gives up a step.
 type revokeCmd struct {
 	target
-	effectRef
+	optionalEffectRef
 	Reason    string `placeholder:"TEXT" help:"Reason for revoking the effect, recorded in the log."`
 	Dropped   bool   `help:"Give up every dropped step, so that none can be retried. --operation, --task and --run-id narrow the selection."`
 	Operation string `short:"o" placeholder:"NAME" help:"Revoke only the steps of this operation. Requires --dropped."`
@@ -40,16 +41,16 @@ func (c *revokeCmd) Validate() error {
 
 // Run implements the command.
 func (c *revokeCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		if c.Dropped {
 			return c.revokeDropped(ctx, e, l)
 		}
-		id, err := c.resolveLatest(ctx, l)
+		id, err := c.ResolveLatest(ctx, l)
 		if err != nil {
 			return err
 		}
 		x, err := l.Revoke(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return e.showEffect(&x, markOutcomeUnknown(err), false)
+		return showEffect(e, &x, markOutcomeUnknown(err), false)
 	})
 }
 
@@ -77,18 +78,18 @@ func (c *revokeCmd) revokeDropped(ctx context.Context, e *env, l *client.Client)
 		return explainUnknownFilter(err)
 	}
 	if len(steps) == 0 {
-		e.noteUnknownOperation(l, c.Operation)
-	} else if err := c.ask(e, "Revoke them?", func(p *page) {
-		p.field("gives up", p.describeEffects(steps, "dropped step", "dropped steps")+", which can then never be retried")
+		e.NoteUnknownOperation(l, c.Operation)
+	} else if err := c.Ask(e, "Revoke them?", func(p *page) {
+		p.Field("gives up", DescribeEffects(p, steps, "dropped step", "dropped steps")+", which can then never be retried")
 	}); err != nil {
 		return err
 	}
 	all, err := c.revokeEach(ctx, l, steps)
-	e.show(all, func(p *page) {
+	e.Show(all, func(p *page) {
 		for _, r := range all.Refused {
-			p.row(string(r.EffectID), string(r.Error.Code)+": "+r.Error.Message)
+			p.Row(string(r.EffectID), string(r.Error.Code)+": "+r.Error.Message)
 		}
-		p.line(fmt.Sprintf("%s revoked, %d refused", formatCount(all.Revoked, "dropped step", "dropped steps"), len(all.Refused)))
+		p.Line(fmt.Sprintf("%s revoked, %d refused", words.Count(all.Revoked, "dropped step", "dropped steps"), len(all.Refused)))
 	})
 	switch {
 	case err != nil:
@@ -122,20 +123,4 @@ func (c *revokeCmd) revokeEach(ctx context.Context, l *client.Client, steps []wi
 		})
 	}
 	return all, g.Wait()
-}
-
-// listNotDone returns the ID and the maximum cost of every step that matches r.
-func listNotDone(ctx context.Context, l *client.Client, r wire.ListRequest) (all []wire.Effect, _ error) {
-	for r.Limit = maxPageRows; ; {
-		list, err := l.List(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		for _, x := range list.Items {
-			all = append(all, wire.Effect{EffectID: x.EffectID, MaxCost: x.MaxCost})
-		}
-		if r.Cursor = list.Cursor; r.Cursor == "" {
-			return all, nil
-		}
-	}
 }

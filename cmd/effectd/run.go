@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -28,17 +30,17 @@ type runCancelCmd struct {
 
 // Run implements the command.
 func (c *runCancelCmd) Run(e *env) error {
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		if err := c.ask(e, "Cancel the run?", func(p *page) {
-			p.field("ends", "the run "+c.RunID+", which cannot be continued")
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		if err := c.Ask(e, "Cancel the run?", func(p *page) {
+			p.Field("ends", "the run "+c.RunID+", which cannot be continued")
 			r := wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID)}}
-			e.printCanceled(p, l, r)
-			e.printGivenUp(p, l, r)
+			PrintCanceled(e, p, l, r)
+			PrintGivenUp(e, p, l, r)
 		}); err != nil {
 			return err
 		}
 		r, err := l.RunCancel(ctx, wire.RunRequest{RunID: events.RunID(c.RunID), Reason: c.Reason})
-		return e.showRun(&r, err)
+		return showRun(e, &r, err)
 	})
 }
 
@@ -51,18 +53,18 @@ type runFinishCmd struct {
 
 // Run implements the command.
 func (c *runFinishCmd) Run(e *env) error {
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		r, err := l.RunFinish(ctx, wire.RunRequest{RunID: events.RunID(c.RunID), Outcome: events.RunOutcome(c.Outcome)})
-		return e.showRun(&r, err)
+		return showRun(e, &r, err)
 	})
 }
 
 // showRun prints a run after it has been canceled or finished.
-func (e *env) showRun(r *wire.Run, err error) error {
+func showRun(e *env, r *wire.Run, err error) error {
 	if err != nil {
 		return markOutcomeUnknown(err)
 	}
-	e.show(r, func(p *page) { printRun(p, r) })
+	e.Show(r, func(p *page) { printRun(p, r) })
 	return nil
 }
 
@@ -74,43 +76,44 @@ type runGetCmd struct {
 
 // Run implements the command.
 func (c *runGetCmd) Run(e *env) error {
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		r, err := l.RunGet(ctx, wire.RunRequest{RunID: events.RunID(c.RunID)})
 		if err != nil {
 			return err
 		}
-		e.show(r, func(p *page) { printRun(p, &r) })
+		e.Show(r, func(p *page) { printRun(p, &r) })
 		if r.Effects[wire.StateUnknown] > 0 {
 			// if the lookup fails, the hint is just less specific
 			unknown, _ := l.List(ctx, wire.ListRequest{State: string(wire.StateUnknown), EffectFilter: wire.EffectFilter{RunID: r.RunID}})
-			e.printUnknownListingHint(unknown.Items...)
+			e.PrintUnknownListingHint(unknown.Items...)
 		}
-		if r.Contradicted > 0 && !e.json {
-			e.note("  → to see what differs and the cost that is now charged, run: effectd list --run-id %s", shellQuote(string(r.RunID)))
+		if r.Contradicted > 0 && !e.JSON {
+			e.Note("  → to see what differs and the cost that is now charged, run: effectd list --run-id %s", display.ShellWord(string(r.RunID)))
 		}
 		return nil
 	})
 }
 
+// printRun prints a run and the numbers of its effects.
 func printRun(p *page, r *wire.Run) {
-	p.field("run", string(r.RunID))
-	p.field("requested by", string(r.Principal))
-	p.field("outcome", cmp.Or(string(r.Outcome), "open"))
+	p.Field("run", string(r.RunID))
+	p.Field("requested by", string(r.Principal))
+	p.Field("outcome", cmp.Or(string(r.Outcome), "open"))
 	for _, state := range wire.States() {
 		if n := r.Effects[state]; n > 0 {
-			p.field(string(state), formatNumber(n))
+			p.Field(string(state), words.Number(n))
 		}
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Outcomes)) {
-		p.field("proven", string(o)+": "+formatNumber(r.Outcomes[o]))
+		p.Field("proven", string(o)+": "+words.Number(r.Outcomes[o]))
 	}
 	if r.Contradicted > 0 {
-		p.field("contradicted", formatCount(r.Contradicted, "effect", "effects")+", by later evidence")
+		p.Field("contradicted", words.Count(r.Contradicted, "effect", "effects")+", by later evidence")
 	}
 	if r.AuditIncomplete > 0 {
-		p.field("audit incomplete", formatCount(int(r.AuditIncomplete), "result was", "results were")+" saved to the local spool before being written to the log")
+		p.Field("audit incomplete", words.Count(int(r.AuditIncomplete), "result was", "results were")+" saved to the local spool before being written to the log")
 	}
 	for _, o := range slices.Sorted(maps.Keys(r.Completions)) {
-		p.field("completion", string(o)+": "+formatNumber(r.Completions[o]))
+		p.Field("completion", string(o)+": "+words.Number(r.Completions[o]))
 	}
 }

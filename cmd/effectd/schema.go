@@ -33,39 +33,39 @@ func (c *schemaCmd) Run(e *env) error {
 	case c.OpenAPI && c.Name != "":
 		return clierr.Usage("--openapi does not accept a schema name", "effectd schema --openapi")
 	case c.OpenAPI:
-		return e.printSchema(schema.OpenAPI(embedded.Version))
+		return printSchema(e, schema.OpenAPI(embedded.Version))
 	case c.TypeScript && c.Name != "":
 		return clierr.Usage("--typescript does not accept a schema name", "effectd schema --typescript")
 	case c.TypeScript:
-		e.printf("%s", strings.TrimSuffix(schema.TypeScript(), "\n"))
+		e.Printf("%s", strings.TrimSuffix(schema.TypeScript(), "\n"))
 	case c.AsyncAPI:
-		return e.printSchema(schema.AsyncAPI(embedded.Version))
-	case c.List && e.json:
-		e.printJSON(names)
+		return printSchema(e, schema.AsyncAPI(embedded.Version))
+	case c.List && e.JSON:
+		e.PrintJSON(names)
 	case c.List:
-		e.printf("%s", strings.Join(names, "\n"))
+		e.Printf("%s", strings.Join(names, "\n"))
 	case c.Name == "":
-		return e.printSchema(all)
+		return printSchema(e, all)
 	default:
 		one, known := all[c.Name]
 		if !known {
 			return clierr.Usage("unknown schema name", "effectd schema --list")
 		}
-		return e.printSchema(one)
+		return printSchema(e, one)
 	}
 	return nil
 }
 
 // printSchema prints a schema, indented unless --json is set.
-func (e *env) printSchema(v any) error {
-	if e.json {
-		e.printJSON(v)
+func printSchema(e *env, v any) error {
+	if e.JSON {
+		e.PrintJSON(v)
 		return nil
 	}
 	text, err := json.Marshal(v, json.Deterministic(true), jsontext.Multiline(true), jsontext.WithIndent("  "))
 	if err != nil {
 		return fmt.Errorf("encode schema: %w", err)
 	}
-	e.printf("%s", text)
+	e.Printf("%s", text)
 	return nil
 }

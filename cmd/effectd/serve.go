@@ -34,10 +34,10 @@ type nodeFlags struct {
 }
 
 func (f *nodeFlags) options(e *env, log *slog.Logger, p *progress) (embedded.Options, error) {
-	if err := f.checkWithCredentials(f.NATS, f.NKey); err != nil {
+	if err := f.CheckWithCredentials(f.NATS, f.NKey); err != nil {
 		return embedded.Options{}, err
 	}
-	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, NATS: f.settings(), Logger: log, Progress: p.updateBar}, nil
+	return embedded.Options{Data: f.Data, Config: f.Config, Anchor: f.Anchor, NATSURL: f.NATS, NKeyFile: f.NKey, NATS: f.Settings(), Logger: log, Progress: p.UpdateBar}, nil
 }
 
 // serveCmd runs the node until the process receives a termination signal or the node fails.
@@ -63,19 +63,19 @@ func (c *serveCmd) Run(e *env) error {
 	if c.Verbose {
 		level = slog.LevelDebug
 	}
-	lines := newAsyncLog(e.err, c.LogFormat)
+	lines := newAsyncLog(e.Err, c.LogFormat)
 	defer lines.flush()
 	log := c.LogFormat.newLogger(lines, level)
 	if c.Maintenance {
 		log.Warn("in maintenance: no node is running, and nothing is sent")
-		<-e.ctx.Done()
+		<-e.Ctx.Done()
 		return nil
 	}
 	if c.LogFormat != logFormatJSON {
-		return c.serve(e, log, newProgress(e.err))
+		return c.serve(e, log, newProgress(e.Err))
 	}
 	if err := c.serve(e, log, newProgress(io.Discard)); err != nil {
-		return e.reportErrorToLog(log, err)
+		return reportErrorToLog(e, log, err)
 	}
 	return nil
 }
@@ -85,16 +85,16 @@ func (c *serveCmd) serve(e *env, log *slog.Logger, bars *progress) error {
 	if err != nil {
 		return err
 	}
-	return c.runNode(e, o, bars, e.printReady)
+	return c.runNode(e, o, bars, func(r embedded.Ready) { printReady(e, r) })
 }
 
 // runNode completes the options, and runs the node. It calls onReady after the first start.
 func (c *serveCmd) runNode(e *env, o embedded.Options, bars *progress, onReady func(embedded.Ready)) (err error) {
 	log := o.Logger
-	if o.RootKeys, err = home.ReadRootKeys(e.getenv); err != nil {
+	if o.RootKeys, err = home.ReadRootKeys(e.Getenv); err != nil {
 		return err
 	}
-	if o.Backup, err = e.backupFromEnvironment(); err != nil {
+	if o.Backup, err = e.BackupFromEnvironment(); err != nil {
 		return err
 	}
 	if h, err := home.Open(c.Data, c.Config); err == nil { // the node reports any error
@@ -103,7 +103,7 @@ func (c *serveCmd) runNode(e *env, o embedded.Options, bars *progress, onReady f
 		}
 	}
 	o.Listen, o.API, o.Watch = c.Listen, c.API, c.Watch
-	if provider := e.newTracerProvider(log); provider != nil {
+	if provider := newTracerProvider(e, log); provider != nil {
 		o.Traces = provider
 		defer flushTraces(provider, log)
 	}
@@ -115,26 +115,26 @@ func (c *serveCmd) runNode(e *env, o embedded.Options, bars *progress, onReady f
 		o.Console = c.Console
 	}
 	// Register the handler before the node starts, so that SIGHUP never kills the process.
-	reloads, stop := e.reloadRequests(c.Data)
+	reloads, stop := e.ReloadRequests(c.Data)
 	defer stop()
-	manager := &supervisor{log: log, notify: e.notify}
+	manager := &supervisor{log: log, notify: e.Notify}
 	// Keep the watchdog running during shutdown.
-	watchdogCtx, stopWatchdog := context.WithCancel(context.WithoutCancel(e.ctx))
+	watchdogCtx, stopWatchdog := context.WithCancel(context.WithoutCancel(e.Ctx))
 	defer stopWatchdog()
 	go manager.runWatchdog(watchdogCtx)
 
 	for first := true; ; first = false {
 		var node *embedded.Node
 		if err = c.Bootstrap.prepare(e, o); err == nil {
-			node, err = embedded.Start(e.ctx, o)
+			node, err = embedded.Start(e.Ctx, o)
 		}
 		c.Bootstrap = bootstrapMode{} // a restart must not replace a directory that has disappeared
 		// A command, such as doctor, may have taken the directory in the middle of a restart.
-		if !first && errors.Is(err, home.ErrLocked) && !isNodeRunning(c.Data) && wait.For(e.ctx, 100*time.Millisecond) {
+		if !first && errors.Is(err, home.ErrLocked) && !isNodeRunning(c.Data) && wait.For(e.Ctx, 100*time.Millisecond) {
 			continue
 		}
-		bars.close()
-		if err != nil && e.ctx.Err() != nil {
+		bars.Close()
+		if err != nil && e.Ctx.Err() != nil {
 			log.Info("stopped cleanly during startup")
 			return nil
 		}
@@ -165,8 +165,8 @@ func (c *serveCmd) runNode(e *env, o embedded.Options, bars *progress, onReady f
 		o.KeepRules = node.Ready().Trusted // It has loaded its files, so a restart must not load drafts.
 		// Return unused memory to the OS, because startup needs several times more memory than
 		// normal operation.
-		go e.freeMemory()
-		if err = e.superviseNode(node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
+		go e.FreeMemory()
+		if err = superviseNode(e, node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
 			return err
 		}
 		log.Info("restarting the node, to check again whether it may write")
@@ -175,8 +175,8 @@ func (c *serveCmd) runNode(e *env, o embedded.Options, bars *progress, onReady f
 }
 
 // superviseNode handles reload requests until the command is canceled or the node stops.
-func (e *env) superviseNode(node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
-	ctx, log := e.ctx, manager.log
+func superviseNode(e *env, node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
+	ctx, log := e.Ctx, manager.log
 	for {
 		select {
 		case first := <-reloads:
@@ -189,7 +189,7 @@ func (e *env) superviseNode(node *embedded.Node, reloads <-chan os.Signal, manag
 		case <-ctx.Done():
 			manager.notifyStopping()
 			log.Info("shutting down; send the signal again to exit immediately")
-			e.exitOnNextSignal()
+			e.ExitOnNextSignal()
 			return node.Stop(context.WithoutCancel(ctx))
 		}
 	}
@@ -206,12 +206,12 @@ func withBoundPort(listen, served string) string {
 }
 
 // printReady prints the addresses on which the node is listening.
-func (e *env) printReady(r embedded.Ready) {
-	if e.json {
-		e.printJSON(r)
+func printReady(e *env, r embedded.Ready) {
+	if e.JSON {
+		e.PrintJSON(r)
 		return
 	}
-	e.printf("%s", formatReadyLine(r))
+	e.Printf("%s", formatReadyLine(r))
 }
 
 // formatReadyLine formats the node's addresses and status as one line.

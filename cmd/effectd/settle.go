@@ -18,7 +18,7 @@ import (
 // operator provides.
 type settleCmd struct {
 	target
-	effectRef
+	optionalEffectRef
 	From        string            `type:"path" placeholder:"FILE" help:"Settle the effects in a file from \"effectd match --write-unknown\", except those that have changed since. Each settlement is signed."`
 	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves. \"succeeded\", \"partial\" and \"failed\" all charge the maximum cost, unless you pass --cost. \"no_effect\" means that nothing happened, and charges nothing. Do not settle an effect if you are unsure of its outcome."`
 	Cost        amountsFlag       `sep:"none" placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\". Money can be written in its currency, as in USD=12.50."`
@@ -67,23 +67,23 @@ func (c *settleCmd) buildRequest(e *env, operator events.Actor) (r wire.SettleRe
 	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference, Audit: c.Audit, Cleanup: c.Cleanup}
 	r = wire.SettleRequest{Outcome: events.Outcome(c.Outcome), Evidence: evidence.Document(), ProviderRef: c.ProviderRef}
 	if c.Evidence != "" {
-		if r.Evidence, err = e.readJSON("evidence", c.Evidence); err != nil {
+		if r.Evidence, err = e.ReadJSON("evidence", c.Evidence); err != nil {
 			return r, err
 		}
 	}
-	r.Cost, err = c.Cost.resolve(e, "cost")
+	r.Cost, err = c.Cost.Resolve(e, "cost")
 	return r, err
 }
 
 // Run implements the command.
 func (c *settleCmd) Run(e *env) error {
-	return c.callWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error {
+	return c.CallWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error {
 		if c.From != "" {
 			return c.settleFrom(e, who, l)
 		}
 		err := c.settle(e, who, l)
 		if refusal := (*wire.Error)(nil); errors.As(err, &refusal) && refusal.Code == wire.RevisionMismatch {
-			return clierr.Hint(err, "%s", e.collectPlaceholders(refusal.Effect).expand("before you decide again, see what has changed: effectd history EFFECT"))
+			return clierr.Hint(err, "%s", e.CollectPlaceholders(refusal.Effect).Expand("before you decide again, see what has changed: effectd history EFFECT"))
 		}
 		return err
 	})
@@ -96,11 +96,11 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 	if err != nil {
 		return err
 	}
-	if request.EffectID, err = c.resolveForEvidence(e, l, request.Evidence); err != nil {
+	if request.EffectID, err = resolveForEvidence(e, &c.effectRef, l, request.Evidence); err != nil {
 		return err
 	}
 	// An operator who may settle but not observe can still send an unsigned settlement.
-	x, unseen := l.Get(e.ctx, wire.GetRequest{EffectID: request.EffectID})
+	x, unseen := l.Get(e.Ctx, wire.GetRequest{EffectID: request.EffectID})
 	var wasReviewed bool
 	switch f := words.ForecastSettlement(&x, request.Outcome, request.Cost); {
 	case c.Sign || f.NeedsSignature:
@@ -111,13 +111,13 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 			return err
 		}
 		wasReviewed = !c.Yes
-	case unseen == nil && !e.json:
-		e.notePage(func(p *page) { printSettlementForecast(p, &x, request.Outcome, request.Cost, f) })
+	case unseen == nil && !e.JSON:
+		e.NotePage(func(p *page) { printSettlementForecast(p, &x, request.Outcome, request.Cost, f) })
 		if x.IsSettleable() {
-			if err := (yesFlag{c.Yes}).ask(e, "Record this outcome?", func(*page) {}); err != nil {
+			if err := (yesFlag{c.Yes}).Ask(e, "Record this outcome?", func(*page) {}); err != nil {
 				return err
 			}
-			wasReviewed = yesFlag{c.Yes}.asks(e)
+			wasReviewed = yesFlag{c.Yes}.Asks(e)
 		}
 	}
 	if wasReviewed {
@@ -125,21 +125,21 @@ func (c *settleCmd) settle(e *env, who connect.Identity, l *client.Client) error
 			return err
 		}
 	}
-	x, err = l.Settle(e.ctx, request)
+	x, err = l.Settle(e.Ctx, request)
 	if err == nil {
 		defer c.warnAboutDefaultCost(e, &x)
 	}
-	return e.showEffect(&x, markOutcomeUnknown(err), false)
+	return showEffect(e, &x, markOutcomeUnknown(err), false)
 }
 
 // unchangedSince returns the position with which the ledger refuses a decision if x has changed during
 // the prompt. Before log format 4, the leader may not accept that member, so x is read again instead.
 func unchangedSince(e *env, l *client.Client, x *wire.Effect) (string, error) {
-	status, err := l.Status(e.ctx)
+	status, err := l.Status(e.Ctx)
 	if err != nil || status.Format >= 4 {
 		return x.Position.String(), err
 	}
-	current, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID})
+	current, err := l.Get(e.Ctx, wire.GetRequest{EffectID: x.EffectID})
 	if err == nil && current.UpdatedAt != x.UpdatedAt {
 		return "", wire.StaleReview()
 	}
@@ -155,23 +155,23 @@ func (c *settleCmd) warnAboutDefaultCost(e *env, x *wire.Effect) {
 	if x.BusinessKey != "" {
 		key, flag = " and keeps its business key", " --release-key"
 	}
-	e.note("warning: without --cost, the failed effect is charged %s%s; if it cost nothing, run: effectd correct %s --cost UNIT=0%s "+
-		"--source TEXT --reference TEXT", e.units().FormatAll(words.Charged(x)), key, x.EffectID, flag)
+	e.Note("warning: without --cost, the failed effect is charged %s%s; if it cost nothing, run: effectd correct %s --cost UNIT=0%s "+
+		"--source TEXT --reference TEXT", e.Units().FormatAll(words.Charged(x)), key, x.EffectID, flag)
 }
 
 // sign shows the statement, prompts for confirmation, and adds the signature to r.
 func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire.Effect, r *wire.SettleRequest) error {
-	status, err := l.Status(e.ctx)
+	status, err := l.Status(e.Ctx)
 	if err != nil {
 		return err
 	}
-	s := policy.NewSettlement(status.LedgerID, events.ActorOf(who.Tenant, who.Principal), events.InstantOf(e.now()), x, *r)
+	s := policy.NewSettlement(status.LedgerID, events.ActorOf(who.Tenant, who.Principal), events.InstantOf(e.Now()), x, *r)
 	f := words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(status.Format)
 	show := func(p *page) { printSettlement(p, &s, x, r.Evidence, f) }
 	if x.ByCaller && f.Caution != "" {
-		err = e.requireConsent(c.Yes, "Have the process and all its children ended, and do you sign this?", show)
+		err = e.RequireConsent(c.Yes, "Have the process and all its children ended, and do you sign this?", show)
 	} else {
-		err = e.confirm(c.Yes, show)
+		err = e.Confirm(c.Yes, show)
 	}
 	if err != nil {
 		return err
@@ -189,14 +189,14 @@ func (c *settleCmd) sign(e *env, l *client.Client, who connect.Identity, x *wire
 func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence events.Raw, f words.Forecast) {
 	did := map[events.Outcome]string{events.OutcomeSucceeded: "succeeded", events.OutcomeFailed: "failed", events.OutcomePartial: "partially succeeded",
 		events.OutcomeNoEffect: "had no effect"}
-	p.field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
+	p.Field("statement", string(x.Operation)+" "+x.Resource+" "+did[s.Outcome])
 	printSettlementForecast(p, x, s.Outcome, *cmp.Or(s.Cost, new(events.Amounts)), f)
-	p.field("reference", s.ProviderRef)
-	p.field("evidence", display.Fields(evidence))
-	p.field("effect", string(s.EffectID))
-	p.field("binding", string(s.BindingDigest))
-	p.field("ledger", string(s.LedgerID))
-	p.field("signed by", string(s.Operator))
+	p.Field("reference", s.ProviderRef)
+	p.Field("evidence", display.Fields(evidence))
+	p.Field("effect", string(s.EffectID))
+	p.Field("binding", string(s.BindingDigest))
+	p.Field("ledger", string(s.LedgerID))
+	p.Field("signed by", string(s.Operator))
 }
 
 // printSettlementForecast prints what a settlement charges, and what happens to the business key.
@@ -205,34 +205,34 @@ func printSettlement(p *page, s *policy.Settlement, x *wire.Effect, evidence eve
 func printSettlementForecast(p *page, x *wire.Effect, outcome events.Outcome, stated events.Amounts, f words.Forecast) {
 	switch {
 	case x.Means == events.MeansAccepted && x.Completion == nil:
-		p.field("charges", p.cost(f.After)+" in total, instead of "+p.cost(f.Before)+" for the accepted job")
+		p.Field("charges", p.Cost(f.After)+" in total, instead of "+p.Cost(f.Before)+" for the accepted job")
 	case x.State != wire.StateUnknown:
 		return
 	case outcome == events.OutcomeNoEffect:
-		p.field("frees", p.amounts(x.MaxCost))
+		p.Field("frees", p.Amounts(x.MaxCost))
 	case words.IsSameCost(f.After, x.MaxCost) && !words.IsFree(f.After):
-		p.field("charges", p.amounts(f.After)+" (the maximum cost)")
+		p.Field("charges", p.Amounts(f.After)+" (the maximum cost)")
 	default:
-		p.field("charges", p.cost(f.After))
-		p.field("maximum cost", p.amounts(x.MaxCost))
+		p.Field("charges", p.Cost(f.After))
+		p.Field("maximum cost", p.Amounts(x.MaxCost))
 	}
 	if f.ChargesFailureInFull(wire.SettleRequest{Outcome: outcome, Cost: stated}) {
-		p.field("WARNING", "the failure is charged in full; if it cost nothing, pass --cost UNIT=0, and if nothing happened at all, use --outcome no_effect")
+		p.Field("WARNING", "the failure is charged in full; if it cost nothing, pass --cost UNIT=0, and if nothing happened at all, use --outcome no_effect")
 	}
-	p.field("WARNING", f.Caution)
+	p.Field("WARNING", f.Caution)
 	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)
 }
 
 // printOverrunWarnings warns about each new cost that is above the effect's maximum.
 func printOverrunWarnings(p *page, x *wire.Effect, f words.Forecast) {
-	for _, warning := range f.OverrunWarnings(x, func(u events.Unit) words.Units { return p.unitsFor(u) }) {
-		p.field("WARNING", warning)
+	for _, warning := range f.OverrunWarnings(x, func(u events.Unit) words.Units { return p.UnitsFor(u) }) {
+		p.Field("WARNING", warning)
 	}
 }
 
 func printKeyForecast(p *page, x *wire.Effect, f words.Forecast) {
 	if f.Key != "" {
-		p.field("business key", x.BusinessKey+" "+f.Key)
+		p.Field("business key", x.BusinessKey+" "+f.Key)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/match"
@@ -26,15 +27,15 @@ type batchSettler struct {
 
 func (s *batchSettler) operator() events.Actor { return events.ActorOf(s.who.Tenant, s.who.Principal) }
 
-// confirm is like [env.confirm], but never takes empty input for consent.
+// confirm is like [env.Confirm], but never takes empty input for consent.
 func (s *batchSettler) confirm(yes bool, show func(*page)) error {
-	s.env.notePage(show)
+	s.env.NotePage(show)
 	if yes {
 		return nil
 	}
-	answer, err := s.env.prompt("Record these outcomes?")
+	answer, err := s.env.Prompt("Record these outcomes?")
 	if err != nil {
-		s.env.note("")
+		s.env.Note("")
 	}
 	return checkAnswer(answer, "nothing was settled")
 }
@@ -42,7 +43,7 @@ func (s *batchSettler) confirm(yes bool, show func(*page)) error {
 // settle settles an effect unless it has changed since the review. A refusal concerns only that
 // effect, whereas an error must end the batch.
 func (s *batchSettler) settle(review match.Review, r wire.SettleRequest, isSigned bool) (refusal *wire.Error, _ error) {
-	x, err := s.ledger.Get(s.env.ctx, wire.GetRequest{EffectID: review.ID})
+	x, err := s.ledger.Get(s.env.Ctx, wire.GetRequest{EffectID: review.ID})
 	if err != nil {
 		return nil, err
 	}
@@ -53,14 +54,14 @@ func (s *batchSettler) settle(review match.Review, r wire.SettleRequest, isSigne
 		r.UnchangedSince = review.Position.String()
 	}
 	if isSigned {
-		statement := policy.NewSettlement(s.status.LedgerID, s.operator(), events.InstantOf(s.env.now()), &x, r)
+		statement := policy.NewSettlement(s.status.LedgerID, s.operator(), events.InstantOf(s.env.Now()), &x, r)
 		signed, err := s.who.Sign(statement.Text())
 		if err != nil {
 			return nil, err
 		}
 		r.Statement, r.Signature, r.PublicKey = signed.Statement, signed.Signature, signed.PublicKey
 	}
-	_, err = s.ledger.Settle(s.env.ctx, r)
+	_, err = s.ledger.Settle(s.env.Ctx, r)
 	if errors.As(err, &refusal) && exitCodeForRefusal(&wire.Error{Code: refusal.Code}) == exitRefused {
 		return refusal, nil
 	}
@@ -72,7 +73,7 @@ func isAsReviewed(x *wire.Effect, review match.Review) bool {
 }
 
 func (s *batchSettler) noteInterruption(settled int, err error) error {
-	s.env.note("stopped after %s; to continue, run the same command again", formatCount(settled, "settlement", "settlements"))
+	s.env.Note("stopped after %s; to continue, run the same command again", words.Count(settled, "settlement", "settlements"))
 	return err
 }
 
@@ -91,16 +92,12 @@ func (t *batchTotals) add(amounts events.Amounts, sent events.Instant) {
 	if t.count++; t.sum == nil {
 		t.sum = events.Amounts{}
 	}
-	for unit, n := range amounts {
-		if n > 0 {
-			t.sum[unit] = min(t.sum[unit]+n, events.MaxAmount)
-		}
-	}
+	addAmounts(t.sum, amounts)
 	t.first, t.last = min(cmp.Or(t.first, sent), sent), max(t.last, sent)
 }
 
 func (t *batchTotals) print(p *page, outcome events.Outcome) {
-	p.field("settles", formatCount(t.count, "unknown effect", "unknown effects")+" as "+string(outcome))
-	p.field("sum", p.amounts(t.sum))
-	p.field("sent", display.Time(t.first)+" to "+display.Time(t.last))
+	p.Field("settles", words.Count(t.count, "unknown effect", "unknown effects")+" as "+string(outcome))
+	p.Field("sum", p.Amounts(t.sum))
+	p.Field("sent", display.Time(t.first)+" to "+display.Time(t.last))
 }

@@ -24,8 +24,8 @@ type settleCounts struct {
 // skip reports a row whose effect is left as it is.
 func (n *settleCounts) skip(e *env, row match.ListedReview, refusal *wire.Error) {
 	n.Skipped++
-	e.show(map[string]any{"line": row.Line, "effect_id": row.ID, "error": refusal}, func(p *page) {
-		p.line(fmt.Sprintf("line %d: skipped %s: %s", row.Line, row.ID, refusal.Message))
+	e.Show(map[string]any{"line": row.Line, "effect_id": row.ID, "error": refusal}, func(p *page) {
+		p.Line(fmt.Sprintf("line %d: skipped %s: %s", row.Line, row.ID, refusal.Message))
 	})
 }
 
@@ -36,7 +36,7 @@ func (c *settleCmd) settleFrom(e *env, who connect.Identity, l *client.Client) e
 	if err != nil {
 		return clierr.Hint(err, "--from reads the file that effectd match writes with --write-unknown")
 	}
-	status, err := l.Status(e.ctx)
+	status, err := l.Status(e.Ctx)
 	if err != nil {
 		return err
 	}
@@ -62,14 +62,14 @@ func (c *settleCmd) settleFrom(e *env, who connect.Identity, l *client.Client) e
 			counts.Settled++
 		}
 	}
-	e.show(map[string]any{"counts": counts}, func(p *page) {
-		p.line(fmt.Sprintf("%d settled as %s, %d already settled, %d skipped", counts.Settled, c.Outcome, counts.Already, counts.Skipped))
+	e.Show(map[string]any{"counts": counts}, func(p *page) {
+		p.Line(fmt.Sprintf("%d settled as %s, %d already settled, %d skipped", counts.Settled, c.Outcome, counts.Already, counts.Skipped))
 	})
 	if counts.Settled > 0 && request.Outcome == events.OutcomeNoEffect && status.Format >= 6 {
-		e.note("  → if the actions are still needed, the producer can submit the requests or their file with the same --run-id, and with --replace; a program that uses once calls again")
+		e.Note("  → if the actions are still needed, the producer can submit the requests or their file with the same --run-id, and with --replace; a program that uses once calls again")
 	}
 	if counts.Skipped > 0 {
-		e.note("  → before you decide about a skipped effect, see what has happened to it: effectd history EFFECT")
+		e.Note("  → before you decide about a skipped effect, see what has happened to it: effectd history EFFECT")
 		return exitRefused
 	}
 	return nil
@@ -81,9 +81,9 @@ func (c *settleCmd) reviewBatch(e *env, s *batchSettler, rows []match.ListedRevi
 	var held, charged batchTotals
 	var cautions []string
 	for _, row := range rows {
-		x, err := s.ledger.Get(e.ctx, wire.GetRequest{EffectID: row.ID})
+		x, err := s.ledger.Get(e.Ctx, wire.GetRequest{EffectID: row.ID})
 		if err != nil {
-			e.note("nothing was settled, because the effect in line %d cannot be read", row.Line)
+			e.Note("nothing was settled, because the effect in line %d cannot be read", row.Line)
 			return nil, err
 		}
 		if x.Outcome == r.Outcome && len(x.Contradicted) == 0 {
@@ -109,12 +109,12 @@ func (c *settleCmd) reviewBatch(e *env, s *batchSettler, rows []match.ListedRevi
 	}
 	return open, s.confirm(c.Yes, func(p *page) {
 		held.print(p, r.Outcome)
-		p.field("charges", p.cost(charged.sum))
-		p.field("evidence", display.Fields(r.Evidence))
-		p.field("ledger", string(s.status.LedgerID))
-		p.field("signed by", string(s.operator()))
+		p.Field("charges", p.Cost(charged.sum))
+		p.Field("evidence", display.Fields(r.Evidence))
+		p.Field("ledger", string(s.status.LedgerID))
+		p.Field("signed by", string(s.operator()))
 		for _, caution := range cautions {
-			p.field("WARNING", caution)
+			p.Field("WARNING", caution)
 		}
 	})
 }

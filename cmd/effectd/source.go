@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/projector"
 )
 
 // A logSourceFlags holds the flags that specify where to read log entries from: a ledger, a backup
@@ -19,21 +20,21 @@ type logSourceFlags struct {
 
 	ArchiveDir string `placeholder:"DIR" type:"location" help:"Directory or s3:// URL to read archived entries from when using --nats or --backup (default: the directory recorded in the log, or else the ledger's nodes)."`
 
-	isOwner bool // see [connect.Target.IsOwner]
+	IsOwner bool `kong:"-"` // see [connect.Target.IsOwner]
 }
 
-// open opens the source. The caller must close the result.
-func (s *logSourceFlags) open(e *env) (*logsource.Entries, error) {
-	ledger := s.resolver()
-	ledger.Archive, ledger.IsOwner = s.ArchiveDir, s.isOwner
-	ledger.OnFallback = func(cause error) { e.note("Reading archived entries through the ledger, because %v", cause) }
-	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.ctx)
+// Open opens the source. The caller must close the result.
+func (s *logSourceFlags) Open(e *env) (*logsource.Entries, error) {
+	ledger := s.Resolver()
+	ledger.Archive, ledger.IsOwner = s.ArchiveDir, s.IsOwner
+	ledger.OnFallback = func(cause error) { e.Note("Reading archived entries through the ledger, because %v", cause) }
+	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.Ctx)
 }
 
-// read calls `use` for each log entry in order, and stops early if `use` returns false. It displays
+// Read calls `use` for each log entry in order, and stops early if `use` returns false. It displays
 // a progress bar while it is reading.
-func (s *logSourceFlags) read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
-	log, err := s.open(e)
+func (s *logSourceFlags) Read(e *env, what string, use func(*events.Stored) (more bool, err error)) error {
+	log, err := s.Open(e)
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "" || s.Server.Creds != "") {
 		return clierr.Hint(err, "reading the log requires the %s role; pass --as %s", events.RoleAuditor, events.RoleAuditor)
 	}
@@ -41,9 +42,9 @@ func (s *logSourceFlags) read(e *env, what string, use func(*events.Stored) (mor
 		return err
 	}
 	defer log.Close()
-	bars := newProgress(e.err)
-	defer bars.close()
-	return log.Each(e.ctx, 1, func(done, total uint64) { bars.updateBar(what, done, total) }, func(stored events.Stored) error {
+	bars := newProgress(e.Err)
+	defer bars.Close()
+	return log.Each(e.Ctx, 1, func(done, total uint64) { bars.UpdateBar(what, done, total) }, func(stored events.Stored) error {
 		more, err := use(&stored)
 		if err == nil && !more {
 			return logsource.ErrStop
@@ -60,4 +61,9 @@ func sortCopyFlags(export, streamBackup, continuousBackup *string) {
 		*export, *streamBackup, *continuousBackup = "", "", ""
 		*flag = location
 	}
+}
+
+// Entries returns a [projector.Entries] iterator that reads the log entries from s.
+func (s *logSourceFlags) Entries(e *env, what string) projector.Entries {
+	return func(use func(*events.Stored) (bool, error)) error { return s.Read(e, what, use) }
 }

@@ -15,13 +15,13 @@ type stopCmd struct {
 
 // Run implements the command. It succeeds if no node is running.
 func (c *stopCmd) Run(e *env) error {
-	dir, err := (&stateDirFlag{c.Data}).dir(e, nil)
+	dir, err := e.StateDir(c.Data)
 	if err != nil {
 		return err
 	}
 	h, err := home.Open(dir, "")
 	if errors.Is(err, home.ErrNotLedger) && c.Data == "" {
-		if _, localErr := home.Open(e.resolvePath(defaultDataDir), ""); localErr == nil {
+		if _, localErr := home.Open(e.ResolvePath(defaultDataDir), ""); localErr == nil {
 			return clierr.Hint(err, "to stop the node of the ledger in this folder, run: effectd stop --data %s", defaultDataDir)
 		}
 		return clierr.Hint(err, "neither guard nor wrap has created a ledger there; to stop another ledger's node, pass --data DIR")
@@ -29,21 +29,21 @@ func (c *stopCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	wasRunning, err := background.Node{Home: h}.Stop(e.ctx)
+	wasRunning, err := background.Node{Home: h}.Stop(e.Ctx)
 	if err != nil {
 		return err
 	}
-	e.show(struct {
+	e.Show(struct {
 		Data    string `json:"data"`
 		Stopped bool   `json:"stopped"`
 	}{dir, wasRunning}, func(p *page) {
 		switch {
 		case !wasRunning:
-			p.line("No node is running in " + dir + ".")
+			p.Line("No node is running in " + dir + ".")
 		case len(findWrappedFiles(h)) > 0:
-			p.line("Stopped the node of " + dir + ". The next call of a wrapped tool starts it again.")
+			p.Line("Stopped the node of " + dir + ". The next call of a wrapped tool starts it again.")
 		default:
-			p.line("Stopped the node of " + dir + ".")
+			p.Line("Stopped the node of " + dir + ".")
 		}
 	})
 	return nil

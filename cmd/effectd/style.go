@@ -27,7 +27,7 @@ func (s style) apply(text string) string {
 
 // hasColor reports whether output to a stream is colored. See https://no-color.org.
 func (e *env) hasColor(stream any) bool {
-	return isTerminal(stream) && e.getenv("NO_COLOR") == "" && e.getenv("TERM") != "dumb"
+	return isTerminal(stream) && e.Getenv("NO_COLOR") == "" && e.Getenv("TERM") != "dumb"
 }
 
 // cellStyle returns the style of a table's cell. It depends only on cells that effectd has worded,

@@ -5,15 +5,10 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
-	"io"
-	"os"
-	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -58,17 +53,17 @@ func (f *effectFlags) buildRequest(e *env, payload string) (wire.PrepareRequest,
 	if err != nil {
 		return r, err
 	}
-	if r.Payload, err = e.readJSON("payload", payload); err != nil {
+	if r.Payload, err = e.ReadJSON("payload", payload); err != nil {
 		return r, err
 	}
 	if f.Precondition != "" {
-		if r.Precondition, err = e.readJSON("precondition", f.Precondition); err != nil {
+		if r.Precondition, err = e.ReadJSON("precondition", f.Precondition); err != nil {
 			return r, err
 		}
 	}
 	if f.RunID == "" || f.CausalID == "" {
-		f.RunID, f.CausalID = cmp.Or(f.RunID, newID(e.now())), cmp.Or(f.CausalID, newID(e.now()))
-		e.note("to repeat this request, pass %s", formatStepFlags(f.RunID, f.CausalID))
+		f.RunID, f.CausalID = cmp.Or(f.RunID, newID(e.Now())), cmp.Or(f.CausalID, newID(e.Now()))
+		e.Note("to repeat this request, pass %s", formatStepFlags(f.RunID, f.CausalID))
 	}
 	r.SealedContext = f.sealedContext()
 	return r, nil
@@ -78,61 +73,14 @@ func (f *effectFlags) buildRequest(e *env, payload string) (wire.PrepareRequest,
 func (f *effectFlags) buildTerms(e *env) (r wire.PrepareRequest, err error) {
 	r = wire.PrepareRequest{TaskID: events.TaskID(f.Task), Operation: events.OperationName(f.Operation), Version: f.Version,
 		Require: toGuarantees(f.Require), SealedContext: f.sealedContext()}
-	if r.MaxCost, err = f.MaxCost.resolve(e, "max-cost"); err != nil {
+	if r.MaxCost, err = f.MaxCost.Resolve(e, "max-cost"); err != nil {
 		return r, err
 	}
-	r.ExpiresAt, r.ExpiresInMS, err = parseExpiry(f.Expires, e.now())
+	r.ExpiresAt, r.ExpiresInMS, err = parseExpiry(f.Expires, e.Now())
 	return r, err
 }
 
 func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
-
-// maxDocumentBytes limits the size of JSON read from a file or standard input. The limit is several
-// times the maximum request size, because whitespace is removed before sending.
-const maxDocumentBytes = 16 << 20
-
-var errDocumentTooLarge = errors.New("the input is larger than 16 MiB")
-
-// readDocument reads r until EOF. It returns errDocumentTooLarge if the input exceeds
-// maxDocumentBytes.
-func readDocument(r io.Reader) ([]byte, error) {
-	raw, err := io.ReadAll(io.LimitReader(r, maxDocumentBytes+1))
-	if len(raw) > maxDocumentBytes {
-		return nil, errDocumentTooLarge
-	}
-	return raw, err
-}
-
-// readJSON reads a JSON argument and returns it in canonical form. The argument can be literal
-// JSON, `@FILE` to read from a file, or "-" to read from standard input.
-func (e *env) readJSON(field, text string) (events.Raw, error) {
-	raw := []byte(text)
-	var err error
-	switch {
-	case text == "-":
-		raw, err = readDocument(e.in)
-	case strings.HasPrefix(text, "@"):
-		var file *os.File
-		if file, err = os.Open(e.resolvePath(text[1:])); err == nil {
-			raw, err = readDocument(file)
-			err = errors.Join(err, file.Close())
-		}
-	}
-	if errors.Is(err, errDocumentTooLarge) {
-		return nil, wire.FieldError(wire.RecordTooLarge, field, err.Error())
-	}
-	if err == nil {
-		raw, err = events.PlainText(raw)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", field, err)
-	}
-	canonical, err := events.Canonicalize(raw)
-	if err != nil {
-		return nil, wire.FieldError(wire.InvalidPayload, field, err.Error())
-	}
-	return canonical, nil
-}
 
 // submitCmd prepares and admits an effect, and then waits for the state selected by --wait.
 type submitCmd struct {
@@ -173,11 +121,6 @@ func (c *submitCmd) Validate() error {
 	return nil
 }
 
-// terminalWaitTimeout is the default timeout for `--wait terminal`. It is long enough for a send
-// that uses the default timeout to finish, but may be too short if the operation's contract sets a
-// longer timeout.
-const terminalWaitTimeout = 2 * operation.DefaultTimeout
-
 // waitTimeoutMillis returns the timeout, in milliseconds, to use for the given `--wait` mode. A
 // result of zero tells the ledger to use its default timeout.
 func waitTimeoutMillis(wait string, timeout time.Duration) int64 {
@@ -199,7 +142,7 @@ func (c *submitCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		request, err := c.buildSubmission(ctx, e, l, r)
 		if err != nil {
 			return err
@@ -208,7 +151,7 @@ func (c *submitCmd) Run(e *env) error {
 			return c.enqueue(ctx, e, l, request)
 		}
 		x, err := c.submitAndWait(ctx, e, l, request)
-		return e.showEffect(&x, markOutcomeUnknown(err), true)
+		return showEffect(e, &x, markOutcomeUnknown(err), true)
 	})
 }
 
@@ -221,7 +164,7 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 		return x, err
 	}
 	if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-		e.note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: effectd approve %s", x.EffectID)
+		e.Note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: effectd approve %s", x.EffectID)
 	}
 	repeat := x.Repeat
 	// The second request is sent only to wait for the result. It sets neither Retry nor Replaces,
@@ -239,13 +182,13 @@ func (c *submitCmd) submitAndWait(ctx context.Context, e *env, l *client.Client,
 
 // showEffect prints the effect that the ledger returned in a reply. If awaited is true, it returns
 // an error that sets the exit code according to the effect's outcome.
-func (e *env) showEffect(x *wire.Effect, err error, awaited bool) error {
+func showEffect(e *env, x *wire.Effect, err error, awaited bool) error {
 	if err != nil {
-		return e.explainDuplicate(err)
+		return explainDuplicate(e, err)
 	}
-	e.show(x, func(p *page) { printEffect(p, x, e.now()) })
-	e.printEffectHints(x)
-	e.printAlarmHints(x)
+	e.Show(x, func(p *page) { printEffect(p, x, e.Now()) })
+	e.PrintEffectHints(x)
+	printAlarmHints(e, x)
 	if awaited {
 		return outcomeExitCode(x)
 	}

@@ -55,7 +55,7 @@ func (c *submitCmd) submitFile(e *env) error {
 	if err != nil {
 		return noteNothingSubmitted(err)
 	}
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		if err := c.checkReplaceSupport(ctx, l); err != nil {
 			return err
 		}
@@ -63,8 +63,8 @@ func (c *submitCmd) submitFile(e *env) error {
 		if observer != nil {
 			defer observer.Close()
 		}
-		turn := &batch.Turn{OnWait: func() { e.note("waiting for another submit --from that uses this data directory") }}
-		if t := c.resolver(); !t.IsRemote() && !c.DryRun {
+		turn := &batch.Turn{OnWait: func() { e.Note("waiting for another submit --from that uses this data directory") }}
+		if t := c.Resolver(); !t.IsRemote() && !c.DryRun {
 			turn.Dir = t.Data
 		}
 		defer turn.End()
@@ -75,8 +75,8 @@ func (c *submitCmd) submitFile(e *env) error {
 		if err != nil {
 			return noteNothingSubmitted(err)
 		}
-		if e.json {
-			e.printJSON(plan.Summary)
+		if e.JSON {
+			e.PrintJSON(plan.Summary)
 		}
 		if err := c.confirmRows(ctx, e, plan, turn); err != nil || c.DryRun {
 			return err
@@ -90,13 +90,13 @@ func noteNothingSubmitted(err error) error { return fmt.Errorf("%w\nnothing was 
 func (c *submitCmd) openTable(e *env) (*table.File, error) {
 	wanted := append(slices.Sorted(maps.Values(c.Column)), c.StepColumn)
 	if c.From == "-" {
-		return table.Read("standard input", e.in, wanted...)
+		return table.Read("standard input", e.In, wanted...)
 	}
-	in, _ := os.Stat(e.resolvePath(c.From))
+	in, _ := os.Stat(e.ResolvePath(c.From))
 	if out, _ := os.Stat(c.Out); os.SameFile(in, out) {
 		return nil, clierr.Usage("--out would overwrite the file of --from", "choose another file for the results")
 	}
-	return table.Open(e.resolvePath(c.From), wanted...)
+	return table.Open(e.ResolvePath(c.From), wanted...)
 }
 
 func (c *submitCmd) checkRows(ctx context.Context, e *env, l, observer *client.Client, file *table.File) (_ *batch.Plan, err error) {
@@ -104,7 +104,7 @@ func (c *submitCmd) checkRows(ctx context.Context, e *env, l, observer *client.C
 	if o.Request, err = c.buildTerms(e); err != nil {
 		return nil, err
 	}
-	if o.Units, err = e.loadUnits(); err != nil {
+	if o.Units, err = e.LoadUnits(); err != nil {
 		return nil, err
 	}
 	o.Observer = observer
@@ -114,7 +114,7 @@ func (c *submitCmd) checkRows(ctx context.Context, e *env, l, observer *client.C
 // dialObserver connects as the data directory's operator, who sees the steps of other producers. It
 // returns nil if the user does not have that key.
 func (c *submitCmd) dialObserver() *client.Client {
-	t := c.resolver()
+	t := c.Resolver()
 	if t.IsRemote() || t.NKey != "" {
 		return nil
 	}
@@ -130,9 +130,9 @@ func (c *submitCmd) dialObserver() *client.Client {
 func (c *submitCmd) confirmRows(ctx context.Context, e *env, plan *batch.Plan, turn *batch.Turn) error {
 	s := plan.Summary
 	show := func(p *page) { printRowSummary(p, s) }
-	if asking := (yesFlag{Yes: c.Yes || c.DryRun}); asking.asks(e) {
+	if asking := (yesFlag{Yes: c.Yes || c.DryRun}); asking.Asks(e) {
 		turn.End() // an open question must not hold up other commands
-		if err := asking.ask(e, "Submit "+words.Count(s.New+s.Resumed, "row", "rows")+"?", show); err != nil {
+		if err := asking.Ask(e, "Submit "+words.Count(s.New+s.Resumed, "row", "rows")+"?", show); err != nil {
 			return err
 		}
 		if err := turn.Take(ctx); err != nil {
@@ -143,12 +143,12 @@ func (c *submitCmd) confirmRows(ctx context.Context, e *env, plan *batch.Plan, t
 		}
 		return nil
 	}
-	if !e.json {
-		e.printPage(show)
+	if !e.JSON {
+		e.PrintPage(show)
 	}
 	switch {
 	case c.DryRun:
-		e.note("nothing was submitted, because of --dry-run")
+		e.Note("nothing was submitted, because of --dry-run")
 	case !c.Yes:
 		return clierr.Usage("nothing was submitted, because the command cannot ask for confirmation", "review the summary, then pass --yes")
 	}
@@ -167,10 +167,10 @@ func (c *submitCmd) submitRows(ctx context.Context, e *env, plan *batch.Plan, tu
 		err = errors.Join(err, plan.WriteCSV(out), out.Close())
 	}
 	tally := plan.Tally()
-	e.showRowResults(plan, tally)
+	showRowResults(e, plan, tally)
 	switch {
 	case err != nil:
-		e.note("the command stopped early; to continue, run it again with the same --run-id and --as")
+		e.Note("the command stopped early; to continue, run it again with the same --run-id and --as")
 		if tally.Counts[batch.NoReply] > 0 {
 			return fmt.Errorf("%w: %w", errOutcomeUnknown, err)
 		}
@@ -190,10 +190,10 @@ func (c *submitCmd) submitRows(ctx context.Context, e *env, plan *batch.Plan, tu
 
 // submitAndFollow reports whether every row has reached the state that was waited for.
 func (c *submitCmd) submitAndFollow(ctx context.Context, e *env, plan *batch.Plan, turn *batch.Turn) (bool, error) {
-	bars := newProgress(e.err)
-	defer bars.close()
+	bars := newProgress(e.Err)
+	defer bars.Close()
 	show := func(label string) batch.Progress {
-		return func(done, total int) { bars.updateBar(label, uint64(done), uint64(total)) }
+		return func(done, total int) { bars.UpdateBar(label, uint64(done), uint64(total)) }
 	}
 	if err := plan.Submit(ctx, show("submitting")); err != nil {
 		return false, err

@@ -21,12 +21,12 @@ func (c *submitCmd) enqueue(ctx context.Context, e *env, l *client.Client, r wir
 	if err != nil {
 		return markOutcomeUnknown(err)
 	}
-	e.show(q, func(p *page) { p.field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" in stream "+q.Stream) })
-	if e.json {
+	e.Show(q, func(p *page) { p.Field("queued", "request "+strconv.FormatUint(q.Seq, 10)+" in stream "+q.Stream) })
+	if e.JSON {
 		return nil
 	}
 	// Only the producer is told about a request whose step has no effect.
-	e.note("the request is not checked yet; to wait for the result, run effectd get --as %s %s --wait terminal", e.producer, formatStepFlags(string(*r.RunID), string(*r.CausalID)))
+	e.Note("the request is not checked yet; to wait for the result, run effectd get --as %s %s --wait terminal", e.Producer, formatStepFlags(string(*r.RunID), string(*r.CausalID)))
 	return nil
 }
 

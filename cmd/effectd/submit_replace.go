@@ -42,7 +42,7 @@ func (c *submitCmd) buildSubmission(ctx context.Context, e *env, l *client.Clien
 	}
 	if c.Queue && newest != nil && newest.State == wire.RequestQueued { // it would be decided first, and this request denied
 		return request, clierr.Hint(errors.New("nothing was queued, because an earlier request for the step is still in the queue, and can be sent"),
-			"repeat this command without --queue, or after that request has been decided: effectd get --as %s %s", e.producer, formatStepFlags(c.RunID, c.CausalID))
+			"repeat this command without --queue, or after that request has been decided: effectd get --as %s %s", e.Producer, formatStepFlags(c.RunID, c.CausalID))
 	}
 	if x.LatestAttempt != "" {
 		x, err = l.Get(ctx, wire.GetRequest{EffectID: x.LatestAttempt})

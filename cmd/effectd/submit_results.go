@@ -13,9 +13,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxRowsShown limits the rows that `submit --from` describes one by one.
-const maxRowsShown = 20
-
 var nextStepByRowAdvice = map[wire.Advice]string{
 	wire.AdviceDone:        "-",
 	wire.AdviceAccepted:    "the service has the job, which can still fail",
@@ -45,16 +42,16 @@ func nextStepForRows(t batch.Tally, advice wire.Advice) string {
 
 func printRowSummary(p *page, s batch.Summary) {
 	remark := func(label string, line int, step, text string) {
-		p.field(label, fmt.Sprintf("line %d, step %q: %s", line, step, text))
+		p.Field(label, fmt.Sprintf("line %d, step %q: %s", line, step, text))
 	}
 	for _, c := range s.Changed {
 		switch {
 		case len(c.New) == 0:
 			remark("changed", c.Line, c.Step, "other values")
 		case maps.Equal(c.Old, c.New):
-			remark("changed", c.Line, c.Step, "other values, still "+p.cost(c.New))
+			remark("changed", c.Line, c.Step, "other values, still "+p.Cost(c.New))
 		default:
-			remark("changed", c.Line, c.Step, p.cost(c.Old)+" → "+p.cost(c.New))
+			remark("changed", c.Line, c.Step, p.Cost(c.Old)+" → "+p.Cost(c.New))
 		}
 	}
 	for _, r := range s.Skipped {
@@ -67,43 +64,43 @@ func printRowSummary(p *page, s batch.Summary) {
 		remark("already done", r.Line, r.Step, r.Message)
 	}
 	if more := s.Done - len(s.DoneRows); more > 0 {
-		p.field("already done", fmt.Sprintf("and %d more, which --out FILE marks as existing", more))
+		p.Field("already done", fmt.Sprintf("and %d more, which --out FILE marks as existing", more))
 	}
 	if s.Done > 0 {
-		p.field("note", "these rows are not sent again; if one is a recurring payment, add its period to its name, such as the month")
+		p.Field("note", "these rows are not sent again; if one is a recurring payment, add its period to its name, such as the month")
 	}
-	p.field("rows", fmt.Sprintf("%d: %d new, %d existing", s.Rows, s.New, s.Existing))
+	p.Field("rows", fmt.Sprintf("%d: %d new, %d existing", s.Rows, s.New, s.Existing))
 	if s.Resumed > 0 {
-		p.field("resumed", fmt.Sprintf("%d of the existing rows may be sent now", s.Resumed))
+		p.Field("resumed", fmt.Sprintf("%d of the existing rows may be sent now", s.Resumed))
 	}
-	p.field("total to send", p.cost(s.Total))
-	p.field("free budget", p.amounts(s.Free))
-	p.field("amounts", strings.Join(s.Readings, "; "))
-	p.field("unused columns", strings.Join(s.Unused, ", "))
+	p.Field("total to send", p.Cost(s.Total))
+	p.Field("free budget", p.Amounts(s.Free))
+	p.Field("amounts", strings.Join(s.Readings, "; "))
+	p.Field("unused columns", strings.Join(s.Unused, ", "))
 	for _, warning := range s.Warnings {
-		p.field("warning", warning)
+		p.Field("warning", warning)
 	}
 }
 
-func (e *env) showRowResults(plan *batch.Plan, t batch.Tally) {
-	if e.json {
+func showRowResults(e *env, plan *batch.Plan, t batch.Tally) {
+	if e.JSON {
 		for r := range plan.Results {
-			e.printJSON(r)
+			e.PrintJSON(r)
 		}
 	}
-	e.show(t, func(p *page) {
+	e.Show(t, func(p *page) {
 		printNotableRows(p, plan)
-		p.line("")
-		p.row("ADVICE", "ROWS", "SUM", "NEXT")
+		p.Line("")
+		p.Row("ADVICE", "ROWS", "SUM", "NEXT")
 		for _, advice := range slices.Sorted(maps.Keys(t.Counts)) {
-			p.row(string(advice), strconv.Itoa(t.Counts[advice]), p.cost(t.Sums[advice]), nextStepForRows(t, advice))
+			p.Row(string(advice), strconv.Itoa(t.Counts[advice]), p.Cost(t.Sums[advice]), nextStepForRows(t, advice))
 		}
 	})
 	if t.Counts[wire.AdviceNewStep] > 0 {
-		e.note("  → to see why a step was not done, run: effectd get --run-id RUN --step STEP")
+		e.Note("  → to see why a step was not done, run: effectd get --run-id RUN --step STEP")
 	}
 	if t.NeedApproval > 0 {
-		e.note("%s waiting for approval; an approver can run: effectd pending", words.Count(t.NeedApproval, "row is", "rows are"))
+		e.Note("%s waiting for approval; an approver can run: effectd pending", words.Count(t.NeedApproval, "row is", "rows are"))
 	}
 }
 
@@ -116,16 +113,16 @@ func printNotableRows(p *page, plan *batch.Plan) {
 		case r.NeedsAttention():
 			if n++; n <= maxRowsShown {
 				cause := cmp.Or(r.Reason, string(r.Outcome), string(r.State), "existing")
-				p.line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, p.allUnits().Refusal("", r.Message, r.Shortfall)), ": "))
+				p.Line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, p.AllUnits().Refusal("", r.Message, r.Shortfall)), ": "))
 			}
 		case r.Message != "":
 			remarks[r.Message]++
 		}
 	}
 	if n > maxRowsShown {
-		p.line(fmt.Sprintf("and %d more; --out FILE lists every row", n-maxRowsShown))
+		p.Line(fmt.Sprintf("and %d more; --out FILE lists every row", n-maxRowsShown))
 	}
 	for _, remark := range slices.Sorted(maps.Keys(remarks)) {
-		p.line(words.Count(remarks[remark], "row", "rows") + ": " + remark)
+		p.Line(words.Count(remarks[remark], "row", "rows") + ": " + remark)
 	}
 }

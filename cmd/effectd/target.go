@@ -4,23 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 )
-
-// defaultDataDir is the default data directory.
-const defaultDataDir = "effectd-data"
-
-// dataDirFlag holds the --data flag.
-type dataDirFlag struct {
-	Data string `group:"where" env:"EFFECTD_DATA" default:"${data}" placeholder:"DIR" type:"path" help:"Data directory (default: ./${default})."`
-}
 
 // target holds the flags that select which ledger to connect to and which user to act as.
 type target struct {
@@ -40,38 +35,41 @@ type target struct {
 // selects another ledger.
 func (t *target) readEnvironment(e *env) {
 	e.target = t
-	hasData := slices.ContainsFunc(e.connectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
+	hasData := slices.ContainsFunc(e.ConnectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
 	if t.APIURL == "" && t.NATS == "" && (!hasData || t.APITokenFile != "") {
-		t.APIURL = e.getenv("EFFECTD_URL")
+		t.APIURL = e.Getenv("EFFECTD_URL")
 		t.isAPIFromEnv = t.APIURL != "" && t.APITokenFile == ""
 	}
-	t.apiToken = e.getenv("EFFECTD_TOKEN")
+	t.apiToken = e.Getenv("EFFECTD_TOKEN")
 	if at, err := url.Parse(t.APIURL); err == nil && at.Scheme == "http" && !isLoopback(at.Hostname()) {
-		e.note("warning: the token is sent to %s without TLS; use an https:// URL", at.Host)
+		e.Note("warning: the token is sent to %s without TLS; use an https:// URL", at.Host)
 	}
 }
 
-func (t *target) resolver() connect.Target {
-	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, Settings: t.Server.settings(),
+// Resolver returns the flags in the form that finds the ledger and the user.
+func (t *target) Resolver() connect.Target {
+	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, Settings: t.Server.Settings(),
 		API: connect.API{URL: t.APIURL, TokenFile: t.APITokenFile, Token: t.apiToken, FromEnvironment: t.isAPIFromEnv}}
 }
 
-func (t *target) tenant() events.Tenant { return t.resolver().Tenant() }
+// Tenant returns the tenant of the user that the flags select.
+func (t *target) Tenant() events.Tenant { return t.Resolver().Tenant() }
 
-func (t *target) identity(role events.Role) (connect.Identity, error) {
-	return t.resolver().Identity(role)
+// Identity returns the user that the flags select, or by default the user with the given role.
+func (t *target) Identity(role events.Role) (connect.Identity, error) {
+	return t.Resolver().Identity(role)
 }
 
-// call connects to the ledger and runs f. It connects as the user specified by the flags,
+// Call connects to the ledger and runs f. It connects as the user specified by the flags,
 // defaulting to the user with the given role.
-func (t *target) call(e *env, role events.Role, f func(context.Context, *client.Client) error) error {
-	return t.callWithIdentity(e, role, func(_ connect.Identity, l *client.Client) error { return f(e.ctx, l) })
+func (t *target) Call(e *env, role events.Role, f func(context.Context, *client.Client) error) error {
+	return t.CallWithIdentity(e, role, func(_ connect.Identity, l *client.Client) error { return f(e.Ctx, l) })
 }
 
-// callWithIdentity is like [target.call], but it also passes the user's identity to f, so that f
+// CallWithIdentity is like [target.Call], but it also passes the user's identity to f, so that f
 // can sign statements as that user.
-func (t *target) callWithIdentity(e *env, role events.Role, f func(connect.Identity, *client.Client) error) error {
-	who, err := t.identity(role)
+func (t *target) CallWithIdentity(e *env, role events.Role, f func(connect.Identity, *client.Client) error) error {
+	who, err := t.Identity(role)
 	if err != nil {
 		return err
 	}
@@ -81,9 +79,9 @@ func (t *target) callWithIdentity(e *env, role events.Role, f func(connect.Ident
 		return err
 	}
 	defer c.Close()
-	e.ledger = c
-	defer func() { e.ledger = nil }()
-	return t.resolver().ExplainDenial(role, f(who, c))
+	e.Ledger = c
+	defer func() { e.Ledger = nil }()
+	return t.Resolver().ExplainDenial(role, f(who, c))
 }
 
 // markOutcomeUnknown wraps err with errOutcomeUnknown if a mutating request got no reply.
@@ -92,4 +90,35 @@ func markOutcomeUnknown(err error) error {
 		return fmt.Errorf("%w: %w", errOutcomeUnknown, err)
 	}
 	return err
+}
+
+// connectionGroup identifies the help section for the flags that select which ledger to connect to,
+// and as which user.
+const connectionGroup = "where"
+
+// PrincipalOf returns the principal for a user's name, which may start with the tenant.
+func (t *target) PrincipalOf(name string) events.Principal {
+	return events.Principal(strings.TrimPrefix(name, string(t.Tenant())+"/"))
+}
+
+// LocalUsers returns the ledger's users, or nil if there is no readable local user list.
+func (t *target) LocalUsers() []events.User {
+	if t.Resolver().IsRemote() {
+		return nil
+	}
+	h, err := home.Open(t.Data, "")
+	if err != nil || !h.HoldsFiles() {
+		return nil
+	}
+	users, err := h.Users()
+	if err != nil {
+		return nil
+	}
+	return users
+}
+
+// isLoopback reports whether host is reachable only from this machine.
+func isLoopback(host string) bool {
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
 }

@@ -10,7 +10,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -41,75 +42,59 @@ type taskOpenCmd struct {
 
 // Run implements the command.
 func (c *taskOpenCmd) Run(e *env) error {
-	at, inMS, err := parseExpiry(c.Expires, e.now())
+	at, inMS, err := parseExpiry(c.Expires, e.Now())
 	if err != nil {
 		return err
 	}
 	r := wire.TaskOpenRequest{TaskID: events.TaskID(c.Task), Parent: events.TaskID(c.Parent), ExpiresAt: at, ExpiresInMS: inMS, Require: toGuarantees(c.Require)}
-	r.Holders, r.Timezone = parseHolders(c.Holder, c.tenant()), c.Timezone
-	if r.Budgets, err = c.Budget.resolve(e, "budget"); err != nil {
+	r.Holders, r.Timezone = parseHolders(c.Holder, c.Tenant()), c.Timezone
+	if r.Budgets, err = c.Budget.Resolve(e, "budget"); err != nil {
 		return err
 	}
-	if r.Exposure, err = c.Exposure.resolve(e, "exposure"); err != nil {
+	if r.Exposure, err = c.Exposure.Resolve(e, "exposure"); err != nil {
 		return err
 	}
 	if r.Limits, err = c.parseLimits(e); err != nil {
 		return err
 	}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskOpen(ctx, r)
 		if err == nil {
-			defer e.warnAboutTask(ctx, l, &c.target, &t)
+			defer warnAboutTask(ctx, e, l, &c.target, &t)
 		}
-		return e.showTask(&t, markOutcomeUnknown(err))
+		return showTask(e, &t, markOutcomeUnknown(err))
 	})
 }
 
 // warnAboutTask warns about task settings that are probably mistakes.
-func (e *env) warnAboutTask(ctx context.Context, l *client.Client, c *target, t *wire.Task) {
-	if users := c.localUsers(); users != nil {
-		e.warnIfNoProducer(users, t)
-		e.warnIfTooFewApprovers(users, c.tenant(), t)
+func warnAboutTask(ctx context.Context, e *env, l *client.Client, c *target, t *wire.Task) {
+	if users := c.LocalUsers(); users != nil {
+		warnIfNoProducer(e, users, t)
+		warnIfTooFewApprovers(e, users, c.Tenant(), t)
 	}
-	unused := e.warnUnusedUnits(ctx, l, t)
+	unused := warnUnusedUnits(ctx, e, l, t)
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
-			e.note("warning: the task has a limit for %s but no budget for that unit, so any effect with a cost in that unit will be refused; to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, shellQuote(string(t.TaskID)))
+			e.Note("warning: the task has a limit for %s but no budget for that unit, so any effect with a cost in that unit will be refused; to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, display.ShellWord(string(t.TaskID)))
 		}
 	}
 }
 
-// localUsers returns the ledger's users, or nil if there is no readable local user list.
-func (c *target) localUsers() []events.User {
-	if c.resolver().IsRemote() {
-		return nil
-	}
-	h, err := home.Open(c.Data, "")
-	if err != nil || !h.HoldsFiles() {
-		return nil
-	}
-	users, err := h.Users()
-	if err != nil {
-		return nil
-	}
-	return users
-}
-
 // warnIfNoProducer warns if none of the task's holders is a producer, which often indicates a
 // misspelled name.
-func (e *env) warnIfNoProducer(users []events.User, t *wire.Task) {
+func warnIfNoProducer(e *env, users []events.User, t *wire.Task) {
 	if slices.ContainsFunc(users, func(u events.User) bool {
 		return u.Role == events.RoleProducer && slices.Contains(t.Holders, events.ActorOf(u.Tenant, u.Principal))
 	}) {
 		return
 	}
-	e.note("warning: nobody can submit effects to this task, because none of its holders is a producer; use --holder to specify " +
+	e.Note("warning: nobody can submit effects to this task, because none of its holders is a producer; use --holder to specify " +
 		"a producer, such as main/producer")
 }
 
 // warnUnusedUnits warns about budget units that no operation uses, since such units are probably
 // misspelled. It returns the unused units.
-func (e *env) warnUnusedUnits(ctx context.Context, l *client.Client, t *wire.Task) (unused []events.Unit) {
+func warnUnusedUnits(ctx context.Context, e *env, l *client.Client, t *wire.Task) (unused []events.Unit) {
 	registered, err := l.Operations(ctx)
 	if err != nil || len(registered.Items) == 0 {
 		return nil // there are no units to compare with
@@ -128,7 +113,7 @@ func (e *env) warnUnusedUnits(ctx context.Context, l *client.Client, t *wire.Tas
 	for _, u := range slices.Compact(units) {
 		if !costs[u] {
 			unused = append(unused, u)
-			e.note("warning: no operation uses the unit %s; the units in use are: %s", sanitize(string(u)), joinUnits(slices.Sorted(maps.Keys(costs))))
+			e.Note("warning: no operation uses the unit %s; the units in use are: %s", sanitize(string(u)), joinUnits(slices.Sorted(maps.Keys(costs))))
 		}
 	}
 	return unused
@@ -157,111 +142,76 @@ func (c *taskGetCmd) Run(e *env) error {
 	if c.AsOf != "" {
 		return c.runAsOf(e)
 	}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task), MinPosition: c.MinPosition,
 			Resource: c.Resource, Principal: c.scope().Principal})
-		return e.showTask(&t, err)
+		return showTask(e, &t, err)
 	})
 }
 
 // scope returns the resource and principal whose usage of the task's limits should be shown.
 func (c *taskGetCmd) scope() aggregate.LimitScope {
-	return aggregate.LimitScope{Resource: c.Resource, Principal: c.principal(c.Principal)}
+	return aggregate.LimitScope{Resource: c.Resource, Principal: c.PrincipalOf(c.Principal)}
 }
 
 // runAsOf shows the task as of an earlier log position or time.
 func (c *taskGetCmd) runAsOf(e *env) error {
-	snapshot, damage, err := c.loadState(e, c.target)
+	snapshot, damage, err := c.LoadState(e, c.target)
 	if err != nil {
 		return err
 	}
-	task := snapshot.State.Task(c.tenant(), events.TaskID(c.Task))
+	task := snapshot.State.Task(c.Tenant(), events.TaskID(c.Task))
 	if task == nil {
 		return wire.NoSuchTask("task_id")
 	}
 	v := snapshot.State.TaskViewAt(task, snapshot.Time, c.scope())
-	e.show(v, func(p *page) { printTask(p, v, snapshot.Time.Time()) })
-	return e.reportDamage(damage)
+	e.Show(v, func(p *page) { printTask(p, v, snapshot.Time.Time()) })
+	return e.ReportDamage(damage)
 }
 
-// taskCloseCmd closes a task.
-type taskCloseCmd struct {
-	target
-	Task   string `arg:"" help:"Task ID."`
-	Reason string `placeholder:"TEXT" help:"Reason for closing the task, recorded in the log."`
-	yesFlag
-}
-
-// Run implements the command.
-func (c *taskCloseCmd) Run(e *env) error {
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		if c.asks(e) {
-			t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task)})
-			if err == nil && t.Closed == nil {
-				err = c.ask(e, "Close the task?", func(p *page) { e.printClosure(p, l, t.TaskID) })
-			}
-			if err != nil {
-				return err
-			}
-		}
-		t, err := l.TaskClose(ctx, wire.TaskCloseRequest{TaskID: events.TaskID(c.Task), Reason: c.Reason})
-		if err == nil {
-			defer e.notePage(func(p *page) { e.printUnfinished(p, l, t.TaskID) })
-		}
-		return e.showTask(&t, markOutcomeUnknown(err))
-	})
-}
-
-func (e *env) showTask(t *wire.Task, err error) error {
+func showTask(e *env, t *wire.Task, err error) error {
 	if err != nil {
 		return err
 	}
-	e.show(t, func(p *page) { printTask(p, t, e.now()) })
+	e.Show(t, func(p *page) { printTask(p, t, e.Now()) })
 	return nil
 }
 
 // printTask shows a task and its budgets.
 func printTask(p *page, t *wire.Task, now time.Time) {
-	p.field("task", string(t.TaskID))
-	p.field("parent", string(t.Parent))
+	p.Field("task", string(t.TaskID))
+	p.Field("parent", string(t.Parent))
 	if len(t.Holders) == 0 {
-		p.field("holders", "none remaining")
+		p.Field("holders", "none remaining")
 	}
 	for i, h := range t.Holders {
 		name := ""
 		if i == 0 {
 			name = "holders"
 		}
-		p.row(name, string(h))
+		p.Row(name, string(h))
 	}
-	p.field("requires", formatGuarantees(t.Require))
-	p.field("expires", formatTime(t.ExpiresAt, now))
-	p.field("time zone", t.Timezone)
+	p.Field("requires", words.Guarantees(t.Require))
+	p.Field("expires", formatTime(t.ExpiresAt, now))
+	p.Field("time zone", t.Timezone)
 	if t.Revision > 1 {
-		p.field("revision", strconv.FormatInt(t.Revision, 10))
+		p.Field("revision", strconv.FormatInt(t.Revision, 10))
 	}
 	if c := t.Closed; c != nil {
 		text := formatTime(c.At, now) + ", by " + string(c.By)
 		if c.Reason != "" {
 			text += ": " + c.Reason
 		}
-		p.field("closed", text)
+		p.Field("closed", text)
 	}
-	p.line("")
-	p.row("UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE")
+	p.Line("")
+	p.Row("UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE")
 	for _, u := range slices.Sorted(maps.Keys(t.Budgets)) {
-		p.row(append([]string{string(u)}, p.budgetFigures(u, t.Budgets[u])...)...)
+		p.Row(append([]string{string(u)}, p.BudgetFigures(u, t.Budgets[u])...)...)
 	}
 	printLimits(p, t, now)
 	if len(t.Exposure) > 0 {
-		p.line("")
-		p.line("maximum amount that unresolved effects can hold: " + p.amounts(t.Exposure))
+		p.Line("")
+		p.Line("maximum amount that unresolved effects can hold: " + p.Amounts(t.Exposure))
 	}
-}
-
-func toGuarantees(names []string) (out []events.Guarantee) {
-	for _, name := range names {
-		out = append(out, events.Guarantee(name))
-	}
-	return out
 }

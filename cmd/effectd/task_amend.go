@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -31,7 +32,7 @@ type taskAmendCmd struct {
 
 // Run implements the command.
 func (c *taskAmendCmd) Run(e *env) error {
-	expires, err := parseTime("expires", c.Expires, e.now(), 1)
+	expires, err := parseTime("expires", c.Expires, e.Now(), 1)
 	if err != nil {
 		return err
 	}
@@ -41,17 +42,17 @@ func (c *taskAmendCmd) Run(e *env) error {
 	}
 	changesLimits := len(limits)+len(c.RemoveLimit)+len(c.RemoveApproveAbove) > 0
 	if !changesLimits && len(c.Budget)+len(c.Exposure)+len(c.Holder) == 0 && expires == "" && c.Timezone == "" {
-		return clierr.Usage("nothing to amend", "for example: effectd task amend "+shellQuote(c.Task)+" --budget usd_cents=5000")
+		return clierr.Usage("nothing to amend", "for example: effectd task amend "+display.ShellWord(c.Task)+" --budget usd_cents=5000")
 	}
-	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Holders: parseHolders(c.Holder, c.tenant()),
+	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Holders: parseHolders(c.Holder, c.Tenant()),
 		ExpiresAt: expires, Timezone: c.Timezone, Revision: c.Revision}
-	if r.Budgets, err = c.Budget.resolve(e, "budget"); err != nil {
+	if r.Budgets, err = c.Budget.Resolve(e, "budget"); err != nil {
 		return err
 	}
-	if r.Exposure, err = c.Exposure.resolve(e, "exposure"); err != nil {
+	if r.Exposure, err = c.Exposure.Resolve(e, "exposure"); err != nil {
 		return err
 	}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		before, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: r.TaskID})
 		if err != nil {
 			return err
@@ -66,32 +67,32 @@ func (c *taskAmendCmd) Run(e *env) error {
 			r.Limits = &limits
 		}
 		if isShortened(&before, &r) {
-			e.warnAboutMinutes("expires", c.Expires)
+			e.WarnAboutMinutes("expires", c.Expires)
 		}
 		if err := c.confirmChanges(e, &before, &r); err != nil {
 			return err
 		}
 		t, err := l.TaskAmend(ctx, r)
 		if err == nil {
-			defer e.warnAboutAmendment(&before, &t, expires)
-			defer e.warnAboutTask(ctx, l, &c.target, &t)
+			defer warnAboutAmendment(e, &before, &t, expires)
+			defer warnAboutTask(ctx, e, l, &c.target, &t)
 		}
-		return e.showTask(&t, markOutcomeUnknown(err))
+		return showTask(e, &t, markOutcomeUnknown(err))
 	})
 }
 
 // confirmChanges shows how the amendment changes the task's terms, and asks on a
 // terminal. The request names the task's revision, so the ledger refuses it if the old values change.
 func (c *taskAmendCmd) confirmChanges(e *env, t *wire.Task, r *wire.TaskAmendRequest) error {
-	if e.json {
+	if e.JSON {
 		return nil
 	}
-	p := e.newPage(e.err)
-	if printAmendment(p, t, r, e.now()); len(p.rows) == 0 {
+	p := e.NewPage(e.Err)
+	if printAmendment(p, t, r, e.Now()); len(p.Rows) == 0 {
 		return nil
 	}
-	p.flush()
-	return c.ask(e, "Amend the task?", func(*page) {})
+	p.Flush()
+	return c.Ask(e, "Amend the task?", func(*page) {})
 }
 
 // isShortened reports whether an amendment makes the task expire earlier.
@@ -104,10 +105,10 @@ func isShortened(t *wire.Task, r *wire.TaskAmendRequest) bool {
 // earlier expiry.
 func printAmendment(p *page, t *wire.Task, r *wire.TaskAmendRequest, now time.Time) {
 	change := func(name string, unit events.Unit, before int64, existed bool, after int64) {
-		if units := p.unitsFor(unit); !existed {
-			p.field(name, "none → "+units.Format(unit, after))
+		if units := p.UnitsFor(unit); !existed {
+			p.Field(name, "none → "+units.Format(unit, after))
 		} else if before != after {
-			p.field(name, units.FormatChange(unit, before, after))
+			p.Field(name, units.FormatChange(unit, before, after))
 		}
 	}
 	for _, u := range slices.Sorted(maps.Keys(r.Budgets)) {
@@ -135,18 +136,18 @@ func printAmendment(p *page, t *wire.Task, r *wire.TaskAmendRequest, now time.Ti
 		}
 		for _, old := range t.Limits {
 			if !slices.ContainsFunc(*r.Limits, old.SameCounter) {
-				p.field(name(old.TaskLimit), p.unitsFor(old.Unit).Format(old.Unit, old.Max)+" → none")
+				p.Field(name(old.TaskLimit), p.UnitsFor(old.Unit).Format(old.Unit, old.Max)+" → none")
 			}
 		}
 	}
 	for _, h := range t.Holders {
 		if len(r.Holders) > 0 && !slices.Contains(r.Holders, h) {
-			p.field("removes", "the holder "+string(h)+", and cancels their unsent effects in this task")
+			p.Field("removes", "the holder "+string(h)+", and cancels their unsent effects in this task")
 		}
 	}
 	if isShortened(t, r) {
 		at, _ := events.ParseTime(r.ExpiresAt) // isShortened has parsed it
-		p.field("expires", formatTime(t.ExpiresAt, now)+" → "+formatTime(at, now)+"; an expired task cannot be extended")
+		p.Field("expires", formatTime(t.ExpiresAt, now)+" → "+formatTime(at, now)+"; an expired task cannot be extended")
 	}
 }
 
@@ -164,7 +165,7 @@ func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimi
 				return nil, err
 			}
 			if !slices.ContainsFunc(all, removed.SameCounter) {
-				e.note("warning: --%s %s: the task has no such limit", flag.name, sanitize(text))
+				e.Note("warning: --%s %s: the task has no such limit", flag.name, sanitize(text))
 			}
 			all = slices.DeleteFunc(all, removed.SameCounter)
 		}
@@ -181,14 +182,14 @@ func (c *taskAmendCmd) mergeLimits(e *env, t *wire.Task, given []events.TaskLimi
 
 // warnAboutAmendment warns about any side effects of amending a task that the user might not
 // expect.
-func (e *env) warnAboutAmendment(before, after *wire.Task, expires string) {
+func warnAboutAmendment(e *env, before, after *wire.Task, expires string) {
 	for _, h := range before.Holders {
 		if !slices.Contains(after.Holders, h) {
-			e.note("%s was removed as a holder, so their unsent effects in this task and its subtasks were canceled", h)
+			e.Note("%s was removed as a holder, so their unsent effects in this task and its subtasks were canceled", h)
 		}
 	}
 	if wanted, err := events.ParseTime(expires); err == nil && after.ExpiresAt < wanted {
-		e.note("warning: the task cannot expire later than its parent; to set a later expiry, amend the parent task %s first", sanitize(string(after.Parent)))
+		e.Note("warning: the task cannot expire later than its parent; to set a later expiry, amend the parent task %s first", sanitize(string(after.Parent)))
 	}
 }
 

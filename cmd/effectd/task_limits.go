@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/duration"
 	"github.com/effectd/effectd/events/wire"
@@ -42,7 +43,7 @@ func (f *limitFlags) parseLimits(e *env) (all []events.TaskLimit, err error) {
 				if slices.ContainsFunc(all, l.SameCounter) {
 					return nil, clierr.Usage("--"+flag.name+" "+sanitize(text)+": more than one limit was given for this unit and window", "keep only one of them")
 				}
-				e.warnAboutWindow(flag.name, l)
+				warnAboutWindow(e, flag.name, l)
 				if l.IsSoft() {
 					l.Approvers, l.Approvals = group, approvals
 				}
@@ -70,11 +71,11 @@ func (f *limitFlags) parseApprovers() (group string, approvals int, err error) {
 }
 
 // warnIfTooFewApprovers warns about each soft limit of t that the given users cannot lift.
-func (e *env) warnIfTooFewApprovers(users []events.User, tenant events.Tenant, t *wire.Task) {
+func warnIfTooFewApprovers(e *env, users []events.User, tenant events.Tenant, t *wire.Task) {
 	for _, l := range t.Limits {
 		quorum, available := policy.Quorum{Group: l.Approvers, Count: max(l.Approvals, 1)}, 0
 		for _, u := range users {
-			if u.Role == events.RoleApprover && u.Tenant == tenant && !u.Expired(events.InstantOf(e.now())) && quorum.Includes(u) {
+			if u.Role == events.RoleApprover && u.Tenant == tenant && !u.Expired(events.InstantOf(e.Now())) && quorum.Includes(u) {
 				available++
 			}
 		}
@@ -85,18 +86,18 @@ func (e *env) warnIfTooFewApprovers(users []events.User, tenant events.Tenant, t
 		if l.Approvers != "" {
 			group, flag = " in the group "+l.Approvers, " --group "+l.Approvers
 		}
-		e.note("warning: too few approvers%s (%d required, %d available), so the limit %s cannot be lifted; to add an approver, run: "+
-			"effectd user add NAME --role approver%s", group, quorum.Count, available, e.newPage(e.err).limit(l.TaskLimit), flag)
+		e.Note("warning: too few approvers%s (%d required, %d available), so the limit %s cannot be lifted; to add an approver, run: "+
+			"effectd user add NAME --role approver%s", group, quorum.Count, available, e.NewPage(e.Err).Limit(l.TaskLimit), flag)
 	}
 }
 
 // warnAboutWindow warns about a limit on money whose window is a few minutes.
-func (e *env) warnAboutWindow(flag string, l events.TaskLimit) {
+func warnAboutWindow(e *env, flag string, l events.TaskLimit) {
 	if duration.MinutesWarning(string(l.Window)) == "" {
 		return // without a lookup of the currencies
 	}
-	if warning := e.units().WindowWarning(l); warning != "" {
-		e.note("warning: --%s: %s", flag, warning)
+	if warning := e.Units().WindowWarning(l); warning != "" {
+		e.Note("warning: --%s: %s", flag, warning)
 	}
 }
 
@@ -129,7 +130,7 @@ func (f limitFlag) parseRemoval(e *env, text string) (events.TaskLimit, error) {
 
 // parseAs parses `full`, which is the complete form of the text that the user typed.
 func (f limitFlag) parseAs(e *env, typed, full, example string) (events.TaskLimit, error) {
-	units, err := e.unitsToRead(full)
+	units, err := e.UnitsToRead(full)
 	if err != nil {
 		return events.TaskLimit{}, err
 	}
@@ -168,11 +169,11 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 	if len(all) == 0 {
 		return
 	}
-	p.line("")
-	p.row("LIMIT", "IF EXCEEDED", "USED", "(HELD)", "FREE", "RESETS")
+	p.Line("")
+	p.Row("LIMIT", "IF EXCEEDED", "USED", "(HELD)", "FREE", "RESETS")
 	var unselected []events.LimitScope
 	for _, l := range all {
-		name, beyond := p.limit(l.TaskLimit), "refused"
+		name, beyond := p.Limit(l.TaskLimit), "refused"
 		if l.TaskID != t.TaskID {
 			name += " of " + string(l.TaskID)
 		}
@@ -181,16 +182,16 @@ func printLimits(p *page, t *wire.Task, now time.Time) {
 		}
 		switch {
 		case l.LimitUse == nil:
-			p.row(name, beyond, "-", "-", "-", "-")
+			p.Row(name, beyond, "-", "-", "-", "-")
 			unselected = append(unselected, l.Per)
 		case l.ResetsAt == 0:
-			p.row(name, beyond, p.figure(l.Unit, l.Used), p.figure(l.Unit, l.Held), p.figure(l.Unit, l.Available), "-")
+			p.Row(name, beyond, p.Figure(l.Unit, l.Used), p.Figure(l.Unit, l.Held), p.Figure(l.Unit, l.Available), "-")
 		default:
-			p.row(name, beyond, p.figure(l.Unit, l.Used), p.figure(l.Unit, l.Held), p.figure(l.Unit, l.Available), formatTime(l.ResetsAt, now))
+			p.Row(name, beyond, p.Figure(l.Unit, l.Used), p.Figure(l.Unit, l.Held), p.Figure(l.Unit, l.Available), formatTime(l.ResetsAt, now))
 		}
 	}
 	slices.Sort(unselected)
 	for _, per := range slices.Compact(unselected) {
-		p.line("to see the usage for a specific " + string(per) + ", run: effectd task get " + shellQuote(string(t.TaskID)) + " --" + string(per) + " NAME")
+		p.Line("to see the usage for a specific " + string(per) + ", run: effectd task get " + display.ShellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
 	}
 }

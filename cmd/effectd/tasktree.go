@@ -1,74 +1,21 @@
 package main
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// taskTreeCmd prints a tree of all the tasks that the caller is allowed to read. If a task is
-// specified, it prints only that task and its descendants.
-type taskTreeCmd struct {
-	target
-	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: all tasks that you are allowed to read)."`
-	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
-	asOfFlag
-}
-
-// Run implements the command.
-func (c *taskTreeCmd) Run(e *env) error {
-	if c.AsOf != "" {
-		return c.runAsOf(e)
-	}
-	r := wire.TaskListRequest{Under: events.TaskID(c.Task), Limit: 500, MinPosition: c.MinPosition}
-	return c.call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		var all []wire.Task
-		for {
-			list, err := l.TaskList(ctx, r)
-			if err != nil {
-				return err
-			}
-			if e.json {
-				e.printJSON(list)
-			}
-			all = append(all, list.Items...)
-			if list.Cursor == "" {
-				break
-			}
-			r.Cursor, r.MinPosition = events.TaskID(list.Cursor), list.Position.String()
-		}
-		if !e.json {
-			e.printPage(func(p *page) { printTaskTree(p, all, e.now()) })
-		}
-		return nil
-	})
-}
-
-// runAsOf draws the task tree as of an earlier log position or time.
-func (c *taskTreeCmd) runAsOf(e *env) error {
-	snapshot, damage, err := c.loadState(e, c.target)
-	if err != nil {
-		return err
-	}
-	list, refusal := snapshot.Tasks(c.tenant(), events.TaskID(c.Task))
-	if refusal != nil {
-		return refusal
-	}
-	e.show(list, func(p *page) { printTaskTree(p, derefAll(list.Items), snapshot.Time.Time()) })
-	return e.reportDamage(damage)
-}
 
 // printTaskTree prints the tasks as a tree, with each task under its parent. The tasks must be
 // sorted by ID. If a task's parent is not in the list, the task is printed as a root and labeled
 // with its parent's ID.
 func printTaskTree(p *page, tasks []wire.Task, now time.Time) {
 	if len(tasks) == 0 {
-		p.line("no tasks")
+		p.Line("no tasks")
 		return
 	}
 	byID, below := map[events.TaskID]*wire.Task{}, map[events.TaskID][]*wire.Task{}
@@ -82,7 +29,7 @@ func printTaskTree(p *page, tasks []wire.Task, now time.Time) {
 		}
 		below[parent] = append(below[parent], t)
 	}
-	p.row("TASK", "UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE", "EXPOSURE")
+	p.Row("TASK", "UNIT", "MAXIMUM", "SPENT", "HELD", "(UNKNOWN)", "FREE", "EXPOSURE")
 	t := taskTreePrinter{page: p, children: below, now: now}
 	for _, root := range below[""] {
 		t.draw(root, "", "")
@@ -108,9 +55,9 @@ func (t *taskTreePrinter) draw(x *wire.Task, branch, trunk string) {
 		b := x.Budgets[u]
 		exposure := ""
 		if most, capped := x.Exposure[u]; capped {
-			exposure = t.page.figure(u, b.Reserved) + " of " + t.page.figure(u, most)
+			exposure = t.page.Figure(u, b.Reserved) + " of " + t.page.Figure(u, most)
 		}
-		t.page.row(slices.Concat([]string{name, string(u)}, t.page.budgetFigures(u, b), []string{exposure})...)
+		t.page.Row(slices.Concat([]string{name, string(u)}, t.page.BudgetFigures(u, b), []string{exposure})...)
 		name = continuation
 	}
 	for i, child := range children {
@@ -134,10 +81,28 @@ func (t *taskTreePrinter) formatLabel(x *wire.Task, top bool) string {
 		text += " (expired)"
 	}
 	if len(x.Require) > 0 {
-		text += " (requires " + formatGuarantees(x.Require) + ")"
+		text += " (requires " + words.Guarantees(x.Require) + ")"
 	}
 	if top && x.Parent != "" {
 		text += ", child of " + string(x.Parent)
 	}
 	return text
+}
+
+// tenantTasks holds the tasks of one tenant.
+type tenantTasks struct {
+	Name  events.Tenant
+	Tasks []wire.Task
+}
+
+// groupByTenant groups tasks, which must be sorted by tenant.
+func groupByTenant(all []wire.TenantTask) (out []tenantTasks) {
+	for _, t := range all {
+		if len(out) == 0 || out[len(out)-1].Name != t.Tenant {
+			out = append(out, tenantTasks{Name: t.Tenant})
+		}
+		last := &out[len(out)-1]
+		last.Tasks = append(last.Tasks, t.Task)
+	}
+	return out
 }

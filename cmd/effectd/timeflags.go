@@ -9,6 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
@@ -76,10 +77,10 @@ func parseZone(name string) (*time.Location, error) {
 	return zone, nil
 }
 
-// warnAboutMinutes warns if a flag for a long period has a value such as 6m.
-func (e *env) warnAboutMinutes(flag, text string) {
+// WarnAboutMinutes warns if a flag for a long period has a value such as 6m.
+func (e *env) WarnAboutMinutes(flag, text string) {
 	if warning := duration.MinutesWarning(text); warning != "" {
-		e.note("warning: --%s: %s", flag, warning)
+		e.Note("warning: --%s: %s", flag, warning)
 	}
 }
 
@@ -153,3 +154,8 @@ func (durationMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) erro
 	target.SetInt(int64(d))
 	return nil
 }
+
+// terminalWaitTimeout is the default timeout for `--wait terminal`. It is long enough for a send
+// that uses the default timeout to finish, but may be too short if the operation's contract sets a
+// longer timeout.
+const terminalWaitTimeout = 2 * operation.DefaultTimeout

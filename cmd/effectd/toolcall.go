@@ -8,15 +8,14 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // summarizeRequest describes a pending effect for a row of a table.
-func (p *page) summarizeRequest(x *wire.Pending) string {
+func summarizeRequest(p *page, x *wire.Pending) string {
 	if x.Tool == "" {
-		return truncate(display.Request(x, p.costFields(x)))
+		return truncate(display.Request(x, costFields(p, x)))
 	}
 	return x.Tool + " " + truncateTo(words.NewToolCall(x.Exposed, x.Guarded).Summary(), 120) // room for an absolute path
 }
@@ -24,27 +23,27 @@ func (p *page) summarizeRequest(x *wire.Pending) string {
 // printRequest shows the exposed fields of a pending effect in full.
 func printRequest(p *page, x *wire.Pending) {
 	if x.Tool == "" {
-		p.field("request", display.AnnotatedFields(x.Exposed, p.costFields(x)))
+		p.Field("request", display.AnnotatedFields(x.Exposed, costFields(p, x)))
 		return
 	}
 	c := words.NewToolCall(x.Exposed, x.Guarded)
-	p.field("tool", x.Tool)
-	p.field("directory", x.Directory)
+	p.Field("tool", x.Tool)
+	p.Field("directory", x.Directory)
 	for _, f := range c.Place {
-		p.field(f.Label, f.Value)
+		p.Field(f.Label, f.Value)
 	}
 	// Each line has a prefix, so that no argument can pass for a part of the statement.
 	for _, f := range c.Fields {
 		if !f.IsJSON {
 			f.Value = `"` + f.Value + `"`
 		}
-		p.field("argument", f.Label+" "+f.Value)
+		p.Field("argument", f.Label+" "+f.Value)
 	}
 	for _, b := range c.Blocks {
-		p.field("argument", b.Label+":")
-		p.flush()
+		p.Field("argument", b.Label+":")
+		p.Flush()
 		for _, line := range b.Lines {
-			_, _ = io.WriteString(p.out, "  | "+line.Mark+sanitizeCode(line.Text)+"\n")
+			_, _ = io.WriteString(p.Out, "  | "+line.Mark+sanitizeCode(line.Text)+"\n")
 		}
 	}
 }
@@ -80,44 +79,17 @@ func guardedCallWarnings(x *wire.Pending) (warnings []string) {
 const guardAdmitWait = 2 * time.Second
 
 // showApprovedCalls gives guards the time to admit the approved calls, and shows their latest state.
-func (e *env) showApprovedCalls(l *client.Client, calls []wire.Effect) (errs []error) {
-	deadline := e.now().Add(guardAdmitWait)
+func showApprovedCalls(e *env, l *client.Client, calls []wire.Effect) (errs []error) {
+	deadline := e.Now().Add(guardAdmitWait)
 	for _, x := range calls {
-		left := max(1, deadline.Sub(e.now()).Milliseconds())
-		if latest, err := l.Get(e.ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: left}); err == nil {
+		left := max(1, deadline.Sub(e.Now()).Milliseconds())
+		if latest, err := l.Get(e.Ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: left}); err == nil {
 			x = latest
 		}
 		// The approval has succeeded, even if the tool has already returned an error.
-		if err := e.showEffect(&x, nil, false); err != nil && !errors.As(err, new(exitStatus)) {
+		if err := showEffect(e, &x, nil, false); err != nil && !errors.As(err, new(exitStatus)) {
 			errs = append(errs, err)
 		}
 	}
 	return errs
-}
-
-// guardedCallHint returns the next step for a guarded call, or "" if the usual hint applies. Only
-// the agent can send or repeat such a call.
-func guardedCallHint(x *wire.Effect) string {
-	if !x.Guarded || x.LatestAttempt != "" {
-		return ""
-	}
-	switch x.Advice {
-	case wire.AdviceCheckFirst:
-		return "the tool returned an error, and may have changed something; check what happened before the agent repeats the call"
-	case wire.AdviceStop:
-		if x.State == wire.StateRefused {
-			return "the call was not sent, and will not be"
-		}
-	case wire.AdviceRepeat:
-		if x.AdmitError != nil {
-			return "the call has not started; " + admissionRemedy(x.AdmitError) + "; then tell the agent to continue"
-		}
-		return "the call has not started; tell the agent to continue, unless it is still waiting for an earlier call"
-	case wire.AdviceRetry, wire.AdviceNewStep:
-		if x.Outcome == events.OutcomeFailed {
-			return "the call failed; if you still need the action, ask the agent for a corrected call"
-		}
-		return "if you still need the action, ask the agent to call the tool again"
-	}
-	return ""
 }

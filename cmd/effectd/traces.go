@@ -21,12 +21,12 @@ import (
 //
 // Unsupported values are logged and ignored, as the OpenTelemetry specification requires, because
 // these variables are often shared by all programs on a machine.
-func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
-	if strings.EqualFold(e.getenv("OTEL_SDK_DISABLED"), "true") || !e.shouldExportOTLP(log) {
+func newTracerProvider(e *env, log *slog.Logger) *trace.TracerProvider {
+	if strings.EqualFold(e.Getenv("OTEL_SDK_DISABLED"), "true") || !shouldExportOTLP(e, log) {
 		return nil
 	}
 	for _, name := range []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"} {
-		protocol := strings.TrimSpace(e.getenv(name))
+		protocol := strings.TrimSpace(e.Getenv(name))
 		if protocol == "" {
 			continue
 		}
@@ -36,14 +36,14 @@ func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
 		break
 	}
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("cannot export traces", "error", err) }))
-	out, err := otlptracehttp.New(e.ctx)
+	out, err := otlptracehttp.New(e.Ctx)
 	if err != nil {
 		log.Warn("cannot export traces", "error", err)
 		return nil
 	}
 	// The environment variables are applied last, so they override the defaults. If there is an
 	// error, res still contains the attributes that were valid.
-	res, err := resource.New(e.ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "effectd"),
+	res, err := resource.New(e.Ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "effectd"),
 		attribute.String("service.version", embedded.Version)), resource.WithFromEnv())
 	if err != nil {
 		log.Warn("ignoring invalid attributes", "variable", "OTEL_RESOURCE_ATTRIBUTES", "error", err)
@@ -54,9 +54,9 @@ func (e *env) newTracerProvider(log *slog.Logger) *trace.TracerProvider {
 // shouldExportOTLP reports whether traces should be exported over OTLP. That is the case if
 // `OTEL_TRACES_EXPORTER` includes "otlp", or if that variable does not list any supported value and
 // an OTLP endpoint is set.
-func (e *env) shouldExportOTLP(log *slog.Logger) bool {
+func shouldExportOTLP(e *env, log *slog.Logger) bool {
 	var otlp, none bool
-	for name := range strings.SplitSeq(e.getenv("OTEL_TRACES_EXPORTER"), ",") {
+	for name := range strings.SplitSeq(e.Getenv("OTEL_TRACES_EXPORTER"), ",") {
 		switch strings.ToLower(strings.TrimSpace(name)) {
 		case "":
 		case "otlp":
@@ -67,7 +67,7 @@ func (e *env) shouldExportOTLP(log *slog.Logger) bool {
 			log.Warn("ignoring an unsupported exporter; use otlp or none", "variable", "OTEL_TRACES_EXPORTER", "value", name)
 		}
 	}
-	return otlp || !none && cmp.Or(e.getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), e.getenv("OTEL_EXPORTER_OTLP_ENDPOINT")) != ""
+	return otlp || !none && cmp.Or(e.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), e.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT")) != ""
 }
 
 // flushTraces exports the remaining spans, and gives up after five seconds.

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -242,33 +241,4 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		}
 	}
 	do("verify").want(t, 0)
-}
-
-// Unsupported values of OpenTelemetry environment variables are logged and ignored.
-func TestUnsupportedTraceSettingsAreIgnored(t *testing.T) {
-	t.Parallel()
-	const endpoint = "OTEL_EXPORTER_OTLP_ENDPOINT"
-	collects := newFakeTraceCollector(t)
-	for _, c := range []struct {
-		env     map[string]string
-		exports bool
-		warning string
-	}{
-		{map[string]string{"OTEL_TRACES_EXPORTER": "zipkin"}, false, "unsupported exporter"},
-		{map[string]string{"OTEL_TRACES_EXPORTER": "OTLP", endpoint: collects.URL}, true, ""},
-		{map[string]string{"OTEL_TRACES_EXPORTER": "None", endpoint: collects.URL}, false, ""},
-		{map[string]string{"OTEL_TRACES_EXPORTER": "console, otlp", endpoint: collects.URL}, true, "unsupported exporter"},
-		{map[string]string{"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc", endpoint: collects.URL}, true, "http/protobuf"},
-	} {
-		var logged strings.Builder
-		log := slog.New(slog.NewTextHandler(&logged, nil))
-		e := &env{ctx: t.Context(), process: testProcess(c.env)}
-		provider := e.newTracerProvider(log)
-		if provider != nil {
-			flushTraces(provider, log)
-		}
-		if (provider != nil) != c.exports || (logged.Len() == 0) != (c.warning == "") || !strings.Contains(logged.String(), c.warning) {
-			t.Errorf("%v: exports: %v, log: %s", c.env, provider != nil, &logged)
-		}
-	}
 }

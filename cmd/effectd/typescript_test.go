@@ -179,7 +179,7 @@ func TestTypeScriptOnceAgainstDev(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client, project := setUpNodeJSProject(t), invocation{dir: t.TempDir()}
-	project.start(t, "dev", "--console", anyLoopbackPort)
+	project.start(t, "dev", "--console", "127.0.0.1:0")
 	runNodeJSTests(t, client, []string{"EFFECTD_TEST_DEV=" + filepath.Join(project.dir, defaultDataDir)}, "test/oncenode.test.js")
 }
 

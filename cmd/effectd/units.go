@@ -16,9 +16,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// loadUnits returns the currencies that the ledger declares for its units. It asks the node, or
+// LoadUnits returns the currencies that the ledger declares for its units. It asks the node, or
 // reads the settings of a stopped node, once per command.
-func (e *env) loadUnits() (words.Units, error) {
+func (e *env) LoadUnits() (words.Units, error) {
 	if e.declared == nil {
 		units, err := e.fetchUnits()
 		e.declared = func() (words.Units, error) { return units, err }
@@ -26,10 +26,10 @@ func (e *env) loadUnits() (words.Units, error) {
 	return e.declared()
 }
 
-// loadUnitsInUse is like [env.loadUnits], but adds the operations' units whose currency is inferred,
+// loadUnitsInUse is like [env.LoadUnits], but adds the operations' units whose currency is inferred,
 // because a currency's code must not select one of two units.
 func (e *env) loadUnitsInUse() (words.Units, error) {
-	units, err := e.loadUnits()
+	units, err := e.LoadUnits()
 	if err != nil || len(units) == 0 {
 		return units, err
 	}
@@ -59,10 +59,10 @@ func (e *env) lookUpOperations() (all []wire.Operation) {
 // without connection flags.
 func (e *env) askLedger(ask func(context.Context, *client.Client) error) error {
 	switch {
-	case e.ledger != nil:
-		return ask(e.ctx, e.ledger)
+	case e.Ledger != nil:
+		return ask(e.Ctx, e.Ledger)
 	case e.target != nil:
-		return e.target.call(e, cmp.Or(roleByCommand[e.command.Path()], events.RoleOperator), ask)
+		return e.target.Call(e, cmp.Or(roleByCommand[e.Command.Path()], events.RoleOperator), ask)
 	}
 	return nil
 }
@@ -84,72 +84,73 @@ func (e *env) fetchUnits() (units words.Units, err error) {
 	return settings.DisplayUnits(), err
 }
 
-// units is like [env.loadUnits], for display. If the lookup fails, only the currencies that follow
+// Units is like [env.LoadUnits], for display. If the lookup fails, only the currencies that follow
 // from a unit's name are shown.
-func (e *env) units() words.Units {
-	units, _ := e.loadUnits()
+func (e *env) Units() words.Units {
+	units, _ := e.LoadUnits()
 	return units
 }
 
-// unitsFor returns the currencies that are needed to show the given units. It avoids the lookup if
+// UnitsFor returns the currencies that are needed to show the given units. It avoids the lookup if
 // none of them can be money.
-func (p *page) unitsFor(all ...events.Unit) words.Units {
-	if p.units == nil || !slices.ContainsFunc(all, func(u events.Unit) bool { return u != aggregate.UnitEffects }) {
+func (p *page) UnitsFor(all ...events.Unit) words.Units {
+	if p.Units == nil || !slices.ContainsFunc(all, func(u events.Unit) bool { return u != aggregate.UnitEffects }) {
 		return nil
 	}
-	return p.units()
+	return p.Units()
 }
 
-// amounts formats amounts, as in "3 calls, USD 12.50". It returns "" if there are none.
-func (p *page) amounts(a events.Amounts) string {
-	return p.unitsFor(slices.Collect(maps.Keys(a))...).FormatAll(a)
+// Amounts formats amounts, as in "3 calls, USD 12.50". It returns "" if there are none.
+func (p *page) Amounts(a events.Amounts) string {
+	return p.UnitsFor(slices.Collect(maps.Keys(a))...).FormatAll(a)
 }
 
-// cost is like [page.amounts] for the cost of an effect, which can be "nothing".
-func (p *page) cost(a events.Amounts) string {
-	return p.unitsFor(slices.Collect(maps.Keys(a))...).FormatCost(a)
+// Cost is like [page.Amounts] for the cost of an effect, which can be "nothing".
+func (p *page) Cost(a events.Amounts) string {
+	return p.UnitsFor(slices.Collect(maps.Keys(a))...).FormatCost(a)
 }
 
-// figure formats an amount for a table that names the unit in another column.
-func (p *page) figure(unit events.Unit, n int64) string {
-	units := p.unitsFor(unit)
+// Figure formats an amount for a table that names the unit in another column.
+func (p *page) Figure(unit events.Unit, n int64) string {
+	units := p.UnitsFor(unit)
 	if _, isMoney := units.Currency(unit); isMoney {
 		return units.Format(unit, n)
 	}
-	return formatNumber(n)
+	return words.Number(n)
 }
 
-// budgetFigures formats the columns MAXIMUM, SPENT, HELD, (UNKNOWN) and FREE.
-func (p *page) budgetFigures(unit events.Unit, b wire.Budget) (cells []string) {
+// BudgetFigures formats the columns MAXIMUM, SPENT, HELD, (UNKNOWN) and FREE.
+func (p *page) BudgetFigures(unit events.Unit, b wire.Budget) (cells []string) {
 	for _, n := range []int64{b.Max, b.Spent, b.Reserved, b.Unknown, b.Available} {
-		cells = append(cells, p.figure(unit, n))
+		cells = append(cells, p.Figure(unit, n))
 	}
 	return cells
 }
 
-// limit formats a limit in a form that --limit accepts.
-func (p *page) limit(l events.TaskLimit) string {
-	units := p.unitsFor(l.Unit)
+// Limit formats a limit in a form that --limit accepts.
+func (p *page) Limit(l events.TaskLimit) string {
+	units := p.UnitsFor(l.Unit)
 	if _, isMoney := units.Currency(l.Unit); isMoney {
 		return units.FormatLimit(l)
 	}
 	return l.String()
 }
 
-// event summarizes an event.
-func (p *page) event(ev *events.Event) string { return p.allUnits().Event(ev) }
+// Event summarizes an event.
+func (p *page) Event(ev *events.Event) string { return p.AllUnits().Event(ev) }
 
-func (p *page) allUnits() words.Units {
-	if p.units == nil {
+// AllUnits returns the ledger's declared units.
+func (p *page) AllUnits() words.Units {
+	if p.Units == nil {
 		return nil
 	}
-	return p.units()
+	return p.Units()
 }
 
-// restateRefusal returns a refusal's message with its amounts formatted for people.
-func (e *env) restateRefusal(refusal *wire.Error) string {
+// RestateRefusal returns a refusal's message with its amounts formatted for people.
+func (e *env) RestateRefusal(refusal *wire.Error) string {
 	if refusal.Code != wire.BudgetExceeded && refusal.Code != wire.LimitExceeded && refusal.Code != wire.ExposureExceeded {
 		return refusal.Message
 	}
-	return e.units().Refusal(refusal.Field, refusal.Message, refusal.Shortfall)
+	return e.Units().Refusal(refusal.Field, refusal.Message, refusal.Shortfall)
 }

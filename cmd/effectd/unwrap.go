@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 )
@@ -44,7 +45,7 @@ func (c *unwrapCmd) Run(e *env) error {
 		return err
 	}
 	if len(u.Restored) > 0 {
-		e.show(struct {
+		e.Show(struct {
 			File string `json:"file"`
 			wrap.Unwrapped
 		}{file.Path, u}, func(p *page) { printUnwrapped(p, h, file.Path, u) })
@@ -57,18 +58,18 @@ func (c *unwrapCmd) Run(e *env) error {
 }
 
 func printUnwrapped(p *page, h *home.Home, path string, u wrap.Unwrapped) {
-	p.line("Restored " + strings.Join(u.Restored, ", ") + " in " + path + ". Restart your MCP client.")
+	p.Line("Restored " + strings.Join(u.Restored, ", ") + " in " + path + ". Restart your MCP client.")
 	if len(u.Merged) > 0 {
-		p.line("Kept your edits of " + strings.Join(u.Merged, ", ") + ".")
+		p.Line("Kept your edits of " + strings.Join(u.Merged, ", ") + ".")
 	}
 	for _, w := range u.Warnings {
-		p.line("warning: " + w)
+		p.Line("warning: " + w)
 	}
-	p.line("The ledger keeps its log, its waiting calls and the servers' secrets. To stop its node, run: effectd stop --data " + shellQuote(h.Dir()))
+	p.Line("The ledger keeps its log, its waiting calls and the servers' secrets. To stop its node, run: effectd stop --data " + display.ShellWord(h.Dir()))
 	if others := findWrappedFiles(h); len(others) > 0 {
-		p.line("The ledger is still used by " + strings.Join(others, ", ") + ".")
+		p.Line("The ledger is still used by " + strings.Join(others, ", ") + ".")
 	} else {
-		p.line("If nothing else uses the ledger and you do not need its log, you can then delete " + h.Dir() + ".")
+		p.Line("If nothing else uses the ledger and you do not need its log, you can then delete " + h.Dir() + ".")
 	}
 }
 

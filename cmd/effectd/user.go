@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -48,18 +49,18 @@ func (c *userAddCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	at, err := parseTime("expires", c.Expires, e.now(), 1)
+	at, err := parseTime("expires", c.Expires, e.Now(), 1)
 	if err != nil {
 		return err
 	}
-	e.warnAboutMinutes("expires", c.Expires)
+	e.WarnAboutMinutes("expires", c.Expires)
 	// `at` was validated above; if it is empty, the user never expires
 	expiresAt, _ := events.ParseInstant(at)
 	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, Email: c.Email, NoLog: c.NoLog})
 	if err != nil {
 		return err
 	}
-	node, known, err := e.applyUser(h, home.Request{User: events.ActorOf(u.Tenant, u.Principal)}, !c.isAlone)
+	node, known, err := applyUser(e, h, home.Request{User: events.ActorOf(u.Tenant, u.Principal)}, !c.isAlone)
 	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
@@ -76,18 +77,18 @@ func (c *userAddCmd) Run(e *env) error {
 			return err
 		}
 	}
-	e.show(struct {
+	e.Show(struct {
 		events.User
 		KeyFile string   `json:"key_file"`
 		Known   bool     `json:"known"`
 		Loaded  []string `json:"loaded,omitempty"`
 	}{u, file, known, node.Loaded}, func(p *page) {
-		p.field("user", string(events.ActorOf(u.Tenant, u.Principal)))
-		p.field("role", string(u.Role))
-		p.field("groups", strings.Join(u.Groups, ", "))
-		p.field("email", u.Email)
-		p.field("key", file)
-		p.field("status", describeUserStatus(known))
+		p.Field("user", string(events.ActorOf(u.Tenant, u.Principal)))
+		p.Field("role", string(u.Role))
+		p.Field("groups", strings.Join(u.Groups, ", "))
+		p.Field("email", u.Email)
+		p.Field("key", file)
+		p.Field("status", describeUserStatus(known))
 		printLoaded(p, node.Loaded)
 	})
 	return nil
@@ -104,7 +105,7 @@ func describeUserStatus(known bool) string {
 // server.
 func checkUserCanConnect(h *home.Home, u events.User) error {
 	t := target{dataDirFlag: dataDirFlag{h.Dir()}, As: string(events.ActorOf(u.Tenant, u.Principal))}
-	who, err := t.identity(u.Role)
+	who, err := t.Identity(u.Role)
 	if err != nil {
 		return err
 	}
@@ -115,12 +116,12 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 	if who.Settings.Creds != "" && (errors.Is(err, natsconn.ErrNoJWT) || errors.Is(err, client.ErrDenied)) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the user cannot connect yet: %w", err),
 			"generate a script with the following command, run the script, then push the users' NATS account with \"nsc push\": effectd "+
-				"nats-config --nsc --data %s", shellQuote(h.Dir()))
+				"nats-config --nsc --data %s", display.ShellWord(h.Dir()))
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
 			"regenerate the NATS server's configuration with the following command, then reload the server: effectd "+
-				"nats-config --data %s %s", shellQuote(h.Dir()), repeatFlagsReminder)
+				"nats-config --data %s %s", display.ShellWord(h.Dir()), repeatFlagsReminder)
 	}
 	return err
 }
@@ -150,16 +151,16 @@ type userRemoveCmd struct {
 func (c *userRemoveCmd) confirmRemoval(e *env, h *home.Home) error {
 	users, _ := h.Users() // the removal reports any error, and also an unknown user
 	i := slices.IndexFunc(users, func(u events.User) bool { return string(u.Tenant) == c.Tenant && string(u.Principal) == c.Name })
-	if i < 0 || !c.asks(e) && users[i].Role != events.RoleApprover {
+	if i < 0 || !c.Asks(e) && users[i].Role != events.RoleApprover {
 		return nil
 	}
-	r := e.forecastRemoval(h, users, users[i])
-	if !c.asks(e) {
+	r := forecastRemoval(e, h, users, users[i])
+	if !c.Asks(e) {
 		for _, w := range r.warnings {
-			e.note("warning: %s", sanitize(w))
+			e.Note("warning: %s", sanitize(w))
 		}
 	}
-	return c.ask(e, "Remove the user?", func(p *page) { printRemoval(p, users[i], r) })
+	return c.Ask(e, "Remove the user?", func(p *page) { printRemoval(p, users[i], r) })
 }
 
 // Run implements the command.
@@ -181,7 +182,7 @@ func (c *userRemoveCmd) Run(e *env) error {
 	case err != nil:
 		return err
 	}
-	node, known, err := e.applyUser(h, home.Request{User: who}, true)
+	node, known, err := applyUser(e, h, home.Request{User: who}, true)
 	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.PutBack(removed))
 	}
@@ -193,19 +194,19 @@ func (c *userRemoveCmd) Run(e *env) error {
 			"the node: effectd policy apply", h.UsersFile())
 	}
 	if node.Creds != "" {
-		e.note("The ledger rejects this user, but the NATS server still accepts their JWT. To revoke the JWT, generate a script with the following "+
-			"command, run the script, then push the users' NATS account: effectd nats-config --nsc --data %s", shellQuote(h.Dir()))
+		e.Note("The ledger rejects this user, but the NATS server still accepts their JWT. To revoke the JWT, generate a script with the following "+
+			"command, run the script, then push the users' NATS account: effectd nats-config --nsc --data %s", display.ShellWord(h.Dir()))
 	} else if node.External {
-		e.note("The ledger rejects this user, but the NATS server still accepts their connections. To block them, regenerate the server's "+
-			"configuration with the following command, then reload the server: effectd nats-config --data %s %s", shellQuote(h.Dir()), repeatFlagsReminder)
+		e.Note("The ledger rejects this user, but the NATS server still accepts their connections. To block them, regenerate the server's "+
+			"configuration with the following command, then reload the server: effectd nats-config --data %s %s", display.ShellWord(h.Dir()), repeatFlagsReminder)
 	}
-	e.show(struct {
+	e.Show(struct {
 		Removed events.Actor `json:"removed"`
 		Known   bool         `json:"known"`
 		Loaded  []string     `json:"loaded,omitempty"`
 	}{who, known, node.Loaded}, func(p *page) {
-		p.field("removed", string(who))
-		p.field("status", map[bool]string{true: "the running node rejects the user's key, and will not send any unsent effects " +
+		p.Field("removed", string(who))
+		p.Field("status", map[bool]string{true: "the running node rejects the user's key, and will not send any unsent effects " +
 			"that the user requested or approved", false: "takes effect when the node next starts"}[known])
 		printLoaded(p, node.Loaded)
 	})
@@ -221,49 +222,40 @@ func (c *userListCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	list, err := e.readUserList(h, connect.Server{})
+	list, err := readUserList(e, h, connect.Server{})
 	if err != nil {
 		return err
 	}
 	if list.unchecked != nil && !errors.Is(list.unchecked, connect.ErrNotRunning) {
-		e.note("warning: %s may be outdated, because the log could not be read: %v", h.UsersFile(), list.unchecked)
+		e.Note("warning: %s may be outdated, because the log could not be read: %v", h.UsersFile(), list.unchecked)
 	}
 	users := list.users
-	if e.json {
+	if e.JSON {
 		for _, u := range users {
-			e.printJSON(u)
+			e.PrintJSON(u)
 		}
 		return nil
 	}
-	e.printPage(func(p *page) {
+	e.PrintPage(func(p *page) {
 		hasEmails := slices.ContainsFunc(users, func(u events.User) bool { return u.Email != "" })
 		row := func(email string, cells ...string) {
 			if hasEmails {
 				cells = append(cells, email)
 			}
-			p.row(cells...)
+			p.Row(cells...)
 		}
 		row("EMAIL", "USER", "ROLE", "EXPIRES", "OPERATIONS", "PUBLIC KEY")
 		for _, u := range users {
 			expires := ""
 			if u.ExpiresAt != 0 {
-				expires = formatTime(u.ExpiresAt, e.now())
+				expires = formatTime(u.ExpiresAt, e.Now())
 			}
 			key := u.PublicKey
-			if p.width > 0 { // the full key is too wide for a terminal
+			if p.Width > 0 { // the full key is too wide for a terminal
 				key = key[:min(len(key), 12)] + "…"
 			}
 			row(u.Email, string(events.ActorOf(u.Tenant, u.Principal)), describeRole(u), expires, strings.Join(u.Operations, ", "), key)
 		}
 	})
 	return nil
-}
-
-// describeRole returns a user's role, followed by the user's groups if there are any. For example,
-// it returns "approver (finance)".
-func describeRole(u events.User) string {
-	if len(u.Groups) == 0 {
-		return string(u.Role)
-	}
-	return string(u.Role) + " (" + strings.Join(u.Groups, ", ") + ")"
 }

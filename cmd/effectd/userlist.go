@@ -28,13 +28,13 @@ type userList struct {
 
 // readUserList returns the current users, which another node may have changed. It fails if a joined
 // node has no list and cannot read the log.
-func (e *env) readUserList(h *home.Home, server connect.Server) (list userList, err error) {
+func readUserList(e *env, h *home.Home, server connect.Server) (list userList, err error) {
 	if list.users, err = h.Users(); err != nil {
 		return list, err
 	}
 	_, isExternal := connect.ExternalNode(h)
 	if len(list.users) == 0 && h.Joined() {
-		access, err := readLoggedUsers(e.ctx, h, server)
+		access, err := readLoggedUsers(e.Ctx, h, server)
 		if errors.Is(err, connect.ErrNotRunning) {
 			return list, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), home.ErrNotFetched), "start the node, or copy them from the log with the "+
 				"ledger's key: effectd policy fetch --nats URL --nkey FILE")
@@ -48,7 +48,7 @@ func (e *env) readUserList(h *home.Home, server connect.Server) (list userList, 
 	if err != nil {
 		return list, err
 	}
-	ctx, cancel := context.WithTimeout(e.ctx, userCheckTimeout)
+	ctx, cancel := context.WithTimeout(e.Ctx, userCheckTimeout)
 	defer cancel()
 	isUnedited := basis.Users.SHA256 == events.DigestOf(list.users)
 	if isUnedited && isCurrentUsersRevision(ctx, h, basis.Users.Number) {
@@ -57,7 +57,7 @@ func (e *env) readUserList(h *home.Home, server connect.Server) (list userList, 
 	access, err := readLoggedUsers(ctx, h, server)
 	if list.logged, list.unchecked = access.Users, err; isUnedited && basis.Users.Number < access.Revision {
 		list.users = access.Users
-		e.note("Using the users in the log, because %s is outdated. To update the file, run: effectd policy fetch", h.UsersFile())
+		e.Note("Using the users in the log, because %s is outdated. To update the file, run: effectd policy fetch", h.UsersFile())
 	}
 	return list, nil
 }

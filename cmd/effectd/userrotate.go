@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
@@ -30,7 +31,7 @@ func (c *userRotateCmd) Run(e *env) error {
 	}
 	var until events.Instant
 	if c.Grace > 0 {
-		until = events.InstantOf(e.now().Add(c.Grace))
+		until = events.InstantOf(e.Now().Add(c.Grace))
 	}
 	r, err := h.RotateUntil(events.Tenant(c.Tenant), events.Principal(c.Name), c.PublicKey, until)
 	if errors.Is(err, home.ErrUnknownUser) {
@@ -39,7 +40,7 @@ func (c *userRotateCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := e.applyUser(h, home.Request{User: events.ActorOf(r.User.Tenant, r.User.Principal), OnlyKey: true}, false)
+	node, known, err := applyUser(e, h, home.Request{User: events.ActorOf(r.User.Tenant, r.User.Principal), OnlyKey: true}, false)
 	switch {
 	case err != nil && isUserListOutdated(h, node):
 		return newRollbackError(err, r.Undo())
@@ -56,20 +57,20 @@ func (c *userRotateCmd) Run(e *env) error {
 			return err
 		}
 	}
-	e.show(struct {
+	e.Show(struct {
 		events.User
 		KeyFile string `json:"key_file,omitzero"`
 		Known   bool   `json:"known"`
 	}{r.User, r.KeyFile, known}, func(p *page) {
-		p.field("user", string(events.ActorOf(r.User.Tenant, r.User.Principal)))
-		p.field("key", cmp.Or(r.KeyFile, r.User.PublicKey))
+		p.Field("user", string(events.ActorOf(r.User.Tenant, r.User.Principal)))
+		p.Field("key", cmp.Or(r.KeyFile, r.User.PublicKey))
 		switch {
 		case !known:
-			p.field("status", "takes effect when the node next starts")
+			p.Field("status", "takes effect when the node next starts")
 		case until != 0:
-			p.field("status", "the running node accepts both keys until "+formatClockTime(until))
+			p.Field("status", "the running node accepts both keys until "+display.Time(until))
 		default:
-			p.field("status", "the running node rejects the previous key")
+			p.Field("status", "the running node rejects the previous key")
 		}
 	})
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
@@ -39,14 +40,14 @@ type userTokenCmd struct {
 
 // Run implements the command.
 func (c *userTokenCmd) Run(e *env) error {
-	at, err := parseTime("expires", c.Expires, e.now(), 1)
+	at, err := parseTime("expires", c.Expires, e.Now(), 1)
 	if err != nil {
 		return err
 	}
-	e.warnAboutMinutes("expires", c.Expires)
+	e.WarnAboutMinutes("expires", c.Expires)
 	// `at` was validated above; if it is empty, the token never expires
 	expiresAt, _ := events.ParseInstant(at)
-	if expiresAt != 0 && expiresAt <= events.InstantOf(e.now()) {
+	if expiresAt != 0 && expiresAt <= events.InstantOf(e.Now()) {
 		return clierr.Usage("--expires must be in the future", "specify how long the token is valid, such as 30d")
 	}
 	h, err := c.open()
@@ -58,7 +59,7 @@ func (c *userTokenCmd) Run(e *env) error {
 		return err
 	}
 	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the log format itself
-		if logged, err := datadir.LoggedAccess(e.ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
+		if logged, err := datadir.LoggedAccess(e.Ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
 			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single-node ledger that uses the embedded NATS server upgrades "+
 				"its log format automatically at startup")
 		}
@@ -67,25 +68,25 @@ func (c *userTokenCmd) Run(e *env) error {
 	if err != nil {
 		return err
 	}
-	known, err := e.awaitTokenChange(h, t.ID, false)
+	known, err := awaitTokenChange(e, h, t.ID, false)
 	// On failure, discard the token. It has not been shown to anyone, so it is harmless even if it
 	// was already recorded in the log.
 	if err != nil {
 		_, undone := h.DequeueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
 		return errors.Join(err, undone)
 	}
-	e.show(struct {
+	e.Show(struct {
 		Token     string         `json:"token"`
 		ID        string         `json:"id"`
 		User      events.Actor   `json:"user"`
 		ExpiresAt events.Instant `json:"expires_at,omitzero"`
 		Known     bool           `json:"known"`
-	}{token, t.ID, t.User, t.ExpiresAt, known}, func(*page) { e.printf("%s", token) })
-	if !e.json {
-		e.note("This token authenticates as %s and will not be shown again. To revoke it, run: effectd user remove-token %s %s", t.User, c.formatArgs(), t.ID)
+	}{token, t.ID, t.User, t.ExpiresAt, known}, func(*page) { e.Printf("%s", token) })
+	if !e.JSON {
+		e.Note("This token authenticates as %s and will not be shown again. To revoke it, run: effectd user remove-token %s %s", t.User, c.formatArgs(), t.ID)
 	}
 	if !known {
-		e.note("The token takes effect when the node next starts.")
+		e.Note("The token takes effect when the node next starts.")
 	}
 	return nil
 }
@@ -94,15 +95,15 @@ func (c *userTokenCmd) Run(e *env) error {
 // command.
 func (o *tokenOwnerArgs) formatArgs() string {
 	if events.Tenant(o.Tenant) != home.DefaultTenant {
-		return "--tenant " + shellQuote(o.Tenant) + " " + shellQuote(o.Name)
+		return "--tenant " + display.ShellWord(o.Tenant) + " " + display.ShellWord(o.Name)
 	}
-	return shellQuote(o.Name)
+	return display.ShellWord(o.Name)
 }
 
 // awaitTokenChange asks the running node to load a queued token change, and waits for the result.
 // It returns an error if the node refuses the change. The `known` result is false if no node is
 // running.
-func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool, err error) {
+func awaitTokenChange(e *env, h *home.Home, id string, remove bool) (known bool, err error) {
 	// Read the node's status first, so that we can ignore the results of reloads that earlier
 	// commands triggered.
 	before, _ := connect.Node(h)
@@ -114,7 +115,7 @@ func (e *env) awaitTokenChange(h *home.Home, id string, remove bool) (known bool
 		}
 		return nil
 	}
-	node, err := e.requestChange(h, home.Request{})
+	node, err := RequestChange(e, h, home.Request{})
 	switch r := result(node); {
 	case r != nil && r.Refusal != nil:
 		return true, r.Refusal
@@ -148,7 +149,7 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		if _, err := lookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name)); err != nil {
 			return err
 		}
-		return e.listTokens(h, who)
+		return listTokens(e, h, who)
 	}
 	listThem := "to list the user's tokens, run: effectd user remove-token " + c.formatArgs()
 	// Never print or store an invalid argument, because the user may have passed the secret token
@@ -157,14 +158,14 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		return clierr.Hint(errors.New("no such token: a token ID must be 16 hexadecimal characters"), "%s", listThem)
 	}
 	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the ID itself
-		if tokens, err := e.loadUserTokens(h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
+		if tokens, err := loadUserTokens(e, h, who); err == nil && !slices.ContainsFunc(tokens, func(t events.Token) bool { return t.ID == id }) {
 			return clierr.Hint(fmt.Errorf("%s does not have a token with ID %s", who, id), "%s", listThem)
 		}
 	}
 	if err := h.RevokeToken(who, id); err != nil {
 		return err
 	}
-	known, err := e.awaitTokenChange(h, id, true)
+	known, err := awaitTokenChange(e, h, id, true)
 	if errors.As(err, new(*wire.Error)) {
 		return clierr.Hint(err, "%s", listThem)
 	}
@@ -172,14 +173,14 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 		return clierr.Hint(err, "the token may remain valid until the next successful reload; fix the error, then run "+
 			"effectd policy apply")
 	}
-	e.show(struct {
+	e.Show(struct {
 		Removed string       `json:"removed"`
 		User    events.Actor `json:"user"`
 		Known   bool         `json:"known"`
 	}{id, who, known}, func(p *page) {
-		p.field("removed", id)
-		p.field("user", string(who))
-		p.field("status", map[bool]string{true: "every node rejects this token",
+		p.Field("removed", id)
+		p.Field("user", string(who))
+		p.Field("status", map[bool]string{true: "every node rejects this token",
 			false: "takes effect when this node next starts; any other nodes accept the token until then"}[known])
 	})
 	return nil
@@ -187,11 +188,11 @@ func (c *userRemoveTokenCmd) Run(e *env) error {
 
 // loadUserTokens returns a user's tokens, including new tokens that are still queued for the node
 // to load. If a node is running, the result reflects the state after its last reload.
-func (e *env) loadUserTokens(h *home.Home, who events.Actor) ([]events.Token, error) {
+func loadUserTokens(e *env, h *home.Home, who events.Actor) ([]events.Token, error) {
 	node, err := connect.Node(h)
 	tokens := node.Tokens
 	if err != nil || home.Unlocked(h.Dir()) == nil {
-		logged, err := datadir.LoggedAccess(e.ctx, h)
+		logged, err := datadir.LoggedAccess(e.Ctx, h)
 		if err != nil {
 			return nil, err
 		}
@@ -206,26 +207,26 @@ func (e *env) loadUserTokens(h *home.Home, who events.Actor) ([]events.Token, er
 	return slices.DeleteFunc(tokens, func(t events.Token) bool { return t.User != who }), err
 }
 
-func (e *env) listTokens(h *home.Home, who events.Actor) error {
-	tokens, err := e.loadUserTokens(h, who)
+func listTokens(e *env, h *home.Home, who events.Actor) error {
+	tokens, err := loadUserTokens(e, h, who)
 	switch {
 	case err != nil:
 		return err
-	case e.json:
+	case e.JSON:
 		for _, t := range tokens {
-			e.printJSON(t)
+			e.PrintJSON(t)
 		}
 	case len(tokens) == 0:
-		e.note("%s has no tokens.", who)
+		e.Note("%s has no tokens.", who)
 	default:
-		e.printPage(func(p *page) {
-			p.row("TOKEN", "EXPIRES")
+		e.PrintPage(func(p *page) {
+			p.Row("TOKEN", "EXPIRES")
 			for _, t := range tokens {
 				expires := "never"
 				if t.ExpiresAt != 0 {
-					expires = formatTime(t.ExpiresAt, e.now())
+					expires = formatTime(t.ExpiresAt, e.Now())
 				}
-				p.row(t.ID, expires)
+				p.Row(t.ID, expires)
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
@@ -73,7 +74,7 @@ func (c *verifyCmd) Run(e *env) error {
 		}
 		report.First = &audit.Finding{Code: code, Position: events.Position{Seq: distrust.Seq}, Message: distrust.Reason}
 	}
-	e.show(struct {
+	e.Show(struct {
 		audit.Report
 		Backup *embedded.BackupReport `json:"backup,omitzero"`
 		*verdictReport
@@ -81,16 +82,16 @@ func (c *verifyCmd) Run(e *env) error {
 		printAuditReport(p, &report)
 		printBackupReport(p, c.backup)
 		if c.verdict != nil && !c.verdict.Trusted {
-			p.line("")
-			p.line("A node in this directory does not write or send:")
+			p.Line("")
+			p.Line("A node in this directory does not write or send:")
 			printVerdict(p, c.verdict.Verdict)
 		}
 	})
 	if c.verdictErr != nil {
-		_, _ = fmt.Fprintf(e.err, "warning: a node may not be able to start in this directory: %s\n", sanitize(c.verdictErr.Error()))
+		_, _ = fmt.Fprintf(e.Err, "warning: a node may not be able to start in this directory: %s\n", sanitize(c.verdictErr.Error()))
 	}
 	if report.First != nil && report.Before > 0 {
-		_, _ = fmt.Fprintf(e.err, "The log was compared with the state saved in %s by an earlier run, so the counts above include "+
+		_, _ = fmt.Fprintf(e.Err, "The log was compared with the state saved in %s by an earlier run, so the counts above include "+
 			"that run. To check an older export or a different ledger from scratch, use --head FILE without --verified.\n", c.Verified)
 	}
 	switch {
@@ -135,24 +136,24 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 		}
 		defer o.Resume.Close()
 	}
-	bars := newProgress(e.err)
-	defer bars.close()
+	bars := newProgress(e.Err)
+	defer bars.Close()
 	if entries.Log != nil && c.NATS == "" {
 		o.Anchor = &embedded.Options{Data: c.Data, Anchor: c.Anchor}
 	}
 	if c.From != "" {
-		rootKeys, err := home.ReadRootKeys(e.getenv)
+		rootKeys, err := home.ReadRootKeys(e.Getenv)
 		if err != nil {
 			return audit.New().Report(), err
 		}
 		o.CheckEnd = func(end *aggregate.State) error {
-			r, err := embedded.CheckBackup(e.ctx, c.From, rootKeys, end)
+			r, err := embedded.CheckBackup(e.Ctx, c.From, rootKeys, end)
 			c.backup = &r
 			return err
 		}
 	}
-	o.Progress = func(done, total uint64) { bars.updateBar("verify", done, total) }
-	report, err := verify.Log(e.ctx, entries, o)
+	o.Progress = func(done, total uint64) { bars.UpdateBar("verify", done, total) }
+	report, err := verify.Log(e.Ctx, entries, o)
 	if c.judge(e, entries.Log, err); err == nil && c.verdict != nil && c.verdict.IsConflict() {
 		err = &eventlog.Distrust{Reason: c.verdict.Reason}
 	}
@@ -160,7 +161,7 @@ func (c *verifyCmd) audit(e *env) (audit.Report, error) {
 }
 
 func (c *verifyCmd) readsDataDir() bool {
-	return !c.resolver().IsRemote() && cmp.Or(c.From, c.Archive, c.Backup, c.Export) == ""
+	return !c.Resolver().IsRemote() && cmp.Or(c.From, c.Archive, c.Backup, c.Export) == ""
 }
 
 // explainForgottenArchive replaces the advice to restore a missing file if the owner has given up
@@ -184,10 +185,10 @@ func (c *verifyCmd) judge(e *env, log eventlog.Log, damage error) {
 		damage = nil
 	}
 	o := embedded.Options{Data: c.Data, Anchor: c.Anchor}
-	if o.Backup, c.verdictErr = e.backupFromEnvironment(); c.verdictErr != nil {
+	if o.Backup, c.verdictErr = e.BackupFromEnvironment(); c.verdictErr != nil {
 		return
 	}
-	v, err := embedded.Inspect(e.ctx, o, log, damage)
+	v, err := embedded.Inspect(e.Ctx, o, log, damage)
 	if c.verdictErr = err; err == nil {
 		c.verdict = &verdictReport{v.MayWrite(), v}
 	}
@@ -196,20 +197,20 @@ func (c *verifyCmd) judge(e *env, log eventlog.Log, damage error) {
 // openEntries opens the source that the flags select.
 func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
 	if c.From != "" {
-		log, err := embedded.OpenBackup(e.ctx, c.From)
+		log, err := embedded.OpenBackup(e.Ctx, c.From)
 		if err != nil {
 			return nil, err
 		}
 		return logsource.FromFile(log), nil
 	}
 	if c.Archive == "" {
-		entries, err := c.open(e)
+		entries, err := c.Open(e)
 		if c.ArchiveDir != "" && errors.Is(err, home.ErrNotLedger) {
 			err = clierr.Hint(err, "to verify an archive without its ledger, use --archive instead of --archive-dir")
 		}
 		return entries, err
 	}
-	keys, err := verify.Keys(c.Key, c.resolver())
+	keys, err := verify.Keys(c.Key, c.Resolver())
 	if err != nil {
 		return nil, err
 	}
@@ -222,38 +223,38 @@ func (c *verifyCmd) openEntries(e *env) (*logsource.Entries, error) {
 
 // printAuditReport prints the rules that were checked, followed by the first violation, if any.
 func printAuditReport(p *page, r *audit.Report) {
-	p.row("RULE", "CHECKED", "RESULT")
+	p.Row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
-		p.row(rule.Title(), formatNumber(rule.Checked), describeRuleResult(rule))
+		p.Row(rule.Title(), words.Number(rule.Checked), describeRuleResult(rule))
 	}
-	p.line("")
-	size := formatCount(r.Entries, "entry", "entries") + ", " + formatCount(r.Events, "event", "events")
+	p.Line("")
+	size := words.Count(r.Entries, "entry", "entries") + ", " + words.Count(r.Events, "event", "events")
 	if r.Begins > 0 {
-		p.line(fmt.Sprintf("%s. This is a partial log that starts at entry %d, so rules that depend on earlier entries were not checked.", size, r.Begins))
+		p.Line(fmt.Sprintf("%s. This is a partial log that starts at entry %d, so rules that depend on earlier entries were not checked.", size, r.Begins))
 	} else if r.Before > 0 {
-		p.line(fmt.Sprintf("%s; entries up to %d were verified in an earlier run", size, r.Before))
+		p.Line(fmt.Sprintf("%s; entries up to %d were verified in an earlier run", size, r.Before))
 	} else {
-		p.line(size + ", state digest " + string(r.Digest))
+		p.Line(size + ", state digest " + string(r.Digest))
 	}
 	if r.Open > 0 {
-		p.line(formatCount(r.Open, "admitted effect has", "admitted effects have") + " no result yet")
+		p.Line(words.Count(r.Open, "admitted effect has", "admitted effects have") + " no result yet")
 	}
 	if r.Protected > 0 {
-		p.line(formatCount(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, even for payloads that have not been shredded.")
+		p.Line(words.Count(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, even for payloads that have not been shredded.")
 	}
 	if r.First != nil && eventlog.SaysNewer(r.First.Message) {
-		p.line(fmt.Sprintf("Every rule holds for the entries before entry %d. That entry was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
+		p.Line(fmt.Sprintf("Every rule holds for the entries before entry %d. That entry was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
 		return
 	}
 	if r.First != nil {
-		p.line("First violation: " + display.Finding(r.First))
+		p.Line("First violation: " + display.Finding(r.First))
 		return
 	}
 	if r.Begins > 0 {
-		p.line("Every applicable rule holds.")
+		p.Line("Every applicable rule holds.")
 		return
 	}
-	p.line("Every rule holds.")
+	p.Line("Every rule holds.")
 }
 
 // printBackupReport prints how far a backup reaches and whether a restore can use its keyring.
@@ -261,24 +262,24 @@ func printBackupReport(p *page, r *embedded.BackupReport) {
 	if r == nil {
 		return
 	}
-	p.line(fmt.Sprintf("The backup ends at entry %d, of %s.", r.Seq, r.Time.Time().UTC().Format(time.RFC3339)))
+	p.Line(fmt.Sprintf("The backup ends at entry %d, of %s.", r.Seq, r.Time.Time().UTC().Format(time.RFC3339)))
 	if r.Archived > 0 {
-		p.line(fmt.Sprintf("The ledger's archive reaches entry %d, so this backup is outdated or has lost its newest entries.", r.Archived))
+		p.Line(fmt.Sprintf("The ledger's archive reaches entry %d, so this backup is outdated or has lost its newest entries.", r.Archived))
 	}
 	switch r.Keyring {
 	case "verified":
-		p.line("The root key decrypts the keyring.")
+		p.Line("The root key decrypts the keyring.")
 	case "absent":
-		p.line("The backup has no keyring, so a restore also needs the ledger's keys.")
+		p.Line("The backup has no keyring, so a restore also needs the ledger's keys.")
 	default:
-		p.line("The keyring was not decrypted. To check it, set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE.")
+		p.Line("The keyring was not decrypted. To check it, set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE.")
 	}
 }
 
 func describeRuleResult(r audit.Rule) string {
 	switch {
 	case r.Violations > 0:
-		text := formatCount(r.Violations, "violation", "violations")
+		text := words.Count(r.Violations, "violation", "violations")
 		if r.First != nil {
 			text += "; the first is " + display.Finding(r.First)
 		}

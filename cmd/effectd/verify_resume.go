@@ -16,17 +16,17 @@ import (
 // It would be unsafe to save the progress next to the signed head, because the owner of the ledger
 // being audited could then supply a forged progress file along with the head.
 func ensureResumeCacheDir(e *env, ledger events.LedgerID) string {
-	cache, err := e.cacheDir()
+	cache, err := e.CacheDir()
 	dir := filepath.Join(cache, "effectd", "verified-"+url.PathEscape(string(ledger)))
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)
 	}
 	if err != nil {
-		_, _ = fmt.Fprintf(e.err, "Checking the whole log, because the cache directory is unavailable: %v. Use --verified "+
+		_, _ = fmt.Fprintf(e.Err, "Checking the whole log, because the cache directory is unavailable: %v. Use --verified "+
 			"DIR to save progress.\n", err)
 		return ""
 	}
-	_, _ = fmt.Fprintf(e.err, "Saving verification progress in %s.\n", dir)
+	_, _ = fmt.Fprintf(e.Err, "Saving verification progress in %s.\n", dir)
 	return dir
 }
 

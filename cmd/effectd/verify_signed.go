@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
 	"github.com/effectd/effectd/events/checkpoint"
@@ -21,24 +22,24 @@ type signatureCheckFlags struct {
 const latestHead = "latest"
 
 func printPassportReport(out *page, p *wire.Passport, r *audit.Report) {
-	out.row("RULE", "CHECKED", "RESULT")
+	out.Row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
 		if rule.Checked > 0 {
-			out.row(rule.Title(), formatNumber(rule.Checked), describeRuleResult(rule))
+			out.Row(rule.Title(), words.Number(rule.Checked), describeRuleResult(rule))
 		}
 	}
-	out.line("")
+	out.Line("")
 	if r.First != nil {
-		out.line("First violation: " + display.Finding(r.First))
+		out.Line("First violation: " + display.Finding(r.First))
 		return
 	}
 	last := p.Proof.Events[len(p.Proof.Events)-1]
 	if p.Proof.Complete {
-		out.line(fmt.Sprintf("Effect %s: the ledger signed %s, up to position %s. Verifying budgets and policy decisions requires "+
-			"the whole log.", p.Proof.EffectID, formatCount(r.Events, "event", "events"), last.Position))
+		out.Line(fmt.Sprintf("Effect %s: the ledger signed %s, up to position %s. Verifying budgets and policy decisions requires "+
+			"the whole log.", p.Proof.EffectID, words.Count(r.Events, "event", "events"), last.Position))
 		return
 	}
-	out.line(fmt.Sprintf("Effect %s was admitted at position %s, and the proof is signed by the ledger.", p.Proof.EffectID, last.Position))
+	out.Line(fmt.Sprintf("Effect %s was admitted at position %s, and the proof is signed by the ledger.", p.Proof.EffectID, last.Position))
 }
 
 // passportFile returns the path of the passport or receipt given by --passport or --export, or ""
@@ -51,7 +52,7 @@ func (c *verifyCmd) passportFile() string {
 }
 
 func (c *verifyCmd) checkPassport(e *env, file string) error {
-	keys, err := verify.Keys(c.Key, c.resolver())
+	keys, err := verify.Keys(c.Key, c.Resolver())
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func (c *verifyCmd) checkPassport(e *env, file string) error {
 	if err != nil {
 		return err
 	}
-	e.show(report, func(out *page) { printPassportReport(out, passport, &report) })
+	e.Show(report, func(out *page) { printPassportReport(out, passport, &report) })
 	if report.First != nil {
 		return exitRefused
 	}
@@ -72,15 +73,15 @@ func (c *verifyCmd) loadSignedHead(e *env, flag string) (head checkpoint.Head, e
 	if c.Head == "" {
 		return head, nil
 	}
-	keys, err := verify.Keys(c.Key, c.resolver())
+	keys, err := verify.Keys(c.Key, c.Resolver())
 	if err != nil {
 		return head, err
 	}
 	var signed wire.Consistency
 	if c.Head == latestHead {
-		signed, err = verify.LatestHead(e.ctx, c.resolver(), c.Anchor)
+		signed, err = verify.LatestHead(e.Ctx, c.Resolver(), c.Anchor)
 	} else {
-		signed, err = verify.ReadHead(e.resolvePath(c.Head))
+		signed, err = verify.ReadHead(e.ResolvePath(c.Head))
 	}
 	if err == nil {
 		head, err = verify.OpenHead(signed, keys)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -38,11 +39,11 @@ func (c *watchCmd) Run(e *env) error {
 			return clierr.Usage("--type: unknown event type "+t, "effectd schema --list")
 		}
 	}
-	point, err := parseReplayPoint("--from", c.From, e.now())
+	point, err := parseReplayPoint("--from", c.From, e.Now())
 	if err != nil {
 		return err
 	}
-	log, closeLog, err := c.resolver().OpenLiveLog(e.ctx)
+	log, closeLog, err := c.Resolver().OpenLiveLog(e.Ctx)
 	if err != nil {
 		return err
 	}
@@ -53,25 +54,25 @@ func (c *watchCmd) Run(e *env) error {
 	}
 	if c.Operation != "" {
 		// if the lookup fails, only the note is missing
-		_ = c.call(e, events.RoleAuditor, func(_ context.Context, l *client.Client) error {
-			e.noteUnknownOperation(l, c.Operation)
+		_ = c.Call(e, events.RoleAuditor, func(_ context.Context, l *client.Client) error {
+			e.NoteUnknownOperation(l, c.Operation)
 			return nil
 		})
 	}
 	left := c.Count
-	err = log.Tail(e.ctx, from, "", func(s events.Stored) error {
+	err = log.Tail(e.Ctx, from, "", func(s events.Stored) error {
 		for i := range s.Events {
 			if !c.matches(&s.Events[i]) {
 				continue
 			}
-			e.printEvent(events.Position{Seq: s.Seq, Index: i}, &s.Events[i])
-			if left--; left == 0 || e.isOutputBroken() {
+			printEvent(e, events.Position{Seq: s.Seq, Index: i}, &s.Events[i])
+			if left--; left == 0 || e.IsOutputBroken() {
 				return logsource.ErrStop
 			}
 		}
 		return nil
 	})
-	if errors.Is(err, logsource.ErrStop) || e.ctx.Err() != nil {
+	if errors.Is(err, logsource.ErrStop) || e.Ctx.Err() != nil {
 		return nil
 	}
 	return err
@@ -79,9 +80,9 @@ func (c *watchCmd) Run(e *env) error {
 
 func (c *watchCmd) findStartSeq(e *env, log eventlog.Log, from replay.Point) (uint64, error) {
 	if c.From != "" {
-		return findFirstEntryAtOrAfter(e.ctx, log, from)
+		return findFirstEntryAtOrAfter(e.Ctx, log, from)
 	}
-	last, err := log.Last(e.ctx)
+	last, err := log.Last(e.Ctx)
 	return last + 1, err
 }
 
@@ -91,15 +92,15 @@ func (c *watchCmd) matches(ev *events.Event) bool {
 		is(c.Tenant, string(ev.Tenant)) && (len(c.Type) == 0 || slices.Contains(c.Type, string(ev.Type)))
 }
 
-func (e *env) printEvent(at events.Position, ev *events.Event) {
-	if e.json {
-		e.printJSON(wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev)})
+func printEvent(e *env, at events.Position, ev *events.Event) {
+	if e.JSON {
+		e.PrintJSON(wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev)})
 		return
 	}
 	about := string(ev.EffectID)
 	if about == "" {
 		about = cmp.Or(string(ev.TaskID), string(ev.RunID))
 	}
-	text := fmt.Sprintf("%s  %-8s  %-20s  %-26s", formatClockTime(ev.Time), at, ev.Type, about)
-	e.printf("%s", strings.TrimRight(sanitize(text+"  "+e.units().Event(ev)), " "))
+	text := fmt.Sprintf("%s  %-8s  %-20s  %-26s", display.Time(ev.Time), at, ev.Type, about)
+	e.Printf("%s", strings.TrimRight(sanitize(text+"  "+e.Units().Event(ev)), " "))
 }

@@ -15,7 +15,7 @@ import (
 // a terminal.
 func terminalSize(stream any) *unix.Winsize {
 	if s, ok := stream.(*errorRecordingWriter); ok {
-		stream = s.w
+		stream = s.W
 	}
 	f, ok := stream.(*os.File)
 	if !ok {
@@ -28,6 +28,7 @@ func terminalSize(stream any) *unix.Winsize {
 	return size
 }
 
+// isTerminal reports whether a stream is a terminal.
 func isTerminal(stream any) bool { return terminalSize(stream) != nil }
 
 // terminalWidth returns the terminal's width in columns, or 0 if w is not a terminal.

@@ -46,11 +46,11 @@ var noColor = invocation{env: map[string]string{"NO_COLOR": "1"}}
 func TestWrappedAndWideCellsStayAligned(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	p := &page{out: &out, width: 36}
-	p.row("ID", "STATE", "COST", "AGE")
-	p.row("a", "prepared, waiting for approval", "USD 1,400.00", "1s")
-	p.row("日本語", "ok", "", "2s")
-	p.flush()
+	p := &page{Out: &out, Width: 36}
+	p.Row("ID", "STATE", "COST", "AGE")
+	p.Row("a", "prepared, waiting for approval", "USD 1,400.00", "1s")
+	p.Row("日本語", "ok", "", "2s")
+	p.Flush()
 	const want = "ID      STATE      COST          AGE\n" +
 		"a       prepared,  USD 1,400.00  1s\n" +
 		"        waiting\n" +
@@ -106,7 +106,7 @@ func TestTerminalShowsConsequencesAndAsks(t *testing.T) {
 	}
 
 	list := []string{"list", "--data", b.dir}
-	colored := invocation{}.runOnTerminal(t, 200, "", list...).wantStdout(t, bold.apply("STATE"), red.apply("refused: task_closed"))
+	colored := invocation{}.runOnTerminal(t, 200, "", list...).wantStdout(t, "\x1b[1mSTATE\x1b[0m", "\x1b[31mrefused: task_closed\x1b[0m")
 	for name, r := range map[string]cmdResult{
 		"NO_COLOR":        noColor.runOnTerminal(t, 200, "", list...),
 		"a dumb terminal": invocation{env: map[string]string{"TERM": "dumb"}}.runOnTerminal(t, 200, "", list...),

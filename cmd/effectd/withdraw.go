@@ -17,12 +17,12 @@ type withdrawCmd struct {
 
 // Run implements the command.
 func (c *withdrawCmd) Run(e *env) error {
-	return c.call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		id, err := c.resolveLatest(ctx, l)
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		id, err := c.ResolveLatest(ctx, l)
 		if err != nil {
 			return err
 		}
 		x, err := l.Withdraw(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return e.showEffect(&x, markOutcomeUnknown(err), false)
+		return showEffect(e, &x, markOutcomeUnknown(err), false)
 	})
 }

@@ -7,7 +7,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -52,10 +54,10 @@ func (c *witnessCmd) Run(e *env) error {
 			return err
 		}
 		if err != nil { // keep polling while the ledger is unavailable
-			e.note("effectd: %s", sanitize(err.Error()))
+			e.Note("effectd: %s", sanitize(err.Error()))
 		}
 		select {
-		case <-e.ctx.Done():
+		case <-e.Ctx.Done():
 			return nil
 		case <-time.After(c.Every):
 		}
@@ -87,7 +89,7 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 		return err
 	}
 	var reply wire.Consistency
-	err = c.call(e, events.RoleAuditor, func(ctx context.Context, l *client.Client) (err error) {
+	err = c.Call(e, events.RoleAuditor, func(ctx context.Context, l *client.Client) (err error) {
 		reply, err = l.Consistency(ctx, w.Request())
 		return err
 	})
@@ -106,33 +108,33 @@ func (c *witnessCmd) poll(e *env, key checkpoint.Verifier) error {
 		}
 	}
 	if d.KeyChanged {
-		e.note("effectd: the ledger has switched to a new signing key, endorsed by the previous key: %s", d.Next.Key())
+		e.Note("effectd: the ledger has switched to a new signing key, endorsed by the previous key: %s", d.Next.Key())
 	}
-	e.printWitnessResult(found)
+	printWitnessResult(e, found)
 	return nil
 }
 
 // saveContradiction saves a signed head that contradicts the accepted head. Together, the two heads
 // prove that the ledger signed two different histories.
 func (c *witnessCmd) saveContradiction(e *env, found witnessResult, signed string) error {
-	e.printWitnessResult(found)
+	printWitnessResult(e, found)
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {
 		return fmt.Errorf("save the conflicting head: %w", err)
 	}
-	e.note("  → %s was not changed, and the rejected head was saved to %s.refused. Verify the log against the last accepted head, then repeat "+
-		"with --backup or --export to verify a backup: effectd verify --head %s", c.State, c.State, shellQuote(c.State))
+	e.Note("  → %s was not changed, and the rejected head was saved to %s.refused. Verify the log against the last accepted head, then repeat "+
+		"with --backup or --export to verify a backup: effectd verify --head %s", c.State, c.State, display.ShellWord(c.State))
 	return exitRefused
 }
 
-func (e *env) printWitnessResult(w witnessResult) {
-	if e.json {
-		e.printJSON(w)
+func printWitnessResult(e *env, w witnessResult) {
+	if e.JSON {
+		e.PrintJSON(w)
 		return
 	}
 	if w.Says != "" {
-		e.printf("%s  CONTRADICTED: %s", formatClockTime(events.InstantOf(e.now())), sanitize(w.Says))
+		e.Printf("%s  CONTRADICTED: %s", display.Time(events.InstantOf(e.Now())), sanitize(w.Says))
 		return
 	}
-	words := map[checkpoint.Verdict]string{checkpoint.VerdictFirst: "accepted as the first head", checkpoint.VerdictSame: "unchanged", checkpoint.VerdictContinues: "consistent with the previous " + formatNumber(w.Before) + " events"}
-	e.printf("%s  %s events up to %s, %s", formatClockTime(events.InstantOf(e.now())), formatNumber(w.Size), w.Position, words[w.Verdict])
+	verdicts := map[checkpoint.Verdict]string{checkpoint.VerdictFirst: "accepted as the first head", checkpoint.VerdictSame: "unchanged", checkpoint.VerdictContinues: "consistent with the previous " + words.Number(w.Before) + " events"}
+	e.Printf("%s  %s events up to %s, %s", display.Time(events.InstantOf(e.Now())), words.Number(w.Size), w.Position, verdicts[w.Verdict])
 }

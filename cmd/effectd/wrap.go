@@ -6,16 +6,16 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -33,28 +33,7 @@ func (f *stateDirFlag) dir(e *env, file *clientconfig.File) (string, error) {
 	if dir == "" && file != nil {
 		dir = wrap.DataDir(file)
 	}
-	if dir == "" {
-		dir = workstation.Env(e.getenv).DefaultDir()
-	}
-	switch {
-	case strings.HasPrefix(dir, "~/"):
-		return filepath.Abs(filepath.Join(e.getenv("HOME"), dir[2:]))
-	case dir != "":
-		return filepath.Abs(e.resolvePath(dir))
-	}
-	return "", clierr.Usage("there is no default data directory, because HOME is not set", clierr.SpecifyDirectory)
-}
-
-// findStateLedger returns the default data directory of `effectd wrap`, or "" if it has no ledger.
-func (e *env) findStateLedger() string {
-	dir, err := (&stateDirFlag{}).dir(e, nil)
-	if err == nil {
-		_, err = home.Open(dir, "")
-	}
-	if err != nil {
-		return ""
-	}
-	return dir
+	return e.StateDir(dir)
 }
 
 // wrapCmd puts a ledger between an MCP client and its servers.
@@ -124,7 +103,7 @@ func (c *wrapCmd) Run(e *env) error {
 	if !plan.IsEmpty() {
 		if err := c.install(l, plan, &report); err != nil {
 			for _, x := range report.Canceled {
-				e.note("%s", x.describe())
+				e.Note("%s", x.describe())
 			}
 			return err
 		}
@@ -133,8 +112,8 @@ func (c *wrapCmd) Run(e *env) error {
 			report.Warnings = append(report.Warnings, "cannot tell whether waiting calls were canceled: "+err.Error())
 		}
 	}
-	report.Servers, report.Unprotected = plan.Reports(dir, e.getenv("HOME")), plan.Unprotected()
-	e.printWrapReport(&report)
+	report.Servers, report.Unprotected = plan.Reports(dir, e.Getenv("HOME")), plan.Unprotected()
+	printWrapReport(e, &report)
 	if plan.IsEmpty() || len(c.Only) > 0 && slices.ContainsFunc(report.Servers, func(s wrap.Report) bool { return s.Reason != "" }) {
 		return exitRefused
 	}
@@ -142,38 +121,38 @@ func (c *wrapCmd) Run(e *env) error {
 }
 
 func (c *wrapCmd) plan(e *env, file *clientconfig.File, h *home.Home, existing wrap.Ledger) (*wrap.Plan, error) {
-	plan, err := wrap.NewPlan(file, existing, wrap.Selection{Only: c.Only, NewOperations: c.NewOperations, SameAs: c.SameAs}, e.getenv)
+	plan, err := wrap.NewPlan(file, existing, wrap.Selection{Only: c.Only, NewOperations: c.NewOperations, SameAs: c.SameAs}, e.Getenv)
 	if err != nil {
 		return nil, clierr.Usage(err.Error(), "use the names that the file gives its servers; without --same-as, the command names the earlier ones")
 	}
-	plan.Inspect(e.ctx, e.getenv, e.givenList("plain", c.Plain), c.Timeout)
+	plan.Inspect(e.Ctx, e.Getenv, givenList(e, "plain", c.Plain), c.Timeout)
 	if err := plan.CheckCarryOver(h); err != nil {
 		return nil, err
 	}
-	choices := wrap.Choices{ReadOnly: e.givenList("read-only", c.ReadOnly), ErrorsFail: e.givenList("errors-fail", c.ErrorsFail), TrustHints: c.TrustHints}
-	if isTerminal(e.in) && !e.json {
-		answers := bufio.NewReader(e.in)
-		choices.Ask = func(server string, tools []string) bool { return e.askAboutHints(answers, server, tools) }
+	choices := wrap.Choices{ReadOnly: givenList(e, "read-only", c.ReadOnly), ErrorsFail: givenList(e, "errors-fail", c.ErrorsFail), TrustHints: c.TrustHints}
+	if isTerminal(e.In) && !e.JSON {
+		answers := bufio.NewReader(e.In)
+		choices.Ask = func(server string, tools []string) bool { return askAboutHints(e, answers, server, tools) }
 	}
 	if err := plan.Choose(choices); err != nil {
 		return nil, clierr.Usage(err.Error()+"; nothing was changed", "name a tool as its server does, or as SERVER/TOOL")
 	}
-	return plan, e.ctx.Err()
+	return plan, e.Ctx.Err()
 }
 
 // givenList returns the value of a list flag. It is nil only if the flag was not given.
-func (e *env) givenList(name string, list []string) []string {
-	if slices.ContainsFunc(e.command.Flags, func(f *kong.Flag) bool { return f.Name == name && f.Set }) {
+func givenList(e *env, name string, list []string) []string {
+	if slices.ContainsFunc(e.Command.Flags, func(f *kong.Flag) bool { return f.Name == name && f.Set }) {
 		return append([]string{}, list...)
 	}
 	return nil
 }
 
-func (e *env) askAboutHints(answers *bufio.Reader, server string, tools []string) bool {
-	if e.ctx.Err() != nil {
+func askAboutHints(e *env, answers *bufio.Reader, server string, tools []string) bool {
+	if e.Ctx.Err() != nil {
 		return false
 	}
-	_, _ = fmt.Fprintf(e.err, "The server %s describes these tools as read-only, which effectd cannot check:\n  %s\nAllow them without approval? [y/N] ",
+	_, _ = fmt.Fprintf(e.Err, "The server %s describes these tools as read-only, which effectd cannot check:\n  %s\nAllow them without approval? [y/N] ",
 		sanitize(server), sanitize(strings.Join(tools, ", ")))
 	line := make(chan string, 1)
 	go func() {
@@ -183,7 +162,7 @@ func (e *env) askAboutHints(answers *bufio.Reader, server string, tools []string
 	select {
 	case answer := <-line:
 		return answer == "y" || answer == "yes"
-	case <-e.ctx.Done():
+	case <-e.Ctx.Done():
 		return false
 	}
 }
@@ -247,73 +226,73 @@ func findOwnProgram() (string, error) {
 }
 
 // printWrapReport prints the report. Without --write, standard output has only the configuration.
-func (e *env) printWrapReport(r *wrapReport) {
-	if e.json {
-		e.printJSON(r)
+func printWrapReport(e *env, r *wrapReport) {
+	if e.JSON {
+		e.PrintJSON(r)
 		return
 	}
-	p := newPage(e.out)
+	p := newPage(e.Out)
 	if !r.Written {
-		_, _ = e.out.Write([]byte(r.Configuration)) // recorded by the errorRecordingWriter
-		p = newPage(e.err)
+		_, _ = e.Out.Write([]byte(r.Configuration)) // recorded by the errorRecordingWriter
+		p = newPage(e.Err)
 	}
 	if r.Data != "" {
-		p.row("SERVER", "READS", "WRITES", "CHANGED", "SECRETS")
+		p.Row("SERVER", "READS", "WRITES", "CHANGED", "SECRETS")
 	}
 	for _, s := range r.Servers {
 		if s.Reason == "" {
-			p.row(s.Name, formatNumber(int64(len(s.Reads))), formatNumber(int64(len(s.Writes))), formatNumber(int64(s.Changed)), strings.Join(s.Secrets, ", "))
+			p.Row(s.Name, words.Number(int64(len(s.Reads))), words.Number(int64(len(s.Writes))), words.Number(int64(s.Changed)), strings.Join(s.Secrets, ", "))
 		}
 	}
-	p.line("")
+	p.Line("")
 	for _, s := range r.Servers {
 		printServerNotes(p, s)
 	}
 	if r.Data == "" {
-		p.line("No server was imported, so nothing was changed.")
+		p.Line("No server was imported, so nothing was changed.")
 		return
 	}
 	for _, x := range r.Canceled {
-		p.line(x.describe())
+		p.Line(x.describe())
 	}
 	for _, w := range r.Warnings {
-		p.line("warning: " + w)
+		p.Line("warning: " + w)
 	}
-	p.line("")
-	p.field("ledger", r.Data)
-	p.field("user", string(r.User))
-	p.field("task", string(r.Task))
-	p.field("original", r.Original)
-	p.line("")
+	p.Line("")
+	p.Field("ledger", r.Data)
+	p.Field("user", string(r.User))
+	p.Field("task", string(r.Task))
+	p.Field("original", r.Original)
+	p.Line("")
 	if r.Written {
-		p.line("Updated " + r.File + ". Restart your MCP client. To undo this, run: effectd unwrap " + shellQuote(r.File))
+		p.Line("Updated " + r.File + ". Restart your MCP client. To undo this, run: effectd unwrap " + display.ShellWord(r.File))
 	} else {
-		p.line("The ledger now has these servers' tools, secrets and policies, but " + r.File + " was not changed.")
-		p.line("To replace the file, run this command again with --write.")
+		p.Line("The ledger now has these servers' tools, secrets and policies, but " + r.File + " was not changed.")
+		p.Line("To replace the file, run this command again with --write.")
 	}
 	if r.Invitation != "" {
-		p.line("The writes of the wrapped servers need your approval. To register a passkey for that, open this link within an hour:")
-		p.line("  " + r.Invitation)
+		p.Line("The writes of the wrapped servers need your approval. To register a passkey for that, open this link within an hour:")
+		p.Line("  " + r.Invitation)
 	}
-	p.line("To see the waiting writes in a terminal, run: effectd pending --data " + shellQuote(r.Data))
-	p.line("A node is running in the background. To stop it, run: effectd stop --data " + shellQuote(r.Data))
+	p.Line("To see the waiting writes in a terminal, run: effectd pending --data " + display.ShellWord(r.Data))
+	p.Line("A node is running in the background. To stop it, run: effectd stop --data " + display.ShellWord(r.Data))
 	if len(r.Unprotected) > 0 {
-		p.line("")
-		p.line("Not protected: " + strings.Join(r.Unprotected, ", ") + ". If your client uses these servers, their writes run without approval, and are not logged.")
+		p.Line("")
+		p.Line("Not protected: " + strings.Join(r.Unprotected, ", ") + ". If your client uses these servers, their writes run without approval, and are not logged.")
 	}
 }
 
 func printServerNotes(p *page, s wrap.Report) {
 	switch {
 	case s.Reason != "" && s.Wrapped:
-		p.line(s.Name + " is still wrapped, but was not imported again: " + s.Reason)
+		p.Line(s.Name + " is still wrapped, but was not imported again: " + s.Reason)
 	case s.Reason != "":
-		p.line(s.Name + " was left as it was: " + s.Reason)
+		p.Line(s.Name + " was left as it was: " + s.Reason)
 	case len(s.Suggested) > 0:
-		p.line(s.Name + " describes these tools as read-only, but they need approval until you pass --trust-hints or list them in --read-only: " +
+		p.Line(s.Name + " describes these tools as read-only, but they need approval until you pass --trust-hints or list them in --read-only: " +
 			strings.Join(s.Suggested, ","))
 	}
 	for _, w := range s.Warnings {
-		p.line("warning: " + s.Name + ": " + w)
+		p.Line("warning: " + s.Name + ": " + w)
 	}
 }

@@ -1,23 +1,20 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
-
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -58,9 +55,9 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	if err != nil {
 		return existing, err
 	}
-	l.e.cleanups = append(l.e.cleanups, func() error { unlock(); return nil })
-	node := background.Node{Home: h, Warn: l.e.note}
-	info, err := node.Start(l.e.ctx)
+	l.e.AddCleanup(func() error { unlock(); return nil })
+	node := background.Node{Home: h, Warn: l.e.Note}
+	info, err := node.Start(l.e.Ctx)
 	if err != nil {
 		return existing, err
 	}
@@ -73,7 +70,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	}
 	if text, err := home.ReadPolicy(h.PolicyFile()); err != nil || events.DigestBytes(events.SavedAnew(text)) != basis.Policy.SHA256 {
 		return existing, clierr.Hint(errors.Join(err, fmt.Errorf("%s differs from the policy in force, and this command would apply it", h.PolicyFile())),
-			"apply the file with effectd policy apply --data %s, or undo your changes", shellQuote(l.dir))
+			"apply the file with effectd policy apply --data %s, or undo your changes", display.ShellWord(l.dir))
 	}
 	l.home = h
 	if existing.Records, err = wrap.ReadRecords(h); err != nil {
@@ -88,7 +85,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 			return err
 		}
 		if err := wrap.CheckApplied(h, all.Items); err != nil {
-			return clierr.Hint(err, "apply the files with effectd policy apply --data %s, or undo your changes", shellQuote(l.dir))
+			return clierr.Hint(err, "apply the files with effectd policy apply --data %s, or undo your changes", display.ShellWord(l.dir))
 		}
 		existing.Calls, err = readCalls(ctx, c, all.Items)
 		return err
@@ -97,7 +94,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 }
 
 func lockWrapRecords(e *env, dir string) (unlock func(), err error) {
-	return background.Lock(e.ctx, filepath.Join(dir, "wrap.lock"))
+	return background.Lock(e.Ctx, filepath.Join(dir, "wrap.lock"))
 }
 
 // create creates and opens the ledger, unless it is open.
@@ -105,7 +102,7 @@ func (l *agentLedger) create() error {
 	if l.home != nil {
 		return nil
 	}
-	if _, err := background.Create(l.e.ctx, l.dir); err != nil {
+	if _, err := background.Create(l.e.Ctx, l.dir); err != nil {
 		return err
 	}
 	existing, err := l.open()
@@ -122,18 +119,7 @@ func (l *agentLedger) asOperator(f func(context.Context, *client.Client) error) 
 		return err
 	}
 	t := target{dataDirFlag: dataDirFlag{l.dir}, As: string(events.ActorOf(home.DefaultTenant, operator))}
-	return t.call(l.e, events.RoleOperator, f)
-}
-
-// run runs another command without printing anything, and decodes its JSON output into result.
-func (l *agentLedger) run(command interface{ Run(*env) error }, result any) error {
-	var out bytes.Buffer
-	quiet := *l.e
-	quiet.json, quiet.out, quiet.err = true, &out, io.Discard
-	if err := command.Run(&quiet); err != nil || result == nil {
-		return err
-	}
-	return json.Unmarshal(out.Bytes(), result)
+	return t.Call(l.e, events.RoleOperator, f)
 }
 
 // applyFiles loads the policy, and the files and retirements of the wrapped tools' operations.
@@ -144,12 +130,8 @@ func (l *agentLedger) applyFiles(operations []events.OperationName) error {
 		return err
 	}
 	retired = slices.DeleteFunc(retired, func(r home.Retired) bool { return !slices.Contains(operations, r.Operation) })
-	_, err = l.e.requestChange(l.home, home.Request{Policy: events.DigestBytes(text), Operations: operations, Retire: retired})
+	_, err = RequestChange(l.e, l.home, home.Request{Policy: events.DigestBytes(text), Operations: operations, Retire: retired})
 	return err
-}
-
-func (l *agentLedger) addUser(name string, role events.Role) error {
-	return l.run(&userAddCmd{dataDirFlag: dataDirFlag{l.dir}, Name: name, Role: string(role), Tenant: string(home.DefaultTenant), isAlone: true}, nil)
 }
 
 // equipAgent gives the agent whichever of its user, token and task it lacks.
@@ -157,7 +139,7 @@ func (l *agentLedger) equipAgent(r *wrap.Record) error {
 	_, err := lookupUser(l.home, home.DefaultTenant, r.User)
 	isNew := errors.Is(err, home.ErrUnknownUser)
 	if isNew {
-		err = l.addUser(string(r.User), events.RoleProducer)
+		err = l.e.Users.Add(l.e, l.dir, string(r.User), events.RoleProducer)
 	}
 	if err != nil {
 		return err
@@ -184,14 +166,11 @@ func (l *agentLedger) issueToken(r *wrap.Record) error {
 	if slices.ContainsFunc(node.Tokens, func(t events.Token) bool { return t.SHA256 == events.DigestBytes([]byte(old)) }) {
 		return nil
 	}
-	var issued struct {
-		Token string `json:"token"`
-	}
-	owner := tokenOwnerArgs{dataDirFlag: dataDirFlag{l.dir}, Name: string(r.User), Tenant: string(home.DefaultTenant)}
-	if err := l.run(&userTokenCmd{tokenOwnerArgs: owner}, &issued); err != nil {
+	token, err := l.e.Users.IssueToken(l.e, l.dir, string(r.User))
+	if err != nil {
 		return err
 	}
-	return atomicfile.Write(r.TokenFile(l.home), []byte(issued.Token+"\n"), 0o600)
+	return atomicfile.Write(r.TokenFile(l.home), []byte(token+"\n"), 0o600)
 }
 
 // renewTask reports whether the agent can still use its task, and extends the task if it ends soon.
@@ -201,12 +180,12 @@ func (l *agentLedger) renewTask(ctx context.Context, c *client.Client, r *wrap.R
 	if err != nil {
 		return false, err
 	}
-	left := t.ExpiresAt.Time().Sub(l.e.now())
+	left := t.ExpiresAt.Time().Sub(l.e.Now())
 	if t.Closed != nil || left <= 0 || !slices.Contains(t.Holders, events.ActorOf(home.DefaultTenant, r.User)) {
 		return false, nil
 	}
 	if left < agentTaskRenewal {
-		_, err = c.TaskAmend(ctx, wire.TaskAmendRequest{TaskID: r.Task, ExpiresAt: l.e.now().Add(agentTaskLife).UTC().Format(time.RFC3339)})
+		_, err = c.TaskAmend(ctx, wire.TaskAmendRequest{TaskID: r.Task, ExpiresAt: l.e.Now().Add(agentTaskLife).UTC().Format(time.RFC3339)})
 	}
 	return true, err
 }
@@ -216,7 +195,7 @@ func (l *agentLedger) openTask(ctx context.Context, c *client.Client, r *wrap.Re
 		// The expiry is absolute, so that the request never counts as a repeat of an earlier task's.
 		r.Task = events.TaskID(strings.TrimSuffix(string(r.User)+"."+strconv.Itoa(n), ".1"))
 		_, err := c.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: r.Task, Budgets: events.Amounts{operation.EffectsUnit: agentTaskCalls},
-			Holders: []events.Actor{events.ActorOf(home.DefaultTenant, r.User)}, ExpiresAt: l.e.now().Add(agentTaskLife).UTC().Format(time.RFC3339Nano)})
+			Holders: []events.Actor{events.ActorOf(home.DefaultTenant, r.User)}, ExpiresAt: l.e.Now().Add(agentTaskLife).UTC().Format(time.RFC3339Nano)})
 		if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.TaskExists {
 			continue
 		}
@@ -249,13 +228,9 @@ func (l *agentLedger) inviteApprover() (link string, err error) {
 	}
 	if name == "" {
 		name = "approver"
-		if err := l.addUser(name, events.RoleApprover); err != nil {
+		if err := l.e.Users.Add(l.e, l.dir, name, events.RoleApprover); err != nil {
 			return "", err
 		}
 	}
-	var invitation struct {
-		URL string `json:"url"`
-	}
-	err = l.run(&userInviteCmd{dataDirFlag: dataDirFlag{l.dir}, Name: name, Tenant: string(home.DefaultTenant)}, &invitation)
-	return invitation.URL, err
+	return l.e.Users.Invite(l.e, l.dir, name)
 }

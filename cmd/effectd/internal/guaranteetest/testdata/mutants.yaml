@@ -215,7 +215,7 @@ hint expands the run ID:
   guarantee: A hint names the same run
   file: cmd/effectd/hints.go
   old: "*wire.Error)), next)"
-  new: "*wire.Error)), n.expand(hintTemplate(next)))"
+  new: "*wire.Error)), n.Expand(hintTemplate(next)))"
   test: cmd/effectd.TestRetryHintNamesSameStep
 
 loser of the claim sends:
