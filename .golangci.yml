@@ -83,6 +83,18 @@ linters:
             - {pkg: "github.com/effectd/effectd/projector", desc: "no role imports another role"}
             - {pkg: "github.com/effectd/effectd/dispatcher", desc: "no role imports another role"}
             - {pkg: "github.com/effectd/effectd/embedded", desc: "only cmd imports embedded"}
+        # Only root imports the families of commands, so they cannot depend on each other.
+        families:
+          list-mode: lax
+          files: ["**/cmd/effectd/internal/**/*.go", "!**/cmd/effectd/internal/root/*.go", "!**/cmd/effectd/internal/e2e/*.go"]
+          deny:
+            - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/agent$", desc: "only root imports a family; move shared code to cli or view"}
+            - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/auditor$", desc: "only root imports a family; move shared code to cli or view"}
+            - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/effects$", desc: "only root imports a family; move shared code to cli or view"}
+            - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/lab$", desc: "only root imports a family; move shared code to cli or view"}
+            - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/node$", desc: "only root imports a family; move shared code to cli or view"}
+            - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/owner$", desc: "only root imports a family; move shared code to cli or view"}
+            - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/tasks$", desc: "only root imports a family; move shared code to cli or view"}
   exclusions:
     rules:
       - path: (^|/)(cmd|embedded)/

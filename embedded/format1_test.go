@@ -19,7 +19,7 @@ import (
 func newFormat1Fixture(t *testing.T) (*externalServer, *fixture) {
 	t.Helper()
 	dir := t.TempDir()
-	stored := filepath.Join("..", "cmd", "effectd", "testdata", "format1.tgz")
+	stored := filepath.Join("..", "cmd", "effectd", "internal", "e2e", "testdata", "format1.tgz")
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", stored, "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

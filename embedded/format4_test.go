@@ -16,7 +16,7 @@ import (
 func TestFormat4BackupInObjectsRestores(t *testing.T) {
 	t.Parallel()
 	dir, bucket := t.TempDir(), s3test.New(t)
-	stored := filepath.Join("..", "cmd", "effectd", "testdata", "format4.tgz")
+	stored := filepath.Join("..", "cmd", "effectd", "internal", "e2e", "testdata", "format4.tgz")
 	if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", stored, "-C", dir, "bucket").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

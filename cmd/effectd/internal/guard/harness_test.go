@@ -18,7 +18,7 @@ import (
 )
 
 // A world has a guard on fake time. The test plays its client, its server and the approver. The tests
-// in cmd/effectd use a real ledger.
+// in package e2e use a real ledger.
 type world struct {
 	*testing.T
 	in         *io.PipeWriter

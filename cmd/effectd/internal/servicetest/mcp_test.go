@@ -46,7 +46,7 @@ func (n *testNode) callToolTwice(profile, tool, arguments string) (first, second
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "node", "../../testdata/mcp-client.mjs", installedPath(t, "mcp/node_modules"),
+	out, err := exec.CommandContext(ctx, "node", "../e2e/testdata/mcp-client.mjs", installedPath(t, "mcp/node_modules"),
 		fmt.Sprintf(`{"name":%q,"arguments":%s}`, tool, arguments),
 		must(buildProgram())(t), "mcp", "--data", n.dir, "--task", "work", "--run-id", "run", "--profile", profile).CombinedOutput()
 	lines := strings.Split(string(out), "\n")

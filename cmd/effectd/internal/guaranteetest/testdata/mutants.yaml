@@ -213,10 +213,10 @@ wrong clock reaches the service:
 
 hint expands the run ID:
   guarantee: A hint names the same run
-  file: cmd/effectd/hints.go
+  file: cmd/effectd/internal/cli/hints.go
   old: "*wire.Error)), next)"
-  new: "*wire.Error)), n.Expand(hintTemplate(next)))"
-  test: cmd/effectd.TestRetryHintNamesSameStep
+  new: "*wire.Error)), n.Expand(HintTemplate(next)))"
+  test: cmd/effectd/internal/e2e.TestRetryHintNamesSameStep
 
 loser of the claim sends:
   guarantee: An admitted effect is claimed once
@@ -371,14 +371,14 @@ guard leaves the ledger in the home:
   file: cmd/effectd/internal/workstation/ledger.go
   old: err == nil && !hasLedger(inState)
   new: err == nil && false
-  test: cmd/effectd.TestGuardWithoutVariablesKeepsItsSteps
+  test: cmd/effectd/internal/e2e.TestGuardWithoutVariablesKeepsItsSteps
 
 guard confirms the clock beside an unknown call:
   guarantee: A guard confirms no clock
   file: cmd/effectd/internal/guard/local/sleep.go
   old: return x.UpdatedAt >= since
   new: return false
-  test: cmd/effectd.TestGuardConfirmsOnlyAHarmlessSleep
+  test: cmd/effectd/internal/e2e.TestGuardConfirmsOnlyAHarmlessSleep
 
 guard sends a canceled write:
   guarantee: A guarded write is sent only with its claim
@@ -413,7 +413,7 @@ guard repeats an unknown call unasked:
   file: aggregate/prepare.go
   old: t.checkUnreviewedCall(about); refusal != nil
   new: t.checkUnreviewedCall(about); false
-  test: cmd/effectd.TestGuardPerformsEachStepOnce
+  test: cmd/effectd/internal/e2e.TestGuardPerformsEachStepOnce
 
 # Durability and proven outcomes
 
@@ -668,10 +668,10 @@ audit accepts two retries of one attempt:
 
 hint suggests a new step:
   guarantee: After an attempt ends in a retryable state
-  file: cmd/effectd/hints_effect.go
+  file: cmd/effectd/internal/cli/hints_effect.go
   old: '"submit the same request with --retry " + step'
   new: newStepHint
-  test: cmd/effectd.TestHintDependsOnAttemptOutcome
+  test: cmd/effectd/internal/cli.TestHintDependsOnAttemptOutcome
 
 dropped step vanishes at collection:
   guarantee: A step that ends without its action
@@ -720,7 +720,7 @@ retry overtakes a denied correction:
   file: embedded/retrycheck.go
   old: "case newest.Denial != nil &&"
   new: "case false &&"
-  test: cmd/effectd.TestRetryLeavesWorkThatItsProducerHasTakenUp
+  test: cmd/effectd/internal/e2e.TestRetryLeavesWorkThatItsProducerHasTakenUp
 
 lost permit counts as a decision:
   guarantee: Work that has lost only its permit
@@ -1227,7 +1227,7 @@ new ledger limits permits:
   file: aggregate/permit.go
   old: limits.PermitTTLMS == 0 && h.CreatedIn < 5
   new: limits.PermitTTLMS == 0
-  test: cmd/effectd.TestPaymentsWaitThroughOutageAndRestart
+  test: cmd/effectd/internal/e2e.TestPaymentsWaitThroughOutageAndRestart
 
 upgrade lifts the permit TTL:
   guarantee: A ledger that was created before log format 5
@@ -1363,10 +1363,10 @@ anchor of another store is accepted:
 
 old evidence reaches the replacement:
   guarantee: A repeated `settle --step` or `correct --step` does not reach a later attempt
-  file: cmd/effectd/effectref_evidence.go
+  file: cmd/effectd/internal/effects/effectref_evidence.go
   old: "recorded == stated"
   new: "recorded == citation{}"
-  test: cmd/effectd.TestOldEvidenceDoesNotReachTheReplacement
+  test: cmd/effectd/internal/e2e.TestOldEvidenceDoesNotReachTheReplacement
 
 unlike row settles:
   guarantee: "`match` settles nothing from a row that is unlike the rows that agree"
@@ -1415,7 +1415,7 @@ dev overlooks an invalid file:
   file: embedded/internal/devmode/firstcall.go
   old: "|| declaration.Match("
   new: "&& declaration.Match("
-  test: cmd/effectd.TestDevFollowsAProjectIntoProduction
+  test: cmd/effectd/internal/e2e.TestDevFollowsAProjectIntoProduction
 
 copy needs no confirmation:
   guarantee: A copy of a ledger writes and sends nothing
@@ -1429,14 +1429,14 @@ copy takes the backup:
   file: embedded/internal/trust/copy.go
   old: "return !hasSameFiles || site.PathExists(recorded.Path)"
   new: "return hasSameFiles"
-  test: cmd/effectd.TestRemediesOfCopyLeaveTheOriginalAlone
+  test: cmd/effectd/internal/e2e.TestRemediesOfCopyLeaveTheOriginalAlone
 
 rollback in place is missed:
   guarantee: A copy of a ledger writes and sends nothing
   file: embedded/internal/trust/place.go
   old: "!isShared && reached > head.Seq"
   new: "isShared && reached > head.Seq"
-  test: cmd/effectd.TestEveryStateHasOneVerdictAndAWayOut
+  test: cmd/effectd/internal/e2e.TestEveryStateHasOneVerdictAndAWayOut
 
 kept queue counts as current:
   guarantee: A restored queue does not revive a denied request

@@ -1,9 +1,0 @@
-package main
-
-import "github.com/effectd/effectd/cmd/effectd/internal/workstation"
-
-// OpenBrowser opens url if a desktop is available. It ignores errors, because the caller also
-// prints the link.
-func (e *env) OpenBrowser(url string) {
-	workstation.Env(e.Getenv).Browser().Open(url)
-}

@@ -1,6 +1,0 @@
-package main
-
-// An optionalEffectRef is for a command that can also select effects in another way, and validates
-// the reference itself. kong calls Validate on exported embedded fields, but does not look into
-// unexported ones.
-type optionalEffectRef struct{ effectRef }

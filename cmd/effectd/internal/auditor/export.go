@@ -1,0 +1,195 @@
+package auditor
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sort"
+
+	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// ExportCmd writes the log as JSON Lines. Each line contains the exact stored bytes of one entry.
+type ExportCmd struct {
+	cli.LogSourceFlags
+	Out    string `short:"o" placeholder:"FILE" type:"path" help:"File to write to (default: standard output). The output is compressed if the name ends in .gz or .zst. If the file already contains an export, new entries are appended to it."`
+	From   string `placeholder:"SEQ|TIME|1h" help:"Where to start: an entry number, a time, or a duration (for example, 1h means one hour ago)."`
+	Until  string `placeholder:"SEQ|TIME|1h" help:"Where to stop: an entry number, a time, or a duration (for example, 1h means one hour ago)."`
+	Tenant string `placeholder:"NAME" help:"Export only entries that contain an event for this tenant. Entries are always written in full."`
+	Effect string `placeholder:"ID" help:"Export this effect's passport instead of the log. A passport contains the effect's events and proof that they are in the log."`
+
+	from, until replay.Point
+}
+
+// exportResult is the command's JSON output.
+type exportResult struct {
+	File    string `json:"file"`
+	Entries int64  `json:"entries"`
+	Events  int    `json:"events,omitzero"` // set only when exporting a passport
+	// First and Last are sequence numbers, or 0 if nothing was written
+	First uint64 `json:"first,omitzero"`
+	Last  uint64 `json:"last,omitzero"`
+}
+
+// Run implements the command.
+func (c *ExportCmd) Run(e *cli.Env) error {
+	if c.Effect != "" {
+		return c.exportPassport(e)
+	}
+	var err error
+	if c.from, err = cli.ParseReplayPoint("--from", c.From, e.Now()); err != nil {
+		return err
+	}
+	if c.until, err = cli.ParseReplayPoint("--until", c.Until, e.Now()); err != nil {
+		return err
+	}
+	entries, err := c.Open(e)
+	if err != nil {
+		return err
+	}
+	defer entries.Close()
+	if c.Out == "" {
+		return c.writeEntries(e, entries, 0, lineWriter{e.Out}, &exportResult{})
+	}
+	_, absent := os.Lstat(c.Out)
+	file, err := archive.Append(c.Out)
+	if err != nil {
+		return fmt.Errorf("--out: %w", err)
+	}
+	done := exportResult{File: c.Out}
+	from, err := c.findResumePoint(e, entries, file)
+	if err == nil {
+		err = c.writeEntries(e, entries, from, file, &done)
+	}
+	if closeErr := file.Close(); err == nil && closeErr != nil {
+		err = fmt.Errorf("--out: %w", closeErr)
+	}
+	if err != nil {
+		if info, _ := os.Lstat(c.Out); absent != nil && info != nil && info.Size() == 0 {
+			_ = os.Remove(c.Out) // an empty file could be mistaken for a valid export
+		}
+		return err
+	}
+	e.Show(done, func(p *cli.Page) {
+		switch {
+		case done.Entries > 0:
+			p.Line(fmt.Sprintf("%s written to %s (sequence numbers %d to %d).", words.Count(done.Entries, "entry", "entries"), c.Out, done.First, done.Last))
+		case from > 0:
+			p.Line(c.Out + " is already up to date.")
+		default:
+			p.Line("No entries match, so " + c.Out + " is empty.")
+		}
+	})
+	return nil
+}
+
+// A lineWriter appends a newline to each write.
+type lineWriter struct{ w io.Writer }
+
+func (l lineWriter) Write(body []byte) (int, error) {
+	return l.w.Write(append(slices.Clip(body), '\n'))
+}
+
+// findResumePoint verifies that an existing export file was taken from this log, and returns the
+// sequence number of the first entry not yet exported.
+func (c *ExportCmd) findResumePoint(e *cli.Env, entries *logsource.Entries, file *archive.Writer) (uint64, error) {
+	last := file.Last()
+	if last.Seq == 0 {
+		return 0, nil
+	}
+	var first, same events.Stored
+	err := entries.At(e.Ctx, 0, func(s events.Stored) { first = s })
+	if err == nil && first.LedgerID != last.LedgerID {
+		err = clierr.Hint(fmt.Errorf("--out: %s is an export of another ledger", c.Out), "specify another file")
+	}
+	if err == nil {
+		err = entries.At(e.Ctx, last.Seq, func(s events.Stored) { same = s })
+	}
+	if err == nil && same.Seq == 0 && entries.File != nil {
+		err = clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: "this is the last entry in " + c.Out + ", but the log being exported ends before it"}, "export from a newer copy of the log, or "+
+			"specify another file")
+	}
+	if err == nil && same.SHA256 != last.SHA256 {
+		err = &eventlog.Distrust{Seq: last.Seq, Reason: "the entry differs from the last entry in " + c.Out}
+	}
+	if err != nil {
+		return 0, err
+	}
+	return file.Next(), nil
+}
+
+// writeEntries writes the selected entries, starting at the given sequence number.
+func (c *ExportCmd) writeEntries(e *cli.Env, entries *logsource.Entries, from uint64, out io.Writer, done *exportResult) error {
+	bars := cli.NewProgress(e.Err)
+	defer bars.Close()
+	start, err := c.startSeq(e, entries)
+	if err != nil {
+		return err
+	}
+	if from > 0 && start > from {
+		return clierr.Usage(fmt.Sprintf("--from would leave a gap, because %s ends before entry %d", c.Out, from), "omit --from, or specify another file")
+	}
+	return entries.Each(e.Ctx, max(from, start), func(n, total uint64) { bars.UpdateBar("export", n, total) }, func(s events.Stored) error {
+		switch {
+		case c.until.Compare(&s) > 0:
+			return logsource.ErrStop
+		case c.From != "" && c.from.Compare(&s) < 0 || !c.matchesTenant(&s):
+			return nil
+		}
+		if _, err := out.Write(s.Body); err != nil {
+			return err
+		}
+		if done.Entries++; done.First == 0 {
+			done.First = s.Seq
+		}
+		done.Last = s.Seq
+		return nil
+	})
+}
+
+func (c *ExportCmd) matchesTenant(s *events.Stored) bool {
+	return c.Tenant == "" || slices.ContainsFunc(s.Events, func(ev events.Event) bool { return string(ev.Tenant) == c.Tenant })
+}
+
+// startSeq returns the sequence number of the first entry to read. If the source is a log, it
+// searches the log for the --from point. An export file cannot be searched by time, so it has to be
+// scanned from the beginning.
+func (c *ExportCmd) startSeq(e *cli.Env, entries *logsource.Entries) (uint64, error) {
+	if entries.Log == nil || c.From == "" {
+		return c.from.Entry(), nil
+	}
+	return findFirstEntryAtOrAfter(e.Ctx, entries.Log, c.from)
+}
+
+// findFirstEntryAtOrAfter returns the sequence number of the first entry at or after the given log
+// position or time.
+func findFirstEntryAtOrAfter(ctx context.Context, log eventlog.Log, at replay.Point) (uint64, error) {
+	if at.Entry() > 0 {
+		return at.Entry(), nil
+	}
+	last, err := log.Last(ctx)
+	if err != nil {
+		return 0, err
+	}
+	found := sort.Search(int(last), func(i int) bool {
+		if err != nil {
+			return true
+		}
+		var s []events.Stored
+		s, err = log.Read(ctx, uint64(i)+1, 1)
+		if err == nil && len(s) == 0 {
+			err = eventlog.ErrUnavailable
+		}
+		return err != nil || at.Compare(&s[0]) >= 0
+	})
+	return uint64(found) + 1, err
+}

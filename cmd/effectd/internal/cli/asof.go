@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/verify"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+)
+
+// AsOfFlag holds the --as-of flag, which makes a read command show a past state by replaying the
+// log up to a given point. The flag requires an auditor's key, and it exposes the data of all
+// tenants.
+type AsOfFlag struct {
+	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Replay the log to show a past state. Specify a log position, a time, or a duration such as 1h for one hour ago."`
+}
+
+// LoadState returns the ledger state at the log position or time given by --as-of.
+func (a *AsOfFlag) LoadState(e *Env, t Target) (replay.Moment, *eventlog.Distrust, error) {
+	return (&LogSourceFlags{Target: t}).LoadStateFromFlag(e, "--as-of", a.AsOf)
+}
+
+// LoadStates returns the ledger state at each of the given log positions or times. If the log is
+// damaged before one of those points, LoadStates returns the last readable state instead, along
+// with a description of the damage.
+func (s *LogSourceFlags) LoadStates(e *Env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
+	return s.FoldLog(e, replay.New(points...))
+}
+
+// FoldLog reads the log into fold, and returns the resulting states and any damage that it found.
+func (s *LogSourceFlags) FoldLog(e *Env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
+	if !s.IsOwner { // a restore must fit on a machine that is sized for the node
+		RaiseMemoryLimitForReplay()
+	}
+	var scratchErr error
+	scratch := home.ScratchStore()
+	fold.Relieve = func(state *aggregate.State) error {
+		scratchErr = verify.HintScratchSpace(scratch.Relieve(state))
+		return scratchErr
+	}
+	e.AddCleanup(func() error {
+		err := firstReadError(fold.Cut())
+		return errors.Join(err, scratch.Close())
+	})
+	err := s.Read(e, "replay", func(stored *events.Stored) (bool, error) {
+		err := fold.Entry(stored)
+		var beyond *replay.BeyondError
+		if err != nil && scratchErr == nil && !errors.As(err, &beyond) {
+			err = &eventlog.Distrust{Reason: err.Error(), Seq: stored.Seq}
+		}
+		return !fold.Done(), err
+	})
+	var damage *eventlog.Distrust
+	if errors.As(err, &damage) {
+		return fold.Cut(), damage, nil
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	moments, err := fold.Moments()
+	return moments, nil, err
+}
+
+// firstReadError returns the first error that occurred while reading a record from any of the given
+// states. If there is such an error, the output that was produced from those states is incomplete.
+func firstReadError(moments []replay.Moment) error {
+	for _, m := range moments {
+		if err := m.State.Unread(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LoadStateFromFlag returns the ledger state at the log position or time given by a flag's value.
+func (s *LogSourceFlags) LoadStateFromFlag(e *Env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
+	point, err := ParseReplayPoint(flag, text, e.Now())
+	if err != nil {
+		return replay.Moment{}, nil, err
+	}
+	moments, damage, err := s.LoadStates(e, point)
+	if err != nil {
+		return replay.Moment{}, nil, err
+	}
+	return moments[0], damage, nil
+}
+
+// ReportDamage prints the position at which the log became unreadable, and returns an error that
+// carries the exit code. It returns nil if d is nil. Call it after printing the output for the
+// readable part of the log.
+func (e *Env) ReportDamage(d *eventlog.Distrust) error {
+	if d == nil {
+		return nil
+	}
+	refusal, code := ClassifyError(d)
+	next := "for details, run effectd verify"
+	if d.Newer {
+		next = clierr.StartNewer
+	}
+	if d.Seq > 0 {
+		next = "the output only covers the part of the log before entry " + words.Number(int64(d.Seq)) + "; " + next
+	}
+	e.printError(refusal, true, next)
+	return code
+}
+
+// DerefAll returns the values that the items point to.
+func DerefAll[T any](items []*T) []T {
+	out := make([]T, 0, len(items))
+	for x := range slices.Values(items) {
+		out = append(out, *x)
+	}
+	return out
+}

@@ -1,0 +1,289 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A HintTemplate is a hint that may contain placeholders. It must be built from constants only,
+// because a user's value, such as the run ID PAY-RUN-7, would be expanded too.
+type HintTemplate string
+
+// Placeholders maps the placeholders in hints, such as EFFECT and TASK, to the current command's
+// values, so that the user can run a hint as printed.
+type Placeholders map[string]string
+
+// placeholderByArg maps the names of arguments and flags to their placeholders.
+var placeholderByArg = map[string]string{"effect": "EFFECT", "task": "TASK", "parent": "PARENT", "operation": "OPERATION", "run": "RUN", "run-id": "RUN", "step": "STEP"}
+
+// CollectPlaceholders returns the values to substitute for the placeholders in a hint. They are
+// taken from the command line and, if x is not nil, from that effect.
+func (e *Env) CollectPlaceholders(x *wire.Effect) Placeholders {
+	n := Placeholders{}
+	if e.Command != nil {
+		n["COMMAND"] = strings.TrimPrefix(e.Command.FullPath(), "effectd ")
+		for _, v := range e.Command.Positional {
+			n.setFromArg(v)
+		}
+		for _, f := range e.Command.Flags {
+			n.setFromArg(f.Value)
+		}
+	}
+	if n["EFFECT"] == "" && n["RUN"] != "" && n["STEP"] != "" {
+		n["EFFECT"] = "--run-id " + n["RUN"] + " --step " + n["STEP"]
+	}
+	if x != nil {
+		n.set("EFFECT", string(x.EffectID))
+		n.set("TASK", string(x.TaskID))
+		n.set("RUN", string(x.RunID))
+		n.set("STEP", OriginalCausalID(x))
+	}
+	if e.Producer != "" { // A hint may suggest adding this producer to the task's holders.
+		n["TENANT/NAME"] = string(e.Producer)
+	}
+	return n
+}
+
+func (p Placeholders) setFromArg(v *kong.Value) {
+	if v.Name == "version" && v.Target.Kind() == reflect.Int64 && v.Target.Int() != 0 {
+		p["VERSION"] = fmt.Sprintf("v%d", v.Target.Int())
+	}
+	if word, value := placeholderByArg[v.Name], reflect.Indirect(v.Target); word != "" && value.Kind() == reflect.String {
+		p.set(word, value.String())
+	}
+}
+
+// set shell-quotes value and stores it for the given placeholder. Empty values are ignored.
+func (p Placeholders) set(word, value string) {
+	if value != "" {
+		p[word] = display.ShellWord(value)
+	}
+}
+
+var placeholderPattern = regexp.MustCompile(`\b(TENANT/NAME|[A-Z]+)\b`)
+
+// Expand substitutes the values into a hint. A placeholder without a value is left unchanged.
+func (p Placeholders) Expand(hint HintTemplate) string {
+	return placeholderPattern.ReplaceAllStringFunc(string(hint), func(word string) string {
+		if value := p[word]; value != "" {
+			return value
+		}
+		return word
+	})
+}
+
+// placeholderByField maps the fields of a request to their placeholders.
+var placeholderByField = map[string]string{"effect_id": "EFFECT", "task_id": "TASK", "under": "TASK", "parent": "PARENT", "operation": "OPERATION", "run_id": "RUN"}
+
+// addMissingObjectName appends the name of the missing object to a not-found error.
+func (p Placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
+	switch refusal.Code {
+	case wire.UnknownEffect, wire.UnknownTask, wire.UnknownOperation, wire.UnknownRun:
+	default:
+		return refusal
+	}
+	name := p[placeholderByField[refusal.Field]]
+	if name == "" || refusal.Request != nil {
+		return refusal
+	}
+	switch refusal.Code {
+	case wire.UnknownRun:
+		if p["COMMAND"] == "submit" || p["COMMAND"] == "prepare" { // the run exists, and belongs to another user
+			return refusal
+		}
+	case wire.UnknownTask:
+		p["TASK"] = name // the hint must refer to the missing task, which may be the parent task
+	case wire.UnknownOperation:
+		name = strings.TrimSpace(name + " " + p["VERSION"])
+	}
+	detailed := *refusal
+	detailed.Message += ": " + name
+	return &detailed
+}
+
+// PrintErrorWithHint prints an error followed by the suggested next step.
+func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
+	n := e.CollectPlaceholders(refusal.Effect)
+	detailed := n.addMissingObjectName(refusal)
+	short := cmp.Or(refusal.Shortfall, &events.Shortfall{}) // an older node sends none
+	n["OWN"] = cmp.Or(n["TASK"], "TASK")                    // its holder may be unable to read the ancestor that lacks the amount
+	if short.Kind == events.ShortfallParent {
+		n.set("PARENT", string(short.TaskID))
+	} else {
+		n.set("TASK", string(short.TaskID))
+	}
+	if refusal.Code == wire.BudgetExceeded && events.ValidToken(refusal.Field) {
+		n.set("UNIT", refusal.Field)
+	}
+	n.set("UNIT", string(short.Unit))
+	next := n.adviceForError(err, refusal)
+	switch remote := remoteAdviceByCode[refusal.Code]; {
+	case remote != "" && next == n.Expand(adviceByCode[refusal.Code]) && e.isRemote():
+		next = remote
+	case short.Kind == events.ShortfallParent:
+		next = n.Expand("lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N")
+	case refusal.Code == wire.BudgetExceeded && n["COMMAND"] == "task amend":
+		next = "--budget is the new total, which includes the amounts that are already spent and reserved"
+	case refusal.Code == wire.UnknownTask && (RoleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
+		next = "list the tasks: effectd task tree"
+	}
+	// Suggest `effectd init` only if the user did not specify a directory. If they did, the path is
+	// probably mistyped, and creating a new ledger there would hide the mistake.
+	if next == clierr.SpecifyDirectory && !e.HasDataFlag() {
+		if dir := e.findStateLedger(); dir != "" {
+			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + display.ShellWord(dir) + "; for another ledger, " + next
+		} else {
+			next += "; to create a new ledger, run: effectd init"
+		}
+	}
+	e.printError(detailed, !errors.As(err, new(*wire.Error)), next)
+}
+
+// isRemote reports whether the command connects as a user who may have no data directory.
+func (e *Env) isRemote() bool {
+	if e.Command == nil {
+		return false
+	}
+	t, ok := e.Command.Target.Addr().Interface().(interface{ Resolver() connect.Target })
+	return ok && t.Resolver().IsRemote()
+}
+
+// rememberProducer records the requesting producer for use in hints.
+func (e *Env) rememberProducer(role events.Role, who connect.Identity) {
+	if role == events.RoleProducer {
+		e.Producer = events.ActorOf(who.Tenant, who.Principal)
+	}
+}
+
+// When a hint suggests a command, the current command's connection flags are added to it, so that
+// the user can run the suggested command exactly as printed.
+
+// inheritedFlagNames lists the flags that are copied into the commands that hints suggest. These
+// are the flags that select the ledger and the user.
+var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "creds", "tls-ca", "tls-cert", "tls-key", "js-domain", "api-url", "api-token-file"}
+
+// inheritedFlags returns the connection flags that are set on the command line. It skips --data for
+// the `join` command, because the new data directory is unusable until `join` succeeds.
+func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
+	joins := slices.ContainsFunc(path, func(p *kong.Path) bool { return p.Command != nil && p.Command.Name == "join" })
+	for _, p := range path {
+		if p.Flag != nil && !p.Resolved && slices.Contains(inheritedFlagNames, p.Flag.Name) && !slices.Contains(given, p.Flag) && !(joins && p.Flag.Name == "data") {
+			given = append(given, p.Flag)
+		}
+	}
+	return given
+}
+
+// RoleByCommand maps each command that requires one particular role to that role. Commands that are
+// not listed either can be run by several roles or do not require a user at all.
+var RoleByCommand = map[string]events.Role{
+	"submit": events.RoleProducer, "prepare": events.RoleProducer, "admit": events.RoleProducer, "withdraw": events.RoleProducer,
+	"run cancel": events.RoleProducer, "run finish": events.RoleProducer, "mcp": events.RoleProducer, "once": events.RoleProducer,
+	"pending": events.RoleApprover, "approve": events.RoleApprover, "deny": events.RoleApprover,
+	"task open": events.RoleOperator, "task amend": events.RoleOperator, "task close": events.RoleOperator, "revoke": events.RoleOperator, "reconcile": events.RoleOperator,
+	"match": events.RoleOperator, "retry": events.RoleOperator, "dismiss": events.RoleOperator,
+	"settle": events.RoleOperator, "correct": events.RoleOperator, "acknowledge": events.RoleOperator, "ledger confirm-clock": events.RoleOperator,
+	"ledger upgrade": events.RoleOperator, "payload shred": events.RoleOperator,
+	"pause": events.RoleOperator, "resume": events.RoleOperator, "archive run": events.RoleOperator,
+	"policy show": events.RoleAuditor, "watch": events.RoleAuditor, "verify": events.RoleAuditor, "replay": events.RoleAuditor,
+	"diff": events.RoleAuditor, "export": events.RoleAuditor, "witness": events.RoleAuditor,
+}
+
+var effectdCommandPattern = regexp.MustCompile(`\beffectd(?: [a-z][a-z-]*)+`)
+
+// quotedValuePattern matches a value that [display.ShellWord] has quoted. Unlike an apostrophe, the
+// opening quote does not follow a letter.
+var quotedValuePattern = regexp.MustCompile(`\B'[^'\n]*'(?:\\''[^'\n]*')*\B`)
+
+// maskQuotedValues overwrites the quoted values in text, without changing its length.
+func maskQuotedValues(text string) string {
+	return quotedValuePattern.ReplaceAllStringFunc(text, func(value string) string { return strings.Repeat("'", len(value)) })
+}
+
+// AddInheritedFlags adds the inherited flags to each command in text. It skips quoted values, which
+// belong to the user, and lines that start with + or -, because they may belong to a diff.
+func (e *Env) AddInheritedFlags(text string) string {
+	if len(e.ConnectionFlags) == 0 {
+		return text
+	}
+	var out strings.Builder
+	done := 0
+	masked := maskQuotedValues(text)
+	for _, at := range effectdCommandPattern.FindAllStringIndex(masked, -1) {
+		line := strings.TrimSpace(text[strings.LastIndexByte(text[:at[0]], '\n')+1 : at[0]])
+		command, length := e.FindCommand(text[at[0]:at[1]])
+		if command == nil || strings.HasPrefix(line, "+") || strings.HasPrefix(line, "-") {
+			continue
+		}
+		end := at[0] + length
+		out.WriteString(text[done:end] + e.formatInheritedFlags(command, masked[end:]))
+		done = end
+	}
+	return out.String() + text[done:]
+}
+
+// formatInheritedFlags returns the inherited flags to add to a command, omitting any flag that
+// already appears in the text after the command.
+func (e *Env) formatInheritedFlags(command *kong.Node, follows string) (flags string) {
+	if next := effectdCommandPattern.FindStringIndex(follows); next != nil {
+		follows = follows[:next[0]]
+	}
+	follows, _, _ = strings.Cut(follows, ";")
+	if strings.HasPrefix(follows, " --help") {
+		return ""
+	}
+	role := RoleByCommand[command.Path()]
+	needsOtherRole := role != "" && role != e.inferRole()
+	for _, f := range e.ConnectionFlags {
+		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
+		switch {
+		case strings.Contains(follows, " --"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
+		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
+			// Omit the flag, because auditor commands read the log itself instead of using the HTTP
+			// API.
+		case (f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file") && needsOtherRole:
+			flags += " --" + f.Name + " FILE"
+		default:
+			flags += " --" + f.Name + " " + display.ShellWord(f.Target.String())
+		}
+	}
+	return flags
+}
+
+// isConnectionFlag reports whether f is a client connection flag, as opposed to a node flag with
+// the same name.
+func isConnectionFlag(f *kong.Flag) bool { return f.Group != nil && f.Group.Key == ConnectionGroup }
+
+// inferRole infers the caller's role from the command line.
+func (e *Env) inferRole() events.Role {
+	for _, f := range e.ConnectionFlags {
+		name := f.Target.String()
+		switch f.Name {
+		case "as":
+			name = name[strings.LastIndexByte(name, '/')+1:]
+		case "nkey", "creds":
+			name = strings.TrimSuffix(filepath.Base(name), filepath.Ext(name))
+		default:
+			continue
+		}
+		switch role := events.Role(name); role { // `init` names each default user after its role
+		case events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor:
+			return role
+		}
+	}
+	return RoleByCommand[e.Command.Path()]
+}

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// If an effect may have happened, or could still happen, no hint suggests submitting it again as a
+// new step.
+func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
+	t.Parallel()
+	for code := range adviceByCode {
+		for _, x := range []wire.Effect{
+			{State: wire.StateAdmitted},
+			{State: wire.StateDispatched},
+			{State: wire.StateUnknown},
+			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
+			{State: wire.StateSettled, Outcome: events.OutcomePartial},
+			{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Operation: "charge", StepInDoubt: true},
+			{State: wire.StateRefused, Reason: events.ReasonExpired, Operation: "charge", StepInDoubt: true},
+			{State: wire.StateRefused}, // collected
+		} {
+			x.EffectID, x.TaskID = "E", "shop"
+			says := Placeholders{}.adviceForRefusal(&wire.Error{Code: code, Effect: &x})
+			for _, leads := range []string{"another --", "another run", "new step", "open another", "open a new", "new --"} {
+				if strings.Contains(says, leads) {
+					t.Errorf("%s for an effect that is %s %s: %s", code, x.State, x.Outcome, says)
+				}
+			}
+		}
+	}
+}
+
+// A step whose task has ended can still be retried under another task, which would pay it twice.
+func TestNewStepHintWarnsAgainstARetry(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []events.Reason{events.ReasonExpired, events.ReasonNotSent, events.ReasonClassified} {
+		x := wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Reason: reason, Advice: wire.AdviceNewStep}
+		if got := adviceHint(&x); !strings.Contains(got, "do not also retry") {
+			t.Errorf("hint after %s = %q, want a warning against a retry", reason, got)
+		}
+	}
+}
+
+func TestHintDependsOnAttemptOutcome(t *testing.T) {
+	t.Parallel()
+	for want, x := range map[string]wire.Effect{
+		"--retry --run-id r --step 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
+		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2"},
+		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500},
+		"effectd get LATER":               {State: wire.StateRefused, LatestAttempt: "LATER"},
+		"may have happened":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
+	} {
+		x.RunID = "r"
+		for code := range EffectStateCodes {
+			if got := (Placeholders{}).adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
+				t.Errorf("%s: got %q, want %q", code, got, want)
+			}
+		}
+	}
+}
+
+func TestCallBeforeGapHasARemedy(t *testing.T) {
+	t.Parallel()
+	x := wire.Effect{EffectID: "E", ByCaller: true, State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceAskOperator}
+	for why, want := range map[string]bool{"it is older than a gap in the ledger's history": true, "": false} {
+		x.NotReplaceable = why
+		if got := adviceHint(&x); strings.Contains(got, "new key; then run: effectd dismiss E") != want {
+			t.Errorf("hint = %q, want a new key and a dismissal = %v", got, want)
+		}
+	}
+}

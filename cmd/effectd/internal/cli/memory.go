@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/events/wait"
+)
+
+// The heap may grow to five times its live size between garbage collections, subject to a soft
+// memory limit. The limit is at least memoryFloor, and grows with the live heap. The floor leaves
+// room within 256 MiB for the program's own pages, about 60 MiB, and for overshoot.
+const (
+	gcPercent       = 400
+	runtimeOverhead = 20 << 20 // allowance for stacks and the runtime's own data
+)
+
+var memoryFloor atomic.Int64
+
+func init() { memoryFloor.Store(172 << 20) }
+
+// RaiseMemoryLimitForReplay raises the memory limit for commands that read the entire log, to
+// reduce garbage collection overhead.
+func RaiseMemoryLimitForReplay() { SetMemoryFloor(576 << 20) }
+
+// SetMemoryFloor sets the lowest memory limit that StartMemoryLimiter applies.
+func SetMemoryFloor(bytes int64) { memoryFloor.Store(bytes) }
+
+// StartMemoryLimiter periodically adjusts the runtime's soft memory limit based on the live heap
+// size. It does nothing if GOGC or GOMEMLIMIT is set.
+func StartMemoryLimiter() {
+	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	debug.SetGCPercent(gcPercent)
+	debug.SetMemoryLimit(memoryFloor.Load())
+	go func() {
+		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
+		for limit := memoryFloor.Load(); ; time.Sleep(wait.UntilTick(time.Second)) {
+			metrics.Read(heap)
+			needed := memoryLimitForHeap(int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64()))
+			// Changing the limit briefly stops the world. The live heap changes only with a collection.
+			if want := max(memoryFloor.Load(), needed); want != limit {
+				limit = want
+				debug.SetMemoryLimit(limit)
+			}
+		}
+	}()
+}
+
+// memoryLimitForHeap returns a memory limit that leaves enough headroom for garbage between
+// collections. The cost of a collection depends on the part of the heap that contains pointers, so
+// plain byte buffers, such as the NATS server's block caches, need less headroom than other data.
+func memoryLimitForHeap(live, scannable int64) int64 {
+	return live + max(live/4, min(scannable, live)/2) + runtimeOverhead
+}

@@ -1,0 +1,195 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// SingleLineJSON holds the options for encoding JSON deterministically on a single line, which
+// matches the encoding that the wire protocol uses.
+var SingleLineJSON = json.JoinOptions(json.Deterministic(true), jsontext.Multiline(false))
+
+// PrintJSON prints v, a wire protocol object, as a single line of JSON (invariant M2).
+func (e *Env) PrintJSON(v any) {
+	text, err := json.Marshal(v, SingleLineJSON)
+	if err != nil {
+		panic(fmt.Sprintf("encode %T: %v", v, err)) // a programming error
+	}
+	e.Printf("%s", text)
+}
+
+// Show prints v as JSON if --json is set. Otherwise it calls the given function to print a table.
+func (e *Env) Show(v any, table func(*Page)) {
+	if e.JSON {
+		e.PrintJSON(v)
+		return
+	}
+	e.PrintPage(table)
+}
+
+// PrintPage calls write to fill in a new page, and then prints the page to standard output with its
+// columns aligned.
+func (e *Env) PrintPage(write func(*Page)) { e.writePage(e.Out, write) }
+
+// NotePage is like [Env.PrintPage] for standard error.
+func (e *Env) NotePage(write func(*Page)) { e.writePage(e.Err, write) }
+
+func (e *Env) writePage(w io.Writer, write func(*Page)) {
+	p := e.NewPage(w)
+	write(p)
+	p.Flush()
+}
+
+// Printf prints a formatted line to standard output. It ignores write errors, because the
+// [ErrorRecordingWriter] that wraps standard output records them.
+func (e *Env) Printf(format string, args ...any) { _, _ = fmt.Fprintf(e.Out, format+"\n", args...) }
+
+// Note prints a human-readable message to standard error (invariant M3). If the message suggests an
+// effectd command, note adds the current command's connection flags to the suggestion.
+func (e *Env) Note(format string, args ...any) {
+	text := e.AddInheritedFlags(fmt.Sprintf(format, args...))
+	if e.hasColor(e.Err) {
+		text = colorNote(text)
+	}
+	_, _ = io.WriteString(e.Err, text+"\n")
+}
+
+// An ErrorRecordingWriter wraps standard output and records the first write error, so that the exit
+// code can report the failure.
+type ErrorRecordingWriter struct {
+	W   io.Writer
+	err error
+}
+
+// IsOutputBroken reports whether a write to standard output has failed.
+func (e *Env) IsOutputBroken() bool {
+	s, ok := e.Out.(*ErrorRecordingWriter)
+	return ok && s.err != nil
+}
+
+func (s *ErrorRecordingWriter) Write(p []byte) (int, error) {
+	if s.err != nil {
+		return 0, s.err
+	}
+	n, err := s.W.Write(p)
+	s.err = err
+	return n, err
+}
+
+// A Page prints aligned tables and name-value lists. On a terminal, cells are wrapped to fit the
+// terminal's width where possible.
+type Page struct {
+	Out      io.Writer
+	Width    int // 0 means unlimited
+	Rows     [][]string
+	addFlags func(string) string // optional; see [Env.AddInheritedFlags]
+	Units    func() words.Units  // optional; see [Env.Units]
+	// Operations is optional. It returns the registered operations, or nil if they cannot be listed.
+	Operations func() []wire.Operation
+	hasColor   bool
+}
+
+// NewPage returns a page without connection flags, currencies or colors.
+func NewPage(w io.Writer) *Page { return &Page{Out: w, Width: terminalWidth(w)} }
+
+// NewPage returns a page that uses the command's connection flags, currencies and colors.
+func (e *Env) NewPage(w io.Writer) *Page {
+	p := NewPage(w)
+	p.addFlags, p.Units, p.hasColor = e.AddInheritedFlags, e.Units, e.hasColor(w)
+	p.Operations = sync.OnceValue(e.lookUpOperations)
+	return p
+}
+
+// Row adds a row to the current table. Empty cells at the end of the row are dropped, so the line
+// is not padded with trailing spaces.
+func (p *Page) Row(cells ...string) {
+	for i, c := range cells {
+		cells[i] = Sanitize(c)
+	}
+	p.Rows = append(p.Rows, cells)
+}
+
+// Field adds a name and its value, unless the value is empty.
+func (p *Page) Field(name, value string) {
+	if value != "" {
+		p.Row(name, value)
+	}
+}
+
+// Line flushes the current table and prints text on a separate line.
+func (p *Page) Line(text string) {
+	p.Flush()
+	_, _ = io.WriteString(p.Out, Sanitize(text)+"\n")
+}
+
+// AddConnectionFlags returns text with the current command's connection flags added to every
+// effectd command that the text suggests.
+func (p *Page) AddConnectionFlags(text string) string {
+	if p.addFlags == nil {
+		return text
+	}
+	return p.addFlags(text)
+}
+
+// Flush prints the current table and starts a new one.
+func (p *Page) Flush() {
+	wrapped := wrapTable(p.Rows, p.Width)
+	var columns []int
+	for _, lines := range wrapped {
+		for _, cells := range lines {
+			for i, cell := range cells {
+				if i == len(columns) {
+					columns = append(columns, 0)
+				}
+				// The last text of a line needs no padding, but wrapped text must stay in its column.
+				if len(lines) > 1 || strings.Join(cells[i+1:], "") != "" {
+					columns[i] = max(columns[i], textWidth(cell))
+				}
+			}
+		}
+	}
+	var out strings.Builder
+	for row, lines := range wrapped {
+		for _, cells := range lines {
+			padding := 0
+			for i, cell := range cells {
+				if cell != "" {
+					s := plain
+					if p.hasColor {
+						s = cellStyle(p.Rows, row, i)
+					}
+					out.WriteString(strings.Repeat(" ", padding) + s.apply(cell))
+					padding = 0
+				}
+				padding += columns[i] - textWidth(cell) + columnGap
+			}
+			out.WriteByte('\n')
+		}
+	}
+	if out.Len() > 0 {
+		_, _ = io.WriteString(p.Out, out.String())
+	}
+	p.Rows = nil
+}
+
+// Sanitize escapes untrusted text, so that it cannot control the terminal, break columns, change
+// the reading direction or imitate other text.
+func Sanitize(s string) string { return policy.Legible(s) }
+
+// CheckCSV returns an error if both --csv and --json are set.
+func CheckCSV(e *Env, csv bool) error {
+	if csv && e.JSON {
+		return clierr.Usage("--csv and --json cannot be combined", "choose one format")
+	}
+	return nil
+}

@@ -1,0 +1,119 @@
+package cli
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+)
+
+// Confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
+// unless --yes is set. If standard input is empty and is not a terminal, confirm assumes that the
+// answer is yes, because scripts for released versions rely on that.
+func (e *Env) Confirm(yes bool, show func(*Page)) error {
+	if yes && e.JSON {
+		return nil
+	}
+	e.NotePage(show)
+	if yes {
+		return nil
+	}
+	answer, err := e.Prompt("Sign this?")
+	if answer == "" && errors.Is(err, io.EOF) && !IsTerminal(e.In) {
+		e.Note("yes (assumed, because standard input is empty and is not a terminal)")
+		e.Note("warning: signing without confirmation although --yes is missing; in a script, pass --yes")
+		return nil
+	}
+	return CheckAnswer(answer, "nothing was signed")
+}
+
+// RequireConsent shows what a command would do, and asks unless --yes is set. Empty input is not consent.
+func (e *Env) RequireConsent(yes bool, question string, show func(*Page)) error {
+	e.NotePage(show)
+	if yes {
+		return nil
+	}
+	answer, err := e.Prompt(question)
+	if err != nil {
+		e.Note("")
+	}
+	return CheckAnswer(answer, "nothing was changed")
+}
+
+// YesFlag is the flag of a command that asks before it does something that cannot be undone.
+type YesFlag struct {
+	Yes bool `short:"y" help:"Do not ask for confirmation on a terminal."`
+}
+
+// Asks reports whether the command asks for confirmation. It does so only if a person can see and
+// answer the question, because a script that was started on a terminal would otherwise hang.
+func (f YesFlag) Asks(e *Env) bool {
+	return !f.Yes && !e.JSON && IsTerminal(e.In) && !isBackgroundJob(e.In) && (IsTerminal(e.Err) || !isFile(e.Err))
+}
+
+// isBackgroundJob reports whether another process group controls the terminal, so that a read from it
+// would stop this process.
+func isBackgroundJob(terminal io.Reader) bool {
+	f, ok := terminal.(*os.File)
+	if !ok {
+		return false
+	}
+	group, err := unix.IoctlGetInt(int(f.Fd()), unix.TIOCGPGRP)
+	return err == nil && group != unix.Getpgrp()
+}
+
+// isFile reports whether w is a regular file or a device, rather than a pipe or a socket.
+func isFile(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) == 0
+}
+
+// Ask shows the consequences of a command and asks whether to go on, if [YesFlag.Asks] is true.
+func (f YesFlag) Ask(e *Env, question string, show func(*Page)) error {
+	if !f.Asks(e) {
+		return nil
+	}
+	e.NotePage(show)
+	answer, _ := e.Prompt(question) // an error leaves the answer empty
+	return CheckAnswer(answer, "nothing was changed")
+}
+
+// Prompt asks a question and reads one line. It returns early if the command is interrupted.
+func (e *Env) Prompt(question string) (string, error) {
+	_, _ = fmt.Fprint(e.Err, Sanitize(question)+" [y/N] ")
+	type line struct {
+		text string
+		err  error
+	}
+	read := make(chan line, 1)
+	go func() {
+		text, err := bufio.NewReader(e.In).ReadString('\n')
+		read <- line{text, err}
+	}()
+	select {
+	case l := <-read:
+		return l.text, l.err
+	case <-e.Ctx.Done():
+		e.Note("")
+		return "", e.Ctx.Err()
+	}
+}
+
+// CheckAnswer returns an error unless the answer to a prompt is yes.
+func CheckAnswer(answer, otherwise string) error {
+	switch strings.ToLower(strings.TrimSpace(answer)) {
+	case "y", "yes":
+		return nil
+	}
+	return clierr.Hint(errors.New(otherwise), "answer yes at the prompt, or pass --yes")
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"unicode"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/text/width"
+)
+
+// terminalSize returns the size of the terminal that a stream is connected to, or nil if it is not
+// a terminal.
+func terminalSize(stream any) *unix.Winsize {
+	if s, ok := stream.(*ErrorRecordingWriter); ok {
+		stream = s.W
+	}
+	f, ok := stream.(*os.File)
+	if !ok {
+		return nil
+	}
+	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	if err != nil {
+		return nil
+	}
+	return size
+}
+
+// IsTerminal reports whether a stream is a terminal.
+func IsTerminal(stream any) bool { return terminalSize(stream) != nil }
+
+// terminalWidth returns the terminal's width in columns, or 0 if w is not a terminal.
+func terminalWidth(w io.Writer) int {
+	if size := terminalSize(w); size != nil {
+		return int(size.Col)
+	}
+	return 0
+}
+
+const columnGap = 2 // spaces between columns
+
+// breakPatterns define where a cell may wrap, in order of preference: between words, and then
+// between path segments. IDs and amounts of money are never split, so that users can copy them.
+var breakPatterns = []*regexp.Regexp{regexp.MustCompile(`(?:[A-Z]{3} [−0-9])?[^ ]* *`), regexp.MustCompile(`(?:[A-Z]{3} [−0-9])?[^ /]*[ /]*`)}
+
+// wrapTable wraps cells, starting with the widest columns, until the table fits in width. It
+// returns the lines of each row.
+func wrapTable(rows [][]string, width int) (out [][][]string) {
+	if width == 0 {
+		for _, cells := range rows {
+			out = append(out, [][]string{cells})
+		}
+		return out
+	}
+	var columns []int
+	for _, parts := range breakPatterns {
+		var fits bool
+		if columns, fits = fitColumns(rows, width, parts); fits {
+			return wrapCells(rows, columns, parts)
+		}
+	}
+	return wrapCells(rows, columns, breakPatterns[len(breakPatterns)-1])
+}
+
+// fitColumns computes the column widths, and reports whether the table then fits in width.
+func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int, fits bool) {
+	var minWidths []int
+	for _, cells := range rows {
+		for i, cell := range cells {
+			if i == len(columns) {
+				columns, minWidths = append(columns, 0), append(minWidths, 0)
+			}
+			columns[i] = max(columns[i], textWidth(cell))
+			for _, part := range parts.FindAllString(cell, -1) {
+				minWidths[i] = max(minWidths[i], visibleWidth(part))
+			}
+		}
+	}
+	excess := -width - columnGap
+	for _, c := range columns {
+		excess += c + columnGap
+	}
+	for ; excess > 0; excess-- {
+		widest := -1
+		for i, c := range columns {
+			if c > minWidths[i] && (widest < 0 || c > columns[widest]) {
+				widest = i
+			}
+		}
+		if widest < 0 {
+			return columns, false
+		}
+		columns[widest]--
+	}
+	return columns, true
+}
+
+// visibleWidth is like [textWidth], but ignores trailing spaces.
+func visibleWidth(text string) int { return textWidth(strings.TrimRight(text, " ")) }
+
+// textWidth returns the number of columns that text occupies on a terminal.
+func textWidth(text string) (columns int) {
+	for _, r := range text {
+		switch kind := width.LookupRune(r).Kind(); {
+		case kind == width.EastAsianWide || kind == width.EastAsianFullwidth:
+			columns += 2
+		case !unicode.Is(unicode.Mn, r):
+			columns++
+		}
+	}
+	return columns
+}
+
+// wrapCells wraps each cell that is wider than its column, adding extra lines for the text that does
+// not fit.
+func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][][]string) {
+	for _, cells := range rows {
+		lines := [][]string{make([]string, len(cells))}
+		for i, cell := range cells {
+			at := 0
+			for _, part := range parts.FindAllString(cell, -1) {
+				if line := lines[at][i]; line != "" && visibleWidth(line+part) > columns[i] {
+					if at++; at == len(lines) {
+						lines = append(lines, make([]string, len(cells)))
+					}
+				}
+				lines[at][i] += part
+			}
+		}
+		for _, line := range lines {
+			for i := range line {
+				line[i] = strings.TrimRight(line[i], " ")
+			}
+		}
+		out = append(out, lines)
+	}
+	return out
+}

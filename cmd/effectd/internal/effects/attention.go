@@ -1,0 +1,122 @@
+package effects
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// AttentionCmd shows the work that is not done, not underway and not decided.
+type AttentionCmd struct{ cli.Target }
+
+// Run implements the command.
+func (c *AttentionCmd) Run(e *cli.Env) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		if err := view.CheckAttentionSupport(ctx, l); err != nil {
+			return err
+		}
+		a, err := l.Attention(ctx)
+		if err != nil {
+			return err
+		}
+		e.Show(a, func(p *cli.Page) { printAttention(p, a, e.Now()) })
+		if a.Restricted {
+			e.Note("warning: work that the policy does not let you observe needs attention")
+		}
+		if len(a.Items) > 0 {
+			return cli.ExitRefused
+		}
+		return nil
+	})
+}
+
+func printAttention(p *cli.Page, a wire.Attention, now time.Time) {
+	switch {
+	case len(a.Items) > 0:
+	case a.Restricted:
+		p.Line("nothing that you may see needs attention")
+	default:
+		p.Line("nothing needs attention")
+	}
+	p.Width = 0 // a wrapped command could not be copied
+	for _, item := range a.Items {
+		name, what := cmp.Or(string(item.Operation), "-"), describeItem(p, item)+", since "+formatSince(item.Since, now)
+		if item.Remedy == "" {
+			p.Row(name, what, "→ "+p.AddConnectionFlags(item.Message))
+			continue
+		}
+		p.Row(name, what, "→ "+p.AddConnectionFlags(item.Remedy))
+		if !strings.HasSuffix(item.Message, " "+string(item.Cause)) { // otherwise it adds nothing
+			p.Row("", p.AddConnectionFlags(item.Message))
+		}
+	}
+}
+
+func describeItem(p *cli.Page, item wire.AttentionItem) string {
+	if item.Count == 0 { // the work cannot be counted
+		return string(item.Cause)
+	}
+	text := fmt.Sprintf("%d %s", item.Count, item.Cause)
+	if len(item.Amounts) > 0 {
+		text += ", " + p.Cost(item.Amounts)
+	}
+	return text
+}
+
+func formatSince(at events.Instant, now time.Time) string {
+	if at.Time().Format(time.DateOnly) == now.UTC().Format(time.DateOnly) {
+		return at.Time().Format("15:04 UTC")
+	}
+	return at.Time().Format("2006-01-02 15:04 UTC")
+}
+
+// checkCause refuses a cause that no effect can have.
+func checkCause(ctx context.Context, l *client.Client, cause wire.AttentionCause) error {
+	if hint := hintForRequests[cause]; hint != "" {
+		return clierr.Hint(fmt.Errorf("the cause %s concerns requests that have no effect", cause), "%s", hint)
+	}
+	if cause == "" || isKnownCause(cause) {
+		return nil
+	}
+	a, err := l.Attention(ctx)
+	var current []string
+	for _, item := range a.Items {
+		if item.Cause == cause { // the node may be newer than this program
+			return nil
+		}
+		current = append(current, string(item.Cause))
+	}
+	slices.Sort(current)
+	next := "the current causes are: " + cmp.Or(strings.Join(slices.Compact(current), ", "), "none")
+	if err != nil {
+		next = "to see the current causes, run: effectd list --attention"
+	}
+	return clierr.Usage(fmt.Sprintf("--cause: there is no cause %q", cause), cli.Sanitize(next))
+}
+
+func isKnownCause(cause wire.AttentionCause) bool {
+	named := []wire.AttentionCause{wire.AttentionUnknown, wire.AttentionContradicted, wire.AttentionInDoubt, wire.AttentionPartial,
+		wire.AttentionCharged, wire.AttentionReturned, wire.AttentionUnfinished, wire.AttentionRejected, wire.AttentionNotRetried,
+		wire.AttentionRetrying, wire.AttentionNotAdmitted, wire.AttentionExpiring, wire.AttentionStalled}
+	reasons := []events.Reason{wire.NotDoneFailed, wire.NotDoneKeyReleased, events.ReasonCredentialChanged, events.ReasonContextMismatch,
+		events.ReasonKeyOutdated, events.ReasonNotSent, events.ReasonUnsendable, events.ReasonHistoryMissing}
+	holds := []wire.HeldBy{wire.HeldByRetryAfter, wire.HeldByUnreachable, wire.HeldByFailing, wire.HeldByCredential}
+	return slices.Contains(named, cause) || slices.Contains(reasons, events.Reason(cause)) || slices.Contains(holds, wire.HeldBy(cause)) ||
+		wire.Codes()[wire.Code(cause)] != 0
+}
+
+// hintForRequests tells where the work of the causes without effects is.
+var hintForRequests = map[wire.AttentionCause]string{
+	wire.AttentionDenied: "only its producer can publish a denied request again; to list them, run: effectd denials",
+	wire.AttentionQueued: "a queued request has no effect until it is decided; to see why the queue waits, run: effectd ledger status",
+}

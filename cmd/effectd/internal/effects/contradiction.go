@@ -1,0 +1,94 @@
+package effects
+
+import (
+	"cmp"
+	"strconv"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// printLaterEvidence shows an effect's contradictions, its corrections, and any evidence that could
+// not be applied.
+func printLaterEvidence(p *cli.Page, x *wire.Effect, now time.Time) {
+	for i := range x.Contradicted {
+		status := ""
+		if i >= len(x.Contradicted)-x.ContradictionsOpen {
+			status = "OPEN: "
+		} else if x.Advice != "" { // a node before 0.4.0 does not close contradictions
+			status = "closed: "
+		}
+		p.Field("contradicted", status+describeContradiction(p, &x.Contradicted[i]))
+	}
+	for _, c := range x.Corrections {
+		text := "cost " + p.Cost(c.Cost)
+		if c.JobFinished {
+			text += ", job finished"
+		}
+		if c.ReleaseKey && x.BusinessKey != "" {
+			text += ", business key released"
+		}
+		p.Field("correction "+strconv.Itoa(c.Number), text+"; "+words.Evidence(&c.Evidence)+", "+cli.FormatTime(c.At, now))
+	}
+	if x.LateJob {
+		p.Field("job", "reported after the settlement, and has no result yet")
+	}
+	if u := x.Unapplied; u != nil {
+		why := map[events.UnappliedCause]string{events.UnappliedCollected: "the effect had been collected", events.UnappliedShredded: "the payload had been shredded"}
+		p.Field("not applied", "evidence arrived after "+why[u.Cause]+", "+cli.FormatTime(u.Since, now))
+	}
+}
+
+func describeContradiction(p *cli.Page, c *events.Contradicted) string {
+	text := words.Contradiction(c)
+	if len(c.StatedCost) > 0 {
+		text += "; stated cost " + p.Amounts(c.StatedCost)
+	}
+	return text + "; " + words.Evidence(&c.Evidence)
+}
+
+// printAlarmHints prints how an operator closes the effect's open alarms.
+func printAlarmHints(e *cli.Env, x *wire.Effect) {
+	id := display.ShellWord(string(x.EffectID))
+	switch {
+	case e.JSON:
+	case x.ContradictionsOpen > 0:
+		e.Note("  → later evidence contradicts this effect; an operator can check the service's records, and then correct the cost with "+
+			"effectd correct %s --cost UNIT=N --source TEXT --reference TEXT; or, if the cost is right, close the alarm: effectd acknowledge %[1]s --reason TEXT", id)
+		if x.BusinessKey != "" {
+			e.Note("  → if the action was undone, such as a returned payment, correct the cost to 0 and add --release-key, so that it can be requested again")
+		}
+		if same := cmp.Or(x.BusinessKey, x.Resource); same != "" {
+			e.Note("  → another step may have performed the same action; to check, run: effectd list --search %s", cli.Sanitize(display.ShellWord(same)))
+		}
+	case x.Unapplied != nil:
+		e.Note("  → the recorded outcome may be wrong; an operator can check the service's records, and then clear the warning: "+
+			"effectd acknowledge %s --reason TEXT", id)
+	case x.LateJob:
+		e.Note("  → the job can still perform the action; if its result does not arrive, an operator can check that it has finished, "+
+			"and record that: effectd correct %s --job-finished --source TEXT --reference TEXT", id)
+	}
+}
+
+// printCurrentCost follows a view of an effect's past, such as its history or its receipt, with its
+// current cost and alarms. It prints nothing unless something was recorded after the settlement.
+func printCurrentCost(e *cli.Env, id events.EffectID) {
+	if e.JSON || e.Ledger == nil {
+		return
+	}
+	x, err := e.Ledger.Get(e.Ctx, wire.GetRequest{EffectID: id})
+	if err != nil || len(x.Contradicted)+len(x.Corrections) == 0 && x.Completion == nil && x.Unapplied == nil {
+		return // the view itself is complete, so a failed lookup does not fail the command
+	}
+	e.PrintPage(func(p *cli.Page) {
+		p.Line("")
+		p.Field("state now", words.State(&x))
+		p.Field("cost now", p.Amounts(words.Charged(&x)))
+		printLaterEvidence(p, &x, e.Now())
+	})
+	printAlarmHints(e, &x)
+}

@@ -1,0 +1,162 @@
+package effects
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// CorrectCmd signs a correction of the cost of a settled effect.
+type CorrectCmd struct {
+	cli.Target
+	cli.EffectRef
+	Cost        cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost. Money can be written in its currency, as in USD=12.50."`
+	ReleaseKey  bool            `help:"Release the effect's business key, so that the action can be requested again. Requires a cost of zero."`
+	JobFinished bool            `help:"State that a job that the service reported after the settlement has finished. Use this only if its result does not arrive, and you have checked the service's records."`
+	Source      string          `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
+	Reference   string          `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
+	Who         string          `placeholder:"TEXT" help:"Person who checked the evidence (default: the current user)."`
+	Yes         bool            `short:"y" help:"Sign without prompting for confirmation."`
+}
+
+// Validate checks that there is something to correct. It is called by the kong parser.
+func (c *CorrectCmd) Validate() error {
+	if len(c.Cost) == 0 && !c.ReleaseKey && !c.JobFinished {
+		return clierr.Usage("specify the effect's new total cost with --cost UNIT=N", "")
+	}
+	return c.EffectRef.Validate()
+}
+
+// Run implements the command.
+func (c *CorrectCmd) Run(e *cli.Env) error {
+	return c.CallWithIdentity(e, events.RoleOperator, func(who connect.Identity, l *client.Client) error { return c.correct(e, who, l) })
+}
+
+func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client) error {
+	cost, err := c.Cost.Resolve(e, "cost")
+	if err != nil {
+		return err
+	}
+	status, err := l.Status(e.Ctx)
+	if err != nil {
+		return err
+	}
+	if status.Format < 4 {
+		return clierr.Hint(wire.NewError(wire.Unsupported, "corrections require log format 4"), "once every node is running this "+
+			"version, run effectd ledger upgrade")
+	}
+	operator := events.ActorOf(who.Tenant, who.Principal)
+	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()
+	id, err := resolveForEvidence(e, &c.EffectRef, l, evidence)
+	if err != nil {
+		return err
+	}
+	x, err := l.Get(e.Ctx, wire.GetRequest{EffectID: id})
+	if err != nil {
+		return err
+	}
+	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence}
+	if len(r.Cost) == 0 { // the other flags alone confirm the current cost
+		r.Cost = events.Amounts{}
+		for unit := range x.MaxCost {
+			r.Cost[unit] = x.CurrentCost()[unit]
+		}
+		delete(r.Cost, aggregate.UnitEffects)
+	}
+	if c.ReleaseKey && x.BusinessKey == "" && x.Operation != "" {
+		e.Note("warning: the effect has no business key (\"unique\" in the operation file) for --release-key to release")
+	}
+	var refusal *wire.Error
+	if x.Repeat, refusal = words.CheckCorrection(&x, r); refusal != nil {
+		return showEffect(e, &x, explainUncorrectable(refusal, &x), false)
+	}
+	if x.Repeat {
+		return showEffect(e, &x, nil, false)
+	}
+	s := policy.NewCorrection(status.LedgerID, operator, 0, &x, r) // issued after the prompt
+	if err := e.Confirm(c.Yes, func(p *cli.Page) { printCorrection(p, &s, &x, r) }); err != nil {
+		return err
+	}
+	if !c.Yes {
+		r.UnchangedSince = x.Position.String()
+	}
+	s.IssuedAt = events.InstantOf(e.Now())
+	signed, err := who.Sign(s.Text())
+	if err != nil {
+		return err
+	}
+	r.Statement, r.Signature, r.PublicKey = signed.Statement, signed.Signature, signed.PublicKey
+	x, err = client.Call[wire.CorrectRequest, wire.Effect](e.Ctx, l, wire.EffectCorrect, r)
+	return showEffect(e, &x, explainCorrection(cli.MarkOutcomeUnknown(err), r.EffectID), false)
+}
+
+// explainUncorrectable adds the next step to an error of [words.CheckCorrection].
+func explainUncorrectable(refusal *wire.Error, x *wire.Effect) error {
+	switch {
+	case x.Operation == "":
+		return clierr.Hint(refusal, "to see what was recorded, run: effectd history %s", x.EffectID)
+	case x.State == wire.StateUnknown:
+		return clierr.Hint(refusal, "record the proven outcome and its cost: effectd settle %s --outcome OUTCOME --cost UNIT=N --source TEXT --reference TEXT", x.EffectID)
+	case refusal.Code == wire.RevisionMismatch:
+		return clierr.Hint(refusal, "review the effect with effectd get %s; to record this cost again, pass a new --reference", x.EffectID)
+	}
+	return refusal
+}
+
+// explainCorrection adds the next step to the errors whose usual hint does not fit a correction.
+func explainCorrection(err error, id events.EffectID) error {
+	var refusal *wire.Error
+	if !errors.As(err, &refusal) {
+		return err
+	}
+	next := map[wire.Code]string{
+		wire.PolicyDenied: `a policy that was created before 0.4.0 lacks this action; the owner can add Action::"correct" to the ` +
+			`actions of "operators-oversee" in policy.cedar, and then run: effectd policy apply`,
+		wire.RevisionMismatch: "review the effect with effectd get " + string(id) + ", and run this command again if the correction is still right",
+		wire.ApprovalInvalid:  "check that the key belongs to this operator and that this machine's clock is right",
+	}[refusal.Code]
+	if next == "" {
+		return err
+	}
+	return clierr.Hint(err, "%s", next)
+}
+
+// printCorrection prints the statement to sign, and what it changes.
+func printCorrection(p *cli.Page, s *policy.Correction, x *wire.Effect, r wire.CorrectRequest) {
+	f := words.ForecastCorrectRequest(x, r)
+	p.Field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
+	p.Field("state", words.State(x))
+	p.Field("old cost", p.Cost(f.Before))
+	p.Field("new cost", p.Cost(f.After))
+	for _, u := range slices.Sorted(maps.Keys(s.Cost)) {
+		if s.Cost[u] != f.Before[u] {
+			p.Field("change", p.UnitsFor(u).FormatChange(u, f.Before[u], s.Cost[u]))
+		}
+	}
+	if s.JobFinished {
+		p.Field("job", "has finished, and can no longer perform the action")
+	}
+	printOverrunWarnings(p, x, f)
+	printKeyForecast(p, x, f)
+	for i := len(x.Contradicted) - x.ContradictionsOpen; i < len(x.Contradicted); i++ {
+		p.Field("closes", describeContradiction(p, &x.Contradicted[i]))
+	}
+	p.Field("evidence", display.Fields(r.Evidence))
+	p.Field("effect", string(s.EffectID))
+	p.Field("binding", string(s.BindingDigest))
+	p.Field("ledger", string(s.LedgerID))
+	p.Field("signed by", string(s.Operator))
+}

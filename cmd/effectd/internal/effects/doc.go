@@ -1,0 +1,3 @@
+// Package effects implements the commands that request, show, approve and resolve effects, such as
+// submit, once, list, approve, attention, settle and match.
+package effects

@@ -1,0 +1,124 @@
+package effects
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// GetCmd shows one effect. With --wait, the exit code reflects the effect's outcome.
+type GetCmd struct {
+	cli.Target
+	cli.EffectRef
+	Wait        string        `enum:"none,admitted,terminal" default:"none" placeholder:"none|admitted|terminal" help:"Wait until the effect is admitted, or until it has a result (terminal)."`
+	Timeout     time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
+	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
+	cli.AsOfFlag
+}
+
+// Run implements the command.
+func (c *GetCmd) Run(e *cli.Env) error {
+	if c.AsOf != "" {
+		return c.runAsOf(e)
+	}
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		r := c.BuildGetRequest()
+		r.Wait, r.TimeoutMS, r.MinPosition = c.Wait, waitTimeoutMillis(c.Wait, c.Timeout), c.MinPosition
+		x, err := cli.GetUnambiguous(ctx, l, r)
+		if err == nil && c.showsLatest(e, &x) {
+			first := x
+			x, err = l.Get(ctx, wire.GetRequest{EffectID: first.LatestAttempt, Wait: r.Wait, TimeoutMS: r.TimeoutMS})
+			if x.Request = first.Request; err == nil {
+				defer printFirstAttempt(e, &first)
+			}
+		}
+		var refusal *wire.Error
+		if c.Wait != wire.WaitNone && errors.As(err, &refusal) && refusal.Request != nil && refusal.Request.State == wire.RequestQueued {
+			e.ReportError(err)
+			return cli.ExitUnknown // as for any other wait that times out
+		}
+		if err == nil && x.Request != nil {
+			return c.showEarlierEffect(e, &x)
+		}
+		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
+		err = showEffect(e, &x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
+		if x.Retryable && !x.Guarded && !x.ByCaller { // the ledger does not record whether a request came from the queue
+			e.Note("  → with --queue, use --retry-of %s instead of --retry", cli.Sanitize(display.ShellWord(string(x.EffectID))))
+		}
+		return err
+	})
+}
+
+// showsLatest reports whether the output describes the step's latest attempt rather than x. JSON always
+// has the ledger's reply.
+func (c *GetCmd) showsLatest(e *cli.Env, x *wire.Effect) bool {
+	return !e.JSON && c.NamesLaterAttempts(x)
+}
+
+func printFirstAttempt(e *cli.Env, x *wire.Effect) {
+	e.PrintPage(func(p *cli.Page) {
+		p.Line("")
+		p.Field("first attempt", string(x.EffectID)+", "+words.State(x))
+	})
+	printAlarmHints(e, x)
+	e.Note("  → to see all attempts, run: effectd history %s", cli.Sanitize(cli.FormatStepFlags(string(x.RunID), string(x.CausalID))))
+}
+
+// showEarlierEffect shows the effect of a step whose newest queued request is undecided or was denied.
+// The hint and the exit code describe that request.
+func (c *GetCmd) showEarlierEffect(e *cli.Env, x *wire.Effect) error {
+	e.Show(x, func(p *cli.Page) { Print(p, x, e.Now()) })
+	next := cli.AdviceForRequest(x.Request)
+	if x.Replaceable && x.Request.Code == wire.BindingMismatch {
+		next = "this request had no effect; if it corrects the step, submit it with --replace"
+	}
+	e.Note("  → the step's newest request %s; %s", cli.Sanitize(describeNewestRequest(x)), next)
+	printAlarmHints(e, x)
+	switch waits := c.Wait != wire.WaitNone; {
+	case waits && x.Request.State == wire.RequestDenied:
+		return cli.ExitRefused
+	case waits, x.State == wire.StateUnknown:
+		return cli.ExitUnknown
+	}
+	return nil
+}
+
+// describeNewestRequest returns a predicate for the queued request beside an effect, or "" if it has none.
+func describeNewestRequest(x *wire.Effect) string {
+	if denial := x.RequestError(); denial != nil {
+		return "was denied (" + denial.Error() + ")"
+	}
+	if x.Request != nil {
+		return "is still in the queue"
+	}
+	return ""
+}
+
+// runAsOf shows the effect as of an earlier log position or time.
+func (c *GetCmd) runAsOf(e *cli.Env) error {
+	snapshot, damage, err := c.LoadState(e, c.Target)
+	if err != nil {
+		return err
+	}
+	if rival, ok := cli.RivalKeyRequest(c.BuildGetRequest()); ok {
+		if x, refusal := snapshot.Find(c.Tenant(), rival); refusal == nil && x.ByCaller {
+			return cli.NewAmbiguousStepError(c.BuildGetRequest(), x.EffectID)
+		}
+	}
+	x, refusal := snapshot.Find(c.Tenant(), c.BuildGetRequest())
+	if refusal == nil && c.showsLatest(e, x) {
+		x, refusal = snapshot.Find(c.Tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
+	}
+	if refusal != nil {
+		return refusal
+	}
+	e.Show(x, func(p *cli.Page) { Print(p, x, snapshot.Time.Time()) })
+	return e.ReportDamage(damage)
+}

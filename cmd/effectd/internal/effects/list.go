@@ -1,0 +1,247 @@
+package effects
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/aggregate/sheet"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ListCmd lists effects, newest first, with pagination.
+type ListCmd struct {
+	cli.Target
+	State     string `enum:",prepared,permitted,refused,admitted,dispatched,unknown,settled" default:"" placeholder:"STATE" help:"Filter by state: prepared, permitted, refused, admitted, dispatched, unknown or settled."`
+	Operation string `short:"o" placeholder:"NAME" help:"Filter by operation."`
+	Task      string `short:"t" placeholder:"ID" help:"Filter by task."`
+	Subtasks  bool   `help:"Also show the effects of the subtasks of --task."`
+	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
+	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
+	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence. A guarded call is also found by its directory and short arguments."`
+	Outcome   string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect. A job that has completed has its final outcome."`
+	Reason    string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects."`
+	User      string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
+	// ApprovedBy is a pointer so that an empty value is rejected instead of selecting every effect.
+	ApprovedBy *string         `placeholder:"USER" help:"Show only effects that this user has approved."`
+	MinCost    cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"Show only effects that cost at least this amount, such as USD=1000. An effect that is not settled, and a step under --not-done, is compared by its maximum cost."`
+	Subject    string          `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
+	Since      string          `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
+	Until      string          `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
+	Timezone   string          `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin. With --csv, it adds the local time of each effect (default: UTC)."`
+	// Token is a pointer so that an empty value is rejected instead of selecting every effect.
+	Token        *string             `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
+	Contradicted bool                `help:"Show only effects with an open contradiction."`
+	Attention    bool                `help:"Show only effects that need attention, with the cause."`
+	Cause        wire.AttentionCause `placeholder:"CAUSE" help:"Like --attention, but for one cause, as shown by effectd attention."`
+	NotDone      bool                `help:"Show each step whose action did not happen although nobody decided that, with the reason and the amount requested."`
+	Dropped      bool                `help:"Like --not-done, but show only the steps that expired or were not retried in the last seven days."`
+	CSV          bool                `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
+	pagingFlags
+	cli.AsOfFlag
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
+}
+
+// Run implements the command.
+func (c *ListCmd) Run(e *cli.Env) error {
+	hasLimit := c.Limit != view.DefaultPageRows
+	if c.CSV && !hasLimit {
+		c.Limit = view.MaxPageRows
+	}
+	c.All = c.All || c.CSV
+	r, err := c.buildRequest(e)
+	if err := cmp.Or(cli.CheckCSV(e, c.CSV), err); err != nil {
+		return err
+	}
+	if c.CSV && hasLimit {
+		e.Note("warning: --csv exports all pages, and --limit only sets the page size; to export fewer effects, use a filter " +
+			"such as --since")
+	}
+	if c.AsOf != "" {
+		return c.runAsOf(e, r)
+	}
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		if err := checkAttentionFilter(e, l, r); err != nil {
+			return err
+		}
+		var unknown []wire.Effect
+		contradicted := false
+		gap := c.newExportGap(ctx, l, r)
+		isEmpty, err := c.print(e, func(cursor string) (listedPage, error) {
+			r.Cursor = cursor
+			list, err := l.List(ctx, r)
+			for _, x := range list.Items {
+				gap.subtract(&x)
+				contradicted = contradicted || x.ContradictionsOpen > 0
+				isToolError := x.Guarded && x.Advice == wire.AdviceCheckFirst
+				if x.State == wire.StateUnknown && !isToolError && x.Acknowledged == nil && !c.CSV {
+					unknown = append(unknown, x)
+				}
+			}
+			return listedPage{list, list.Items, list.Cursor, e.Now()}, ExplainUnknownFilter(err)
+		})
+		if err != nil {
+			return err
+		}
+		if isEmpty {
+			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
+		}
+		noteOmittedSubtasks(e, l, r)
+		noteRequestsWithoutEffects(e, l, r)
+		gap.note(e)
+		if len(unknown) > 0 {
+			e.PrintUnknownListingHint(unknown...)
+		}
+		if contradicted && !c.CSV && !e.JSON {
+			e.Note("  → to see the evidence of an open contradiction and how to close it, run: effectd get EFFECT")
+		}
+		return nil
+	})
+}
+
+// A listedPage is one page of effects, from the node or from a past state.
+type listedPage struct {
+	reply   any // printed with --json
+	effects []wire.Effect
+	cursor  string
+	now     time.Time
+}
+
+// print prints the pages that the flags select, and reports whether the whole list is empty.
+func (c *ListCmd) print(e *cli.Env, read func(cursor string) (listedPage, error)) (isEmpty bool, _ error) {
+	isEmpty = c.Cursor == ""
+	printTable, notes := view.PrintEffectTable, &notDoneNotes{}
+	if c.selectsNotDone() || c.selectsAttention() {
+		printTable = printNotDoneTable
+		defer func() {
+			if notes.printWarnings(e); !c.CSV && !e.JSON && c.AsOf == "" {
+				notes.printHints(e)
+			}
+		}()
+	}
+	if c.selectsAttention() {
+		printTable = printAttentionTable
+	}
+	each := func(use func(listedPage) error) error {
+		return c.forEachPage(e, func(cursor string) (string, error) {
+			list, err := read(cursor)
+			// A page ends after a number of effects were scanned, even if none of them matched.
+			for err == nil && len(list.effects) == 0 && list.cursor != "" && !e.JSON {
+				list, err = read(list.cursor)
+			}
+			if err == nil {
+				notes.add(list.effects)
+				err = use(list)
+			}
+			isEmpty = isEmpty && len(list.effects) == 0
+			return list.cursor, err
+		})
+	}
+	if !c.CSV {
+		isFirst := true
+		err := each(func(list listedPage) error {
+			if len(list.effects) > 0 || isFirst || e.JSON {
+				e.Show(list.reply, func(p *cli.Page) { printTable(p, list.effects, list.now) })
+			}
+			isFirst = false
+			return nil
+		})
+		return isEmpty, err
+	}
+	// An export with missing currencies would look complete, so a failed lookup fails it. A past
+	// state must stay readable while the node or its settings are broken.
+	units, err := e.LoadUnits()
+	if err != nil && c.AsOf == "" {
+		return false, err
+	}
+	export := sheet.Effects{Units: units, NotDone: c.selectsNotDone()}
+	if c.Timezone != "" {
+		export.Zone, _ = cli.ParseZone(c.Timezone) // already validated
+	}
+	err = export.Write(e.Out, func(add func(*wire.Effect) error) error {
+		return each(func(list listedPage) (err error) {
+			for i := 0; i < len(list.effects) && err == nil; i++ {
+				err = add(&list.effects[i])
+			}
+			return err
+		})
+	})
+	return isEmpty, err
+}
+
+func (c *ListCmd) selectsNotDone() bool { return c.NotDone || c.Dropped }
+
+func (c *ListCmd) selectsAttention() bool { return c.Attention || c.Cause != "" }
+
+func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
+	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
+		Subtasks: c.Subtasks, Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
+			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: c.PrincipalOf(c.User), Subject: c.Subject, Contradicted: c.Contradicted,
+			NotDone: c.NotDone, Dropped: c.Dropped, Attention: c.selectsAttention(), Cause: c.Cause}}
+	if r.Attention && c.AsOf != "" {
+		return r, clierr.Usage("--attention and --cause cannot be used with --as-of, because the log does not record every wait", "for a past state, use --not-done")
+	}
+	if c.Token != nil {
+		r.TokenID = *c.Token
+		if _, _, isSecret := wire.UserOfToken(r.TokenID); isSecret || r.TokenID == "" {
+			return r, clierr.Usage("--token takes the ID of a token, not the token itself or an empty value", "to list a user's token IDs, run: effectd user remove-token NAME")
+		}
+	}
+	if c.ApprovedBy != nil {
+		if r.ApprovedBy = c.PrincipalOf(*c.ApprovedBy); r.ApprovedBy == "" {
+			return r, clierr.Usage("the value of --approved-by is empty", "specify a user, or omit the flag")
+		}
+	}
+	if c.Subtasks && c.Task == "" {
+		return r, clierr.Usage("--subtasks requires --task", "specify a task, or omit the flag to list the effects of all tasks")
+	}
+	least, err := c.MinCost.Resolve(e, "min-cost")
+	if err != nil {
+		return r, err
+	}
+	if least != nil {
+		r.MinCost = &least
+	}
+	zone, err := cli.ParseZone(c.Timezone)
+	if err != nil {
+		return r, err
+	}
+	if c.CSV {
+		e.WarnAboutMinutes("since", c.Since)
+	}
+	if r.Since, err = cli.ParsePastTime("since", c.Since, e.Now(), zone); err != nil {
+		return r, err
+	}
+	r.Until, err = cli.ParsePastTime("until", c.Until, e.Now(), zone)
+	return r, err
+}
+
+// runAsOf lists the effects as of an earlier log position or time.
+func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
+	snapshot, damage, err := c.LoadState(e, c.Target)
+	if err != nil {
+		return err
+	}
+	part := replay.Part{Tenant: c.Tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
+	part.Search = aggregate.SearchFor(r.Search)
+	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
+	part.Until, _ = events.ParseInstant(r.Until)
+	isEmpty, err := c.print(e, func(cursor string) (listedPage, error) {
+		list := snapshot.List(part, events.EffectID(cursor), int(c.Limit))
+		return listedPage{list, cli.DerefAll(list.Items), list.Cursor, snapshot.Time.Time()}, nil
+	})
+	if err != nil {
+		return err
+	}
+	if isEmpty {
+		explainEmptyList(e, r, c.Tenant(), factsAt(snapshot, c.Tenant(), r))
+	}
+	return e.ReportDamage(damage)
+}

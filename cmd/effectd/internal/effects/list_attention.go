@@ -1,0 +1,59 @@
+package effects
+
+import (
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time) {
+	if len(items) == 0 {
+		p.Line("no effects")
+		return
+	}
+	p.Row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
+	for i := range items {
+		x := &items[i]
+		p.Row(string(x.EffectID), string(concernOf(x).Cause), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
+			p.Amounts(x.MaxCost), string(x.Advice), view.FormatAge(x.CreatedAt, now))
+	}
+}
+
+func concernOf(x *wire.Effect) wire.Concern {
+	if x.Attention == nil {
+		return wire.Concern{}
+	}
+	return *x.Attention
+}
+
+// checkAttentionFilter refuses a filter that would give an empty list for the wrong reason.
+func checkAttentionFilter(e *cli.Env, l *client.Client, r wire.ListRequest) error {
+	if !r.Attention {
+		return nil
+	}
+	if err := view.CheckAttentionSupport(e.Ctx, l); err != nil || hintForRequests[r.Cause] != "" {
+		return err
+	}
+	return checkCause(e.Ctx, l, r.Cause)
+}
+
+// noteRequestsWithoutEffects points to the work that needs attention, but that no list of effects has.
+func noteRequestsWithoutEffects(e *cli.Env, l *client.Client, r wire.ListRequest) {
+	causes := map[wire.AttentionCause]bool{r.Cause: true}
+	if r.Attention && r.Cause == "" {
+		a, _ := l.Attention(e.Ctx) // not every role may ask
+		for _, item := range a.Items {
+			if r.Operation == "" || r.Operation == item.Operation {
+				causes[item.Cause] = true
+			}
+		}
+	}
+	for _, cause := range []wire.AttentionCause{wire.AttentionDenied, wire.AttentionQueued} {
+		if causes[cause] {
+			e.Note("note: %s requests are not included; %s", cause, hintForRequests[cause])
+		}
+	}
+}

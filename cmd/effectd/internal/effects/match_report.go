@@ -1,0 +1,168 @@
+package effects
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strconv"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/match"
+)
+
+// maxShownFindings is the number of findings of each class that the table shows.
+const maxShownFindings = 20
+
+func (c *MatchCmd) printWarnings(e *cli.Env, result *match.Result, ledger *match.Books) {
+	if n := len(result.Notes); n > 0 {
+		e.Note("note: ignored %s with a balance or a note, beginning with line %d", words.Count(n, "line", "lines"), result.Notes[0])
+	}
+	if result.Excluded > 0 {
+		e.Note("warning: --where leaves out %s with an effect's key, which may include a return or a second payment", words.Count(result.Excluded, "row", "rows"))
+	}
+	if result.MatchedRows+result.Excluded == 0 {
+		e.Note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
+	}
+	printMatchDoubts(e, result.Doubts())
+	if result.IsSignInDoubt {
+		e.Note("warning: the file does not show whether payments are negative or positive; pass --sign negative or --sign positive")
+	}
+	if c.AmountColumn == "" {
+		e.Note("warning: without --amount-column, amounts are not compared, and a return counts as a payment")
+	}
+	if ledger.Foreign > 0 {
+		e.Note("warning: the comparison leaves out %s in other currencies", words.Count(ledger.Foreign, "effect", "effects"))
+	}
+}
+
+func printMatchDoubts(e *cli.Env, doubts []*match.Doubt) {
+	for _, d := range doubts {
+		lines := fmt.Sprint("line ", d.Lines[0])
+		for _, line := range d.Lines[1:min(len(d.Lines), maxShownFindings)] {
+			lines += fmt.Sprint(", line ", line)
+		}
+		if n := len(d.Lines) - maxShownFindings; n > 0 {
+			lines += fmt.Sprintf(" and %d more", n)
+		}
+		e.Note("warning: %s: the row counts as agreeing, but may not be a payment, because its %s is %.80q; "+
+			"check it with the service, and select the payments with --where COLUMN=VALUE", lines, cli.Sanitize(d.Column), d.Value)
+	}
+}
+
+func (c *MatchCmd) writeFiles(result *match.Result) error {
+	if c.Out != "" {
+		if err := os.WriteFile(c.Out, result.FindingsCSV(), 0o600); err != nil {
+			return fmt.Errorf("--out: %w", err)
+		}
+	}
+	if c.WriteUnknown != "" {
+		if err := os.WriteFile(c.WriteUnknown, result.UnknownCSV(), 0o600); err != nil {
+			return fmt.Errorf("--write-unknown: %w", err)
+		}
+	}
+	return nil
+}
+
+// report prints the findings that do not agree, and then the summary. It fails if there are any.
+func (c *MatchCmd) report(e *cli.Env, result *match.Result, settled int) error {
+	summary := result.Summarize()
+	summary.Settled = settled
+	allAgree := summary.Counts[match.Agrees] == len(result.Findings)
+	if e.JSON {
+		for _, f := range result.Findings {
+			if f.Class != match.Agrees {
+				e.PrintJSON(result.Describe(f))
+			}
+		}
+	} else if !allAgree {
+		e.PrintPage(func(p *cli.Page) { printMatchFindings(p, result) })
+	}
+	e.Show(summary, func(p *cli.Page) { printMatchSummary(p, summary) })
+	if allAgree {
+		return nil
+	}
+	if !e.JSON {
+		c.printHints(e, summary.Counts)
+	}
+	return cli.ExitRefused
+}
+
+func printMatchFindings(p *cli.Page, result *match.Result) {
+	figure := func(n *int64) string {
+		if n == nil {
+			return "-"
+		}
+		return p.Figure(result.Unit, *n)
+	}
+	p.Row("CLASS", "KEY", "LINE", "LEDGER", "STATEMENT", "EFFECT", "DETAIL")
+	omitted := 0
+	for _, class := range match.Classes {
+		shown := 0
+		for _, f := range result.Findings {
+			if f.Class != class || class == match.Agrees {
+				continue
+			}
+			if shown++; shown > maxShownFindings {
+				omitted++
+				continue
+			}
+			l := result.Describe(f)
+			p.Row(string(class), l.Key, l.JoinLines(), figure(l.Ledger), figure(l.Statement), cmp.Or(l.JoinEffects(), "-"), l.Detail)
+		}
+	}
+	if omitted > 0 {
+		p.Line(fmt.Sprintf("and %d more, which --out FILE lists", omitted))
+	}
+	p.Line("")
+}
+
+// printWholeRows shows every cell of the rows that name an unknown effect.
+func printWholeRows(p *cli.Page, result *match.Result) {
+	for _, f := range result.Findings {
+		if f.HasRowOfUnknown() {
+			p.Line(fmt.Sprintf("line %d (%s): %s", f.Rows[0].Line, f.Class, result.Cells(f.Rows[0])))
+		}
+	}
+}
+
+func printMatchSummary(p *cli.Page, s match.Summary) {
+	header := []string{"CLASS", "COUNT"}
+	if s.Unit != "" {
+		header = append(header, "LEDGER", "STATEMENT")
+	}
+	p.Row(header...)
+	for _, class := range match.Classes {
+		if s.Counts[class] == 0 && class != match.Agrees {
+			continue
+		}
+		cells := []string{string(class), strconv.Itoa(s.Counts[class]), p.Figure(s.Unit, s.Sums[class].Ledger), p.Figure(s.Unit, s.Sums[class].Statement)}
+		p.Row(cells[:len(header)]...)
+	}
+	if s.Settled > 0 {
+		p.Line("settled " + words.Count(s.Settled, "effect", "effects") + " as succeeded")
+	}
+}
+
+func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int) {
+	if counts[match.Resolvable] > 0 && !c.Settle {
+		e.Note("  → to record the resolvable effects as succeeded, add --settle")
+	}
+	if counts[match.StillUnknown] > 0 {
+		if c.WriteUnknown == "" {
+			e.Note("  → to list the effects that are still unknown for the service, add --write-unknown FILE")
+		}
+		e.Note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: effectd settle --from %s "+
+			"--outcome no_effect --source TEXT --reference TEXT", display.ShellWord(cmp.Or(c.WriteUnknown, "FILE")))
+	}
+	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
+		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
+	}
+	if counts[match.Differs] > 0 {
+		e.Note("  → if a payment with a business key was returned in full, run: effectd correct EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT")
+	}
+	if counts[match.OnlyInLedger] > 0 && c.Since+c.Until == "" {
+		e.Note("  → to expect only the effects of the statement's period, add --since and --until")
+	}
+}

@@ -1,0 +1,153 @@
+package effects
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/once"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// OnceCmd runs a program at most once for a key.
+type OnceCmd struct {
+	cli.Target
+	Name        string        `arg:"" help:"Name of the operation, such as invoices."`
+	Key         string        `arg:"" help:"Name of this piece of work, such as 2026-12."`
+	Program     []string      `arg:"" name:"command" help:"The program and its arguments, after --."`
+	NothingDone []int         `placeholder:"CODE" help:"Exit code with which the program reports that it did nothing, so that it may run again. Any other failure is unknown."`
+	Task        string        `short:"t" env:"EFFECTD_TASK" default:"default" placeholder:"TASK" help:"Task to charge (default: ${default})."`
+	Wait        time.Duration `default:"30s" placeholder:"DURATION" help:"How long to wait for an approval, or for a run elsewhere (default: ${default})."`
+}
+
+// BeforeReset refuses a command that does not follow "--", because the parser has taken its flags. kong
+// calls it before it acts on -h, which would exit with 0.
+func (*OnceCmd) BeforeReset(ctx *kong.Context) error {
+	separator := slices.Index(ctx.Args, "--")
+	for _, p := range ctx.Path {
+		if p.Positional == nil || p.Positional.Name != "command" {
+			continue
+		}
+		if separator < 0 || ctx.Value(p).Len() > len(ctx.Args[separator+1:]) {
+			return clierr.Usage("put -- before the command, to separate its flags from those of effectd", "")
+		}
+	}
+	return nil
+}
+
+// Run implements the command.
+func (c *OnceCmd) Run(e *cli.Env) (err error) {
+	for _, code := range c.NothingDone {
+		if code < 1 || code > 255 {
+			return clierr.Usage(fmt.Sprintf("--nothing-done: %d is not the exit code of a failure", code), "pass a code from 1 to 255")
+		}
+	}
+	if !e.HasDataFlag() && !c.Resolver().IsRemote() {
+		c.Data, err = dev.Discover(c.Data)
+		if err != nil {
+			return err
+		}
+	}
+	l, err := once.Dial(c.Resolver())
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	e.Producer = l.User()
+	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Dir: e.Dir,
+		Enclosing: e.Getenv(once.EnclosingVariable), Environ: once.Environ(c.Resolver()), Stdin: e.In, Stdout: e.Out, Stderr: e.Err}
+	_, call.OwnsProcess = e.Process.(cli.OSProcess)
+	if out, ok := e.Out.(*cli.ErrorRecordingWriter); ok {
+		call.Stdout = out.W // the program inherits the file itself, which may be a terminal
+	}
+	var x wire.Effect
+	isGranted, err := call.Run(e.Ctx, client.WithClient(l), client.WithTask(c.Task), client.WithWait(c.Wait), client.WithSnapshot(&x),
+		once.WithWarnings(func(text string) { e.Note("warning: %s", cli.Sanitize(text)) }))
+	if err != nil && !isGranted {
+		return c.explainNotRun(e, err, &x)
+	}
+	if e.JSON {
+		e.PrintJSON(&x)
+	}
+	if failure, ok := errors.AsType[*once.ExitError](err); ok {
+		c.noteFailure(e, failure, &x)
+		return cli.ExitStatus(failure.Code)
+	}
+	if !isGranted {
+		c.noteRepeat(e, &x)
+	}
+	return err
+}
+
+func (c *OnceCmd) noteRepeat(e *cli.Env, x *wire.Effect) {
+	when := ""
+	if at := cmp.Or(x.SentAt, x.UpdatedAt); at != 0 {
+		when = " at " + display.Time(at)
+	}
+	e.Note("%s %s already ran%s (effect %s), so it was not run again", c.Name, cli.Sanitize(c.Key), when, x.EffectID)
+}
+
+func (c *OnceCmd) noteFailure(e *cli.Env, failure error, x *wire.Effect) {
+	e.Note("effectd: %s: %s", cli.Sanitize(c.Program[0]), cli.Sanitize(failure.Error()))
+	switch {
+	case x.Replaceable:
+		e.Note("  → to try again, use the same key")
+	case x.State == wire.StateUnknown:
+		e.Note("  → the outcome is unknown, so do not use another key; %s", cli.SettleCallHint(x))
+	}
+}
+
+// explainNotRun converts an error of [client.Once] to the command's output and exit code.
+func (c *OnceCmd) explainNotRun(e *cli.Env, err error, x *wire.Effect) error {
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	code, status, next := cli.CodeFailed, cli.ExitUnknown, ""
+	switch {
+	case isRefusal && errors.Is(err, client.ErrInvalid):
+		return clierr.Usage(refusal.Field+": "+refusal.Message, "effectd once --help")
+	case errors.Is(err, client.ErrMismatch):
+		return clierr.Hint(err, "this key was used with another command line; repeat that one, and use another key only for other work")
+	case errors.Is(err, client.ErrNeedsApproval):
+		code, status = wire.PermitRequired, cli.ExitRefused
+	case errors.Is(err, client.ErrInProgress):
+		code, next = wire.WaitTimeout, cli.CallDeadlineHint(x)
+	case errors.Is(err, client.ErrOutcomeUnknown) && x.State == wire.StateUnknown:
+		err = fmt.Errorf("%s %q: %w: the action may have happened, so do not use another key", c.Name, c.Key, client.ErrOutcomeUnknown)
+		next = cli.SettleCallHint(x)
+	case errors.Is(err, client.ErrOutcomeUnknown):
+		next = "for the next step, run: effectd get " + string(x.EffectID)
+	case isRefusal && refusal.Code == wire.UnknownOperation && !e.JSON:
+		for line := range strings.Lines("effectd: " + string(refusal.Code) + ": " + refusal.Message) { // includes the file to add
+			e.Note("%s", cli.Sanitize(strings.TrimSuffix(line, "\n")))
+		}
+		return cli.ExitRefused
+	case errors.Is(err, client.ErrNoAnswer):
+		code = wire.CommitUnknown
+	case isRefusal && refusal.Effect != nil && cli.EffectStateCodes[refusal.Code], isRefusal && cli.IsStoredRefusal(refusal):
+		return clierr.Hint(err, "the program was not run; for details, run: effectd history %s", refusal.Effect.EffectID)
+	default:
+		return c.Resolver().ExplainDenial(events.RoleProducer, err)
+	}
+	if e.JSON {
+		reply := wire.NewError(code, err.Error())
+		if x.EffectID != "" {
+			reply.Effect = x
+		}
+		e.PrintJSON(wire.ErrorReply{Error: reply})
+	}
+	e.Note("effectd: %s", cli.Sanitize(err.Error()))
+	if next != "" {
+		e.Note("  → %s", cli.Sanitize(next))
+	}
+	return status
+}

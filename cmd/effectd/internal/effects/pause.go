@@ -1,0 +1,90 @@
+package effects
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A pauseSelector holds the flags that select which effects to pause. Its fields are pointers so
+// that an omitted flag, which selects the whole tenant, can be distinguished from an empty value.
+// An empty value, which might come from an unset shell variable, is rejected.
+type pauseSelector struct {
+	Operation *string `xor:"scope" placeholder:"NAME" help:"Apply only to this operation (default: the whole tenant)."`
+	Task      *string `xor:"scope" placeholder:"TASK" help:"Apply only to this task and its descendants."`
+	Principal *string `xor:"scope" placeholder:"USER" help:"Apply only to this producer."`
+}
+
+func (sel *pauseSelector) scope() (s wire.PauseScope, err error) {
+	switch {
+	case sel.Operation != nil:
+		s.Operation = events.OperationName(*sel.Operation)
+	case sel.Task != nil:
+		s.TaskID = events.TaskID(*sel.Task)
+	case sel.Principal != nil:
+		s.Principal = events.Principal(*sel.Principal)
+	default:
+		return s, nil
+	}
+	if s == (wire.PauseScope{}) {
+		return s, clierr.Usage("the value of --operation, --task or --principal is empty", "specify a name, or omit the flag to select the whole tenant")
+	}
+	return s, nil
+}
+
+// A pauseFunc sends a pause or resume request.
+type pauseFunc func(*client.Client, context.Context, wire.PauseRequest) (wire.PauseReply, error)
+
+// sendPauseRequest sends a pause or resume request, and then prints the pauses that are still in
+// effect. The result is labeled with the `done` string, or with the `unchanged` string if the
+// request did not change anything.
+func (sel *pauseSelector) sendPauseRequest(e *cli.Env, t *cli.Target, send pauseFunc, reason, done, unchanged string) error {
+	scope, err := sel.scope()
+	if err != nil {
+		return err
+	}
+	return t.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		r, err := send(l, ctx, wire.PauseRequest{PauseScope: scope, Reason: reason})
+		if err != nil {
+			return cli.MarkOutcomeUnknown(err)
+		}
+		if r.Repeat {
+			done = unchanged
+		}
+		e.Show(r, func(p *cli.Page) {
+			p.Field(done, scope.Describe())
+			view.PrintPauses(p, "in force", r.Pauses, e.Now())
+			p.Field("as of", "position "+r.Position.String())
+		})
+		return nil
+	})
+}
+
+// PauseCmd pauses the selected effects, so that new requests are not accepted and nothing is sent.
+type PauseCmd struct {
+	cli.Target
+	pauseSelector
+	Reason string `required:"" placeholder:"TEXT" help:"Reason for the pause, recorded in the log and shown to producers."`
+}
+
+// Run implements the command.
+func (c *PauseCmd) Run(e *cli.Env) error {
+	return c.sendPauseRequest(e, &c.Target, (*client.Client).Pause, c.Reason, "paused", "already paused")
+}
+
+// ResumeCmd lifts the pause that was created with the same selector flags.
+type ResumeCmd struct {
+	cli.Target
+	pauseSelector
+	Reason string `placeholder:"TEXT" help:"Reason for resuming, recorded in the log."`
+}
+
+// Run implements the command.
+func (c *ResumeCmd) Run(e *cli.Env) error {
+	return c.sendPauseRequest(e, &c.Target, (*client.Client).Resume, c.Reason, "resumed", "no pause to lift")
+}

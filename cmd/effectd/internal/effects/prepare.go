@@ -1,0 +1,30 @@
+package effects
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+)
+
+// PrepareCmd prepares an effect without admitting it.
+type PrepareCmd struct {
+	effectFlags
+	Payload string `arg:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input."`
+}
+
+// Run implements the command.
+func (c *PrepareCmd) Run(e *cli.Env) error {
+	r, err := c.buildRequest(e, c.Payload)
+	if err != nil {
+		return err
+	}
+	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		x, err := l.Prepare(ctx, r)
+		if err = showEffect(e, &x, cli.MarkOutcomeUnknown(err), false); err == nil && !e.JSON && !x.State.Terminal() {
+			e.Note("to admit and send the effect, run: effectd admit %s", x.EffectID)
+		}
+		return err
+	})
+}

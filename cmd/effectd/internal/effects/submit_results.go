@@ -1,0 +1,130 @@
+package effects
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/batch"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events/wire"
+)
+
+var nextStepByRowAdvice = map[wire.Advice]string{
+	wire.AdviceDone:        "-",
+	wire.AdviceAccepted:    "the service has the job, which can still fail",
+	wire.AdviceWait:        "in progress; run the command again to see the outcome",
+	wire.AdviceRepeat:      "not sent yet; remove the cause, then run the command again",
+	wire.AdviceRetry:       "did not happen; run the command again with --retry",
+	wire.AdviceNewStep:     "cannot be replaced; see the next step with effectd get",
+	batch.NotReplaced:      "left as it was, for the reason above",
+	batch.Replaced:         "another request has taken its place; see effectd get",
+	wire.AdviceStop:        "do not try another way",
+	wire.AdviceAskOperator: "may have happened; an operator must resolve it",
+	wire.AdviceCheckFirst:  "check what the tool did",
+	batch.Refused:          "remove the cause, then run the command again",
+	batch.NoReply:          "may have been submitted; run the command again",
+	batch.NotSubmitted:     "run the command again",
+}
+
+func nextStepForRows(t batch.Tally, advice wire.Advice) string {
+	switch {
+	case t.Replaceable[advice] && advice == wire.AdviceNewStep:
+		return "not done; fix the cause, then run the command again with --replace"
+	case t.Replaceable[advice] && advice == wire.AdviceRetry:
+		return nextStepByRowAdvice[advice] + ", or with --replace if a row has changed"
+	}
+	return nextStepByRowAdvice[advice]
+}
+
+func printRowSummary(p *cli.Page, s batch.Summary) {
+	remark := func(label string, line int, step, text string) {
+		p.Field(label, fmt.Sprintf("line %d, step %q: %s", line, step, text))
+	}
+	for _, c := range s.Changed {
+		switch {
+		case len(c.New) == 0:
+			remark("changed", c.Line, c.Step, "other values")
+		case maps.Equal(c.Old, c.New):
+			remark("changed", c.Line, c.Step, "other values, still "+p.Cost(c.New))
+		default:
+			remark("changed", c.Line, c.Step, p.Cost(c.Old)+" → "+p.Cost(c.New))
+		}
+	}
+	for _, r := range s.Skipped {
+		remark("not replaced", r.Line, r.Step, r.Message)
+	}
+	for _, r := range s.Repeated {
+		remark("ONCE MORE", r.Line, r.Step, r.Message)
+	}
+	for _, r := range s.DoneRows {
+		remark("already done", r.Line, r.Step, r.Message)
+	}
+	if more := s.Done - len(s.DoneRows); more > 0 {
+		p.Field("already done", fmt.Sprintf("and %d more, which --out FILE marks as existing", more))
+	}
+	if s.Done > 0 {
+		p.Field("note", "these rows are not sent again; if one is a recurring payment, add its period to its name, such as the month")
+	}
+	p.Field("rows", fmt.Sprintf("%d: %d new, %d existing", s.Rows, s.New, s.Existing))
+	if s.Resumed > 0 {
+		p.Field("resumed", fmt.Sprintf("%d of the existing rows may be sent now", s.Resumed))
+	}
+	p.Field("total to send", p.Cost(s.Total))
+	p.Field("free budget", p.Amounts(s.Free))
+	p.Field("amounts", strings.Join(s.Readings, "; "))
+	p.Field("unused columns", strings.Join(s.Unused, ", "))
+	for _, warning := range s.Warnings {
+		p.Field("warning", warning)
+	}
+}
+
+func showRowResults(e *cli.Env, plan *batch.Plan, t batch.Tally) {
+	if e.JSON {
+		for r := range plan.Results {
+			e.PrintJSON(r)
+		}
+	}
+	e.Show(t, func(p *cli.Page) {
+		printNotableRows(p, plan)
+		p.Line("")
+		p.Row("ADVICE", "ROWS", "SUM", "NEXT")
+		for _, advice := range slices.Sorted(maps.Keys(t.Counts)) {
+			p.Row(string(advice), strconv.Itoa(t.Counts[advice]), p.Cost(t.Sums[advice]), nextStepForRows(t, advice))
+		}
+	})
+	if t.Counts[wire.AdviceNewStep] > 0 {
+		e.Note("  → to see why a step was not done, run: effectd get --run-id RUN --step STEP")
+	}
+	if t.NeedApproval > 0 {
+		e.Note("%s waiting for approval; an approver can run: effectd pending", words.Count(t.NeedApproval, "row is", "rows are"))
+	}
+}
+
+// printNotableRows describes the first rows that need attention, and counts the remarks on the others.
+func printNotableRows(p *cli.Page, plan *batch.Plan) {
+	n, remarks := 0, map[string]int{}
+	for r := range plan.Results {
+		switch {
+		case r.Advice == batch.NotSubmitted, r.Advice == batch.NoReply:
+		case r.NeedsAttention():
+			if n++; n <= view.MaxRowsShown {
+				cause := cmp.Or(r.Reason, string(r.Outcome), string(r.State), "existing")
+				p.Line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, p.AllUnits().Refusal("", r.Message, r.Shortfall)), ": "))
+			}
+		case r.Message != "":
+			remarks[r.Message]++
+		}
+	}
+	if n > view.MaxRowsShown {
+		p.Line(fmt.Sprintf("and %d more; --out FILE lists every row", n-view.MaxRowsShown))
+	}
+	for _, remark := range slices.Sorted(maps.Keys(remarks)) {
+		p.Line(words.Count(remarks[remark], "row", "rows") + ": " + remark)
+	}
+}

@@ -1,0 +1,2 @@
+// Package lab implements the commands that run on a temporary ledger: demo, bench and chaos.
+package lab

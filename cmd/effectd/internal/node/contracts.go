@@ -1,0 +1,97 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events/atomicfile"
+)
+
+// ContractNames returns the sorted names of the operation files that "init --example" can write.
+func ContractNames(bundled fs.FS) []string {
+	files, err := fs.ReadDir(bundled, "contracts")
+	if err != nil {
+		panic(err) // cannot happen, because the directory is embedded in the binary
+	}
+	names := make([]string, len(files))
+	for i, f := range files {
+		names[i] = strings.TrimSuffix(f.Name(), ".yaml")
+	}
+	return names
+}
+
+// An exampleName is the name of an example operation that `init` can add to a new ledger.
+type exampleName string
+
+// noteExample is the default example because it does not require an external service.
+const noteExample exampleName = "note"
+
+// ExampleOption returns the parser option that decodes "init --example".
+func ExampleOption(bundled fs.FS) kong.Option {
+	return kong.TypeMapper(reflect.TypeFor[exampleName](), exampleMapper{bundled})
+}
+
+type exampleMapper struct{ bundled fs.FS }
+
+// IsBool tells kong that the flag is valid without a value.
+func (exampleMapper) IsBool() bool { return true }
+
+// Decode implements [kong.Mapper]. It consumes the example name that follows the flag, if there is
+// one.
+func (m exampleMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) error {
+	n := target.Addr().Interface().(*exampleName)
+	next := ctx.Scan.Peek()
+	given := fmt.Sprint(next.Value)
+	known := append(ContractNames(m.bundled), string(noteExample))
+	switch {
+	case next.Type != kong.FlagValueToken && (next.Type != kong.UntypedToken || strings.HasPrefix(given, "-")):
+		*n = noteExample
+		return nil
+	case slices.Contains(known, given):
+		*n = exampleName(given)
+	case given == "true":
+		*n = noteExample
+	case given != "false":
+		return fmt.Errorf("unknown example %q; valid examples are %s", given, strings.Join(known, ", "))
+	}
+	ctx.Scan.Pop()
+	return nil
+}
+
+// write creates the example's operation file in a data directory and returns the file's path.
+func (n exampleName) write(bundled fs.FS, dir string) (string, error) {
+	if n == noteExample {
+		return writeNoteExample(dir)
+	}
+	text, err := fs.ReadFile(bundled, "contracts/"+string(n)+".yaml")
+	file := filepath.Join(dir, "operations", string(n)+".yaml")
+	if err := errors.Join(err, atomicfile.Write(file, text, 0o600), atomicfile.MkdirAll(filepath.Join(dir, "secrets"), 0o700)); err != nil {
+		return "", fmt.Errorf("the ledger was created, but writing the example failed: %w", err)
+	}
+	return file, nil
+}
+
+// secretPaths returns the paths of the files from which the node reads the example operation's
+// secrets.
+func (n exampleName) secretPaths(bundled fs.FS, dir string) (files []string) {
+	text, err := fs.ReadFile(bundled, "contracts/"+string(n)+".yaml")
+	if err != nil {
+		return nil
+	}
+	c, err := operation.Propose(string(n), text)
+	if err != nil {
+		return nil
+	}
+	for _, name := range c.OutgoingSecrets() {
+		files = append(files, filepath.Join(dir, "secrets", name))
+	}
+	return files
+}

@@ -1,0 +1,159 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// ledgerConfirmPlaceCmd enables writes to a ledger that was copied, moved or restored. With
+// --show, it prints the users, tasks and policy for review, because they may have changed since the
+// copy was taken.
+type ledgerConfirmPlaceCmd struct {
+	cli.Target
+	Allow []string `placeholder:"OPERATION" help:"Accept new effects for this operation, even though they might duplicate effects that are missing from the log. You can repeat this flag."`
+	Show  bool     `help:"Show what would be confirmed, with the users, tasks and policy, without confirming it."`
+	Rules string   `enum:",log,files" default:"" placeholder:"log|files" help:"After a recovery, choose whether the log or the configuration files hold where they differ. Files that match an earlier revision are never loaded."`
+
+	AlreadySent []string `placeholder:"FILE" sep:"none" help:"With --allow, refuse the requests that the service has already carried out. The file has the service's idempotency keys or the business keys, one on each line, and must reach back before the gap. For kind: caller, it can list the calls' own keys."`
+	NotSent     []string `placeholder:"OPERATION=KEY" sep:"none" help:"Remove a key that was recorded as already sent by mistake. Write TENANT/OPERATION to remove a business key for one tenant only. You can repeat this flag."`
+
+	TakeBackup bool `help:"Let a restored or copied ledger write to the original's backup and archive. That stops the original. A separate ledger needs its own backup."`
+}
+
+// confirmPlaceResult is the command's JSON output.
+type confirmPlaceResult struct {
+	embedded.ConfirmedPlace
+	Confirmed bool              `json:"confirmed"`
+	Position  events.Position   `json:"position"`
+	Users     []events.User     `json:"users"`
+	Policy    string            `json:"policy"`
+	Tasks     []wire.TenantTask `json:"tasks"`
+	// KeysPending is set if keys wait in the data directory for the node to log them.
+	KeysPending bool `json:"keys_pending,omitzero"`
+
+	allowed []string // the operations passed to --allow
+	clock   aggregate.Clock
+	removed []string // the values of --not-sent
+	rules   string   // the value of --rules
+	command string   // this command, without the flags that change something
+}
+
+// Run implements the command.
+func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
+	h, err := home.Open(c.Data, "")
+	if err != nil {
+		return err
+	}
+	from := cli.LogSourceFlags{Target: c.Target, IsOwner: true}
+	now, damage, err := from.LoadStateFromFlag(e, "", "")
+	if err != nil {
+		return err
+	}
+	if damage != nil {
+		return e.ReportDamage(damage)
+	}
+	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules, TakeBackup: c.TakeBackup}
+	o.EachEntry = func(use func(*events.Stored)) error {
+		return from.Read(e, "compare", func(s *events.Stored) (bool, error) { use(s); return true, nil })
+	}
+	node, err := connect.Node(h)
+	if err == nil {
+		o.Config, o.External = node.Config, node.External
+	}
+	for _, name := range c.Allow {
+		o.Allow = append(o.Allow, events.OperationName(name))
+	}
+	if err := c.setKeyOptions(&o); err != nil {
+		return err
+	}
+	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, clock: now.State.Head().Clock, rules: c.Rules}
+	r.command = "effectd ledger confirm-place --data " + display.ShellWord(h.Dir())
+	r.Policy, _, _ = now.State.Policy()
+	now.State.EachTask(func(t *aggregate.Task) bool {
+		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
+		return true
+	})
+	r.ConfirmedPlace, err = embedded.ConfirmPlace(o, now.State)
+	if errors.Is(err, embedded.ErrRulesDiffer) {
+		return clierr.Hint(err, "nothing was confirmed; pass --rules log to keep the log's rules, or --rules files to load the files")
+	}
+	if err != nil {
+		return err
+	}
+	if !c.Show {
+		err = resumeWritesAndWait(e, h, c.TakeBackup)
+	}
+	r.KeysPending = h.HasUnloggedKeys()
+	e.Show(&r, func(p *cli.Page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
+	return err
+}
+
+// setKeyOptions applies --already-sent and --not-sent.
+func (c *ledgerConfirmPlaceCmd) setKeyOptions(o *embedded.PlaceOptions) error {
+	// Ignoring a file, or an unset shell variable, would allow the operation without its keys.
+	if len(c.AlreadySent) > 1 || slices.Contains(c.AlreadySent, "") {
+		return clierr.Usage("--already-sent takes the name of one file", "join the files of one operation, and run the command once for each operation")
+	}
+	o.AlreadySent, o.NotSent = strings.Join(c.AlreadySent, ""), map[events.OperationName][]string{}
+	for _, text := range c.NotSent {
+		name, key, ok := strings.Cut(text, "=")
+		if !ok {
+			return clierr.Usage("--not-sent "+text+" names no operation", "pass --not-sent OPERATION=KEY")
+		}
+		o.NotSent[events.OperationName(name)] = append(o.NotSent[events.OperationName(name)], key)
+	}
+	return nil
+}
+
+// isConfirmationInForce reports whether the running node has done all that it will do for a confirmation.
+// A standby keeps a confirmation until it leads, unless the confirmation has keys.
+func isConfirmationInForce(h *home.Home, isExternal bool) bool {
+	if isExternal {
+		return !h.HasUnloggedKeys()
+	}
+	return !h.Unsaid()
+}
+
+// resumeWritesAndWait signals the running node to resume writes, and blocks until writes are
+// enabled.
+func resumeWritesAndWait(e *cli.Env, h *home.Home, takeBackup bool) error {
+	node, err := connect.Node(h)
+	if err == nil {
+		err = nodectl.SignalRequests(e, h, node)
+	}
+	if errors.Is(err, connect.ErrNotRunning) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(e.Ctx, nodectl.ReloadTimeout)
+	defer cancel()
+	for {
+		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && !(takeBackup && node.Restored) && isConfirmationInForce(h, node.External) {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("the location is confirmed, but the running node has not resumed yet; check its log: %w", errors.Join(ctx.Err(), err))
+		case <-time.After(50 * time.Millisecond):
+		}
+		if err != nil { // The node was still starting up, so try to signal it again.
+			if node, err = connect.Node(h); err == nil {
+				err = nodectl.SignalRequests(e, h, node)
+			}
+		}
+	}
+}

@@ -1,0 +1,211 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+)
+
+// printConfirmPlaceResult shows the blocked operations, what the confirmation changes, and the next
+// command.
+func printConfirmPlaceResult(p *cli.Page, r *confirmPlaceResult, now time.Time) {
+	blocked := printBlocked(p, r)
+	if r.Confirmed {
+		p.Line("Confirmed: the ledger will run from this location.")
+	} else {
+		printPlaceReview(p, r, now)
+	}
+	printRuleDifferences(p, r)
+	if r.HistoryMissing {
+		printGap(p, r)
+	}
+	if r.HeadKey != "" {
+		p.Line("New key in keys/heads.key, for auditors, witnesses and other nodes: " + r.HeadKey)
+	}
+	switch {
+	case r.OwnBackup && r.BackupTaken:
+		p.Line("This ledger has its own backup, and may now write to archive.dir. The original must stop only if it uses that archive, or gets the same requests.")
+	case r.OwnBackup:
+		p.Line("This ledger has its own backup. It archives nothing; if it needs to, see effectd archive status.")
+	case r.BackupTaken:
+		p.Line("This ledger has taken the original's backup and archive. Stop the original, which can still send.")
+	case r.BackupWithheld:
+		p.Line("The original keeps its backup and archive. To replace it, add --take-backup, which stops the original.")
+	case r.SharedBackup != "":
+		p.Line("If this is a copy, writing to the backup in " + r.SharedBackup + " stops the original. A separate ledger needs its own backup.")
+	case r.HistoryMissing:
+		p.Line("Do not run any other copy of this ledger.")
+	}
+	printSentKeys(p, r)
+	if len(r.allowed) > 0 {
+		verb := "would accept"
+		if r.Confirmed {
+			verb = "accept"
+		}
+		p.Line("These operations " + verb + " new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
+	}
+	printUnblockCommand(p, r, blocked)
+}
+
+// printPlaceReview shows the last state recorded in this copy of the ledger, and explains what could
+// happen if later entries are missing from its log.
+func printPlaceReview(p *cli.Page, r *confirmPlaceResult, now time.Time) {
+	p.Line("")
+	p.Field("place", r.Place)
+	p.Field("log ends", r.Position.String()+", "+r.clock.WallTime(events.InstantOf(now)).Time().Format(time.RFC3339))
+	if r.HistoryMissing {
+		p.Field("gap began", display.Time(r.Since))
+	}
+	for i, u := range r.Users {
+		p.Row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+view.DescribeRole(u))
+	}
+	for _, tenant := range view.GroupByTenant(r.Tasks) {
+		p.Line("")
+		if tenant.Name != "main" {
+			p.Line("Tenant " + string(tenant.Name))
+		}
+		view.PrintTaskTree(p, tenant.Tasks, now)
+	}
+	p.Line("")
+	p.Line("Policy:")
+	for line := range strings.Lines(r.Policy) {
+		if text := strings.TrimSpace(line); text != "" && !strings.HasPrefix(text, "//") {
+			p.Line("  " + strings.TrimRight(line, "\n"))
+		}
+	}
+	p.Line("")
+	p.Line("This is the ledger's state as of the last entry in the log. If you changed any users, tasks or policies after that entry, apply " +
+		"those changes again.")
+	if r.Reason != "" {
+		p.Line("Confirmation is required because " + r.Reason + ".")
+	}
+	if !r.HistoryMissing {
+		return
+	}
+	queued := "Any requests in the queue"
+	if r.RestoredRequests > 0 {
+		queued = words.Count(r.RestoredRequests, "request", "requests") + " from the backup, and any in the queue,"
+	}
+	p.Line(queued + " will be decided again. A request that was denied in the missing period may then be sent, which is a duplicate " +
+		"if its producer has since used another step for the same action.")
+	p.Line("All other data in the missing entries is also lost, including business keys, limit usage, pauses, task amendments and " +
+		"token revocations. As a result, the ledger may accept effects that a limit or a business key would otherwise have blocked. " +
+		"Reapply any pauses, amendments and revocations that you still need.")
+}
+
+func printGap(p *cli.Page, r *confirmPlaceResult) {
+	p.Line("The log may be missing effects after " + display.Time(r.Since) + ". Check each service.")
+	if r.SinceIsUncertain {
+		p.Line("That time may come from a wrong clock. Check everything after the last action that both the service and the log have.")
+	}
+	if r.Unknown > 0 {
+		p.Line(words.Count(r.Unknown, "open effect becomes", "open effects become") + " unknown, and will not be sent.")
+	}
+	if !r.Confirmed {
+		return
+	}
+	if r.RestoredRequests > 0 {
+		p.Line(words.Count(r.RestoredRequests, "request", "requests") + " from the backup will be decided again.")
+	}
+	p.Line("Reapply later pauses, revocations and changes to users, budgets and policy (see --show).")
+}
+
+// printBlocked shows and returns the operations that refuse new effects after the confirmation, or will.
+func printBlocked(p *cli.Page, r *confirmPlaceResult) (names []string) {
+	for _, name := range r.Refused {
+		names = append(names, string(name))
+	}
+	switch {
+	case len(names) > 0:
+		p.Line("Still blocked: " + strings.Join(names, ", ") + ".")
+	case r.Confirmed:
+		p.Line("No operation is blocked now.")
+	default:
+		p.Line("No operation would be blocked after this confirmation.")
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
+		p.Line("Operation " + string(name) + " accepts new effects only until " + display.Time(r.Until[name]) + ".")
+		names = append(names, string(name))
+	}
+	return names
+}
+
+func printUnblockCommand(p *cli.Page, r *confirmPlaceResult, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	next := "Next: "
+	if len(names) > 1 {
+		next = "Next, for each operation: "
+	}
+	p.Line(next + r.command + " --allow " + names[0] + " --already-sent FILE")
+	p.Line(aggregate.SentKeysFile + ". Keys of once also work.")
+}
+
+// printSentKeys shows the result of --already-sent and --not-sent.
+func printSentKeys(p *cli.Page, r *confirmPlaceResult) {
+	verb := "recorded"
+	if !r.Confirmed || r.KeysPending {
+		verb = "to record"
+	}
+	for _, s := range r.AlreadySent {
+		p.Line(fmt.Sprintf("Operation %s: the file has %s, and %s that the log knows; %s %s as already sent. They do not count against budgets and limits.",
+			s.Operation, words.Count(s.New, "new key", "new keys"), words.Number(int64(s.Known)), words.Count(s.Recorded, "key", "keys"), verb))
+		if s.Skipped > 0 {
+			p.Line("Skipped " + words.Count(s.Skipped, "line", "lines") + " without a key of this operation, starting with " + s.FirstSkipped + ".")
+		}
+		if s.KeysLapse {
+			p.Line("Warning: business keys lapse after the operation's \"within\", and a repeated step is then sent again. " +
+				"To stop those steps forever, also pass the idempotency keys.")
+		}
+		if s.LacksBusinessKeys {
+			p.Line("Warning: before the producers resume, make sure that you have passed every business key. Otherwise, a step that was declined or refused " +
+				"during the gap can repeat an action that another step performed.")
+		}
+	}
+	if len(r.removed) > 0 {
+		heading := "Not sent after all: "
+		if !r.Confirmed {
+			heading = "To remove as not sent: "
+		}
+		p.Line(heading + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
+			"If that is refused too, also remove the action's business key.")
+	}
+	if r.KeysPending {
+		p.Line("The keys are not in the log yet. The node of this data directory logs them, and allows their operations, when it next becomes the leader. " +
+			"If it starts as a standby, run effectd ledger confirm-place again.")
+	}
+}
+
+// printRuleDifferences shows the configuration files that differ from the log, and which side holds.
+func printRuleDifferences(p *cli.Page, r *confirmPlaceResult) {
+	for _, d := range r.Differences {
+		switch {
+		case d.ByRevision && d.Outdated:
+			p.Line(d.File + " differs from the log, but the revision in effectd.yaml has not been raised, so the log's rules hold. Loading it would have removed (-) and added (+):")
+		case d.ByRevision:
+			p.Line(d.File + " belongs to a newer revision, so the node loads it if all files are valid, regardless of --rules. That removes (-) and adds (+):")
+		case d.Outdated:
+			p.Line(d.File + " is outdated, so the log's rules hold. Loading it would have removed (-) and added (+):")
+		case r.rules == embedded.RulesFromLog:
+			p.Line(d.File + " differs from the log, and the log's rules hold. Loading it would have removed (-) and added (+):")
+		case r.rules == embedded.RulesFromFiles:
+			p.Line(d.File + " differs from the log, and the node loads it. That removes (-) and adds (+):")
+		default:
+			p.Line(d.File + " differs from the log, so confirming requires --rules log or --rules files. Loading it would remove (-) and add (+):")
+		}
+		for line := range strings.SplitSeq(d.Change, "\n") {
+			p.Line("  " + line)
+		}
+	}
+}

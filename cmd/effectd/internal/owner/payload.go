@@ -1,0 +1,67 @@
+package owner
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// PayloadCmd groups the commands for protected payloads.
+type PayloadCmd struct {
+	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses. If the effect is terminal, also erase its protected payload. The log is not changed."`
+}
+
+// payloadShredCmd permanently erases an effect's protected payload and stored responses. The name
+// of a step selects all of its attempts.
+type payloadShredCmd struct {
+	cli.Target
+	cli.EffectRef
+	Reason string `placeholder:"TEXT" help:"Reason for erasing the data, written to the node's diagnostic log."`
+	cli.YesFlag
+}
+
+// Run implements the command.
+func (c *payloadShredCmd) Run(e *cli.Env) error {
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		attempts, err := c.ResolveAll(ctx, l)
+		if err != nil {
+			return err
+		}
+		if err := c.Ask(e, "Erase the data?", func(p *cli.Page) {
+			for _, id := range attempts {
+				p.Field("erases", "the stored responses and the protected payload of effect "+string(id)+", permanently")
+			}
+		}); err != nil {
+			return err
+		}
+		var errs []error
+		for _, id := range attempts {
+			if err := c.shred(ctx, e, l, id); err != nil {
+				if len(attempts) > 1 {
+					e.Note("warning: the command failed for the attempt %s", id)
+				}
+				errs = append(errs, err)
+			}
+		}
+		return e.ReportErrors(errs)
+	})
+}
+
+func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Client, id events.EffectID) error {
+	x, err := l.Shred(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
+	if err != nil {
+		return cli.MarkOutcomeUnknown(err)
+	}
+	e.Show(x, func(p *cli.Page) {
+		if x.Repeat {
+			p.Line("The payload of " + string(x.EffectID) + " has already been erased.")
+			return
+		}
+		p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
+		p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
+	})
+	return nil
+}

@@ -1,0 +1,372 @@
+package owner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/nodefile"
+)
+
+// PolicyCmd groups the subcommands that manage the policy.
+type PolicyCmd struct {
+	Show  policyShowCmd  `cmd:"" help:"Show the active policy, as recorded in the log."`
+	Check policyCheckCmd `cmd:"" users:"owner" help:"Validate a policy file against the operations. Does not require a running node."`
+	Test  policyTestCmd  `cmd:"" users:"owner" help:"Evaluate a policy on example requests, and compare the results with the expected decisions."`
+	Apply policyApplyCmd `cmd:"" users:"owner" help:"Reload policy.cedar, operations, users and limits in the running node."`
+	Fetch policyFetchCmd `cmd:"" users:"owner" help:"Copy the users, policy and operations from the log to the local files."`
+}
+
+// policyShowCmd shows the policy that is currently recorded in the log.
+type policyShowCmd struct{ cli.Target }
+
+// LoggedPolicy is a policy as recorded in the log by a policy-changed event.
+type LoggedPolicy struct {
+	events.PolicyChanged
+	Position events.Position `json:"position"`
+	Time     events.Instant  `json:"time"`
+}
+
+// Run implements the command.
+func (c *policyShowCmd) Run(e *cli.Env) error {
+	log, closeLog, err := c.Resolver().OpenLog(e.Ctx)
+	if err != nil {
+		return err
+	}
+	defer closeLog()
+	found, err := latestPolicy(e.Ctx, log)
+	if err != nil {
+		return err
+	}
+	e.Show(found, func(p *cli.Page) {
+		p.Field("revision", words.Number(found.Revision))
+		p.Field("sha256", string(found.PolicySHA256))
+		p.Field("position", found.Position.String())
+		p.Field("since", display.Time(found.Time))
+		p.Line("")
+		for line := range strings.Lines(found.Policy) {
+			p.Line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+		}
+	})
+	return nil
+}
+
+// reverseBatchSize is the number of entries to read at a time when searching the log backward.
+const reverseBatchSize = 256
+
+// latestPolicy returns the newest policy in the log.
+func latestPolicy(ctx context.Context, log eventlog.Log) (*LoggedPolicy, error) {
+	found, err := findLatest(ctx, log, extractPolicy)
+	if err == nil && found == nil {
+		err = errors.New("the log does not contain a policy")
+	}
+	return found, err
+}
+
+// findLatest searches the log from the newest entry to the oldest, calling extract on the entries.
+// It returns the result for the newest entry for which extract returns a non-nil value, or nil if
+// there is no such entry.
+func findLatest[T any](ctx context.Context, log eventlog.Log, extract func(*events.Stored) *T) (found *T, err error) {
+	last, err := log.Last(ctx)
+	for err == nil && found == nil && last > 0 {
+		first := max(last, reverseBatchSize) - reverseBatchSize + 1
+		for next := first; next <= last; {
+			entries, err := log.Read(ctx, next, int(last-next)+1)
+			if err != nil {
+				return nil, err
+			}
+			if len(entries) == 0 {
+				return nil, fmt.Errorf("the log ends before entry %d", next)
+			}
+			for i := range entries {
+				if v := extract(&entries[i]); v != nil {
+					found = v
+				}
+			}
+			next += uint64(len(entries))
+		}
+		last = first - 1
+	}
+	return found, err
+}
+
+func extractPolicy(s *events.Stored) (found *LoggedPolicy) {
+	for i := range s.Events {
+		if d, ok := s.Events[i].Data.(events.PolicyChanged); ok {
+			found = &LoggedPolicy{d, events.Position{Seq: s.Seq, Index: i}, s.Events[i].Time}
+		}
+	}
+	return found
+}
+
+// policyFileFlags holds the flags that locate the configuration directory and its policy.
+type policyFileFlags struct {
+	cli.DataDirFlag
+	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations and the policy (default: the running node's configuration directory, or the data directory)."`
+}
+
+// openHome opens the data and configuration directories.
+func (pf *policyFileFlags) openHome() (*home.Home, error) {
+	h, err := home.Open(pf.Data, pf.Config)
+	if err != nil || pf.Config != "" {
+		return h, err
+	}
+	if node, err := connect.Node(h); err == nil {
+		return home.Open(pf.Data, node.Config)
+	}
+	return h, nil
+}
+
+// openRules is like openHome, but fails if the node has no policy and the command names no file.
+func (pf *policyFileFlags) openRules(file string) (*home.Home, error) {
+	h, err := pf.openHome()
+	if err == nil && file == "" && h.Joined() {
+		if _, missing := os.Stat(h.PolicyFile()); errors.Is(missing, os.ErrNotExist) {
+			err = fmt.Errorf("%s: %w", h.ConfigDir(), home.ErrNotFetched)
+		}
+	}
+	return h, err
+}
+
+// read parses a policy and validates it against the operation files.
+func (pf *policyFileFlags) read(e *cli.Env, h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {
+	contracts, err := datadir.Contracts(e.Ctx, h)
+	if err != nil {
+		return nil, nil, err
+	}
+	p, err := embedded.ReadPolicyFor(contracts, file)
+	if err == nil {
+		err = datadir.CheckAnnotations(h, file, p)
+	}
+	return p, contracts, err
+}
+
+// policyCheckCmd validates a policy with the same checks that a node applies.
+type policyCheckCmd struct {
+	policyFileFlags
+	File string `arg:"" optional:"" type:"existingfile" help:"Policy file (default: policy.cedar in the configuration directory)."`
+}
+
+// Run implements the command.
+func (c *policyCheckCmd) Run(e *cli.Env) error {
+	h, err := c.openRules(c.File)
+	if err != nil {
+		return err
+	}
+	file := cmp.Or(c.File, h.PolicyFile())
+	p, contracts, err := c.read(e, h, file)
+	if err != nil {
+		return err
+	}
+	warnings := append([]string{}, datadir.Warnings(contracts)...)
+	for _, says := range datadir.LegacyErrors(contracts) {
+		warnings = append(warnings, says+": "+datadir.FixLegacy)
+	}
+	for _, w := range policyWarnings(p, contracts) {
+		warnings = append(warnings, fmt.Sprintf("%s:%d: %s", file, w.Line, w.Says))
+	}
+	warnings = append(warnings, datadir.AnnotationWarnings(h, file, p, e.Now())...)
+	e.Show(struct {
+		File       string   `json:"file"`
+		Policies   int      `json:"policies"`
+		Operations int      `json:"operations"`
+		Warnings   []string `json:"warnings"`
+	}{file, p.Len(), len(contracts), warnings}, func(out *cli.Page) {
+		for _, w := range warnings {
+			out.Line("warning: " + out.AddConnectionFlags(w))
+		}
+		out.Line(file + ": " + words.Count(p.Len(), "policy", "policies") + ", valid for " + words.Count(len(contracts), "contract", "contracts"))
+	})
+	return nil
+}
+
+// policyWarnings returns warnings about parts of a policy that are valid but are probably mistakes.
+func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Faults {
+	known, payloads := make([]policy.Operation, len(contracts)), make([]policy.Payload, len(contracts))
+	for i, c := range contracts {
+		known[i], payloads[i] = policy.Operation{Name: c.Name, Exposes: c.Exposes, Units: c.Units}, c
+	}
+	return p.Warnings(known, payloads)
+}
+
+// policyApplyCmd makes the running node reload its configuration files.
+type policyApplyCmd struct {
+	policyFileFlags
+	Replace bool `help:"Apply the files even if they are based on an outdated revision. This overwrites the newer revision in the log."`
+}
+
+// Run implements the command.
+func (c *policyApplyCmd) Run(e *cli.Env) error {
+	h, err := c.openRules("")
+	if err != nil {
+		return err
+	}
+	text, err := home.ReadPolicy(h.PolicyFile())
+	if err != nil {
+		return fmt.Errorf("read policy: %w", err)
+	}
+	digest := events.DigestBytes(text)
+	before, nodeErr := connect.Node(h)
+	if c.Replace && !before.Watch { // with --watch, only the revision decides
+		if nodeErr != nil {
+			return nodeErr
+		}
+		if err := h.Rebase(func(b *home.Basis) {
+			b.Config, b.Withheld = h.ConfigName(), nil
+			b.Policy, b.Users, b.Limits = home.Revision{Number: before.PolicyRevision}, home.Revision{Number: before.UsersRevision}, home.Revision{Number: before.LimitsRevision}
+		}); err != nil {
+			return err
+		}
+	}
+	parsed, parseErr := policy.Parse(text, nil) // the node, or the check below, reports the error
+	if parsed.HasQuorums() && parsed.CheckQuorums() == nil {
+		if err := h.Rebase(func(b *home.Basis) { b.Reapply = true }); err != nil {
+			return err
+		}
+	}
+	contracts, _ := datadir.Contracts(e.Ctx, h) // errors in the files are reported below
+	// After the reload, the node lists the new key for every version, so compare the keys first.
+	keyWarnings := checkBusinessKeys(e, h.Dir(), contracts)
+	node, err := nodectl.Reload(e, h, func(r nodefile.Info) bool { return r.PolicySHA256 == digest })
+	known := err == nil
+	if errors.Is(err, connect.ErrNotRunning) {
+		node = nodefile.Info{} // a killed node may have left the result of its last reload
+		if _, _, err = c.read(e, h, h.PolicyFile()); err == nil {
+			var added []*operation.Contract
+			added, node.Warnings, err = datadir.CheckNewVersions(e.Ctx, h, contracts)
+			node.Warnings = append(node.Warnings, listCutoffWarnings(e, h, added)...)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if known {
+		if err := c.checkOutdated(e, h, node); err != nil {
+			return err
+		}
+		if node.IgnoredQuorums != "" {
+			return errors.New("the files were loaded, but " + node.IgnoredQuorums)
+		}
+	}
+	warnings := append(datadir.Warnings(contracts), datadir.SettingsWarnings(h)...)
+	for _, w := range node.Warnings {
+		if !slices.Contains(warnings, w) {
+			warnings = append(warnings, w)
+		}
+	}
+	if parseErr == nil {
+		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.Now())...)
+	}
+	for _, w := range warnings {
+		e.Note("warning: %s", cli.Sanitize(w))
+	}
+	printContractWarnings(e, contracts, keyWarnings)
+	printContractWarnings(e, contracts, datadir.PermitTTLWarnings(e.Ctx, h, contracts))
+	e.Show(struct {
+		PolicySHA256 events.Digest `json:"policy_sha256"`
+		Revision     int64         `json:"revision,omitzero"`
+		Changed      bool          `json:"changed"`
+		Known        bool          `json:"known"`
+		// may contain "limits" and "users"
+		AlsoChanged []string `json:"also_changed,omitempty"`
+		// Later lists the settings in effectd.yaml that have changed but will not take effect until
+		// the node is restarted.
+		Later []string `json:"later,omitempty"`
+		// Loaded describes every change that the node recorded in the log.
+		Loaded []string `json:"loaded,omitempty"`
+	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later, node.Loaded}, func(p *cli.Page) {
+		p.Field("policy", h.PolicyFile())
+		p.Field("sha256", string(digest))
+		switch {
+		case !known:
+			p.Field("status", "the policy is valid, and takes effect the next time the node starts")
+			p.Field("collection", describeConfiguredCollection(h))
+		case node.PolicyRevision == before.PolicyRevision:
+			p.Field("revision", words.Number(node.PolicyRevision)+", unchanged")
+		default:
+			p.Field("revision", words.Number(node.PolicyRevision)+", now applies to all unsent effects")
+		}
+		p.Field("also changed", strings.Join(node.AlsoChanged, ", "))
+		printLoaded(p, node.Loaded)
+		if known && len(node.Later) > 0 {
+			p.Field("needs restart", datadir.DescribePending(h, node))
+		}
+	})
+	return nil
+}
+
+// listCutoffWarnings names the new versions that a gap will block once the stopped node has started.
+func listCutoffWarnings(e *cli.Env, h *home.Home, added []*operation.Contract) (warnings []string) {
+	if len(added) == 0 || h.Elsewhere() {
+		return nil
+	}
+	from := cli.LogSourceFlags{IsOwner: true}
+	from.Data = h.Dir()
+	end, damage, err := from.LoadStateFromFlag(e, "", "")
+	if err != nil || damage != nil {
+		return nil // the node's start reports it
+	}
+	_, place, _, _ := h.Place(home.Config{})
+	unlogged := cmp.Or(place.Confirmed, &home.Confirmation{})
+	for _, c := range added {
+		until := end.State.Recognized(c)
+		if unlogged.HistoryMissing {
+			until = end.State.WouldRecognize(c, unlogged.Since, nil)
+		}
+		if until != aggregate.Never && !slices.Contains(unlogged.Allowed, c.Name) {
+			warnings = append(warnings, "once the node has started, "+end.State.CutoffWarning(c.Name, until))
+		}
+	}
+	return warnings
+}
+
+// describeConfiguredCollection returns "" unless effectd.yaml turns garbage collection on.
+func describeConfiguredCollection(h *home.Home) string {
+	settings, err := h.LoadConfig()
+	if err != nil {
+		return ""
+	}
+	limits := settings.WithDefaults().Limits
+	if limits.EffectRecords == 0 && limits.LiveBytes == 0 {
+		return ""
+	}
+	return "on, because effectd.yaml limits the records (profile " + limits.Profile + "); collected effects can no longer be listed or corrected"
+}
+
+// checkOutdated reports any configuration files that are based on an older revision than the one in
+// the log. The node ignores such a file if it is unchanged since it was last loaded, and refuses it
+// if it has been edited. If the policy file is outdated, checkOutdated returns an error, because
+// the user explicitly asked for that file to be applied.
+func (c *policyApplyCmd) checkOutdated(e *cli.Env, h *home.Home, node nodefile.Info) error {
+	b, err := h.Basis()
+	if err != nil {
+		return err
+	}
+	if b.Users.Number < node.UsersRevision {
+		e.Note("%s", datadir.DescribeOutdated(h.UsersFile(), b.Users.Number, node.UsersRevision))
+	}
+	if b.Policy.Number < node.PolicyRevision {
+		return clierr.Hint(errors.New(datadir.DescribeOutdated(h.PolicyFile(), b.Policy.Number, node.PolicyRevision)),
+			"to update the file from the log, run effectd policy fetch; to replace the revision in the log with your file, run: effectd "+
+				"policy apply --replace")
+	}
+	return nil
+}

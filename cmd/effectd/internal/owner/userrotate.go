@@ -1,0 +1,78 @@
+package owner
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// userRotateCmd replaces a user's key. The user keeps their identity, tasks and effects.
+type userRotateCmd struct {
+	cli.DataDirFlag
+	Name      string        `arg:"" help:"Name of the user."`
+	Tenant    string        `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	Grace     time.Duration `placeholder:"24h" help:"How long the previous key stays valid (default: it is revoked immediately)."`
+	PublicKey string        `placeholder:"KEY" help:"Public key of a key pair generated elsewhere (default: generate a new key in keys/)."`
+}
+
+// Run implements the command.
+func (c *userRotateCmd) Run(e *cli.Env) error {
+	h, err := home.Open(c.Data, "")
+	if err != nil {
+		return err
+	}
+	if c.Grace < 0 {
+		return clierr.Usage("--grace must not be negative", "specify how long the previous key should stay valid, such as 24h")
+	}
+	var until events.Instant
+	if c.Grace > 0 {
+		until = events.InstantOf(e.Now().Add(c.Grace))
+	}
+	r, err := h.RotateUntil(events.Tenant(c.Tenant), events.Principal(c.Name), c.PublicKey, until)
+	if errors.Is(err, home.ErrUnknownUser) {
+		return clierr.Hint(err, "to list the users, run: effectd user list")
+	}
+	if err != nil {
+		return err
+	}
+	node, known, err := applyUser(e, h, home.Request{User: events.ActorOf(r.User.Tenant, r.User.Principal), OnlyKey: true}, false)
+	switch {
+	case err != nil && isUserListOutdated(h, node):
+		return newRollbackError(err, r.Undo())
+	case err != nil && node.Refused != "":
+		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; fix the error, then retry")
+	case err != nil:
+		return clierr.Hint(err, "both the old and the new key are kept in %s until the node reloads %s; to reload the node, run: effectd policy apply", h.KeysDir(), h.UsersFile())
+	}
+	if err := r.Finish(); err != nil {
+		return err
+	}
+	if node.External && r.KeyFile != "" {
+		if err := checkUserCanConnect(h, r.User); err != nil {
+			return err
+		}
+	}
+	e.Show(struct {
+		events.User
+		KeyFile string `json:"key_file,omitzero"`
+		Known   bool   `json:"known"`
+	}{r.User, r.KeyFile, known}, func(p *cli.Page) {
+		p.Field("user", string(events.ActorOf(r.User.Tenant, r.User.Principal)))
+		p.Field("key", cmp.Or(r.KeyFile, r.User.PublicKey))
+		switch {
+		case !known:
+			p.Field("status", "takes effect when the node next starts")
+		case until != 0:
+			p.Field("status", "the running node accepts both keys until "+display.Time(until))
+		default:
+			p.Field("status", "the running node rejects the previous key")
+		}
+	})
+	return nil
+}

@@ -1,0 +1,124 @@
+package root
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/node"
+	"github.com/effectd/effectd/cmd/effectd/internal/owner"
+	"github.com/effectd/effectd/events"
+)
+
+// Main runs the command that the process was started with, and returns the exit code.
+func Main(bundled fs.FS) int {
+	cli.StartMemoryLimiter()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	return Run(ctx, os.Args[1:], &cli.Env{Process: cli.OSProcess{}, Bundled: bundled, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Now: time.Now})
+}
+
+// Run parses the arguments, runs the command and returns the exit code.
+func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
+	e.FindCommand, e.Users = ParseCommand, owner.UserAdmin{}
+	if len(args) == 0 {
+		_, _ = io.WriteString(e.Err, overview)
+		return e.ReportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
+	}
+	exited := -1
+	args = normalizeArgs(args)
+	// set before parsing, so that usage errors are also printed as JSON
+	e.JSON = slices.Contains(args, "--json")
+	parser, err := NewParser(RestrictToCommand(args[0]), append(e.ParserOptions(),
+		node.ExampleOption(e.Bundled),
+		kong.Writers(e.Out, e.Err),
+		// called by kong after it prints --help
+		kong.Exit(func(n int) { exited = n; panic(cli.ExitStatus(n)) }),
+	)...)
+	if err != nil {
+		panic(err) // can only happen if the definition of [Commands] is invalid
+	}
+	defer func() {
+		if p := recover(); p != nil && exited < 0 {
+			panic(p)
+		} else if p != nil {
+			code = exited
+		}
+	}()
+	chosen, err := parser.Parse(args)
+	if err != nil {
+		return e.ReportError(cmp.Or(explainUnknownCommand(args), toUsageError(err)))
+	}
+	e.JSON = parser.Model.Target.FieldByName("JSON").Bool()
+	return e.ReportError(e.Execute(ctx, chosen))
+}
+
+// normalizeArgs rewrites "help", "--version" and "-V" into the equivalent arguments that the parser
+// accepts.
+func normalizeArgs(args []string) []string {
+	switch args[0] {
+	case "help":
+		return append(slices.Clone(args[1:]), "--help")
+	case "--version", "-V":
+		return append([]string{"version"}, args[1:]...)
+	}
+	return args
+}
+
+func toUsageError(err error) error {
+	next := "effectd --help"
+	var parse *kong.ParseError
+	if errors.As(err, &parse) && parse.Context != nil && parse.Context.Selected() != nil {
+		next = parse.Context.Selected().FullPath() + " --help"
+	}
+	what := err.Error()
+	if parse != nil && parse.Context != nil {
+		what = suggestFlag(what, parse.Context.Flags())
+	}
+	// Validate methods return a UsageError. Unwrap it to drop the command path that kong prepends.
+	var bad *clierr.UsageError
+	if errors.As(err, &bad) {
+		what = bad.What
+	}
+	if is := events.Lookalike(what); is != "" {
+		what += "; " + is
+	}
+	if slices.ContainsFunc([]string{"-o", "--output", "--format"}, func(f string) bool { return strings.HasPrefix(what+",", "unknown flag "+f+",") }) {
+		next = "for JSON output, pass --json; for all flags, run: " + next
+	}
+	if strings.HasPrefix(what, "--state must be one of") {
+		next = `an effect that awaits approval is "prepared"; to select by outcome, such as "succeeded", use --outcome`
+	}
+	return clierr.Usage(what, next)
+}
+
+// pointInTimeFlags are the names under which users look for the flag that selects a past state.
+var pointInTimeFlags = []string{"as-of", "until", "at", "to", "before"}
+
+// suggestFlag replaces the parser's suggestions for an unknown flag, which only resemble it in
+// spelling, if the command has a flag with the same meaning.
+func suggestFlag(message string, flags []*kong.Flag) string {
+	unknown, _, _ := strings.Cut(message, ",")
+	if name, ok := strings.CutPrefix(unknown, "unknown flag --"); !ok || !slices.Contains(pointInTimeFlags, name) {
+		return message
+	}
+	for _, name := range pointInTimeFlags[:2] {
+		if slices.ContainsFunc(flags, func(f *kong.Flag) bool { return f.Name == name }) {
+			return fmt.Sprintf("%s, did you mean %q?", unknown, "--"+name)
+		}
+	}
+	return message
+}

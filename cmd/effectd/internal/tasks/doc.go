@@ -1,0 +1,2 @@
+// Package tasks implements the commands that manage budgets and show spending: task and report.
+package tasks

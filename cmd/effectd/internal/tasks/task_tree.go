@@ -1,0 +1,63 @@
+package tasks
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// taskTreeCmd prints a tree of all the tasks that the caller is allowed to read. If a task is
+// specified, it prints only that task and its descendants.
+type taskTreeCmd struct {
+	cli.Target
+	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: all tasks that you are allowed to read)."`
+	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
+	cli.AsOfFlag
+}
+
+// Run implements the command.
+func (c *taskTreeCmd) Run(e *cli.Env) error {
+	if c.AsOf != "" {
+		return c.runAsOf(e)
+	}
+	r := wire.TaskListRequest{Under: events.TaskID(c.Task), Limit: 500, MinPosition: c.MinPosition}
+	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		var all []wire.Task
+		for {
+			list, err := l.TaskList(ctx, r)
+			if err != nil {
+				return err
+			}
+			if e.JSON {
+				e.PrintJSON(list)
+			}
+			all = append(all, list.Items...)
+			if list.Cursor == "" {
+				break
+			}
+			r.Cursor, r.MinPosition = events.TaskID(list.Cursor), list.Position.String()
+		}
+		if !e.JSON {
+			e.PrintPage(func(p *cli.Page) { view.PrintTaskTree(p, all, e.Now()) })
+		}
+		return nil
+	})
+}
+
+// runAsOf draws the task tree as of an earlier log position or time.
+func (c *taskTreeCmd) runAsOf(e *cli.Env) error {
+	snapshot, damage, err := c.LoadState(e, c.Target)
+	if err != nil {
+		return err
+	}
+	list, refusal := snapshot.Tasks(c.Tenant(), events.TaskID(c.Task))
+	if refusal != nil {
+		return refusal
+	}
+	e.Show(list, func(p *cli.Page) { view.PrintTaskTree(p, cli.DerefAll(list.Items), snapshot.Time.Time()) })
+	return e.ReportDamage(damage)
+}

@@ -1,0 +1,92 @@
+package view
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// PrintEffectTable shows a page of effects as a table.
+func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time) {
+	if len(items) == 0 {
+		p.Line("no effects")
+		return
+	}
+	columns := []string{"EFFECT", "STATE", "OPERATION", "RESOURCE", "TASK", "COST", "AGE"}
+	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.TokenID != "" }) {
+		columns = append(columns, "TOKEN")
+	}
+	beforeKey := len(columns)
+	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.BusinessKey != "" }) {
+		columns = append(columns, "KEY")
+	}
+	beforeCall := len(columns)
+	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.Directory != "" }) {
+		columns = append(columns, "DIRECTORY", "ARGUMENTS")
+	}
+	p.Row(columns...)
+	for i := range items {
+		x := &items[i]
+		cost := words.Charged(x)
+		if !x.State.Terminal() {
+			cost = x.MaxCost
+		}
+		operation := ""
+		if x.Operation != "" {
+			operation = string(x.Operation) + " v" + strconv.FormatInt(x.Version, 10)
+		}
+		state := words.State(withFinalOutcome(x))
+		if x.State == wire.StateSettled && x.Reason == events.ReasonExpired {
+			state += ", expired"
+		}
+		switch {
+		case x.LatestAttempt != "" && x.ReplacedBy == "":
+			state += ", retried"
+		case x.Dismissed != nil:
+			state += ", dismissed"
+		}
+		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), p.Amounts(cost), FormatAge(x.CreatedAt, now), x.TokenID}
+		cells = append(cells[:beforeKey], x.BusinessKey)
+		cells = append(cells[:beforeCall], x.Directory, cli.TruncateTo(x.ShortArguments, 120))
+		p.Row(cells[:len(columns)]...)
+	}
+}
+
+// FormatAge formats the time elapsed since the given instant for display in a table.
+func FormatAge(at events.Instant, now time.Time) string {
+	if at.IsZero() {
+		return ""
+	}
+	return words.Duration(max(0, now.Sub(at.Time())))
+}
+
+// DescribeHold describes why an admitted effect is waiting. It returns "" if the effect is not
+// waiting.
+func DescribeHold(by wire.HeldBy, until events.Instant, detail string, now time.Time) string {
+	text := string(by)
+	if detail != "" {
+		text += " (" + detail + ")"
+	}
+	if by != "" && !until.IsZero() {
+		text += ", next attempt in " + words.Duration(max(0, until.Time().Sub(now)))
+	}
+	if by == wire.HeldByFailing {
+		text += "; " + words.DuringHold
+	}
+	return text
+}
+
+// withFinalOutcome returns x, or a copy that shows a completed job as settled with its final outcome.
+func withFinalOutcome(x *wire.Effect) *wire.Effect {
+	if x.Completion == nil {
+		return x
+	}
+	shown := *x
+	shown.Outcome, shown.Means, shown.Completion = x.FinalOutcome(), events.MeansCompleted, nil
+	return &shown
+}

@@ -1,0 +1,80 @@
+package view
+
+import (
+	"context"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Default and maximum values of --limit.
+const (
+	DefaultPageRows = 50
+	MaxPageRows     = 500
+)
+
+// ForEachEffect calls f for every effect that matches r, newest first.
+func ForEachEffect(ctx context.Context, l *client.Client, r wire.ListRequest, f func(*wire.Effect)) error {
+	for r.Limit = MaxPageRows; ; {
+		list, err := l.List(ctx, r)
+		if err != nil {
+			return err
+		}
+		for i := range list.Items {
+			f(&list.Items[i])
+		}
+		if list.Cursor == "" {
+			return nil
+		}
+		r.Cursor = list.Cursor
+	}
+}
+
+// UnsentStates are the states in which an effect is canceled when it loses its authority.
+var UnsentStates = []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted}
+
+// ListInStates returns every effect that matches r in any of the states. The states must be in the
+// order in which effects pass through them, so that an effect that advances is not missed.
+func ListInStates(ctx context.Context, l *client.Client, r wire.ListRequest, states ...wire.State) (all []wire.Effect, _ error) {
+	seen := map[events.EffectID]bool{}
+	for _, state := range states {
+		for r.State, r.Limit, r.Cursor = string(state), MaxPageRows, ""; ; {
+			list, err := l.List(ctx, r)
+			if err != nil {
+				return nil, err
+			}
+			for _, x := range list.Items {
+				if !seen[x.EffectID] {
+					all, seen[x.EffectID] = append(all, x), true
+				}
+			}
+			if r.Cursor = list.Cursor; r.Cursor == "" {
+				break
+			}
+		}
+	}
+	return all, nil
+}
+
+// ListNotDone returns the ID and the maximum cost of every step that matches r.
+func ListNotDone(ctx context.Context, l *client.Client, r wire.ListRequest) (all []wire.Effect, _ error) {
+	err := ForEachEffect(ctx, l, r, func(x *wire.Effect) {
+		all = append(all, wire.Effect{EffectID: x.EffectID, MaxCost: x.MaxCost})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// CheckAttentionSupport keeps an older ledger from looking as if nothing needed attention.
+func CheckAttentionSupport(ctx context.Context, l *client.Client) error {
+	status, err := l.Status(ctx)
+	if err != nil || status.Format >= 6 {
+		return err
+	}
+	return clierr.Hint(wire.NewError(wire.Unsupported, "attention, retry and dismiss require log format 6"),
+		"until then, use effectd list --not-done; once every node is running version 0.6.0 or later, an operator can run: effectd ledger upgrade")
+}

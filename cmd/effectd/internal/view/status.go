@@ -1,0 +1,43 @@
+package view
+
+import (
+	"strings"
+	"time"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// PrintVerdict prints why a node does not write, and nothing if it may.
+func PrintVerdict(p *cli.Page, v embedded.Verdict) {
+	if !v.MayWrite() {
+		p.Field("trusted", "NO: "+v.Reason)
+		p.Field("cause", string(v.Cause))
+		PrintChoices(p, v)
+	}
+}
+
+// PrintChoices prints the remedies of a verdict.
+func PrintChoices(p *cli.Page, v embedded.Verdict) {
+	for _, choice := range v.Choices() {
+		p.Field("remedy", choice)
+	}
+}
+
+// PrintPauses adds a line to p for each pause, showing its scope, who created it, when and why.
+func PrintPauses(p *cli.Page, label string, pauses []wire.Pause, now time.Time) {
+	for _, x := range pauses {
+		p.Field(label, x.Describe()+", paused by "+string(x.By)+" at "+cli.FormatTime(x.Since, now)+": "+x.Reason)
+	}
+}
+
+// DescribeRole returns a user's role, followed by the user's groups if there are any. For example,
+// it returns "approver (finance)".
+func DescribeRole(u events.User) string {
+	if len(u.Groups) == 0 {
+		return string(u.Role)
+	}
+	return string(u.Role) + " (" + strings.Join(u.Groups, ", ") + ")"
+}
