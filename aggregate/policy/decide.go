@@ -70,7 +70,7 @@ func (p *Policy) Decide(r Request) Decision {
 	for i := range p.policies {
 		n := &p.policies[i]
 		forbid := n.policy.Effect() == cedar.Forbid
-		applies, f := n.appliesTo(readings, forbid)
+		applies, f := readings.match(n, forbid)
 		if f != nil && !f.foreign {
 			out.recordFailure(n.id, f.message)
 			applies = forbid
@@ -129,10 +129,10 @@ func Loggable(errors []events.PolicyError) []events.PolicyError {
 	return out
 }
 
-// appliesTo reports whether a policy applies to the request. The policy is evaluated both with the
+// match reports whether a policy applies to the request. The policy is evaluated both with the
 // original strings and with their normalized forms. A `forbid` applies if either evaluation
 // matches, whereas a `permit` applies only if both do (invariant P8).
-func (n *namedPolicy) appliesTo(r *requestViews, forbid bool) (applies bool, f *evalError) {
+func (r *requestViews) match(n *namedPolicy, forbid bool) (applies bool, f *evalError) {
 	decided := false
 	r.forEach(func(q *requestEnv) bool {
 		holds, failed := (&evaluation{q, forbid, forbid && n.singleOperation}).evalBool(n.condition)

@@ -29,7 +29,7 @@ func (p *Policy) Coverage(r Request) Coverage {
 	for i := range p.policies {
 		n := &p.policies[i]
 		forbid := n.policy.Effect() == cedar.Forbid
-		applies, f := n.appliesTo(views, forbid)
+		applies, f := views.match(n, forbid)
 		if f != nil && !f.foreign {
 			applies = forbid
 		}
