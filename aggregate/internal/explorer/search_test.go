@@ -18,7 +18,10 @@ import (
 // bounds limits the attempts of a history, its rare events, and its changes of key or time.
 type bounds struct{ attempts, rare, changes int }
 
-func TestEveryShortHistory(t *testing.T) { sends.explore(t, bounds{attempts: 2, rare: 1, changes: 1}) }
+func TestEveryShortHistory(t *testing.T) {
+	tiertest.System(t)
+	sends.explore(t, bounds{attempts: 2, rare: 1, changes: 1})
+}
 
 func TestEveryShortHistoryOfCalls(t *testing.T) {
 	calls.explore(t, bounds{attempts: 2, rare: 1}, bounds{attempts: 2, changes: 1})
