@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
@@ -90,7 +91,7 @@ func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, 
 		return nil, s.fault
 	}
 	var err error
-	if s.projection, err = site.OpenProjection(d.Home.ProjectionDir(), d.Home.LedgerID(), s.projectionOptions()); err != nil {
+	if s.projection, err = offline.OpenProjection(d.Home.ProjectionDir(), d.Home.LedgerID(), s.projectionOptions()); err != nil {
 		return nil, err
 	}
 	d.OnRelease(func(context.Context) error { return s.projection.Close() })

@@ -20,11 +20,17 @@ import (
 // Stored is a copy of a projection's store, used for inspection. A copy can be made even if the
 // projection is inconsistent or open in another process. The original is never modified.
 type Stored struct {
+	store any    // an *openedCopy; see "Build time" in CONTRIBUTING.md
+	dir   string // directory of the copy
+	seq   uint64
+}
+
+type openedCopy struct {
 	db      *pebble.DB
 	monitor *storeMonitor
-	dir     string // directory of the copy
-	seq     uint64
 }
+
+func copyOf(s *Stored) *openedCopy { return s.store.(*openedCopy) }
 
 // maxCopyAttempts is the maximum number of times to try copying a store whose files keep changing.
 const maxCopyAttempts = 20
@@ -52,7 +58,7 @@ func copyAndOpenStored(dir string) (*Stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Stored{dir: to, monitor: newStoreMonitor(Options{}.withDefaults())}
+	s := &Stored{dir: to, store: &openedCopy{monitor: newStoreMonitor(Options{}.withDefaults())}}
 	if err := s.open(dir); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -63,11 +69,11 @@ func (s *Stored) open(dir string) error {
 	if err := copyStore(s.dir, dir); err != nil {
 		return err
 	}
-	db, err := openStore(s.dir, s.monitor, rowsConfig)
+	db, err := openStore(s.dir, copyOf(s).monitor, rowsConfig)
 	if err != nil {
 		return err
 	}
-	s.db = db
+	copyOf(s).db = db
 	if empty, err := isEmpty(db); empty || err != nil {
 		return err
 	}
@@ -117,8 +123,8 @@ func isSSTable(f fs.DirEntry) bool { return filepath.Ext(f.Name()) == ".sst" }
 // Close removes the copy.
 func (s *Stored) Close() error {
 	var err error
-	if s.db != nil {
-		err = s.monitor.close(s.db)
+	if c := copyOf(s); c.db != nil {
+		err = c.monitor.close(c.db)
 	}
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
@@ -135,7 +141,7 @@ func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 		if _, err := applyAndTrace(state, &t, e); err != nil {
 			return false, err
 		}
-		stored, err := readTrace(s.db, e.Seq)
+		stored, err := readTrace(copyOf(s).db, e.Seq)
 		if err != nil && !errors.Is(err, pebble.ErrNotFound) {
 			return false, err
 		}
@@ -153,8 +159,8 @@ func (s *Stored) Replayed(log Entries) (parted uint64, err error) {
 func (s *Stored) Beside(other *Stored) (parted uint64, err error) {
 	both := min(s.seq, other.seq)
 	n := sort.Search(int(both), func(i int) bool {
-		a, e := readTrace(s.db, uint64(i)+1)
-		b, f := readTrace(other.db, uint64(i)+1)
+		a, e := readTrace(copyOf(s).db, uint64(i)+1)
+		b, f := readTrace(copyOf(other).db, uint64(i)+1)
 		err = errors.Join(err, e, f)
 		return a != b
 	})
@@ -215,7 +221,7 @@ func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDiffere
 	if s.seq == 0 {
 		return nil
 	}
-	return p.withSnapshot(func(fresh snapshot) error { return compareRows(s.db, fresh.rows, found) })
+	return p.withSnapshot(func(fresh snapshot) error { return compareRows(copyOf(s).db, fresh.rows, found) })
 }
 
 // compareRows iterates over two stores in lockstep and calls `found` for every row that differs.

@@ -145,7 +145,7 @@ func readProjection(d *site.Directory) (_ *aggregate.State, release func()) {
 	}
 	var p *projector.Projection
 	if err = os.CopyFS(scratch.Dir(), os.DirFS(d.Home.ProjectionDir())); err == nil {
-		p, err = site.OpenProjection(scratch.Dir(), d.Home.LedgerID(), projector.Options{Logger: d.Options.Logger})
+		p, err = OpenProjection(scratch.Dir(), d.Home.LedgerID(), projector.Options{Logger: d.Options.Logger})
 	}
 	if err != nil {
 		return aggregate.New(), func() { _ = scratch.Remove() }

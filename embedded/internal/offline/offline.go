@@ -205,7 +205,7 @@ func Rebuild(ctx context.Context, opts site.Options) (err error) {
 	if err := projector.Reset(n.dir.Home.ProjectionDir(), projector.Options{}); err != nil {
 		return fmt.Errorf("rebuild: %w", err)
 	}
-	p, err := site.OpenProjection(n.dir.Home.ProjectionDir(), n.dir.Home.LedgerID(), projector.Options{Now: func() events.Instant { return site.Now().Wall }, Logger: n.dir.Options.Logger})
+	p, err := OpenProjection(n.dir.Home.ProjectionDir(), n.dir.Home.LedgerID(), projector.Options{Now: func() events.Instant { return site.Now().Wall }, Logger: n.dir.Options.Logger})
 	if err != nil {
 		return fmt.Errorf("rebuild: %w", err)
 	}

@@ -2,7 +2,6 @@ package site
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -12,9 +11,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/objectstore"
-	"github.com/effectd/effectd/projector"
 )
 
 // CheckBucket returns an error unless the objects at an s3:// URL can be listed.
@@ -59,25 +56,6 @@ func RestoredRequestsFile(dir string) string { return filepath.Join(dir, "reques
 
 // NeedsBackupFile returns the file that exists from a restore until the node starts with a backup.
 func NeedsBackupFile(h *home.Home) string { return filepath.Join(h.Dir(), "needs-backup") }
-
-// OpenProjection opens a ledger's projection. If the projection is damaged, has a different format
-// or belongs to another ledger, it is reset so that it is rebuilt from the log.
-func OpenProjection(dir string, of events.LedgerID, opts projector.Options) (*projector.Projection, error) {
-	p, err := projector.Open(dir, opts)
-	if err == nil {
-		if head := p.State().Head(); head.Seq > 0 && head.LedgerID != of {
-			err = errors.Join(projector.ErrRebuild, errors.New("the projection belongs to another ledger"), p.Close())
-		}
-	}
-	if !errors.Is(err, projector.ErrRebuild) {
-		return p, err
-	}
-	opts.Logger.Warn("rebuilding the projection", "reason", err)
-	if err := projector.Reset(dir, opts); err != nil {
-		return nil, err
-	}
-	return projector.Open(dir, opts)
-}
 
 func PathExists(path string) bool {
 	_, err := os.Lstat(path)
