@@ -24,7 +24,7 @@ func TestGuardInRealClients(t *testing.T) {
 	}
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
-			if findInstalled(t, c.program); !isIsolated {
+			if findInstalled(t, clientsDir+c.program); !isIsolated {
 				runIsolated(t, effectd)
 				return
 			}

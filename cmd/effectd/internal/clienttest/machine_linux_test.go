@@ -32,7 +32,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 
 // findInstalled never takes a program from the PATH, where it could be the developer's own.
 func findInstalled(t *testing.T, pattern string) string {
-	found, _ := filepath.Glob("../../../../bin/clients/node_modules/" + pattern)
+	found, _ := filepath.Glob("../../../../bin/" + pattern)
 	if len(found) == 0 {
 		t.Skipf("%s is not installed: run .ci/tools --thorough", pattern)
 	}
@@ -41,7 +41,10 @@ func findInstalled(t *testing.T, pattern string) string {
 	return path
 }
 
-const nodePattern = "node-linux-*/bin/node"
+const (
+	nodePattern = "node22/bin/node"
+	clientsDir  = "clients/node_modules/"
+)
 
 // A machine is a user's home with one client. Its browser appends each link to the file "opened".
 type machine struct {
@@ -61,7 +64,7 @@ func newMachine(t *testing.T, c client, effectd string) *machine {
 		"LANG=C.UTF-8", "DO_NOT_TRACK=1", "AWS_EC2_METADATA_DISABLED=true", "METADATA_SERVER_DETECTION=none")
 	check(t, os.Mkdir(m.path("project"), 0o700))
 	m.write("bin/xdg-open", "#!/bin/sh\necho \"$DISPLAY $1\" >>\"$HOME/opened\"\n")
-	for name, path := range map[string]string{"effectd": effectd, "node": findInstalled(t, nodePattern), c.name: findInstalled(t, c.program)} {
+	for name, path := range map[string]string{"effectd": effectd, "node": findInstalled(t, nodePattern), c.name: findInstalled(t, clientsDir+c.program)} {
 		check(t, os.Symlink(path, m.path("bin/"+name)))
 	}
 	if c.settingsFile != "" {

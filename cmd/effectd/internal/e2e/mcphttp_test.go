@@ -301,10 +301,10 @@ func runOfficialMCPScript(t *testing.T, script string, args ...string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Use the Node.js binary in bin/node_modules, because the MCP packages may require a newer
+	// Use the Node.js binary in bin/node22, because the MCP packages may require a newer
 	// version than the one installed on the system.
-	engines, err := filepath.Glob(filepath.Join(modules, "node-linux-*", "bin", "node"))
-	skipUnless(t, err == nil && len(engines) == 1, "node-linux-… in bin")
+	engine, err := exec.LookPath(filepath.Join(modules, "..", "node22", "bin", "node"))
+	skipUnless(t, err == nil, "node22 in bin")
 	file := filepath.Join(modules, filepath.FromSlash(script))
 	if strings.HasPrefix(script, "testdata/") {
 		file, err = filepath.Abs(script)
@@ -314,7 +314,7 @@ func runOfficialMCPScript(t *testing.T, script string, args ...string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	dir := t.TempDir() // for the script's output files
-	cmd := exec.CommandContext(ctx, engines[0], append([]string{file}, args...)...)
+	cmd := exec.CommandContext(ctx, engine, append([]string{file}, args...)...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
