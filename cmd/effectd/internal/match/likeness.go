@@ -63,13 +63,12 @@ func (s *Statement) newTrait(column int) trait {
 // findTraits describes the examples in each column that holds no key or amount, and that --where does not name.
 func (s *Statement) findTraits(examples []*Row) (traits []trait) {
 	for _, column := range s.compared {
-		name := s.columns[column]
 		t := s.newTrait(column)
 		if len(examples) < minExamples && !t.isQualifier {
 			continue
 		}
 		t.count(examples)
-		if t.isCommon || t.isQualifier || t.holdsLabels(name) {
+		if t.isCommon || t.isQualifier || t.holdsLabels(s.columns[column]) {
 			traits = append(traits, t)
 		}
 	}

@@ -69,7 +69,8 @@ func findRivals(ctx context.Context, l Ledger, o *Options, report wire.Report, o
 		var others []*Entry
 		if err := scan(ctx, l, row.Operation, report.Position, func(x *wire.Effect) {
 			other := NewEntry(x, o)
-			if hasAmount := amounts[other.requested] || amounts[other.Amount]; hasAmount && other.standing != notPerformed {
+			hasAmount := amounts[other.requested] || amounts[other.Amount]
+			if hasAmount && other.standing != notPerformed {
 				other.alias, others = x.BusinessKey, append(others, other)
 			}
 		}); err != nil {

@@ -1378,7 +1378,7 @@ unlike row settles:
 unusual status settles:
   guarantee: "`match` settles nothing from a status that is unusual among the rows that agree"
   file: cmd/effectd/internal/match/likeness.go
-  old: "t.isQualifier || t.holdsLabels(name) {"
+  old: "t.isQualifier || t.holdsLabels(s.columns[column]) {"
   new: "t.isQualifier {"
   test: cmd/effectd/internal/match.TestRowAmongMixedRowsThatAgree
 
