@@ -219,6 +219,7 @@ func Types() []Data {
 		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{}, AccountPinned{},
 		AlreadySent{}, ClockConfirmed{},
 		Dismissed{}, DenialsDismissed{},
+		StepReopened{},
 	}
 }
 
@@ -276,6 +277,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeMarkForgotten:       newDataDecoder[MarkForgotten](),
 	TypeDismissed:           newDataDecoder[Dismissed](),
 	TypeDenialsDismissed:    newDataDecoder[DenialsDismissed](),
+	TypeStepReopened:        newDataDecoder[StepReopened](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),
 	TypeAlreadySent:         newDataDecoder[AlreadySent](),
 	TypeClockConfirmed:      newDataDecoder[ClockConfirmed](),

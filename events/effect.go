@@ -90,6 +90,9 @@ type Retry struct {
 	KeyEffectID EffectID `json:"key_effect_id,omitzero"`
 	Number      int      `json:"number"` // attempt number; the first retry is attempt 2
 	Previous    EffectID `json:"previous"`
+	// Reissues is set if an operator has requested a replaceable step again with the same payload. The
+	// version, the task and the idempotency key may differ. It was added in log format 7.
+	Reissues bool `json:"reissues,omitzero"`
 	// Replaces is set if the attempt replaces the previous one, so its request may differ. It was added
 	// in log format 6.
 	Replaces bool `json:"replaces,omitzero"`
@@ -292,6 +295,16 @@ const ReasonLimitExceeded Reason = "limit_exceeded"
 // ReasonReported means that the producer has performed the effect, and has reported its outcome or that
 // the outcome is unknown. Added in log format 6.
 const ReasonReported Reason = "reported"
+
+// Reasons that were added in log format 7. Each ends an effect that has not been claimed.
+const (
+	// ReasonSuperseded means that the producer has sent a correction that could not be applied at once.
+	ReasonSuperseded Reason = "superseded"
+	// ReasonReissued means that an operator has requested the step again, in the same entry.
+	ReasonReissued Reason = "reissued"
+	// ReasonTokenRemoved means that the ledger made the attempt, and the request's token has been removed.
+	ReasonTokenRemoved Reason = "token_removed"
+)
 
 // ReasonRunFinished is reported only to executors. It means that the effect's run has finished.
 const ReasonRunFinished Reason = "run_finished"

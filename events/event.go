@@ -8,7 +8,7 @@ const Format = 1
 // determines which members and events an entry may contain, and which decision rules apply to the
 // entry. A ledger keeps writing its log's existing format (see [LedgerOpened]), so that older and
 // newer nodes can run together.
-const NewestLogFormat = 6
+const NewestLogFormat = 7
 
 // LogFormat is the newest log format that version 0.2.0 supports.
 //
@@ -71,6 +71,8 @@ const (
 
 	TypeAlreadySent    Type = "already-sent"    // added in log format 5
 	TypeClockConfirmed Type = "clock-confirmed" // added in log format 5
+
+	TypeStepReopened Type = "step-reopened" // added in log format 7
 )
 
 // Data is the type-specific part of an event.

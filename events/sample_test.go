@@ -153,6 +153,7 @@ var sampleDataAfterFormat1 = []Data{
 	ClockConfirmed{OffsetMS: 28_800_000},
 	Dismissed{Cause: "expired", Reason: "paid by hand"},
 	DenialsDismissed{Reason: "published again", Through: mustParseInstant("2026-03-13T09:26:53Z")},
+	StepReopened{By: "main/operator"},
 }
 
 var (
@@ -166,6 +167,10 @@ var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30
 // first defined, keyed by golden file name. They are kept separate from sampleData because the
 // golden files for sampleData must never change.
 var sampleDataWithNewerFields = map[string]Data{
+	"step-ended.superseded": StepEnded{By: "main/producer", MaxCost: &Amounts{"usd_cents": 600}, PayloadSHA256: digestString("correction"),
+		Reason: ReasonSuperseded, RequestedAt: mustParseInstant("2026-03-14T09:26:53Z")},
+	"prepared.reissued": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, Context: Context{V: 1},
+		Binding: Binding{V: 1, Retry: &Retry{By: "main/operator", ByUserID: sampleUserKey, Number: 2, Previous: sampleEffectID, Reissues: true}}},
 	"already-sent.tenant": AlreadySent{BusinessKeys: []string{"invoice/9931"}, Tenant: "main"},
 	"admission-refused.shortfall": AdmissionRefused{Code: "limit_exceeded", Shortfall: &Shortfall{Kind: ShortfallLimit, TaskID: "invoices-march",
 		Unit: "usd_cents", Limit: &sampleLimits[1], Max: 2000, Available: 7, Requested: 1999, Spent: 993, Held: 1000}},

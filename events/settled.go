@@ -56,11 +56,24 @@ type Retained struct {
 
 // StepEnded records that a retryable attempt was revoked or withdrawn, so its step cannot be
 // retried. Since log format 5, it also records the revocation of an attempt that expired, and of a
-// retryable or expired one that has been collected.
+// retryable or expired one that has been collected. Since log format 7, it records the revocation of any
+// step's latest attempt, and a correction that has stopped its request.
 type StepEnded struct {
 	By     Actor  `json:"by"`
 	Detail string `json:"detail,omitzero"`
-	Reason Reason `json:"reason"` // ReasonRevoked or ReasonWithdrawn
+	// MaxCost is the maximum cost of the correction, if that could be computed. It, PayloadSHA256 and
+	// RequestedAt are set only with [ReasonSuperseded].
+	MaxCost       *Amounts `json:"max_cost,omitzero"`
+	PayloadSHA256 Digest   `json:"payload_sha256,omitzero"`
+	Reason        Reason   `json:"reason"` // ReasonRevoked, ReasonWithdrawn or ReasonSuperseded
+	// RequestedAt is the wall-clock time at which the correction was queued or received.
+	RequestedAt Instant `json:"requested_at,omitzero"`
+}
+
+// StepReopened records that an operator has freed the key of a call that is older than a gap in the history.
+// Added in log format 7.
+type StepReopened struct {
+	By Actor `json:"by"`
 }
 
 func (Corrected) Type() Type         { return TypeCorrected }
@@ -68,7 +81,9 @@ func (Corroborated) Type() Type      { return TypeCorroborated }
 func (EvidenceUnapplied) Type() Type { return TypeEvidenceUnapplied }
 func (Retained) Type() Type          { return TypeRetained }
 func (StepEnded) Type() Type         { return TypeStepEnded }
+func (StepReopened) Type() Type      { return TypeStepReopened }
 
+func (StepReopened) isData()      {}
 func (Corrected) isData()         {}
 func (Corroborated) isData()      {}
 func (EvidenceUnapplied) isData() {}

@@ -44,9 +44,12 @@ type AttentionItem struct {
 	Operation events.OperationName `json:"operation,omitzero"`
 	Count     int64                `json:"count"`
 	Amounts   events.Amounts       `json:"amounts,omitempty"` // the sum of the maximum costs
-	Since     events.Instant       `json:"since"`
-	Message   string               `json:"message"`
-	Remedy    string               `json:"remedy,omitzero"` // a command that an operator can run as it is
+	// Corrected is the sum of the corrections' maximum costs, if the cause is "superseded". It is absent
+	// unless every one of them is known.
+	Corrected events.Amounts `json:"corrected,omitempty"`
+	Since     events.Instant `json:"since"`
+	Message   string         `json:"message"`
+	Remedy    string         `json:"remedy,omitzero"` // a command that an operator can run as it is
 	// Through is the time of the newest denial, if the cause is [AttentionDenied].
 	Through events.Instant `json:"through,omitzero"`
 }
@@ -57,7 +60,7 @@ type Concern struct {
 	Since events.Instant `json:"since"`
 	// NoRetry and NoDismissal explain why `effect.retry` or `effect.dismiss` would be refused, whoever the
 	// operator is. Each is absent if the command applies. With `for_retry`, NoRetry also marks a step whose
-	// work a later step may have done.
+	// work a later step may have done. With `for_replace`, it describes `effect.retry` with `replace`.
 	NoRetry     string `json:"no_retry,omitzero"`
 	NoDismissal string `json:"no_dismissal,omitzero"`
 }
@@ -73,9 +76,22 @@ type Dismissal struct {
 // together create at most one attempt.
 type RetryRequest struct {
 	EffectID events.EffectID `json:"effect_id"`
+	// Replace requests a replaceable step again with the same payload, under the operation's newest
+	// version if that accepts it. It requires log format 7.
+	Replace bool `json:"replace,omitzero"`
+	// TaskID is another task for the new attempt, which the producer must hold. It requires Replace.
+	TaskID events.TaskID `json:"task_id,omitzero"`
+	// UnchangedSince is as in [SettleRequest], but the ledger's own retries do not count as changes.
+	// Versions before 0.7.0 reject it.
+	UnchangedSince string `json:"unchanged_since,omitzero"`
 }
 
-func (r *RetryRequest) check() *Error { return CheckID("effect_id", r.EffectID) }
+func (r *RetryRequest) check() *Error {
+	if r.TaskID != "" && !r.Replace {
+		return FieldError(InvalidRequest, "task_id", `requires "replace"`)
+	}
+	return firstError(CheckID("effect_id", r.EffectID), CheckOptionalID("task_id", r.TaskID), CheckPosition("unchanged_since", r.UnchangedSince))
+}
 
 // A DismissRequest gives up an effect that needs attention.
 type DismissRequest struct {

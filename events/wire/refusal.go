@@ -15,6 +15,10 @@ func RefusalError(r events.Reason) *Error {
 		return NewError(Revoked, "the effect was withdrawn by its producer")
 	case events.ReasonRevoked:
 		return NewError(Revoked, "the effect was revoked by an operator")
+	case events.ReasonSuperseded:
+		return NewError(Revoked, "the effect was stopped by a correction from its producer")
+	case events.ReasonReissued:
+		return NewError(Revoked, "an operator has requested the step again in place of the effect")
 	case events.ReasonTaskClosed:
 		return NewError(TaskClosed, "the effect's task or a parent task is closed")
 	case events.ReasonRunCancelled:

@@ -12,6 +12,8 @@ type Mismatch struct {
 	// Advice and Replaceable are those of the latest attempt.
 	Advice      Advice `json:"advice"`
 	Replaceable bool   `json:"replaceable,omitzero"`
+	// Stopped is set if a correction has stopped the latest attempt's request, so that it is never sent again.
+	Stopped bool `json:"stopped,omitzero"`
 }
 
 // An OtherRequest is another request for the same work as a pending effect.

@@ -42,7 +42,11 @@ type Effect struct {
 	EffectID events.EffectID `json:"effect_id"`
 	State    State           `json:"state"`
 	// Advice tells the caller what to do next. Versions before 0.4.0 omit it.
-	Advice    Advice               `json:"advice,omitzero"`
+	Advice Advice `json:"advice,omitzero"`
+	// Fate is that of the step, while State and Outcome describe this attempt. Versions before 0.7.0 omit it.
+	Fate Fate `json:"fate,omitzero"`
+	// Verdict is absent if the step has a single attempt that is done, or is underway without any trouble.
+	Verdict   *StepVerdict         `json:"verdict,omitzero"`
 	Operation events.OperationName `json:"operation,omitzero"`
 	Version   int64                `json:"version,omitzero"`
 	Tenant    events.Tenant        `json:"tenant,omitzero"`
@@ -135,8 +139,7 @@ type Effect struct {
 	// Undone is set if an operator's correction has released the business key, for example because the
 	// payment was returned. Outcome stays as it was, but the action no longer stands.
 	Undone bool `json:"undone,omitzero"`
-	// StepEnded is set if the attempt was revoked or withdrawn while it could still be retried, or
-	// was revoked after it had expired.
+	// StepEnded is set if a revocation, a withdrawal or a correction has ruled out a retry of the attempt.
 	StepEnded *StepEnded `json:"step_ended,omitzero"`
 	// NotDone is set if this is the latest attempt of a step that is not done. Versions before 0.5.0
 	// omit it.
@@ -147,6 +150,9 @@ type Effect struct {
 	Dismissed *Dismissal `json:"dismissed,omitzero"`
 	// RetriedBy is the operator who requested this attempt, or the ledger. It is absent if the producer did.
 	RetriedBy events.Actor `json:"retried_by,omitzero"`
+	// VersionKept is set in the reply to `effect.retry` with `replace`. It explains why the new attempt does
+	// not have the operation's newest version.
+	VersionKept string `json:"version_kept,omitzero"`
 	// RetryAfterMS is the delay that the service requested before a retry.
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 	// RetryNumber numbers the attempts of a step, so it is 2 for the first retry. It is absent for
@@ -196,10 +202,12 @@ type Effect struct {
 
 // StepEnded records who ended a step that could have been retried, and why.
 type StepEnded struct {
-	Reason events.Reason  `json:"reason"` // "revoked" or "withdrawn"
+	Reason events.Reason  `json:"reason"` // "revoked", "withdrawn" or "superseded"
 	By     events.Actor   `json:"by"`
 	Detail string         `json:"detail,omitzero"`
 	At     events.Instant `json:"at"`
+	// MaxCost is the maximum cost of the correction that has superseded the request, if that is known.
+	MaxCost *events.Amounts `json:"max_cost,omitzero"`
 }
 
 // Unapplied describes a warning that evidence named an effect but could not be applied to it.

@@ -86,6 +86,7 @@ export interface AttentionItem {
   operation?: string;
   count: number;
   amounts?: Amounts;
+  corrected?: Amounts;
   since: string;
   message: string;
   remedy?: string;
@@ -275,6 +276,8 @@ export interface Decided {
   effect_id?: string;
   state?: State;
   advice?: Advice;
+  fate?: string;
+  verdict?: StepVerdict;
   operation?: string;
   version?: number;
   tenant?: string;
@@ -329,6 +332,7 @@ export interface Decided {
   attention?: Concern;
   dismissed?: Dismissal;
   retried_by?: string;
+  version_kept?: string;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;
@@ -457,6 +461,8 @@ export interface Effect {
   effect_id: string;
   state: State;
   advice?: Advice;
+  fate?: string;
+  verdict?: StepVerdict;
   operation?: string;
   version?: number;
   tenant?: string;
@@ -511,6 +517,7 @@ export interface Effect {
   attention?: Concern;
   dismissed?: Dismissal;
   retried_by?: string;
+  version_kept?: string;
   retry_after_ms?: number;
   retry_number?: number;
   latest_attempt?: string;
@@ -805,6 +812,7 @@ export interface ListRequest {
   attention?: boolean;
   cause?: string;
   for_retry?: boolean;
+  for_replace?: boolean;
   approved_by?: string;
   min_cost?: Amounts;
   search?: string;
@@ -842,6 +850,7 @@ export interface Mismatch {
   latest_attempt: string;
   advice: Advice;
   replaceable?: boolean;
+  stopped?: boolean;
 }
 
 export interface NodeStatus {
@@ -858,6 +867,13 @@ export interface NotDone {
   dropped?: boolean;
   collected?: boolean;
   before_gap?: boolean;
+}
+
+export interface Obstacle {
+  verb: string;
+  replace?: boolean;
+  why: string;
+  unless_task?: boolean;
 }
 
 export interface Operation {
@@ -927,6 +943,12 @@ export interface PauseRequest {
   task_id?: string;
   principal?: string;
   reason?: string;
+}
+
+export interface PauseScope {
+  operation?: string;
+  task_id?: string;
+  principal?: string;
 }
 
 export interface Payloads {
@@ -1076,6 +1098,20 @@ export interface Refusal {
   reason?: string;
 }
 
+export interface Remedy {
+  who: Role;
+  verb: string;
+  retry?: boolean;
+  replace?: boolean;
+  release_key?: boolean;
+  method?: Method;
+  version?: number;
+  after?: string[];
+  pause?: PauseScope;
+  permanent?: boolean;
+  risks?: string[];
+}
+
 export interface Report {
   items: ReportRow[];
   totals: Spending[];
@@ -1155,12 +1191,18 @@ export interface Retry {
   key_effect_id?: string;
   number: number;
   previous: string;
+  reissues?: boolean;
   replaces?: boolean;
 }
 
 export interface RetryRequest {
   effect_id: string;
+  replace?: boolean;
+  task_id?: string;
+  unchanged_since?: string;
 }
+
+export type Role = "producer" | "approver" | "operator" | "auditor" | "executor";
 
 export interface Run {
   run_id: string;
@@ -1269,6 +1311,17 @@ export interface StepEnded {
   by: string;
   detail?: string;
   at: string;
+  max_cost?: Amounts;
+}
+
+export interface StepVerdict {
+  fate: string;
+  attempts: number;
+  latest: string;
+  attention?: string;
+  superseded?: Superseded;
+  remedies?: Remedy[];
+  obstacles?: Obstacle[];
 }
 
 export interface Store {
@@ -1300,6 +1353,11 @@ export interface SubmitRequest {
   retry_of?: string;
   replaces?: string;
   no_revert?: boolean;
+}
+
+export interface Superseded {
+  requested?: Amounts;
+  corrected?: Amounts;
 }
 
 export interface Task {
