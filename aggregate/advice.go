@@ -56,6 +56,11 @@ func (st *standing) advice() wire.Advice {
 // standingOf returns the standing of a live effect. `attempts` is its step, and may be nil if the
 // effect is the step's only attempt and cannot be retried.
 func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing {
+	return s.withOtherSteps(s.ownStanding(e, attempts, at), e, attempts, at)
+}
+
+// ownStanding is the part of [State.standingOf] that does not ask whether another step has done the work.
+func (s *State) ownStanding(e *Effect, attempts step, at events.Instant) standing {
 	st := standing{Ending: e.status(), correctable: s.allowsCorrectedCall(e)}
 	switch {
 	case e.Refused != nil:
@@ -69,12 +74,17 @@ func (s *State) standingOf(e *Effect, attempts step, at events.Instant) standing
 		}
 	}
 	st.inDoubt = st.Disputed || s.precedesGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
-	if e.StepEnded != nil {
-		st.reason = e.StepEnded.Reason
+	if e.isRevoked() {
+		st.reason = events.ReasonRevoked
 	} else if attempts != nil && s.canHaveNextAttempt(attempts, e, at) {
 		st.reason = s.sendRefusal(e, byRetry, at)
 		st.retryable = st.reason == ""
 	}
+	return st
+}
+
+// withOtherSteps completes the result of [State.ownStanding].
+func (s *State) withOtherSteps(st standing, e *Effect, attempts step, at events.Instant) standing {
 	if s.isStepUndone(e, attempts) {
 		st.undone = s.undoneAdvice(e, at)
 		st.inDoubt = st.undone == wire.AdviceAskOperator
@@ -122,7 +132,7 @@ func (s *State) stepAdvice(attempts step, at events.Instant) wire.Advice {
 // addAdvice fills in the advice of an effect's view, and the members that it is derived from.
 func (s *State) addAdvice(e *Effect, v *wire.Effect, at events.Instant) {
 	var attempts step
-	if r := e.Prepared.Binding.Retry; r != nil || e.ReplacedBy != "" || s.hasRetryableOutcome(e, at) {
+	if r := e.Prepared.Binding.Retry; r != nil || e.isReplaced() || s.hasRetryableOutcome(e, at) {
 		attempts, v.RetryNumber = s.step(e.causalRecord()), cmp.Or(r, &events.Retry{}).Number
 	}
 	st := s.standingOf(e, attempts, at)
@@ -135,6 +145,7 @@ func (s *State) addAdvice(e *Effect, v *wire.Effect, at events.Instant) {
 		v.LatestAttempt, v.Advice = attempts.latest().EffectID, s.stepAdvice(attempts, at)
 	}
 	s.addReplacement(e, v, attempts, &st, at)
+	s.addVerdict(e, v, attempts, &st, at)
 }
 
 // failedWithoutCost reports whether the settled effect e failed, and nothing is charged for it.

@@ -46,12 +46,24 @@ func (s *State) attentionFrom(e *Effect, wait Wait, at events.Instant) events.In
 	switch {
 	case s.hasAlarm(e):
 		return e.UpdatedAt
+	case e.awaitsCorrection():
+		return e.StepEnded.At
 	case s.isDone(e), s.isExempt(e, at), s.isDecided(e, at):
 		return Never
 	case e.State.Terminal() && !e.StandsForStep && s.step(e.causalRecord()).latest().EffectID != e.ID: // that attempt stands for the step
 		return Never
 	}
 	return s.underwayUntil(e, wait, at)
+}
+
+// awaitsCorrection reports whether e needs attention because a correction has stopped it. The result of a
+// send comes first, and so does the risk of an unknown one.
+func (e *Effect) awaitsCorrection() bool {
+	return e.isStopped() && e.Dismissed == nil && e.State != wire.StateDispatched && !e.isUnacknowledged()
+}
+
+func (e *Effect) isUnacknowledged() bool {
+	return e.State == wire.StateUnknown && e.Acknowledged == nil
 }
 
 func (s *State) hasAlarm(e *Effect) bool {
@@ -103,7 +115,7 @@ func (s *State) isDecided(e *Effect, at events.Instant) bool {
 	case e.State == wire.StateUnknown:
 		return e.Acknowledged != nil
 	case e.isKeyReleasedByOperator(), e.isCorrectedToZero() && !e.failedWithoutCost():
-		return false
+		return s.Format() >= 7 && e.isRevoked()
 	case isDecision(s.endingReason(e, at)) && !e.IsUndecided:
 		return true
 	case !e.State.Terminal():
@@ -133,15 +145,10 @@ func (e *Effect) isCleared() bool {
 
 // endingReason returns why e was refused, was settled or has lapsed, or "".
 func (s *State) endingReason(e *Effect, at events.Instant) events.Reason {
-	switch {
-	case e.Refused != nil:
-		return e.Refused.Reason
-	case e.Settled != nil:
-		return e.Settled.Reason
-	case e.isBeforeAdmission():
+	if e.isBeforeAdmission() {
 		return s.lapseReason(e, at)
 	}
-	return ""
+	return e.loggedReason()
 }
 
 // provablyDidNothing reports whether the ended effect e was refused, had no effect or failed at no cost.
@@ -211,7 +218,10 @@ func NearExpiryAt(requested, expires events.Instant) events.Instant {
 
 // heldTooLongAt is [State.underwayUntil] for an admitted effect, apart from its expiry.
 func (s *State) heldTooLongAt(e *Effect, wait Wait) events.Instant {
+	isUnreachable := wait.HeldBy == wire.HeldByUnreachable && s.canTakeNewerVersion(e)
 	switch {
+	case isUnreachable, s.isHeldWithNewerVersion(e):
+		return e.UpdatedAt
 	case s.PauseOf(e) != nil:
 		return Never
 	case wait.HeldBy == wire.HeldByRate, wait.HeldBy == wire.HeldByConcurrency:
@@ -220,6 +230,15 @@ func (s *State) heldTooLongAt(e *Effect, wait Wait) events.Instant {
 		return min(wait.Since.Add(AttentionGrace), e.retriedTooLongAt())
 	}
 	return min(max(e.UpdatedAt, wait.Since).Add(AttentionGrace), e.retriedTooLongAt())
+}
+
+// isHeldWithNewerVersion reports whether e waits for a version that fails, although a reissue could move it.
+func (s *State) isHeldWithNewerVersion(e *Effect) bool {
+	return s.IsHeld(e) && s.canTakeNewerVersion(e)
+}
+
+func (s *State) canTakeNewerVersion(e *Effect) bool {
+	return s.Format() >= 7 && !s.withNewestVersion(s.destinationOf(e), e, nil).isThatOf(e)
 }
 
 // retriedTooLongAt returns the time at which the delays of the ledger's own attempts add up to the grace
@@ -266,6 +285,9 @@ func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern 
 	if e.State.Terminal() || s.HasLapsed(e, at) {
 		c.Step.Since = min(at, e.endedAt())
 		s.addKeys(c.Step, e, s.step(e.causalRecord()))
+	}
+	if c.Cause == causeSuperseded {
+		c.Step.Since = e.StepEnded.At
 	}
 	return c
 }

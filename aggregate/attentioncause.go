@@ -8,13 +8,18 @@ import (
 // causeHistoryMissing replaces the cause of a step that is not done, but is older than a gap.
 const causeHistoryMissing = wire.AttentionCause(events.ReasonHistoryMissing)
 
+// causeSuperseded is the cause of an attempt that a correction has stopped.
+const causeSuperseded = wire.AttentionCause(events.ReasonSuperseded)
+
 // attentionCause names the trouble of an effect that needs attention.
 func (s *State) attentionCause(e *Effect, wait Wait, at events.Instant) wire.AttentionCause {
 	switch {
-	case e.State == wire.StateUnknown && e.Acknowledged == nil:
+	case e.isUnacknowledged():
 		return wire.AttentionUnknown
 	case s.hasAlarm(e):
 		return wire.AttentionContradicted
+	case e.awaitsCorrection():
+		return causeSuperseded
 	case e.State.Terminal(), s.HasLapsed(e, at):
 		return s.endedCause(e, at)
 	case e.State == wire.StatePrepared:
@@ -31,6 +36,8 @@ func (s *State) attentionCause(e *Effect, wait Wait, at events.Instant) wire.Att
 func (s *State) waitCause(e *Effect, wait Wait, at events.Instant) wire.AttentionCause {
 	isMoving := wait.HeldBy == wire.HeldByRate || wait.HeldBy == wire.HeldByConcurrency
 	switch {
+	case e.State == wire.StateAdmitted && s.isHeldWithNewerVersion(e):
+		return wire.AttentionCause(wire.HeldByFailing)
 	case e.State == wire.StateAdmitted && s.PauseOf(e) != nil:
 		return wire.AttentionExpiring
 	case wait.HeldBy != "" && !isMoving:
@@ -58,6 +65,8 @@ func (s *State) endedCause(e *Effect, at events.Instant) wire.AttentionCause {
 		return wire.AttentionReturned
 	case !e.MayHaveBeenSent():
 		return wire.AttentionCause(reason)
+	case e.TokenRemoved:
+		return wire.AttentionCause(events.ReasonTokenRemoved)
 	case e.isSettledAsRetryable():
 		return wire.AttentionNotRetried
 	}
@@ -81,9 +90,6 @@ func (e *Effect) causeOfDoubt() wire.AttentionCause {
 
 // ConcernView returns the API representation of a concern. `credential` is as in [State.RetryObstacle].
 func (s *State) ConcernView(c *Concern, credential events.Digest, at events.Instant) *wire.Concern {
-	v := &wire.Concern{Cause: c.Cause, Since: c.Step.Since, NoRetry: "it has been garbage-collected", NoDismissal: s.dismissalObstacle(c.Step.EffectID, at)}
-	if e := s.Effect(c.Step.EffectID); e != nil {
-		v.NoRetry = s.RetryObstacle(e, credential, at)
-	}
-	return v
+	id := c.Step.EffectID
+	return &wire.Concern{Cause: c.Cause, Since: c.Step.Since, NoRetry: s.RetryObstacle(s.Effect(id), credential, at), NoDismissal: s.dismissalObstacle(id, at)}
 }

@@ -63,7 +63,7 @@ func (s *State) collectedConcern(id events.EffectID) *Concern {
 		return nil
 	case s.hasUnapplied(id), n.IsFree && !own.Undone && s.isContradicted(attempts):
 		c.Cause = wire.AttentionInDoubt
-	case !n.IsFree:
+	case !n.IsFree, n.Cause == causeSuperseded:
 	case !own.Undone && s.isRunCancelled(n.Tenant, n.RunID):
 		return nil
 	case s.mayBeReplacedInGap(n.identity()):

@@ -153,7 +153,7 @@ func callDelay(number int, previous *Effect, at events.Instant) time.Duration {
 	if number < 3 {
 		return 0
 	}
-	return max(0, previous.UpdatedAt.Add(doubledDelay(number-3)).Sub(at))
+	return max(0, previous.UpdatedAt.Add(doubledDelay(number-3, maxRetryDelay)).Sub(at))
 }
 
 // IsGranted reports whether the holder of a secret may perform the call e now. The claim must also be in
@@ -171,7 +171,7 @@ func (s *State) SharedView(c Caller, v *wire.Effect) *wire.Effect {
 	if v == nil || s.MaySee(c, s.Effect(v.EffectID)) {
 		return v
 	}
-	shared := &wire.Effect{EffectID: v.EffectID, State: v.State, Advice: v.Advice, Operation: v.Operation, Tenant: v.Tenant, RunID: v.RunID,
+	shared := &wire.Effect{EffectID: v.EffectID, State: v.State, Advice: v.Advice, Fate: v.Fate, Operation: v.Operation, Tenant: v.Tenant, RunID: v.RunID,
 		CausalID: v.CausalID, ByCaller: true, Outcome: v.Outcome, Means: v.Means, Reason: v.Reason, StepInDoubt: v.StepInDoubt, Undone: v.Undone,
 		Replaceable: v.Replaceable && v.State.Terminal(), NotReplaceable: v.NotReplaceable, RetryNumber: v.RetryNumber, LatestAttempt: v.LatestAttempt,
 		SentAt: v.SentAt, Deadline: v.Deadline, Position: v.Position, Repeat: v.Repeat}

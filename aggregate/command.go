@@ -168,6 +168,9 @@ type (
 		// Replaces and NoRevert are as in [wire.SubmitRequest]. A replacement overrides Retry and RetryOf.
 		Replaces events.EffectID
 		NoRevert bool
+		// ReceivedAt is the ledger time of the first decision, if a direct request is decided again after
+		// [Decision.AwaitsResult].
+		ReceivedAt events.Instant
 		// Decided reports that this request has already been processed, so it must not create
 		// another attempt.
 		Decided bool
@@ -175,10 +178,11 @@ type (
 		// must then have the run and the step of its key, and Admit.
 		NonceSHA256 events.Digest
 
-		previous     *Effect     // the attempt being retried; set while the command is being decided
-		replaced     *Effect     // likewise, the attempt being replaced
-		ignoresPause bool        // see [Prepare.replace]
-		evaluation   *evaluation // set by [State.Evaluate]
+		requestedAt  events.Instant // see [Prepare.withLedgerTimes]
+		previous     *Effect        // the attempt being retried; set while the command is being decided
+		replaced     *Effect        // likewise, the attempt being replaced
+		ignoresPause bool           // see [Prepare.replace]
+		evaluation   *evaluation    // set by [State.Evaluate]
 	}
 	// Admit consumes the permit of a prepared effect.
 	Admit struct {
@@ -207,12 +211,15 @@ type (
 		Signed   policy.Signed
 		Reason   string // free text, not covered by the signature
 	}
-	// Revoke is like [Withdraw] for an operator. The effect can belong to any producer in the
-	// caller's tenant.
+	// Revoke closes the step of an effect permanently. The effect can belong to any producer in the
+	// operator's tenant.
 	Revoke struct {
 		Caller
 		EffectID events.EffectID
 		Reason   string
+		// RunID and CausalID name the effect if it has been collected. They may be empty otherwise.
+		RunID    events.RunID
+		CausalID events.CausalID
 	}
 	// StartAttempt authorizes a single reconciliation attempt, which must finish within a deadline.
 	StartAttempt struct {

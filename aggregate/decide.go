@@ -65,6 +65,11 @@ type Decision struct {
 	// Credential, if set, means that the command cannot be decided yet. The caller must compute the
 	// [Credential] for this contract and resubmit the command.
 	Credential *operation.Contract
+	// AwaitsResult is the attempt in flight that the command, a correction, has stopped. The caller should
+	// submit the command again when that attempt has a result, or another correction has stopped it.
+	AwaitsResult events.EffectID
+	// VersionKept is as in [wire.Effect].
+	VersionKept string
 	// Claimed reports that this command won the claim.
 	Claimed bool
 	// Next is the effect at which a recheck resumes. It is empty when the recheck is complete.
@@ -187,6 +192,12 @@ func (t *draft) push(c encodedEvent) {
 	t.d.Events = append(t.d.Events, c.event)
 	t.d.Encoded = append(t.d.Encoded, c.encoded)
 	t.s.evolve(&c.event, pos, t.in.At, len(c.encoded))
+}
+
+// savepoint returns a function that takes back every event that is emitted from now on.
+func (t *draft) savepoint() (rollBack func()) {
+	state, emitted, encoded := t.s.fork(), t.d.Events, t.d.Encoded
+	return func() { *t.s, t.d.Events, t.d.Encoded = state, emitted, encoded }
 }
 
 // emitEffectEvent emits an event for an effect and returns the effect's new record.

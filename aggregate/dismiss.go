@@ -75,6 +75,8 @@ func (s *State) dismissalObstacle(id events.EffectID, at events.Instant) string 
 		return "there is new evidence about it; correct or acknowledge it instead"
 	case e == nil, e.State.Terminal(), e.State == wire.StatePermitted, s.HasLapsed(e, at):
 		return ""
+	case e.State == wire.StateUnknown && e.Acknowledged != nil && e.isStopped():
+		return ""
 	case e.State == wire.StateUnknown:
 		return "it may have happened; settle or acknowledge it instead"
 	case e.State == wire.StateDispatched:
@@ -84,10 +86,12 @@ func (s *State) dismissalObstacle(id events.EffectID, at events.Instant) string 
 }
 
 // endsDismissal reports whether an event is news that an earlier dismissal did not cover.
-func endsDismissal(data events.Data) bool {
+func endsDismissal(old *Effect, data events.Data) bool {
 	switch data.(type) {
-	case events.Admitted, events.Unknown, events.Completed, events.Contradicted, events.Corrected:
+	case events.Admitted, events.Unknown, events.Completed, events.Contradicted, events.Corrected, events.StepReopened:
 		return true
+	case events.Settled:
+		return old.State == wire.StateUnknown
 	default:
 		return false
 	}

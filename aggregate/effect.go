@@ -82,6 +82,14 @@ type Effect struct {
 	// OpenInFormat6 is set if the effect is older than the upgrade to log format 6, but had not ended by then.
 	OpenInFormat6 bool `json:"open_in_format6,omitzero"`
 
+	// The fields in this group were added in log format 7.
+	OpenInFormat7 bool            `json:"open_in_format7,omitzero"` // like OpenInFormat6
+	Stop          *stop           `json:"stop,omitzero"`
+	Reissued      bool            `json:"reissued,omitzero"`      // an operator's attempt has taken its place
+	Reopened      bool            `json:"reopened,omitzero"`      // see [State.foldRelease]
+	ReopenedIn    events.Position `json:"reopened_in,omitzero"`   // the gaps before this position do not count
+	TokenRemoved  bool            `json:"token_removed,omitzero"` // for that reason, the ledger did not retry it
+
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
 	Position  events.Position `json:"position"` // position of the last event

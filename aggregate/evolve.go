@@ -53,6 +53,10 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 			s.head.Format6From, s.head.Format6At = pos, ev.Time
 			s.head.Retractions++ // rivals now count under the key of every version
 		}
+		if s.head.LedgerID != "" && s.Format() < 7 && d.Format >= 7 {
+			s.head.Format7From, s.head.Format7At = pos, ev.Time
+			s.head.Retractions++ // the ledger's own attempts now need their token
+		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
 		s.head.Format = d.Format
 		if s.head.Format6From == pos {
@@ -106,7 +110,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.TokenAdded:
 		s.setRules(s.rules.withToken(d.Token, s.wallNow(ev.Time)))
 	case events.TokenRemoved:
-		s.setRules(s.rules.withoutTokens(func(t events.Token) bool { return t.ID == d.ID }))
+		s.applyTokenRemoved(d)
 	case events.TaskOpened:
 		s.openTask(ev, pos, d)
 	case events.TaskAmended:
@@ -210,6 +214,10 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 		s.reopenDuplicates(e)
 		s.noteRevision()
 	}
+	if r := d.Binding.Retry; r != nil && r.Reissues {
+		s.markEffect(r.Previous, func(previous *Effect) { previous.Reissued = true })
+		s.noteRevision()
+	}
 }
 
 // markEffect changes the record of a live effect because of an event about another one. The change
@@ -237,6 +245,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	if s.isFromBeforeFormat6(old) && !old.hasEnded() {
 		e.OpenInFormat6 = true
 	}
+	if old.PreparedIn.Less(s.head.Format7From) && !old.hasEnded() {
+		e.OpenInFormat7 = true
+	}
 	switch d := ev.Data.(type) {
 	case events.Permitted:
 		e.State, e.Permit, e.PermitSHA256 = wire.StatePermitted, &d.Permit, events.DigestOf(&d.Permit)
@@ -259,6 +270,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.markReliedOn(&e)
 	case events.Settled:
 		s.settle(old, &e, d)
+		e.TokenRemoved = e.isSettledAsRetryable() && s.keepsTrying(&e) && s.isTokenRemoved(&e)
 		e.Polling = s.newPollingSchedule(&e, ev.Time)
 		s.head.trackFailure(old, ev, d.Reason, &d.Evidence)
 		s.head.countSettled(old)
@@ -295,6 +307,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.release(e.Tenant, e.TaskID(), d.Released)
 		s.noteRevision()
 		e.StandsForStep = s.isLastWitness(&e)
+		s.foldRelease(old, &e, d)
 		if d.JobFinished {
 			e.finishLateJobs()
 		}
@@ -302,7 +315,12 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		d.ProviderRef = cmp.Or(d.ProviderRef, e.corroboratedRef())
 		e.Corroborated = &d
 	case events.StepEnded:
-		e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: ev.Time}
+		e.foldStepEnded(d, ev.Time)
+		if s.Format() >= 7 {
+			e.UpdatedAt = old.UpdatedAt // as for a dismissal
+		}
+	case events.StepReopened:
+		e.ReopenedIn, e.UpdatedAt = pos, old.UpdatedAt
 	case events.Dismissed:
 		e.Dismissed = &wire.Dismissal{By: ev.Actor, Reason: d.Reason, At: ev.Time}
 		e.UpdatedAt = old.UpdatedAt // it must still show when the attempt ended
@@ -326,7 +344,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	default: // evolve handles the events that do not concern a single effect
 		return
 	}
-	if endsDismissal(ev.Data) {
+	if endsDismissal(old, ev.Data) {
 		e.Dismissed = nil
 	}
 	s.foldBusinessKey(old, &e, ev, pos)
@@ -480,6 +498,8 @@ func (s *State) collect(ids []events.EffectID) {
 		}
 		if e.ReplacedBy != "" {
 			c.SupersededPayload = e.Prepared.Binding.PayloadSHA256
+		}
+		if e.isReplaced() {
 			c.Contradicted = c.Contradicted || e.mayHaveHappened()
 		}
 		s.causal.Set(e.causalKey(), c)

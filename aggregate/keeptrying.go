@@ -11,11 +11,17 @@ import (
 
 // This file contains the ledger's own retries (invariant A27).
 
-// The delay before a retry starts at firstRetryDelay, and doubles up to maxRetryDelay.
+// The delay before a retry starts at firstRetryDelay, and doubles up to maxRetryDelay. Since log format 7, it
+// doubles further if the attempts would otherwise run out before the effect expires.
 const (
-	firstRetryDelay = time.Second
-	maxRetryDelay   = 30 * time.Minute
+	firstRetryDelay   = time.Second
+	maxRetryDelay     = 30 * time.Minute
+	delaysPerLifetime = 64
 )
+
+// lastLedgerAttempt is the highest number of an attempt by the ledger, since log format 7. The remaining
+// attempts are for people.
+const lastLedgerAttempt = events.MaxAttemptNumber - 10
 
 func (s *State) keepsTrying(e *Effect) bool {
 	op := s.contract(&e.Prepared.Binding)
@@ -41,11 +47,15 @@ func (t *draft) keepTrying(e *Effect) {
 		return
 	}
 	link := e.nextRetry()
-	link.By, link.DelayMS = events.SystemActor, retryDelay(e, attempts).Milliseconds()
+	isOutOfAttempts := t.s.Format() >= 7 && link.Number > lastLedgerAttempt
+	if isOutOfAttempts || e.TokenRemoved {
+		return
+	}
+	link.By, link.DelayMS = events.SystemActor, t.s.retryDelay(e, attempts).Milliseconds()
 	// The secrets stay those of the first permit, so that another account's token ends the step.
 	credential := Credential{By: e.Prepared.Binding.OperationDigest, SHA256: cmp.Or(e.Permit.CredentialSHA256, e.Claim.CredentialSHA256),
 		QuerySHA256: e.Permit.QueryCredentialSHA256}
-	next, refusal := t.planRetry(e, link, e.Prepared.Binding.ExpiresAt, credential)
+	next, refusal := t.planRetry(e, link, t.s.destinationOf(e), e.Prepared.Binding.ExpiresAt, credential)
 	if refusal != nil || next.effect.Permit == nil {
 		return
 	}
@@ -56,18 +66,23 @@ func (t *draft) keepTrying(e *Effect) {
 }
 
 // retryDelay returns how long the ledger's attempt after e waits.
-func retryDelay(e *Effect, attempts step) time.Duration {
-	if ms := e.Settled.RetryAfterMS; ms > 0 {
-		return time.Duration(ms) * time.Millisecond
+func (s *State) retryDelay(e *Effect, attempts step) time.Duration {
+	requested, earlier := time.Duration(e.Settled.RetryAfterMS)*time.Millisecond, len(attempts.ledgerRetries())
+	if s.Format() < 7 {
+		return cmp.Or(requested, doubledDelay(earlier, maxRetryDelay))
 	}
-	return doubledDelay(len(attempts.ledgerRetries()))
+	var lifetime time.Duration
+	if first := s.Effect(attempts[len(attempts)-earlier-1].EffectID); first != nil { // it is kept until it expires
+		lifetime = first.Prepared.Binding.ExpiresAt.Sub(first.CreatedAt)
+	}
+	return max(requested, doubledDelay(earlier, max(maxRetryDelay, lifetime/delaysPerLifetime)))
 }
 
 // doubledDelay returns the delay that follows the given number of earlier ones.
-func doubledDelay(earlier int) time.Duration {
+func doubledDelay(earlier int, most time.Duration) time.Duration {
 	delay := firstRetryDelay
 	for range earlier {
-		delay = min(2*delay, maxRetryDelay)
+		delay = min(2*delay, most)
 	}
 	return delay
 }

@@ -87,6 +87,7 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 		e.AlreadySent = s.isAlreadySent(e)
 	}
 	if e.BusinessKey() == "" {
+		s.foldWithoutKey(old, e, ev.Data)
 		return
 	}
 	s.foldDuplicate(e, ev)
@@ -105,6 +106,16 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 		s.head.Retractions++ // triggers a sweep that ends the unclaimed duplicates
 	case isFound, old.hasLateJob() != e.hasLateJob(): // `within` does not run while there is a late job
 		s.updateHolder(e, ev.Time, events.Position{})
+	}
+}
+
+// foldWithoutKey lets a reopened effect without a business key be undone, and stand again, like one with a key.
+func (s *State) foldWithoutKey(old, e *Effect, data events.Data) {
+	if !e.Reopened {
+		return
+	}
+	if row, _ := findKeyTransition(old.currentKeyState(), s.keyNewsOf(old, e, data)); row.to != "" {
+		e.KeyState = row.to
 	}
 }
 

@@ -59,14 +59,17 @@ func (c Prepare) actionDifferences(e *Effect) (members []string) {
 
 // hasSupersededPayload reports whether a replaced attempt had c's payload, and the latest has another.
 func (c Prepare) hasSupersededPayload(s *State, p step) bool {
-	digests := c.payloadDigests()
-	hasPayload := func(attempt *Causal) bool {
-		if e := s.Effect(attempt.EffectID); e != nil {
-			return slices.Contains(digests, e.Prepared.Binding.PayloadSHA256)
-		}
-		return attempt.SupersededPayload != "" && slices.Contains(digests, attempt.SupersededPayload)
-	}
+	hasPayload := func(attempt *Causal) bool { return c.hasPayloadOf(s, attempt) }
 	return !p.latest().Collected && !hasPayload(p.latest()) && slices.ContainsFunc(p.superseded(), hasPayload)
+}
+
+// hasPayloadOf reports whether c has the payload of an attempt that is live, or was replaced.
+func (c Prepare) hasPayloadOf(s *State, attempt *Causal) bool {
+	digest := attempt.SupersededPayload
+	if e := s.Effect(attempt.EffectID); e != nil {
+		digest = e.Prepared.Binding.PayloadSHA256
+	}
+	return digest != "" && slices.Contains(c.payloadDigests(), digest)
 }
 
 // optionDifferences returns the optional members in which c differs from the request of e. The log has
@@ -157,7 +160,14 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	m := &wire.Mismatch{LatestAttempt: latest.EffectID, Advice: s.stepAdvice(attempts, at), Replaceable: obstacle == "",
 		Superseded: c.hasSupersededPayload(s, attempts)}
 	refusal.Mismatch = m
-	if e := s.Effect(latest.EffectID); e != nil {
+	e := s.Effect(latest.EffectID)
+	m.Stopped = e.isStopped()
+	if c.hasLostToCorrection(s, e) {
+		m.Superseded = true
+		refusal.Message = "this payload has been superseded by a correction of effect " + string(e.ID) + ", and is never sent from now on"
+		return refusal
+	}
+	if e != nil {
 		var phrase string
 		m.Members, phrase = c.describeDifferences(s, e)
 		refusal.Message += ", which differs in " + phrase
@@ -170,13 +180,18 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 		refusal.Message += "; a step cannot change its operation"
 	case m.Superseded:
 		refusal.Message += "; this payload has been superseded, and the step's latest attempt is " + effect
-	case c.Replaces != "" && c.Replaces != latest.EffectID:
+	case c.Replaces != "" && !c.namesLatestAttempt(s, attempts):
 		refusal.Message += `; "replaces" names an earlier attempt, and the step's latest is ` + effect
 		if m.Replaceable && m.Advice == wire.AdviceWait {
 			refusal.Message += ", which can still be sent unless you replace or withdraw it"
 		}
 	case obstacle != "":
 		refusal.Message += "; " + effect + " cannot be replaced, because " + obstacle
+		if e != nil && s.canReissue(e, at) {
+			refusal.Message += "; an operator can still request it again unless you withdraw it"
+		}
+	case m.Stopped:
+		refusal.Message += "; a correction of " + effect + ` must name it in "replaces"`
 	default:
 		refusal.Message += "; " + effect + ` is unchanged, and a correction of it must name it in "replaces"`
 	}

@@ -67,6 +67,11 @@ type NotDone struct {
 	Unlisted    bool                `json:"unlisted,omitzero"`
 	Dismissed   bool                `json:"dismissed,omitzero"`
 
+	// The fields in this group were added in log format 7.
+	// Corrected is the maximum cost of the correction that has stopped the attempt, if that is known.
+	Corrected  events.Amounts  `json:"corrected,omitempty"`
+	ReopenedIn events.Position `json:"reopened_in,omitzero"` // see [Effect.ReopenedIn]
+
 	otherStepKeys []string // see [State.addStepKeys]
 	changed       uint64   // sequence number of the last change
 }
@@ -203,7 +208,7 @@ func (s *State) countKeyedVersions(o events.OperationName) (n int) {
 
 // identity returns an effect that has only the fields which identify n's producer and operation.
 func (n *NotDone) identity() *Effect {
-	return &Effect{ID: n.EffectID, Tenant: n.Tenant, Principal: n.Principal, PreparedIn: n.PreparedIn, CreatedAt: n.CreatedAt, UpdatedAt: n.Since,
+	return &Effect{ID: n.EffectID, Tenant: n.Tenant, Principal: n.Principal, PreparedIn: n.PreparedIn, CreatedAt: n.CreatedAt, UpdatedAt: n.Since, ReopenedIn: n.ReopenedIn,
 		Prepared: &events.Prepared{Context: events.Context{Auth: events.Auth{UserID: n.UserID}},
 			Binding: events.Binding{Operation: n.Operation}}}
 }
@@ -243,7 +248,8 @@ func summarizeStep(e *Effect) *NotDone {
 	b, c := &e.Prepared.Binding, &e.Prepared.Context
 	return &NotDone{EffectID: e.ID, Tenant: e.Tenant, Principal: e.Principal, UserID: c.Auth.UserID, Operation: b.Operation, Version: b.OperationVersion,
 		TaskID: b.TaskID, RunID: c.RunID, CausalID: c.CausalID, Resource: b.Resource, Subject: c.Subject, BusinessKey: b.BusinessKey,
-		IdempotencyKey: b.IdempotencyKey, Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Since: e.UpdatedAt}
+		IdempotencyKey: b.IdempotencyKey, Requested: b.MaxCost, PreparedIn: e.PreparedIn, CreatedAt: e.CreatedAt, Since: e.UpdatedAt,
+		Corrected: e.correctedCost(), ReopenedIn: e.ReopenedIn}
 }
 
 // addKeys gives n everything that is needed to find the rivals of the ended effect e.

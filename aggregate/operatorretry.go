@@ -3,6 +3,7 @@ package aggregate
 import (
 	"cmp"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -17,6 +18,14 @@ type RetryByOperator struct {
 	EffectID      events.EffectID
 	Credential    Credential // the current secrets, to which the new permit is bound
 	IsPayloadGone bool       // the protected payload no longer exists
+
+	// Replace and TaskID are as in [wire.RetryRequest].
+	Replace bool
+	TaskID  events.TaskID
+	// Payload is the step's protected payload, without which Replace is refused if there is a newer version.
+	Payload *operation.Payload
+	// UnchangedSince is the position at which the operator reviewed the step, or zero.
+	UnchangedSince events.Position
 }
 
 func (c RetryByOperator) decide(t *draft) *wire.Error {
@@ -24,34 +33,74 @@ func (c RetryByOperator) decide(t *draft) *wire.Error {
 	if refusal = cmp.Or(refusal, t.requireFormat(6, "")); refusal != nil {
 		return refusal
 	}
+	if c.Replace && t.s.Format() < 7 {
+		return t.requireFormat(7, "replace")
+	}
 	e, refusal := t.findOverseenEffect(user, c.EffectID, policy.ActionRetry)
 	if refusal != nil {
 		return refusal
 	}
 	attempts := t.s.step(e.causalRecord())
-	isCurrent := attempts[len(attempts)-len(attempts.ledgerRetries())-1:].has(e.ID)
+	current := attempts[len(attempts)-len(attempts.ledgerRetries())-1:]
 	if e, refusal = t.findOverseenEffect(user, attempts.latest().EffectID, policy.ActionRetry); refusal != nil {
 		return refusal
 	}
-	if !isCurrent {
+	if !current.has(c.EffectID) {
 		t.d.Repeat = true
 		return nil
 	}
+	if t.s.hasChangedSince(attempts, c.UnchangedSince) {
+		return wire.StaleReview()
+	}
+	if c.Replace {
+		return c.reissue(t, user, e)
+	}
+	return c.retry(t, user, e)
+}
+
+// hasChangedSince reports whether a step has news after the position at which it was reviewed, apart from the
+// ledger's own retries. A position from before a gap may be part of the history that was lost.
+func (s *State) hasChangedSince(attempts step, since events.Position) bool {
+	if since.IsZero() {
+		return false
+	}
+	isBeforeGap := s.head.Gap != nil && since.Less(s.head.Gap.Position)
+	if isBeforeGap || s.head.Last.Less(since) {
+		return true
+	}
+	for i, attempt := range attempts {
+		isRetriedByLedger := i+1 < len(attempts) && attempts[i+1].Retry.By == events.SystemActor
+		if e := s.Effect(attempt.EffectID); e != nil && since.Less(e.lastNews(isRetriedByLedger)) {
+			return true
+		}
+	}
+	return false
+}
+
+// lastNews returns the position of e's last event that is not part of the ledger's retries.
+func (e *Effect) lastNews(isRetriedByLedger bool) events.Position {
+	hasNews := e.StepEnded != nil || e.Dismissed != nil || e.Unknown != nil || e.isRevised() || e.HasUnapplied
+	isFinal := e.State.Terminal() && !e.isSettledAsRetryable()
+	switch {
+	case hasNews, isFinal:
+		return e.Position
+	case e.retriedBy() == events.SystemActor:
+		return events.Position{}
+	case isRetriedByLedger:
+		return e.PreparedIn
+	}
+	return e.Position
+}
+
+// retry decides a request without Replace. e is the latest attempt of its step.
+func (c RetryByOperator) retry(t *draft, user events.User, e *Effect) *wire.Error {
 	if t.requestCredential(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
 		return nil
 	}
 	if why := t.s.RetryObstacle(e, c.Credential.SHA256, t.in.At); why != "" {
-		return wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because "+why)
+		return cannotRetry(why)
 	}
-	if name := c.Credential.Missing; name != "" {
-		return wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because secret "+name+" is not available; "+
-			"put the secret back, and retry the effects that then still need attention")
-	}
-	if c.IsPayloadGone {
-		return wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because its protected payload was shredded, "+
-			"removed after payload_keep, or lost; only its producer can request it again")
-	}
-	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
+	if refusal := cmp.Or(c.checkSendable(), pausedError(t.s.PauseOf(e))); refusal != nil {
 		return refusal
 	}
 	switch e = t.recordLapse(e); e.State {
@@ -61,23 +110,39 @@ func (c RetryByOperator) decide(t *draft) *wire.Error {
 		e = t.endForCredential(e)
 	default: // it has ended
 	}
-	return c.makeNextAttempt(t, user, e)
-}
-
-func (c RetryByOperator) makeNextAttempt(t *draft, user events.User, previous *Effect) *wire.Error {
-	if why := t.s.RetryObstacle(previous, "", t.in.At); why != "" {
+	if why := t.s.RetryObstacle(e, "", t.in.At); why != "" {
 		return wire.NewError(wire.IllegalTransition, "the effect has ended, and cannot be retried, because "+why)
 	}
+	c.Replace = false
+	return c.makeNextAttempt(t, user, e, t.s.destinationOf(e))
+}
+
+func cannotRetry(why string) *wire.Error {
+	return wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because "+why)
+}
+
+// checkSendable refuses an attempt for which the node lacks a secret or the payload.
+func (c RetryByOperator) checkSendable() *wire.Error {
+	if name := c.Credential.Missing; name != "" {
+		return cannotRetry("secret " + name + " is not available; put the secret back, and retry the effects that then still need attention")
+	}
+	if c.IsPayloadGone {
+		return cannotRetry("its protected payload was shredded, removed after payload_keep, or lost; only its producer can request it again")
+	}
+	return nil
+}
+
+func (c RetryByOperator) makeNextAttempt(t *draft, user events.User, previous *Effect, to destination) *wire.Error {
 	link := previous.nextRetry()
-	link.By, link.ByUserID = c.Actor(), user.Identity()
-	plan, refusal := t.planRetry(previous, link, t.s.operatorExpiry(previous, t.in.At), c.Credential)
+	link.By, link.ByUserID, link.Reissues = c.Actor(), user.Identity(), c.Replace
+	plan, refusal := t.planRetry(previous, link, to, t.s.operatorExpiry(previous, to.contract, t.in.At), c.Credential)
 	if refusal != nil {
 		return refusal
 	}
 	e := t.emitRetry(plan)
 	t.d.EffectID = e.ID
 	// The failures that began the hold say nothing about the new secrets.
-	if previous.Settled != nil && previous.Settled.Reason == events.ReasonCredentialChanged && t.s.isHeldBySameCredential(previous) {
+	if previous.loggedReason() == events.ReasonCredentialChanged && t.s.isHeldBySameCredential(previous) && t.s.PauseOf(previous) == nil {
 		scope := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
 		t.emit(scope.subject(c.Actor()), events.Resumed{Reason: "a retry with a new credential"})
 	}
@@ -92,53 +157,99 @@ func (s *State) isHeldBySameCredential(e *Effect) bool {
 	return s.IsHeld(e) && s.HoldOf(e.Operation()).Credential == e.Permit.CredentialSHA256
 }
 
-// operatorExpiry returns the latest expiry of an operator's attempt after e. It extends neither the
-// producer's expiry, nor the validity of a precondition that the producer has observed.
-func (s *State) operatorExpiry(e *Effect, at events.Instant) events.Instant {
+// operatorExpiry returns the latest expiry of an operator's attempt after e, under the given version. It
+// extends neither the producer's expiry, nor the validity of a precondition that the producer has observed.
+func (s *State) operatorExpiry(e *Effect, next *operation.Contract, at events.Instant) events.Instant {
 	b := &e.Prepared.Binding
-	contract := s.contract(b).Contract
-	if b.Precondition != nil && contract.Precondition != nil && contract.Precondition.Validity > 0 {
-		return b.ExpiresAt
+	expires := min(at.Add(next.Lifetime(b.Precondition != nil)), cmp.Or(s.requestedExpiry(e), Never))
+	for _, c := range []*operation.Contract{s.contract(b).Contract, next} {
+		if b.Precondition != nil && c.Precondition != nil && c.Precondition.Validity > 0 {
+			expires = min(expires, b.ExpiresAt)
+		}
 	}
-	return min(at.Add(contract.Expires), cmp.Or(s.requestedExpiry(e), Never))
+	return expires
 }
 
-// RetryObstacle explains why [RetryByOperator] does not apply to e, the latest attempt of its step. It
-// returns "" if it does. `credential` is the fingerprint of the current secrets, or "" if that is not known.
-// The policy, a pause, a budget or a limit can still refuse the command.
+// Obstacles that several commands share.
+const (
+	wasCollected             = "it has been garbage-collected"
+	stoppedByCorrection      = "its producer has corrected it, so the earlier request is never sent again"
+	onlyByCallingAgain       = "only its producer can perform it, by calling the function again"
+	onlyPrepared             = "its producer only prepared it, and never asked to send it"
+	producersExpiryHasPassed = "the expiry or the precondition that its producer set has passed, so only the producer can retry it"
+)
+
+// RetryObstacle explains why [RetryByOperator] without Replace does not apply to e, the latest attempt of its
+// step. It returns "" if it does. `credential` is the fingerprint of the current secrets, or "" if that is not
+// known. The policy, a pause, a budget or a limit can still refuse the command. [State.Verdict] has those too.
 func (s *State) RetryObstacle(e *Effect, credential events.Digest, at events.Instant) string {
+	switch {
+	case e == nil:
+		return wasCollected
+	case s.Format() < 6:
+		return "that requires log format 6"
+	}
+	why := s.retryObstacle(e, credential, at)
+	if why != "" && !s.isWaiting(e, at) && s.canReissue(e, at) {
+		return "it has ended in a way that needs \"replace\" (effectd retry --replace)"
+	}
+	return why
+}
+
+func (s *State) retryObstacle(e *Effect, credential events.Digest, at events.Instant) string {
 	hasOldSecrets := e.State == wire.StateAdmitted && credential != "" && e.hasDifferentCredential(credential)
-	isSubmitted := e.Prepared.OnPermit == events.OnPermitAdmit || e.Admission != nil || e.NotAdmitted != nil
 	switch advice := s.stepAdvice(s.step(e.causalRecord()), at); {
 	case advice == wire.AdviceDone, advice == wire.AdviceAccepted:
 		return "the service has performed or accepted its action"
 	case advice == wire.AdviceAskOperator, advice == wire.AdviceCheckFirst, s.precedesGap(e):
 		return "its action may have happened"
+	case e.isStopped():
+		return stoppedByCorrection
 	case advice == wire.AdviceStop:
 		return "it was denied or revoked, or another effect may have performed its action"
 	case e.IsCall():
-		return "only its producer can perform it, by calling the function again"
+		return onlyByCallingAgain
 	case advice == wire.AdviceNewStep:
 		return "its producer was given a final answer, so only the producer can replace it"
 	case advice == wire.AdviceWait && !hasOldSecrets:
 		return "it has not ended"
 	case s.isGuarded(e):
 		return "only its guard can perform it"
-	case !isSubmitted:
-		return "its producer only prepared it, and never asked to send it"
-	case s.operatorExpiry(e, at) <= at:
-		return "the expiry or the precondition that its producer set has passed, so only the producer can retry it"
-	}
-	if run := s.Run(e.Tenant, e.Prepared.Context.RunID); run == nil || run.Outcome != "" {
+	case !e.wasSubmitted():
+		return onlyPrepared
+	case s.operatorExpiry(e, s.contract(&e.Prepared.Binding).Contract, at) <= at:
+		return producersExpiryHasPassed
+	case s.hasFinishedRun(e):
 		return "its run has finished"
 	}
 	return ""
 }
 
+// wasSubmitted reports whether e's producer has asked to send it.
+func (e *Effect) wasSubmitted() bool {
+	return e.Prepared.OnPermit == events.OnPermitAdmit || e.Admission != nil || e.NotAdmitted != nil
+}
+
+func (s *State) hasFinishedRun(e *Effect) bool {
+	run := s.Run(e.Tenant, e.Prepared.Context.RunID)
+	return run == nil || run.Outcome != ""
+}
+
+// canReissue reports whether an operator could reissue e, perhaps in another task or after a change of the rules.
+func (s *State) canReissue(e *Effect, at events.Instant) bool {
+	if s.reissueObstacle(e, at) != "" {
+		return false
+	}
+	return e.IsCall() || s.destinationObstacle(s.withNewestVersion(s.destinationOf(e), e, nil), e, at) == ""
+}
+
 // AwaitsOperatorRetry reports whether the ended effect e needs attention that [RetryByOperator] can give.
 func (s *State) AwaitsOperatorRetry(e *Effect, at events.Instant) bool {
 	c := s.EndedConcern(e.ID)
-	return c != nil && !s.IsTakenOver(c) && s.RetryObstacle(e, "", at) == ""
+	if c == nil || s.IsTakenOver(c) {
+		return false
+	}
+	return s.RetryObstacle(e, "", at) == "" || s.canReissue(e, at)
 }
 
 // findOverseenEffect returns an effect that the operator may observe, unless a policy forbids the action.
@@ -156,7 +267,7 @@ func (t *draft) findOverseenEffect(user events.User, id events.EffectID, action 
 // attention yet: those whose admission was refused, and the admitted ones whose secrets have changed.
 func (s *State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
 	visit := func(e *Effect, _ events.Instant) bool {
-		if s.RetryObstacle(e, credential(e), at) != "" || s.HasLapsed(e, at) || e.Dismissed != nil || s.isExempt(e, at) {
+		if s.retryObstacle(e, credential(e), at) != "" || s.HasLapsed(e, at) || e.Dismissed != nil || s.isExempt(e, at) {
 			return true
 		}
 		c := &Concern{Cause: wire.AttentionCause(events.ReasonCredentialChanged), From: at, Step: summarizeStep(e)}

@@ -18,7 +18,7 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	c.Queued, c.ExpiresAt = t.s.head.Clock.PastLedgerTime(c.Queued, t.in.At), t.s.head.Clock.LedgerTime(c.ExpiresAt)
+	c = c.withLedgerTimes(t)
 	if c.Queued != 0 && !t.s.IsRequester(c.Actor(), c.Queued) {
 		return wire.NewError(wire.Forbidden, "the request was queued by a different user who previously had this name")
 	}
@@ -46,7 +46,19 @@ func (c Prepare) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.BindingMismatch, "causal_id", "this ID is reserved for a retry attempt; submit the "+
 			"request with the step's original \"causal_id\"")
 	}
-	return c.continueStep(t, user, t.s.step(known))
+	if refusal := c.continueStep(t, user, t.s.step(known)); refusal != nil {
+		return c.stopAfterRefusal(t, known, refusal)
+	}
+	return nil
+}
+
+// withLedgerTimes converts the times in c to ledger time. It keeps the wall-clock time of the request, by
+// which corrections are ordered.
+func (c Prepare) withLedgerTimes(t *draft) Prepare {
+	clock := t.s.head.Clock
+	c.requestedAt = cmp.Or(c.Queued, clock.WallTime(cmp.Or(c.ReceivedAt, t.in.At)))
+	c.Queued, c.ExpiresAt = clock.PastLedgerTime(c.Queued, t.in.At), clock.LedgerTime(c.ExpiresAt)
+	return c
 }
 
 // beginStep decides a request whose step has no attempt.
@@ -83,7 +95,7 @@ func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.E
 	if previous := t.s.attemptToReplace(c, attempts, t.in.At); previous != nil {
 		return c.replace(t, user, previous)
 	}
-	if !isMatch {
+	if !isMatch || c.revivesStoppedRequest(t.s, attempts, t.in.At) {
 		return c.mismatchError(t.s, attempts, t.in.At)
 	}
 	if previous := t.s.attemptToRetry(c, attempts, t.in.At); previous != nil {

@@ -99,6 +99,7 @@ type rulesRecord struct {
 	Passkeys   map[string][]events.Passkey `json:"passkeys,omitempty"`
 	Accounts   map[string]events.Account   `json:"accounts,omitempty"`
 	Tokens     map[string]events.Token     `json:"tokens,omitempty"`
+	Removed    []string                    `json:"removed_tokens,omitempty"`
 	Pauses     []wire.Pause                `json:"pauses,omitempty"`
 	Policy     events.PolicyChanged        `json:"policy"`
 	Quorums    bool                        `json:"quorums,omitzero"`
@@ -192,7 +193,7 @@ func (s *State) Leads(k Key) (all []Key) {
 }
 
 func (s *State) rulesRecord() rulesRecord {
-	l := rulesRecord{Access: s.rules.access, Former: s.rules.former, Keys: s.rules.keys, Passkeys: s.rules.passkeys, Accounts: s.rules.accounts, Tokens: s.rules.tokens, Policy: events.PolicyChanged{Revision: s.rules.revision, PolicySHA256: s.rules.digest, Policy: s.rules.text}}
+	l := rulesRecord{Access: s.rules.access, Former: s.rules.former, Keys: s.rules.keys, Passkeys: s.rules.passkeys, Accounts: s.rules.accounts, Tokens: s.rules.tokens, Removed: s.rules.removedTokens, Policy: events.PolicyChanged{Revision: s.rules.revision, PolicySHA256: s.rules.digest, Policy: s.rules.text}}
 	l.Pauses, l.Quorums = s.AllPauses(), s.rules.hasQuorums
 	for _, o := range s.Operations() {
 		format := o.Contract.Format
@@ -259,7 +260,7 @@ func (s *State) loadRules(value []byte) error {
 	return loadRecord(value, func(l *rulesRecord) {
 		s.rules = s.rules.withUsers(l.Access)
 		s.rules.former, s.rules.keys, s.rules.passkeys = l.Former, l.Keys, l.Passkeys
-		s.rules.tokens, s.rules.accounts = l.Tokens, l.Accounts
+		s.rules.tokens, s.rules.removedTokens, s.rules.accounts = l.Tokens, l.Removed, l.Accounts
 		s.rules = s.rules.withPauses(l.Pauses...)
 		if l.Policy.Revision > 0 {
 			s.rules = s.rules.withPolicy(l.Policy, l.Quorums)

@@ -75,8 +75,11 @@ func (e *Effect) referenceValues() events.Reference {
 
 // isRevised reports whether the effect has been contradicted, corrected or replaced. That never ends.
 func (e *Effect) isRevised() bool {
-	return len(e.Contradicted)+len(e.Corrections) > 0 || e.ReplacedBy != ""
+	return len(e.Contradicted)+len(e.Corrections) > 0 || e.isReplaced()
 }
+
+// isReplaced reports whether the producer has replaced e, or an operator has reissued it.
+func (e *Effect) isReplaced() bool { return e.ReplacedBy != "" || e.Reissued }
 
 // isRevisedBy reports whether the effect will be revised once c has been accepted.
 func (e *Effect) isRevisedBy(c Prepare) bool {

@@ -3,7 +3,6 @@ package aggregate
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
@@ -71,7 +70,7 @@ func (st *standing) replaceObstacle() string {
 	case st.State == wire.StateDispatched:
 		return "it is being sent"
 	case st.collected:
-		return "it has been garbage-collected"
+		return wasCollected
 	case advice == wire.AdviceStop:
 		return "it was denied or revoked, or another effect may have performed its action"
 	}
@@ -102,12 +101,10 @@ func (s *State) mayHaveOtherName(e *Effect) bool {
 	if e.PreparedIn.IsZero() { // log formats 1 and 2 have neither attempts nor business keys
 		return true
 	}
-	if !s.hasEndedBeforeFormat6(e) {
+	if !s.hasEndedBeforeFormat6(e) || e.Reopened {
 		return false
 	}
-	return e.BusinessKey() == "" || slices.ContainsFunc(s.rules.versions[e.Operation()], func(v *Operation) bool {
-		return v.Contract.Version > e.Prepared.Binding.OperationVersion && v.Contract.Unique == nil
-	})
+	return s.lacksBusinessKey(e)
 }
 
 func (s *State) hasEndedBeforeFormat6(e *Effect) bool {
@@ -143,7 +140,7 @@ func (s *State) howToStartOver(e *Effect, at events.Instant) string {
 // attemptToReplace returns the attempt that c replaces, or nil if c is decided as if it named none.
 func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *Effect {
 	latest := attempts.latest()
-	if c.Replaces != latest.EffectID || c.Decided || s.latestReplaceObstacle(attempts, at) != "" {
+	if !c.namesLatestAttempt(s, attempts) || c.Decided || s.latestReplaceObstacle(attempts, at) != "" {
 		return nil
 	}
 	e := s.Effect(latest.EffectID)
@@ -152,7 +149,7 @@ func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *E
 		return s.replaceableCall(attempts)
 	case e.Operation() != c.Request.Operation:
 		return nil
-	case c.NoRevert && c.hasSupersededPayload(s, attempts):
+	case c.NoRevert && c.hasSupersededPayload(s, attempts), c.hasLostToCorrection(s, e):
 		return nil
 	case e.isBeforeClaim() && !s.HasLapsed(e, at) && c.matchesRequestDigest(latest):
 		return nil // it keeps its approvals and its place
@@ -160,17 +157,26 @@ func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *E
 	return e
 }
 
+// revivesStoppedRequest reports whether c would replace a stopped attempt with its own payload.
+func (c Prepare) revivesStoppedRequest(s *State, attempts step, at events.Instant) bool {
+	if c.Decided || !c.namesLatestAttempt(s, attempts) {
+		return false
+	}
+	return c.hasLostToCorrection(s, s.Effect(attempts.latest().EffectID)) && s.latestReplaceObstacle(attempts, at) == ""
+}
+
 // replace prepares the attempt that replaces `previous`.
 func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Error {
 	name := AttemptName(previous.FirstCausalID(), previous.nextRetry().Number)
+	stopsAnyway := t.s.attemptToStop(c, t.s.step(previous.causalRecord()), t.in.At) != nil
 	c.Request.CausalID, c.replaced = &name, t.recordLapse(previous)
 	// An open attempt's reservation and business key must be free for the new one, so its withdrawal comes
 	// first. A refusal rolls everything back, because a refused attempt would end the step for a typo.
-	state, decision, isOpen := t.s.fork(), t.d, c.replaced.isBeforeClaim()
+	rollBack, isOpen := t.savepoint(), c.replaced.isBeforeClaim()
 	if isOpen {
 		c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
-		// If the request waited in the queue, the open attempt could be sent first when the pause ends.
-		c.ignoresPause = c.Queued != 0
+		// If a pause refused the request, the open attempt would be sent when the pause ends.
+		c.ignoresPause = c.Queued != 0 || t.s.Format() >= 7
 	}
 	refusal := c.create(t, user)
 	switch next := t.s.Effect(t.d.EffectID); {
@@ -180,17 +186,21 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 	case refusal == nil, !isOpen:
 		return refusal
 	}
-	*t.s = state
-	t.d.Events, t.d.Encoded, t.d.EffectID = decision.Events, decision.Encoded, ""
+	rollBack()
+	t.d.EffectID = ""
 	if refusal == nil { // the decision asks for more input
 		return nil
 	}
 	explained := *refusal
 	explained.Effect = nil
 	explained.Message += "; effect " + string(previous.ID) + " was not replaced"
-	if isOpen {
+	switch {
+	case stopsAnyway:
+	case isOpen:
 		explained.NotReplaced = previous.ID
 		explained.Message += ", and can still be sent unless you withdraw it"
+	case t.s.canReissue(c.replaced, t.in.At):
+		explained.Message += ", and an operator can still request it again unless you withdraw it"
 	}
 	return &explained
 }
@@ -203,7 +213,12 @@ func (s *State) linkReplacement(b *events.Binding, previous *Effect, at events.I
 		link.DelayMS = callDelay(link.Number, previous, at).Milliseconds()
 	}
 	b.Retry, b.IdempotencyKey = link, previous.Prepared.Binding.IdempotencyKey
-	if s.hasSpentKey(previous, s.step(previous.causalRecord())) {
+	s.changeSpentKey(b, previous)
+}
+
+// changeSpentKey gives the binding that follows `previous` a new idempotency key if it needs one.
+func (s *State) changeSpentKey(b *events.Binding, previous *Effect) {
+	if link := b.Retry; s.hasSpentKey(previous, s.step(previous.causalRecord())) {
 		link.KeyChanges, link.KeyEffectID, link.FirstClaimAt = link.KeyChanges+1, b.EffectID, 0
 		b.IdempotencyKey = s.stepKey(previous.Tenant, previous.Prepared.Context.RunID, link.FirstCausalID, link.KeyChanges)
 	}

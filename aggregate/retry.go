@@ -42,7 +42,7 @@ func (e *Effect) isSettledAsRetryable() bool {
 	}
 	switch e.Settled.Reason {
 	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded,
-		events.ReasonReported:
+		events.ReasonReported, events.ReasonTokenRemoved:
 		return true
 	}
 	return e.Settled.Retry
@@ -69,14 +69,13 @@ func (s *State) canHaveNextAttempt(p step, e *Effect, at events.Instant) bool {
 }
 
 // precedesGap reports whether e was prepared before a gap in the log's history, which may contain
-// a later attempt. A step's attempts are all on the same side of the gap, because an attempt that
-// precedes the gap is never retried.
+// a later attempt. Only an operator's reissue continues such a step.
 func (s *State) precedesGap(e *Effect) bool {
 	began := e.PreparedIn
 	if began.IsZero() && e.Claim != nil { // before log format 3; an effect is never claimed across a gap
 		began = e.Claim.Position
 	}
-	return s.head.Gap != nil && began.Less(s.head.Gap.Position)
+	return s.head.Gap != nil && began.Less(s.head.Gap.Position) && e.ReopenedIn.Less(s.head.Gap.Position)
 }
 
 // mayBeReplacedInGap reports whether the missing history may contain a new step for e's action.

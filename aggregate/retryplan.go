@@ -3,6 +3,7 @@ package aggregate
 import (
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -16,11 +17,44 @@ type retryPlan struct {
 	events []encodedEvent
 }
 
-// planRetry plans the attempt after `previous`, whose advice must be retry. It expires no later than
-// the given time.
-func (t *draft) planRetry(previous *Effect, link *events.Retry, expires events.Instant, credential Credential) (*retryPlan, *wire.Error) {
+// A destination is the version and the task of a step's next attempt. Only a reissue changes them.
+type destination struct {
+	contract *operation.Contract
+	task     events.TaskID
+	require  []events.Guarantee
+	exposed  events.Raw // of a protected payload
+	whyKept  string     // why the version is not the newest, or ""
+}
+
+func (s *State) destinationOf(e *Effect) destination {
+	return destination{contract: s.contract(&e.Prepared.Binding).Contract, task: e.TaskID(), require: e.Prepared.Require, exposed: e.Prepared.Exposed}
+}
+
+func (to destination) isThatOf(e *Effect) bool {
+	return to.contract.Digest == e.Prepared.Binding.OperationDigest && to.task == e.TaskID()
+}
+
+// describeNoChange explains why a waiting attempt that has this destination is not reissued.
+func (to destination) describeNoChange() string {
+	if to.whyKept != "" {
+		return "it is waiting to be sent, and would keep its version: " + to.whyKept
+	}
+	return "it is waiting to be sent, and a new attempt would not differ"
+}
+
+// applyTo returns e's request as it would be at the destination.
+func (to destination) applyTo(e *Effect) *Effect {
+	p := *e.Prepared
+	p.Require, p.Exposed = to.require, to.exposed
+	b := &p.Binding
+	b.OperationVersion, b.OperationDigest, b.Adapter, b.TaskID = to.contract.Version, to.contract.Digest, to.contract.Adapter(), to.task
+	return &Effect{Tenant: e.Tenant, Principal: e.Principal, Prepared: &p}
+}
+
+// planRetry plans the attempt after `previous`, which must allow one. It expires no later than the given time.
+func (t *draft) planRetry(previous *Effect, link *events.Retry, to destination, expires events.Instant, credential Credential) (*retryPlan, *wire.Error) {
 	producer, _ := t.s.User(previous.Actor())
-	contract, chain := t.s.contract(&previous.Prepared.Binding).Contract, t.s.taskWithAncestors(previous.Tenant, previous.TaskID())
+	contract, chain := to.contract, t.s.taskWithAncestors(previous.Tenant, to.task)
 	if refusal := t.s.checkAttemptName(previous); refusal != nil {
 		return nil, refusal
 	}
@@ -31,7 +65,7 @@ func (t *draft) planRetry(previous *Effect, link *events.Retry, expires events.I
 	if expires <= t.in.At {
 		return nil, RefusalError(events.ReasonExpired)
 	}
-	e := t.copyAttempt(previous, link, expires)
+	e := t.copyAttempt(previous, link, to, expires)
 	t.verdict = t.s.policyVerdict(producer, contract, t.s.policyContext(e, contract))
 	defer func() { t.verdict = nil }()
 	permit, approvalRequest, ends := t.authorizeNew(e, producer, chain, credential)
@@ -42,16 +76,20 @@ func (t *draft) planRetry(previous *Effect, link *events.Retry, expires events.I
 }
 
 // copyAttempt returns a new attempt with the request and the context of `previous`.
-func (t *draft) copyAttempt(previous *Effect, link *events.Retry, expires events.Instant) *Effect {
-	p := *previous.Prepared
+func (t *draft) copyAttempt(previous *Effect, link *events.Retry, to destination, expires events.Instant) *Effect {
+	e := to.applyTo(previous)
+	p := e.Prepared
 	p.Context.CausalID = AttemptName(link.FirstCausalID, link.Number)
 	p.OnPermit, p.Preview, p.Previewed, p.RequestedExpiry = events.OnPermitAdmit, nil, nil, t.s.requestedExpiry(previous)
 	b := &p.Binding
 	b.EffectID, b.Retry, b.ExpiresAt = events.EffectID(t.nextID()), link, expires
-	b.Adapter, b.PolicyRevision, b.ContextSHA256 = t.s.contract(b).Contract.Adapter(), t.s.rules.revision, events.DigestOf(&p.Context)
-	b.BusinessKey, _ = t.s.currentKey(previous)
-	p.BindingDigest = events.DigestOf(b)
-	return &Effect{ID: b.EffectID, Tenant: previous.Tenant, Principal: previous.Principal, Prepared: &p}
+	b.PolicyRevision, b.ContextSHA256 = t.s.rules.revision, events.DigestOf(&p.Context)
+	b.BusinessKey, _ = t.s.currentKey(e)
+	if link.Reissues {
+		t.s.changeSpentKey(b, previous)
+	}
+	e.ID, p.BindingDigest = b.EffectID, events.DigestOf(b)
+	return e
 }
 
 func (t *draft) encodeRetry(e *Effect, permit *events.Permit, approvalRequest *policy.Request) (*retryPlan, *wire.Error) {

@@ -22,13 +22,14 @@ type rules struct {
 	passkeys map[string][]events.Passkey // keyed by user identity (since log format 2)
 	accounts map[string]events.Account   // keyed by user identity (since log format 4)
 	// bearer tokens, keyed by ID (since log format 3)
-	tokens   map[string]events.Token
-	versions map[events.OperationName][]*Operation // each operation's versions, oldest first
-	pauses   map[pauseKey]*wire.Pause              // since format 3
-	revision int64
-	digest   events.Digest // digest of the policy text
-	text     string
-	policy   *policy.Policy
+	tokens        map[string]events.Token
+	removedTokens []string                              // sorted IDs (since log format 7)
+	versions      map[events.OperationName][]*Operation // each operation's versions, oldest first
+	pauses        map[pauseKey]*wire.Pause              // since format 3
+	revision      int64
+	digest        events.Digest // digest of the policy text
+	text          string
+	policy        *policy.Policy
 	// hasQuorums is true if the policy has @approvals or @approvers, and was logged in a format
 	// that enforces those annotations.
 	hasQuorums bool

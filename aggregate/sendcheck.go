@@ -41,6 +41,9 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 	if kind == byResubmission && e.StepEnded != nil {
 		return e.StepEnded.Reason
 	}
+	if kind == byClaim && e.retriedBy() == events.SystemActor && s.isTokenRemoved(e) {
+		return events.ReasonTokenRemoved
+	}
 	authorized := e
 	if kind == byRetry {
 		authorized = e.asNewRequest()

@@ -82,6 +82,9 @@ type Head struct {
 	// Format6From is the position at which an older log was upgraded to format 6 or later.
 	Format6From events.Position `json:"format6_from,omitzero"`
 	Format6At   events.Instant  `json:"format6_at,omitzero"` // the time of that upgrade
+	// Format7From and Format7At are the same for log format 7.
+	Format7From events.Position `json:"format7_from,omitzero"`
+	Format7At   events.Instant  `json:"format7_at,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
 	// Clock relates ledger time to the wall clock.

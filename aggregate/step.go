@@ -84,6 +84,16 @@ func (st step) currentRequest() step {
 // superseded returns the attempts before [step.currentRequest].
 func (st step) superseded() step { return st[:len(st)-len(st.currentRequest())] }
 
+// replaced returns the attempts before the latest one that replaces or reissues another.
+func (st step) replaced() step {
+	for i, c := range slices.Backward(st) {
+		if c.isReplacement() || c.isReissue() {
+			return st[:i]
+		}
+	}
+	return nil
+}
+
 // HasSuperseded reports whether the step of c has the given attempt, and a replacement after it.
 func (s *State) HasSuperseded(c *Causal, attempt events.EffectID) bool {
 	return s.step(c).superseded().has(attempt)
@@ -108,6 +118,8 @@ func (s *State) previousAttempt(e *Effect) *Effect {
 
 func (c *Causal) isReplacement() bool { return c.Retry != nil && c.Retry.Replaces }
 
+func (c *Causal) isReissue() bool { return c.Retry != nil && c.Retry.Reissues }
+
 func (c *Causal) keyChanges() int {
 	if c.Retry == nil {
 		return 0
@@ -118,6 +130,24 @@ func (c *Causal) keyChanges() int {
 // isContradicted reports whether later evidence disputes any attempt of step p.
 func (s *State) isContradicted(p step) bool {
 	return slices.ContainsFunc(p, func(c *Causal) bool { return s.putsInDoubt(c, p.latest()) })
+}
+
+// hasComeToNothing reports whether the log shows that the action of e, the latest attempt of its step, did
+// not happen or was undone.
+func (s *State) hasComeToNothing(e *Effect, attempts step) bool {
+	if !e.hasEnded() {
+		return false
+	}
+	if s.isStepUndone(e, attempts) {
+		return !slices.ContainsFunc(attempts, s.mayStillStand)
+	}
+	return e.provablyDidNothing() && !s.isContradicted(attempts)
+}
+
+// hasCollectedComeToNothing is like [State.hasComeToNothing] for a latest attempt that has been collected.
+func (s *State) hasCollectedComeToNothing(attempts step) bool {
+	st := s.collectedStanding(attempts.latest(), attempts)
+	return fateOfAdvice[st.advice()] == ""
 }
 
 // outlastsKey reports whether step p would still be in doubt under its next idempotency key.

@@ -58,7 +58,7 @@ func (s *State) mayBeEarlierFailure(e *Effect, r Result) bool {
 		return false
 	}
 	own := e.causalRecord()
-	return slices.ContainsFunc(s.step(own).superseded().withKeyOf(own), func(c *Causal) bool {
+	return slices.ContainsFunc(s.step(own).replaced().withKeyOf(own), func(c *Causal) bool {
 		if earlier := s.Effect(c.EffectID); earlier != nil {
 			return earlier.Claim != nil && !earlier.isSettledAsRetryable()
 		}

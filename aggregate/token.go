@@ -105,6 +105,29 @@ func (c RemoveToken) decide(t *draft) *wire.Error {
 	return nil
 }
 
+// applyTokenRemoved also remembers the token since log format 7, because an expired one disappears too.
+func (s *State) applyTokenRemoved(d events.TokenRemoved) {
+	n := s.rules.withoutTokens(func(t events.Token) bool { return t.ID == d.ID })
+	if i, isKnown := slices.BinarySearch(n.removedTokens, d.ID); s.Format() >= 7 && !isKnown {
+		n.removedTokens = slices.Insert(slices.Clone(n.removedTokens), i, d.ID)
+	}
+	if s.Format() >= 7 {
+		s.head.Retractions++
+	}
+	s.setRules(n)
+}
+
+// isTokenRemoved reports whether e was requested with a bearer token that has been removed. For an effect from
+// before log format 7, every missing token counts.
+func (s *State) isTokenRemoved(e *Effect) bool {
+	id := e.Prepared.Context.Auth.TokenID
+	if _, exists := s.Token(id); id == "" || exists || s.Format() < 7 {
+		return false
+	}
+	_, isRemoved := slices.BinarySearch(s.rules.removedTokens, id)
+	return isRemoved || e.PreparedIn.Less(s.head.Format7From)
+}
+
 // withToken returns a copy of the rules that includes the new token. Any expired tokens that belong
 // to the same user are removed.
 func (r *rules) withToken(added events.Token, at events.Instant) *rules {

@@ -9,12 +9,21 @@ import "github.com/effectd/effectd/events"
 func (s *State) foldEnding(e *Effect, at events.Instant) {
 	switch reason := s.endingReason(e, at); {
 	case s.Format() < 6:
+	case reason == events.ReasonPolicyDenied && s.isEndedByLaterPolicy(e, at):
+		e.IsUndecided = true
 	case reason == events.ReasonPolicyDenied && e.Permit != nil:
 		// Only the permit is void if the request now needs an approval, or another approver.
 		e.IsUndecided = !s.isForbidden(e.asNewRequest(), at)
 	case reason == events.ReasonDuplicate && e.Duplicate != nil:
 		s.markEffect(e.Duplicate.Of, func(original *Effect) { original.LatestDuplicate = e.ID })
 	}
+}
+
+// isEndedByLaterPolicy reports whether the policy has changed since e was accepted, while its producer has not.
+func (s *State) isEndedByLaterPolicy(e *Effect, at events.Instant) bool {
+	producer, _ := s.User(e.Actor())
+	hasProducer := producer.Role == events.RoleProducer && !producer.Expired(at) && s.Owned(e)
+	return s.Format() >= 7 && hasProducer && e.Prepared.Binding.PolicyRevision < s.rules.revision
 }
 
 // reopenDuplicates marks the duplicates of a step that the given replacement moves to another business key.

@@ -33,20 +33,43 @@ func (s *State) isStepUndone(e *Effect, attempts step) bool {
 }
 
 // undoneAdvice returns the advice for an undone step, given its latest attempt (invariant A19). It is
-// a new step only while the ledger can prove that nothing has replaced the action, and will notice
-// when something does.
+// a new step only while the ledger knows of nothing that has replaced the action. Unless the step was
+// reopened, the ledger must also be able to notice when something does.
 func (s *State) undoneAdvice(e *Effect, at events.Instant) wire.Advice {
 	switch {
-	case e.StepEnded != nil, s.hasRival(e, forUndoneAdvice, at):
+	case e.isRevoked(), e.StepEnded != nil && s.Format() < 7, s.hasRival(e, forUndoneAdvice, at):
 		return wire.AdviceStop
 	case s.precedesGap(e), s.isAlreadySent(e): // the missing history may contain the replacement
 		return wire.AdviceAskOperator
 	case slices.ContainsFunc(s.step(e.causalRecord()), s.mayStillStand):
 		return wire.AdviceAskOperator
-	case !s.wouldNewStepHaveKey(e):
+	case !s.wouldNewStepHaveKey(e) && !slices.ContainsFunc(s.step(e.causalRecord()), s.isReopened):
 		return wire.AdviceStop
 	}
 	return wire.AdviceNewStep
+}
+
+// foldRelease marks e as reopened if a correction releases its key since log format 7. Its step can then be
+// replaced even if a new request would get no business key.
+func (s *State) foldRelease(old, e *Effect, d events.Corrected) {
+	if d.ReleaseKey && old.currentKeyState() != keyFree && s.canBeReopened(old) {
+		e.Reopened = true
+	}
+}
+
+// canBeReopened excludes an effect whose cost was taken back while the only remedy was a new step.
+func (s *State) canBeReopened(e *Effect) bool {
+	if s.Format() < 7 || s.isGuarded(e) || s.isReadOnly(e) {
+		return false
+	}
+	return !s.lacksBusinessKey(e) || !slices.ContainsFunc(e.Corrections, func(c Correction) bool {
+		return c.At <= s.head.Format7At && isZeroCost(c.Cost)
+	})
+}
+
+func (s *State) isReopened(c *Causal) bool {
+	e := s.Effect(c.EffectID)
+	return e != nil && e.Reopened && e.isUndone()
 }
 
 // mayStillStand reports whether there is evidence about an attempt that no release of its key covers.
@@ -61,7 +84,7 @@ func (s *State) mayStillStand(c *Causal) bool {
 	if attempt.OpenContradictions() > 0 {
 		return true
 	}
-	if attempt.ReplacedBy != "" {
+	if attempt.isReplaced() {
 		return attempt.mayHaveHappened()
 	}
 	return attempt.isDisputed() && !attempt.releasesKey()

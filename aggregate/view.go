@@ -137,6 +137,8 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 		v.ByCaller, v.SentAt, v.Replaceable = true, c.Call.ClaimedAt, v.LatestAttempt == "" && v.Advice == wire.AdviceNewStep
 	}
 	v.NotDone = s.ifStillWanted(s.collectedNotDone(c.EffectID)).collectedView(s.head.Time)
+	v.Verdict = s.review(attempts, Conditions{}, s.head.Time).verdict(c.EffectID)
+	v.Fate = v.Verdict.Fate
 	return v
 }
 

@@ -17,18 +17,6 @@ func (c Withdraw) decide(t *draft) *wire.Error {
 	return t.cancelUnclaimed(e, c.Actor(), events.ReasonWithdrawn, c.Reason)
 }
 
-// decide revokes an effect in the caller's tenant, provided that it has not been claimed yet.
-func (c Revoke) decide(t *draft) *wire.Error {
-	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil {
-		return refusal
-	}
-	e, refusal := t.findTenantEffect(c.Caller, c.EffectID)
-	if refusal != nil {
-		return c.revokeCollected(t)
-	}
-	return t.cancelUnclaimed(e, c.Actor(), events.ReasonRevoked, c.Reason)
-}
-
 // cancelUnclaimed cancels an effect that has not been claimed yet. Once an effect has been claimed,
 // it is too late to cancel it, but a step that could be retried can still be ended.
 func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Reason, why string) *wire.Error {
@@ -51,7 +39,8 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, but the step will not be retried")
 	case e.State == wire.StateRefused && e.Refused.Reason == reason,
 		e.State == wire.StateSettled && e.Settled.Reason == reason,
-		e.StepEnded != nil && e.StepEnded.Reason == reason:
+		e.StepEnded != nil && e.StepEnded.Reason == reason,
+		e.isStopped() && t.s.hasComeToNothing(e, attempts):
 		t.d.Repeat = true
 		return nil
 	case e.isBeforeClaim():
@@ -65,6 +54,9 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	case t.s.isRevokedAfterExpiry(e, reason):
 		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		return nil
+	case t.s.isOnlyReissuable(e, attempts, t.in.At):
+		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		message += ", but no operator can request it again"
 	case !t.s.canHaveNextAttempt(attempts, e, t.in.At):
 		if t.s.Format() < 5 && reason == events.ReasonRevoked && e.hasExpired() {
 			message += ", and revoking a step that has expired requires log format 5, so run effectd ledger upgrade"
@@ -76,6 +68,11 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		return nil
 	}
 	return wire.NewError(wire.TooLate, message)
+}
+
+// isOnlyReissuable reports whether an operator could send the request of e again, although it is not retryable.
+func (s *State) isOnlyReissuable(e *Effect, attempts step, at events.Instant) bool {
+	return !e.IsCall() && !s.canHaveNextAttempt(attempts, e, at) && s.reissueObstacle(e, at) == ""
 }
 
 // standsForItsStep reports whether cancelling any attempt of a step acts on the latest. A step is usually

@@ -47,6 +47,8 @@ type Superseded struct {
 type Remedy struct {
 	Who  events.Role `json:"who"`
 	Verb Verb        `json:"verb"`
+	// EffectID is set if the remedy applies to an earlier attempt than the latest.
+	EffectID events.EffectID `json:"effect_id,omitzero"`
 	// Retry, Replace, ReleaseKey and Method are the request's arguments.
 	Retry      bool          `json:"retry,omitzero"`
 	Replace    bool          `json:"replace,omitzero"`
@@ -57,7 +59,7 @@ type Remedy struct {
 	Version int64 `json:"version,omitzero"`
 	// After lists the conditions that must be met first.
 	After []Prerequisite `json:"after,omitempty"`
-	// Pause is the scope to resume, if After has [AfterResume].
+	// Pause is the scope to resume, for [LedgerResume] or [AfterResume].
 	Pause *PauseScope `json:"pause,omitzero"`
 	// Permanent is set if the step can never be continued afterward.
 	Permanent bool `json:"permanent,omitzero"`
@@ -75,6 +77,8 @@ const (
 	AfterRoom   Prerequisite = "room"   // the task's budgets and limits have room for it
 	AfterTask   Prerequisite = "task"   // the request names another task, because its own has expired
 	AfterAllow  Prerequisite = "allow"  // the owner allows the operation after a gap in the history
+	AfterRepair Prerequisite = "repair" // the cause of the failed sends has been fixed
+	AfterProof  Prerequisite = "proof"  // the service's records show that nothing was done or charged
 	// AfterCorrection means that the request must have another payload than the one that was superseded.
 	AfterCorrection Prerequisite = "correction"
 )

@@ -1,0 +1,343 @@
+package aggregate
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file lists the remedies of a verdict. Each is offered under the same conditions that its command checks.
+
+// addRemedies gives v its remedies, the recommended one first, and the obstacles to an operator's others.
+func (r *review) addRemedies(v *wire.StepVerdict) {
+	switch e := r.latest; {
+	case r.concern != nil && r.concern.Cause == wire.AttentionContradicted:
+		v.Remedies = r.alarmRemedies()
+	case e == nil && r.s.replaceableCall(r.attempts) != nil:
+		v.Remedies = []wire.Remedy{{Who: events.RoleProducer, Verb: wire.EffectBegin}}
+	case e == nil:
+	case e.State == wire.StateUnknown, e.Accepted() && r.concern != nil && !e.isStopped():
+		v.Remedies = r.evidenceRemedies()
+	default:
+		v.Remedies = slices.Concat(r.waitRemedies(), r.releaseRemedies())
+	}
+	r.addRetries(v)
+	v.Remedies = append(v.Remedies, r.producerRemedies()...)
+	r.addClosings(v)
+}
+
+func byOperator(verb wire.Verb) wire.Remedy { return wire.Remedy{Who: events.RoleOperator, Verb: verb} }
+
+func (r *review) contract() *operation.Contract {
+	return r.s.contract(&r.latest.Prepared.Binding).Contract
+}
+
+// about returns a remedy for the attempt that needs attention.
+func (r *review) about(verb wire.Verb) wire.Remedy {
+	remedy := byOperator(verb)
+	if id := r.concern.Step.EffectID; id != r.attempts.latest().EffectID {
+		remedy.EffectID = id
+	}
+	return remedy
+}
+
+func (r *review) alarmRemedies() (all []wire.Remedy) {
+	if e := r.s.Effect(r.concern.Step.EffectID); e != nil && e.State == wire.StateSettled {
+		all = append(all, r.about(wire.EffectCorrect))
+	}
+	return append(all, r.about(wire.EffectAcknowledge))
+}
+
+// evidenceRemedies are the ways to learn the outcome of an unknown effect, or the result of a job.
+func (r *review) evidenceRemedies() (all []wire.Remedy) {
+	e := r.latest
+	reconcile := func(m events.Method) wire.Remedy {
+		return wire.Remedy{Who: events.RoleOperator, Verb: wire.EffectReconcile, Method: m}
+	}
+	if r.contract().Supports()["query"] && e.Running() == nil && e.countedAttempts() < MaxAttempts {
+		all = append(all, reconcile(events.MethodQuery))
+	}
+	if r.s.isResubmittable(e, r.at) {
+		all = append(all, reconcile(events.MethodResubmitSameKey))
+	}
+	all = append(all, byOperator(wire.EffectSettle))
+	if e.State == wire.StateUnknown && e.Acknowledged == nil {
+		all = append(all, byOperator(wire.EffectAcknowledge))
+	}
+	return all
+}
+
+// waitRemedies end the wait of an unclaimed attempt.
+func (r *review) waitRemedies() []wire.Remedy {
+	e, resume := r.latest, byOperator(wire.LedgerResume)
+	switch pause := r.s.PauseOf(e); {
+	case !r.s.isWaiting(e, r.at):
+		return nil
+	case e.State == wire.StatePrepared:
+		return []wire.Remedy{{Who: events.RoleApprover, Verb: wire.PermitApprove}}
+	case e.State != wire.StateAdmitted, r.s.isHeldWithNewerVersion(e):
+		return nil
+	case pause != nil:
+		resume.Pause = &pause.PauseScope
+	case r.s.IsHeld(e) && r.s.retryObstacle(e, r.known.Credential, r.at) != "":
+		resume.Pause, resume.After = &wire.PauseScope{Operation: e.Operation()}, []wire.Prerequisite{wire.AfterRepair}
+	default:
+		return nil
+	}
+	return []wire.Remedy{resume}
+}
+
+// releaseRemedies offer to record that a settled attempt does not stand, if its record suggests that.
+func (r *review) releaseRemedies() []wire.Remedy {
+	e := r.latest
+	if e.Settled == nil || e.releasesKey() || e.Accepted() || e.hasLateJob() || e.isRevoked() {
+		return nil
+	}
+	hasFailed := e.finalOutcome() == events.OutcomeFailed
+	isFreeWithoutKey := e.BusinessKey() == "" && e.failedWithoutCost()
+	switch {
+	case !hasFailed && !e.isCorrectedToZero(), isFreeWithoutKey:
+		return nil
+	case e.BusinessKey() == "" && !r.s.canBeReopened(e):
+		return nil
+	}
+	release := byOperator(wire.EffectCorrect)
+	release.ReleaseKey = true
+	if !isZeroCost(e.currentCost()) {
+		release.After = []wire.Prerequisite{wire.AfterProof}
+	}
+	return []wire.Remedy{release}
+}
+
+// addRetries adds both forms of `effect.retry`, each as a remedy or as an obstacle.
+func (r *review) addRetries(v *wire.StepVerdict) {
+	plain, plainObstacle := r.plainRetry()
+	reissue, reissueObstacle := r.reissue()
+	retries := []*wire.Remedy{plain, reissue}
+	if reissue != nil && reissue.Version != 0 {
+		slices.Reverse(retries)
+	}
+	for _, retry := range retries {
+		if retry != nil {
+			v.Remedies = append(v.Remedies, *retry)
+		}
+	}
+	for _, o := range []*wire.Obstacle{plainObstacle, reissueObstacle} {
+		if o != nil {
+			v.Obstacles = append(v.Obstacles, *o)
+		}
+	}
+}
+
+func (r *review) plainRetry() (*wire.Remedy, *wire.Obstacle) {
+	e := r.latest
+	if why := r.s.RetryObstacle(e, r.known.Credential, r.at); why != "" {
+		return nil, &wire.Obstacle{Verb: wire.EffectRetry, Why: why}
+	}
+	remedy := byOperator(wire.EffectRetry)
+	r.addConditions(&remedy, e)
+	r.addPause(&remedy)
+	if r.s.newerVersion(e) != nil {
+		remedy.Risks = append(remedy.Risks, wire.RiskOlderVersion)
+	}
+	return &remedy, nil
+}
+
+func (r *review) reissue() (*wire.Remedy, *wire.Obstacle) {
+	e, remedy := r.latest, wire.Remedy{Who: events.RoleOperator, Verb: wire.EffectRetry, Replace: true}
+	obstacle := func(why string) *wire.Obstacle {
+		return &wire.Obstacle{Verb: wire.EffectRetry, Replace: true, Why: why}
+	}
+	if e == nil {
+		return nil, obstacle(wasCollected)
+	}
+	if why := r.s.reissueObstacle(e, r.at); why != "" {
+		return nil, obstacle(why)
+	}
+	if e.IsCall() {
+		r.addGap(&remedy)
+		return &remedy, nil
+	}
+	to, isWaiting := r.s.withNewestVersion(r.s.destinationOf(e), e, nil), r.s.isWaiting(e, r.at)
+	if why := r.s.destinationObstacle(to, e, r.at); why != "" {
+		return nil, obstacle(why)
+	}
+	hasExpiredTask := r.s.hasExpiredTask(e, r.at)
+	if isWaiting && to.isThatOf(e) && !hasExpiredTask {
+		unchanged := obstacle(to.describeNoChange())
+		unchanged.UnlessTask = true
+		return nil, unchanged
+	}
+	if hasExpiredTask {
+		remedy.After = append(remedy.After, wire.AfterTask)
+	}
+	r.addConditions(&remedy, to.applyTo(e))
+	if !isWaiting {
+		r.addPause(&remedy)
+	}
+	if to.whyKept != "" {
+		remedy.Risks = append(remedy.Risks, wire.RiskOlderVersion)
+	} else if !to.isThatOf(e) {
+		remedy.Version = to.contract.Version
+	}
+	return &remedy, nil
+}
+
+// addConditions adds the prerequisites and the risks of an operator's attempt with the request of `next`.
+func (r *review) addConditions(remedy *wire.Remedy, next *Effect) {
+	r.addGap(remedy)
+	remedy.Risks = append(remedy.Risks, r.retryRisks(next)...)
+	producer, _ := r.s.User(next.Actor())
+	contract := r.s.contract(&next.Prepared.Binding).Contract
+	keepsPermit := r.latest.State == wire.StatePermitted && !remedy.Replace
+	switch policy := r.s.policyVerdict(producer, contract, r.s.policyContext(next, contract)); {
+	case policy.commit.Allow:
+	case policy.approvalRequest == nil:
+		remedy.After = append(remedy.After, wire.AfterPolicy)
+	case !keepsPermit:
+		remedy.Risks = append(remedy.Risks, wire.RiskNewApproval)
+	}
+	if !slices.Contains(remedy.After, wire.AfterTask) && r.lacksRoom() {
+		remedy.After = append(remedy.After, wire.AfterRoom)
+	}
+}
+
+func (r *review) addGap(remedy *wire.Remedy) {
+	if r.s.awaitsAllow(r.latest, r.at) {
+		remedy.After = append(remedy.After, wire.AfterAllow)
+	}
+	if r.s.precedesGap(r.latest) {
+		remedy.Risks = append(remedy.Risks, wire.RiskGap)
+	}
+}
+
+func (r *review) addPause(remedy *wire.Remedy) {
+	if pause := r.s.PauseOf(r.latest); pause != nil {
+		remedy.After, remedy.Pause = append(remedy.After, wire.AfterResume), &pause.PauseScope
+	}
+}
+
+// retryRisks returns what an operator must know before the request of `next` is sent for its producer.
+func (r *review) retryRisks(next *Effect) (risks []wire.Risk) {
+	if r.standing.State.Terminal() && !r.standing.retryable {
+		risks = append(risks, wire.RiskFinalAnswer)
+	}
+	if next.BusinessKey() == "" {
+		risks = append(risks, wire.RiskNoBusinessKey)
+	}
+	if r.s.isTokenRemoved(r.latest) {
+		risks = append(risks, wire.RiskTokenRemoved)
+	}
+	return risks
+}
+
+// lacksRoom reports whether a budget or a limit would refuse to admit the latest request now.
+func (r *review) lacksRoom() bool {
+	e := r.latest
+	if e.holdsReservation() {
+		return false
+	}
+	chain := r.s.taskWithAncestors(e.Tenant, e.TaskID())
+	if _, refusal := (&draft{s: r.s}).reserve(e, chain); refusal != nil {
+		return true
+	}
+	return len(r.s.findLimitViolations(e, chain, r.at)) > 0
+}
+
+// producerRemedies are the requests with which the producer continues the step.
+func (r *review) producerRemedies() (all []wire.Remedy) {
+	e, advice := r.latest, r.standing.advice()
+	if e == nil || r.s.isGuarded(e) {
+		return nil
+	}
+	isReplaceable := r.standing.State.Terminal() && r.s.latestReplaceObstacle(r.attempts, r.at) == ""
+	isAdmissible := advice == wire.AdviceRepeat && !r.s.hasFinishedRun(e)
+	submit := wire.Remedy{Who: events.RoleProducer, Verb: wire.EffectSubmit}
+	switch {
+	case e.IsCall() && isReplaceable, e.IsCall() && isAdmissible:
+		return []wire.Remedy{r.forProducer(wire.Remedy{Who: events.RoleProducer, Verb: wire.EffectBegin})}
+	case isAdmissible:
+		return []wire.Remedy{r.forProducer(submit)}
+	case advice == wire.AdviceRetry && !e.IsCall():
+		retry := submit
+		retry.Retry = true
+		all = append(all, r.forProducer(retry))
+	}
+	if isReplaceable && r.s.Operation(e.Operation(), 0) != nil {
+		submit.Replace = true
+		all = append(all, r.forProducer(submit))
+	}
+	return all
+}
+
+// forProducer adds the prerequisites of a producer's remedy.
+func (r *review) forProducer(remedy wire.Remedy) wire.Remedy {
+	e, s := r.latest, r.s
+	if e.isStopped() || s.reliesOnRevised(e) {
+		remedy.After = append(remedy.After, wire.AfterCorrection)
+	} else if s.isForbidden(e.asNewRequest(), r.at) {
+		remedy.After = append(remedy.After, wire.AfterPolicy)
+	}
+	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
+	if len(chain) == 0 || !s.Holds(chain[0], e.Actor()) || s.taskEndReason(chain, r.at) != "" {
+		remedy.After = append(remedy.After, wire.AfterTask)
+	} else if !e.isStopped() && r.lacksRoom() {
+		remedy.After = append(remedy.After, wire.AfterRoom)
+	}
+	r.addGap(&remedy)
+	r.addPause(&remedy)
+	return remedy
+}
+
+// addClosings adds the two ways to give up the step.
+func (r *review) addClosings(v *wire.StepVerdict) {
+	canContinue := len(v.Remedies) > 0
+	if why := r.dismissalObstacle(); why != "" {
+		v.Obstacles = append(v.Obstacles, wire.Obstacle{Verb: wire.EffectDismiss, Why: why})
+	} else {
+		v.Remedies = append(v.Remedies, r.about(wire.EffectDismiss))
+	}
+	isOpen := canContinue || v.Fate != wire.FateStopped
+	if isOpen && r.isRevocable() {
+		v.Remedies = append(v.Remedies, wire.Remedy{Who: events.RoleOperator, Verb: wire.PermitRevoke, Permanent: true})
+	}
+}
+
+func (r *review) dismissalObstacle() string {
+	id := r.attempts.latest().EffectID
+	if r.concern != nil {
+		id = r.concern.Step.EffectID
+	}
+	if why := r.s.dismissalObstacle(id, r.at); why != "" || r.concern != nil {
+		return why
+	}
+	return "it does not need attention"
+}
+
+// isRevocable reports whether a revocation would close the step, and would not be too late.
+func (r *review) isRevocable() bool {
+	e, s := r.latest, r.s
+	if e == nil {
+		n := findRecord(s, s.notDone, KindNotDone, string(r.attempts.latest().EffectID))
+		if n == nil || n.Revoked {
+			return false
+		}
+		if s.Format() < 7 {
+			return n.Interrupted && !n.Unlisted
+		}
+		return s.hasCollectedComeToNothing(r.attempts)
+	}
+	switch {
+	case s.isWaiting(e, r.at):
+		return true
+	case e.isRevoked(), s.isGuarded(e), s.isReadOnly(e):
+		return false
+	case s.Format() >= 7:
+		return s.HasLapsed(e, r.at) || s.hasComeToNothing(e, r.attempts)
+	case s.Format() >= 5 && e.StepEnded == nil && s.endingReason(e, r.at) == events.ReasonExpired:
+		return true
+	}
+	return s.Format() >= 4 && s.canHaveNextAttempt(r.attempts, e, r.at)
+}

@@ -1,0 +1,195 @@
+package aggregate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file stops a request whose correction cannot be applied at once (invariant A32).
+
+// Supersede stops the request that a queued correction names, without deciding the correction. It does
+// nothing for any other request. Like [Prepare], it can ask for the digests of a protected payload.
+type Supersede struct{ Prepare }
+
+// A stop identifies the latest correction that has stopped an attempt.
+type stop struct {
+	PayloadSHA256 events.Digest  `json:"payload_sha256"`
+	RequestedAt   events.Instant `json:"requested_at"` // by the wall clock
+}
+
+func (c Supersede) decide(t *draft) *wire.Error {
+	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
+		return refusal
+	}
+	request := c.withLedgerTimes(t)
+	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
+	t.d.Repeat = true
+	if known == nil || known.Retry != nil || !t.s.IsRequester(c.Actor(), request.Queued) {
+		return nil
+	}
+	e := t.s.stoppableAttempt(request, t.s.step(known))
+	if e == nil {
+		return nil
+	}
+	if request.lacksDigests(t.s, e) {
+		t.d.Seal = c.Sealing.PayloadSHA256 == ""
+		return nil
+	}
+	if request.corrects(t.s, e) {
+		t.stopRequest(request, e)
+		t.d.Repeat = len(t.d.Events) == 0
+	}
+	return nil
+}
+
+// isStopped reports whether a correction has stopped e's request, and has not replaced it. e may be nil.
+func (e *Effect) isStopped() bool {
+	return e != nil && e.ReplacedBy == "" && e.StepEnded != nil && e.StepEnded.Reason == events.ReasonSuperseded
+}
+
+// correctedCost returns the maximum cost of the correction that has stopped e, or nil.
+func (e *Effect) correctedCost() events.Amounts {
+	if !e.isStopped() || e.StepEnded.MaxCost == nil {
+		return nil
+	}
+	return *e.StepEnded.MaxCost
+}
+
+// namesLatestAttempt reports whether c's `replaces` acts on the latest attempt of its step. A producer
+// may not know the attempts that the ledger or an operator has made.
+func (c Prepare) namesLatestAttempt(s *State, attempts step) bool {
+	if s.Format() < 7 {
+		return c.Replaces == attempts.latest().EffectID
+	}
+	return attempts.currentRequest().has(c.Replaces)
+}
+
+// stoppableAttempt returns the attempt that c would stop if its payload is new, or nil.
+func (s *State) stoppableAttempt(c Prepare, attempts step) *Effect {
+	if s.Format() < 7 || c.Decided || !c.namesLatestAttempt(s, attempts) {
+		return nil
+	}
+	switch e := s.Effect(attempts.latest().EffectID); {
+	case e == nil, e.Actor() != c.Actor(), !s.Owned(e):
+		return nil
+	case e.IsCall(), s.isGuarded(e), s.isReadOnly(e), e.isClosed():
+		return nil
+	default:
+		return e
+	}
+}
+
+// lacksDigests reports whether c's payload cannot be compared with the protected payloads of e's step.
+func (c Prepare) lacksDigests(s *State, e *Effect) bool {
+	if !s.Protects(e.Operation()) {
+		return false
+	}
+	return c.Sealing.PayloadSHA256 == "" || c.Sealing.lacksKey(s.head.Keys)
+}
+
+// corrects reports whether c has a payload that is new to e's step, and no later correction is waiting.
+func (c Prepare) corrects(s *State, e *Effect) bool {
+	hasPayload := func(attempt *Causal) bool { return c.hasPayloadOf(s, attempt) }
+	return !slices.ContainsFunc(s.step(e.causalRecord()), hasPayload) && !c.isOutdated(e)
+}
+
+// isOutdated reports whether c has waited, and a later correction has stopped e in the meantime.
+func (c Prepare) isOutdated(e *Effect) bool {
+	hasWaited := c.Queued != 0 || c.ReceivedAt != 0
+	return hasWaited && e.isStopped() && !c.hasStopped(e) && c.requestedAt <= e.Stop.RequestedAt
+}
+
+// hasStopped reports whether the latest correction that has stopped e has c's payload.
+func (c Prepare) hasStopped(e *Effect) bool {
+	return e.isStopped() && slices.Contains(c.payloadDigests(), e.Stop.PayloadSHA256)
+}
+
+// hasLostToCorrection reports whether c would undo the correction that has stopped e.
+func (c Prepare) hasLostToCorrection(s *State, e *Effect) bool {
+	if !e.isStopped() {
+		return false
+	}
+	return c.isOutdated(e) || c.hasPayloadOf(s, e.causalRecord())
+}
+
+// attemptToStop returns the attempt that c stops if it is refused, or nil.
+func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effect {
+	e := s.stoppableAttempt(c, attempts)
+	switch {
+	case e == nil, c.lacksDigests(s, e), !c.corrects(s, e):
+		return nil
+	case c.Queued != 0:
+		return e
+	case e.Operation() != c.Request.Operation:
+		return nil
+	case e.State == wire.StateDispatched, fateOfAdvice[s.stepAdvice(attempts, at)] != "":
+		return e
+	}
+	return nil
+}
+
+// stopAfterRefusal stops the old request if c is a correction that must not be lost, and returns the
+// refusal with that news.
+func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) *wire.Error {
+	attempts := t.s.step(first)
+	e := t.s.attemptToStop(c, attempts, t.in.At)
+	if e == nil {
+		return refusal
+	}
+	t.stopRequest(c, e)
+	if e.State == wire.StateDispatched {
+		t.d.AwaitsResult = e.ID
+		return wire.NewError(wire.WaitTimeout, "the correction has not been decided, because effect "+string(e.ID)+" is being sent; "+
+			"that request will not be sent again; repeat the correction to keep waiting for its result")
+	}
+	explained := *refusal
+	if refusal.Mismatch != nil {
+		explained = *c.mismatchError(t.s, attempts, t.in.At)
+	}
+	explained.Message += "; the correction is recorded, and the earlier request will not be sent from now on"
+	return &explained
+}
+
+// stopRequest records that c has stopped the step's latest attempt e, unless it has already done so.
+func (t *draft) stopRequest(c Prepare, e *Effect) {
+	if c.hasStopped(e) {
+		return
+	}
+	e = t.recordLapse(e)
+	if e.isBeforeClaim() {
+		e = t.terminateEffectWithDetail(e, c.Actor(), events.ReasonSuperseded, "stopped by a correction")
+	}
+	digest := events.DigestBytes(c.Request.Payload)
+	if t.s.Protects(e.Operation()) || t.s.Protects(c.Request.Operation) {
+		digest = cmp.Or(c.Sealing.PayloadSHA256, events.ZeroDigest)
+	}
+	ended := events.StepEnded{By: c.Actor(), Reason: events.ReasonSuperseded, PayloadSHA256: digest, RequestedAt: c.requestedAt}
+	if cost := c.maxCostIfValid(t, e); len(cost) > 0 {
+		ended.MaxCost = &cost
+	}
+	t.emitEffectEvent(e, c.Actor(), ended)
+}
+
+// maxCostIfValid returns the maximum cost of the correction c of e, or nil if that cannot be computed.
+func (c Prepare) maxCostIfValid(t *draft, e *Effect) events.Amounts {
+	op := t.s.Operation(c.Request.Operation, c.Request.Version)
+	if op == nil || c.Request.Operation != e.Operation() || t.exceedsRecordLimit(int64(len(c.Request.Payload))) || c.validate(op.Contract) != nil {
+		return nil
+	}
+	references, refusal := t.resolveReferences(c, op.Contract)
+	if refusal != nil {
+		return nil
+	}
+	return c.computeTerms(op.Contract, t.s.keyContract(op.Contract), references).bound
+}
+
+// foldStepEnded applies a [events.StepEnded] event to the record of a live effect.
+func (e *Effect) foldStepEnded(d events.StepEnded, at events.Instant) {
+	e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: at, MaxCost: d.MaxCost}
+	if d.Reason == events.ReasonSuperseded {
+		e.Stop, e.Dismissed = &stop{PayloadSHA256: d.PayloadSHA256, RequestedAt: d.RequestedAt}, nil
+	}
+}
