@@ -74,6 +74,13 @@ func TestFormat5StaysReadable(t *testing.T) {
 		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed)
 }
 
+// TestFormat6StaysReadable checks that a log in format 6 uses only the events and fields that
+// version 0.6.0 understands.
+func TestFormat6StaysReadable(t *testing.T) {
+	checkFormatStaysReadable(t, 6, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived, events.TypeTokenAdded, events.TypeTokenRemoved,
+		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed)
+}
+
 // checkFormatStaysReadable validates random logs in the given format against that format's released
 // schemas. The logs must cover every event type except those in `absent`, which no random command
 // produces.

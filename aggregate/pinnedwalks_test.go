@@ -1,0 +1,436 @@
+package aggregate_test
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// newestReleasedFormat is the log format of the newest release.
+const newestReleasedFormat = 6
+
+var recordWalks = flag.Bool("record-walks", false, "write the missing testdata/formatN.walks.json files")
+
+// A pinnedWalk is a fixed sequence of random commands.
+type pinnedWalk struct {
+	name                 string
+	steps                int // multiplied by the format number
+	isCalm, hasControls  bool
+	hasExtras, isUpgrade bool // an upgrade walk begins in the previous format
+}
+
+var pinnedWalks = []pinnedWalk{
+	{name: "rough", steps: 50},
+	{name: "calm", steps: 70, isCalm: true},
+	{name: "controls", steps: 40, isCalm: true, hasControls: true},
+	{name: "extras", steps: 70, isCalm: true, hasExtras: true},
+	{name: "upgraded", steps: 40, isCalm: true, hasExtras: true, isUpgrade: true},
+}
+
+// A walkRecord is the result of a pinnedWalk.
+type walkRecord struct {
+	// Log is the digest of the last entry, which the hash chain makes depend on every event.
+	Log events.Digest `json:"log"`
+	// States has the state digest after every 100 steps, and at the end.
+	States []events.Digest `json:"states"`
+	// Entries has the first two digits of each entry's digest, to locate the first difference.
+	Entries string `json:"entries"`
+}
+
+// In a released log format, the same commands always lead to the same entries and the same state
+// digest. The nodes of a cluster run different versions during an upgrade, and must agree on both.
+//
+// If this test fails, restrict the changed rule to the unreleased format. The same applies to a new
+// move of [rehearsal.Walker], which must test the format before it calls Pick.
+func TestReleasedFormatsKeepDecisionsAndDigests(t *testing.T) {
+	for format := 1; format <= newestReleasedFormat; format++ {
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			t.Parallel()
+			got, logs := map[string]walkRecord{}, map[string][]events.Stored{}
+			missing := loadReleasedEventTypes(t, format)
+			for i, walk := range pinnedWalks {
+				got[walk.name], logs[walk.name] = walk.run(t, format, uint64(i))
+				for _, entry := range logs[walk.name] {
+					for _, ev := range entry.Events {
+						delete(missing, "event."+string(ev.Type))
+					}
+				}
+			}
+			want := loadWalkRecords(t, format, got)
+			for _, walk := range pinnedWalks {
+				compareWalk(t, walk.name, logs[walk.name], got[walk.name], want[walk.name])
+			}
+			if len(missing) > 0 && !t.Failed() {
+				t.Errorf("the walks lack the events %v, want every event of the format", slices.Sorted(maps.Keys(missing)))
+			}
+		})
+	}
+}
+
+// loadReleasedEventTypes returns a format's event schemas by name, without compiling them.
+func loadReleasedEventTypes(t *testing.T, format int) (schemas map[string]json.RawMessage) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("format%d.schemas.json", format)))
+	if err == nil {
+		err = json.Unmarshal(text, &schemas)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return schemas
+}
+
+// loadWalkRecords reads the records of a format. With -record-walks, it creates a missing file from got.
+func loadWalkRecords(t *testing.T, format int, got map[string]walkRecord) (want map[string]walkRecord) {
+	t.Helper()
+	file := filepath.Join("testdata", fmt.Sprintf("format%d.walks.json", format))
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) && *recordWalks {
+		if text, err = json.MarshalIndent(got, "", " "); err == nil {
+			err = os.WriteFile(file, append(text, '\n'), 0o644)
+		}
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &want)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return want
+}
+
+func compareWalk(t *testing.T, name string, log []events.Stored, got, want walkRecord) {
+	t.Helper()
+	if got.Log == want.Log {
+		if !slices.Equal(got.States, want.States) {
+			t.Errorf("walk %s: the entries are unchanged, but the state digests = %v, want %v", name, got.States, want.States)
+		}
+		return
+	}
+	same := 0
+	for same < min(len(got.Entries), len(want.Entries)) && got.Entries[same] == want.Entries[same] {
+		same++
+	}
+	first := log[min(same/2, len(log)-1)]
+	t.Errorf("walk %s: log digest = %s, want %s; the first entry that differs is %d:\n%s", name, got.Log, want.Log, first.Seq, first.Body)
+}
+
+// run performs the walk, and checks that a replay of the stored entries arrives at the same state.
+func (p pinnedWalk) run(t *testing.T, format int, seed uint64) (r walkRecord, log []events.Stored) {
+	t.Helper()
+	first := format
+	if p.isUpgrade {
+		first = max(1, format-1)
+	}
+	w := &rehearsal.Walker{World: rehearsal.NewInFormat(first), Calm: p.isCalm, Controls: p.hasControls && format >= 3,
+		Pick: rand.New(rand.NewPCG(uint64(format), seed)).IntN}
+	if w.Controls {
+		w.AddControls()
+	}
+	if p.hasExtras {
+		w.Do(w.OpenTask(rehearsal.Operator, "extras", "", events.Amounts{"usd_cents": 1_000_000}, rehearsal.Producer))
+		registerExtraOperations(w.World)
+	}
+	steps := p.steps * max(format, 3) // later formats have more rules
+	for step := 1; step <= steps; step++ {
+		if p.isUpgrade && step == steps/2 {
+			upgradeTo(w.World, format)
+			registerExtraOperations(w.World)
+		}
+		if p.hasExtras && w.Pick(2) == 0 {
+			doExtraCommand(w)
+		} else {
+			w.Step()
+		}
+		if step%100 == 0 {
+			r.States = append(r.States, w.State.Digest())
+		}
+	}
+	if p.hasExtras {
+		doRareCommands(w.World)
+	}
+	expireAndCollect(w.World)
+	r.Log, r.States = w.State.Head().SHA256, append(r.States, w.State.Digest())
+
+	replayed := aggregate.New()
+	for _, entry := range w.Entries {
+		r.Entries += string(entry.SHA256[:2])
+		stored, err := events.Open(entry.Body)
+		if err != nil {
+			t.Fatalf("walk %s: entry %d: %v", p.name, entry.Seq, err)
+		}
+		replayed.Apply(&stored)
+	}
+	if got, want := replayed.Digest(), w.State.Digest(); got != want {
+		t.Errorf("walk %s: state digest after a replay = %s, want %s", p.name, got, want)
+	}
+	return r, w.Entries
+}
+
+// upgradeTo switches the log to the given format, as the release that introduced the format does.
+func upgradeTo(w *rehearsal.World, format int) {
+	before := w.State
+	w.Restart()
+	last := &w.Entries[len(w.Entries)-1]
+	opened := last.Events[0].Data.(events.LedgerOpened)
+	if format > 1 {
+		opened.Format = format
+	}
+	last.V, last.Events[0].Data = format, opened
+	*last = events.SealEncoded(last.Entry, [][]byte{events.CanonicalOf(&last.Events[0])})
+	w.State = before.Branch()
+	w.State.Apply(last)
+}
+
+// doRareCommands produces the events that a short walk may miss. It must come last, because
+// [rehearsal.Walker] cannot retry a protected payload.
+func doRareCommands(w *rehearsal.World) {
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy + extraPolicies})
+	letter := submitExtra("letter", `{"to":"bob","text":"x"}`, "rare", "letter")
+	letter.Sealing = rehearsal.Sealing(&letter.Request)
+	letter.Sealing.Stored = true
+	w.Do(letter)
+
+	send := func(step events.CausalID) events.EffectID {
+		id := w.Do(submitExtra("charge", `{"account":"a","amount":1}`, "rare", step)).EffectID
+		w.Do(w.Claim(id))
+		return id
+	}
+	accept := func(id events.EffectID) {
+		report := w.Report(id, events.OutcomeSucceeded, nil)
+		report.Result.Means = events.MeansAccepted
+		w.Do(report)
+	}
+	accept(send("job"))
+	unknown, late := send("unknown"), send("late")
+	w.Tick(2*time.Second + aggregate.Grace)
+	w.Do(aggregate.Sweep{Limit: 500})
+	w.Do(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: unknown, Reason: "accepted"})
+	w.Do(w.Settle(rehearsal.Operator, late, events.OutcomeSucceeded))
+	accept(late)
+
+	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "extras", ExpiresAt: w.At.Add(100 * time.Hour).String()}))
+	w.Do(aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "rare", Reason: "stop"})
+	w.Do(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
+}
+
+// expireAndCollect lets every effect expire, and collects those that have ended.
+func expireAndCollect(w *rehearsal.World) {
+	for _, c := range []aggregate.Command{aggregate.Sweep{Limit: 50}, aggregate.Collect{Limit: 50}} {
+		w.Tick(36 * time.Hour)
+		for range 10 {
+			w.Do(c)
+		}
+	}
+}
+
+const extraPolicies = `
+permit(principal in Role::"producer", action == Action::"commit", resource)
+when { [Operation::"payout", Operation::"call", Operation::"refund", Operation::"letter"].contains(resource) };
+`
+
+// registerExtraOperations registers the operations of doExtraCommand that the log's format supports.
+func registerExtraOperations(w *rehearsal.World) {
+	payout := strings.Replace(rehearsal.RetryingCharge().Text, "name: charge\nversion: 3\n", "name: payout\n", 1) + `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  provider_ref: request.json.id
+  rules: [{when: request.json.paid, outcome: succeeded}, {when: request.json.bounced, outcome: failed, final: true}]
+`
+	for _, c := range []struct {
+		format int
+		text   string
+	}{
+		{2, rehearsal.Letter().Text},
+		{4, rehearsal.Refund().Text},
+		{4, payout + "version: 1\n"},
+		{5, payout + "version: 2\nhold_after: 1\n"},
+		{6, payout + "version: 3\nhold_after: 2\nkeep_trying: true\n"},
+		{6, "name: call\nversion: 1\nadapter: {kind: caller}\nexposes: [amount]\ncost: {usd_cents: payload.amount}\n"},
+	} {
+		if w.State.Format() >= c.format {
+			w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(c.text)})
+		}
+	}
+}
+
+// doExtraCommand executes random commands of the kinds that [rehearsal.Walker] issues rarely or never.
+func doExtraCommand(w *rehearsal.Walker) {
+	if text, _, _ := w.State.Policy(); !strings.Contains(text, extraPolicies) {
+		w.Do(aggregate.ChangePolicy{Text: text + extraPolicies})
+	}
+	format, step := w.State.Format(), events.CausalID(fmt.Sprint("extra-", len(w.Entries)))
+	switch n := w.Pick(14); {
+	case n < 3 && format >= 4:
+		doPayout(w, step)
+	case n < 5 && format >= 6:
+		doCall(w)
+	case n == 5 && format >= 4:
+		charge := w.Do(submitExtra("charge", `{"account":"a","amount":5}`, "extras", step)).EffectID
+		w.Do(w.Claim(charge))
+		w.Do(w.Report(charge, pickOne(w, events.OutcomeSucceeded, events.OutcomeSucceeded, events.OutcomeFailed), nil))
+		w.Do(rehearsal.SubmitRefund(charge, pickOne[int64](w, 5, 5, 6), step))
+	case n < 10:
+		doSend(w, step)
+	default:
+		doAdministration(w)
+	}
+}
+
+// submitExtra returns a request in the task "extras", whose budget the walker does not exhaust.
+func submitExtra(name events.OperationName, payload string, run events.RunID, step events.CausalID) aggregate.Prepare {
+	c := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "extras", Operation: name, Payload: events.Raw(payload),
+		SealedContext: rehearsal.Sealed(run, step)})
+	c.Admit = true
+	return c
+}
+
+func pickOne[T any](w *rehearsal.Walker, all ...T) T { return all[w.Pick(len(all))] }
+
+// doSend sends an effect, and reconciles it if its outcome is unknown. It then requests the step again.
+func doSend(w *rehearsal.Walker, step events.CausalID) {
+	name := pickOne[events.OperationName](w, "charge", "bill")
+	if w.State.Operation(name, 1) == nil {
+		name = "charge"
+	}
+	account := w.Pick(20)
+	submit := func(amount int) aggregate.Prepare {
+		return submitExtra(name, fmt.Sprintf(`{"account":"%d","amount":%d}`, account, amount), "extras", step)
+	}
+	id := w.Do(submit(1)).EffectID
+	w.Do(w.Claim(id))
+	outcome := pickOne(w, events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomeNoEffect)
+	switch free := (events.Amounts{"usd_cents": 0}); w.Pick(7) {
+	case 0:
+		w.Do(w.RateLimited(id))
+	case 1:
+		w.Do(w.Report(id, outcome, free))
+	case 2:
+		w.Do(w.Report(id, events.OutcomeSucceeded, nil))
+		w.Do(w.Correct(rehearsal.Operator, id, free, w.Pick(2) == 0))
+	case 3:
+		accepted := w.Report(id, events.OutcomeSucceeded, nil)
+		accepted.Result.Means = events.MeansAccepted
+		w.Do(accepted)
+		w.Do(w.Settle(rehearsal.Operator, id, outcome))
+	case 4: // the response arrives after an operator's settlement
+		w.Tick(2*time.Second + aggregate.Grace)
+		w.Do(aggregate.Sweep{Limit: 50})
+		w.Do(w.Settle(rehearsal.Operator, id, outcome))
+		late := w.Report(id, events.OutcomeSucceeded, nil)
+		late.Result.Means = pickOne(w, events.MeansAccepted, events.MeansCompleted)
+		w.Do(late)
+	default:
+		w.Do(w.Report(id, events.OutcomeUnknown, nil))
+		w.Tick(time.Duration(w.Pick(8)) * time.Second)
+		w.Do(w.Start(rehearsal.Operator, id, pickOne(w, events.MethodQuery, events.MethodResubmitSameKey)))
+		w.Do(pickOne[aggregate.Command](w, w.End(id, outcome, false), w.End(id, "", true), w.Settle(rehearsal.Operator, id, outcome)))
+	}
+	retry, replacement := submit(1), submit(2)
+	retry.Retry, replacement.Replaces = true, id
+	w.Do(pickOne[aggregate.Command](w, submit(1), retry, replacement, aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: id}))
+}
+
+// doPayout sends a payout, and then adds a webhook's evidence or an operator's action.
+func doPayout(w *rehearsal.Walker, step events.CausalID) {
+	if w.Pick(3) > 0 {
+		w.Do(aggregate.Resume{Caller: rehearsal.Operator, Scope: wire.PauseScope{Operation: "payout"}})
+	}
+	id := w.Do(submitExtra("payout", `{"account":"a","amount":2}`, "extras", step)).EffectID
+	w.Do(w.Claim(id))
+	report := w.Report(id, pickOne(w, events.OutcomeSucceeded, events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomeUnknown), nil)
+	switch w.Pick(3) {
+	case 0:
+		report = w.RateLimited(id)
+	case 1:
+		report.Result.Outcome, report.Result.Reason = events.OutcomeSucceeded, events.ReasonClassified
+		report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, string(step)
+	}
+	w.Do(report)
+	for range w.Pick(4) {
+		w.Do(pickOne[aggregate.Command](w,
+			aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansCompleted, ProviderRef: string(step)}},
+			aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeFailed, ProviderRef: string(step)}},
+			aggregate.Revoke{Caller: rehearsal.Operator, EffectID: id, Reason: "no longer"},
+			aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: id},
+			aggregate.Dismiss{Caller: rehearsal.Operator, EffectID: id, Reason: "done by hand"},
+			w.Correct(rehearsal.Operator, id, events.Amounts{"usd_cents": 0}, false)))
+	}
+}
+
+// doCall begins a call for one of a few keys, and usually finishes it.
+func doCall(w *rehearsal.Walker) {
+	secret := fmt.Sprint("secret ", len(w.Entries))
+	begin := submitExtra("call", fmt.Sprintf(`{"amount":%d}`, pickOne(w, 1, 1, 1, 2)),
+		wire.CallerRun("call"), events.CausalID(fmt.Sprint("key-", w.Pick(10))))
+	begin.NonceSHA256 = aggregate.DigestNonce(secret)
+	id := w.Do(begin).EffectID
+	claim := w.Claim(id)
+	claim.NonceSHA256, claim.CredentialSHA256 = begin.NonceSHA256, ""
+	w.Do(claim)
+	if w.Pick(5) > 0 {
+		w.Do(aggregate.FinishCall{Caller: rehearsal.Producer, EffectID: id, Nonce: secret,
+			Result: aggregate.Result{Outcome: pickOne(w, events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeNoEffect, events.OutcomeUnknown)}})
+	}
+}
+
+// doAdministration executes a random command of the ledger's owner, which the format may not support.
+func doAdministration(w *rehearsal.Walker) {
+	head := w.State.Head()
+	digest := events.DigestBytes(fmt.Append(nil, head.Seq))
+	switch w.Pick(11) {
+	case 0:
+		u, _ := w.State.User(rehearsal.Producer.Actor())
+		token := events.Token{ID: events.TokenID(digest), SHA256: digest, User: rehearsal.Producer.Actor()}
+		w.Do(aggregate.AddToken{UserID: u.Identity(), Token: token})
+		if w.Pick(4) > 0 {
+			w.Do(aggregate.RemoveToken{User: token.User, ID: token.ID})
+		}
+	case 1:
+		w.Do(aggregate.ChangeKey{KeyChanged: events.KeyChanged{Key: events.KeyOfPayloads, PublicKey: string(digest), Former: "old"}})
+	case 2:
+		w.Do(aggregate.RecordArchived{Segment: events.Archived{First: head.Archived.Last + 1, Last: head.Seq, LastSHA256: head.SHA256, ManifestSHA256: digest}})
+	case 3:
+		w.Do(aggregate.ApplyConfig{Revision: int64(head.Seq)})
+		w.Do(aggregate.ForgetMark{Mark: events.MarkForgotten{Mark: "backup", Location: "backup", Node: rehearsal.Node}})
+	case 4:
+		w.Do(aggregate.ConfirmClock{Offset: time.Duration(w.Pick(3)) * time.Second})
+		w.Do(aggregate.DismissDenials{Caller: rehearsal.Operator, Through: w.At, Reason: "obsolete"})
+	case 5:
+		users := rehearsal.Users()
+		users[0].Email = "ana@example.org"
+		w.Do(aggregate.ChangeAccess{Users: users})
+		w.Do(aggregate.PinAccount{Email: users[0].Email, Account: events.Account{Issuer: "https://id.example.org", Subject: "1"}})
+	case 6:
+		w.Do(aggregate.EnterStandby{Node: "node-2", Incarnation: events.Incarnation(fmt.Sprintf("01K%023d", head.Seq)), Program: "rehearsal"})
+	case 7:
+		w.Do(aggregate.RecoverLedger{From: "backup", Fingerprint: digest})
+		w.Do(aggregate.RecoverLedger{From: "backup", Fingerprint: rehearsal.Fingerprint})
+	case 8:
+		version := int64(100 + head.Seq)
+		w.Do(aggregate.RegisterOperation{Contract: rehearsal.Charge(version)})
+		w.Do(submitExtra("charge", `{"account":"a","amount":1}`, "extras", events.CausalID(digest[:8])))
+		w.Do(aggregate.RetireOperation{Name: "charge", Version: version})
+	case 9:
+		w.Do(aggregate.RecordAlreadySent{Operation: "bill", BusinessKeys: []string{"account/b"}, Remove: w.Pick(2) == 0})
+	case 10:
+		limits := head.Limits
+		limits.PermitTTLMS++
+		w.Do(aggregate.ChangeLimits{Limits: limits})
+	}
+}
