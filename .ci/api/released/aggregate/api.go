@@ -109,6 +109,8 @@ type Attempt struct {
 
 func AttemptName(first events.CausalID, n int) events.CausalID { panic(0) }
 
+const AttentionGrace time.Duration = 60000000000
+
 type AutoAttempt struct {
 	EffectID   events.EffectID
 	Dispatcher events.Dispatcher
@@ -131,27 +133,30 @@ type CancelRun struct {
 }
 
 type Causal struct {
-	Tenant          events.Tenant        `json:"tenant"`
-	RunID           events.RunID         `json:"run_id"`
-	CausalID        events.CausalID      `json:"causal_id"`
-	EffectID        events.EffectID      `json:"effect_id"`
-	Principal       events.Principal     `json:"principal"`
-	RequestSHA256   events.Digest        `json:"request_sha256"`
-	State           wire.State           `json:"state,omitzero"`
-	Outcome         events.Outcome       `json:"outcome,omitzero"`
-	Completion      events.Outcome       `json:"completion,omitzero"`
-	Collected       bool                 `json:"collected,omitzero"`
-	Accepted        bool                 `json:"accepted,omitzero"`
-	AuditIncomplete bool                 `json:"audit_incomplete,omitzero"`
-	Retry           *events.Retry        `json:"retry,omitzero"`
-	Claimed         bool                 `json:"claimed,omitzero"`
-	Contradicted    bool                 `json:"contradicted,omitzero"`
-	Operation       events.OperationName `json:"operation,omitzero"`
-	Free            bool                 `json:"free,omitzero"`
-	ReleasedKey     string               `json:"released_key,omitzero"`
-	Revised         bool                 `json:"revised,omitzero"`
-	Undone          bool                 `json:"undone,omitzero"`
-	_               int
+	Tenant            events.Tenant        `json:"tenant"`
+	RunID             events.RunID         `json:"run_id"`
+	CausalID          events.CausalID      `json:"causal_id"`
+	EffectID          events.EffectID      `json:"effect_id"`
+	Principal         events.Principal     `json:"principal"`
+	RequestSHA256     events.Digest        `json:"request_sha256"`
+	State             wire.State           `json:"state,omitzero"`
+	Outcome           events.Outcome       `json:"outcome,omitzero"`
+	Completion        events.Outcome       `json:"completion,omitzero"`
+	Collected         bool                 `json:"collected,omitzero"`
+	Accepted          bool                 `json:"accepted,omitzero"`
+	AuditIncomplete   bool                 `json:"audit_incomplete,omitzero"`
+	Retry             *events.Retry        `json:"retry,omitzero"`
+	Claimed           bool                 `json:"claimed,omitzero"`
+	Contradicted      bool                 `json:"contradicted,omitzero"`
+	Operation         events.OperationName `json:"operation,omitzero"`
+	Free              bool                 `json:"free,omitzero"`
+	ReleasedKey       string               `json:"released_key,omitzero"`
+	Revised           bool                 `json:"revised,omitzero"`
+	Undone            bool                 `json:"undone,omitzero"`
+	Cleared           bool                 `json:"cleared,omitzero"`
+	SupersededPayload events.Digest        `json:"superseded_payload,omitzero"`
+	Call              *collectedCall       `json:"call,omitzero"`
+	_                 int
 }
 
 type ChangeAccess struct {
@@ -229,6 +234,12 @@ type Completion struct {
 	At events.Instant `json:"at"`
 }
 
+type Concern struct {
+	Cause wire.AttentionCause
+	From  events.Instant
+	Step  *NotDone
+}
+
 type ConfirmClock struct {
 	Offset time.Duration
 }
@@ -256,9 +267,15 @@ type Correction struct {
 }
 
 type Credential struct {
-	By          events.Digest
-	SHA256      events.Digest
-	QuerySHA256 events.Digest
+	By           events.Digest
+	SHA256       events.Digest
+	QuerySHA256  events.Digest
+	Missing      string
+	IsIncomplete bool
+}
+
+func CurrentCredential(c *operation.Contract, key []byte, secret func(name string) (string, bool)) Credential {
+	panic(0)
 }
 
 type Decision struct {
@@ -294,6 +311,20 @@ type Deny struct {
 }
 
 func DigestNonce(nonce string) events.Digest { panic(0) }
+
+type Dismiss struct {
+	Caller
+	EffectID       events.EffectID
+	Reason         string
+	UnchangedSince events.Position
+}
+
+type DismissDenials struct {
+	Caller
+	Operation events.OperationName
+	Through   events.Instant
+	Reason    string
+}
 
 type DropMark struct {
 	DroppedAt events.Instant
@@ -358,13 +389,25 @@ type Effect struct {
 	Polling              *Polling              `json:"polling,omitzero"`
 	Duplicate            *Duplicate            `json:"duplicate,omitzero"`
 	SameCalls            []events.EffectID     `json:"same_calls,omitempty"`
+	CountsAsSent         bool                  `json:"counts_as_sent,omitzero"`
 	AlreadySent          bool                  `json:"already_sent,omitzero"`
+	AdoptedKeys          []string              `json:"adopted_keys,omitempty"`
+	ReplacedBy           events.EffectID       `json:"replaced_by,omitzero"`
+	ReliedOn             bool                  `json:"relied_on,omitzero"`
+	MarkedIn             uint64                `json:"marked_in,omitzero"`
+	Dismissed            *wire.Dismissal       `json:"dismissed,omitzero"`
+	EarlierDelaysMS      int64                 `json:"earlier_delays_ms,omitzero"`
+	StandsForStep        bool                  `json:"stands_for_step,omitzero"`
+	IsUndecided          bool                  `json:"undecided,omitzero"`
+	LatestDuplicate      events.EffectID       `json:"latest_duplicate,omitzero"`
+	OpenInFormat6        bool                  `json:"open_in_format6,omitzero"`
 	CreatedAt            events.Instant        `json:"created_at"`
 	UpdatedAt            events.Instant        `json:"updated_at"`
 	Position             events.Position       `json:"position"`
 	Size                 int64                 `json:"size"`
 }
 
+func (*Effect) IsCall() bool                                               { panic(0) }
 func (*Effect) BusinessKey() string                                        { panic(0) }
 func (*Effect) Accepted() bool                                             { panic(0) }
 func (*Effect) OpenContradictions() int                                    { panic(0) }
@@ -373,6 +416,7 @@ func (*Effect) Operation() events.OperationName                            { pan
 func (*Effect) Actor() events.Actor                                        { panic(0) }
 func (*Effect) IntentSHA256() events.Digest                                { panic(0) }
 func (*Effect) FirstID() events.EffectID                                   { panic(0) }
+func (*Effect) SentID() events.EffectID                                    { panic(0) }
 func (*Effect) FirstCausalID() events.CausalID                             { panic(0) }
 func (*Effect) SentAt() events.Instant                                     { panic(0) }
 func (*Effect) ProviderRef() string                                        { panic(0) }
@@ -381,6 +425,7 @@ func (*Effect) ExpiresAt() events.Instant                                  { pan
 func (*Effect) AuditIncomplete() bool                                      { panic(0) }
 func (*Effect) Running() *Attempt                                          { panic(0) }
 func (*Effect) ApprovedBy() []events.Actor                                 { panic(0) }
+func (*Effect) AwaitsKeyRelease() bool                                     { panic(0) }
 func (*Effect) PlainPayload() (operation.Payload, error)                   { panic(0) }
 func (*Effect) WithReferences(payload operation.Payload) operation.Payload { panic(0) }
 func (*Effect) OtherReferences() (all []string)                            { panic(0) }
@@ -431,6 +476,13 @@ type FailingShare struct {
 	HasSeveralProducers bool             `json:"several_producers,omitzero"`
 }
 
+type FinishCall struct {
+	Caller
+	EffectID events.EffectID
+	Nonce    string
+	Result   Result
+}
+
 type FinishRun struct {
 	Caller
 	RunID   events.RunID
@@ -457,36 +509,43 @@ type Gap struct {
 const Grace time.Duration = 2000000000
 
 type Head struct {
-	Format         int                                     `json:"format,omitzero"`
-	Seq            uint64                                  `json:"seq"`
-	SHA256         events.Digest                           `json:"sha256"`
-	LedgerID       events.LedgerID                         `json:"ledger_id"`
-	Fingerprint    events.Digest                           `json:"fingerprint"`
-	Store          events.Store                            `json:"store,omitzero"`
-	Former         []events.Digest                         `json:"former,omitzero"`
-	Upgraded       events.Instant                          `json:"upgraded,omitzero"`
-	Format4From    events.Position                         `json:"format4_from,omitzero"`
-	CreatedIn      int                                     `json:"created_in,omitzero"`
-	Format5From    events.Position                         `json:"format5_from,omitzero"`
-	Gap            *Gap                                    `json:"gap,omitzero"`
-	Clock          Clock                                   `json:"clock,omitempty"`
-	AlreadySent    []events.OperationName                  `json:"already_sent,omitempty"`
-	Archived       events.Archived                         `json:"archived,omitzero"`
-	Keys           []events.KeyChanged                     `json:"keys,omitempty"`
-	Time           events.Instant                          `json:"time"`
-	Limits         events.Limits                           `json:"limits"`
-	LimitsRevision int64                                   `json:"limits_revision,omitzero"`
-	ConfigRevision int64                                   `json:"config_revision,omitzero"`
-	Nodes          map[string]Life                         `json:"nodes"`
-	Retractions    int64                                   `json:"retractions"`
-	LiveBytes      int64                                   `json:"live_bytes"`
-	Failing        map[events.OperationName]Failing        `json:"failing,omitempty"`
-	FailingShares  map[string]FailingShare                 `json:"failing_shares,omitempty"`
-	Unknowns       map[string]int64                        `json:"unknowns,omitempty"`
-	Holds          map[events.OperationName]Hold           `json:"holds,omitempty"`
-	NextByRate     map[events.OperationName]events.Instant `json:"next_by_rate,omitempty"`
-	Last           events.Position                         `json:"last"`
-	Events         uint64                                  `json:"events"`
+	Format           int                                     `json:"format,omitzero"`
+	Seq              uint64                                  `json:"seq"`
+	SHA256           events.Digest                           `json:"sha256"`
+	LedgerID         events.LedgerID                         `json:"ledger_id"`
+	Fingerprint      events.Digest                           `json:"fingerprint"`
+	Store            events.Store                            `json:"store,omitzero"`
+	Former           []events.Digest                         `json:"former,omitzero"`
+	Upgraded         events.Instant                          `json:"upgraded,omitzero"`
+	Format4From      events.Position                         `json:"format4_from,omitzero"`
+	CreatedIn        int                                     `json:"created_in,omitzero"`
+	Format5From      events.Position                         `json:"format5_from,omitzero"`
+	Format6From      events.Position                         `json:"format6_from,omitzero"`
+	Format6At        events.Instant                          `json:"format6_at,omitzero"`
+	Gap              *Gap                                    `json:"gap,omitzero"`
+	Clock            Clock                                   `json:"clock,omitempty"`
+	AlreadySent      []events.OperationName                  `json:"already_sent,omitempty"`
+	Archived         events.Archived                         `json:"archived,omitzero"`
+	Keys             []events.KeyChanged                     `json:"keys,omitempty"`
+	Time             events.Instant                          `json:"time"`
+	Limits           events.Limits                           `json:"limits"`
+	LimitsRevision   int64                                   `json:"limits_revision,omitzero"`
+	ConfigRevision   int64                                   `json:"config_revision,omitzero"`
+	Nodes            map[string]Life                         `json:"nodes"`
+	Retractions      int64                                   `json:"retractions"`
+	LiveBytes        int64                                   `json:"live_bytes"`
+	Failing          map[events.OperationName]Failing        `json:"failing,omitempty"`
+	FailingShares    map[string]FailingShare                 `json:"failing_shares,omitempty"`
+	Unknowns         map[string]int64                        `json:"unknowns,omitempty"`
+	Holds            map[events.OperationName]Hold           `json:"holds,omitempty"`
+	NextByRate       map[events.OperationName]events.Instant `json:"next_by_rate,omitempty"`
+	Resumed          map[string]events.Position              `json:"resumed,omitempty"`
+	DenialsDismissed map[string]events.Instant               `json:"denials_dismissed,omitempty"`
+	Progress         map[string]Progress                     `json:"progress,omitempty"`
+	Unpaused         map[string]events.Instant               `json:"unpaused,omitempty"`
+	Credentials      map[string]LastCredential               `json:"credentials,omitempty"`
+	Last             events.Position                         `json:"last"`
+	Events           uint64                                  `json:"events"`
 }
 
 func (Head) FailingAt(at events.Instant) map[events.OperationName]Failing           { panic(0) }
@@ -499,15 +558,18 @@ func (Head) Writer() (last Life)                                                
 func (Head) Succeeded(i events.Incarnation) bool                                    { panic(0) }
 
 type Hold struct {
-	Failed  []events.Position `json:"failed"`
-	Since   events.Instant    `json:"since,omitzero"`
-	ProbeAt events.Instant    `json:"probe_at,omitzero"`
-	DelayMS int64             `json:"delay_ms,omitzero"`
-	Probe   events.EffectID   `json:"probe,omitzero"`
+	Failed     []events.Position `json:"failed"`
+	Credential events.Digest     `json:"credential,omitzero"`
+	Resources  []string          `json:"resources,omitempty"`
+	Since      events.Instant    `json:"since,omitzero"`
+	ProbeAt    events.Instant    `json:"probe_at,omitzero"`
+	DelayMS    int64             `json:"delay_ms,omitzero"`
+	Probe      events.EffectID   `json:"probe,omitzero"`
 }
 
-func (Hold) InForce() bool                          { panic(0) }
-func HowToUnblock(name events.OperationName) string { panic(0) }
+func (Hold) InForce() bool                            { panic(0) }
+func (Hold) ProbeTime(resource string) events.Instant { panic(0) }
+func HowToUnblock(name events.OperationName) string   { panic(0) }
 
 type Input struct {
 	At     events.Instant
@@ -515,6 +577,7 @@ type Input struct {
 	Seq    uint64
 	Index  int
 	Buffer *[]byte
+	IsFull bool
 }
 
 func KeptResponse(c *operation.Contract, r operation.Response, truncated bool, outcome events.Outcome, in operation.Input) (operation.Response, bool) {
@@ -565,6 +628,12 @@ type KnownKeys struct {
 	Examples    []string
 }
 
+type LastCredential struct {
+	Version     int64         `json:"version"`
+	SHA256      events.Digest `json:"sha256,omitzero"`
+	QuerySHA256 events.Digest `json:"query_sha256,omitzero"`
+}
+
 type Life struct {
 	Incarnation events.Incarnation `json:"incarnation"`
 	Since       events.Instant     `json:"since"`
@@ -600,7 +669,8 @@ const MaxRules = 2093056
 const MaxTaskDepth = 16
 const MaxTokens = 100
 
-func MostEvents(c Command) int { panic(0) }
+func MostEvents(c Command) int                                                     { panic(0) }
+func NearExpiryAt(requested events.Instant, expires events.Instant) events.Instant { panic(0) }
 
 const Never events.Instant = 9223372036854775807
 
@@ -636,6 +706,13 @@ type NotDone struct {
 	Interrupted    bool                  `json:"interrupted,omitzero"`
 	DroppedAt      events.Instant        `json:"dropped_at,omitzero"`
 	Revoked        bool                  `json:"revoked,omitzero"`
+	BeforeGap      bool                  `json:"before_gap,omitzero"`
+	IsFree         bool                  `json:"is_free,omitzero"`
+	Duplicates     []events.EffectID     `json:"duplicates,omitempty"`
+	Cause          wire.AttentionCause   `json:"cause,omitzero"`
+	ConcernFrom    events.Instant        `json:"concern_from,omitzero"`
+	Unlisted       bool                  `json:"unlisted,omitzero"`
+	Dismissed      bool                  `json:"dismissed,omitzero"`
 	_              []int
 }
 
@@ -678,9 +755,10 @@ type Orphaned struct {
 }
 
 type Pacing struct {
-	Rate      operation.Rate
-	HoldAfter int64
-	IsPaced   bool
+	Rate            operation.Rate
+	HoldAfter       int64
+	IsPaced         bool
+	WaitsForService bool
 }
 
 type Pause struct {
@@ -720,8 +798,20 @@ type Prepare struct {
 	TokenID       string
 	Retry         bool
 	RetryOf       events.EffectID
+	Replaces      events.EffectID
+	NoRevert      bool
 	Decided       bool
+	NonceSHA256   events.Digest
 	_             []int
+}
+
+type Progress struct {
+	At      events.Instant            `json:"at"`
+	ByRoute map[string]events.Instant `json:"by_route"`
+	SendMS  int64                     `json:"send_ms,omitzero"`
+	Sends   int64                     `json:"sends,omitzero"`
+	BusyMS  int64                     `json:"busy_ms,omitzero"`
+	Version int64                     `json:"version,omitzero"`
 }
 
 func QuorumWords(all []wire.Quorum) string { panic(0) }
@@ -832,6 +922,13 @@ type RetireOperation struct {
 	Version int64
 }
 
+type RetryByOperator struct {
+	Caller
+	EffectID      events.EffectID
+	Credential    Credential
+	IsPayloadGone bool
+}
+
 type Revoke struct {
 	Caller
 	EffectID events.EffectID
@@ -851,6 +948,7 @@ type Run struct {
 	Outcome   events.RunOutcome `json:"outcome,omitzero"`
 	Opened    events.Position   `json:"opened,omitzero"`
 	Position  events.Position   `json:"position"`
+	IsShared  bool              `json:"shared,omitzero"`
 	_         int
 }
 
@@ -910,24 +1008,44 @@ type State struct {
 func (*State) UserWithEmail(address string) (events.User, bool)                    { panic(0) }
 func (*State) PinnedAccount(u events.User) events.Account                          { panic(0) }
 func (*State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) { panic(0) }
+func (*State) EnteredSince(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
+	panic(0)
+}
 func (*State) AssumeSentKeys(c RecordAlreadySent, at events.Instant) *State        { panic(0) }
 func (*State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.User)   { panic(0) }
+func (*State) ConcernAt(id events.EffectID, wait Wait, at events.Instant) *Concern { panic(0) }
+func (*State) EndedConcern(id events.EffectID) *Concern                            { panic(0) }
+func (*State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
+	panic(0)
+}
+func (*State) IsTakenOver(c *Concern) bool { panic(0) }
+func (*State) ConcernView(c *Concern, credential events.Digest, at events.Instant) *wire.Concern {
+	panic(0)
+}
 func (*State) Authority(t events.Tenant, o events.OperationName, r wire.AuthorityRequest, at events.Instant) (*wire.Authority, *wire.Error) {
 	panic(0)
 }
-func (*State) IsAutoDue(e *Effect, at events.Instant) bool                        { panic(0) }
-func (*State) DueAuto(at events.Instant) iter.Seq[events.EffectID]                { panic(0) }
-func (*State) NextAuto() (events.EffectID, events.Instant)                        { panic(0) }
-func (*State) BacklogReserve() (bytes int64)                                      { panic(0) }
-func (*State) Held() int64                                                        { panic(0) }
-func (*State) HasUncertainSendTime(e *Effect) bool                                { panic(0) }
-func (*State) NextCollectable() (_ events.Instant)                                { panic(0) }
-func (*State) Collectable(at events.Instant) (n int64)                            { panic(0) }
-func (*State) CollectableAt(at ...events.Instant) []int64                         { panic(0) }
-func (*State) Crowded() bool                                                      { panic(0) }
-func (*State) ReportsOtherJob(e *Effect, r Result) bool                           { panic(0) }
-func (*State) EachContradicted(f func(*Effect) bool)                              { panic(0) }
-func (*State) Decide(c Command, in Input) Decision                                { panic(0) }
+func (*State) IsAutoDue(e *Effect, at events.Instant) bool                { panic(0) }
+func (*State) DueAuto(at events.Instant) iter.Seq[events.EffectID]        { panic(0) }
+func (*State) NextAuto() (events.EffectID, events.Instant)                { panic(0) }
+func (*State) BacklogReserve() (bytes int64)                              { panic(0) }
+func (*State) IsGranted(e *Effect, secret string, at events.Instant) bool { panic(0) }
+func (*State) SharedView(c Caller, v *wire.Effect) *wire.Effect           { panic(0) }
+func (*State) KeyOfCall(tenant events.Tenant, o events.OperationName, key string) events.IdempotencyKey {
+	panic(0)
+}
+func (*State) Held() int64                                { panic(0) }
+func (*State) HasUncertainSendTime(e *Effect) bool        { panic(0) }
+func (*State) NextCollectable() (_ events.Instant)        { panic(0) }
+func (*State) Collectable(at events.Instant) (n int64)    { panic(0) }
+func (*State) CollectableAt(at ...events.Instant) []int64 { panic(0) }
+func (*State) Crowded() bool                              { panic(0) }
+func (*State) ReportsOtherJob(e *Effect, r Result) bool   { panic(0) }
+func (*State) EachContradicted(f func(*Effect) bool)      { panic(0) }
+func (*State) Decide(c Command, in Input) Decision        { panic(0) }
+func (*State) DenialsDismissedThrough(tenant events.Tenant, o events.OperationName) events.Instant {
+	panic(0)
+}
 func (*State) EachLapsedDropped(at events.Instant, f func(*NotDone))              { panic(0) }
 func (*State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID { panic(0) }
 func (*State) Evaluate(c Prepare) Prepare                                         { panic(0) }
@@ -942,16 +1060,23 @@ func (*State) WouldRecognize(c *operation.Contract, since events.Instant, allowe
 }
 func (*State) HoldOf(name events.OperationName) Hold                         { panic(0) }
 func (*State) IsHeld(e *Effect) bool                                         { panic(0) }
+func (*State) RejectedCredential(name events.OperationName) string           { panic(0) }
 func (*State) IsRequester(name events.Actor, at events.Instant) bool         { panic(0) }
 func (*State) Owned(e *Effect) bool                                          { panic(0) }
 func (*State) Holds(t *Task, name events.Actor) bool                         { panic(0) }
 func (*State) Began(r *Run, c Caller) bool                                   { panic(0) }
+func (*State) OwnsCollected(c Caller, left *Causal) bool                     { panic(0) }
 func (*State) Whose() map[string]string                                      { panic(0) }
 func (*State) Check() []error                                                { panic(0) }
+func (*State) NotBefore(e *Effect) events.Instant                            { panic(0) }
 func (*State) KnownKeys(o events.OperationName, at events.Instant) KnownKeys { panic(0) }
+func (*State) StepsWithKeys(o events.OperationName, idempotencyKeys []string) iter.Seq[*Effect] {
+	panic(0)
+}
 func (*State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
 	panic(0)
 }
+func (*State) ListedView(e *Effect, at events.Instant) *wire.Effect     { panic(0) }
 func (*State) NotDone(id events.EffectID) *NotDone                      { panic(0) }
 func (*State) NotDoneAt(id events.EffectID, at events.Instant) *NotDone { panic(0) }
 func (*State) IsSuperseded(n *NotDone) bool                             { panic(0) }
@@ -959,22 +1084,28 @@ func (*State) IsCalledOff(n *NotDone) bool                              { panic(
 func (*State) TaskEndedFor(tenant events.Tenant, id events.TaskID, p events.Principal) (end TaskEnd) {
 	panic(0)
 }
-func (*State) HasSameKeyRules(earlier *State) bool                                  { panic(0) }
-func (*State) CollectedNotDoneView(n *NotDone, at events.Instant) *wire.Effect      { panic(0) }
-func (*State) EachCollectedNotDone(f func(*NotDone))                                { panic(0) }
-func (*State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage                 { panic(0) }
-func (*State) CheckUnchanged(id events.EffectID, since events.Position) *wire.Error { panic(0) }
-func (*State) PacingOf(own *operation.Contract) Pacing                              { panic(0) }
-func (*State) Passkeys(u events.User) []events.Passkey                              { panic(0) }
-func (*State) SigningPasskeys(u events.User) []events.Passkey                       { panic(0) }
-func (*State) HolderOf(passkey string) (events.User, bool)                          { panic(0) }
-func (*State) PauseOf(e *Effect) *wire.Pause                                        { panic(0) }
-func (*State) AllPauses() (all []wire.Pause)                                        { panic(0) }
-func (*State) Pauses(tenant events.Tenant) []wire.Pause                             { panic(0) }
-func (*State) PausesSeenBy(c Caller) []wire.Pause                                   { panic(0) }
-func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)                 { panic(0) }
-func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending         { panic(0) }
-func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool                  { panic(0) }
+func (*State) HasSameKeyRules(earlier *State) bool                                         { panic(0) }
+func (*State) CollectedNotDoneView(n *NotDone, at events.Instant) *wire.Effect             { panic(0) }
+func (*State) EachCollectedNotDone(f func(*NotDone))                                       { panic(0) }
+func (*State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage                        { panic(0) }
+func (*State) CheckUnchanged(id events.EffectID, since events.Position) *wire.Error        { panic(0) }
+func (*State) RetryObstacle(e *Effect, credential events.Digest, at events.Instant) string { panic(0) }
+func (*State) AwaitsOperatorRetry(e *Effect, at events.Instant) bool                       { panic(0) }
+func (*State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
+	panic(0)
+}
+func (*State) WorkOf(e *Effect) Work                                        { panic(0) }
+func (*State) PacingOf(own *operation.Contract) Pacing                      { panic(0) }
+func (*State) Passkeys(u events.User) []events.Passkey                      { panic(0) }
+func (*State) SigningPasskeys(u events.User) []events.Passkey               { panic(0) }
+func (*State) HolderOf(passkey string) (events.User, bool)                  { panic(0) }
+func (*State) PauseOf(e *Effect) *wire.Pause                                { panic(0) }
+func (*State) AllPauses() (all []wire.Pause)                                { panic(0) }
+func (*State) Pauses(tenant events.Tenant) []wire.Pause                     { panic(0) }
+func (*State) PausesSeenBy(c Caller) []wire.Pause                           { panic(0) }
+func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)         { panic(0) }
+func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending { panic(0) }
+func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool          { panic(0) }
 func (*State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant) events.Instant {
 	panic(0)
 }
@@ -984,20 +1115,19 @@ func (*State) JudgeBy(e *Effect, other *policy.Policy) (logged wire.Verdict, oth
 func (*State) Judge(e *Effect, other *policy.Policy) (logged wire.Verdict, otherwise wire.Verdict) {
 	panic(0)
 }
-func (*State) IgnoresQuorums() bool                        { panic(0) }
-func (*State) Touched() []Key                              { panic(0) }
-func (*State) ClearTouched()                               { panic(0) }
-func (*State) Record(k Key) (value []byte, held bool)      { panic(0) }
-func (*State) UseRecord(k Key, use func([]byte)) bool      { panic(0) }
-func (*State) Leads(k Key) (all []Key)                     { panic(0) }
-func (*State) Load(k Key, value []byte) error              { panic(0) }
-func (*State) EachRecord(f func(Key, []byte))              { panic(0) }
-func (*State) Digest() events.Digest                       { panic(0) }
-func (*State) Revoked(e *Effect, at events.Instant) string { panic(0) }
-func (*State) LatestAttempt(tenant events.Tenant, run events.RunID, causal events.CausalID) events.EffectID {
-	panic(0)
-}
-func (*State) KeyOwner(c *Causal) events.EffectID                                   { panic(0) }
+func (*State) ProgressOf(name events.OperationName) Progress                        { panic(0) }
+func (*State) RouteMovedAt(e *Effect) events.Instant                                { panic(0) }
+func (*State) SendableFrom(e *Effect) events.Instant                                { panic(0) }
+func (*State) IgnoresQuorums() bool                                                 { panic(0) }
+func (*State) Touched() []Key                                                       { panic(0) }
+func (*State) ClearTouched()                                                        { panic(0) }
+func (*State) Record(k Key) (value []byte, held bool)                               { panic(0) }
+func (*State) UseRecord(k Key, use func([]byte)) bool                               { panic(0) }
+func (*State) Leads(k Key) (all []Key)                                              { panic(0) }
+func (*State) Load(k Key, value []byte) error                                       { panic(0) }
+func (*State) EachRecord(f func(Key, []byte))                                       { panic(0) }
+func (*State) Digest() events.Digest                                                { panic(0) }
+func (*State) Revoked(e *Effect, at events.Instant) string                          { panic(0) }
 func (*State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries bool) { panic(0) }
 func (*State) User(a events.Actor) (events.User, bool)                              { panic(0) }
 func (*State) Users() []events.User                                                 { panic(0) }
@@ -1041,9 +1171,18 @@ func (*State) Open() int                                                        
 func (*State) EffectCount() int                                                      { panic(0) }
 func (*State) CausalOf(id events.EffectID) (_ *Causal)                               { panic(0) }
 func (*State) LastClaimed() (last *Effect, isKnown bool)                             { panic(0) }
-func (*State) NextDue() events.Instant                                               { panic(0) }
-func (*State) Orphans() []events.EffectID                                            { panic(0) }
-func (*State) Under(t *Task, id events.TaskID) bool                                  { panic(0) }
+func (*State) LatestAttempt(tenant events.Tenant, run events.RunID, causal events.CausalID) events.EffectID {
+	panic(0)
+}
+func (*State) RetriedAs(tenant events.Tenant, run events.RunID, causal events.CausalID) (last events.EffectID) {
+	panic(0)
+}
+func (*State) HasSuperseded(c *Causal, attempt events.EffectID) bool { panic(0) }
+func (*State) ClaimedWithKey(c *Causal) (claimed []events.EffectID)  { panic(0) }
+func (*State) KeyOwner(c *Causal) events.EffectID                    { panic(0) }
+func (*State) NextDue() events.Instant                               { panic(0) }
+func (*State) Orphans() []events.EffectID                            { panic(0) }
+func (*State) Under(t *Task, id events.TaskID) bool                  { panic(0) }
 func (*State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
 	panic(0)
 }
@@ -1055,6 +1194,8 @@ func (*State) EachTotal(f func(*Total) bool)                                    
 func (*State) EachCount(f func(events.OperationName, wire.State, int64) bool)            { panic(0) }
 func (*State) Trace(before Trace) (Trace, []Key)                                         { panic(0) }
 func (*State) EachUnapplied(f func(*Unapplied) bool)                                     { panic(0) }
+func (*State) CutoffWarning(name events.OperationName, until events.Instant) string      { panic(0) }
+func (*State) IsUndecided(id events.EffectID) bool                                       { panic(0) }
 func (*State) CanEnforceQuorums() bool                                                   { panic(0) }
 func (*State) DescribeIgnoredQuorums() string                                            { panic(0) }
 func (*State) DescribeUnenforcedRules() (warnings []string)                              { panic(0) }
@@ -1169,10 +1310,30 @@ type Unknown struct {
 	Since events.Instant `json:"since"`
 }
 
+type Wait struct {
+	HeldBy        wire.HeldBy
+	Since         events.Instant
+	WillExpire    bool
+	HasOldSecrets bool
+}
+
 type Withdraw struct {
 	Caller
 	EffectID events.EffectID
 	Reason   string
+}
+
+type Work struct {
+	Operation events.OperationName
+	Payload   events.Digest
+	Step      events.CausalID
+}
+
+type collectedCall struct {
+	PayloadSHA256 events.Digest  `json:"payload_sha256"`
+	NonceSHA256   events.Digest  `json:"nonce_sha256,omitzero"`
+	ClaimedAt     events.Instant `json:"claimed_at,omitzero"`
+	IsFree        bool           `json:"is_free,omitzero"`
 }
 
 type countedCost struct {

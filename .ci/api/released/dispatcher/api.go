@@ -9,6 +9,7 @@ import (
 	ledger "github.com/effectd/effectd/aggregate/ledger"
 	operation "github.com/effectd/effectd/aggregate/operation"
 	mcpcall "github.com/effectd/effectd/dispatcher/mcpcall"
+	natscall "github.com/effectd/effectd/dispatcher/natscall"
 	spool "github.com/effectd/effectd/dispatcher/spool"
 	events "github.com/effectd/effectd/events"
 	eventlog "github.com/effectd/effectd/events/eventlog"
@@ -49,8 +50,14 @@ type Dispatcher struct {
 	_ []int
 }
 
-func (*Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool)                   { panic(0) }
-func (*Dispatcher) Backlog() []wire.Held                                          { panic(0) }
+func (*Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) { panic(0) }
+func (*Dispatcher) Backlog() []wire.Held                        { panic(0) }
+func (*Dispatcher) Grant(ctx context.Context, o ledger.Outcome, secret string) (ledger.Outcome, error) {
+	panic(0)
+}
+func (*Dispatcher) Finish(ctx context.Context, c aggregate.FinishCall, errorText string) (ledger.Outcome, error) {
+	panic(0)
+}
 func (*Dispatcher) Active() bool                                                  { panic(0) }
 func (*Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) error { panic(0) }
 func (*Dispatcher) LookAfter(before events.Instant)                               { panic(0) }
@@ -115,8 +122,9 @@ func MaskedCall(call operation.Call, now time.Time) (operation.Call, error) { pa
 func MaskedSecret(name string) (string, bool)                               { panic(0) }
 
 type NATS struct {
-	Now     func() time.Time
-	Connect func(context.Context, ...nats.Option) (*nats.Conn, error)
+	Now      func() time.Time
+	Connect  func(context.Context, ...nats.Option) (*nats.Conn, error)
+	Listener *natscall.Listener
 }
 
 func (NATS) Render(s Send) (Shot, error)                                               { panic(0) }
@@ -133,6 +141,7 @@ type Send struct {
 	Contract       *operation.Contract
 	Claim          string
 	Secret         func(name string) (string, bool)
+	_              []int
 }
 
 type Shot interface {

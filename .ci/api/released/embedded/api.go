@@ -70,6 +70,7 @@ type ConfirmedPlace struct {
 	HeadKey          string                                  `json:"head_key,omitzero"`
 	BackupWithheld   bool                                    `json:"backup_withheld,omitzero"`
 	BackupTaken      bool                                    `json:"backup_taken,omitzero"`
+	OwnBackup        bool                                    `json:"own_backup,omitzero"`
 	SharedBackup     string                                  `json:"shared_backup,omitzero"`
 	Differences      []RuleDifference                        `json:"differences,omitzero"`
 }
@@ -125,6 +126,7 @@ type InitResult struct {
 func Inspect(ctx context.Context, opts Options, log eventlog.Log, damage error) (Verdict, error) {
 	panic(0)
 }
+func IsArchiveForgotten(data string) bool                         { panic(0) }
 func Join(ctx context.Context, o JoinOptions) (JoinResult, error) { panic(0) }
 
 type JoinOptions struct {
@@ -232,6 +234,8 @@ type Options struct {
 	ShutdownBudget  time.Duration
 	FailoverTimeout time.Duration
 	Traces          trace.TracerProvider
+	Dev             func(notice string)
+	OnEntry         func(*events.Stored)
 	_               []int
 }
 
@@ -257,7 +261,7 @@ type PlaceOptions struct {
 
 func PrepareKeys(data string, config string) (*home.Home, error) { panic(0) }
 
-const Program = "effectd/0.5.0"
+const Program = "effectd/0.6.0"
 
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) { panic(0) }
 func ReadPolicyFor(contracts []*operation.Contract, file string) (*policy.Policy, error)  { panic(0) }
@@ -363,4 +367,4 @@ func Start(ctx context.Context, opts Options) (*Node, error) { panic(0) }
 
 type Verdict = trust.Verdict
 
-const Version = "0.5.0"
+const Version = "0.6.0"

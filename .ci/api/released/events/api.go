@@ -277,6 +277,13 @@ type Data interface {
 	isData()
 }
 
+type DenialsDismissed struct {
+	Reason  string  `json:"reason"`
+	Through Instant `json:"through"`
+}
+
+func (DenialsDismissed) Type() Type { panic(0) }
+
 type Difference string
 
 const DiffersInCost Difference = "cost"
@@ -287,6 +294,13 @@ type Digest string
 
 func DigestBytes(b []byte) Digest    { panic(0) }
 func DigestOf(v any) (digest Digest) { panic(0) }
+
+type Dismissed struct {
+	Cause  string `json:"cause"`
+	Reason string `json:"reason"`
+}
+
+func (Dismissed) Type() Type { panic(0) }
 
 type Dispatched struct {
 	CredentialSHA256 Digest     `json:"credential_sha256,omitzero"`
@@ -518,6 +532,7 @@ func (MarkForgotten) Type() Type { panic(0) }
 
 const MaxAmount int64 = 9007199254740991
 const MaxApprovals = 16
+const MaxAttemptNumber = 100
 const MaxBatch = 100
 const MaxDepth = 64
 const MaxGroups = 32
@@ -526,6 +541,7 @@ const MaxResult = 8192
 const MaxRollingWindow time.Duration = 7776000000000000
 const MaxSealedResult = 11264
 const MaxStepAttempts = 10
+const MaxStepKeys = 10
 const MaxTaskLimits = 16
 
 type Means string
@@ -542,7 +558,7 @@ const MinRollingWindow time.Duration = 1000000000
 func NewCodec[T any]() Codec[T]          { panic(0) }
 func Newer(body []byte, known int) error { panic(0) }
 
-const NewestLogFormat = 5
+const NewestLogFormat = 6
 
 func NormalizeEmail(address string) string { panic(0) }
 
@@ -678,19 +694,20 @@ func (Position) MarshalText() ([]byte, error)  { panic(0) }
 func (*Position) UnmarshalText(b []byte) error { panic(0) }
 
 type Prepared struct {
-	Binding       Binding     `json:"binding"`
-	BindingDigest Digest      `json:"binding_digest"`
-	Context       Context     `json:"context"`
-	Exposed       Raw         `json:"exposed,omitzero"`
-	OnPermit      OnPermit    `json:"on_permit"`
-	Payload       Raw         `json:"payload,omitzero"`
-	PayloadRef    string      `json:"payload_ref,omitzero"`
-	Preview       Raw         `json:"preview,omitzero"`
-	Previewed     *Previewed  `json:"previewed,omitzero"`
-	RequestSHA256 Digest      `json:"request_sha256"`
-	Require       []Guarantee `json:"require,omitempty"`
-	Traceparent   string      `json:"traceparent,omitzero"`
-	Tracestate    string      `json:"tracestate,omitzero"`
+	Binding         Binding     `json:"binding"`
+	BindingDigest   Digest      `json:"binding_digest"`
+	Context         Context     `json:"context"`
+	Exposed         Raw         `json:"exposed,omitzero"`
+	OnPermit        OnPermit    `json:"on_permit"`
+	Payload         Raw         `json:"payload,omitzero"`
+	PayloadRef      string      `json:"payload_ref,omitzero"`
+	Preview         Raw         `json:"preview,omitzero"`
+	Previewed       *Previewed  `json:"previewed,omitzero"`
+	RequestSHA256   Digest      `json:"request_sha256"`
+	RequestedExpiry Instant     `json:"requested_expiry,omitzero"`
+	Require         []Guarantee `json:"require,omitempty"`
+	Traceparent     string      `json:"traceparent,omitzero"`
+	Tracestate      string      `json:"tracestate,omitzero"`
 }
 
 func (Prepared) Type() Type { panic(0) }
@@ -728,6 +745,7 @@ const ReasonOperationRetired Reason = "operation_retired"
 const ReasonOperatorEstablished Reason = "operator_established"
 const ReasonPolicyDenied Reason = "policy_denied"
 const ReasonReconciled Reason = "reconciled"
+const ReasonReported Reason = "reported"
 const ReasonResponseLost Reason = "response_lost"
 const ReasonRevoked Reason = "revoked"
 const ReasonRunCancelled Reason = "run_cancelled"
@@ -833,12 +851,20 @@ type Retained struct {
 func (Retained) Type() Type { panic(0) }
 
 type Retry struct {
+	By            Actor    `json:"by,omitzero"`
+	ByUserID      string   `json:"by_user_id,omitzero"`
+	DelayMS       int64    `json:"delay_ms,omitzero"`
 	FirstCausalID CausalID `json:"first_causal_id"`
 	FirstClaimAt  Instant  `json:"first_claim_at,omitzero"`
 	FirstEffectID EffectID `json:"first_effect_id"`
+	KeyChanges    int      `json:"key_changes,omitzero"`
+	KeyEffectID   EffectID `json:"key_effect_id,omitzero"`
 	Number        int      `json:"number"`
 	Previous      EffectID `json:"previous"`
+	Replaces      bool     `json:"replaces,omitzero"`
 }
+
+func (*Retry) SentEffectID() EffectID { panic(0) }
 
 type Role string
 
@@ -1067,6 +1093,8 @@ const TypeConfigApplied Type = "config-applied"
 const TypeContradicted Type = "contradicted"
 const TypeCorrected Type = "corrected"
 const TypeCorroborated Type = "corroborated"
+const TypeDenialsDismissed Type = "denials-dismissed"
+const TypeDismissed Type = "dismissed"
 const TypeDispatched Type = "dispatched"
 const TypeEvidenceUnapplied Type = "evidence-unapplied"
 const TypeKeyChanged Type = "key-changed"

@@ -15,6 +15,18 @@ import (
 
 func CloneScratch(to string, from string) error { panic(0) }
 
+type ConcernGroup struct {
+	Tenant    events.Tenant
+	Operation events.OperationName
+	Cause     wire.AttentionCause
+	Count     int64
+	Dropped   int64
+	Amounts   events.Amounts
+	Since     events.Instant
+	ExpiresAt events.Instant
+	Samples   []events.EffectID
+}
+
 type Directory interface {
 	Dir() string
 	Remove() error
@@ -54,8 +66,11 @@ type Projection struct {
 	_ []int
 }
 
-func (*Projection) Apply(ctx context.Context, e events.Stored) error                { panic(0) }
-func (*Projection) ApplyMany(ctx context.Context, entries []events.Stored) error    { panic(0) }
+func (*Projection) Apply(ctx context.Context, e events.Stored) error             { panic(0) }
+func (*Projection) ApplyMany(ctx context.Context, entries []events.Stored) error { panic(0) }
+func (*Projection) Concerns(ctx context.Context, c *aggregate.Caller, waits func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait) ([]ConcernGroup, *aggregate.State, error) {
+	panic(0)
+}
 func (*Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err error) { panic(0) }
 func (*Projection) Digest() (events.Digest, error)                                  { panic(0) }
 func (*Projection) Dropped(ctx context.Context, c *aggregate.Caller) ([]aggregate.DroppedSteps, error) {
@@ -89,8 +104,9 @@ type Queries struct {
 	_ int
 }
 
-func (*Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error) { panic(0) }
-func (*Queries) Collected(id events.EffectID) (*aggregate.Causal, error)     { panic(0) }
+func (*Queries) KeyOwner(key events.IdempotencyKey) (events.EffectID, error)          { panic(0) }
+func (*Queries) AttemptsWithKey(key events.IdempotencyKey) ([]events.EffectID, error) { panic(0) }
+func (*Queries) Collected(id events.EffectID) (*aggregate.Causal, error)              { panic(0) }
 func (*Queries) Included(ctx context.Context, c aggregate.Caller, r wire.InclusionRequest) (*wire.Inclusion, *wire.Error) {
 	panic(0)
 }
@@ -119,7 +135,7 @@ func (*Rows) Use(work func(*pebble.DB) error) error { panic(0) }
 func (*Rows) Close() error                          { panic(0) }
 
 type Scratch struct {
-	_ []int
+	_ int
 }
 
 func (*Scratch) LimitRecords(n int)                   { panic(0) }
@@ -127,7 +143,7 @@ func (*Scratch) Relieve(state *aggregate.State) error { panic(0) }
 func (*Scratch) Put(key string, value []byte) error   { panic(0) }
 func (*Scratch) Get(key string) ([]byte, error)       { panic(0) }
 func (*Scratch) Leave(state *aggregate.State) error   { panic(0) }
-func (*Scratch) Close() (err error)                   { panic(0) }
+func (*Scratch) Close() error                         { panic(0) }
 
 type Standing struct {
 	Trusted      bool

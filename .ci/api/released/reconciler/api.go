@@ -39,9 +39,10 @@ func (*Reconciler) Run(ctx context.Context, every time.Duration) { panic(0) }
 func (*Reconciler) Preview(ctx context.Context, c *operation.Contract, p aggregate.Prepare) aggregate.Reading {
 	panic(0)
 }
-func (*Reconciler) Fingerprint(c *operation.Contract) events.Digest      { panic(0) }
-func (*Reconciler) QueryFingerprint(c *operation.Contract) events.Digest { panic(0) }
-func (*Reconciler) Credential(id events.EffectID) events.Digest          { panic(0) }
+func (*Reconciler) Fingerprint(c *operation.Contract) events.Digest              { panic(0) }
+func (*Reconciler) CurrentCredential(c *operation.Contract) aggregate.Credential { panic(0) }
+func (*Reconciler) QueryFingerprint(c *operation.Contract) events.Digest         { panic(0) }
+func (*Reconciler) Credential(id events.EffectID) events.Digest                  { panic(0) }
 func (*Reconciler) Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error) {
 	panic(0)
 }

@@ -53,9 +53,10 @@ func (*Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitR
 func (*Endpoints) AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []QueuedRequest) (accepted int, refusal *wire.Error) {
 	panic(0)
 }
-func (*Endpoints) Serve() map[wire.Verb]endpoint.Serve  { panic(0) }
-func (*Endpoints) Protects(o events.OperationName) bool { panic(0) }
-func Kept(s *aggregate.State) int64                     { panic(0) }
+func (*Endpoints) ServeCalls(a callerAdapter) map[wire.Verb]endpoint.Serve { panic(0) }
+func (*Endpoints) Serve() map[wire.Verb]endpoint.Serve                     { panic(0) }
+func (*Endpoints) Protects(o events.OperationName) bool                    { panic(0) }
+func Kept(s *aggregate.State) int64                                        { panic(0) }
 
 type Ledger struct {
 	_ []int
@@ -113,6 +114,11 @@ type appendLog interface {
 	Append(ctx context.Context, s events.Stored) error
 	Last(ctx context.Context) (uint64, error)
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
+}
+
+type callerAdapter interface {
+	Finish(ctx context.Context, c aggregate.FinishCall, errorText string) (Outcome, error)
+	Grant(ctx context.Context, admitted Outcome, secret string) (Outcome, error)
 }
 
 type decider interface {

@@ -73,6 +73,7 @@ type Contract struct {
 	Rate                 Rate
 	WaitsIfUnreachable   bool
 	HoldAfter            int64
+	KeepTrying           bool
 	PauseAfterUnknown    int64
 	ResponseKeep         time.Duration
 	ResponseKeepDeclared bool
@@ -102,6 +103,7 @@ type Contract struct {
 
 func (*Contract) HTTPSend(in Input) (Call, error)                                           { panic(0) }
 func (*Contract) HTTPQuery(in Input) (Call, error)                                          { panic(0) }
+func (*Contract) ResourceOfStep(p Payload, step events.CausalID) (string, error)            { panic(0) }
 func (*Contract) Classify(r Response, in Input) (Verdict, bool)                             { panic(0) }
 func (*Contract) ClassifyResubmit(r Response, in Input) (Verdict, bool)                     { panic(0) }
 func (*Contract) ClassifyQuery(r Response, in Input) (Verdict, bool)                        { panic(0) }
@@ -122,6 +124,7 @@ func (*Contract) Resource(p Payload) (string, error)                            
 func (*Contract) BoundText() map[events.Unit]string                                         { panic(0) }
 func (*Contract) Bound(p Payload) (events.Amounts, error)                                   { panic(0) }
 func (*Contract) ShowsSecrets() bool                                                        { panic(0) }
+func (*Contract) SentSecrets() []string                                                     { panic(0) }
 func (*Contract) ExecEnv(secret func(name string) (string, bool)) (env []string, err error) { panic(0) }
 func (*Contract) AsksWithSecrets() bool                                                     { panic(0) }
 func (*Contract) AsksWithSentSecrets() bool                                                 { panic(0) }
@@ -132,6 +135,7 @@ func (*Contract) QueryFingerprint(key []byte, secret func(name string) (string, 
 func (*Contract) Fingerprint(key []byte, secret func(name string) (string, bool)) events.Digest {
 	panic(0)
 }
+func (*Contract) BindsSameSecrets(other *Contract) bool                                 { panic(0) }
 func (*Contract) Credential(secret func(name string) (string, bool)) events.Digest      { panic(0) }
 func (*Contract) Hold(secret func(name string) (string, bool)) Held                     { panic(0) }
 func (*Contract) FileRoot() string                                                      { panic(0) }
@@ -147,6 +151,7 @@ func (*Contract) ParseKeySent(text string) string                               
 func (*Contract) StatedWait() time.Duration                                             { panic(0) }
 func (*Contract) PermitTTLWarnings(ttl time.Duration, remedy string) []Doubt            { panic(0) }
 func (*Contract) ToolCall(in Input) (ToolCall, error)                                   { panic(0) }
+func (*Contract) CouldKeepTrying() bool                                                 { panic(0) }
 func (*Contract) HonorsRetryAfter() bool                                                { panic(0) }
 func (*Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) { panic(0) }
 func (*Contract) CheckPrecondition(raw events.Raw) error                                { panic(0) }
@@ -173,6 +178,8 @@ func (*Contract) HoldQuery(held Held, key []byte, bound events.Digest, secret fu
 	panic(0)
 }
 func (*Contract) RuleRetries(name string) bool                                         { panic(0) }
+func (*Contract) RuleIsExpected(name string) bool                                      { panic(0) }
+func (*Contract) CanConfirmJob() bool                                                  { panic(0) }
 func (*Contract) StatedUnits(name string) (units []events.Unit)                        { panic(0) }
 func (*Contract) HasResult() bool                                                      { panic(0) }
 func (*Contract) RuleTerms(r LoggedResponse) (RuleTerms, bool)                         { panic(0) }
@@ -301,6 +308,7 @@ func KeyFingerprint(key string) string                   { panic(0) }
 func KeyHeads(text string) (out []events.IdempotencyKey) { panic(0) }
 func KeyIn(text string, key events.IdempotencyKey) bool  { panic(0) }
 
+const KindCaller = "caller"
 const KindExec = "exec"
 const KindFile = "file"
 const KindHTTP = "http"
@@ -375,10 +383,12 @@ type Reconcile struct {
 	ResubmitSameKey      bool
 	Auto                 bool
 	AutoFor              time.Duration
+	ByCaller             bool
 	_                    []int
 }
 
-func (*Reconcile) IsPaged() bool { panic(0) }
+func (*Reconcile) IdentifiesAttempt() bool { panic(0) }
+func (*Reconcile) IsPaged() bool           { panic(0) }
 
 type Reference struct {
 	Field  string

@@ -10,11 +10,13 @@ import (
 const ActionAcknowledge = "acknowledge"
 const ActionCommit = "commit"
 const ActionCorrect = "correct"
+const ActionDismiss = "dismiss"
 const ActionObserve = "observe"
 const ActionPreview = "preview"
 const ActionReconcile = "reconcile"
 const ActionRequestApproval = "request_approval"
 const ActionResubmit = "resubmit"
+const ActionRetry = "retry"
 const ActionSettle = "settle"
 
 func Actions() []string { panic(0) }

@@ -17,6 +17,7 @@ func Charged(x *wire.Effect) events.Amounts         { panic(0) }
 func CheckCorrection(x *wire.Effect, r wire.CorrectRequest) (isRepeat bool, refusal *wire.Error) {
 	panic(0)
 }
+func CheckRetried(x *wire.Effect) *wire.Error                           { panic(0) }
 func Contradiction(c *events.Contradicted) string                       { panic(0) }
 func Count[N int | int64 | uint64](n N, one string, many string) string { panic(0) }
 
@@ -59,6 +60,9 @@ func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Fo
 func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Amounts) Forecast {
 	panic(0)
 }
+
+const GapWarning = "older than a gap in the ledger's history, in which another attempt or step may have performed the action; check the service's records before you request it again"
+
 func Guarantees(all []events.Guarantee) string           { panic(0) }
 func InferredUnit(code string) events.Unit               { panic(0) }
 func IsFree(cost events.Amounts) bool                    { panic(0) }
@@ -76,6 +80,7 @@ func Number(n int64) string                                                     
 func OwnLines(task events.TaskID, lines []events.ReservationLine) events.Amounts { panic(0) }
 func ParseWindow(text string) (events.Window, error)                             { panic(0) }
 func Restriction(operations []events.OperationName) string                       { panic(0) }
+func ResumeCommand(s wire.PauseScope) string                                     { panic(0) }
 func ShellWord(value string) string                                              { panic(0) }
 func State(x *wire.Effect) string                                                { panic(0) }
 
@@ -119,3 +124,5 @@ func (Units) FormatChange(unit events.Unit, before int64, after int64) string  {
 func (Units) FormatLimit(l events.TaskLimit) string                            { panic(0) }
 func (Units) WindowWarning(l events.TaskLimit) string                          { panic(0) }
 func UnitsOf(r *wire.Report) Units                                             { panic(0) }
+
+const WhileFailing = "the service may already have recovered, but this report remains until a send succeeds or an hour has passed since the last send; effectd attention shows the work that the node cannot finish"

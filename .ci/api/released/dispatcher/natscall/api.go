@@ -17,7 +17,10 @@ type Answer struct {
 	Body    []byte
 	Reason  events.Reason
 	Detail  string
+	Late    *Late
 }
+
+func (Answer) FoundNoExecutor() bool { panic(0) }
 
 const Answered sent.Sent = 2
 
@@ -28,9 +31,28 @@ type Call struct {
 	Body     []byte
 }
 
+type Conn struct {
+	_ int
+}
+
+func (*Conn) Close()                                                           { panic(0) }
+func (*Conn) Do(ctx context.Context, call Call, opts Options) Answer           { panic(0) }
+func Connect(ctx context.Context, subject string, opts Options) (*Conn, error) { panic(0) }
+
 const DefaultMaxBody = 1048576
 
 func Do(ctx context.Context, call Call, opts Options) Answer { panic(0) }
+
+type Late struct {
+	_ []int
+}
+
+func (*Late) Await(ctx context.Context) (Answer, bool) { panic(0) }
+func (*Late) Close()                                   { panic(0) }
+
+type Listener struct {
+	_ []int
+}
 
 const Lost sent.Sent = 0
 const NotSent sent.Sent = 1
@@ -41,6 +63,7 @@ type Options struct {
 	Now      func() time.Time
 	Shutdown error
 	MaxBody  int
+	Listener *Listener
 }
 
 func (Options) Validate() error { panic(0) }

@@ -105,14 +105,15 @@ func (*Server) SetUsers(users []events.User) error { panic(0) }
 func (*Server) Conn(ctx context.Context, svc Service, opts ...nats.Option) (*nats.Conn, error) {
 	panic(0)
 }
-func (*Server) InProcessConn() (net.Conn, error)      { panic(0) }
-func (*Server) BoundCaches()                          { panic(0) }
-func (*Server) Compress(stream string, s2 bool) error { panic(0) }
-func (*Server) Frames(svc Service) (*Frames, error)   { panic(0) }
-func (*Server) Reopen(ctx context.Context) error      { panic(0) }
-func (*Server) ClientURL() string                     { panic(0) }
-func (*Server) Stuck() bool                           { panic(0) }
-func (*Server) Shutdown(ctx context.Context) error    { panic(0) }
+func (*Server) InProcessConn() (net.Conn, error)                             { panic(0) }
+func (*Server) BoundCaches()                                                 { panic(0) }
+func (*Server) Compress(stream string, s2 bool) error                        { panic(0) }
+func (*Server) PurgeThrough(stream string, subject string, seq uint64) error { panic(0) }
+func (*Server) Frames(svc Service) (*Frames, error)                          { panic(0) }
+func (*Server) Reopen(ctx context.Context) error                             { panic(0) }
+func (*Server) ClientURL() string                                            { panic(0) }
+func (*Server) Stuck() bool                                                  { panic(0) }
+func (*Server) Shutdown(ctx context.Context) error                           { panic(0) }
 
 type Service string
 

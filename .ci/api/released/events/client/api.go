@@ -11,6 +11,7 @@ import (
 	nats "github.com/nats-io/nats.go"
 	nkeys "github.com/nats-io/nkeys"
 	iter "iter"
+	slog "log/slog"
 	time "time"
 )
 
@@ -25,14 +26,22 @@ type Client struct {
 func (*Client) ArchiveRun(ctx context.Context, r wire.ArchiveRunRequest) (wire.Archive, error) {
 	panic(0)
 }
-func (*Client) ArchiveStatus(ctx context.Context) (wire.Archive, error)                  { panic(0) }
-func (*Client) Changes(ctx context.Context, after string) iter.Seq2[wire.Changes, error] { panic(0) }
-func (*Client) Conn() *nats.Conn                                                         { panic(0) }
-func (*Client) Close()                                                                   { panic(0) }
-func (*Client) User() events.Actor                                                       { panic(0) }
-func (*Client) Do(ctx context.Context, r Request) (Result, error)                        { panic(0) }
-func (*Client) Step(ctx context.Context, run string, step string) (Result, error)        { panic(0) }
-func (*Client) Wait(ctx context.Context, run string, step string) (Result, error)        { panic(0) }
+func (*Client) ArchiveStatus(ctx context.Context) (wire.Archive, error)                   { panic(0) }
+func (*Client) Attention(ctx context.Context) (wire.Attention, error)                     { panic(0) }
+func (*Client) RetryEffect(ctx context.Context, r wire.RetryRequest) (wire.Effect, error) { panic(0) }
+func (*Client) Dismiss(ctx context.Context, r wire.DismissRequest) (wire.Effect, error)   { panic(0) }
+func (*Client) DismissDenials(ctx context.Context, r wire.DenialDismissRequest) (wire.DenialDismissReply, error) {
+	panic(0)
+}
+func (*Client) Begin(ctx context.Context, r wire.BeginRequest) (wire.Effect, error)         { panic(0) }
+func (*Client) FinishEffect(ctx context.Context, r wire.FinishRequest) (wire.Effect, error) { panic(0) }
+func (*Client) Changes(ctx context.Context, after string) iter.Seq2[wire.Changes, error]    { panic(0) }
+func (*Client) Conn() *nats.Conn                                                            { panic(0) }
+func (*Client) Close()                                                                      { panic(0) }
+func (*Client) User() events.Actor                                                          { panic(0) }
+func (*Client) Do(ctx context.Context, r Request) (Result, error)                           { panic(0) }
+func (*Client) Step(ctx context.Context, run string, step string) (Result, error)           { panic(0) }
+func (*Client) Wait(ctx context.Context, run string, step string) (Result, error)           { panic(0) }
 func (*Client) Execute(ctx context.Context, o events.OperationName, do func(context.Context, wire.ExecRequest) wire.ExecReply) error {
 	panic(0)
 }
@@ -124,16 +133,22 @@ func DialCreds(url string, credsFile string, seedFile string, t events.Tenant, p
 	panic(0)
 }
 
+var ErrAlreadyDone error
 var ErrDeclined error
 var ErrDenied error
+var ErrInProgress error
 var ErrInvalid error
+var ErrMismatch error
+var ErrNeedsApproval error
 var ErrNeedsNATS error
 var ErrNoAnswer error
 var ErrNoIntake error
 var ErrNothingDone error
+var ErrOutcomeUnknown error
 var ErrUnreachable error
 
 func FollowNode(dir string, trust bool) nats.Option { panic(0) }
+func IdempotencyKey(ctx context.Context) string     { panic(0) }
 
 type Job struct {
 	Key     string
@@ -144,23 +159,41 @@ type Job struct {
 func (Job) Payload(into any) error                                { panic(0) }
 func (Job) Deadline() time.Time                                   { panic(0) }
 func (Job) Authority(ctx context.Context) (wire.Authority, error) { panic(0) }
-func Open(ctx context.Context, cfg Config) (*Client, error)       { panic(0) }
+func Once[T any](ctx context.Context, name string, key string, payload any, do func(context.Context) (T, error), options ...OnceOption) (T, error) {
+	panic(0)
+}
+
+type OnceError struct {
+	Name   string
+	Key    string
+	Effect *wire.Effect
+	Err    error
+}
+
+func (*OnceError) Error() string { panic(0) }
+func (*OnceError) Unwrap() error { panic(0) }
+
+type OnceOption func(*onceCall)
+
+func Open(ctx context.Context, cfg Config) (*Client, error) { panic(0) }
 
 const Patience time.Duration = 30000000000
 
 func ReadKey(file string) (nkeys.KeyPair, error) { panic(0) }
 
 type Refused struct {
-	Code       wire.Code
-	Field      string
-	Message    string
-	Next       string
-	Advice     wire.Advice
-	Again      bool
-	Effect     *wire.Effect
-	Limit      *wire.LimitStatus
-	RetryAfter time.Duration
-	Request    *wire.RequestStatus
+	Code        wire.Code
+	Field       string
+	Message     string
+	Next        string
+	Advice      wire.Advice
+	Again       bool
+	Effect      *wire.Effect
+	Limit       *wire.LimitStatus
+	RetryAfter  time.Duration
+	Request     *wire.RequestStatus
+	Mismatch    *wire.Mismatch
+	NotReplaced events.EffectID
 }
 
 func (Refused) Snapshot() *wire.Effect { panic(0) }
@@ -180,6 +213,7 @@ type Request struct {
 	Subject      string
 	Retry        bool
 	MaxAttempts  int
+	Replaces     events.EffectID
 	Service      string
 	Session      string
 	Process      string
@@ -223,6 +257,18 @@ type Waiting struct {
 	Until time.Time
 }
 
-func (Waiting) Snapshot() *wire.Effect                                  { panic(0) }
-func (Waiting) String() string                                          { panic(0) }
+func (Waiting) Snapshot() *wire.Effect { panic(0) }
+func (Waiting) String() string         { panic(0) }
+func WithCheck[T any](check func(context.Context) (value T, found bool, err error)) OnceOption {
+	panic(0)
+}
+func WithClient(c *Client) OnceOption                                   { panic(0) }
+func WithLogger(l *slog.Logger) OnceOption                              { panic(0) }
+func WithSnapshot(e *wire.Effect) OnceOption                            { panic(0) }
+func WithTask(task string) OnceOption                                   { panic(0) }
 func WithTrace(ctx context.Context, traceparent string) context.Context { panic(0) }
+func WithWait(d time.Duration) OnceOption                               { panic(0) }
+
+type onceCall struct {
+	_ []int
+}

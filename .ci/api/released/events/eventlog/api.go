@@ -120,15 +120,11 @@ func Salvage(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, 
 func SaysNewer(reason string) bool                                                     { panic(0) }
 func Seen(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
-}, seq uint64) (events.Stored, error) {
-	panic(0)
-}
+}, seq uint64) (events.Stored, error) { panic(0) }
 func Since(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)
-}, from uint64, to Tip, limit int) ([]events.Stored, error) {
-	panic(0)
-}
+}, from uint64, to Tip, limit int) ([]events.Stored, error) { panic(0) }
 
 type Status struct {
 	Stream    string
@@ -159,6 +155,7 @@ func (*Stream) Purge(ctx context.Context, last uint64) error                    
 func (*Stream) Deliveries(ctx context.Context, durable string, from uint64) (Deliveries, error) {
 	panic(0)
 }
+func (*Stream) Follow(name string, from uint64) Deliveries  { panic(0) }
 func (*Stream) Grow(ctx context.Context, bytes int64) error { panic(0) }
 func (*Stream) Compress(ctx context.Context, how jetstream.StoreCompression) (changed bool, err error) {
 	panic(0)

@@ -12,8 +12,8 @@ func CredsFile(keyFile string) string { panic(0) }
 
 var ErrNoJWT error
 
-func JetStream(nc *nats.Conn, domain string) (jetstream.JetStream, error) { panic(0) }
-func ReadJWT(file string, publicKey string) (_ string, _ error)           { panic(0) }
+func JetStream(nc *nats.Conn, domain string) (js jetstream.JetStream, err error) { panic(0) }
+func ReadJWT(file string, publicKey string) (_ string, _ error)                  { panic(0) }
 
 type Settings struct {
 	Creds  string

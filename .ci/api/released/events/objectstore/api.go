@@ -24,6 +24,7 @@ func (*Bucket) List(ctx context.Context, prefix string, after string, limit int)
 func CheckURL(location string) error { panic(0) }
 
 var ErrColdStorage error
+var ErrRefused error
 var ErrUnavailable error
 
 func IsURL(location string) bool { panic(0) }

@@ -130,6 +130,42 @@ type Attempt struct {
 
 const AttemptInProgress Code = "attempt_in_progress"
 
+type Attention struct {
+	Items      []AttentionItem `json:"items"`
+	Restricted bool            `json:"restricted,omitzero"`
+	Position   events.Position `json:"position"`
+}
+
+type AttentionCause string
+
+const AttentionCharged AttentionCause = "charged"
+const AttentionContradicted AttentionCause = "contradicted"
+const AttentionDenied AttentionCause = "denied"
+const AttentionExpiring AttentionCause = "expiring"
+const AttentionInDoubt AttentionCause = "in_doubt"
+
+type AttentionItem struct {
+	Cause     AttentionCause       `json:"cause"`
+	Operation events.OperationName `json:"operation,omitzero"`
+	Count     int64                `json:"count"`
+	Amounts   events.Amounts       `json:"amounts,omitempty"`
+	Since     events.Instant       `json:"since"`
+	Message   string               `json:"message"`
+	Remedy    string               `json:"remedy,omitzero"`
+	Through   events.Instant       `json:"through,omitzero"`
+}
+
+const AttentionNotAdmitted AttentionCause = "not_admitted"
+const AttentionNotRetried AttentionCause = "not_retried"
+const AttentionPartial AttentionCause = "partial"
+const AttentionQueued AttentionCause = "queued"
+const AttentionRejected AttentionCause = "rejected"
+const AttentionRetrying AttentionCause = "retrying"
+const AttentionReturned AttentionCause = "returned"
+const AttentionStalled AttentionCause = "stalled"
+const AttentionUnfinished AttentionCause = "unfinished"
+const AttentionUnknown AttentionCause = "unknown"
+
 type Authority struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Stands   bool            `json:"stands"`
@@ -151,6 +187,15 @@ type AuthorityRequest struct {
 func AuthoritySubject(t events.Tenant, o events.OperationName) string       { panic(0) }
 func Awaited(wait string) func(*Effect) bool                                { panic(0) }
 func BearerToken(t events.Tenant, p events.Principal, secret string) string { panic(0) }
+
+type BeginRequest struct {
+	Operation events.OperationName `json:"operation"`
+	Key       string               `json:"key"`
+	Payload   events.Raw           `json:"payload"`
+	Claim     string               `json:"claim"`
+	TaskID    events.TaskID        `json:"task_id,omitzero"`
+	Replaces  events.EffectID      `json:"replaces,omitzero"`
+}
 
 const BindingMismatch Code = "binding_mismatch"
 
@@ -175,6 +220,7 @@ const ByPrincipal Dimension = "principal"
 const ByTask Dimension = "task"
 
 func CallerOf(subject string) (events.Tenant, events.Principal, bool) { panic(0) }
+func CallerRun(o events.OperationName) events.RunID                   { panic(0) }
 
 const CapacityExhausted Code = "capacity_exhausted"
 
@@ -262,6 +308,13 @@ type Completion struct {
 	At          events.Instant  `json:"at"`
 }
 
+type Concern struct {
+	Cause       AttentionCause `json:"cause"`
+	Since       events.Instant `json:"since"`
+	NoRetry     string         `json:"no_retry,omitzero"`
+	NoDismissal string         `json:"no_dismissal,omitzero"`
+}
+
 const ConditionUnmet Code = "condition_unmet"
 
 type ConfigChange struct {
@@ -339,25 +392,43 @@ type Decisions struct {
 
 func Decode[T any](raw []byte) (T, *Error) { panic(0) }
 
+const DefaultTask events.TaskID = "default"
 const DefaultWait time.Duration = 4000000000
 
 type Denial struct {
-	V          int               `json:"v"`
-	Time       events.Instant    `json:"time"`
-	Tenant     events.Tenant     `json:"tenant"`
-	Principal  events.Principal  `json:"principal"`
-	Verb       Verb              `json:"verb"`
-	Code       Code              `json:"code"`
-	Field      string            `json:"field,omitzero"`
-	Message    string            `json:"message"`
-	EffectID   events.EffectID   `json:"effect_id,omitzero"`
-	RequestSeq uint64            `json:"request_seq,omitzero"`
-	RunID      events.RunID      `json:"run_id,omitzero"`
-	CausalID   events.CausalID   `json:"causal_id,omitzero"`
-	QueuedAt   events.Instant    `json:"queued_at,omitzero"`
-	RetryOf    events.EffectID   `json:"retry_of,omitzero"`
-	Advice     Advice            `json:"advice,omitzero"`
-	Shortfall  *events.Shortfall `json:"shortfall,omitzero"`
+	V             int                  `json:"v"`
+	Time          events.Instant       `json:"time"`
+	Tenant        events.Tenant        `json:"tenant"`
+	Principal     events.Principal     `json:"principal"`
+	Verb          Verb                 `json:"verb"`
+	Code          Code                 `json:"code"`
+	Field         string               `json:"field,omitzero"`
+	Message       string               `json:"message"`
+	EffectID      events.EffectID      `json:"effect_id,omitzero"`
+	RequestSeq    uint64               `json:"request_seq,omitzero"`
+	RunID         events.RunID         `json:"run_id,omitzero"`
+	CausalID      events.CausalID      `json:"causal_id,omitzero"`
+	QueuedAt      events.Instant       `json:"queued_at,omitzero"`
+	RetryOf       events.EffectID      `json:"retry_of,omitzero"`
+	Replaces      events.EffectID      `json:"replaces,omitzero"`
+	Operation     events.OperationName `json:"operation,omitzero"`
+	LatestAttempt events.EffectID      `json:"latest_attempt,omitzero"`
+	Superseded    bool                 `json:"superseded,omitzero"`
+	Advice        Advice               `json:"advice,omitzero"`
+	Shortfall     *events.Shortfall    `json:"shortfall,omitzero"`
+}
+
+const DenialDismiss Verb = "denial.dismiss"
+
+type DenialDismissReply struct {
+	Position events.Position `json:"position"`
+	Repeat   bool            `json:"repeat"`
+}
+
+type DenialDismissRequest struct {
+	Operation events.OperationName `json:"operation,omitzero"`
+	Through   events.Instant       `json:"through"`
+	Reason    string               `json:"reason"`
 }
 
 type DenialListRequest struct {
@@ -385,6 +456,18 @@ type Difference struct {
 }
 
 type Dimension string
+
+type DismissRequest struct {
+	EffectID       events.EffectID `json:"effect_id"`
+	Reason         string          `json:"reason"`
+	UnchangedSince string          `json:"unchanged_since,omitzero"`
+}
+
+type Dismissal struct {
+	By     events.Actor   `json:"by"`
+	Reason string         `json:"reason"`
+	At     events.Instant `json:"at"`
+}
 
 type Duplicate struct {
 	EffectID   events.EffectID  `json:"effect_id"`
@@ -439,6 +522,11 @@ type Effect struct {
 	DuplicateOf        events.EffectID          `json:"duplicate_of,omitzero"`
 	Tool               string                   `json:"tool,omitzero"`
 	Guarded            bool                     `json:"guarded,omitzero"`
+	Directory          string                   `json:"directory,omitzero"`
+	ShortArguments     string                   `json:"short_arguments,omitzero"`
+	ByCaller           bool                     `json:"by_caller,omitzero"`
+	Granted            bool                     `json:"granted,omitzero"`
+	Deadline           events.Instant           `json:"deadline,omitzero"`
 	AlreadySent        bool                     `json:"already_sent,omitzero"`
 	Refusal            *events.Refusal          `json:"refusal,omitzero"`
 	KeySent            string                   `json:"key_sent,omitzero"`
@@ -459,11 +547,18 @@ type Effect struct {
 	ProviderRef        string                   `json:"provider_ref,omitzero"`
 	Result             events.Raw               `json:"result,omitzero"`
 	Retryable          bool                     `json:"retryable,omitzero"`
+	Replaceable        bool                     `json:"replaceable,omitzero"`
+	NotReplaceable     string                   `json:"not_replaceable,omitzero"`
+	Replaces           events.EffectID          `json:"replaces,omitzero"`
+	ReplacedBy         events.EffectID          `json:"replaced_by,omitzero"`
 	Resubmittable      bool                     `json:"resubmittable,omitzero"`
 	StepInDoubt        bool                     `json:"step_in_doubt,omitzero"`
 	Undone             bool                     `json:"undone,omitzero"`
 	StepEnded          *StepEnded               `json:"step_ended,omitzero"`
 	NotDone            *NotDone                 `json:"not_done,omitzero"`
+	Attention          *Concern                 `json:"attention,omitzero"`
+	Dismissed          *Dismissal               `json:"dismissed,omitzero"`
+	RetriedBy          events.Actor             `json:"retried_by,omitzero"`
 	RetryAfterMS       int64                    `json:"retry_after_ms,omitzero"`
 	RetryNumber        int                      `json:"retry_number,omitzero"`
 	LatestAttempt      events.EffectID          `json:"latest_attempt,omitzero"`
@@ -510,9 +605,11 @@ func (*Effect) RefusalError() *Error         { panic(0) }
 
 const EffectAcknowledge Verb = "effect.acknowledge"
 const EffectAdmit Verb = "effect.admit"
+const EffectBegin Verb = "effect.begin"
 const EffectChanges Verb = "effect.changes"
 const EffectContextMismatch Code = "effect_context_mismatch"
 const EffectCorrect Verb = "effect.correct"
+const EffectDismiss Verb = "effect.dismiss"
 
 type EffectFilter struct {
 	RunID        events.RunID     `json:"run_id,omitzero"`
@@ -525,6 +622,9 @@ type EffectFilter struct {
 	Contradicted bool             `json:"contradicted,omitzero"`
 	NotDone      bool             `json:"not_done,omitzero"`
 	Dropped      bool             `json:"dropped,omitzero"`
+	Attention    bool             `json:"attention,omitzero"`
+	Cause        AttentionCause   `json:"cause,omitzero"`
+	ForRetry     bool             `json:"for_retry,omitzero"`
 	ApprovedBy   events.Principal `json:"approved_by,omitzero"`
 	MinCost      *events.Amounts  `json:"min_cost,omitzero"`
 }
@@ -532,6 +632,7 @@ type EffectFilter struct {
 func (*EffectFilter) Matches(x *Effect) bool { panic(0) }
 func (*EffectFilter) SelectsNotDone() bool   { panic(0) }
 
+const EffectFinish Verb = "effect.finish"
 const EffectGet Verb = "effect.get"
 const EffectHistory Verb = "effect.history"
 const EffectList Verb = "effect.list"
@@ -544,6 +645,7 @@ type EffectReasonRequest struct {
 
 const EffectReconcile Verb = "effect.reconcile"
 const EffectResponse Verb = "effect.response"
+const EffectRetry Verb = "effect.retry"
 const EffectSettle Verb = "effect.settle"
 const EffectSubmit Verb = "effect.submit"
 const EffectWithdraw Verb = "effect.withdraw"
@@ -567,6 +669,8 @@ type Error struct {
 	RetryAfterMS int64             `json:"retry_after_ms,omitzero"`
 	Request      *RequestStatus    `json:"request,omitzero"`
 	Shortfall    *events.Shortfall `json:"shortfall,omitzero"`
+	Mismatch     *Mismatch         `json:"mismatch,omitzero"`
+	NotReplaced  events.EffectID   `json:"not_replaced,omitzero"`
 }
 
 func (*Error) Error() string { panic(0) }
@@ -584,6 +688,7 @@ type ExecReply struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Status   int64           `json:"status"`
 	Result   events.Raw      `json:"result,omitzero"`
+	Error    string          `json:"error,omitzero"`
 }
 
 type ExecRequest struct {
@@ -614,7 +719,14 @@ type Feed struct {
 const FeedPrefix = "effects.event."
 const FeedStream = "EFFECT_FEED"
 
-func FeedSubject(e *events.Event) string                        { panic(0) }
+func FeedSubject(e *events.Event) string { panic(0) }
+
+type FieldChange struct {
+	Field string     `json:"field"`
+	Value events.Raw `json:"value,omitzero"`
+	Other events.Raw `json:"other,omitzero"`
+}
+
 func FieldError(code Code, field string, message string) *Error { panic(0) }
 
 type Finding struct {
@@ -625,6 +737,18 @@ type Finding struct {
 	Node     string   `json:"node,omitzero"`
 }
 
+type FinishRequest struct {
+	EffectID    events.EffectID `json:"effect_id"`
+	Claim       string          `json:"claim,omitzero"`
+	Found       bool            `json:"found,omitzero"`
+	Outcome     events.Outcome  `json:"outcome"`
+	Result      events.Raw      `json:"result,omitzero"`
+	ProviderRef string          `json:"provider_ref,omitzero"`
+	Cost        events.Amounts  `json:"cost,omitempty"`
+	Error       string          `json:"error,omitzero"`
+}
+
+const FinishUnknown events.Outcome = "unknown"
 const Forbidden Code = "forbidden"
 
 type Gap struct {
@@ -693,6 +817,7 @@ type Held struct {
 type HeldBy string
 
 const HeldByConcurrency HeldBy = "concurrency"
+const HeldByCredential HeldBy = "credential"
 const HeldByFailing HeldBy = "failing"
 const HeldByPause HeldBy = "paused"
 const HeldByRate HeldBy = "rate"
@@ -783,6 +908,10 @@ type Intake struct {
 
 const InvalidPayload Code = "invalid_payload"
 const InvalidRequest Code = "invalid_request"
+
+func KeyOfStep(id events.CausalID) string { panic(0) }
+
+const LedgerAttention Verb = "ledger.attention"
 const LedgerConfirm Verb = "ledger.confirm-clock"
 const LedgerPause Verb = "ledger.pause"
 const LedgerReport Verb = "ledger.report"
@@ -851,10 +980,19 @@ type MarkStatus struct {
 
 const MaxHTTPBody = 2097152
 const MaxKeepMS = 3153600000000
+const MaxKey = 250
 const MaxMS int64 = 9223372036854
 const MaxReportRows = 5000
 const MaxWait time.Duration = 600000000000
 const MethodNotAllowed Code = "method_not_allowed"
+
+type Mismatch struct {
+	Members       []string        `json:"members,omitempty"`
+	Superseded    bool            `json:"superseded,omitzero"`
+	LatestAttempt events.EffectID `json:"latest_attempt"`
+	Advice        Advice          `json:"advice"`
+	Replaceable   bool            `json:"replaceable,omitzero"`
+}
 
 func NameOf(t events.Tenant, p events.Principal) string { panic(0) }
 func NewError(code Code, message string) *Error         { panic(0) }
@@ -918,6 +1056,7 @@ type NotDone struct {
 	Since     events.Instant `json:"since"`
 	Dropped   bool           `json:"dropped,omitzero"`
 	Collected bool           `json:"collected,omitzero"`
+	BeforeGap bool           `json:"before_gap,omitzero"`
 }
 
 const NotDoneFailed events.Reason = "failed"
@@ -966,6 +1105,16 @@ type OperatorEvidence struct {
 }
 
 func (OperatorEvidence) Document() events.Raw { panic(0) }
+
+type OtherRequest struct {
+	EffectID  events.EffectID  `json:"effect_id"`
+	Principal events.Principal `json:"principal"`
+	Newer     bool             `json:"newer,omitzero"`
+	Collected bool             `json:"collected,omitzero"`
+	Hidden    bool             `json:"hidden,omitzero"`
+	Changes   []FieldChange    `json:"changes,omitempty"`
+	MaxCost   events.Amounts   `json:"max_cost,omitempty"`
+}
 
 type Otherwise struct {
 	Position events.Position `json:"position"`
@@ -1043,6 +1192,8 @@ type Pending struct {
 	BusinessKey   string                       `json:"business_key,omitzero"`
 	Denied        *EarlierDenial               `json:"denied,omitzero"`
 	Duplicate     *Duplicate                   `json:"duplicate,omitzero"`
+	Replaces      *OtherRequest                `json:"replaces,omitzero"`
+	Rivals        []OtherRequest               `json:"rivals,omitempty"`
 	Tool          string                       `json:"tool,omitzero"`
 	Guarded       bool                         `json:"guarded,omitzero"`
 	Directory     string                       `json:"directory,omitzero"`
@@ -1301,6 +1452,10 @@ type Retrial struct {
 	Errors       []events.PolicyError `json:"errors,omitzero"`
 }
 
+type RetryRequest struct {
+	EffectID events.EffectID `json:"effect_id"`
+}
+
 const RevisionMismatch Code = "revision_mismatch"
 const Revoked Code = "revoked"
 
@@ -1455,12 +1610,16 @@ type StepEnded struct {
 	At     events.Instant `json:"at"`
 }
 
+func StepOfKey(key string) events.CausalID { panic(0) }
+
 type SubmitRequest struct {
 	PrepareRequest
 	Wait      string          `json:"wait,omitzero"`
 	TimeoutMS int64           `json:"timeout_ms,omitzero"`
 	Retry     bool            `json:"retry,omitzero"`
 	RetryOf   events.EffectID `json:"retry_of,omitzero"`
+	Replaces  events.EffectID `json:"replaces,omitzero"`
+	NoRevert  bool            `json:"no_revert,omitzero"`
 }
 
 type Task struct {

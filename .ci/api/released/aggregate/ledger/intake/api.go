@@ -20,6 +20,7 @@ type Config struct {
 	DenialBytes  int64
 	Replicas     int
 	Listener     *nats.Conn
+	Purger       purger
 }
 
 func (Config) RequestStream() jetstream.StreamConfig                     { panic(0) }
@@ -40,6 +41,7 @@ func (*Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRequ
 func DenyOutdated(ctx context.Context, js jetstream.JetStream, now events.Instant, requests []archive.Message) error {
 	panic(0)
 }
+func InspectQueue(ctx context.Context, js jetstream.JetStream) (QueueState, error) { panic(0) }
 
 type Intake struct {
 	_ int
@@ -55,11 +57,19 @@ func (*Intake) Off() string                                                     
 func (*Intake) Waiting(ctx context.Context) (uint64, error)                             { panic(0) }
 func (*Intake) Run(ctx context.Context)                                                 { panic(0) }
 func (*Intake) FindNewest(ctx context.Context, q Query, withQueue bool) (Newest, error) { panic(0) }
-func (*Intake) AddRestored(m archive.Message)                                           { panic(0) }
-func (*Intake) ClearRestored()                                                          { panic(0) }
+func (*Intake) OpenDenials(ctx context.Context) (all []*wire.Denial, err error)         { panic(0) }
+func (*Intake) CloseDenial(d *wire.Denial)                                              { panic(0) }
+func (*Intake) TakeDiscarded() (all []*wire.Denial)                                     { panic(0) }
+func (*Intake) RunRepairs(ctx context.Context, logFormat func() int, report func(trouble string)) {
+	panic(0)
+}
+func (*Intake) AddRestored(m archive.Message) { panic(0) }
+func (*Intake) ClearRestored()                { panic(0) }
 func (*Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
 	panic(0)
 }
+func (*Intake) Oldest(ctx context.Context) (all []Undecided, _ error)                      { panic(0) }
+func (*Intake) QueueOf(ctx context.Context, c aggregate.Caller) (all []Undecided, _ error) { panic(0) }
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	panic(0)
 }
@@ -79,7 +89,31 @@ type Query struct {
 	IsOwn    func(queued events.Instant) bool
 }
 
+type QueueState struct {
+	IsMissing      bool
+	IsInService    bool
+	HasCopy        bool
+	IsCopyComplete bool
+}
+
+func ReadQueue(ctx context.Context, js jetstream.JetStream, from uint64) (all []archive.Message, _ error) {
+	panic(0)
+}
+
+type Undecided struct {
+	aggregate.Caller
+	Seq       uint64
+	QueuedAt  events.Instant
+	Operation events.OperationName
+	TaskID    events.TaskID
+	ExpiresAt events.Instant
+}
+
 type acceptor interface {
 	Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error
 	Protects(o events.OperationName) bool
+}
+
+type purger interface {
+	PurgeThrough(stream string, subject string, seq uint64) error
 }

@@ -70,14 +70,15 @@ func (*Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed string
 func (*Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
 	panic(0)
 }
-func (*Store) Tidy(ctx context.Context, keep time.Duration, now func(context.Context) (*aggregate.State, events.Instant, error)) (gone int, err error) {
-	panic(0)
-}
-func (*Store) Responses() *Responses          { panic(0) }
-func (*Store) Renew()                         { panic(0) }
-func (*Store) Off(ctx context.Context) string { panic(0) }
+func (*Store) IsGone(ctx context.Context, e *aggregate.Effect) bool { panic(0) }
+func (*Store) Responses() *Responses                                { panic(0) }
+func (*Store) Renew()                                               { panic(0) }
+func (*Store) Off(ctx context.Context) string                       { panic(0) }
 func (*Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error) {
 	panic(0)
 }
 func (*Store) Open(ctx context.Context, e *aggregate.Effect) (operation.Payload, error) { panic(0) }
 func (*Store) Usage(ctx context.Context) wire.Payloads                                  { panic(0) }
+func (*Store) Tidy(ctx context.Context, keep time.Duration, now stateReader) (gone int, err error) {
+	panic(0)
+}

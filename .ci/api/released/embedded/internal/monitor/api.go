@@ -11,4 +11,5 @@ type Failure struct {
 	Sends     int64
 	Since     events.Instant
 	Detail    string
+	_         int
 }

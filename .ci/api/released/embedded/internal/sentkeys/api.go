@@ -11,6 +11,7 @@ type Summary struct {
 	Known             int                  `json:"known"`
 	New               int                  `json:"new"`
 	Recorded          int                  `json:"recorded"`
+	CallKeys          int                  `json:"call_keys,omitzero"`
 	Skipped           int                  `json:"skipped,omitzero"`
 	FirstSkipped      string               `json:"first_skipped,omitzero"`
 	LacksBusinessKeys bool                 `json:"lacks_business_keys,omitzero"`

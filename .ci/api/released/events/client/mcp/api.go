@@ -81,6 +81,7 @@ type Result struct {
 	RetryAfterMS       int64           `json:"retry_after_ms,omitzero"`
 	RetryNumber        int             `json:"retry_number,omitzero"`
 	HeldBy             wire.HeldBy     `json:"held_by,omitzero"`
+	Replaceable        bool            `json:"replaceable,omitzero"`
 	Refusal            *events.Refusal `json:"refusal,omitzero"`
 	DuplicateOf        events.EffectID `json:"duplicate_of,omitzero"`
 	Original           *Result         `json:"original,omitzero"`
