@@ -123,7 +123,7 @@ func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effe
 		return nil
 	case c.Queued != 0:
 		return e
-	case e.Operation() != c.Request.Operation:
+	case e.Operation() != c.Request.Operation, s.hasComeToNothing(e, attempts):
 		return nil
 	case e.State == wire.StateDispatched, fateOfAdvice[s.stepAdvice(attempts, at)] != "":
 		return e
