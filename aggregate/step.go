@@ -99,6 +99,25 @@ func (s *State) HasSuperseded(c *Causal, attempt events.EffectID) bool {
 	return s.step(c).superseded().has(attempt)
 }
 
+// HasOutlived reports whether the step of c has outlived a request that was denied at the given time: its
+// producer has since requested another attempt, or an operator has revoked or since dismissed it.
+func (s *State) HasOutlived(c *Causal, denied events.Instant) bool {
+	for _, attempt := range slices.Backward(s.step(c)) {
+		switch e := s.Effect(attempt.EffectID); {
+		case e == nil:
+			n := findRecord(s, s.notDone, KindNotDone, string(attempt.EffectID))
+			if n != nil && n.Revoked {
+				return true
+			}
+		case e.isRevoked(), e.Dismissed != nil && e.Dismissed.At >= denied:
+			return true
+		case e.retriedBy() == "":
+			return e.CreatedAt > denied
+		}
+	}
+	return false
+}
+
 // withKeyOf returns the attempts that have the idempotency key of c.
 func (st step) withKeyOf(c *Causal) step {
 	return slices.DeleteFunc(slices.Clone(st), func(other *Causal) bool { return other.keyChanges() != c.keyChanges() })

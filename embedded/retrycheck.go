@@ -16,7 +16,7 @@ func (n *Node) deferToNewerRequest(retry endpoint.Serve) endpoint.Serve {
 		request, _ := wire.Decode[wire.RetryRequest](r.Body) // the handler refuses an invalid one
 		s := n.newestState().Reading()
 		e := s.Effect(request.EffectID)
-		if !s.MaySee(aggregate.Caller(r.Caller), e) {
+		if !s.MaySee(aggregate.Caller(r.Caller), e) || s.Verdict(e.ID, aggregate.Conditions{}, n.ledger.Instant()).Superseded != nil {
 			return retry(ctx, r)
 		}
 		producer := aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}
@@ -32,5 +32,19 @@ func (n *Node) deferToNewerRequest(retry endpoint.Serve) endpoint.Serve {
 				"request for the step, which was denied; if the earlier request is right, first run effectd dismiss --cause denied --reason TEXT")
 		}
 		return retry(ctx, r)
+	}
+}
+
+// readCorrectionsFirst makes `ledger.resume` wait until the queued corrections have stopped their old
+// requests, which would otherwise be sent first.
+func (n *Node) readCorrectionsFirst(resume endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reading, cancel := context.WithTimeout(ctx, wire.DefaultWait)
+		defer cancel()
+		if err := n.queue.intake.LogStops(reading, r.Caller.Tenant); err != nil {
+			return nil, wire.NewError(wire.LedgerUnavailable, "nothing was resumed, because the node has not read the request queue to its "+
+				"end, and the rest may have corrections ("+err.Error()+"); repeat the request to continue reading")
+		}
+		return resume(ctx, r)
 	}
 }

@@ -13,6 +13,9 @@ import (
 // This file defines the rows of the ended effects that need attention (invariant P14). They are written
 // together with those of the steps that are not done.
 
+// causeSuperseded is the cause whose rows also have the maximum cost of the correction.
+const causeSuperseded = wire.AttentionCause(events.ReasonSuperseded)
+
 func concernPrefix(t events.Tenant) []byte { return makeKey(tableConcern, string(t)) }
 
 // appendConcernRows adds to the rows of the step n, which may be nil, those of the concern about its effect.
@@ -40,6 +43,9 @@ func appendConcernRows(all []row, s *aggregate.State, id events.EffectID, n *agg
 		step.Interrupted, step.DroppedAt = n.Interrupted, n.DroppedAt
 	}
 	value := appendName(binary.AppendUvarint(nil, uint64(c.From)), c.Cause)
+	if c.Cause == causeSuperseded {
+		value = appendName(value, string(appendAmounts(nil, step.Corrected)))
+	}
 	return append(all, row{append(concernPrefix(step.Tenant), id...), append(value, encodeNotDone(&step)...)})
 }
 
@@ -67,7 +73,23 @@ func (d *notDoneDecoder) decodeConcern(b []byte, now events.Instant) (r concernR
 	r.from = events.Instant(from)
 	if r.from <= now {
 		r.cause = wire.AttentionCause(cause)
-		r.step, err = d.decode(b)
+		r.step, err = d.decodeConcernedStep(r.cause, b)
 	}
 	return r, err
+}
+
+func (d *notDoneDecoder) decodeConcernedStep(cause wire.AttentionCause, b []byte) (*notDoneGroup, error) {
+	var corrected events.Amounts
+	if cause == causeSuperseded {
+		amounts, rest, hasAmounts := cutBytes(b)
+		corrected, b = events.Amounts{}, rest
+		if !hasAmounts || !d.decodeAmounts(corrected, amounts) {
+			return nil, errMalformedName
+		}
+	}
+	step, err := d.decode(b)
+	if err == nil {
+		step.Corrected = corrected
+	}
+	return step, err
 }

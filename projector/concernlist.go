@@ -28,12 +28,13 @@ type concernList struct {
 	now         events.Instant
 	node        sendingNode // may be nil
 	open        map[events.EffectID]*aggregate.Concern
-	credentials map[events.Digest]events.Digest // by contract
+	waits       map[events.EffectID]aggregate.Wait // of the admitted effects
+	credentials map[events.Digest]events.Digest    // by contract
 }
 
 func (q *Queries) newConcernList(s snapshot, f *filter) *concernList {
 	x := &concernList{snapshot: s, filter: f, now: q.projection.now(s.state), open: map[events.EffectID]*aggregate.Concern{},
-		credentials: map[events.Digest]events.Digest{}}
+		waits: map[events.EffectID]aggregate.Wait{}, credentials: map[events.Digest]events.Digest{}}
 	var waits waitSource
 	if n, isSending := q.node.(sendingNode); isSending {
 		x.node, waits = n, n.Waits
@@ -43,7 +44,11 @@ func (q *Queries) newConcernList(s snapshot, f *filter) *concernList {
 			x.open[c.Step.EffectID] = c
 		}
 	}
-	s.state.EachOpenConcern(x.now, askOnce(waits, s.state, x.now), add)
+	waitOf := askOnce(waits, s.state, x.now)
+	s.state.EachOpenConcern(x.now, func(e *aggregate.Effect) aggregate.Wait {
+		x.waits[e.ID] = waitOf(e)
+		return x.waits[e.ID]
+	}, add)
 	if f.unindexed.ForRetry {
 		s.state.EachStuckEffect(x.now, x.credential, add)
 	}
@@ -121,11 +126,26 @@ func (x *concernList) view(id events.EffectID) (v *wire.Effect) {
 	if v == nil {
 		return nil
 	}
-	v.Attention = s.ConcernView(c, x.credential(s.Effect(id)), x.now)
+	known := x.conditions(s.Effect(id))
+	v.Attention = s.ConcernView(c, known.Credential, x.now)
 	if !x.filter.selects(v) {
 		return nil
 	}
+	if v.Verdict == nil || known.Wait != nil {
+		v.Verdict = s.Verdict(id, known, x.now)
+	}
+	if x.filter.unindexed.ForReplace {
+		v.Attention.NoRetry = v.Verdict.WhyNotReplace()
+	}
 	return v
+}
+
+// conditions returns what the node knows about an admitted effect, and the zero value for any other.
+func (x *concernList) conditions(e *aggregate.Effect) aggregate.Conditions {
+	if e == nil || e.State != wire.StateAdmitted {
+		return aggregate.Conditions{}
+	}
+	return aggregate.Conditions{Wait: new(x.waits[e.ID]), Credential: x.credential(e)}
 }
 
 func (x *concernList) collectedView(n aggregate.NotDone) *wire.Effect {
@@ -146,7 +166,7 @@ func (x *concernList) collectedView(n aggregate.NotDone) *wire.Effect {
 
 // credential returns the fingerprint of the secrets with which an admitted effect would be sent, or "".
 func (x *concernList) credential(e *aggregate.Effect) events.Digest {
-	if x.node == nil || e == nil || e.State != wire.StateAdmitted {
+	if x.node == nil || e.State != wire.StateAdmitted {
 		return ""
 	}
 	o := x.state.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
@@ -173,7 +193,7 @@ func (q *Queries) listConcerns(f *filter, before events.EffectID, limit int) (an
 			return nil, 0
 		}
 		err := x.each(before, func(id events.EffectID, _ *wire.Effect) bool { return out.add(id) })
-		if err != nil || !f.unindexed.ForRetry {
+		if isForRetry := f.unindexed.ForRetry || f.unindexed.ForReplace; err != nil || !isForRetry {
 			return err
 		}
 		return x.markRepeatedWork(out.Items)

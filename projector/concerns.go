@@ -26,6 +26,10 @@ type ConcernGroup struct {
 	Count     int64
 	Dropped   int64 // how many of them [Projection.Dropped] counts too
 	Amounts   events.Amounts
+	// Corrected is the sum of the maximum costs of the corrections that have stopped the effects, and
+	// Uncosted the number of effects without such a cost.
+	Corrected events.Amounts
+	Uncosted  int64
 	Since     events.Instant
 	ExpiresAt events.Instant    // the first expiry of those that wait, or zero
 	Samples   []events.EffectID // the first of the effects, and the last few
@@ -48,7 +52,7 @@ func (p *Projection) Concerns(ctx context.Context, c *aggregate.Caller,
 	s = s.Reading()
 	x, now := &concernCounter{stepAccess: newStepAccess(snapshot{state: s}, reader)}, p.now(s)
 	for _, g := range ended {
-		g.Amounts, g.Samples = maps.Clone(g.Amounts), slices.Clone(g.Samples)
+		g.Amounts, g.Corrected, g.Samples = maps.Clone(g.Amounts), maps.Clone(g.Corrected), slices.Clone(g.Samples)
 		x.groups = append(x.groups, g)
 	}
 	s.EachOpenConcern(now, askOnce(waits, s, now), func(c *aggregate.Concern) { x.addOpen(c, now) })
@@ -175,6 +179,12 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 	for u, amount := range n.Requested {
 		g.Amounts[u] = min(g.Amounts[u]+amount, events.MaxAmount)
 	}
+	for u, amount := range n.Corrected {
+		g.Corrected[u] = min(g.Corrected[u]+amount, events.MaxAmount)
+	}
+	if len(n.Corrected) == 0 {
+		g.Uncosted++
+	}
 	if len(g.Samples) == maxConcernSamples {
 		g.Samples = slices.Delete(g.Samples, 1, 2)
 	}
@@ -187,7 +197,7 @@ func (x *concernCounter) group(empty ConcernGroup) *ConcernGroup {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))
 	})
 	if !found {
-		empty.Amounts = events.Amounts{}
+		empty.Amounts, empty.Corrected = events.Amounts{}, events.Amounts{}
 		x.groups = slices.Insert(x.groups, i, empty)
 	}
 	return &x.groups[i]

@@ -103,6 +103,16 @@ func (p *Projection) findCollectedRecord(s *aggregate.State, id events.EffectID)
 	return matchCollectedRecord(s.Causal(n.Tenant, n.RunID, n.CausalID), id), nil
 }
 
+// Collected returns the record of a collected effect, or nil if there is none or it cannot be read.
+func (p *Projection) Collected(id events.EffectID) *aggregate.Causal {
+	s := p.State().Reading()
+	if s.Effect(id) != nil {
+		return nil
+	}
+	c, _ := p.findCollectedRecord(s, id)
+	return c
+}
+
 func matchCollectedRecord(c *aggregate.Causal, id events.EffectID) *aggregate.Causal {
 	if c == nil || !c.Collected || c.EffectID != id {
 		return nil

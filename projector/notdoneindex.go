@@ -227,8 +227,12 @@ func encodeNotDone(n *aggregate.NotDone) []byte {
 	for _, number := range []uint64{n.PreparedIn.Seq, uint64(n.PreparedIn.Index), interrupted, uint64(n.DroppedAt), uint64(n.Since)} {
 		b = binary.AppendUvarint(b, number)
 	}
-	for _, u := range slices.Sorted(maps.Keys(n.Requested)) {
-		b = binary.AppendUvarint(appendName(b, u), uint64(n.Requested[u]))
+	return appendAmounts(b, n.Requested)
+}
+
+func appendAmounts(b []byte, amounts events.Amounts) []byte {
+	for _, u := range slices.Sorted(maps.Keys(amounts)) {
+		b = binary.AppendUvarint(appendName(b, u), uint64(amounts[u]))
 	}
 	return b
 }
@@ -275,20 +279,28 @@ func (d *notDoneDecoder) decode(b []byte) (*notDoneGroup, error) {
 	g.PreparedIn, g.Interrupted = events.Position{Seq: numbers[0], Index: int(numbers[1])}, numbers[2] == 1
 	g.DroppedAt, g.Since = events.Instant(numbers[3]), events.Instant(numbers[4])
 	clear(g.Requested)
+	if !d.decodeAmounts(g.Requested, b) {
+		return nil, errMalformedName
+	}
+	return g, nil
+}
+
+// decodeAmounts adds the output of [appendAmounts] to a map, and reports whether it is well formed.
+func (d *notDoneDecoder) decodeAmounts(to events.Amounts, b []byte) bool {
 	for len(b) > 0 {
 		name, rest, hasName := cutBytes(b)
 		amount, rest, hasAmount := cutNumber(rest)
 		if !hasName || !hasAmount {
-			return nil, errMalformedName
+			return false
 		}
 		unit, known := d.units[string(name)]
 		if !known {
 			unit = events.Unit(name)
 			d.units[string(unit)] = unit
 		}
-		g.Requested[unit], b = int64(amount), rest
+		to[unit], b = int64(amount), rest
 	}
-	return g, nil
+	return true
 }
 
 func (d *notDoneDecoder) group(shared []byte) (_ *notDoneGroup, err error) {

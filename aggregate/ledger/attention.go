@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -13,7 +14,9 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 	if why := e.ledger.Full(); why != "" {
 		return nil, wire.NewError(wire.CapacityExhausted, why)
 	}
-	cmd := aggregate.RetryByOperator{Caller: c, EffectID: r.EffectID, IsPayloadGone: e.isPayloadGone(ctx, c, r.EffectID)}
+	cmd := aggregate.RetryByOperator{Caller: c, EffectID: r.EffectID, Replace: r.Replace, TaskID: r.TaskID}
+	cmd.UnchangedSince, _ = events.ParsePosition(r.UnchangedSince) // zero if it is absent
+	cmd.Payload, cmd.IsPayloadGone = e.openPayload(ctx, c, r.EffectID)
 	for {
 		o, refusal := e.do(ctx, c, cmd)
 		switch {
@@ -26,13 +29,23 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 	}
 }
 
-func (e *Endpoints) isPayloadGone(ctx context.Context, c aggregate.Caller, id events.EffectID) bool {
-	store, ok := e.payloads.(interface {
+// openPayload returns the protected payload of an effect that the caller may see. It returns nil if there is
+// none, or it cannot be read.
+func (e *Endpoints) openPayload(ctx context.Context, c aggregate.Caller, id events.EffectID) (_ *operation.Payload, isGone bool) {
+	store, canOpen := e.payloads.(interface {
+		Open(context.Context, *aggregate.Effect) (operation.Payload, error)
 		IsGone(context.Context, *aggregate.Effect) bool
 	})
 	s := e.ledger.State()
 	effect := s.Effect(id)
-	return ok && s.MaySee(c, effect) && store.IsGone(ctx, effect)
+	if !canOpen || !s.MaySee(c, effect) || effect.Prepared.PayloadRef == "" {
+		return nil, false
+	}
+	payload, err := store.Open(ctx, effect)
+	if err != nil {
+		return nil, store.IsGone(ctx, effect)
+	}
+	return &payload, false
 }
 
 func (e *Endpoints) dismiss(ctx context.Context, c aggregate.Caller, r wire.DismissRequest) (any, *wire.Error) {

@@ -37,13 +37,26 @@ func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
 	if left >= maxCommandBytes(c) {
 		return nil
 	}
-	// Pauses are allowed while the log is full, but repeated pauses must not use up the space
-	// reserved for results.
-	_, pauses := c.(aggregate.Pause)
-	if bytes, effects := estimateNewWork(t.branch, c, t.at); bytes > 0 && left < bytes+effects*admittedReserveBytes || pauses && left < -spareBytes/2 {
+	bytes, effects := estimateNewWork(t.branch, c, t.at)
+	isTooLarge := bytes > 0 && left < bytes+effects*admittedReserveBytes
+	hasUsedSpare := isRepeatableStop(c) && left < -spareBytes/2
+	if isTooLarge || hasUsedSpare {
 		return wire.NewError(wire.CapacityExhausted, "the log has reached its maximum size")
 	}
 	return nil
+}
+
+// isRepeatableStop reports whether c can stop work, and can write to the log any number of times. Such a
+// command is allowed while the log is full, but must not use up the space that is reserved for results.
+func isRepeatableStop(c aggregate.Command) bool {
+	switch c := c.(type) {
+	case aggregate.Pause, aggregate.Supersede:
+		return true
+	case aggregate.Prepare:
+		return c.Replaces != ""
+	default:
+		return false
+	}
 }
 
 // freeBytes returns the room in the log that is not reserved for accepted work.

@@ -145,7 +145,7 @@ func (o Outcome) effectView() *wire.Effect {
 		return nil
 	}
 	v := o.State.View(e, o.At)
-	v.Repeat = o.Repeat
+	v.Repeat, v.VersionKept = o.Repeat, o.VersionKept
 	if o.AdmitError != nil && v.State == wire.StatePermitted {
 		v.AdmitError = o.AdmitError
 	}

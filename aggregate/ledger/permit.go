@@ -6,6 +6,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -67,5 +68,16 @@ func decideEach(r wire.ApprovalRequest, decide func(wire.Stated, policy.Signed) 
 }
 
 func (e *Endpoints) revoke(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
-	return e.doAndReply(ctx, c, aggregate.Revoke{Caller: c, EffectID: r.EffectID, Reason: r.Reason})
+	cmd := aggregate.Revoke{Caller: c, EffectID: r.EffectID, Reason: r.Reason}
+	if index, hasIndex := e.watcher.(collectedIndex); hasIndex {
+		if collected := index.Collected(r.EffectID); collected != nil {
+			cmd.RunID, cmd.CausalID = collected.RunID, collected.CausalID
+		}
+	}
+	return e.doAndReply(ctx, c, cmd)
+}
+
+// A collectedIndex is a [watcher] that finds a collected effect by its ID, for which the state would need a scan.
+type collectedIndex interface {
+	Collected(events.EffectID) *aggregate.Causal
 }

@@ -27,7 +27,7 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	}
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()
-	o, refusal := e.submitPrepare(ctx, &cmd)
+	o, refusal := e.submitAfterResult(ctx, &cmd)
 	if refusal != nil {
 		return nil, refusal
 	}

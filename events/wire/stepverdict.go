@@ -139,3 +139,16 @@ func (v *StepVerdict) Obstacle(verb Verb, replace bool) *Obstacle {
 	}
 	return nil
 }
+
+// WhyNotReplace explains why `effect.retry` with `replace` would be refused, or returns "". A waiting attempt
+// that would not change is then decided as without `replace`. v may be nil.
+func (v *StepVerdict) WhyNotReplace() string {
+	o := v.Obstacle(EffectRetry, true)
+	if o == nil {
+		return ""
+	}
+	if o.UnlessTask && v.Remedy(EffectRetry, false) != nil {
+		return ""
+	}
+	return o.Why
+}

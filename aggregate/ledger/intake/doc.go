@@ -32,6 +32,8 @@
 //	    is accepted. That is recorded before the request is removed from the queue.
 //	I13 If the stream's replicas stop, the leader moves the requests to a new stream, with
 //	    their order and their times. The package internal/repair has the invariants of that.
+//	I14 A correction stops the old request before it is denied, and while it or an earlier request
+//	    of its principal waits. That changes neither the order of decisions nor the queue.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

@@ -28,6 +28,9 @@ type Intake struct {
 	calls chan struct{} // semaphore for the workers' JetStream API calls
 
 	indexes *indexes
+
+	stops       superseder // nil if the ledger is not one
+	stopCursors sync.Map   // aggregate.Caller → *stopCursor, while the principal has a worker
 }
 
 // maxConcurrentCalls limits the concurrent API calls of all workers, because the server's API queue
@@ -38,7 +41,8 @@ const maxConcurrentCalls = 2 * maxBatchRequests
 // exist or is misconfigured, processing is disabled, and [Intake.Off] reports why.
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	reader := &streamReader{js: js, calls: make(chan struct{}, maxConcurrentCalls)}
-	return &Intake{js: js, ledger: inBatches(l), denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls), config: c,
+	stops, _ := l.(superseder)
+	return &Intake{js: js, ledger: inBatches(l), stops: stops, denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls), config: c,
 		stream: beside.Attach(ctx, js, c.RequestStream(), log), indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
 }
 
@@ -196,6 +200,7 @@ func (p *workerPool) tryRemoveWorker(c aggregate.Caller) bool {
 		return false
 	}
 	delete(p.recheck, c)
+	p.stopCursors.Delete(c)
 	return true
 }
 

@@ -20,9 +20,10 @@ type openDenials struct {
 
 // An openKey is shared by the denials that count as one.
 type openKey struct {
-	step     stepKey
-	isChange bool   // the request asked for something else than the step's effect does
-	request  uint64 // set only if the request names no step
+	step         stepKey
+	isChange     bool   // the request asked for something else than the step's effect does
+	isCorrection bool   // it had `replaces`
+	request      uint64 // set only if the request names no step
 }
 
 type openDenial struct {
@@ -34,7 +35,7 @@ func namesStep(d *wire.Denial) bool { return d.RunID != "" && d.CausalID != "" }
 
 func newOpenKey(d *wire.Denial) openKey {
 	k := openKey{step: newStepKey(aggregate.Caller{Tenant: d.Tenant, Principal: d.Principal}, d.RunID, d.CausalID),
-		isChange: d.Code == wire.BindingMismatch || d.Replaces != ""}
+		isChange: d.Code == wire.BindingMismatch || d.Replaces != "", isCorrection: d.Replaces != ""}
 	if !namesStep(d) {
 		k.request = d.RequestSeq
 	}
@@ -55,6 +56,8 @@ func (o *openDenials) add(d *wire.Denial, seq uint64) {
 	o.byKey[k] = openDenial{d, seq}
 }
 
+// accept closes a step's denied change. A denied correction stays open, because the accepted request may be
+// a copy of the one that it was to correct.
 func (o *openDenials) accept(step stepKey) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -162,26 +163,46 @@ func (w *worker) callAPI(ctx context.Context, f func(context.Context) error) err
 func (w *worker) resolve(ctx context.Context, r *request) (events.OperationName, error) {
 	for n, refusal := 0, r.refusal; refusal != nil; n++ {
 		if !isTransient(refusal.Code) {
-			err := w.denials.put(ctx, newRequestDenial(w.denials.now(), w.caller, refusal, r.body, r.Since, r.ackedSeq))
-			if err == nil {
+			if refusal = w.deny(ctx, r, refusal); refusal == nil {
 				return "", nil
 			}
-			refusal = wire.NewError(wire.LedgerUnavailable, "cannot store the denial: "+err.Error())
 		}
-		if n == 0 {
+		if n == 0 && refusal.Code != wire.WaitTimeout {
 			w.log.Warn("the ledger cannot process a queued request yet; retrying", "principal", w.caller.Actor(), "request", r.seq, "code", refusal.Code, "message", refusal.Message)
 		}
-		// While the ledger is paused, cap the backoff so that the worker notices a resume within a
-		// second.
-		if refusal.Code == wire.Paused {
+		// Cap the backoff so that the worker notices a resume, a result or a new correction within a second.
+		if !isUnavailable(refusal.Code) {
 			n = min(n, 4)
 		}
-		if err := backoff(ctx, n); err != nil {
+		if err := w.awaitNextTry(ctx, refusal, n); err != nil {
 			return "", err
 		}
 		refusal = w.acceptAlone(ctx, r)
 	}
 	return r.Request.Operation, w.recordAcceptance(ctx, r.step)
+}
+
+// deny makes a final refusal durable, or returns the temporary reason why it cannot. The ledger may not have
+// seen the request, so a correction first stops the old one.
+func (w *worker) deny(ctx context.Context, r *request, refusal *wire.Error) *wire.Error {
+	if failure := w.logStop(ctx, r); failure != nil {
+		return failure
+	}
+	if err := w.denials.put(ctx, newRequestDenial(w.denials.now(), w.caller, refusal, r.body, r.Since, r.ackedSeq)); err != nil {
+		return wire.NewError(wire.LedgerUnavailable, "cannot store the denial: "+err.Error())
+	}
+	return nil
+}
+
+// awaitNextTry passes the time after the nth temporary refusal of a request, by reading ahead or by sleeping.
+func (w *worker) awaitNextTry(ctx context.Context, refusal *wire.Error, n int) error {
+	if w.canLogStops() && !isUnavailable(refusal.Code) {
+		// After an error, the next round continues where this one stopped.
+		if hasMore, _ := w.logStops(ctx, math.MaxUint64, batchesPerReadAhead); hasMore {
+			return nil
+		}
+	}
+	return backoff(ctx, n)
 }
 
 // acceptAlone submits one request to the ledger, and returns its refusal.
@@ -210,10 +231,16 @@ func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Erro
 // retried. All other refusals are final.
 func isTransient(c wire.Code) bool {
 	switch c {
-	case wire.LedgerUnavailable, wire.CommitUnknown, wire.ClockUntrusted, wire.LedgerUntrusted,
-		// The codes above mean that the ledger cannot decide the request right now.
-		// The codes below mean that the request did not create an effect.
-		wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted:
+	case wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted, wire.WaitTimeout: // the request did not create an effect
+		return true
+	}
+	return isUnavailable(c)
+}
+
+// isUnavailable reports whether a code means that the ledger cannot decide any request right now.
+func isUnavailable(c wire.Code) bool {
+	switch c {
+	case wire.LedgerUnavailable, wire.CommitUnknown, wire.ClockUntrusted, wire.LedgerUntrusted:
 		return true
 	}
 	return false

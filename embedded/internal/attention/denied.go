@@ -37,6 +37,9 @@ func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 	if step == nil || step.Principal != d.Principal {
 		return true
 	}
+	if d.Replaces != "" && s.HasOutlived(step, d.Time) {
+		return false
+	}
 	if outdated := cmp.Or(d.LatestAttempt, d.Replaces); outdated != "" {
 		return !s.HasSuperseded(step, outdated)
 	}

@@ -1,0 +1,125 @@
+package intake
+
+import (
+	"context"
+	"math"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file lets a queued correction stop the old request before the correction is decided (invariant I14).
+
+// A superseder is an acceptor that can log such stops, like [ledger.Endpoints].
+type superseder interface {
+	CanSupersede() bool
+	Supersede(ctx context.Context, c aggregate.Caller, r ledger.QueuedRequest) *wire.Error
+}
+
+var _ superseder = (*ledger.Endpoints)(nil)
+
+// A stopCursor is how far the stops of one principal's queue have been logged.
+type stopCursor struct {
+	turn    chan struct{} // held while reading
+	through uint64
+}
+
+// batchesPerReadAhead limits how long a waiting request is not tried again.
+const batchesPerReadAhead = 16
+
+func (i *Intake) canLogStops() bool { return i.stops != nil && i.stops.CanSupersede() }
+
+// LogStops returns when the corrections that are now in a tenant's queues have stopped their old requests. If
+// ctx ends first, the next call continues where this one ended.
+func (i *Intake) LogStops(ctx context.Context, tenant events.Tenant) error {
+	if !i.canLogStops() || i.Off() != "" {
+		return nil
+	}
+	_, state, err := i.listWaitingSubjects(ctx)
+	if err != nil {
+		return err
+	}
+	for subject := range state.Subjects {
+		c, isValid := callerFromSubject(subject)
+		if !isValid || c.Tenant != tenant {
+			continue
+		}
+		if _, err := (&worker{Intake: i, caller: c}).logStops(ctx, state.LastSeq, math.MaxInt); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// logStops reads the principal's undecided requests up to the sequence number `last`, and logs their stops. It
+// reports whether it has ended early, after the given number of batches.
+func (w *worker) logStops(ctx context.Context, last uint64, batches int) (hasMore bool, _ error) {
+	known, _ := w.stopCursors.LoadOrStore(w.caller, &stopCursor{turn: make(chan struct{}, 1)})
+	cursor := known.(*stopCursor)
+	select {
+	case cursor.turn <- struct{}{}:
+		defer func() { <-cursor.turn }()
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+	cursor.through = max(cursor.through, w.decided)
+	for plan := firstPlan(cursor.through); cursor.through < last; batches-- {
+		if batches == 0 {
+			return true, nil
+		}
+		batch, err := w.readBatch(ctx, plan)
+		if len(batch) == 0 {
+			return false, err
+		}
+		for _, r := range batch {
+			if refusal := w.logStop(ctx, r); refusal != nil {
+				return false, refusal
+			}
+			cursor.through = r.seq
+		}
+		plan = plan.following(batch)
+	}
+	return false, nil
+}
+
+// logStop logs the stop of one request, if it is a correction. It returns only a refusal that is temporary.
+func (w *worker) logStop(ctx context.Context, r *request) *wire.Error {
+	correction := r.QueuedRequest
+	if r.isMalformed {
+		correction.Request = parseCorrection(r.body)
+	}
+	if correction.Request.Replaces == "" || !w.canLogStops() {
+		return nil
+	}
+	if refusal := w.stops.Supersede(ctx, w.caller, correction); refusal != nil && isTransient(refusal.Code) {
+		return refusal
+	}
+	return nil
+}
+
+// parseCorrection returns the members of a malformed request that a stop needs, or the zero value.
+func parseCorrection(body []byte) (r wire.SubmitRequest) {
+	run, step := parseStep(body)
+	if run == "" || step == "" {
+		return r
+	}
+	var members struct {
+		Operation any            `json:"operation"`
+		Payload   jsontext.Value `json:"payload"`
+		Replaces  any            `json:"replaces"`
+	}
+	_ = json.Unmarshal(body, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) // as in parseStep
+	r.RunID, r.CausalID, r.Replaces = &run, &step, events.EffectID(validID(members.Replaces))
+	payload, err := events.Canonicalize(events.Raw(members.Payload))
+	if err != nil {
+		r.Payload = body // it equals no earlier payload
+		return r
+	}
+	r.Operation, r.Payload = events.OperationName(validID(members.Operation)), payload
+	return r
+}

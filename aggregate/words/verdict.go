@@ -1,0 +1,173 @@
+package words
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file puts a step's verdict into words. It never chooses a remedy.
+
+var fates = map[wire.Fate]string{
+	wire.FateDone:       "done",
+	wire.FateAccepted:   "accepted by the service, and can still fail",
+	wire.FateUnderway:   "underway",
+	wire.FateUnknown:    "may have happened, or partly happened",
+	wire.FateNotDone:    "not done",
+	wire.FateSuperseded: "not done, and stopped by a correction that has not been applied",
+	wire.FateUndone:     "undone",
+	wire.FateStopped:    "not done, and decided against",
+}
+
+// Fate describes the step of x as a whole, and names its latest attempt if that is another one. It returns ""
+// if the node is too old to report a fate.
+func Fate(x *wire.Effect) string {
+	text, v := cmp.Or(fates[x.Fate], string(x.Fate)), x.Verdict
+	if v == nil {
+		return text
+	}
+	if v.Superseded != nil && x.Fate != wire.FateSuperseded {
+		text += ", but its correction came too late"
+	}
+	switch {
+	case v.Latest != x.EffectID:
+		text += fmt.Sprintf("; the latest attempt is number %d, effect %s", v.Attempts, v.Latest)
+	case v.Attempts > 1:
+		text += fmt.Sprintf("; this is the latest of %d attempts", v.Attempts)
+	}
+	return text
+}
+
+var risks = map[wire.Risk]string{
+	wire.RiskFinalAnswer:   "the producer was given a final answer, and may have done the work in another way",
+	wire.RiskNoBusinessKey: "without a business key, " + KeylessWarning,
+	wire.RiskGap: "the step is older than a gap in the ledger's history, which may hold a correction, a revocation or a payment " +
+		"under another name; check the service's records first",
+	wire.RiskTokenRemoved: "the node stopped retrying, because the token with which the step was requested has been removed; " +
+		"check that the request is genuine",
+	wire.RiskOverwrite:    "the request is an unconditional write, which may overwrite a newer one",
+	wire.RiskNewApproval:  "the new attempt needs new approvals",
+	wire.RiskOlderVersion: "the new attempt keeps its version of the operation, although a newer one exists",
+}
+
+// Risk describes a risk in a sentence that starts in lower case.
+func Risk(r wire.Risk) string { return cmp.Or(risks[r], string(r)) }
+
+var prerequisites = map[wire.Prerequisite]string{
+	wire.AfterResume:     "the pause is lifted",
+	wire.AfterPolicy:     "the policy allows it again",
+	wire.AfterRoom:       "the task's budgets and limits have room (effectd task amend)",
+	wire.AfterTask:       "the producer holds another open task",
+	wire.AfterAllow:      "the owner has allowed the operation after the gap (effectd ledger confirm-place --allow)",
+	wire.AfterRepair:     "the cause of the failures is fixed",
+	wire.AfterProof:      "the service's records show that nothing was done or charged",
+	wire.AfterCorrection: "it has the corrected payload",
+}
+
+// Prerequisites returns a clause such as "once the policy allows it again", or "" if r needs nothing.
+func Prerequisites(r wire.Remedy) string {
+	var all []string
+	for _, p := range r.After {
+		text := cmp.Or(prerequisites[p], string(p))
+		if p == wire.AfterResume && r.Pause != nil {
+			text += " (" + ResumeCommand(*r.Pause) + ")"
+		}
+		all = append(all, text)
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return "once " + strings.Join(all, " and ")
+}
+
+// RemedyPurpose describes what a remedy achieves, in a phrase that can follow "an operator can".
+func RemedyPurpose(r wire.Remedy) string {
+	switch {
+	case r.Verb == wire.EffectRetry && r.Version != 0:
+		return "request it again under version " + strconv.FormatInt(r.Version, 10)
+	case r.Verb == wire.EffectRetry && r.Replace:
+		return "request it again"
+	case r.Verb == wire.EffectSubmit && r.Replace:
+		return "replace it"
+	case r.Verb == wire.EffectSubmit && r.Retry:
+		return "retry it"
+	case r.ReleaseKey:
+		return "record that it does not stand, which allows it again"
+	case r.Method == events.MethodResubmitSameKey:
+		return "resend the request with the same key"
+	}
+	return cmp.Or(purposes[r.Verb], "use "+string(r.Verb))
+}
+
+var purposes = map[wire.Verb]string{
+	wire.EffectRetry:       "send it",
+	wire.EffectSubmit:      "submit the same request",
+	wire.EffectBegin:       "call the function again with the same key",
+	wire.EffectReconcile:   "query the service",
+	wire.EffectSettle:      "record the proven outcome",
+	wire.EffectAcknowledge: "accept it as it stands",
+	wire.EffectCorrect:     "correct its cost",
+	wire.EffectDismiss:     "silence it, which does not stop anyone from continuing it",
+	wire.PermitRevoke:      "close it permanently, for example after it was done by hand",
+	wire.PermitApprove:     "decide it",
+	wire.LedgerResume:      "let it be sent",
+}
+
+// RemedyCommand returns the command line of a remedy, or "" if it has none. `target` selects the work, already
+// quoted: an effect ID or flags for an operator, and the flags that name the step for a producer. Words in
+// capitals are placeholders.
+func RemedyCommand(r wire.Remedy, target string) string {
+	if r.Verb == wire.LedgerResume && r.Pause != nil {
+		return ResumeCommand(*r.Pause)
+	}
+	command, isKnown := commands[r.Verb]
+	if !isKnown {
+		return ""
+	}
+	parts := []string{"effectd", command.name, target}
+	switch {
+	case r.Retry:
+		parts = append(parts, "--retry")
+	case r.Replace:
+		parts = append(parts, "--replace")
+	case r.ReleaseKey:
+		parts = append(parts, "--release-key")
+	case r.Method == events.MethodResubmitSameKey:
+		parts = append(parts, "--method "+string(r.Method))
+	}
+	if r.Verb == wire.EffectRetry && slices.Contains(r.After, wire.AfterTask) {
+		parts = append(parts, "--to-task TASK")
+	}
+	return strings.TrimSpace(strings.Join(append(parts, command.required), " "))
+}
+
+var commands = map[wire.Verb]struct{ name, required string }{
+	wire.EffectRetry:       {"retry", ""},
+	wire.EffectSubmit:      {"submit", ""},
+	wire.EffectReconcile:   {"reconcile", ""},
+	wire.EffectSettle:      {"settle", ""},
+	wire.EffectAcknowledge: {"acknowledge", ""},
+	wire.EffectCorrect:     {"correct", "--source TEXT --reference TEXT"},
+	wire.EffectDismiss:     {"dismiss", "--reason TEXT"},
+	wire.PermitRevoke:      {"revoke", ""},
+	wire.PermitApprove:     {"approve", ""},
+}
+
+var roles = map[events.Role]string{events.RoleOperator: "an operator", events.RoleProducer: "its producer", events.RoleApprover: "an approver"}
+
+// Remedy describes a remedy in a sentence that starts in lower case. `target` is as in [RemedyCommand].
+func Remedy(r wire.Remedy, target string) string {
+	text := cmp.Or(roles[r.Who], string(r.Who)) + " can " + RemedyPurpose(r)
+	if first := Prerequisites(r); first != "" {
+		text = first + ", " + text
+	}
+	if command := RemedyCommand(r, target); command != "" {
+		text += ": " + command
+	}
+	return text
+}
