@@ -42,8 +42,8 @@ func wantSavedDigest(t *testing.T, dir string, flags ...string) {
 		want(t, 0).wantStdout(t, "state digest "+string(report.Digest), "Every rule holds.")
 }
 
-// readFormat5Effects returns a saved list of effects, without `dropped`, which depends on the time.
-func readFormat5Effects(t *testing.T, file string, want int) []map[string]any {
+// readSavedEffects returns a saved list of effects, without `dropped`, which depends on the time.
+func readSavedEffects(t *testing.T, file string, want int) []map[string]any {
 	t.Helper()
 	var saved struct {
 		Items []map[string]any `json:"items"`
@@ -82,13 +82,13 @@ func checkFormat5Ledger(t *testing.T, dir string) {
 		t.Errorf("format %d, trusted %t, want format %d, trusted", s.Format, s.Trusted, events.NewestLogFormat)
 	}
 	stepOf := func(x map[string]any) string { return x["run_id"].(string) + "/" + x["causal_id"].(string) }
-	for _, was := range readFormat5Effects(t, filepath.Join(dir, "effects.json"), 36) {
+	for _, was := range readSavedEffects(t, filepath.Join(dir, "effects.json"), 36) {
 		id := was["effect_id"].(string)
 		wantSubset(t, stepOf(was), was, decodeMap(t, do("get", "--json", id)))
 		do("verify", "--passport", writeTempFile(t, "passport.json", do("export", "--effect", id).want(t, 0).out)).want(t, 0)
 	}
-	notDone := readFormat5Effects(t, writeTempFile(t, "listed.json", do("list", "--not-done", "--json").out), 20)
-	for i, was := range readFormat5Effects(t, filepath.Join(dir, "not-done.json"), 20) {
+	notDone := readSavedEffects(t, writeTempFile(t, "listed.json", do("list", "--not-done", "--json").out), 20)
+	for i, was := range readSavedEffects(t, filepath.Join(dir, "not-done.json"), 20) {
 		wantSubset(t, "not done: "+stepOf(was), was, notDone[i])
 	}
 	for file, command := range map[string][]string{"office.json": {"task", "get", "office"}, "report.json": {"report", "--by", "task"},
@@ -127,7 +127,12 @@ func checkFormat5Ledger(t *testing.T, dir string) {
 // A backup made by version 0.5.0 and the root key are enough to restore the ledger.
 func TestFormat5BackupRestores(t *testing.T) {
 	t.Parallel()
-	dir := unpackFixture(t, "format5.tgz")
+	checkBackupRestores(t, "format5.tgz")
+}
+
+// checkBackupRestores restores the backup of a fixture in which the step pay/paid has succeeded.
+func checkBackupRestores(t *testing.T, fixture string) {
+	dir := unpackFixture(t, fixture)
 	fresh, rooted := filepath.Join(dir, "new"), withRootKey(format4RootKey)
 	do := func(args ...string) cmdResult {
 		t.Helper()
