@@ -32,14 +32,18 @@ import (
 )
 
 // A release is a published version of effectd.
-type release struct{ version, commit string }
+type release struct {
+	version, commit string
+	format          int // the newest log format that it supports
+}
 
 var (
-	release1 = release{"0.1.0", "4532134"}
-	release2 = release{"0.2.0", "8d4fe57"}
-	release3 = release{"0.3.0", "fa03ee6f"}
-	release4 = release{"0.4.0", "4694e53b"}
-	release5 = release{"0.5.0", "1d85ec12"}
+	release1 = release{"0.1.0", "4532134", 1}
+	release2 = release{"0.2.0", "8d4fe57", 2}
+	release3 = release{"0.3.0", "fa03ee6f", 3}
+	release4 = release{"0.4.0", "4694e53b", 4}
+	release5 = release{"0.5.0", "1d85ec12", 5}
+	release6 = release{"0.6.0", "bd5ffd48", 6}
 )
 
 // extract returns a directory with the release's source, which it reads from the repository's history.
@@ -156,10 +160,10 @@ func (c *chargeSubmitter) awaitProgress(when string) {
 // and upgraded again, one at a time and under load. Finally, the log format is upgraded.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
-	for _, r := range []release{release1, release2, release3, release4, release5} {
+	for _, r := range []release{release1, release2, release3, release4, release5, release6} {
 		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
 		// machine stalls even briefly.
-		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t)) })
+		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t), r.format) })
 	}
 }
 
@@ -168,12 +172,12 @@ func TestRollingUpgrade(t *testing.T) {
 func TestRollingReplacement(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	replaceNodes(t, effectdBinaryPath(t))
+	replaceNodes(t, effectdBinaryPath(t), events.NewestLogFormat)
 }
 
 // replaceNodes performs a rolling replacement of nodes that initially run the binary at the path
-// `before`.
-func replaceNodes(t *testing.T, before string) {
+// `before`, which creates ledgers in the given log format.
+func replaceNodes(t *testing.T, before string, format int) {
 	requireNATSServer(t)
 	var mu sync.Mutex
 	sent := map[string]int{}
@@ -268,8 +272,7 @@ func replaceNodes(t *testing.T, before string) {
 		c.phase.Add(1)
 		c.awaitProgress(step.when)
 	}
-	isSinceRelease4 := strings.HasSuffix(before, release4.version) || strings.HasSuffix(before, release5.version)
-	if isSinceRelease4 {
+	if format >= release4.format && format < events.NewestLogFormat {
 		c.phase.Add(1)
 		run(1, before)
 		do("ledger", "upgrade").want(t, 1).wantStderr(t, "node-1", "older version")
@@ -285,14 +288,14 @@ func replaceNodes(t *testing.T, before string) {
 	// No version before 0.4.0 can read a soft limit that names its approvers.
 	guarded := wire.TaskOpenRequest{TaskID: "guarded", ExpiresInMS: time.Hour.Milliseconds(), Budgets: events.Amounts{"usd_cents": 100},
 		Limits: []events.TaskLimit{{Unit: "usd_cents", Max: 10, Window: "day", Over: events.OverApproval, Approvals: 2}}}
-	if before != effectdBinaryPath(t) && !isSinceRelease4 {
+	if format < release4.format {
 		var refusal *wire.Error
 		if _, err := operator.TaskOpen(t.Context(), guarded); !errors.As(err, &refusal) || refusal.Code != wire.Unsupported || !strings.Contains(refusal.Message, "effectd ledger upgrade") {
 			t.Errorf("before the upgrade: error = %v, want unsupported and a hint to upgrade", err)
 		}
 	}
-	if s, err := operator.Status(t.Context()); err != nil || (s.Format == events.NewestLogFormat) != (before == effectdBinaryPath(t)) {
-		t.Errorf("before the upgrade: log format = %d (%v), want the format in which the ledger was created", s.Format, err)
+	if s, err := operator.Status(t.Context()); err != nil || max(s.Format, 1) != format {
+		t.Errorf("before the upgrade: log format = %d (%v), want %d, in which the ledger was created", s.Format, err, format)
 	}
 	if reply := decodeJSON[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
 		t.Errorf("upgraded to log format %d", reply.Format)
@@ -461,11 +464,11 @@ func TestNewerFileFormatIsNotReportedAsCorruption(t *testing.T) {
 	}
 }
 
-// The TypeScript and Python clients of the two newest releases pass their own tests against this node.
+// The TypeScript and Python clients of the releases since 0.4.0 pass their own tests against this node.
 func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release4, release5} {
+	for _, r := range []release{release4, release5, release6} {
 		t.Run(r.version, r.runClientTests)
 	}
 }
@@ -482,12 +485,18 @@ func (r release) runClientTests(t *testing.T) {
 	})
 }
 
-// The command line of the newest release, and so its Go client, pays once if it follows this node's
+// The command line of a release, and so its Go client, pays once if it follows this node's
 // advice after an approval has expired.
 func TestReleasedCommandLineRetriesExpiredApprovalOnce(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	program := release5.build(t)
+	for _, r := range []release{release5, release6} {
+		t.Run(r.version, r.retryExpiredApproval)
+	}
+}
+
+func (r release) retryExpiredApproval(t *testing.T) {
+	program := r.build(t)
 	dir, service := startAgentLedger(t)
 	old := func(args ...string) cmdResult {
 		t.Helper()
@@ -508,5 +517,27 @@ func TestReleasedCommandLineRetriesExpiredApprovalOnce(t *testing.T) {
 	}
 	if n, _ := service.Charges(); n != 1 {
 		t.Errorf("%d charges, want 1", n)
+	}
+}
+
+// The `once` of version 0.6.0 and the current one share their keys, whichever runs first.
+func TestReleasedOnceSharesKeysWithThisVersion(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	programs := []string{release6.build(t), effectdBinaryPath(t)}
+	dir := newLedgerDir(t)
+	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\nadapter: {kind: caller}\n")
+	serve(t, dir)
+	effectd(t, "task", "open", "default", "--holder", "producer", "--data", dir).want(t, 0)
+	for i, first := range programs {
+		for _, c := range []struct{ code, repeatCode, runs int }{{0, 0, 1}, {1, 3, 1}, {7, 7, 2}} {
+			key, file := fmt.Sprint(i, "-", c.code), filepath.Join(t.TempDir(), "performed")
+			args := []string{"once", "job", key, "--data", dir, "--nothing-done", "7", "--", "sh", "-c", `echo >> "$0"; exit $1`, file, fmt.Sprint(c.code)}
+			runChildProgram(t, first, args...).want(t, c.code)
+			runChildProgram(t, programs[1-i], args...).want(t, c.repeatCode)
+			if got := strings.Count(readFile(t, file), "\n"); got != c.runs {
+				t.Errorf("key %s: the program ran %d times, want %d", key, got, c.runs)
+			}
+		}
 	}
 }

@@ -107,7 +107,7 @@ func TestEveryStateHasOneVerdictAndAWayOut(t *testing.T) {
 func TestStatesThatTheLastReleaseLeft(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	checkLedgerStates(t, release5.build(t))
+	checkLedgerStates(t, release6.build(t))
 }
 
 func checkLedgerStates(t *testing.T, program string) {
