@@ -179,7 +179,12 @@ func TestTypeScriptClientEndToEnd(t *testing.T) {
 func TestTypeScriptOnceAgainstDev(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	client, project := setUpNodeJSProject(t), invocation{dir: t.TempDir()}
+	runTypeScriptOnceTests(t, setUpNodeJSProject(t))
+}
+
+// runTypeScriptOnceTests starts `effectd dev`, and runs a client's tests of `once` against it.
+func runTypeScriptOnceTests(t *testing.T, client string) {
+	project := invocation{dir: t.TempDir()}
 	project.start(t, "dev", "--console", "127.0.0.1:0")
 	runNodeJSTests(t, client, []string{"EFFECTD_TEST_DEV=" + filepath.Join(project.dir, cli.DefaultDataDir)}, "test/oncenode.test.js")
 }

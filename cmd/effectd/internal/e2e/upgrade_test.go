@@ -482,6 +482,9 @@ func (r release) runClientTests(t *testing.T) {
 			t.Fatal(err)
 		}
 		runTypeScriptNodeTests(t, filepath.Join(clients, "typescript"))
+		if r.format >= release6.format { // earlier clients have no `once`
+			runTypeScriptOnceTests(t, filepath.Join(clients, "typescript"))
+		}
 	})
 }
 
