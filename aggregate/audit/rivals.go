@@ -132,7 +132,7 @@ func (a *Audit) moveAdoptedKeys(e *effectRecord, cause keyCause, isNewDoubt bool
 	}
 	var keys []string
 	for attempt := range a.attemptsUpTo(e) {
-		wasSent := attempt == e || attempt.Claim != nil
+		wasSent := attempt.Claim != nil || attempt.Lost
 		key := a.newestKey(attempt)
 		if wasSent && attempt.link().KeyChanges == e.link().KeyChanges && key != "" && key != e.Prepared.Binding.BusinessKey {
 			keys = append(keys, key)
