@@ -77,6 +77,7 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	}
 	a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "the claim was granted by an actor other than the ledger")
 	a.checkAuthority(e)
+	a.check(ruleAuthority, !a.hasLostToken(e), Unauthorized, "the ledger's attempt was claimed after the request's token had been removed")
 	a.checkNotPaused(e, "claimed")
 	a.checkClaimDuringHold(e)
 	a.check(ruleAuthority, e.NotBefore <= a.now, PauseIgnored, "the attempt was claimed before its delay had passed")

@@ -135,6 +135,7 @@ func (a *Audit) Next(d Digested) {
 		a.checkEvent(ev, &d.sums[i])
 		a.checkAutomaticPauseRecorded(e, i)
 		a.checkLedgerRetryAdmitted(e, i)
+		a.checkSequel(e, i)
 		apply(i)
 	}
 	folded()

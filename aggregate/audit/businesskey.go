@@ -200,6 +200,8 @@ func (a *Audit) auditBusinessKey(ev *events.Event, e *effectRecord) {
 	if e.Prepared.Binding.BusinessKey != "" {
 		a.auditTwin(ev, e)
 		a.moveKey(e, cause)
+	} else if e.Reopened {
+		a.movePhase(e, cause)
 	}
 	a.moveAdoptedKeys(e, cause, isNewDoubt)
 }

@@ -29,7 +29,9 @@ func (a *Audit) checkCallEvent(ev *events.Event, e *effectRecord) {
 		}
 		return
 	}
-	a.noteCallEvent(e)
+	if isAboutStep := ev.Type == events.TypeStepEnded || ev.Type == events.TypeStepReopened; !isAboutStep || a.head.Format < 7 {
+		a.noteCallEvent(e)
+	}
 	switch d := ev.Data.(type) {
 	case events.Admitted:
 		a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the call was admitted by an actor other than its producer")

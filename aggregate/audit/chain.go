@@ -20,9 +20,11 @@ type head struct {
 	// IDs contains the event IDs that have been seen in the current millisecond.
 	IDs map[events.EventID]bool `json:"ids"`
 	// Gaps is the number of gaps in the ledger's history so far.
-	Gaps  int                           `json:"gaps,omitzero"`
-	IDsOf uint64                        `json:"ids_of"`
-	Nodes map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
+	Gaps int `json:"gaps,omitzero"`
+	// GapsBeforeFormat7 is the number of those that are older than the upgrade to log format 7.
+	GapsBeforeFormat7 int                           `json:"gaps_before_format7,omitzero"`
+	IDsOf             uint64                        `json:"ids_of"`
+	Nodes             map[string]events.Incarnation `json:"nodes"` // latest incarnation of each node
 
 	Clock       confirmedClock `json:"clock,omitzero"`
 	HasSentKeys bool           `json:"has_sent_keys,omitzero"` // the log has an already-sent event

@@ -15,6 +15,7 @@ func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corre
 	}
 	u, _ := a.checkOperator(ev, e, policy.ActionCorrect)
 	a.checkCorrectionStatement(ev, e, d, ruleAuthority, a.signingKeys(u, d.PublicKey))
+	a.noteRelease(e, d)
 	valid := true
 	for unit, amount := range d.Cost {
 		_, bounded := e.Prepared.Binding.MaxCost[unit]

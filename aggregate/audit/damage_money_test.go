@@ -243,7 +243,7 @@ func TestAuditDetectsLostAuthority(t *testing.T) {
 		{"a step is withdrawn by another producer", audit.ReasonUnfounded, "withdrawn", func(p *payouts) (*tamperedLog, events.Position) {
 			return p.force(rehearsal.Other.Actor(), p.send(p.submit("a"), 429, ""), events.StepEnded{By: rehearsal.Other.Actor(), Reason: events.ReasonWithdrawn})
 		}},
-		{"a paid step is ended", audit.IllegalTransition, "could not be retried", func(p *payouts) (*tamperedLog, events.Position) {
+		{"a paid step is ended", audit.IllegalTransition, "cannot be ended", func(p *payouts) (*tamperedLog, events.Position) {
 			operator := rehearsal.Operator.Actor()
 			return p.force(operator, p.send(p.submit("a"), 201, paidBody), events.StepEnded{By: operator, Reason: events.ReasonRevoked})
 		}},

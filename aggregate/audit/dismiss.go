@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// checkDismissed checks that an operator gave up an effect that has ended or is permitted, and has no open
+// checkDismissed checks that an operator gave up an effect that is not on its way, and has no open
 // alarm. It does not check the cause, on which no other event depends.
 func (a *Audit) checkDismissed(ev *events.Event) {
 	e, w := a.effects.get(string(ev.EffectID)), a.warnings.get(string(ev.EffectID))
@@ -22,6 +22,9 @@ func (a *Audit) checkDismissed(ev *events.Event) {
 	}
 	a.checkCommonFields(ev, e)
 	a.checkTransition(ev, e)
+	isCorrectionLeft := e.Acked && e.isStopped()
+	a.check(ruleTransitions, e.Stage != stageUnknown || isCorrectionLeft, IllegalTransition,
+		"an unknown effect can be dismissed only if it is acknowledged and superseded")
 	a.check(ruleTransitions, !e.Alarm, IllegalTransition, "the effect was dismissed with an open contradiction")
 	a.check(ruleTransitions, !e.Retried || e.Corrections > 0, IllegalTransition, "the dismissed effect is not the latest attempt of its step")
 	a.checkOverseer(ev.Actor, e, policy.ActionDismiss)

@@ -54,5 +54,7 @@
 //     program names and claim nonces;
 //   - a false report by the producer of a call, or one without the claim's secret;
 //   - UTC offsets that differ from those of the named time zone;
+//   - a false stop of a request in its producer's name, because the correction is not in the log;
+//   - a reissue that keeps its version although the newest one would do;
 //   - a false refusal for a context mismatch, because the request is not in the log.
 package audit

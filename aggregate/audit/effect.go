@@ -104,8 +104,16 @@ type effectRecord struct {
 	OtherSuccess bool `json:"other_success,omitzero"`
 	Unapplied    bool `json:"unapplied,omitzero"`
 	// InDoubt is true if later evidence or a correction has put the effect's outcome in doubt.
-	InDoubt   bool `json:"in_doubt,omitzero"`
-	StepEnded bool `json:"step_ended,omitzero"`
+	InDoubt bool `json:"in_doubt,omitzero"`
+	// StepEnded is the reason of the latest `step-ended` event, and StoppedBy the digest of its correction.
+	StepEnded events.Reason `json:"step_ended_as,omitzero"`
+	StoppedBy events.Digest `json:"stopped_by,omitzero"`
+	// DeniedLater is true if the effect ended as policy_denied after a policy had accepted it.
+	DeniedLater bool `json:"denied_later,omitzero"`
+	// Reopened is true if a correction has undone the effect since log format 7, and ZeroedEarlier if one had
+	// set its cost to zero before that.
+	Reopened      bool `json:"reopened,omitzero"`
+	ZeroedEarlier bool `json:"zeroed_earlier,omitzero"`
 	// Astray is true if the effect was open when a gap in the ledger's history occurred, and has
 	// not been marked as unknown yet.
 	Astray bool `json:"astray,omitzero"`
@@ -116,7 +124,7 @@ type effectRecord struct {
 	Incomplete bool `json:"incomplete,omitzero"`
 
 	Format int `json:"format"` // log format when the effect was prepared
-	// Gaps is the number of gaps that the ledger's history had when the effect was prepared.
+	// Gaps is the number of gaps that the ledger's history had when the effect was prepared or reopened.
 	Gaps    int           `json:"gaps,omitzero"`
 	Refused events.Reason `json:"refused,omitzero"`
 	// Resubmitted is the start of the latest resubmission that may have reached the service, or zero.
@@ -128,21 +136,22 @@ type effectRecord struct {
 	Started events.Instant `json:"started,omitzero"`
 	Retried bool           `json:"retried,omitzero"` // true if the step has a later attempt
 
-	Retries     int  `json:"retries,omitzero"` // number of earlier attempts with the same request
-	StepRevoked bool `json:"step_revoked,omitzero"`
-	ReliedOn    bool `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
+	Retries  int  `json:"retries,omitzero"`   // number of earlier attempts with the same request
+	ReliedOn bool `json:"relied_on,omitzero"` // an effect that relies on this one has been claimed
 	// EndedIn is the entry that refused the effect or gave it a final outcome.
 	EndedIn       uint64   `json:"ended_in,omitzero"`
 	EndedInFormat int      `json:"ended_in_format,omitzero"`
 	AdoptedKeys   []string `json:"adopted_keys,omitempty"` // see [Audit.moveAdoptedKeys]
 
-	// BackoffMS is the delay of the ledger's own retry if the service requests none, and NotBefore the end
-	// of its actual delay.
-	BackoffMS int64          `json:"backoff_ms,omitzero"`
+	// LedgerRetries counts the ledger's attempts, up to this one, since a user last requested one.
+	// UserLifetimeNS is the lifetime of that user's attempt.
+	LedgerRetries  int   `json:"ledger_retries,omitzero"`
+	UserLifetimeNS int64 `json:"user_lifetime_ns,omitzero"`
+	// NotBefore is the end of the attempt's delay.
 	NotBefore events.Instant `json:"not_before,omitzero"`
 
 	// The fields from LastEvent to Collected are set only for a call.
-	LastEvent  events.Instant  `json:"last_event,omitzero"`   // a dismissal does not count
+	LastEvent  events.Instant  `json:"last_event,omitzero"`   // not counting those about its step
 	UsedNonces []events.Digest `json:"used_nonces,omitempty"` // of the step's earlier claims
 	WasUnknown bool            `json:"was_unknown,omitzero"`
 	SendEnded  bool            `json:"send_ended,omitzero"`
@@ -224,7 +233,8 @@ var transitions = map[events.Type]struct {
 	events.TypeCorroborated:     {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeRetained:         {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeStepEnded:        {[]stage{stageDispatched, stageUnknown, stageSettled, stageRefused}, stageUnchanged, ""},
-	events.TypeDismissed:        {[]stage{stagePermitted, stageSettled, stageRefused}, stageUnchanged, ""},
+	events.TypeStepReopened:     {[]stage{stageSettled, stageRefused}, stageUnchanged, ""},
+	events.TypeDismissed:        {[]stage{stagePermitted, stageUnknown, stageSettled, stageRefused}, stageUnchanged, ""},
 }
 
 // advance moves the effect to the stage that follows an event of type t.
@@ -318,6 +328,8 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		a.checkRetained(e, d)
 	case events.StepEnded:
 		a.checkStepEnded(ev, e, d)
+	case events.StepReopened:
+		a.checkStepReopened(ev, e, d)
 	default:
 		// The remaining events either do not belong to a single effect or need only the transition
 		// check above.

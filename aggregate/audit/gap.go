@@ -16,6 +16,8 @@ func (a *Audit) markEffectsOpenAtGap() {
 	}
 }
 
+func (a *Audit) precedesGap(e *effectRecord) bool { return e.Gaps != a.head.Gaps }
+
 // needsAmendment reports whether the effect could have been admitted by another copy of the ledger
 // only if that copy had first amended the effect's task. In log format 3 and later, no budget is
 // reserved for such an effect after a gap in the history.

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,6 +9,9 @@ import (
 )
 
 // This file checks the rules under "Retries by the ledger" in section 5 of the specification.
+
+// lastLedgerAttempt is the highest number of an attempt by the ledger, since log format 7.
+const lastLedgerAttempt = 90
 
 func (a *Audit) keepsTrying(e *effectRecord) bool {
 	c := a.rules.lookupContract(&e.Prepared.Binding)
@@ -25,12 +29,24 @@ func (a *Audit) checkLedgerRetry(e, previous *effectRecord, want *events.Retry) 
 		return
 	}
 	require(e.Prepared.Binding.ExpiresAt <= previous.Prepared.Binding.ExpiresAt, "the ledger's retry extends the expiry")
-	e.BackoffMS = min(max(1000, 2*previous.BackoffMS), (30 * time.Minute).Milliseconds())
-	want.By, want.DelayMS = events.SystemActor, e.BackoffMS
-	if requested := previous.Settled.RetryAfterMS; requested > 0 {
-		want.DelayMS = requested
+	require(!a.isTokenRemoved(previous), "the ledger retried a request whose token had been removed")
+	require(a.head.Format < 7 || want.Number <= lastLedgerAttempt, "the ledger used one of the attempts that are left for people")
+	e.LedgerRetries, e.UserLifetimeNS = previous.LedgerRetries+1, previous.UserLifetimeNS
+	if !previous.isLedgerRetry() {
+		e.UserLifetimeNS = int64(previous.Prepared.Binding.ExpiresAt.Sub(previous.Since))
 	}
+	want.By, want.DelayMS = events.SystemActor, a.ledgerDelayMS(e, previous.Settled.RetryAfterMS)
 	e.NotBefore = a.now.Add(time.Duration(want.DelayMS) * time.Millisecond)
+}
+
+// ledgerDelayMS returns the delay of the ledger's attempt e, given the one that the service has requested.
+func (a *Audit) ledgerDelayMS(e *effectRecord, requestedMS int64) int64 {
+	doubled, limit := time.Second<<min(e.LedgerRetries-1, 32), 30*time.Minute
+	if a.head.Format < 7 {
+		return cmp.Or(requestedMS, min(doubled, limit).Milliseconds())
+	}
+	limit = max(limit, time.Duration(e.UserLifetimeNS)/64)
+	return max(requestedMS, min(doubled, limit).Milliseconds())
 }
 
 // checkLedgerRetryAdmitted checks that, if the event at index i prepares the ledger's retry, the entry

@@ -89,7 +89,14 @@ func (a *Audit) classifyForKey(ev *events.Event, e *effectRecord, isNewDoubt boo
 func (a *Audit) moveKey(e *effectRecord, cause keyCause) {
 	hasJobChanged := e.HoldsForJob != e.hasRunningJob()
 	e.HoldsForJob = e.hasRunningJob()
-	move, isMoved := keyMoves[cause][e.Key]
+	if move, isMoved := a.movePhase(e, cause); isMoved || hasJobChanged {
+		a.updateBusinessKeyHold(e, move.retakes)
+	}
+}
+
+// movePhase applies a cause to e's phase. An effect without a business key has one once it is reopened.
+func (a *Audit) movePhase(e *effectRecord, cause keyCause) (move keyMove, isMoved bool) {
+	move, isMoved = keyMoves[cause][e.Key]
 	isFreedByOutcome := e.Key == keyReleased && e.KeyOverride == overrideNone
 	switch {
 	case move.retakes:
@@ -102,8 +109,20 @@ func (a *Audit) moveKey(e *effectRecord, cause keyCause) {
 	if isMoved {
 		e.Key = move.to
 	}
-	if isMoved || hasJobChanged {
-		a.updateBusinessKeyHold(e, move.retakes)
+	return move, isMoved
+}
+
+// noteRelease records whether a correction, which has not been applied yet, makes e's step replaceable even
+// without `unique`.
+func (a *Audit) noteRelease(e *effectRecord, d events.Corrected) {
+	if a.head.Format < 7 {
+		e.ZeroedEarlier = e.ZeroedEarlier || isFree(d.Cost)
+		return
+	}
+	hadDoneNothing := e.KeyOverride == overrideNone && a.releasesKey(e)
+	mayHaveOtherName := e.ZeroedEarlier && a.lacksBusinessKey(e)
+	if d.ReleaseKey && !hadDoneNothing && !mayHaveOtherName && !a.isGuarded(e) && !a.isReadOnly(e) {
+		e.Reopened = true
 	}
 }
 

@@ -68,12 +68,12 @@ func TestAuditDetectsForgedRevocationOfDroppedStep(t *testing.T) {
 		}
 	}
 	runForgeries(t, 4, "", []forgery{
-		{"an expired approval in format 4", audit.IllegalTransition, "could not be retried", func(p *payouts) (*tamperedLog, events.Position) {
+		{"an expired approval in format 4", audit.IllegalTransition, "cannot be ended", func(p *payouts) (*tamperedLog, events.Position) {
 			return p.force(operator, expireApproval(p), events.StepEnded{By: operator, Reason: events.ReasonRevoked})
 		}},
 	})
 	runForgeries(t, 5, "", []forgery{
-		{"a collected payment", audit.IllegalTransition, "could not be retried", forgeCollected(func(ev *event, _ *events.StepEnded, paid *aggregate.Effect) {
+		{"a collected payment", audit.IllegalTransition, "cannot be ended", forgeCollected(func(ev *event, _ *events.StepEnded, paid *aggregate.Effect) {
 			ev.EffectID, ev.CausalID = paid.ID, paid.Prepared.Context.CausalID
 		})},
 		{"by a producer", audit.Unauthorized, "", forgeCollected(func(ev *event, d *events.StepEnded, _ *aggregate.Effect) { ev.Actor, d.By = producer, producer })},

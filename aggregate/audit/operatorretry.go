@@ -13,8 +13,10 @@ func (a *Audit) checkOperatorRetry(e, previous *effectRecord, want *events.Retry
 	want.By = e.link().By
 	want.ByUserID = a.checkContinuation(want.By, previous).Identity()
 	b := &e.Prepared.Binding
-	if c := a.rules.lookupContract(b); c != nil && b.Precondition != nil && c.Precondition != nil && c.Precondition.Validity > 0 {
-		a.requireOfAttempt(b.ExpiresAt <= previous.Prepared.Binding.ExpiresAt, "the operator's retry extends the validity of a precondition")
+	for _, c := range []*contract{a.rules.lookupContract(&previous.Prepared.Binding), a.rules.lookupContract(b)} {
+		if c != nil && b.Precondition != nil && c.Precondition != nil && c.Precondition.Validity > 0 {
+			a.requireOfAttempt(b.ExpiresAt <= previous.Prepared.Binding.ExpiresAt, "the operator's retry extends the validity of a precondition")
+		}
 	}
 }
 
@@ -24,6 +26,10 @@ func (a *Audit) checkAdmitter(ev *events.Event, e *effectRecord) {
 		a.check(ruleAuthority, ev.Actor == e.actor(), Unauthorized, "the effect was admitted by an actor other than its producer")
 		return
 	}
+	// The operator's right to reissue, and a pause, were checked when the attempt was prepared.
+	if link := e.link(); link.Reissues && link.By == ev.Actor && e.At.Seq == a.at.Seq {
+		return
+	}
 	a.checkContinuation(ev.Actor, e)
 	a.checkNotPaused(e, "admitted by an operator")
 }
@@ -31,8 +37,7 @@ func (a *Audit) checkAdmitter(ev *events.Event, e *effectRecord) {
 // checkContinuation checks that the actor may retry or admit e in place of its producer.
 func (a *Audit) checkContinuation(actor events.Actor, e *effectRecord) events.User {
 	u := a.checkOverseer(actor, e, policy.ActionRetry)
-	c := a.rules.lookupContract(&e.Prepared.Binding)
-	a.requireOfAttempt(c == nil || !c.Guarded, "an operator continued a guarded call")
+	a.requireOfAttempt(!a.isGuarded(e), "an operator continued a guarded call")
 	a.requireOfAttempt(e.Prepared.OnPermit == events.OnPermitAdmit || e.Admitted || e.Refusals > 0,
 		"an operator continued an effect that its producer had only prepared")
 	return u

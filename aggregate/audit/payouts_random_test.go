@@ -64,7 +64,7 @@ func (r *randomPayouts) limits() *[]events.TaskLimit {
 
 // command returns a random command, or nil.
 func (r *randomPayouts) command() aggregate.Command {
-	operator, n := rehearsal.Operator, r.IntN(46)
+	operator, n := rehearsal.Operator, r.IntN(54)
 	if n < 6 || len(r.effects) == 0 {
 		submit := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "payout", Version: int64(r.IntN(r.version + 1)),
 			Payload: events.Raw(r.payload()), SealedContext: rehearsal.Sealed("run", events.CausalID(fmt.Sprint(r.Int())))})
@@ -129,8 +129,16 @@ func (r *randomPayouts) command() aggregate.Command {
 		upgrade := r.Takeover().(aggregate.OpenLedger)
 		upgrade.Upgrade = true
 		return upgrade
+	case 40, 41, 42, 43:
+		return aggregate.RetryByOperator{Caller: operator, EffectID: r.pick(oneOf(r, wire.StateSettled, wire.StateSettled, wire.StateAdmitted)).ID, Replace: true}
+	case 44:
+		return aggregate.Dismiss{Caller: operator, EffectID: r.pick(oneOf(r, wire.StateSettled, wire.StateUnknown)).ID, Reason: "obsolete"}
+	case 45:
+		c := replacement(r.pick(wire.StateAdmitted), r.payload())
+		c.Queued = r.At
+		return oneOf[aggregate.Command](r, c, aggregate.Supersede{Prepare: c})
 	default:
-		e := r.pick(oneOf(r, wire.StateSettled, wire.StateSettled, wire.StatePrepared, wire.StateAdmitted))
+		e := r.pick(oneOf(r, wire.StateSettled, wire.StateSettled, wire.StatePrepared, wire.StateAdmitted, wire.StateDispatched))
 		return replacement(e, r.payload())
 	}
 	return nil
@@ -141,7 +149,7 @@ func (r *randomPayouts) command() aggregate.Command {
 func TestRandomPayoutsVerify(t *testing.T) {
 	for seed := range tiertest.Pick[uint64](8, 100, 1000) {
 		r := &randomPayouts{Rand: rand.New(rand.NewPCG(seed, 4)), version: 1}
-		r.payouts = newPayouts(t, oneOf(r, 3, 4, 5, 6), oneOf(r, "", uniqueInvoice))
+		r.payouts = newPayouts(t, oneOf(r, 3, 4, 5, 6, 6, 7), oneOf(r, "", uniqueInvoice))
 		r.addCommittee()
 		for range 250 {
 			if c := r.command(); c != nil {

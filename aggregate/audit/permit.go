@@ -175,13 +175,16 @@ func (a *Audit) checkRefusalDetails(e *effectRecord, d events.Refused) {
 func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.Reason) {
 	ok := false
 	switch reason {
-	case events.ReasonWithdrawn:
+	case events.ReasonWithdrawn, events.ReasonSuperseded:
 		ok = ev.Actor == e.actor() && a.isOwnedByCurrentUser(e)
-	case events.ReasonRevoked:
+	case events.ReasonRevoked, events.ReasonReissued:
 		a.checkRole(ev.Actor, e.Tenant, events.RoleOperator)
 		ok = true
 	case events.ReasonPolicyDenied:
 		ok = ev.Actor == events.SystemActor && a.isDenied(e)
+		a.noteDenial(e)
+	case events.ReasonTokenRemoved:
+		ok = ev.Actor == events.SystemActor && a.hasLostToken(e)
 	case events.ReasonCredentialChanged:
 		ok = ev.Actor == events.SystemActor && e.Admitted && e.Permit != nil && e.Permit.CredentialSHA256 != ""
 	case events.ReasonContradicted:

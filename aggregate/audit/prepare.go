@@ -26,7 +26,7 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 		"\"causal_id\" has already been used by another effect")
 	a.checkBindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
-	if !e.isLedgerRetry() && !a.replacesOpenAttempt(e) {
+	if !e.isLedgerRetry() && !a.replacesOpenAttempt(e) && !a.reissuesWaitingAttempt(e) {
 		a.checkNotPaused(e, "prepared")
 	}
 	a.checkCallRequest(e)

@@ -17,11 +17,18 @@ func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) 
 	obstacle := cmp.Or(previous.endingObstacle(), a.historyObstacle(previous))
 	a.requireOfAttempt(obstacle == "", "the previous attempt cannot be replaced, because "+obstacle)
 	a.requireOfAttempt(e.Prepared.Binding.Operation == previous.Prepared.Binding.Operation, "the replacement has another operation than its step")
+	isRevived := previous.isStopped() && e.Prepared.Binding.PayloadSHA256 == previous.Prepared.Binding.PayloadSHA256
+	a.requireOfAttempt(!isRevived, "the replacement has the payload that a correction has stopped")
+	want.Replaces = true
+	a.followReplaceable(e, previous, want)
+}
+
+// followReplaceable gives the link of a replacement or a reissue its idempotency key, and revises `previous`.
+func (a *Audit) followReplaceable(e, previous *effectRecord, want *events.Retry) {
 	wasProcessed := previous.Settled != nil && previous.Settled.Outcome != events.OutcomeNoEffect
 	if wasProcessed || a.isKeyUndone(previous) {
 		want.KeyChanges, want.KeyEffectID, want.FirstClaimAt = want.KeyChanges+1, e.ID, 0
 	}
-	want.Replaces = true
 	a.requireOfAttempt(want.KeyChanges < events.MaxStepKeys, "the step has too many idempotency keys")
 	a.markRevised(previous)
 }
@@ -58,23 +65,43 @@ func (a *Audit) isKeyUndone(e *effectRecord) bool {
 	return e.KeyOverride == overrideUndone
 }
 
-// finalReasons are the reasons for an end after which a step's action must not be requested again.
-var finalReasons = []events.Reason{events.ReasonPolicyDenied, events.ReasonApprovalDenied, events.ReasonRevoked, events.ReasonDuplicate}
+// endReason returns why e was refused or settled, or "".
+func (e *effectRecord) endReason() events.Reason {
+	if e.Settled != nil {
+		return e.Settled.Reason
+	}
+	return e.Refused
+}
+
+// hasEndedAs reports whether e or its step has ended for the given reason.
+func (e *effectRecord) hasEndedAs(r events.Reason) bool {
+	return e.StepEnded == r || e.endReason() == r
+}
+
+func (e *effectRecord) isStopped() bool { return e.StepEnded == events.ReasonSuperseded }
+
+// isClosed reports whether e has ended in a way after which not even an operator can request it again.
+func (e *effectRecord) isClosed() bool {
+	isDeniedOutright := e.endReason() == events.ReasonPolicyDenied && !e.DeniedLater
+	return isDeniedOutright || slices.ContainsFunc([]events.Reason{events.ReasonApprovalDenied, events.ReasonRevoked, events.ReasonDuplicate}, e.hasEndedAs)
+}
 
 // endingObstacle explains why the way in which e ended rules out a replacement, or returns "".
 func (e *effectRecord) endingObstacle() string {
-	reason := e.Refused
-	if e.Settled != nil {
-		reason = e.Settled.Reason
-	}
-	outcome, isHarmless := e.finalOutcome()
-	switch {
+	switch isDenied := e.endReason() == events.ReasonPolicyDenied; {
 	case !e.hasEnded():
 		return "it has not ended"
-	case e.isCall() && reason == events.ReasonPolicyDenied: // a program cannot choose another key
+	case isDenied && e.isCall() && !e.hasEndedAs(events.ReasonRevoked): // a program cannot choose another key
 		return ""
-	case e.StepRevoked, slices.Contains(finalReasons, reason):
+	case isDenied, e.isClosed():
 		return "it was denied, revoked or a duplicate"
+	}
+	return e.outcomeObstacle()
+}
+
+// outcomeObstacle explains why the outcome of the ended attempt e rules out a next one, or returns "".
+func (e *effectRecord) outcomeObstacle() string {
+	switch outcome, isHarmless := e.finalOutcome(); {
 	case e.Settled == nil, e.KeyOverride == overrideUndone:
 		return ""
 	case outcome == events.OutcomeSucceeded, outcome == events.OutcomePartial, e.mayHaveHappened(), e.isSettledLateAfterResubmission() && isHarmless:
@@ -91,14 +118,10 @@ func (a *Audit) historyObstacle(e *effectRecord) string {
 		return a.collectedCallObstacle(e)
 	}
 	b := &e.Prepared.Binding
-	c := a.rules.lookupContract(b)
-	lacksKey := b.BusinessKey == "" || slices.ContainsFunc(a.rules.versions[b.Operation], func(v *operation.Contract) bool {
-		return v.Version > b.OperationVersion && v.Unique == nil
-	})
 	switch {
-	case e.Format < 3, e.EndedInFormat < 6 && lacksKey:
+	case e.Format < 3, e.EndedInFormat < 6 && !e.Reopened && a.lacksBusinessKey(e):
 		return "its action may have been performed under another name before log format 6"
-	case c != nil && c.Guarded:
+	case a.isGuarded(e):
 		return "it is a guarded call"
 	case e.ReliedOn:
 		return "an effect that relies on it has been claimed"
@@ -115,7 +138,20 @@ func (a *Audit) historyObstacle(e *effectRecord) string {
 	return ""
 }
 
-// checkOwnResult checks that the event which gives e an outcome cannot be about a replaced attempt.
+// lacksBusinessKey reports whether another step could have performed e's action without a common key.
+func (a *Audit) lacksBusinessKey(e *effectRecord) bool {
+	b := &e.Prepared.Binding
+	return b.BusinessKey == "" || slices.ContainsFunc(a.rules.versions[b.Operation], func(v *operation.Contract) bool {
+		return v.Version > b.OperationVersion && v.Unique == nil
+	})
+}
+
+func (a *Audit) isGuarded(e *effectRecord) bool {
+	c := a.rules.lookupContract(&e.Prepared.Binding)
+	return c != nil && c.Guarded
+}
+
+// checkOwnResult checks that the event which gives e an outcome cannot be about a replaced or reissued attempt.
 func (a *Audit) checkOwnResult(e *effectRecord, outcome events.Outcome, ref string, evidence *events.Evidence) {
 	if e.Prepared.Binding.Retry == nil {
 		return

@@ -35,7 +35,7 @@ func (e *effectRecord) isRetryable() bool {
 	}
 	switch d.Reason {
 	case events.ReasonNotSent, events.ReasonUnsendable, events.ReasonExpired, events.ReasonCredentialChanged, events.ReasonLimitExceeded,
-		events.ReasonReported:
+		events.ReasonReported, events.ReasonTokenRemoved:
 		return true
 	}
 	return d.Retry
@@ -52,8 +52,8 @@ func (a *Audit) requireOfAttempt(ok bool, message string) bool {
 	return a.check(ruleTransitions, ok, RetryUnfounded, message)
 }
 
-// checkLaterAttempt checks that a retry or a replacement follows the latest attempt of a step that is
-// not in doubt.
+// checkLaterAttempt checks that a retry, a replacement or a reissue follows the latest attempt of a step
+// that is not in doubt.
 func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	link, require := e.Prepared.Binding.Retry, a.requireOfAttempt
 	if link == nil {
@@ -70,14 +70,18 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	}
 	require(!previous.Retried, "the previous attempt has already been retried or replaced")
 	want := previous.link()
-	want.Previous, want.Number, want.Replaces = previous.ID, want.Number+1, false
+	want.Previous, want.Number, want.Replaces, want.Reissues = previous.ID, want.Number+1, false, false
 	want.By, want.ByUserID, want.DelayMS = "", "", 0
 	if want.FirstClaimAt == 0 {
 		want.FirstClaimAt = previous.Claimed
 	}
-	if link.Replaces {
+	switch {
+	case link.Replaces:
 		a.checkReplacement(e, previous, &want)
-	} else {
+	case link.Reissues:
+		a.checkReissue(e, previous, &want)
+		a.checkRetryForProducer(e, previous, &want)
+	default:
 		a.checkRetry(e, previous)
 		a.checkRetryForProducer(e, previous, &want)
 	}
@@ -87,8 +91,8 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	previous.Retried = true
 	require(*link == want, "the link to the previous attempt is incorrect")
 	require(!a.isStepContradicted(e), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
-	require(previous.Gaps == a.head.Gaps, "the step cannot have another attempt, because it began before a gap in the ledger's history")
-	hasRetriesLeft := e.Retries < events.MaxStepAttempts || a.keepsTrying(e)
+	require(!a.precedesGap(previous) || link.Reissues, "the step cannot have another attempt, because it began before a gap in the ledger's history")
+	hasRetriesLeft := e.Retries < events.MaxStepAttempts || a.keepsTrying(e) || link.Reissues
 	require(hasRetriesLeft && link.Number <= events.MaxAttemptNumber, "the step has too many attempts")
 	hasSameProducer := e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous)
 	mayContinue := hasSameProducer || e.isCall()
@@ -103,15 +107,23 @@ func (a *Audit) checkRetry(e, previous *effectRecord) {
 	b, before, require := &e.Prepared.Binding, &previous.Prepared.Binding, a.requireOfAttempt
 	require(previous.Format >= 3 && previous.isRetryable() && !a.isReadOnly(previous), "the previous attempt did not end with a "+
 		"retryable outcome")
-	require(!previous.StepEnded, "the step was revoked or withdrawn")
-	require(b.OperationDigest == before.OperationDigest && b.PayloadSHA256 == before.PayloadSHA256 &&
-		b.IdempotencyKey == before.IdempotencyKey && bytes.Equal(b.Precondition, before.Precondition) &&
-		reflect.DeepEqual(b.References, before.References), "the retry's request differs from the previous attempt's request")
+	require(previous.StepEnded == "", "the step was revoked, withdrawn or superseded")
+	require(b.OperationDigest == before.OperationDigest && b.IdempotencyKey == before.IdempotencyKey, otherRequest)
+	a.checkSameRequest(e, previous)
+}
+
+const otherRequest = "the retry's request differs from the previous attempt's request"
+
+// checkSameRequest checks what neither a retry nor a reissue can change.
+func (a *Audit) checkSameRequest(e, previous *effectRecord) {
+	b, before := &e.Prepared.Binding, &previous.Prepared.Binding
+	a.requireOfAttempt(b.PayloadSHA256 == before.PayloadSHA256 && bytes.Equal(b.Precondition, before.Precondition) &&
+		reflect.DeepEqual(b.References, before.References), otherRequest)
 	e.ReliesOn, e.Retries = previous.ReliesOn, previous.Retries+1
 }
 
 // checkRetryForProducer checks a retry by the ledger or an operator, who can change nothing that the
-// producer chose.
+// producer chose, apart from the task and the version of a reissue.
 func (a *Audit) checkRetryForProducer(e, previous *effectRecord, want *events.Retry) {
 	switch e.link().By {
 	case "":
@@ -124,50 +136,14 @@ func (a *Audit) checkRetryForProducer(e, previous *effectRecord, want *events.Re
 	p, before, require := &e.Prepared, &previous.Prepared, a.requireOfAttempt
 	context := before.Context
 	context.CausalID = p.Context.CausalID
-	require(p.Binding.ContextSHA256 == events.DigestOf(&context) && p.Binding.TaskID == before.Binding.TaskID,
-		"the retry's context or task differs from the previous attempt's")
-	require(bytes.Equal(p.Exposed, before.Exposed) && maps.Equal(p.Binding.MaxCost, before.Binding.MaxCost),
-		"the retry's exposed fields or maximum cost differ from the previous attempt's")
+	require(p.Binding.ContextSHA256 == events.DigestOf(&context), "the retry's context differs from the previous attempt's")
+	require(maps.Equal(p.Binding.MaxCost, before.Binding.MaxCost), "the retry's maximum cost differs from the previous attempt's")
+	if !e.link().Reissues {
+		require(p.Binding.TaskID == before.Binding.TaskID && bytes.Equal(p.Exposed, before.Exposed),
+			"the retry's task or exposed fields differ from the previous attempt's")
+	}
 	require(p.Previewed == nil, "only a producer's attempt can have a preview")
 	// Earlier log formats do not record the producer's expiry, so the binding's can stand in.
 	standsIn := previous.Format < 6 && p.RequestedExpiry == before.Binding.ExpiresAt
 	require(p.RequestedExpiry == before.RequestedExpiry || standsIn, "the retry changes the expiry that the producer set")
-}
-
-// checkStepEnded checks that the step could still have been retried or, since log format 5, was revoked
-// after it had expired. It also checks that the actor was allowed to revoke or withdraw it.
-func (a *Audit) checkStepEnded(ev *events.Event, e *effectRecord, d events.StepEnded) {
-	isSettledAsExpired := e.Settled != nil && e.Settled.Reason == events.ReasonExpired
-	hasExpired := e.Refused == events.ReasonExpired || isSettledAsExpired
-	isGivenUp := a.head.Format >= 5 && hasExpired && d.Reason == events.ReasonRevoked
-	mayBeRetriedLater := !e.isFinished() && a.keepsTrying(e)
-	canEnd := e.isRetryable() || isGivenUp || mayBeRetriedLater
-	a.check(ruleTransitions, canEnd && !e.Retried && !e.StepEnded, IllegalTransition, "the event ends a step that could not be retried")
-	if a.check(ruleTransitions, d.By == ev.Actor && (d.Reason == events.ReasonRevoked || d.Reason == events.ReasonWithdrawn), ReasonUnfounded,
-		"a step can be ended only by the actor's revocation or withdrawal") {
-		a.checkEndReason(ev, e, d.Reason)
-	}
-	e.StepEnded, e.StepRevoked = true, d.Reason == events.ReasonRevoked
-}
-
-// checkCollectedStepEnded checks that an operator revoked a collected effect, which log format 5 allows
-// if the effect was its step's latest attempt and had no effect.
-func (a *Audit) checkCollectedStepEnded(ev *events.Event, d events.StepEnded) {
-	if !a.checkStep(ev, nil) {
-		return
-	}
-	state := a.before.state
-	step := state.Causal(ev.Tenant, ev.RunID, ev.CausalID)
-	first, number := step.CausalID, 1
-	if step.Retry != nil {
-		first, number = step.Retry.FirstCausalID, step.Retry.Number
-	}
-	next := state.Causal(ev.Tenant, ev.RunID, aggregate.AttemptName(first, number+1))
-	isRetried := next != nil && next.Retry != nil && next.Retry.Previous == ev.EffectID
-	hadNoEffect := step.Outcome == events.OutcomeUnknown || step.Outcome == events.OutcomeNoEffect
-	a.check(ruleTransitions, hadNoEffect && !isRetried, IllegalTransition, "the event ends a step that could not be retried")
-	a.check(ruleTransitions, d.By == ev.Actor && d.Reason == events.ReasonRevoked, ReasonUnfounded,
-		"the step of a collected effect can be ended only by the actor's revocation")
-	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
-	a.freeCalls.drop(string(ev.EffectID))
 }

@@ -29,6 +29,7 @@ type rules struct {
 	passkeys map[string][]events.Passkey  // keyed by user identity (log format 2 and later)
 	accounts map[addressee]events.Account // log format 4 and later
 	tokens   map[string]events.Token      // bearer tokens, keyed by ID (log format 3 and later)
+	removed  map[string]bool              // IDs of the tokens that were removed in log format 7 or later
 	access   int64                        // revision of the user list
 	revision int64                        // revision of the policy
 	digest   events.Digest
@@ -52,7 +53,7 @@ type contract struct {
 }
 
 func newRules() rules {
-	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, accounts: map[addressee]events.Account{}, tokens: map[string]events.Token{}, contracts: map[contractVersion]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
+	return rules{users: map[events.Actor]events.User{}, generations: map[events.Actor][]string{}, keys: map[string]string{}, passkeys: map[string][]events.Passkey{}, accounts: map[addressee]events.Account{}, tokens: map[string]events.Token{}, removed: map[string]bool{}, contracts: map[contractVersion]*contract{}, versions: map[events.OperationName]operation.Versions{}, commits: map[events.EffectID]bool{}}
 }
 
 // applyRuleChange checks and applies a rule change. Only the ledger itself may write rule changes.
@@ -136,6 +137,9 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 		"the event that opens the ledger")
 	if a.head.Format < 6 && format >= 6 {
 		a.countEarlierToolErrors()
+	}
+	if a.head.Format < 7 {
+		a.head.GapsBeforeFormat7 = a.head.Gaps
 	}
 	if a.head.Format, a.rules.format = format, format; len(a.rules.generations) == 0 {
 		a.rules.recordNewUsers(nil)

@@ -250,12 +250,12 @@ func (a *Audit) checkResubmission(ev *events.Event, e *effectRecord, d events.Re
 	}
 	a.checkOperator(ev, e, policy.ActionResubmit)
 	a.checkNotPaused(e, "resubmitted")
-	a.requireOfAttempt(!e.StepEnded, "the effect was resubmitted after its step had been revoked or withdrawn")
+	a.requireOfAttempt(e.StepEnded == "", "the effect was resubmitted after its step had been revoked, withdrawn or superseded")
 	a.checkResubmittedKey(e)
 	a.checkResubmittedClock(e)
 	a.check(ruleTransitions, a.head.Format < 4 || !a.isStepContradicted(e), RetryUnfounded, "the effect was resubmitted after new evidence "+
 		"had contradicted an earlier attempt of its step")
-	a.check(ruleTransitions, a.head.Format < 4 || e.Gaps == a.head.Gaps, RetryUnfounded, "the effect was resubmitted, although it is "+
+	a.check(ruleTransitions, a.head.Format < 4 || !a.precedesGap(e), RetryUnfounded, "the effect was resubmitted, although it is "+
 		"older than a gap in the ledger's history")
 	a.checkQuorums(e, e.Permit)
 	a.check(ruleAuthority, a.authorizationEndReason(e) == "" && !a.isDenied(e), Unauthorized, "the effect was resubmitted after it had lost its authorization")

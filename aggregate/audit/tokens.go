@@ -38,7 +38,23 @@ func (a *Audit) checkTokenRemoved(d events.TokenRemoved) {
 	t, known := a.rules.tokens[d.ID]
 	a.check(ruleChanges, known && t.User == d.User, RulesInvalid, "the revoked token does not belong to the user")
 	delete(a.rules.tokens, d.ID)
+	if a.head.Format >= 7 {
+		a.rules.removed[d.ID] = true
+	}
 }
+
+// isTokenRemoved reports whether the token of e's request has been removed, and has not merely expired. For an
+// effect from before log format 7, any token that is gone counts.
+func (a *Audit) isTokenRemoved(e *effectRecord) bool {
+	id := e.Prepared.Context.Auth.TokenID
+	if _, exists := a.rules.tokens[id]; exists || id == "" || a.head.Format < 7 {
+		return false
+	}
+	return a.rules.removed[id] || e.Format < 7
+}
+
+// hasLostToken reports whether e is an attempt by the ledger that must not be sent without its token.
+func (a *Audit) hasLostToken(e *effectRecord) bool { return e.isLedgerRetry() && a.isTokenRemoved(e) }
 
 // dropTokensOfFormerUsers deletes the bearer tokens of every user in `before` who has since been
 // removed, or whose name has been reassigned to a different user.

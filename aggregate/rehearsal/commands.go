@@ -119,6 +119,13 @@ func (w *World) Deny(c aggregate.Caller, id events.EffectID) aggregate.Deny {
 	return aggregate.Deny{Caller: c, EffectID: id, Signed: w.Signed(c, id, "deny")}
 }
 
+// AddToken returns a command that gives a user the bearer token with the given secret.
+func (w *World) AddToken(c aggregate.Caller, secret string) aggregate.AddToken {
+	user, _ := w.State.User(c.Actor())
+	sha := events.DigestBytes([]byte(secret))
+	return aggregate.AddToken{Token: events.Token{ID: events.TokenID(sha), SHA256: sha, User: c.Actor()}, UserID: user.Identity()}
+}
+
 // Nonce returns the claim nonce that tests use for an effect.
 func Nonce(id events.EffectID) string { return "nonce of " + string(id) }
 
