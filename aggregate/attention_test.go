@@ -180,8 +180,8 @@ func TestStepThatWaitedAtABackupIsListedWithAWarning(t *testing.T) {
 	w.wantCause(id, aggregate.Wait{}, "history_missing")
 }
 
-func TestWorkThatLostOnlyItsPermitNeedsAttention(t *testing.T) {
-	for action, want := range map[string]wire.AttentionCause{`action == Action::"commit"`: "policy_denied", "action": ""} {
+func TestWorkThatALaterPolicyEndsNeedsAttention(t *testing.T) {
+	for _, action := range []string{`action == Action::"commit"`, "action"} {
 		w := newKeepTryingFixture(t)
 		id := w.mustDo(invoiceRequest(9, ""))
 		w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `forbid(principal in Role::"producer", ` + action + `, resource);`})
@@ -189,8 +189,21 @@ func TestWorkThatLostOnlyItsPermitNeedsAttention(t *testing.T) {
 		if got := w.view(id).Reason; got != events.ReasonPolicyDenied {
 			t.Fatalf("reason = %q, want policy_denied", got)
 		}
-		w.wantCause(id, aggregate.Wait{}, want)
+		w.wantCause(id, aggregate.Wait{}, "policy_denied")
+		w.wantAdvice(id, wire.AdviceStop)
+		if v := w.view(id); v.NotDone != nil || v.Fate != wire.FateNotDone {
+			t.Errorf("not_done = %+v, fate = %s; want none, and not_done", v.NotDone, v.Fate)
+		}
 	}
+}
+
+func TestRequestThatThePolicyDeniesIsDecided(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `forbid(principal in Role::"producer", action, resource);`})
+	denied := w.Do(invoiceRequest(9, "")).EffectID
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.wantCause(denied, aggregate.Wait{}, "")
+	w.wantNotReissued(denied, "denied")
 }
 
 func TestDuplicateNeedsAttentionOnceItsOriginalMovesOn(t *testing.T) {

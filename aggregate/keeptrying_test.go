@@ -182,3 +182,68 @@ func TestOperatorRetriesOnlyWhatTheProducerCould(t *testing.T) {
 	wantRefusal(t, w.Do(w.Approve(rehearsal.Operator, third)), wire.SelfApproval)
 	w.mustDo(w.Claim(w.mustDo(w.Approve(rehearsal.Approver, third))))
 }
+
+func TestShortDelayFromTheServiceDoesNotUseUpTheAttempts(t *testing.T) {
+	w := newBillFixture(t)
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.NewReplacer("expires: 10m", "expires: 64h", "retention: 24h", "retention: 96h").
+		Replace(rehearsal.Bill(billHasNoKey).Text) + "keep_trying: true\n")})
+	open := w.OpenTask(rehearsal.Operator, "long", "", usdCents(100), rehearsal.Producer)
+	open.ExpiresAt = w.At.Add(100 * time.Hour)
+	w.mustDo(open)
+	id := w.mustDo(invoiceRequest(9, "", func(r *wire.PrepareRequest) { r.TaskID = "long" }))
+	var delays []time.Duration
+	for next := id; next != ""; {
+		id = next
+		if r := w.State.Effect(id).Prepared.Binding.Retry; r != nil {
+			delays = append(delays, time.Duration(r.DelayMS)*time.Millisecond)
+		}
+		w.mustDo(aggregate.Resume{Caller: rehearsal.Operator, Scope: wire.PauseScope{Operation: "bill"}})
+		next = w.view(w.mustDo(w.RateLimited(w.mustDo(w.Claim(id))))).LatestAttempt // the service asks for 2 s
+	}
+	if len(delays) != 89 || !slices.Equal(delays[:3], []time.Duration{2 * time.Second, 2 * time.Second, 4 * time.Second}) || slices.Max(delays) != time.Hour {
+		t.Errorf("%d delays: %v; want 89, from 2s, 2s and 4s up to 1h", len(delays), delays)
+	}
+	w.mustDo(retryByOperator(id))
+}
+
+func TestLedgerMakesNoAttemptUnderARemovedToken(t *testing.T) {
+	for _, isInFlight := range []bool{true, false} {
+		w := newKeepTryingFixture(t)
+		token := newAddTokenCommand(w.World, rehearsal.Producer, "secret", 0)
+		w.mustDo(token)
+		request := invoiceRequest(9, "")
+		request.TokenID = token.Token.ID
+		id := w.throttle(w.mustDo(request))
+		w.At = w.State.NotBefore(w.State.Effect(id))
+		if isInFlight {
+			w.mustDo(w.claimWithOwnSecret(id))
+		}
+		w.mustDo(aggregate.RemoveToken{User: token.Token.User, ID: token.Token.ID})
+		if isInFlight {
+			w.mustDo(w.RateLimited(id))
+		} else if w.Do(w.claimWithOwnSecret(id)).Claimed {
+			t.Fatal("the ledger's attempt was claimed, want it ended")
+		}
+		w.wantCause(id, aggregate.Wait{}, "token_removed")
+		if r := w.verdict(id).Remedy(wire.EffectRetry, false); r == nil || !slices.Contains(r.Risks, wire.RiskTokenRemoved) {
+			t.Errorf("remedy = %+v, want a retry that warns of the token", r)
+		}
+		if !w.Do(w.claimWithOwnSecret(w.mustDo(retryByOperator(id)))).Claimed {
+			t.Error("the operator's attempt was not claimed, want it claimed")
+		}
+	}
+}
+
+func TestExpiredTokenDoesNotStopTheLedgersAttempts(t *testing.T) {
+	w := newKeepTryingFixture(t)
+	token := newAddTokenCommand(w.World, rehearsal.Producer, "secret", w.At.Add(time.Second))
+	w.mustDo(token)
+	request := invoiceRequest(9, "")
+	request.TokenID = token.Token.ID
+	id := w.mustDo(request)
+	w.Tick(time.Second)
+	w.mustDo(newAddTokenCommand(w.World, rehearsal.Producer, "next", 0)) // this drops the expired one
+	if w.throttle(w.throttle(id)) == "" {
+		t.Error("the step has no third attempt, want one")
+	}
+}

@@ -19,6 +19,7 @@ import (
 //	P prepared   G permitted  R refused     A admitted    D dispatched  S settled   U unknown
 //	a, e reconcile-started, -ended          K acknowledged               X contradicted
 //	C run-cancelled   F run-finished   c collected   r admission-refused   E completed
+//	N step-ended
 //
 // "!ended" means that the effect has already been refused, and that the command returns the error
 // for that refusal.
@@ -48,17 +49,17 @@ none       !unknown  !unknown  !unknown  !unknown  !unknown  !unknown  !unknown 
 waiting    G         R         R         !illegal  !illegal  !illegal  !illegal  !illegal
 permitted  !illegal  !illegal  R         !illegal  !illegal  !illegal  !illegal  !illegal
 admitted   !illegal  !illegal  S         !illegal  !illegal  !illegal  !illegal  !illegal
-dispatched !illegal  !illegal  !late     !illegal  !illegal  !illegal  !illegal  !illegal
-unknown    !illegal  !illegal  !late     a         a         S         S         K
-attempt    !illegal  !illegal  !late     !running  !running  eS        eS        K
-succeeded  !illegal  !illegal  !late     =         =         =         !illegal  !illegal
-failed     !illegal  !illegal  !late     =         =         !illegal  !illegal  !illegal
-partial    !illegal  !illegal  !late     =         =         !illegal  !illegal  !illegal
-no_effect  !illegal  !illegal  !late     =         =         !illegal  =         !illegal
-refused    !ended    !ended    !late     !illegal  !illegal  !illegal  !illegal  !illegal
-accepted   !illegal  !illegal  !late     a         =         E         E         !illegal
-completing !illegal  !illegal  !late     !running  =         eE        eE        !illegal
-completed  !illegal  !illegal  !late     =         =         =         X         !illegal
+dispatched !illegal  !illegal  N!late    !illegal  !illegal  !illegal  !illegal  !illegal
+unknown    !illegal  !illegal  N!late    a         a         S         S         K
+attempt    !illegal  !illegal  N!late    !running  !running  eS        eS        K
+succeeded  !illegal  !illegal  N!late    =         =         =         !illegal  !illegal
+failed     !illegal  !illegal  N!late    =         =         !illegal  !illegal  !illegal
+partial    !illegal  !illegal  N!late    =         =         !illegal  !illegal  !illegal
+no_effect  !illegal  !illegal  N         =         =         !illegal  =         !illegal
+refused    !ended    !ended    N         !illegal  !illegal  !illegal  !illegal  !illegal
+accepted   !illegal  !illegal  N!late    a         =         E         E         !illegal
+completing !illegal  !illegal  N!late    !running  =         eE        eE        !illegal
+completed  !illegal  !illegal  N!late    =         =         =         X         !illegal
 collected  !unknown  !unknown  !unknown  !unknown  !unknown  !unknown  !unknown  !unknown
 
 # dispatcher and reconciler
@@ -104,7 +105,7 @@ var eventLetters = map[events.Type]string{
 	events.TypePrepared: "P", events.TypePermitted: "G", events.TypeRefused: "R", events.TypeAdmitted: "A", events.TypeDispatched: "D",
 	events.TypeSettled: "S", events.TypeUnknown: "U", events.TypeReconcileStarted: "a", events.TypeReconcileEnded: "e",
 	events.TypeAcknowledged: "K", events.TypeContradicted: "X", events.TypeRunCancelled: "C", events.TypeRunFinished: "F", events.TypeCollected: "c",
-	events.TypeAdmissionRefused: "r", events.TypeCompleted: "E", events.TypeSpooled: "o",
+	events.TypeAdmissionRefused: "r", events.TypeCompleted: "E", events.TypeSpooled: "o", events.TypeStepEnded: "N",
 }
 
 var codeLabels = map[wire.Code]string{

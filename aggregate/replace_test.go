@@ -79,6 +79,7 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 		then      func(*billFixture, id)
 		obstacle  string
 		hasNewKey bool
+		stops     bool // the refused correction stops the request
 	}{
 		"admitted":  {then: func(*billFixture, id) {}},
 		"withdrawn": {then: func(w *billFixture, e id) { w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: e}) }},
@@ -91,18 +92,18 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 			w.report(w.end(e, events.OutcomeSucceeded, 9), events.OutcomeFailed, "", 0)
 			w.release(e)
 		}},
-		"in flight":   {obstacle: "being sent", then: func(w *billFixture, e id) { w.mustDo(w.Claim(e)) }},
-		"unknown":     {obstacle: "may have happened", then: func(w *billFixture, e id) { w.lose(e) }},
-		"paid":        {obstacle: "has happened", then: func(w *billFixture, e id) { w.end(e, events.OutcomeSucceeded, 9) }},
-		"accepted":    {obstacle: "accepted", then: func(w *billFixture, e id) { w.acceptJob(w.mustDo(w.Claim(e))) }},
-		"charged":     {obstacle: "may have happened", then: func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 1) }},
+		"in flight":   {obstacle: "being sent", stops: true, then: func(w *billFixture, e id) { w.mustDo(w.Claim(e)) }},
+		"unknown":     {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.lose(e) }},
+		"paid":        {obstacle: "has happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeSucceeded, 9) }},
+		"accepted":    {obstacle: "accepted", stops: true, then: func(w *billFixture, e id) { w.acceptJob(w.mustDo(w.Claim(e))) }},
+		"charged":     {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 1) }},
 		"revoked":     {obstacle: "revoked", then: func(w *billFixture, e id) { w.mustDo(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e}) }},
 		"open at gap": {obstacle: "gap", then: func(w *billFixture, _ id) { w.loseHistory() }},
 		"declined before a gap": {obstacle: "may have happened", then: func(w *billFixture, e id) {
 			w.end(e, events.OutcomeFailed, 0)
 			w.loseHistory()
 		}},
-		"contradicted": {obstacle: "may have happened", then: func(w *billFixture, e id) {
+		"contradicted": {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) {
 			w.report(w.end(e, events.OutcomeFailed, 0), events.OutcomeSucceeded, "", 9)
 		}},
 		"corrected without its key": {obstacle: "holds its business key", then: func(w *billFixture, e id) {
@@ -126,7 +127,14 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 				t.Errorf("replaceable = %v, want %v", got, !got)
 			}
 			if c.obstacle != "" {
-				w.wantUnchanged(invoiceRequest(6, first), wire.BindingMismatch, c.obstacle)
+				d := w.Do(invoiceRequest(6, first))
+				if d.Refusal == nil || !strings.Contains(d.Refusal.Message, c.obstacle) {
+					t.Errorf("refusal = %v, want one with %q", d.Refusal, c.obstacle)
+				}
+				wantStop := c.stops
+				if isStopped := len(d.Events) == 1 && d.Events[0].Type == events.TypeStepEnded; isStopped != wantStop || len(d.Events) > 1 {
+					t.Errorf("the refusal has %d events, want a stop = %v and nothing else", len(d.Events), wantStop)
+				}
 				w.wantRepeat(invoiceRequest(9, first), first)
 				return
 			}
@@ -364,13 +372,16 @@ func TestMistypedCorrectionLeavesTheStepAsItWas(t *testing.T) {
 	w.mustDo(invoiceRequest(6, declined))
 }
 
-func TestQueuedCorrectionDoesNotWaitForAPause(t *testing.T) {
-	w := newInvoiceFixture(t, billHasNoKey)
+func TestPauseHoldsACorrection(t *testing.T) {
+	w := newBillFixtureInFormat(t, 6)
+	w.govern(billHasNoKey)
 	correction := invoiceRequest(6, w.mustDo(invoiceRequest(9, "")))
 	w.mustDo(aggregate.Pause{Caller: rehearsal.Operator, Reason: "check"})
 	w.wantUnchanged(correction, wire.Paused, "can still be sent")
-	correction.Queued = w.At
-	wantRefusal(t, w.Do(w.Claim(w.mustDo(correction))), wire.Paused)
+	queued := w.mustDo(w.queued(correction))
+	wantRefusal(t, w.Do(w.Claim(queued)), wire.Paused)
+	w.upgradeLog()
+	wantRefusal(t, w.Do(w.Claim(w.mustDo(invoiceRequest(5, queued)))), wire.Paused)
 }
 
 func TestSecondReplacementDoesNotHideAChange(t *testing.T) {

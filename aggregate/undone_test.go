@@ -67,7 +67,7 @@ func TestAdviceAfterReleasedKey(t *testing.T) {
 			w.changeKey(5, "bill")
 			w.pay(kind)
 		}},
-		"the operation no longer has a key": {want: wire.AdviceStop, after: func(w *billFixture, _ events.EffectID) { w.govern(billHasNoKey) }},
+		"the operation no longer has a key": {want: wire.AdviceNewStep, after: func(w *billFixture, _ events.EffectID) { w.govern(billHasNoKey) }},
 		"a gap after the correction":        {want: wire.AdviceAskOperator, after: func(w *billFixture, _ events.EffectID) { w.loseHistory() }},
 		"a gap before the correction":       {want: wire.AdviceAskOperator, before: func(w *billFixture, _ events.EffectID) { w.loseHistory() }},
 		"a fee is reported": {want: wire.AdviceAskOperator,
@@ -91,7 +91,7 @@ func TestAdviceAfterReleasedKey(t *testing.T) {
 			if v := w.view(id); v.Advice != c.want || v.StepInDoubt != (c.want == wire.AdviceAskOperator) {
 				t.Errorf("advice = %s, in doubt = %v; want %s, and doubt only with ask_operator", v.Advice, v.StepInDoubt, c.want)
 			}
-			wantListed := c.want == wire.AdviceNewStep || name == "the operation no longer has a key"
+			wantListed := c.want == wire.AdviceNewStep
 			if isListed := w.State.NotDoneAt(id, w.At) != nil; isListed != wantListed {
 				t.Errorf("listed as not done = %v, want %v", isListed, wantListed)
 			}
@@ -207,7 +207,7 @@ func TestFreeFailureAgreesWithReleasedKey(t *testing.T) {
 	}
 }
 
-func TestReleaseChangesAdviceOnlyInFormat5AndWithAKey(t *testing.T) {
+func TestReleaseChangesAdviceFromFormat5AndWithoutAKeyFromFormat7(t *testing.T) {
 	w := newBillFixtureInFormat(t, 4)
 	id := w.pay(billHoldsKeyForever)
 	w.release(id)
@@ -217,6 +217,13 @@ func TestReleaseChangesAdviceOnlyInFormat5AndWithAKey(t *testing.T) {
 	w.wantAdvice(id, wire.AdviceNewStep)
 
 	keyless := w.pay(billHasNoKey)
+	w.release(keyless)
+	w.wantAdvice(keyless, wire.AdviceNewStep)
+	w.report(keyless, events.OutcomeSucceeded, "b", 5)
+	w.wantAdvice(keyless, wire.AdviceDone)
+
+	w = newBillFixtureInFormat(t, 6)
+	keyless = w.pay(billHasNoKey)
 	w.release(keyless)
 	w.wantAdvice(keyless, wire.AdviceDone)
 }

@@ -75,13 +75,19 @@ func TestQueuedReplacementIsDeniedBesideEffectOrSentOnce(t *testing.T) {
 			return producer.Get(ctx, wire.GetRequest{RunID: "run", CausalID: "pay", MinPosition: events.Position{Seq: r.lastSeq()}.String()})
 		})
 	}
-	for code, request := range map[wire.Code]wire.SubmitRequest{
-		wire.BindingMismatch:      newReplacement(wire.Effect{EffectID: "other"}, 6),
-		wire.InputSchemaViolation: newReplacement(open, 0),
-		wire.BudgetExceeded:       newReplacement(open, 101),
+	inNoTask := newReplacement(open, 7)
+	inNoTask.TaskID = "none"
+	for _, c := range []struct {
+		request wire.SubmitRequest
+		code    wire.Code
+		fate    wire.Fate
+	}{
+		{newReplacement(wire.Effect{EffectID: "other"}, 6), wire.BindingMismatch, wire.FateUnderway},
+		{newReplacement(open, 0), wire.InputSchemaViolation, wire.FateSuperseded},
+		{inNoTask, wire.UnknownTask, wire.FateSuperseded},
 	} {
-		if e := enqueue(request); e.State != wire.StatePermitted || e.Request == nil || e.Request.Code != code {
-			t.Fatalf("effect = %s, want it still permitted, beside the denial %s", formatEffect(e), code)
+		if e := enqueue(c.request); e.Fate != c.fate || e.Request == nil || e.Request.Code != c.code {
+			t.Fatalf("effect = %s, want it %s, beside the denial %s", formatEffect(e), c.fate, c.code)
 		}
 	}
 	s.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusPaymentRequired) })

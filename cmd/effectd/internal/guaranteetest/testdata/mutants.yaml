@@ -727,7 +727,7 @@ lost permit counts as a decision:
   file: aggregate/undecided.go
   old: "!s.isForbidden(e.asNewRequest(), at)"
   new: "!s.isForbidden(e, at)"
-  test: aggregate.TestWorkThatLostOnlyItsPermitNeedsAttention
+  test: aggregate.TestWorkThatALaterPolicyEndsNeedsAttention
 
 # Replacements
 

@@ -1,0 +1,202 @@
+package embedded_test
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// throttlingEdits make the node retry a 429 of the protected operation "charge".
+var throttlingEdits = slices.Concat(protectedPayloadEdits,
+	[]string{"reconcile:", "  - {when: response.status == 429, outcome: no_effect, retry: true}\nkeep_trying: true\nreconcile:"})
+
+// A gatedService records the body of each send. It holds the first one until it is opened, and answers it with 429.
+type gatedService struct {
+	*fakePaymentService
+	arrived chan struct{}
+	open    func()
+
+	bodiesMu sync.Mutex
+	bodies   []string
+}
+
+func newGatedService(t *testing.T) *gatedService {
+	gate := make(chan struct{})
+	s := &gatedService{fakePaymentService: newService(t), arrived: make(chan struct{}), open: sync.OnceFunc(func() { close(gate) })}
+	s.setHandler(func(w http.ResponseWriter, r *http.Request) {
+		s.bodiesMu.Lock()
+		s.bodies = append(s.bodies, r.Header.Get("Test-Body"))
+		isFirst := len(s.bodies) == 1
+		s.bodiesMu.Unlock()
+		if !isFirst {
+			s.respondOK(w, r)
+			return
+		}
+		close(s.arrived)
+		<-gate
+		w.WriteHeader(http.StatusTooManyRequests)
+	})
+	return s
+}
+
+// wantAmounts checks the amounts that have been sent, in any order.
+func (s *gatedService) wantAmounts(t *testing.T, amounts ...int) {
+	t.Helper()
+	var want []string
+	for _, amount := range amounts {
+		want = append(want, fmt.Sprintf(`{"account":"a-1","amount":%d}`, amount))
+	}
+	s.bodiesMu.Lock()
+	defer s.bodiesMu.Unlock()
+	if got := slices.Sorted(slices.Values(s.bodies)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		t.Errorf("sends = %v, want the amounts %v", got, amounts)
+	}
+}
+
+// startWithChargeInFlight returns a node that is sending a charge of 5 cents for the step "pay".
+func startWithChargeInFlight(t *testing.T) (*fixture, *gatedService, wire.Effect) {
+	s := newGatedService(t)
+	r := newFixture(t, s.fakePaymentService, throttlingEdits...)
+	r.start()
+	t.Cleanup(s.open)
+	r.openTask("shop", 10_000)
+	first := r.submitNoWait("run", "pay")
+	receive(t, "the first send", s.arrived)
+	return r, s, first
+}
+
+func (r *fixture) awaitStop(id events.EffectID, corrected int64) {
+	r.Helper()
+	eventually(r, "the stop", func() bool {
+		v := r.getEffect(id).Verdict
+		return v != nil && v.Superseded != nil && v.Superseded.Corrected["usd_cents"] == corrected
+	})
+}
+
+func (r *fixture) awaitFate(id events.EffectID, want wire.Fate) {
+	r.Helper()
+	eventually(r, "the fate "+string(want), func() bool { return r.getEffect(id).Fate == want })
+}
+
+func TestCorrectionIsDecidedAfterTheResultInFlight(t *testing.T) {
+	t.Parallel()
+	r, s, first := startWithChargeInFlight(t)
+	producer, impatient := r.userClient("producer"), newReplacement(first, 6)
+	impatient.TimeoutMS = 1
+	if e, err := producer.Submit(t.Context(), impatient); refusalCode(err) != wire.WaitTimeout || e.EffectID != "" {
+		t.Fatalf("result = %s, %v, want wait_timeout without an effect", formatEffect(e), err)
+	}
+	results := map[int]chan error{7: make(chan error, 1), 8: make(chan error, 1)}
+	for _, amount := range []int{7, 8} {
+		go func() {
+			_, err := producer.Submit(t.Context(), newReplacement(first, amount))
+			results[amount] <- err
+		}()
+		r.awaitStop(first.EffectID, int64(amount))
+	}
+	wantRefusal(t, receive(t, "the earlier correction's reply", results[7]), wire.BindingMismatch)
+	s.open()
+	must(t, receive(t, "the later correction's reply", results[8]))
+	s.wantAmounts(t, 5, 8)
+	r.stop()
+	checkProjection(t, r)
+}
+
+func TestQueuedCorrectionWaitsForTheResultInFlight(t *testing.T) {
+	t.Parallel()
+	r, s, first := startWithChargeInFlight(t)
+	r.enqueue("producer", newReplacement(first, 6))
+	r.enqueue("producer", newReplacement(first, 7))
+	r.awaitStop(first.EffectID, 7)
+	s.open()
+	r.awaitFate(first.EffectID, wire.FateDone)
+	r.awaitEmptyQueue()
+	s.wantAmounts(t, 5, 7)
+	a, err := r.userClient("operator").Attention(t.Context())
+	if err != nil || len(a.Items) > 0 {
+		t.Errorf("attention = %+v, %v, want no items", a.Items, err)
+	}
+}
+
+// Invariant I14 of the intake.
+func TestResumeFirstReadsTheQueuedCorrections(t *testing.T) {
+	t.Parallel()
+	r, s, first := startWithChargeInFlight(t)
+	operator := r.userClient("operator")
+	_, err := operator.Pause(t.Context(), wire.PauseRequest{Reason: "wrong amounts"})
+	must(t, err)
+	s.open()
+	eventually(t, "the node's own attempt", func() bool { return r.getEffect(first.EffectID).LatestAttempt != "" })
+	// The pause blocks the first of these, and the correction is far behind it.
+	for range 200 {
+		r.enqueue("producer", wire.SubmitRequest{PrepareRequest: newChargeRequest("run", "other", 1)})
+	}
+	r.enqueue("producer", newReplacement(first, 6))
+	resumed, err := operator.Resume(t.Context(), wire.PauseRequest{})
+	must(t, err)
+	r.awaitFate(first.EffectID, wire.FateDone)
+	r.awaitQueuedOutcome("run", "other")
+	s.wantAmounts(t, 5, 1, 6)
+	isStop := func(ev events.Event) bool { return ev.Type == events.TypeStepEnded }
+	if !slices.ContainsFunc(readAll(t, r.attachLog())[:resumed.Position.Seq], func(e events.Stored) bool { return slices.ContainsFunc(e.Events, isStop) }) {
+		t.Error("the log has no stop before the resume, want one")
+	}
+}
+
+func TestMalformedQueuedCorrectionStopsTheOldRequest(t *testing.T) {
+	t.Parallel()
+	r, s, first := startWithChargeInFlight(t)
+	r.enqueueRaw("producer", `{"task_id":"shop","operation":"charge","run_id":"run","causal_id":"pay","replaces":"`+string(first.EffectID)+
+		`","payload":{"amount":6, "account":"a-1"},"expires_in":5}`)
+	r.awaitStop(first.EffectID, 6)
+	s.open()
+	r.awaitFate(first.EffectID, wire.FateSuperseded)
+	r.enqueue("producer", wire.SubmitRequest{PrepareRequest: newChargeRequest("run", "pay", 5)})
+	r.awaitEmptyQueue()
+
+	operator := r.userClient("operator")
+	causes := func() (all []string) {
+		a, err := operator.Attention(t.Context())
+		must(t, err)
+		for _, item := range a.Items {
+			all = append(all, string(item.Cause))
+		}
+		return all
+	}
+	if got := strings.Join(causes(), " "); got != "denied superseded" {
+		t.Errorf("causes after a copy of the first request = %q, want the denial and the stop", got)
+	}
+	_, err := operator.Revoke(t.Context(), wire.EffectReasonRequest{EffectID: first.EffectID})
+	must(t, err)
+	if got := causes(); len(got) > 0 {
+		t.Errorf("causes after the revocation = %q, want none", got)
+	}
+	s.wantAmounts(t, 5)
+	r.stop()
+	checkProjection(t, r)
+}
+
+func TestReissueMovesAProtectedPayloadToTheNewestVersion(t *testing.T) {
+	t.Parallel()
+	wrong, right := newService(t), newService(t)
+	r := newFixture(t, wrong, protectedPayloadEdits...)
+	declined := r.startAndDecline(wrong)
+	r.writeFile("operations/charge.yaml", strings.NewReplacer("version: 1", "version: 2", "URL", right.URL,
+		"exposes: [account, amount]", "exposes: [account, amount]\npayload: protected").Replace(chargeContract))
+	r.reload()
+	e, err := r.userClient("operator").Retry(t.Context(), wire.RetryRequest{EffectID: declined.EffectID, Replace: true, UnchangedSince: declined.Position.String()})
+	must(t, err)
+	if e = r.awaitOutcome(e.EffectID); e.Version != 2 || e.Charged["usd_cents"] != 5 {
+		t.Errorf("effect = %s, want 5 cents charged under version 2", formatEffect(e))
+	}
+	wrong.checkSends(t, 1)
+	right.checkSends(t, 1)
+	r.stop()
+	checkProjection(t, r)
+}
