@@ -148,19 +148,6 @@ func (s *State) addAdvice(e *Effect, v *wire.Effect, at events.Instant) {
 	s.addVerdict(e, v, attempts, &st, at)
 }
 
-// failedWithoutCost reports whether the settled effect e failed, and nothing is charged for it.
-func (e *Effect) failedWithoutCost() bool {
-	return e.finalOutcome() == events.OutcomeFailed && isZeroCost(e.currentCost())
-}
-
-// isUnprovenAfterResubmission reports whether a late result of the original send settled e as
-// no_effect, or as failed at no cost, after e had been resubmitted. That result proves nothing about
-// the resubmission.
-func (e *Effect) isUnprovenAfterResubmission() bool {
-	d := e.Settled
-	return d != nil && d.Late && d.AttemptID == "" && e.wasResubmitted() && isHarmless(d)
-}
-
 // keepsOlderAdvice reports whether e keeps the advice of an earlier release although h has taken the
 // given key. That is safe only if a new step would get that key, and h's hold has no end.
 func (s *State) keepsOlderAdvice(e *Effect, key string, h keyHolder) bool {

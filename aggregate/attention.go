@@ -151,15 +151,6 @@ func (s *State) endingReason(e *Effect, at events.Instant) events.Reason {
 	return e.loggedReason()
 }
 
-// provablyDidNothing reports whether the ended effect e was refused, had no effect or failed at no cost.
-func (e *Effect) provablyDidNothing() bool {
-	if e.Settled == nil {
-		return true
-	}
-	isHarmless := e.finalOutcome() == events.OutcomeNoEffect || e.failedWithoutCost()
-	return isHarmless && !e.mayHaveHappened() && !e.isUnprovenAfterResubmission()
-}
-
 // isExpected reports whether the rule that determined e's final outcome has `expected: true`.
 func (s *State) isExpected(e *Effect) bool {
 	if e.Settled == nil {

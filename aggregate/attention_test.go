@@ -181,6 +181,14 @@ func TestStepThatWaitedAtABackupIsListedWithAWarning(t *testing.T) {
 }
 
 func TestWorkThatALaterPolicyEndsNeedsAttention(t *testing.T) {
+	// Before log format 7, only work that could still be approved does.
+	w := newBillFixtureInFormat(t, 6)
+	w.govern(billHasNoKey)
+	unapproved := w.mustDo(invoiceRequest(9, ""))
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `forbid(principal, action == Action::"commit", resource);`})
+	w.Do(w.Claim(unapproved))
+	w.wantCause(unapproved, aggregate.Wait{}, "policy_denied")
+
 	for _, action := range []string{`action == Action::"commit"`, "action"} {
 		w := newKeepTryingFixture(t)
 		id := w.mustDo(invoiceRequest(9, ""))

@@ -217,11 +217,6 @@ func (s *State) keyRetention(e *Effect) time.Duration {
 	return 0
 }
 
-// isHarmless reports whether a settlement states that the action had no effect or failed at no cost.
-func isHarmless(d *events.Settled) bool {
-	return d.Outcome == events.OutcomeNoEffect || d.Outcome == events.OutcomeFailed && !d.CostInvalid && isZeroCost(d.Cost)
-}
-
 // hasSucceeded reports whether e has a final outcome and succeeded according to either that outcome
 // or contradicting evidence.
 func (e *Effect) hasSucceeded() bool {

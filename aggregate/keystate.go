@@ -66,14 +66,6 @@ func (e *Effect) currentKeyState() keyState {
 	return keyHeld
 }
 
-// hasHarmlessOutcome reports whether the settled effect e finally had no effect, or failed at no cost.
-func (e *Effect) hasHarmlessOutcome() bool {
-	if c := e.Completion; c != nil {
-		return c.Outcome == events.OutcomeNoEffect || c.ZeroCost
-	}
-	return isHarmless(e.Settled)
-}
-
 // releasesKey reports whether e no longer holds its business key.
 func (e *Effect) releasesKey() bool {
 	state := e.currentKeyState()

@@ -36,7 +36,7 @@ attempt    =        !mismatch  =        =         =          !mismatch  !late   
 succeeded  =        !mismatch  =        =         =          !mismatch  !late     C       F
 failed     =        !mismatch  =        =         =          !mismatch  !late     C       !disproved
 partial    =        !mismatch  =        =         =          !mismatch  !late     C       !disproved
-no_effect  =        !mismatch  =        =         =          !mismatch  !late     C       F
+no_effect  =        !mismatch  =        =         =          !mismatch  N!late    C       F
 refused    =        !mismatch  !ended   !ended    !ended     !ended     =         C       F
 accepted   =        !mismatch  =        =         =          !mismatch  !late     C       F
 completing =        !mismatch  =        =         =          !mismatch  !late     C       F

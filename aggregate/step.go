@@ -151,24 +151,6 @@ func (s *State) isContradicted(p step) bool {
 	return slices.ContainsFunc(p, func(c *Causal) bool { return s.putsInDoubt(c, p.latest()) })
 }
 
-// hasComeToNothing reports whether the log shows that the action of e, the latest attempt of its step, did
-// not happen or was undone.
-func (s *State) hasComeToNothing(e *Effect, attempts step) bool {
-	if !e.hasEnded() {
-		return false
-	}
-	if s.isStepUndone(e, attempts) {
-		return !slices.ContainsFunc(attempts, s.mayStillStand)
-	}
-	return e.provablyDidNothing() && !s.isContradicted(attempts)
-}
-
-// hasCollectedComeToNothing is like [State.hasComeToNothing] for a latest attempt that has been collected.
-func (s *State) hasCollectedComeToNothing(attempts step) bool {
-	st := s.collectedStanding(attempts.latest(), attempts)
-	return fateOfAdvice[st.advice()] == ""
-}
-
 // outlastsKey reports whether step p would still be in doubt under its next idempotency key.
 func (s *State) outlastsKey(p step) bool {
 	return slices.ContainsFunc(p, func(c *Causal) bool {
@@ -191,14 +173,6 @@ func (s *State) putsInDoubt(c, latest *Causal) bool {
 		return false
 	}
 	return c.Contradicted
-}
-
-// mayHaveHappened reports whether something has come to light since an attempt was found not to stand.
-func (e *Effect) mayHaveHappened() bool {
-	if e.Settled == nil || e.isUndone() {
-		return false
-	}
-	return e.isDisputed() || e.KeyState == keyKept || e.hasLateJob() || !isZeroCost(e.currentCost())
 }
 
 // stopStepIfInDoubt ends the latest attempt of a step that is in doubt, unless that attempt has been

@@ -14,7 +14,7 @@ import (
 
 // throttlingEdits make the node retry a 429 of the protected operation "charge".
 var throttlingEdits = slices.Concat(protectedPayloadEdits,
-	[]string{"reconcile:", "  - {when: response.status == 429, outcome: no_effect, retry: true}\nkeep_trying: true\nreconcile:"})
+	[]string{"reconcile:", "  - {when: response.status == 429, outcome: no_effect, retry: true}\nkeep_trying: true\nexpires: 1h\nreconcile:"})
 
 // A gatedService records the body of each send. It holds the first one until it is opened, and answers it with 429.
 type gatedService struct {
@@ -190,7 +190,7 @@ func TestReissueMovesAProtectedPayloadToTheNewestVersion(t *testing.T) {
 	r.writeFile("operations/charge.yaml", strings.NewReplacer("version: 1", "version: 2", "URL", right.URL,
 		"exposes: [account, amount]", "exposes: [account, amount]\npayload: protected").Replace(chargeContract))
 	r.reload()
-	e, err := r.userClient("operator").Retry(t.Context(), wire.RetryRequest{EffectID: declined.EffectID, Replace: true, UnchangedSince: declined.Position.String()})
+	e, err := r.userClient("operator").RetryEffect(t.Context(), wire.RetryRequest{EffectID: declined.EffectID, Replace: true, UnchangedSince: declined.Position.String()})
 	must(t, err)
 	if e = r.awaitOutcome(e.EffectID); e.Version != 2 || e.Charged["usd_cents"] != 5 {
 		t.Errorf("effect = %s, want 5 cents charged under version 2", formatEffect(e))

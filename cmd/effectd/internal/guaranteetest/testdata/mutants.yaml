@@ -550,8 +550,8 @@ late result allows a retry after a resubmission:
 ledger retry extends the expiry:
   guarantee: "The ledger's own retry has the same"
   file: aggregate/keeptrying.go
-  old: "link, e.Prepared.Binding.ExpiresAt, credential"
-  new: "link, t.s.operatorExpiry(e, t.in.At), credential"
+  old: "e.Prepared.Binding.ExpiresAt, credential"
+  new: "t.s.operatorExpiry(e, t.s.destinationOf(e).contract, t.in.At), credential"
   test: aggregate.TestLedgerRetriesWithTheSameRequest
 
 ledger retry ignores the advice:
@@ -723,7 +723,7 @@ retry overtakes a denied correction:
   test: cmd/effectd/internal/e2e.TestRetryLeavesWorkThatItsProducerHasTakenUp
 
 lost permit counts as a decision:
-  guarantee: Work that has lost only its permit
+  guarantee: Work that a later policy ends
   file: aggregate/undecided.go
   old: "!s.isForbidden(e.asNewRequest(), at)"
   new: "!s.isForbidden(e, at)"
@@ -734,8 +734,8 @@ lost permit counts as a decision:
 stale request replaces the latest attempt:
   guarantee: Only a step's latest attempt is replaced
   file: aggregate/replace.go
-  old: "c.Replaces != latest.EffectID ||"
-  new: "c.Replaces == \"\" ||"
+  old: "!c.namesLatestAttempt(s, attempts) || c.Decided ||"
+  new: "c.Replaces == \"\" || c.Decided ||"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
 attempt in flight is replaced:
@@ -807,6 +807,162 @@ older attempt without a key is replaced:
   old: "case s.mayHaveOtherName(e):"
   new: "case false:"
   test: aggregate.TestAttemptFromBeforeFormat6NeedsABusinessKey
+
+# The step as a unit
+
+correction names only the latest attempt:
+  guarantee: A correction can name any attempt
+  file: aggregate/supersede.go
+  old: "return attempts.currentRequest().has(c.Replaces)"
+  new: "return attempts.latest().EffectID == c.Replaces"
+  test: aggregate.TestCorrectionActsOnTheLatestAttempt
+
+stale correction replaces a newer one:
+  guarantee: A correction can name any attempt
+  file: aggregate/supersede.go
+  old: "return attempts.currentRequest().has(c.Replaces)"
+  new: "return attempts.has(c.Replaces)"
+  test: aggregate.TestCorrectionActsOnTheLatestAttempt
+
+correction in flight stops nothing:
+  guarantee: A correction that finds its step in flight
+  file: aggregate/supersede.go
+  old: "case e.State == wire.StateDispatched, fateOfAdvice"
+  new: "case fateOfAdvice"
+  test: aggregate.TestCorrectionStopsAnAttemptInFlight
+
+stopped payload replaces itself:
+  guarantee: A stopped request is never retried
+  file: aggregate/supersede.go
+  old: "return c.isOutdated(e) || c.hasPayloadOf(s, e.causalRecord())"
+  new: "return c.isOutdated(e)"
+  test: aggregate.TestCorrectionStopsAnAttemptInFlight
+
+stopped request is reissued:
+  guarantee: A stopped request is never retried
+  file: aggregate/reissue.go
+  old: "case e.isStopped():"
+  new: "case false:"
+  test: aggregate.TestCorrectionStopsAnAttemptInFlight
+
+late correction is not reported:
+  guarantee: A correction that comes too late
+  file: aggregate/attention.go
+  old: "case e.awaitsCorrection():"
+  new: "case e.awaitsCorrection() && !s.isDone(e):"
+  test: aggregate.TestLateCorrectionNeedsAttention
+
+denied correction stops nothing:
+  guarantee: A queued correction that is denied
+  file: aggregate/supersede.go
+  old: "case c.Queued != 0:"
+  new: "case false:"
+  test: aggregate.TestDeniedCorrectionStopsOnlyIfItWasQueued
+
+malformed correction stops nothing:
+  guarantee: A queued correction that is denied
+  file: aggregate/ledger/intake/worker.go
+  old: "failure := w.logStop(ctx, r); failure != nil"
+  new: "failure := (*wire.Error)(nil); failure != nil"
+  test: embedded.TestMalformedQueuedCorrectionStopsTheOldRequest
+
+earlier waiting correction wins:
+  guarantee: Of several corrections that wait
+  file: aggregate/supersede.go
+  old: "return hasWaited && e.isStopped()"
+  new: "return false && hasWaited && e.isStopped()"
+  test: aggregate.TestLastOfSeveralWaitingCorrectionsWins
+
+pause refuses a direct correction:
+  guarantee: A pause holds a correction
+  file: aggregate/replace.go
+  old: "c.Queued != 0 || t.s.Format() >= 7"
+  new: "c.Queued != 0"
+  test: aggregate.TestPauseHoldsACorrection
+
+waiting queue is not read ahead:
+  guarantee: A pause holds a correction
+  file: aggregate/ledger/intake/stops.go
+  old: "cursor.through < last; batches--"
+  new: "false; batches--"
+  test: embedded.TestResumeFirstReadsTheQueuedCorrections
+
+withdrawn step is reissued:
+  guarantee: An operator reissues only a step
+  file: aggregate/reissue.go
+  old: "case e.hasEndedAs(events.ReasonWithdrawn):"
+  new: "case false:"
+  test: aggregate.TestOperatorReissuesOnlyWorkThatIsStillWanted
+
+denied request is reissued:
+  guarantee: An operator reissues only a step
+  file: aggregate/reissue.go
+  old: " && !e.wasDeniedOutright() {"
+  new: " {"
+  test: aggregate.TestRequestThatThePolicyDeniesIsDecided
+
+reissue changes the resource:
+  guarantee: A reissue takes a newer version
+  file: aggregate/reissue.go
+  old: "case terms.resource != b.Resource:"
+  new: "case false:"
+  test: aggregate.TestReissueTakesOnlyAVersionWithTheSameMeaning
+
+reissue ignores the gap:
+  guarantee: A step from before a gap is reissued
+  file: aggregate/reissue.go
+  old: "return until != Never"
+  new: "return false"
+  test: aggregate.TestStepFromBeforeAGapNeedsItsOperationAllowed
+
+old dead end is reissued:
+  guarantee: A dead end from before log format 7
+  file: aggregate/reissue.go
+  old: "case s.wasDeadEnd(e):"
+  new: "case false:"
+  test: aggregate.TestDeadEndWithoutABusinessKeyOutlastsTheUpgrade
+
+retry ignores a dismissal:
+  guarantee: An operator's retry leaves a step
+  file: aggregate/operatorretry.go
+  old: "e.StepEnded != nil || e.Dismissed != nil ||"
+  new: "e.StepEnded != nil ||"
+  test: aggregate.TestRetryIgnoresOnlyTheLedgersOwnChanges
+
+ended step is not closed:
+  guarantee: Revoking any attempt closes
+  file: aggregate/revoke.go
+  old: "case e.isRevoked():"
+  new: "case e.isRevoked(), e.State.Terminal():"
+  test: aggregate.TestRevocationOfAnyAttemptClosesTheStep
+
+attempt is claimed under a removed token:
+  guarantee: The ledger sends no attempt of its own
+  file: aggregate/sendcheck.go
+  old: "kind == byClaim && e.retriedBy() == events.SystemActor"
+  new: "false && e.retriedBy() == events.SystemActor"
+  test: aggregate.TestLedgerMakesNoAttemptUnderARemovedToken
+
+ledger uses every attempt:
+  guarantee: The ledger's own attempts back off
+  file: aggregate/keeptrying.go
+  old: "events.MaxAttemptNumber - 10"
+  new: "events.MaxAttemptNumber"
+  test: aggregate.TestShortDelayFromTheServiceDoesNotUseUpTheAttempts
+
+verdict offers a refused retry:
+  guarantee: A verdict offers no remedy
+  file: aggregate/remedies.go
+  old: "why := r.s.RetryObstacle(e, r.known.Credential, r.at); why != \"\""
+  new: "why := r.s.RetryObstacle(e, r.known.Credential, r.at); why != \"\" && !r.standing.retryable"
+  test: aggregate.TestExpiredPreparationHasOnlyRemediesThatWork
+
+later policy counts as a decision:
+  guarantee: Work that a later policy ends
+  file: aggregate/undecided.go
+  old: "return s.Format() >= 7 && hasProducer"
+  new: "return false && hasProducer"
+  test: aggregate.TestWorkThatALaterPolicyEndsNeedsAttention
 
 # Calls
 
@@ -926,7 +1082,7 @@ key is not checked at admission:
 
 failure with a cost releases the key:
   guarantee: A key is released only as its contract declares
-  file: aggregate/businesskey.go
+  file: aggregate/happened.go
   old: ' && !d.CostInvalid && isZeroCost(d.Cost)'
   new: ''
   test: aggregate.TestOutcomeDeterminesBusinessKeyRelease
