@@ -14,8 +14,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// maxConcernSamples limits [ConcernGroup.Samples].
-const maxConcernSamples = 16
+// Limits on [ConcernGroup.Samples]. A reader has to count how many superseded requests were performed.
+const (
+	maxConcernSamples    = 16
+	maxSupersededSamples = 512
+)
 
 // A ConcernGroup is the effects of one operation in one tenant that need attention for one cause. A group
 // without a cause stands for the effects that the reader may not see, and has only its tenant.
@@ -33,6 +36,8 @@ type ConcernGroup struct {
 	Since     events.Instant
 	ExpiresAt events.Instant    // the first expiry of those that wait, or zero
 	Samples   []events.EffectID // the first of the effects, and the last few
+	// Waits tells why the admitted ones among the samples wait.
+	Waits map[events.EffectID]aggregate.Wait
 }
 
 // Concerns groups the effects that need attention and that a user may see, or all of them if the caller is
@@ -53,9 +58,15 @@ func (p *Projection) Concerns(ctx context.Context, c *aggregate.Caller,
 	x, now := &concernCounter{stepAccess: newStepAccess(snapshot{state: s}, reader)}, p.now(s)
 	for _, g := range ended {
 		g.Amounts, g.Corrected, g.Samples = maps.Clone(g.Amounts), maps.Clone(g.Corrected), slices.Clone(g.Samples)
+		g.Waits = map[events.EffectID]aggregate.Wait{}
 		x.groups = append(x.groups, g)
 	}
-	s.EachOpenConcern(now, askOnce(waits, s, now), func(c *aggregate.Concern) { x.addOpen(c, now) })
+	var wait aggregate.Wait // of the latest admitted effect, whose concern comes next
+	waitOf := askOnce(waits, s, now)
+	s.EachOpenConcern(now, func(e *aggregate.Effect) aggregate.Wait {
+		wait = waitOf(e)
+		return wait
+	}, func(c *aggregate.Concern) { x.addOpen(c, wait, now) })
 	return x.groups, s, errors.Join(err, s.Unread())
 }
 
@@ -132,14 +143,20 @@ func (x *concernCounter) addRows(now events.Instant) (until events.Instant, err 
 	return until, err
 }
 
-func (x *concernCounter) addOpen(c *aggregate.Concern, now events.Instant) {
+func (x *concernCounter) addOpen(c *aggregate.Concern, wait aggregate.Wait, now events.Instant) {
 	x.records = 0 // these records are in memory
 	e := x.state.Effect(c.Step.EffectID)
 	if e == nil {
 		c.Step.Version = leastVisibleVersion(x.state, x.reader, *c.Step)
 	}
-	switch g := x.add(c.Cause, c.Step, []byte(c.Step.EffectID)); {
-	case g == nil, e == nil:
+	g := x.add(c.Cause, c.Step, []byte(c.Step.EffectID))
+	if g == nil || e == nil {
+		return
+	}
+	if e.State == wire.StateAdmitted {
+		g.Waits[e.ID] = wait
+	}
+	switch {
 	case x.state.HasLapsed(e, now):
 		if n := x.state.NotDoneAt(e.ID, now); n != nil && n.IsDropped(now) {
 			g.Dropped++
@@ -185,7 +202,12 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 	if len(n.Corrected) == 0 {
 		g.Uncosted++
 	}
-	if len(g.Samples) == maxConcernSamples {
+	limit := maxConcernSamples
+	if cause == causeSuperseded {
+		limit = maxSupersededSamples
+	}
+	if len(g.Samples) == limit {
+		delete(g.Waits, g.Samples[1])
 		g.Samples = slices.Delete(g.Samples, 1, 2)
 	}
 	g.Samples = append(g.Samples, events.EffectID(id))
@@ -197,7 +219,7 @@ func (x *concernCounter) group(empty ConcernGroup) *ConcernGroup {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))
 	})
 	if !found {
-		empty.Amounts, empty.Corrected = events.Amounts{}, events.Amounts{}
+		empty.Amounts, empty.Corrected, empty.Waits = events.Amounts{}, events.Amounts{}, map[events.EffectID]aggregate.Wait{}
 		x.groups = slices.Insert(x.groups, i, empty)
 	}
 	return &x.groups[i]

@@ -6,10 +6,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
@@ -43,6 +45,25 @@ type Item struct {
 	IsDropped bool              // all of its effects count as dropped steps
 	IsOverdue bool              // some of its requests expired in the queue
 	Samples   []events.EffectID // some of its effects
+}
+
+// Describe returns the item's message, followed by its remedy unless the message has that.
+func (i Item) Describe() string {
+	if strings.Contains(i.Message, i.Remedy) {
+		return i.Message
+	}
+	return i.Message + "; next, run " + i.Remedy
+}
+
+// DescribeAmounts returns the item's amounts and those of its corrections, or "" if it has neither.
+func (i Item) DescribeAmounts(units words.Units) string {
+	switch {
+	case len(i.Corrected) > 0:
+		return units.FormatCost(i.Amounts) + ", corrected to " + units.FormatCost(i.Corrected)
+	case words.IsFree(i.Amounts):
+		return ""
+	}
+	return units.FormatCost(i.Amounts)
 }
 
 // A Report is everything that needs the attention of one reader.

@@ -85,8 +85,8 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	case item.IsOverdue:
 		next = "a queued request expired before it was decided, and only its producer can publish it again"
 	}
-	item.Message = fmt.Sprintf("%s denied (%s); %s; to give up the work, run effectd dismiss --cause denied --reason TEXT",
-		words.Count(len(denials), "queued request was", "queued requests were"),
+	item.Message = fmt.Sprintf("%s %s (%s); %s; to give up the work, run effectd dismiss --cause denied --reason TEXT",
+		words.Count(len(denials), "queued request was", "queued requests were"), words.Cause(item.Cause),
 		strings.Join(slices.Sorted(maps.Keys(codes)), ", "), next)
 	return item
 }

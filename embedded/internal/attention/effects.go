@@ -1,9 +1,9 @@
 package attention
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,171 +14,139 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// troubles has, for each cause, what follows the number of effects in a message.
-var troubles = map[wire.AttentionCause]string{
-	wire.AttentionUnknown:      "may have happened; reconcile, settle or acknowledge each",
-	wire.AttentionContradicted: "received later evidence that the record does not reflect; correct or acknowledge each",
-	wire.AttentionInDoubt:      "ended without proof that nothing happened; check the service's records",
-	wire.AttentionPartial:      "happened only in part; check the service's records",
-	wire.AttentionCharged:      "failed at a cost; check the service's records",
-	wire.AttentionReturned:     "had the whole cost taken back by a correction",
-	wire.AttentionUnfinished:   "started a job whose result is still missing; reconcile or settle each",
-	wire.AttentionRejected:     "ended without the action",
-	wire.AttentionNotRetried:   "ended without the action, and got no further attempt",
-	wire.AttentionRetrying:     "waiting: the node's own attempts keep failing",
-	wire.AttentionNotAdmitted:  "got a permit, but no admission",
-	wire.AttentionExpiring:     "may expire before being sent",
-	wire.AttentionStalled:      "made no progress for over a minute",
+const causeSuperseded = wire.AttentionCause(events.ReasonSuperseded)
 
-	wire.AttentionCause(events.ReasonExpired):           "expired",
-	wire.AttentionCause(events.ReasonCredentialChanged): "ended unsent, because the credential changed",
-	wire.AttentionCause(events.ReasonHistoryMissing): "did not happen according to the log, but the log has a gap; " +
-		"check what the service did before anything is requested again",
-	wire.AttentionCause(events.ReasonPolicyDenied): "ended unsent, because a new approval became necessary; " +
-		"only the producer can request the action again, as a new step",
-	wire.AttentionCause(events.ReasonDuplicate): "ended as the duplicate of a step that now has another business key; " +
-		"only the producer can request the action again, as a new step",
-	wire.AttentionCause(wire.NotDoneFailed):      "failed at no cost",
-	wire.AttentionCause(wire.NotDoneKeyReleased): "had the action undone and the business key released",
-	wire.AttentionCause(wire.BudgetExceeded):     "did not fit in the task's budget; raise it first with effectd task amend",
-	wire.AttentionCause(wire.LimitExceeded):      "exceeded a limit, which must have room for another attempt",
-	wire.AttentionCause(wire.HeldByUnreachable):  "waiting: the service is unreachable",
-	wire.AttentionCause(wire.HeldByRetryAfter):   "waiting: the service has asked for a delay, or keeps failing",
-	wire.AttentionCause(wire.HeldByFailing):      "waiting: the latest sends failed",
-	wire.AttentionCause(wire.HeldByCredential):   "waiting: the credential is missing or cannot be used",
+// A sample is one effect of a group, with the verdict on its step.
+type sample struct {
+	*wire.StepVerdict
+	id     events.EffectID
+	effect *aggregate.Effect // nil if it has been collected
 }
 
-// unknownWithoutQuery replaces the trouble of unknown effects whose operation has no query.
-const unknownWithoutQuery = "may have happened; look each up at the service, and record the outcome with effectd settle"
-
-// callTroubles replaces the troubles that differ if the producer performs the effects.
-var callTroubles = map[wire.AttentionCause]string{
-	wire.AttentionRetrying:    "delayed, because the earlier attempts did not perform the action",
-	wire.AttentionNotAdmitted: "got a permit, but did not begin",
-	wire.AttentionExpiring:    "may expire before beginning",
-
-	wire.AttentionCause(events.ReasonPolicyDenied): "did not begin, because a new approval became necessary",
-	wire.AttentionCause(events.ReasonDuplicate): "ended as the duplicate of a step that now has another business key; " +
-		"only the producer can request the action again, with another key",
-}
-
-// traits are the properties that at least one of a group's samples has.
-type traits struct {
-	canRetry, canReplace, canDismiss, hasKey bool
-	isHeld, awaitsApproval, hasOlderVersion  bool
-	isCall, awaitsCall, hasQuery             bool
-	secrets                                  []string
-	pause                                    *wire.Pause
-}
-
-func (b *builder) examine(samples []events.EffectID) (t traits) {
-	s := b.state
-	for _, id := range samples {
-		e := s.Effect(id)
-		if e == nil {
-			t.canDismiss = true
-			continue
+func (b *builder) review(g projector.ConcernGroup) (all []sample) {
+	for _, id := range g.Samples {
+		e, known := b.state.Effect(id), aggregate.Conditions{}
+		if wait, isAdmitted := g.Waits[id]; isAdmitted {
+			known = aggregate.Conditions{Wait: &wait, Credential: b.credential(e)}
 		}
-		v := s.View(e, b.Now)
-		t.canRetry = t.canRetry || s.RetryObstacle(e, b.credential(e), b.Now) == ""
-		t.canDismiss = t.canDismiss || v.State.Terminal() || v.State == wire.StatePermitted
-		if v.Replaceable && v.State.Terminal() {
-			t.canReplace = true
-		}
-		t.isCall = t.isCall || v.ByCaller
-		if v.ByCaller && v.Replaceable && v.State != wire.StatePrepared {
-			t.awaitsCall = true
-		}
-		t.hasKey = t.hasKey || e.AwaitsKeyRelease()
-		t.awaitsApproval = t.awaitsApproval || v.State == wire.StatePrepared
-		if newest := s.Operation(e.Operation(), 0); newest != nil && newest.Contract.Version > v.Version {
-			t.hasOlderVersion = true
-		}
-		o := s.Operation(e.Operation(), v.Version)
-		if o != nil && o.Contract.ShowsSecrets() {
-			t.secrets = o.Contract.SentSecrets()
-		}
-		if o != nil && o.Contract.Supports()["query"] {
-			t.hasQuery = true
-		}
-		t.pause = cmp.Or(t.pause, s.PauseOf(e))
-		if e.State == wire.StateAdmitted && s.IsHeld(e) {
-			t.isHeld = true
+		if v := b.state.Verdict(id, known, b.Now); v != nil {
+			all = append(all, sample{v, id, e})
 		}
 	}
-	return t
+	return all
 }
 
 // credential returns the fingerprint of the secrets with which an admitted effect would be sent, or "".
 func (b *builder) credential(e *aggregate.Effect) events.Digest {
 	o := b.state.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
-	if b.Fingerprint == nil || o == nil || e.State != wire.StateAdmitted {
+	if b.Fingerprint == nil || o == nil {
 		return ""
 	}
 	return b.Fingerprint(o.Contract)
 }
 
 func (b *builder) describeEffects(g projector.ConcernGroup) Item {
-	t := b.examine(g.Samples)
-	trouble := cmp.Or(troubles[g.Cause], "could not be sent ("+string(g.Cause)+")")
-	hint, remedy := b.advise(g, t)
-	if t.isCall {
-		trouble = cmp.Or(callTroubles[g.Cause], trouble)
+	samples := b.review(g)
+	advice := groupAdvice{group: g, samples: samples, rejection: b.state.RejectedCredential(g.Operation)}
+	parts := slices.Concat([]string{words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause), b.describeDetail(g, samples)},
+		advice.describeRecommended(), []string{b.describeExpiry(g)}, advice.describeClosings())
+	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, Samples: g.Samples, AttentionItem: wire.AttentionItem{Cause: g.Cause,
+		Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since, Message: joinClauses(parts), Remedy: advice.runnableCommand()}}
+	if g.Uncosted == 0 {
+		item.Corrected = g.Corrected
 	}
-	if g.Cause == wire.AttentionUnknown && !t.hasQuery {
-		trouble = unknownWithoutQuery
-	}
-	parts := []string{words.Count(int(g.Count), "effect", "effects") + " " + trouble}
-	if hint != "" {
-		parts = append(parts, hint)
-	}
-	if g.ExpiresAt != 0 {
-		parts = append(parts, "the first expires at "+b.state.Head().Clock.WallTime(g.ExpiresAt).Time().UTC().Format(time.RFC3339))
-	}
-	if t.canDismiss && !t.canRetry && g.Cause != wire.AttentionContradicted {
-		parts = append(parts, fmt.Sprintf("to give up the work, run effectd dismiss --cause %s --operation %s --reason TEXT", g.Cause, g.Operation))
-	}
-	remedy = cmp.Or(remedy, fmt.Sprintf("effectd list --attention --cause %s --operation %s", g.Cause, g.Operation))
-	return Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, Samples: g.Samples, AttentionItem: wire.AttentionItem{Cause: g.Cause,
-		Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since, Message: strings.Join(parts, "; "), Remedy: remedy}}
+	return item
 }
 
-// advise returns the next step for a group, and the command that finishes its work. Either can be "".
-func (b *builder) advise(g projector.ConcernGroup, t traits) (hint, remedy string) {
-	retry := "effectd retry --operation " + string(g.Operation)
-	switch {
-	case t.pause != nil && t.canRetry, t.pause != nil && g.ExpiresAt != 0:
-		return t.pause.Describe() + " is paused, so nothing is sent before " + words.ResumeCommand(t.pause.PauseScope), ""
-	case t.awaitsCall && !t.canRetry:
-		return "the node cannot perform the action, so the program has to call again with the same key", ""
-	case t.isHeld && t.canRetry:
-		return "the credential has changed, and a retry sends the backlog with the new one", retry
-	case t.isHeld && b.state.RejectedCredential(g.Operation) != "":
-		if b.state.Operation(g.Operation, 0).Contract.CredentialIdentity != "" { // the permits stay valid
-			retry = "effectd resume --operation " + string(g.Operation)
-		}
-		return b.state.RejectedCredential(g.Operation), retry
-	case t.canRetry && t.hasOlderVersion:
-		return "a retry keeps the older version of the operation, and only the producer's effectd submit --replace uses the newest",
-			retry + " --cause " + string(g.Cause)
-	case t.canRetry:
-		return "", retry + " --cause " + string(g.Cause)
-	case g.Cause == wire.AttentionCause(wire.HeldByCredential) && len(t.secrets) > 0:
-		return "check the secret " + strings.Join(t.secrets, " and "), ""
-	case g.Cause == wire.AttentionRetrying:
-		return b.describeLatestFailure(g), ""
-	case g.Cause == wire.AttentionCharged && t.hasKey:
-		return "if nothing was done or charged, effectd correct with a cost of 0 and --release-key allows the action again", ""
-	case g.Cause == wire.AttentionReturned && t.hasKey, g.Cause == wire.AttentionCause(wire.NotDoneFailed) && t.hasKey && !t.canReplace:
-		return "to allow the action again, run effectd correct with --release-key", ""
-	case t.canReplace:
-		return "only the producer can request the action again, with effectd submit --replace", ""
-	case t.awaitsApproval:
-		return "an approver has to decide, and finds the requests with effectd pending", ""
-	case g.Cause == wire.AttentionExpiring:
-		return `effectd ledger status shows whether "rate" or "concurrency" limits the pace`, ""
+func joinClauses(parts []string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
+}
+
+// describeDetail returns what else the ledger knows about a group's cause, or "".
+func (b *builder) describeDetail(g projector.ConcernGroup, samples []sample) string {
+	switch g.Cause {
+	case causeSuperseded:
+		return b.describeOldRequests(g, samples)
+	case wire.AttentionRetrying:
+		return b.describeLatestFailure(g)
+	case wire.AttentionCause(wire.HeldByCredential):
+		return b.nameSecrets(samples)
 	}
-	return "", ""
+	return ""
+}
+
+func (b *builder) describeExpiry(g projector.ConcernGroup) string {
+	if g.ExpiresAt == 0 {
+		return ""
+	}
+	return "the first expires at " + b.state.Head().Clock.WallTime(g.ExpiresAt).Time().UTC().Format(time.RFC3339)
+}
+
+// What became of a request that a correction has stopped.
+const (
+	wasPerformed = "was already paid or performed"
+	wasAccepted  = "was already accepted by the service"
+	mayBeDone    = "may have been paid or performed"
+	wasTakenBack = "was taken back by an operator's correction"
+	wasNotDone   = "was not paid or performed"
+)
+
+// describeOldRequests tells which of the superseded requests were performed before their corrections came.
+func (b *builder) describeOldRequests(g projector.ConcernGroup, samples []sample) string {
+	counts := map[string]int64{mayBeDone: g.Count - int64(len(samples))} // nothing is known about the others
+	for _, x := range samples {
+		counts[b.describeOldRequest(x)]++
+	}
+	var parts []string
+	for _, text := range []string{wasPerformed, wasAccepted, mayBeDone, wasTakenBack, wasNotDone} {
+		if counts[text] == g.Count {
+			return "the old request " + text
+		}
+		if counts[text] > 0 {
+			parts = append(parts, fmt.Sprintf("%s for %d of them", text, counts[text]))
+		}
+	}
+	return "the old request " + strings.Join(parts, ", and ")
+}
+
+func (b *builder) describeOldRequest(x sample) string {
+	switch {
+	case x.Fate == wire.FateDone:
+		return wasPerformed
+	case x.Fate == wire.FateAccepted:
+		return wasAccepted
+	case x.Fate != wire.FateSuperseded:
+		return mayBeDone
+	case b.isTakenBack(x):
+		return wasTakenBack
+	}
+	return wasNotDone
+}
+
+func (b *builder) isTakenBack(x sample) bool {
+	if x.effect != nil {
+		return len(x.effect.Corrections) > 0
+	}
+	concern := b.state.EndedConcern(x.id)
+	if concern == nil {
+		return false
+	}
+	c := b.state.Causal(concern.Step.Tenant, concern.Step.RunID, concern.Step.CausalID)
+	return c != nil && c.Undone
+}
+
+// nameSecrets names the secrets with which the samples would be sent, if their contract shows them.
+func (b *builder) nameSecrets(samples []sample) string {
+	for _, x := range samples {
+		if x.effect == nil {
+			continue
+		}
+		o := b.state.Operation(x.effect.Operation(), x.effect.Prepared.Binding.OperationVersion)
+		if o != nil && o.Contract.ShowsSecrets() && len(o.Contract.SentSecrets()) > 0 {
+			return "check the secret " + strings.Join(o.Contract.SentSecrets(), " and ")
+		}
+	}
+	return ""
 }
 
 // describeLatestFailure returns the HTTP status of the tenant's latest send if that send failed, and otherwise "".

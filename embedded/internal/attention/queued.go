@@ -124,7 +124,7 @@ func (b *builder) queuedItems() (all []Item) {
 		}
 		all = append(all, Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionQueued, Operation: in.operation,
 			Count: int64(len(requests)), Since: queuedAt(b.state, first.Undecided, b.Now), Remedy: remedy,
-			Message: words.Count(len(requests), "request is", "requests are") + " stuck in the queue: " + why}})
+			Message: words.Count(len(requests), "request is", "requests are") + " " + words.Cause(wire.AttentionQueued) + ": " + why}})
 	}
 	return all
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/attention"
@@ -25,7 +26,7 @@ func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
 	var more []Finding
 	for _, item := range report.Items {
 		if i := slices.IndexFunc(all, func(f Finding) bool { return f.reports(item) }); i >= 0 {
-			all[i].HasItem, all[i].Remedy = true, cmp.Or(all[i].Remedy, item.Remedy)
+			all[i].adopt(item, v.describeItem(item))
 		} else {
 			more = append(more, v.itemFinding(item))
 		}
@@ -44,9 +45,29 @@ func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
 	return append(all, more...), report.Items
 }
 
+// adopt makes the finding stand for an item, and gives it the item's remedy.
+func (f *Finding) adopt(item attention.Item, description string) {
+	isNews := !strings.HasPrefix(item.Remedy, "effectd list") && !strings.Contains(f.Message, item.Remedy)
+	if f.hasNoAdvice() || isNews {
+		f.Message += "; " + description
+	}
+	if !f.HasItem {
+		f.HasItem, f.Remedy = true, item.Remedy
+	}
+}
+
+// hasNoAdvice reports whether the finding leaves the next step to an item. It stands for only one item,
+// which keeps its message short.
+func (f Finding) hasNoAdvice() bool {
+	return f.Name() == "steps_dropped" || f.Name() == "unknown_for_long"
+}
+
 // reports reports whether the finding is about the work of an item.
 func (f Finding) reports(item attention.Item) bool {
 	if f.Local || cmp.Or(f.Tenant, item.Tenant) != item.Tenant || cmp.Or(f.Operation, item.Operation) != item.Operation {
+		return false
+	}
+	if f.HasItem && f.hasNoAdvice() {
 		return false
 	}
 	switch f.Name() {
@@ -68,13 +89,17 @@ func (f Finding) reports(item attention.Item) bool {
 	return false
 }
 
-func (v *View) itemFinding(item attention.Item) Finding {
+func (v *View) describeItem(item attention.Item) string {
 	about := cmp.Or(string(item.Operation), "no registered operation")
-	if !words.IsFree(item.Amounts) {
-		about += " (" + v.Units.FormatCost(item.Amounts) + ")"
+	if amounts := item.DescribeAmounts(v.Units); amounts != "" {
+		about += " (" + amounts + ")"
 	}
+	return about + ": " + item.Describe()
+}
+
+func (v *View) itemFinding(item attention.Item) Finding {
 	f := Finding{Tenant: item.Tenant, Operation: item.Operation, Alert: alertNeedsAttention, Warning: true, Listed: true, HasItem: true,
-		Message: about + ": " + item.Message + "; run " + item.Remedy, Remedy: item.Remedy}
+		Message: v.describeItem(item), Remedy: item.Remedy}
 	if item.IsOverdue {
 		f.Check = queueCheck
 	}
@@ -96,4 +121,12 @@ func countItems(items []attention.Item) map[[2]string]int64 {
 		counts[[2]string{string(item.Cause), string(item.Operation)}] += item.Count
 	}
 	return counts
+}
+
+// pointToAttention returns a clause about where the remedies of some work are, after a semicolon.
+func (v *View) pointToAttention(work string) string {
+	if v.State.Format() < 6 {
+		return "; effectd list --not-done shows how to continue " + work
+	}
+	return "; effectd attention shows how to continue " + work
 }

@@ -29,13 +29,9 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 			continue
 		}
 		pace, advice := b.describeLimit()
-		afterward := "their producers must retry those that expire"
-		if v.State.Format() >= 6 {
-			afterward = "an operator can send those that expire with effectd retry --operation " + string(name) + " --cause expired"
-		}
 		f := Problem{Check: "backlog", Warning: true, Message: fmt.Sprintf("operation %s cannot clear its backlog at %s, so about %d of %d "+
-			"waiting effects will expire; %s in a new version of the operation and run effectd policy apply; %s",
-			name, pace, late, effects, advice, afterward)}.toFinding()
+			"waiting effects will expire; %s in a new version of the operation and run effectd policy apply%s",
+			name, pace, late, effects, advice, v.pointToAttention("those that expire"))}.toFinding()
 		f.Tenant, f.Operation = tenant, name
 		all = append(all, f)
 	}

@@ -1,10 +1,7 @@
 package monitor
 
 import (
-	"slices"
-
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
 )
 
@@ -55,19 +52,5 @@ func (v *View) describeDropped(d aggregate.DroppedSteps) string {
 	if !words.IsFree(d.Requested) {
 		text += ", for " + v.Units.FormatCost(d.Requested)
 	}
-	text += "; a dropped step expired or was not retried, so its action did not happen; run effectd list --not-done --dropped, " +
-		"and have the producers request again what is still wanted; an operator can give up the rest"
-	if v.State.Format() < 5 {
-		return text + ": run effectd ledger upgrade, then effectd revoke --dropped"
-	}
-	hasDroppedCall := func(o *aggregate.Operation) bool {
-		return o.Contract.Kind == operation.KindCaller && d.ByOperation[o.Contract.Name] > 0
-	}
-	if slices.ContainsFunc(v.State.Operations(), hasDroppedCall) { // revoking would block its key permanently
-		return text + " with effectd dismiss EFFECT --reason TEXT; a program that uses once has to call again with the same key"
-	}
-	if text += " with effectd revoke --dropped"; v.State.Format() >= 6 {
-		text += "; effectd attention shows what an operator can retry"
-	}
-	return text
+	return text + "; a dropped step expired or was not retried, so its action did not happen; run effectd list --not-done --dropped"
 }

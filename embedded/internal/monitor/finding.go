@@ -290,7 +290,7 @@ func (v *View) waitFindings(r Reader) (all []Finding) {
 	}
 	if age, tenant := v.oldestAge(r, wire.StateUnknown); age > maxUnknownAge {
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true, Remedy: "effectd list --state unknown",
-			Message: "the outcome of an effect has been unknown for " + formatDuration(age) + ", and its budget is still reserved; run effectd list --state unknown, then effectd reconcile or effectd settle"})
+			Message: "the outcome of an effect has been unknown for " + formatDuration(age) + ", and its budget is still reserved; run effectd list --state unknown"})
 	}
 	if age, tenant := v.oldestAge(r, wire.StatePrepared); age > maxApprovalWait {
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Remedy: "effectd pending", Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -253,20 +252,18 @@ func (v *View) isStillRefused(x TaskRefusal) bool {
 
 func (v *View) describeRefusal(x TaskRefusal, t *aggregate.Task) Finding {
 	cause := "it expired at " + formatTime(v.wallTime(t.ExpiresAt))
-	remedy := "an expired task cannot be extended, so open a new one with effectd task open, and have the producer submit the refused " +
-		"requests under it; to dismiss this warning and give up the task's dropped steps, run effectd task close " + quoteArgument(t.ID)
+	remedy := "an expired task cannot be extended, so open a new one with effectd task open; to end this warning and give up the task's " +
+		"unfinished steps permanently, run effectd task close " + quoteArgument(t.ID)
 	if x.Unit != "" {
 		cause = "its budget has " + v.Units.Format(x.Unit, max(0, amountLeft(t, x.Unit))) + " left"
 		unit, total := string(x.Unit), t.Accounts[x.Unit].Max-amountLeft(t, x.Unit)+x.Amount
 		if currency, isMoney := v.Units.Currency(x.Unit); isMoney {
 			unit = currency.Code
 		}
-		remedy = fmt.Sprintf("run effectd task amend %s --budget %s=N with a total N of at least %s, plus the cost of any other refused request, and have the producer repeat the refused requests",
+		remedy = fmt.Sprintf("run effectd task amend %s --budget %s=N with a total N of at least %s, plus the cost of any other refused request",
 			quoteArgument(t.ID), unit, v.Units.Decimal(x.Unit, total))
-		if o := v.State.Operation(x.Operation, 0); v.State.Format() >= 6 && o != nil && o.Contract.Kind != operation.KindCaller {
-			remedy += ", or run effectd retry --cause budget_exceeded"
-		}
 	}
+	remedy += "; the producer can repeat the refused requests" + v.pointToAttention("the steps that the ledger has accepted")
 	f := Finding{Tenant: t.Tenant, Alert: alertTaskRefuses, Warning: true,
 		Message: fmt.Sprintf("requests for task %s are being refused, most recently at %s, because %s; %s", t.ID, formatTime(v.wallTime(x.At)), cause, remedy)}
 	if name := string(t.Tenant) + "/" + string(t.ID); x.IsRoot {

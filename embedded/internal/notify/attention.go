@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -50,10 +49,10 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 		}
 		notice := &Notice{On: home.NotifyAttention, Title: "Work needs attention", Operation: item.Operation, Cause: item.Cause,
 			Count: int(item.Count), Link: n.Link("/"), At: v.Now,
-			Text: fmt.Sprintf("In tenant %s, %s: %s. Run: %s", item.Tenant, cmp.Or(item.Operation, "no registered operation"), item.Message, item.Remedy)}
-		if n.Details && !words.IsFree(item.Amounts) {
+			Text: fmt.Sprintf("In tenant %s, %s", item.Tenant, describeItem(item))}
+		if amounts := item.DescribeAmounts(n.Units); n.Details && amounts != "" {
 			notice.Amount = n.Units.FormatCost(item.Amounts)
-			notice.Text += "\nAmount: " + notice.Amount
+			notice.Text += "\nAmount: " + amounts
 		}
 		c := condition{notice: notice, key: fmt.Sprintf("item %s %s %s", item.Tenant, item.Cause, item.Operation), every: attentionInterval}
 		if slices.Contains(outageCauses, item.Cause) {
@@ -64,11 +63,17 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 	return all
 }
 
+func describeItem(item attention.Item) string {
+	return fmt.Sprintf("%s: %s. Run: %s", cmp.Or(item.Operation, "no registered operation"), item.Message, item.Remedy)
+}
+
 // isItemReported reports whether another of the receiver's kinds is known to report all of an item.
 func (n *subscriber) isItemReported(v *monitor.View, item attention.Item, findings []monitor.Finding) bool {
 	switch {
 	case item.IsDropped && n.isEnabled(home.NotifyDropped):
 		return true
+	case item.Cause == wire.AttentionCause(events.ReasonSuperseded): // no other kind reports the correction
+		return false
 	case item.Cause == wire.AttentionUnknown:
 		return n.isEnabled(home.NotifyUnknown)
 	case item.Cause == wire.AttentionContradicted: // no other kind reports evidence that could not be applied

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -60,5 +61,29 @@ func TestAttentionReportsWhatNoOtherKindDoes(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// These kinds stand for an item, so they must have its remedy.
+func TestOtherKindsHaveTheRemedy(t *testing.T) {
+	w := rehearsal.New()
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(4)})
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"a","amount":900}`, "run", "s")).EffectID
+	w.Do(w.Approve(rehearsal.Approver, id))
+	w.Do(w.Claim(id))
+	settled := w.Do(w.RateLimited(id)).Events[0]
+	item := attention.Item{Tenant: "main", IsDropped: true, AttentionItem: wire.AttentionItem{Remedy: "effectd retry --operation bill"}}
+	v := monitor.View{State: w.State, Now: w.At,
+		FindAttention: func(*aggregate.Caller) (attention.Report, error) {
+			return attention.Report{Items: []attention.Item{item}}, nil
+		}}
+	s := New(Config{Receivers: []home.NotifyConfig{{On: "unsent dropped"}}, View: func() monitor.View { return v }, Link: func(string) string { return "" },
+		State: func() *aggregate.State { return w.State }, Now: func() events.Instant { return w.At }}).subscribers[0]
+	if got, _ := s.noticeForEvent(&settled); got == nil || !strings.Contains(got.Text, "effectd retry "+string(id)) || !strings.Contains(got.Text, "new approvals") {
+		t.Errorf("unsent = %+v, want a retry that needs new approvals", got)
+	}
+	if got := s.noticeForDropped(aggregate.DroppedSteps{Tenant: "main", Count: 1}); !strings.Contains(got.Text, item.Remedy) {
+		t.Errorf("dropped = %q, want %q", got.Text, item.Remedy)
 	}
 }

@@ -3,12 +3,14 @@ package notify
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 )
@@ -113,6 +115,7 @@ func (n *subscriber) noticeForDropped(d aggregate.DroppedSteps) *Notice {
 		At: d.Latest.DroppedAt, Link: n.Link("/effects?not_done=dropped")}
 	notice.Text = fmt.Sprintf("In tenant %s, %s: %s. A dropped step expired or was not retried, so its action did not happen. "+
 		"To see the steps, run \"effectd list --not-done --dropped\".", d.Tenant, notice.Title, describeCounts(d.ByOperation))
+	notice.Text += n.describeDroppedItems(d.Tenant)
 	if len(d.ByOperation) == 1 {
 		for name := range d.ByOperation {
 			notice.Operation = name
@@ -123,4 +126,21 @@ func (n *subscriber) noticeForDropped(d aggregate.DroppedSteps) *Notice {
 		notice.Text += "\nAmount: " + notice.Amount
 	}
 	return notice
+}
+
+// maxDroppedItems keeps a summary within [maxTextBytes].
+const maxDroppedItems = 2
+
+// describeDroppedItems returns a line with the remedy of each item that a tenant's summary stands for.
+func (n *subscriber) describeDroppedItems(t events.Tenant) (text string) {
+	v := n.View()
+	_, items := v.Assess(monitor.Owner())
+	items = slices.DeleteFunc(items, func(item attention.Item) bool { return item.Tenant != t || !item.IsDropped })
+	for i, item := range items {
+		if i == maxDroppedItems {
+			return text + "\nFor the others, run: effectd attention"
+		}
+		text += "\n" + describeItem(item)
+	}
+	return text
 }

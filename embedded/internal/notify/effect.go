@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -64,10 +65,24 @@ func (n *subscriber) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 		}
 	}
 	notice.EffectID, notice.Operation, notice.At, notice.Link = ev.EffectID, ev.Operation, ev.Time, n.Link("/effects/"+string(ev.EffectID))
+	if notice.On == home.NotifyRefused || notice.On == home.NotifyUnsent { // these can stand for an item
+		notice.Text += describeNextStep(s.Verdict(ev.EffectID, aggregate.Conditions{}, n.Now()))
+	}
 	if n.Details && e != nil {
 		n.addDetails(notice, e)
 	}
 	return notice, 0
+}
+
+// describeNextStep returns a line with the recommended remedy of a step, or "".
+func describeNextStep(v *wire.StepVerdict) string {
+	if v == nil {
+		return ""
+	}
+	if advice := attention.Advise(v); advice != "" {
+		return "\nNext: " + advice
+	}
+	return ""
 }
 
 // noticeForLostApprovals is like [subscriber.noticeForEvent] for a change of users or keys. It reports
@@ -119,11 +134,16 @@ func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, eve
 			Text: fmt.Sprintf("%s ended without being sent (%s), before it had all of its approvals: %s", what, e.Refused.Reason, e.ID)}
 	}
 	// A receiver of both kinds gets one message, of the kind that earlier versions sent.
-	if event == events.TypeRefused && e.State == wire.StateRefused && e.Refused.Reason != events.ReasonWithdrawn && n.isEnabled(home.NotifyRefused) {
+	if event == events.TypeRefused && e.State == wire.StateRefused && !isRequestedEnd(e.Refused.Reason) && n.isEnabled(home.NotifyRefused) {
 		notice = cmp.Or(notice, &Notice{Title: "An effect was refused", Text: fmt.Sprintf("%s was refused (%s): %s", what, e.Refused.Reason, e.ID)})
 		notice.On = home.NotifyRefused
 	}
 	return notice
+}
+
+// isRequestedEnd reports whether an attempt ended because its producer withdrew it, or an operator requested it again.
+func isRequestedEnd(r events.Reason) bool {
+	return r == events.ReasonWithdrawn || r == events.ReasonReissued
 }
 
 func (n *subscriber) describeWaiting(s *aggregate.State, e *aggregate.Effect, what string) *Notice {
@@ -148,7 +168,7 @@ func describeUnsent(s *aggregate.State, e *aggregate.Effect, event events.Type) 
 		return fmt.Sprintf("has not been sent (paused). The approval expires at %s, unless an operator resumes sending before then",
 			s.Head().Clock.WallTime(e.ExpiresAt()).Time().Format(timeLayout))
 	case event == events.TypeAdmissionRefused && e.State == wire.StatePermitted && e.NotAdmitted != nil:
-		return fmt.Sprintf("has not been sent (%s). The approval expires at %s, unless the cause is removed and the producer repeats its request before then",
+		return fmt.Sprintf("has not been sent (%s). The approval expires at %s, unless the step is continued before then",
 			e.NotAdmitted.Code, s.Head().Clock.WallTime(e.ExpiresAt()).Time().Format(timeLayout))
 	case event == events.TypeRefused && e.State == wire.StateRefused:
 		return fmt.Sprintf("ended without being sent (%s)", e.Refused.Reason)

@@ -1,0 +1,185 @@
+package attention
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
+)
+
+// A ledger has the operation "bill", which has no business key, and needs an approval above 100 cents.
+type ledger struct {
+	*rehearsal.World
+	t     *testing.T
+	steps int
+}
+
+func newLedger(t *testing.T) *ledger {
+	w := &ledger{World: rehearsal.New(), t: t}
+	w.do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.register(4, "")
+	return w
+}
+
+func (w *ledger) register(version int64, settings string) {
+	w.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Bill(version).Text + settings)})
+}
+
+func (w *ledger) do(c aggregate.Command) events.EffectID {
+	w.t.Helper()
+	d := w.Do(c)
+	if d.Refusal != nil {
+		w.t.Fatalf("%T: refusal = %v, want none", c, d.Refusal)
+	}
+	return d.EffectID
+}
+
+func (w *ledger) request(cents int) aggregate.Prepare {
+	return rehearsal.Submit(rehearsal.Producer, "bill", fmt.Sprintf(`{"account":"a%d","amount":%d}`, w.steps, cents), "run", events.CausalID(fmt.Sprint(w.steps)))
+}
+
+func (w *ledger) submit(cents int) events.EffectID {
+	w.steps++
+	return w.do(w.request(cents))
+}
+
+func (w *ledger) end(id events.EffectID, o events.Outcome, cents int64) events.EffectID {
+	return w.do(w.Report(w.do(w.Claim(id)), o, events.Amounts{"usd_cents": cents}))
+}
+
+// supersede corrects a payment of 9 cents to 6 while it is in flight, and then reports its outcome.
+func (w *ledger) supersede(o events.Outcome, cents int64) events.EffectID {
+	id := w.do(w.Claim(w.submit(9)))
+	correction := w.request(6)
+	correction.Replaces = id
+	w.Do(correction)
+	return w.do(w.Report(id, o, events.Amounts{"usd_cents": cents}))
+}
+
+// item returns the only item.
+func (w *ledger) item() Item {
+	w.t.Helper()
+	p, err := projector.Open("p", projector.Options{FS: vfs.NewMem(), Now: func() events.Instant { return w.At }})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	defer func() { _ = p.Close() }()
+	if err := p.ApplyMany(w.t.Context(), w.Entries); err != nil {
+		w.t.Fatal(err)
+	}
+	r, err := Sources{Projection: p, Now: w.At}.Report(w.t.Context(), &rehearsal.Operator)
+	if err != nil || len(r.Items) != 1 {
+		w.t.Fatalf("items = %+v, %v, want one", r.Items, err)
+	}
+	return r.Items[0]
+}
+
+func (w *ledger) forbidBills() {
+	id := w.submit(9)
+	w.do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `forbid(principal in Role::"producer", action, resource);`})
+	w.Do(w.Claim(id))
+}
+
+func (w *ledger) holdBacklog() {
+	w.register(8, "hold_after: 1\n")
+	failed := w.submit(9)
+	w.submit(9)
+	w.do(w.RateLimited(w.do(w.Claim(failed))))
+	w.do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: failed})
+}
+
+func TestItemHasTheRemedyOfTheVerdict(t *testing.T) {
+	const list, reissue = "effectd list --attention", "effectd retry --replace --operation bill --cause "
+	for name, c := range map[string]struct {
+		history func(*ledger)
+		remedy  string   // its beginning
+		says    []string // or does not, after "!"
+	}{
+		"declined": {func(w *ledger) { w.end(w.submit(9), events.OutcomeFailed, 0) }, reissue + "failed",
+			[]string{"final answer", "only silence", "permanently", "by hand", "!only the producer"}},
+		"throttled after an approval": {func(w *ledger) {
+			id := w.do(w.Approve(rehearsal.Approver, w.submit(900)))
+			w.do(w.RateLimited(w.do(w.Claim(id))))
+		}, "effectd retry --operation bill --cause not_retried", []string{"needs new approvals"}},
+		"only prepared": {func(w *ledger) {
+			prepare := w.request(9)
+			prepare.Admit = false
+			w.do(prepare)
+			w.Tick(time.Hour)
+		}, list, []string{"effectd submit --retry", "permanently", "!--replace", "!effectd retry"}},
+		"the policy still forbids it": {(*ledger).forbidBills, list, []string{"once the policy allows it again", reissue + "policy_denied"}},
+		"the policy was put back": {func(w *ledger) {
+			w.forbidBills()
+			w.do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+		}, reissue + "policy_denied", []string{"!once", "!new step"}},
+		"its task has expired": {func(w *ledger) {
+			w.end(w.submit(9), events.OutcomeFailed, 0)
+			w.At = w.State.Task("main", "t").ExpiresAt
+		}, list, []string{"effectd retry --replace --to-task TASK"}},
+		"held": {(*ledger).holdBacklog, list, []string{"effectd resume --operation bill", "!--replace", "!dismiss"}},
+		"held, with a newer version": {func(w *ledger) {
+			w.holdBacklog()
+			w.register(12, "")
+		}, reissue + "failing", []string{"version 12", "!resume"}},
+		"unknown": {func(w *ledger) { w.end(w.submit(9), events.OutcomeUnknown, 0) }, list,
+			[]string{"effectd reconcile", "effectd settle", "effectd acknowledge", "!dismiss", "!revoke"}},
+		"superseded and paid": {func(w *ledger) { w.supersede(events.OutcomeSucceeded, 9) }, list,
+			[]string{"the old request was already paid", "!effectd retry", "!submit", "!revoke"}},
+		"superseded and declined": {func(w *ledger) { w.supersede(events.OutcomeFailed, 0) }, list,
+			[]string{"the old request was not paid", "effectd submit --replace", "!effectd retry"}},
+		"superseded and returned": {func(w *ledger) {
+			w.do(w.Correct(rehearsal.Operator, w.supersede(events.OutcomeSucceeded, 9), events.Amounts{"usd_cents": 0}, true))
+		}, list, []string{"the old request was taken back"}},
+		"one of many superseded was paid": {func(w *ledger) {
+			w.supersede(events.OutcomeFailed, 0)
+			w.supersede(events.OutcomeSucceeded, 9)
+			for range 20 {
+				w.supersede(events.OutcomeFailed, 0)
+			}
+		}, list, []string{"already paid or performed for 1 of them", "not paid or performed for 21 of them", "for some, "}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newLedger(t)
+			c.history(w)
+			w.Tick(2 * aggregate.AttentionGrace)
+			item := w.item()
+			t.Log(item.Message)
+			if !strings.HasPrefix(item.Remedy, c.remedy) {
+				t.Errorf("remedy = %q, want %q", item.Remedy, c.remedy)
+			}
+			for _, text := range c.says {
+				if text, isAbsent := strings.CutPrefix(text, "!"); strings.Contains(item.Message, text) == isAbsent {
+					t.Errorf("message = %q, want %q in it: %t", item.Message, text, !isAbsent)
+				}
+			}
+			if strings.HasPrefix(item.Remedy, "effectd retry") {
+				w.do(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: item.Samples[0], Replace: strings.Contains(item.Remedy, "--replace")})
+			}
+		})
+	}
+}
+
+func TestItemHasTheCorrectedAmountOnlyIfEveryOneIsKnown(t *testing.T) {
+	w := newLedger(t)
+	w.supersede(events.OutcomeSucceeded, 9)
+	w.supersede(events.OutcomeFailed, 0)
+	if item := w.item(); item.Amounts["usd_cents"] != 18 || item.Corrected["usd_cents"] != 12 {
+		t.Errorf("amounts = %v and corrected = %v, want 18 and 12 cents", item.Amounts, item.Corrected)
+	}
+	id := w.submit(9)
+	invalid := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "bill",
+		Payload: events.Raw(`{"account":"a","amount":"six"}`), SealedContext: rehearsal.Sealed("run", "3")})
+	invalid.Admit, invalid.Replaces, invalid.Queued = true, id, w.At
+	w.Do(invalid)
+	if item := w.item(); item.Count != 3 || len(item.Corrected) > 0 {
+		t.Errorf("count = %d and corrected = %v, want 3 and no amount", item.Count, item.Corrected)
+	}
+}
