@@ -58,7 +58,11 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 			s.head.Retractions++ // the ledger's own attempts now need their token
 		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
+		hadSharedHolds := s.Format() < 7
 		s.head.Format = d.Format
+		if hadSharedHolds && d.Format >= 7 {
+			s.splitHolds()
+		}
 		if s.head.Format6From == pos {
 			s.countEarlierToolErrors()
 		}

@@ -3,7 +3,7 @@ package aggregate
 import (
 	"maps"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -19,9 +19,9 @@ const (
 // maxFailedResources limits [Hold.Resources], because the head is stored with every entry.
 const maxFailedResources = 16
 
-// A Hold is the state of an operation's `hold_after` setting. All tenants share it, as they share
-// the service. Once enough sends in a row have failed, the hold is in force, and the ledger grants
-// one claim at a time, the probe, after a growing delay.
+// A Hold is the state of `hold_after` for one version of an operation or, before log format 7, for all
+// of them. All tenants share it, as they share the service. Once enough sends in a row have failed, the
+// hold is in force, and the ledger grants one claim at a time, the probe, after a growing delay.
 //
 // "In a row" refers to the order of the claims. When an outage begins, the sends from before it are
 // still finishing, and their successes must not hide the failures of later sends.
@@ -33,6 +33,8 @@ type Hold struct {
 	Credential events.Digest `json:"credential,omitzero"`
 	// Resources has the resources of the latest failed sends, each once, since log format 6.
 	Resources []string `json:"resources,omitempty"`
+	// Status is that of the response to the last failed send, if any, since log format 7.
+	Status int64 `json:"status,omitzero"`
 	// The other fields are zero unless the hold is in force.
 	Since   events.Instant  `json:"since,omitzero"`
 	ProbeAt events.Instant  `json:"probe_at,omitzero"` // earliest time of the next probe
@@ -40,7 +42,7 @@ type Hold struct {
 	Probe   events.EffectID `json:"probe,omitzero"`    // the probe that awaits its result, if any
 }
 
-// InForce reports whether the operation's effects are being held.
+// InForce reports whether effects are being held.
 func (h Hold) InForce() bool { return h.Since != 0 }
 
 // ProbeTime returns the earliest time of a probe with the given resource. While only one resource has
@@ -65,35 +67,67 @@ func (s *State) holdAfter(e *Effect) int64 {
 	return 0
 }
 
-// HoldOf returns an operation's hold, which is in force only if enough sends have failed. It applies
-// to the effects whose [Pacing] has a HoldAfter. The caller must not modify it.
-func (s *State) HoldOf(name events.OperationName) Hold { return s.head.Holds[name] }
-
-// IsHeld reports whether a hold is in force and applies to the effect.
-func (s *State) IsHeld(e *Effect) bool {
-	return s.HoldOf(e.Operation()).InForce() && s.holdAfter(e) > 0
+// holdKey returns the key of a version's hold in [Head.Holds].
+func (s *State) holdKey(name events.OperationName, version int64) events.OperationName {
+	if s.Format() < 7 {
+		return name
+	}
+	return name + "@" + events.OperationName(strconv.FormatInt(version, 10))
 }
 
-// RejectedCredential explains a hold after a 401, and how to send its backlog. It returns "" for any
-// other hold.
-func (s *State) RejectedCredential(name events.OperationName) string {
-	op := s.Operation(name, 0)
-	if op == nil || !op.Contract.ShowsSecrets() || !s.HoldOf(name).InForce() || s.head.Failing[name].Status != 401 {
-		return ""
+func (s *State) holdKeyOf(e *Effect) events.OperationName {
+	return s.holdKey(e.Operation(), e.Prepared.Binding.OperationVersion)
+}
+
+// HoldOfVersion returns the hold of an operation's version, which is in force only if enough sends have
+// failed. It applies to the effects whose [Pacing] has a HoldAfter. The caller must not modify it.
+func (s *State) HoldOfVersion(name events.OperationName, version int64) Hold {
+	if len(s.head.Holds) == 0 { // the usual case needs no key
+		return Hold{}
 	}
-	cause := "the service responded with 401 to the credential in " + strings.Join(op.Contract.SentSecrets(), ", ")
-	switch {
-	case op.Contract.CredentialIdentity != "": // the permits stay valid
-		return cause + "; after you replace it, effectd resume --operation " + string(name) + " sends the backlog"
-	case s.Format() < 6:
-		return cause
+	return s.head.Holds[s.holdKey(name, version)]
+}
+
+// HoldOf is [State.HoldOfVersion] for the operation's newest unretired version.
+func (s *State) HoldOf(name events.OperationName) Hold {
+	return s.HoldOfVersion(name, s.newestVersionNumber(name))
+}
+
+func (s *State) holdOn(e *Effect) Hold {
+	return s.HoldOfVersion(e.Operation(), e.Prepared.Binding.OperationVersion)
+}
+
+// newestVersionNumber returns the operation's newest unretired version, or 0.
+func (s *State) newestVersionNumber(name events.OperationName) int64 {
+	if newest := s.Operation(name, 0); newest != nil {
+		return newest.Contract.Version
 	}
-	return cause + "; after you replace it, effectd retry --operation " + string(name) + " sends the backlog with the new one"
+	return 0
+}
+
+// IsHeld reports whether a hold is in force and applies to the effect.
+func (s *State) IsHeld(e *Effect) bool { return s.holdOn(e).InForce() && s.holdAfter(e) > 0 }
+
+// isHeldBySameCredential reports whether the attempt e is held after a send with the secrets of the
+// previous attempt's permit.
+func (s *State) isHeldBySameCredential(e, previous *Effect) bool {
+	return s.IsHeld(e) && s.holdOn(e).Credential == previous.Permit.CredentialSHA256
+}
+
+// hasOlderHold reports whether a version has a hold of its own in force, and a newer version exists.
+func (s *State) hasOlderHold(name events.OperationName, version int64) bool {
+	return s.Format() >= 7 && s.HoldOfVersion(name, version).InForce() && version < s.newestVersionNumber(name)
+}
+
+// IsHeldInOlderVersion reports whether the effect is held, and its hold does not apply to a newer
+// version that exists. A resume does not end such a hold.
+func (s *State) IsHeldInOlderVersion(e *Effect) bool {
+	return s.hasOlderHold(e.Operation(), e.Prepared.Binding.OperationVersion) && s.holdAfter(e) > 0
 }
 
 // holdRefusal refuses the claim of a held effect, unless the effect can be the next probe.
 func (s *State) holdRefusal(e *Effect, at events.Instant) *wire.Error {
-	h := s.HoldOf(e.Operation())
+	h := s.holdOn(e)
 	isProbeDue := h.Probe == "" && at >= h.ProbeTime(e.Prepared.Binding.Resource)
 	if !s.IsHeld(e) || isProbeDue {
 		return nil
@@ -104,20 +138,20 @@ func (s *State) holdRefusal(e *Effect, at events.Instant) *wire.Error {
 // trackProbe records that the claim of a held effect is the hold's probe.
 func (s *State) trackProbe(e *Effect) {
 	if s.IsHeld(e) {
-		h := s.HoldOf(e.Operation())
+		h := s.holdOn(e)
 		h.Probe = e.ID
-		s.head.setHold(e.Operation(), h)
+		s.head.setHold(s.holdKeyOf(e), h)
 	}
 }
 
-// trackHold updates the operation's hold with the first result of a send. `was` and `e` are the
+// trackHold updates the effect's hold with the first result of a send. `was` and `e` are the
 // effect's records before and after the event.
 func (s *State) trackHold(was, e *Effect, at events.Instant) {
 	if was.State != wire.StateDispatched {
 		return
 	}
-	name, claim := e.Operation(), was.Claim.Position
-	h, isKnown := s.head.Holds[name]
+	key, claim := s.holdKeyOf(e), was.Claim.Position
+	h, isKnown := s.head.Holds[key]
 	threshold := s.holdAfter(e)
 	if !isKnown && threshold == 0 {
 		return
@@ -134,6 +168,9 @@ func (s *State) trackHold(was, e *Effect, at events.Instant) {
 	if hasFailed && s.Format() >= 6 {
 		h.addResource(e.Prepared.Binding.Resource)
 	}
+	if hasFailed && s.Format() >= 7 {
+		h.Status = e.sendStatus()
+	}
 	switch {
 	case isUnknown && isNodeFault(e.Unknown.Reason): // no information about the service
 	case !isUnknown && !e.isSettledAsRetryable():
@@ -145,7 +182,78 @@ func (s *State) trackHold(was, e *Effect, at events.Instant) {
 			h.Credential = e.Claim.CredentialSHA256
 		}
 	}
-	s.head.setHold(name, h)
+	s.head.setHold(key, h)
+}
+
+// sendStatus returns the status of the response with which e has just been settled or become unknown, or 0.
+func (e *Effect) sendStatus() int64 {
+	switch {
+	case e.Settled != nil:
+		return e.Settled.Evidence.Status
+	case e.Unknown.Evidence != nil:
+		return e.Unknown.Evidence.Status
+	}
+	return 0
+}
+
+// canResumeHold reports whether a resume of the operation would let a held effect be claimed sooner.
+func (s *State) canResumeHold(name events.OperationName, at events.Instant) bool {
+	return slices.ContainsFunc(s.rules.versions[name], func(o *Operation) bool {
+		h := s.HoldOfVersion(name, o.Contract.Version)
+		if s.hasOlderHold(name, o.Contract.Version) {
+			return at < h.ProbeAt
+		}
+		return h.InForce()
+	})
+}
+
+// resumeHolds ends an operation's holds. An older version only gets its next probe at once, because the
+// newer one may correct it, and its backlog would then be released to a service that still fails.
+func (s *State) resumeHolds(name events.OperationName, at events.Instant) {
+	for _, o := range s.rules.versions[name] {
+		var h Hold
+		version := o.Contract.Version
+		if s.hasOlderHold(name, version) {
+			h = s.HoldOfVersion(name, version)
+			h.delayProbe(at.Add(-firstProbeDelay), firstProbeDelay)
+			h.Credential = "" // further retries with new secrets need no resume
+		}
+		s.head.setHold(s.holdKey(name, version), h)
+	}
+}
+
+// splitHolds is called at the upgrade to log format 7. A hold does not record which versions failed, so
+// it continues for each version that has an effect to send or in flight, and for the newest.
+func (s *State) splitHolds() {
+	shared := s.head.Holds
+	if len(shared) == 0 {
+		return
+	}
+	split := map[events.OperationName]Hold{}
+	inherit := func(name events.OperationName, version int64) {
+		h := shared[name]
+		h.Probe = ""
+		split[s.holdKey(name, version)] = h
+	}
+	for name := range shared {
+		if newest := s.Operation(name, 0); newest != nil {
+			inherit(name, newest.Contract.Version)
+		}
+	}
+	for _, state := range []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted, wire.StateDispatched} {
+		s.Longest(state, func(e *Effect, _ events.Instant) bool {
+			if _, hasFailed := shared[e.Operation()]; hasFailed {
+				inherit(e.Operation(), e.Prepared.Binding.OperationVersion)
+			}
+			return true
+		})
+	}
+	for _, h := range shared {
+		if probe := s.Effect(h.Probe); probe != nil {
+			split[s.holdKeyOf(probe)] = h
+		}
+	}
+	s.head.Holds = split
 }
 
 func (h *Hold) delayProbe(from events.Instant, delay time.Duration) {
@@ -177,7 +285,7 @@ func (h *Hold) clearBefore(claim events.Position) {
 	}
 }
 
-// setHold stores an operation's hold, or removes it if it has no failed sends.
+// setHold stores a hold under its [State.holdKey], or removes it if it has no failed sends.
 func (h *Head) setHold(name events.OperationName, hold Hold) {
 	if _, isKnown := h.Holds[name]; !isKnown && len(hold.Failed) == 0 {
 		return

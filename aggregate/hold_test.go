@@ -202,3 +202,92 @@ func TestHoldAfterNeedsLogFormat5(t *testing.T) {
 		t.Errorf("refusal = %v, want the advice to upgrade", d.Refusal)
 	}
 }
+
+func (w *controlsFixture) upgradeLog() {
+	w.Helper()
+	open := w.Takeover().(aggregate.OpenLedger)
+	open.Upgrade = true
+	w.runAndExpect("", open)
+}
+
+// holdBacklog holds version 1, registers version 2, and returns two waiting effects of version 1.
+func (w *controlsFixture) holdBacklog() (first, second events.EffectID) {
+	w.Helper()
+	first, second = w.submit("pay", "a"), w.submit("pay", "a")
+	w.failPayments(1)
+	w.runAndExpect("", registerPay(2, "hold_after: 1"))
+	return first, second
+}
+
+func TestEachVersionHasItsOwnHold(t *testing.T) {
+	w := newHoldFixture(t, "hold_after: 1")
+	first, second := w.holdBacklog()
+	w.runAndExpect("", w.Report(w.claimPayment(), events.OutcomeSucceeded, nil))
+	w.runAndExpect(wire.Paused, w.Claim(first))
+
+	w.failPayments(1)
+	w.Tick(5 * time.Second)
+	w.runAndExpect("", w.Claim(first))
+	w.runAndExpect("", w.Report(first, events.OutcomeSucceeded, nil))
+	w.runAndExpect("", w.Claim(second))
+	w.wantHeld(true)
+}
+
+func TestResumeOnlyProbesOlderVersion(t *testing.T) {
+	w := newHoldFixture(t, "hold_after: 1")
+	first, second := w.holdBacklog()
+	w.failPayments(1)
+	if w.runAndExpect("", resumeCommand(payScope)).Repeat || !w.runAndExpect("", resumeCommand(payScope)).Repeat {
+		t.Error("want the first resume to be recorded, and the second to be a repeat")
+	}
+	w.wantHeld(false)
+	w.runAndExpect("", w.Claim(first))
+	w.runAndExpect(wire.Paused, w.Claim(second))
+	w.runAndExpect("", w.Report(first, events.OutcomeUnknown, nil))
+	w.runAndExpect(wire.Paused, w.Claim(second))
+	w.runAndExpect("", resumeCommand(payScope))
+	w.runAndExpect("", w.Claim(second))
+}
+
+func TestUpgradeKeepsBacklogHeld(t *testing.T) {
+	w := &controlsFixture{T: t, World: rehearsal.NewInFormat(6)}
+	w.runAndExpect("", aggregate.ChangePolicy{Text: "permit(principal, action, resource);"})
+	w.runAndExpect("", registerPay(1, "hold_after: 1"))
+	probe, old := w.holdBacklog()
+	corrected := w.submit("pay", "a")
+	w.runAndExpect(wire.Paused, w.Claim(corrected))
+	w.upgradeLog()
+	w.runAndExpect(wire.Paused, w.Claim(probe))
+	w.runAndExpect(wire.Paused, w.Claim(corrected))
+	w.Tick(5 * time.Second)
+	w.runAndExpect("", w.Claim(probe))
+	w.runAndExpect("", w.Claim(corrected))
+	w.runAndExpect("", w.Report(corrected, events.OutcomeSucceeded, nil))
+	w.wantHeld(false)
+	w.runAndExpect(wire.Paused, w.Claim(old))
+}
+
+func TestHeldOlderVersionIsNotAdvisedToResume(t *testing.T) {
+	const settings = "hold_after: 1\nsecrets: [KEY]\ncredential_identity: shop"
+	register := func(version int) aggregate.RegisterOperation {
+		text := strings.Replace(fmt.Sprintf(heldContract, version, settings), "method:", `headers: {Authorization: "${secret.KEY}"}, method:`, 1)
+		return aggregate.RegisterOperation{Contract: rehearsal.Contract(text)}
+	}
+	w := newHoldFixture(t, "")
+	w.runAndExpect("", register(2))
+	waiting := w.State.Effect(w.submit("pay", "a"))
+	report := w.Report(w.claimPayment(), events.OutcomeUnknown, nil)
+	report.Result.Evidence.Status = 401
+	w.runAndExpect("", report)
+	if got := w.State.HoldDetail(waiting); !strings.Contains(got, "effectd resume") {
+		t.Errorf("detail = %q, want the advice to resume", got)
+	}
+	w.runAndExpect("", register(3))
+	got := w.State.HoldDetail(waiting)
+	if strings.Contains(got, "resume") || !strings.Contains(got, "401 to the credential in KEY; version 2 is held apart from the newer version 3") {
+		t.Errorf("detail = %q, want the secret and both versions, and no resume", got)
+	}
+	if got := w.State.RejectedCredential("pay"); got != "" {
+		t.Errorf("RejectedCredential = %q, want nothing about version 3", got)
+	}
+}

@@ -142,7 +142,7 @@ func (c RetryByOperator) makeNextAttempt(t *draft, user events.User, previous *E
 	e := t.emitRetry(plan)
 	t.d.EffectID = e.ID
 	// The failures that began the hold say nothing about the new secrets.
-	if previous.loggedReason() == events.ReasonCredentialChanged && t.s.isHeldBySameCredential(previous) && t.s.PauseOf(previous) == nil {
+	if previous.loggedReason() == events.ReasonCredentialChanged && t.s.isHeldBySameCredential(e, previous) && t.s.PauseOf(previous) == nil {
 		scope := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
 		t.emit(scope.subject(c.Actor()), events.Resumed{Reason: "a retry with a new credential"})
 	}
@@ -150,11 +150,6 @@ func (c RetryByOperator) makeNextAttempt(t *draft, user events.User, previous *E
 		return nil
 	}
 	return t.consumePermit(e, c.Actor())
-}
-
-// isHeldBySameCredential reports whether e's operation is held after a send with the secrets of e's permit.
-func (s *State) isHeldBySameCredential(e *Effect) bool {
-	return s.IsHeld(e) && s.HoldOf(e.Operation()).Credential == e.Permit.CredentialSHA256
 }
 
 // operatorExpiry returns the latest expiry of an operator's attempt after e, under the given version. It

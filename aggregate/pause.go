@@ -68,7 +68,7 @@ func (c Resume) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	o := key.scope.Operation
-	t.d.Repeat = t.s.rules.pauses[key] == nil && !t.s.HoldOf(o).InForce() && !t.s.hasDelayedAttempt(c.Tenant, o, t.in.At)
+	t.d.Repeat = t.s.rules.pauses[key] == nil && !t.s.canResumeHold(o, t.in.At) && !t.s.hasDelayedAttempt(c.Tenant, o, t.in.At)
 	if t.d.Repeat {
 		return t.s.checkScopeExists(key)
 	}
@@ -209,7 +209,7 @@ func (s *State) applyPaused(ev *events.Event, d events.Paused) {
 }
 
 // applyResumed applies a Resumed event to the state. Resuming an operation also resets its count of
-// unknown outcomes, and ends its hold.
+// unknown outcomes, and ends its holds; see [State.resumeHolds].
 func (s *State) applyResumed(ev *events.Event, d events.Resumed) {
 	key := pauseKey{ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal}}
 	s.trackUnpaused(s.rules.pauses[key], ev.Time)
@@ -217,7 +217,7 @@ func (s *State) applyResumed(ev *events.Event, d events.Resumed) {
 	delete(n.pauses, key)
 	s.setRules(n)
 	s.head.resetUnknownCount(ev.Tenant, ev.Operation)
-	s.head.setHold(ev.Operation, Hold{})
+	s.resumeHolds(ev.Operation, ev.Time)
 	if s.Format() >= 6 && ev.Operation != "" {
 		s.head.Resumed = withEntry(s.head.Resumed, tenantOperationKey(ev.Tenant, ev.Operation), s.head.Last)
 	}

@@ -118,6 +118,7 @@ type Head struct {
 	// compared with the `pause_after_unknown` threshold in the operation's contract.
 	Unknowns map[string]int64 `json:"unknowns,omitempty"`
 	// Holds contains the operations with `hold_after` whose latest sends failed (since log format 5).
+	// Since log format 7, the keys have the form "operation@version"; see [State.HoldOfVersion].
 	Holds map[events.OperationName]Hold `json:"holds,omitempty"`
 	// NextByRate has the time at which the `rate` of an operation allows the send after its latest claim.
 	// It is recorded since log format 5.

@@ -1,8 +1,6 @@
 package dispatcher
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -14,11 +12,17 @@ import (
 // still waiting. Effects of paced operations are queued only on the leader.
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	held, ok := d.scheduler.waitReason(id)
-	held.Until = d.ledger.State().Head().Clock.LedgerTime(held.Until)
-	if held.HeldBy == wire.HeldByFailing {
-		held.Detail = d.ledger.State().RejectedCredential(held.Operation)
+	state := d.ledger.State()
+	held.Until = state.Head().Clock.LedgerTime(held.Until)
+	// Expired, revoked and paused effects stay in the queue until they reach the front.
+	e := state.Effect(id)
+	if !ok || !isClaimable(state, e) {
+		return held, false
 	}
-	return held, ok && d.isWaiting(id)
+	if held.HeldBy == wire.HeldByFailing {
+		held.Detail, held.OlderVersion = state.HoldDetail(e), state.IsHeldInOlderVersion(e)
+	}
+	return held, true
 }
 
 // Backlog counts the admitted effects that are waiting in this process, grouped by operation and
@@ -26,27 +30,11 @@ func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 func (d *Dispatcher) Backlog() []wire.Held {
 	var groups []wire.Held
 	for _, id := range d.scheduler.effectIDs() {
-		held, ok := d.HeldBy(id)
-		if !ok {
-			continue
-		}
-		i, found := slices.BinarySearchFunc(groups, held, func(a, b wire.Held) int {
-			return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.HeldBy, b.HeldBy))
-		})
-		if found {
-			groups[i].Effects++
-		} else {
-			groups = slices.Insert(groups, i, held)
+		if held, ok := d.HeldBy(id); ok {
+			groups = wire.AddHeld(groups, held)
 		}
 	}
 	return groups
-}
-
-// isWaiting reports whether a queued effect is still waiting to be sent. It returns false for
-// expired, revoked and paused effects, which stay in the queue until they reach the front.
-func (d *Dispatcher) isWaiting(id events.EffectID) bool {
-	state := d.ledger.State()
-	return isClaimable(state, state.Effect(id))
 }
 
 func (sch *scheduler) effectIDs() []events.EffectID {
@@ -75,8 +63,8 @@ func (sch *scheduler) waitReason(id events.EffectID) (wire.Held, bool) {
 	switch {
 	case isHeld && !isProbeUnreachable:
 		held.HeldBy, until = wire.HeldByFailing, e.queue.startTime(e)
-	case e.lane.isPaced && now.Before(e.queue.retryAfter):
-		held.HeldBy, until = wire.HeldByRetryAfter, e.queue.retryAfter
+	case e.lane.isPaced && now.Before(e.lane.service.retryAfter):
+		held.HeldBy, until = wire.HeldByRetryAfter, e.lane.service.retryAfter
 	case e.lane.backoff > 0:
 		held.HeldBy, held.Detail, until = e.lane.heldBy, e.lane.cause, e.lane.until
 	case now.Before(e.notBefore):

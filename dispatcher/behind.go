@@ -17,7 +17,7 @@ const (
 	maxBroughtForward = 256
 )
 
-// failedResources has the resources of one operation whose latest send failed.
+// failedResources has the resources of one [service] whose latest send failed.
 type failedResources struct {
 	at       map[string]time.Time
 	isHeld   bool      // a hold was in force at the last look
@@ -98,9 +98,9 @@ func (n *lane) bringForward(i int) {
 func (sch *scheduler) markFailed(t dispatchTask) {
 	sch.update(t, func(e *taskEntry) {
 		now := sch.now()
-		e.queue.failures.add(t.resource, now)
+		e.lane.service.failures.add(t.resource, now)
 		for _, n := range e.queue.lanes {
-			if i := n.indexBehind(t.resource); i >= 0 {
+			if i := n.indexBehind(t.resource); i >= 0 && n.service == e.lane.service {
 				q := n.behind[i]
 				q.failedAt, n.behind = now, append(slices.Delete(n.behind, i, i+1), q)
 			}
@@ -112,18 +112,19 @@ func (sch *scheduler) markFailed(t dispatchTask) {
 func (sch *scheduler) markAnswered(t dispatchTask) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	q := sch.known[t.id].queue
-	if _, hasFailed := q.failures.at[t.resource]; !hasFailed {
+	e := sch.known[t.id]
+	s := e.lane.service
+	if _, hasFailed := s.failures.at[t.resource]; !hasFailed {
 		return
 	}
-	for _, n := range q.lanes {
+	for _, n := range e.queue.lanes {
 		switch i := n.indexBehind(t.resource); {
-		case i < 0:
+		case i < 0, n.service != s:
 		case n.behind[i].size > maxBroughtForward:
 			return
 		default:
 			n.bringForward(i)
 		}
 	}
-	delete(q.failures.at, t.resource)
+	delete(s.failures.at, t.resource)
 }

@@ -33,7 +33,7 @@
 //	    queued again when the pause is lifted.
 //	D11 Queries, polls and resubmissions share their operation's rate with its sends. While both
 //	    are waiting, they take turns.
-//	D12 While an operation is held by `hold_after`, its effects stay admitted and cause no I/O,
+//	D12 While a version is held by `hold_after`, its effects stay admitted and cause no I/O,
 //	    except for one probe at a time.
 //	D13 The writes of one wrapped MCP server are sent one at a time, by the leader, and the one that
 //	    was requested first goes first.
@@ -45,4 +45,6 @@
 //	D17 The leader sends. A standby queues only unpaced effects that have stayed unclaimed for a
 //	    second, and claims one only after it has connected to the service. It sends one at a time
 //	    until one succeeds, and stops for a while after any other result.
+//	D18 From log format 7, a version's hold, its failed resources and the delays that its responses
+//	    request do not apply to other versions. Versions share only the rate and the slots.
 package dispatcher

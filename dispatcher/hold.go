@@ -21,8 +21,8 @@ func (h hold) probeTime(resource string) time.Time {
 	return h.probeAt.Add(h.logged.ProbeTime(resource).Sub(h.logged.ProbeAt))
 }
 
-func (d *Dispatcher) holdOf(s *aggregate.State, name events.OperationName) hold {
-	h := s.HoldOf(name)
+func (d *Dispatcher) holdOf(s *aggregate.State, name events.OperationName, version int64) hold {
+	h := s.HoldOfVersion(name, version)
 	if !h.InForce() {
 		return hold{}
 	}
@@ -40,7 +40,7 @@ func (d *Dispatcher) ledgerTime(wall time.Time) events.Instant {
 }
 
 // awaitsProbe reports whether a held lane must wait for a probe that has already started.
-func (q *operationQueue) awaitsProbe(n *lane) bool {
-	hasProbe := n.hold.isProbing || q.probe != nil
+func (n *lane) awaitsProbe() bool {
+	hasProbe := n.hold.isProbing || n.service.probe != nil
 	return n.hold.isInForce && hasProbe
 }

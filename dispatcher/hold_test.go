@@ -194,3 +194,68 @@ func TestNewVersionHoldsOlderBacklog(t *testing.T) {
 		assertBacklog(t, d, wire.HeldByFailing, 16)
 	})
 }
+
+// failOlderVersion makes every send of version 2 fail with the given response.
+func (p *pacedHarness) failOlderVersion(response operation.Response) {
+	p.respond = func(n int) operation.Response {
+		p.lock.Lock()
+		defer p.lock.Unlock()
+		if p.sends[n].Contract.Version == 2 {
+			return response
+		}
+		return operation.Response{Status: 200}
+	}
+}
+
+// A backlog at a wrong URL neither delays the corrected version, nor is released by it (invariant D18).
+func TestFailingVersionDoesNotDelayNewerOne(t *testing.T) {
+	const settings = "hold_after: 1\nconcurrency: 1\non_unreachable: wait"
+	for name, tc := range map[string]struct {
+		response operation.Response
+		waiting  int
+	}{
+		"held":        {operation.Response{Status: 502}, 9},
+		"delayed":     {operation.Response{Status: 503, Headers: map[string]string{"retry-after": "600"}}, 9},
+		"unreachable": {waiting: 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithPacedHarness(t, settings, func(t *testing.T, p *pacedHarness) {
+				p.failOlderVersion(tc.response)
+				p.connect = func(s Send) error {
+					if tc.response.Status == 0 && s.Contract.Version == 2 {
+						return errors.New("connect: refused")
+					}
+					return nil
+				}
+				old := p.submitNotes("old", 10)
+				d, _ := p.startDispatcher()
+				p.sleepAndGetRequests(time.Second)
+				p.register(3, settings)
+				corrected := p.submitNotes("new", 10)
+				p.sleepAndGetRequests(time.Second)
+				p.assertAllSucceeded(corrected)
+				if got := p.countIn(wire.StateAdmitted, old); got != tc.waiting {
+					t.Errorf("%d effects of the old version wait, want %d", got, tc.waiting)
+				}
+				if held := d.Backlog()[0]; held.OlderVersion != (held.HeldBy == wire.HeldByFailing) {
+					t.Errorf("backlog = %+v, want older_version exactly for a hold", held)
+				}
+			})
+		})
+	}
+}
+
+// A newer version's backlog does not keep an older version from finding that its service is back.
+func TestOlderVersionIsProbedBesideBusyNewerOne(t *testing.T) {
+	const settings = "hold_after: 1\nconcurrency: 1"
+	runWithPacedHarness(t, settings, func(_ *testing.T, p *pacedHarness) {
+		p.failBetween(0, time.Second, 0, time.Second)
+		old := p.submitNotes("old", 3)
+		p.startDispatcher()
+		p.sleepAndGetRequests(2 * time.Second)
+		p.register(3, settings)
+		p.submitNotes("new", 30)
+		p.sleepAndGetRequests(10 * time.Second)
+		p.assertSettled(old, 2)
+	})
+}

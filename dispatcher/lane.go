@@ -12,7 +12,8 @@ import (
 // affected.
 type lane struct {
 	route   route
-	pacing  // as of the last call to [scheduler.refreshPacing]
+	pacing           // as of the last call to [scheduler.refreshPacing]
+	service *service // likewise
 	waiting fairQueue
 	behind  []*resourceQueue // the resource that failed longest ago comes first
 	delayed []*taskEntry     // sorted by notBefore
@@ -45,11 +46,11 @@ func (n *lane) endDelay(i int) {
 }
 
 // peek returns the effect whose turn is next, or nil.
-func (n *lane) peek(failures *failedResources, now time.Time) *taskEntry {
+func (n *lane) peek(now time.Time) *taskEntry {
 	for len(n.delayed) > 0 && !n.delayed[0].notBefore.After(now) {
 		n.endDelay(0)
 	}
-	n.sortOutFailed(failures, now)
+	n.sortOutFailed(&n.service.failures, now)
 	switch {
 	case !n.waiting.isEmpty():
 		return n.waiting.peek()
@@ -75,10 +76,17 @@ func (n *lane) pop() {
 
 // precedes reports whether the next effect of one lane goes before that of the lane whose turn it is.
 func (e *taskEntry) precedes(other *taskEntry) bool {
-	isBehind, isOtherBehind := e.lane.waiting.isEmpty(), other.lane.waiting.isEmpty()
+	isBehind, isOtherBehind := e.lane.isBehind(other.lane), other.lane.isBehind(e.lane)
 	if isBehind != isOtherBehind {
 		return isOtherBehind
 	}
 	isSameProducer := e.tenant == other.tenant && e.principal == other.principal
 	return e.lane.waitsForService && isSameProducer && compareAdmissions(e, other) < 0
+}
+
+// isBehind reports whether the lane's next effect gives way to another lane, because its resource has
+// failed. A probe does not give way to another version, whose effects could never end the hold.
+func (n *lane) isBehind(other *lane) bool {
+	isOwnProbe := n.hold.isInForce && n.service != other.service
+	return n.waiting.isEmpty() && !isOwnProbe
 }

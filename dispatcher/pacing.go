@@ -25,6 +25,7 @@ type pacing struct {
 	interval        time.Duration // minimum time between sends; zero if there is no rate limit
 	hold            hold
 	waitsForService bool
+	serviceID       serviceID
 }
 
 // pacingOf returns the current pacing of an operation version. It changes when another version is
@@ -36,9 +37,10 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) pacing {
 		return pacing{}
 	}
 	settings := state.PacingOf(o.Contract)
-	p := pacing{isPaced: settings.IsPaced, interval: sendInterval(settings.Rate), waitsForService: settings.WaitsForService}
+	p := pacing{isPaced: settings.IsPaced, interval: sendInterval(settings.Rate), waitsForService: settings.WaitsForService,
+		serviceID: serviceIDOf(state, version)}
 	if settings.HoldAfter > 0 {
-		p.hold = d.holdOf(state, name)
+		p.hold = d.holdOf(state, name, version)
 	}
 	return p
 }
@@ -151,7 +153,7 @@ func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t dispatchTask, d
 // backoff.
 func (d *Dispatcher) applyBackoff(t dispatchTask, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
-		d.scheduler.delaySends(t.operation, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
+		d.scheduler.delaySends(t.operation, t.serviceID, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)

@@ -51,6 +51,7 @@ type dispatchTask struct {
 	interval        time.Duration
 	isProbe         bool
 	waitsForService bool
+	serviceID       serviceID
 }
 
 // A route identifies a group of effects that connect to the service in the same way, so that a
@@ -76,13 +77,11 @@ type taskEntry struct {
 // An operationQueue holds the slots and pacing state that all versions of one operation share.
 type operationQueue struct {
 	name        events.OperationName
-	lanes       []*lane    // in round-robin order
-	probe       *taskEntry // the running effect that was started during a hold, if any
+	lanes       []*lane // in round-robin order
+	services    map[serviceID]*service
 	running     int
 	rate        rateLimiter
-	failures    failedResources
 	secretCheck time.Time   // when the lanes that lack a secret look for it again
-	retryAfter  time.Time   // paced effects are not sent before this time
 	timer       *time.Timer // calls [scheduler.assignFreeSlots] when a delay expires
 	wakeup      time.Time   // when the timer fires
 	turns       []*turn     // waiting queries and resubmissions
@@ -122,7 +121,7 @@ func (sch *scheduler) add(tasks ...dispatchTask) {
 			continue
 		}
 		if t.isResumed { // the response that delayed it has also delayed its operation
-			sch.queues[t.operation].retryAfter = time.Time{}
+			sch.queues[t.operation].endDelays()
 		}
 	}
 	for q := range changed {
@@ -147,7 +146,7 @@ func (sch *scheduler) insert(t dispatchTask) *operationQueue {
 // queueOf returns an operation's queue. The caller must hold sch.mu.
 func (sch *scheduler) queueOf(name events.OperationName) *operationQueue {
 	if sch.queues[name] == nil {
-		sch.queues[name] = &operationQueue{name: name}
+		sch.queues[name] = &operationQueue{name: name, services: map[serviceID]*service{}}
 	}
 	return sch.queues[name]
 }
@@ -174,6 +173,7 @@ func (sch *scheduler) reassign() {
 func (sch *scheduler) refreshPacing(q *operationQueue) {
 	for _, n := range q.lanes {
 		n.pacing = sch.pacingOf(q.name, n.route.version)
+		n.service = q.serviceOf(n.serviceID)
 	}
 }
 
@@ -203,8 +203,8 @@ func (e *taskEntry) release() {
 	if e.stage < numStages {
 		e.queue.rate.refund(e.stage, e.spacing)
 	}
-	if e.queue.probe == e {
-		e.queue.probe = nil
+	if e.lane.service.probe == e {
+		e.lane.service.probe = nil
 	}
 	e.running, e.stage = false, stageStart
 	e.queue.running--
@@ -238,18 +238,22 @@ func (sch *scheduler) markReachable(t dispatchTask) {
 	})
 }
 
-// delaySends prevents all paced effects of an operation from being sent for at least the given delay.
-func (sch *scheduler) delaySends(name events.OperationName, delay time.Duration) {
-	if delay > 0 {
-		sch.updateQueue(name, func(q *operationQueue) { q.retryAfter = maxTime(q.retryAfter, sch.now().Add(delay)) })
+// delaySends prevents all paced requests to a service from being sent for at least the given delay.
+func (sch *scheduler) delaySends(name events.OperationName, id serviceID, delay time.Duration) {
+	if delay <= 0 {
+		return
 	}
+	sch.updateQueue(name, func(q *operationQueue) {
+		s := q.serviceOf(id)
+		s.retryAfter = maxTime(s.retryAfter, sch.now().Add(delay))
+	})
 }
 
 // isDelayed reports whether a running effect is blocked by [scheduler.delaySends].
 func (sch *scheduler) isDelayed(t dispatchTask) bool {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	return sch.now().Before(sch.known[t.id].queue.retryAfter)
+	return sch.now().Before(sch.known[t.id].lane.service.retryAfter)
 }
 
 // reserve reserves a time at which a running effect can pass the given rate-limiting stage, and
@@ -287,9 +291,9 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 		l.turnWasLast = false
 		e.lane.pop()
 		l.lanes = append(slices.DeleteFunc(l.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
-		e.isProbe, e.waitsForService = e.lane.hold.isInForce, e.lane.waitsForService
+		e.isProbe, e.waitsForService, e.serviceID = e.lane.hold.isInForce, e.lane.waitsForService, e.lane.serviceID
 		if e.isProbe {
-			l.probe = e
+			e.lane.service.probe = e
 		}
 		if e.paced, e.interval = e.lane.isPaced, e.lane.interval; e.interval > 0 {
 			e.spacing, e.stage = l.interval(), stageClaim
@@ -307,15 +311,15 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 func (sch *scheduler) next(l *operationQueue) (first *taskEntry) {
 	for _, n := range l.lanes {
 		isConnecting := n.backoff > 0 && n.running > 0
-		if isConnecting || l.awaitsProbe(n) {
+		if isConnecting || n.awaitsProbe() {
 			continue
 		}
 		var now time.Time
 		if n.isPaced {
 			now = sch.now()
-			l.failures.observe(n.hold, now)
+			n.service.failures.observe(n.hold, now)
 		}
-		e := n.peek(&l.failures, now)
+		e := n.peek(now)
 		if len(n.delayed) > 0 {
 			sch.scheduleWakeup(l, now, n.delayed[0].notBefore)
 		}
@@ -333,7 +337,7 @@ func (sch *scheduler) next(l *operationQueue) (first *taskEntry) {
 // startTime returns the earliest time at which a paced effect may start if it is the next of its lane.
 func (q *operationQueue) startTime(e *taskEntry) time.Time {
 	n := e.lane
-	at := maxTime(maxTime(n.until, q.retryAfter), n.hold.probeTime(e.resource))
+	at := maxTime(maxTime(n.until, n.service.retryAfter), n.hold.probeTime(e.resource))
 	if n.interval > 0 {
 		at = maxTime(at, q.rate.next(stageStart, q.interval()))
 	}

@@ -15,8 +15,9 @@ import (
 // A turn is the place of a query or resubmission in its operation's queue. It uses the operation's
 // rate, but no send slot.
 type turn struct {
-	interval time.Duration // minimum time between requests; see [Dispatcher.turnPacing]
-	isUrgent bool
+	interval  time.Duration // minimum time between requests; see [Dispatcher.turnPacing]
+	serviceID serviceID
+	isUrgent  bool
 	// result receives nil when the turn is granted, or an error when the scheduler stops.
 	result chan error
 }
@@ -41,7 +42,7 @@ func (d *Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadl
 	if !isPaced {
 		return nil
 	}
-	t := &turn{interval: interval, isUrgent: !deadline.IsZero(), result: make(chan error, 1)}
+	t := &turn{interval: interval, serviceID: serviceIDOf(d.ledger.State(), c.Version), isUrgent: !deadline.IsZero(), result: make(chan error, 1)}
 	var expired <-chan time.Time
 	if t.isUrgent {
 		timer := time.NewTimer(deadline.Sub(d.cfg.Now()))
@@ -79,11 +80,11 @@ func (d *Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract) {
 	}
 }
 
-// Delay holds back the requests of c's operation for as long as the response to a query or
+// Delay holds back the requests of c's version for as long as the response to a query or
 // resubmission has asked. It does nothing unless the operation is paced.
 func (d *Dispatcher) Delay(c *operation.Contract, delay time.Duration) {
 	if _, isPaced := d.turnPacing(c); isPaced {
-		d.scheduler.delaySends(c.Name, delay)
+		d.scheduler.delaySends(c.Name, serviceIDOf(d.ledger.State(), c.Version), delay)
 	}
 }
 
@@ -122,27 +123,28 @@ func (q *operationQueue) turnInterval(own time.Duration) time.Duration {
 
 // turnTime returns the earliest time at which t can be granted.
 func (q *operationQueue) turnTime(t *turn) time.Time {
+	retryAfter := q.serviceOf(t.serviceID).retryAfter
 	if t.interval == 0 {
-		return q.retryAfter
+		return retryAfter
 	}
-	return maxTime(q.retryAfter, q.rate.next(stageStart, q.turnInterval(t.interval)))
+	return maxTime(retryAfter, q.rate.next(stageStart, q.turnInterval(t.interval)))
 }
 
-// grantTurn grants the first waiting turn if its time has come, and otherwise sets the timer. The
-// caller must hold sch.mu.
+// grantTurn grants the first waiting turn whose time has come, and sets the timer for those before it.
+// The caller must hold sch.mu.
 func (sch *scheduler) grantTurn(q *operationQueue) bool {
-	if len(q.turns) == 0 {
-		return false
+	for i, t := range q.turns {
+		now := sch.now()
+		if at := q.turnTime(t); at.After(now) {
+			sch.scheduleWakeup(q, now, at)
+			continue
+		}
+		if t.interval > 0 {
+			q.rate.reserve(stageStart, now, q.turnInterval(t.interval))
+		}
+		q.turns, q.turnWasLast = slices.Delete(q.turns, i, i+1), true
+		t.result <- nil
+		return true
 	}
-	t, now := q.turns[0], sch.now()
-	if at := q.turnTime(t); at.After(now) {
-		sch.scheduleWakeup(q, now, at)
-		return false
-	}
-	if t.interval > 0 {
-		q.rate.reserve(stageStart, now, q.turnInterval(t.interval))
-	}
-	q.turns, q.turnWasLast = slices.Delete(q.turns, 0, 1), true
-	t.result <- nil
-	return true
+	return false
 }

@@ -29,8 +29,8 @@ type head struct {
 	Clock       confirmedClock `json:"clock,omitzero"`
 	HasSentKeys bool           `json:"has_sent_keys,omitzero"` // the log has an already-sent event
 
-	Pauses pauseState                         `json:"pauses"`
-	Holds  map[events.OperationName]holdState `json:"holds,omitempty"`
+	Pauses pauseState           `json:"pauses"`
+	Holds  map[string]holdState `json:"holds,omitempty"`
 
 	Archived uint64 `json:"archived,omitzero"` // sequence number of the last archived entry
 }

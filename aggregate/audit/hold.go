@@ -1,13 +1,14 @@
 package audit
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events"
 )
 
-// holdState is the audit's record of one operation's `hold_after` setting.
+// holdState is the audit's record of `hold_after` for one version, or for one operation before format 7.
 type holdState struct {
 	// Failures has the claim positions of the latest sends that failed in a row, oldest first.
 	Failures []events.Position `json:"failures"`
@@ -19,7 +20,59 @@ type holdState struct {
 	Resources []string `json:"resources,omitempty"`
 }
 
-func (a *Audit) isHeld(o events.OperationName) bool { return a.head.Holds[o].WaitSeconds > 0 }
+// holdName returns the key of a version's hold.
+func (a *Audit) holdName(o events.OperationName, version int64) string {
+	if a.head.Format < 7 {
+		return string(o)
+	}
+	return fmt.Sprint(o, " ", version)
+}
+
+func (a *Audit) holdNameOf(e *effectRecord) string {
+	return a.holdName(e.Prepared.Binding.Operation, e.Prepared.Binding.OperationVersion)
+}
+
+// resumeHolds applies a resume to an operation's holds, and reports whether any was in force.
+func (a *Audit) resumeHolds(o events.OperationName) (wasHeld bool) {
+	newest := a.rules.newestContract(o)
+	for _, v := range a.rules.versions[o] {
+		name := a.holdName(o, v.Version)
+		h := a.head.Holds[name]
+		isHeld, isOlder := h.WaitSeconds > 0, newest != nil && v.Version < newest.Version
+		wasHeld = wasHeld || isHeld
+		if a.head.Format >= 7 && isHeld && isOlder {
+			h.From, h.WaitSeconds = a.now.Add(-5*time.Second), 5
+			a.head.Holds[name] = h
+		} else {
+			delete(a.head.Holds, name)
+		}
+	}
+	return wasHeld
+}
+
+// splitHolds gives the newest version, and each version with an effect that has no result yet, a copy of
+// its operation's hold. The log must have just been upgraded to format 7.
+func (a *Audit) splitHolds() {
+	old := a.head.Holds
+	a.head.Holds = map[string]holdState{}
+	for o, h := range old {
+		h.Probe = ""
+		if newest := a.rules.newestContract(events.OperationName(o)); newest != nil {
+			a.head.Holds[a.holdName(newest.Name, newest.Version)] = h
+		}
+	}
+	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
+		h, hasFailed := old[string(e.Prepared.Binding.Operation)]
+		if !hasFailed || e.Stage > stageDispatched {
+			continue
+		}
+		name := a.holdNameOf(e)
+		if h.Probe != e.ID {
+			h.Probe = a.head.Holds[name].Probe
+		}
+		a.head.Holds[name] = h
+	}
+}
 
 // holdThreshold returns the `hold_after` of the operation's newest unretired version or, if that
 // version has none, of the effect's own version.
@@ -36,11 +89,11 @@ func (r *rules) holdThreshold(e *effectRecord) int {
 
 // checkClaimDuringHold checks that a held effect was claimed only as the one probe that was due.
 func (a *Audit) checkClaimDuringHold(e *effectRecord) {
-	name := e.Prepared.Binding.Operation
-	if !a.isHeld(name) || a.rules.holdThreshold(e) == 0 {
+	name := a.holdNameOf(e)
+	h := a.head.Holds[name]
+	if h.WaitSeconds == 0 || a.rules.holdThreshold(e) == 0 {
 		return
 	}
-	h := a.head.Holds[name]
 	seconds := h.WaitSeconds
 	if len(h.Resources) == 1 && h.Resources[0] != e.Prepared.Binding.Resource {
 		seconds = 5
@@ -51,14 +104,14 @@ func (a *Audit) checkClaimDuringHold(e *effectRecord) {
 	a.head.Holds[name] = h
 }
 
-// countHeldSendResult applies the first result of a send to its operation's hold. It must be called
+// countHeldSendResult applies the first result of a send to its hold. It must be called
 // before the effect advances to its next stage.
 func (a *Audit) countHeldSendResult(ev *events.Event, e *effectRecord) {
 	isResult := ev.Type == events.TypeSettled || ev.Type == events.TypeUnknown
 	if e.Stage != stageDispatched || !isResult {
 		return
 	}
-	name := e.Prepared.Binding.Operation
+	name := a.holdNameOf(e)
 	h := a.head.Holds[name]
 	if h.Probe == e.ID {
 		h.Probe, h.From, h.WaitSeconds = "", a.now, min(2*h.WaitSeconds, 300)
@@ -90,7 +143,7 @@ func (a *Audit) countHeldSendResult(ev *events.Event, e *effectRecord) {
 		return
 	}
 	if a.head.Holds == nil {
-		a.head.Holds = map[events.OperationName]holdState{}
+		a.head.Holds = map[string]holdState{}
 	}
 	a.head.Holds[name] = h
 }

@@ -25,7 +25,10 @@ func heldContract(version, holdAfter int) aggregate.RegisterOperation {
 }
 
 func newHeldWorld(holdAfter int) *rehearsal.World {
-	w := rehearsal.New()
+	return withHeldContract(rehearsal.New(), holdAfter)
+}
+
+func withHeldContract(w *rehearsal.World, holdAfter int) *rehearsal.World {
 	w.Do(aggregate.ChangePolicy{Text: "permit(principal, action, resource);"})
 	w.Do(heldContract(1, holdAfter))
 	return w
@@ -40,7 +43,22 @@ func submitPayment(w *rehearsal.World, step int) events.EffectID {
 // The audit accepts every claim and resume that the ledger grants, in any order of results.
 func TestAuditAgreesWithLedgerAboutHolds(t *testing.T) {
 	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
-	w, version := newHeldWorld(2), 1
+	refused := 0
+	for range 12 {
+		w := withHeldContract(rehearsal.NewInFormat(6), 2)
+		refused += walkThroughHolds(w, random)
+		if r := runAudit(w.Entries); r.First != nil {
+			t.Fatalf("first finding = %+v, want none", r.First)
+		}
+	}
+	if refused == 0 {
+		t.Error("no claim was refused, want some")
+	}
+}
+
+// walkThroughHolds makes random moves, upgrades the log during a hold, and counts the refused claims.
+func walkThroughHolds(w *rehearsal.World, random *rand.Rand) (refused int) {
+	version := 1
 	var waiting, sent []events.EffectID
 	take := func(from *[]events.EffectID) events.EffectID {
 		i := random.IntN(len(*from))
@@ -48,9 +66,12 @@ func TestAuditAgreesWithLedgerAboutHolds(t *testing.T) {
 		*from = slices.Delete(*from, i, i+1)
 		return id
 	}
-	refused := 0
-	for step := range 1500 {
+	for step := range 400 {
 		switch n := random.IntN(100); {
+		case w.State.Format() < 7 && step > 100 && w.State.HoldOf("pay").InForce() && n < 20:
+			upgrade := w.Takeover().(aggregate.OpenLedger)
+			upgrade.Upgrade = true
+			w.Do(upgrade)
 		case n < 2:
 			version++
 			w.Do(heldContract(version, random.IntN(4)))
@@ -77,9 +98,35 @@ func TestAuditAgreesWithLedgerAboutHolds(t *testing.T) {
 			}
 		}
 	}
-	if r := runAudit(w.Entries); r.First != nil || refused == 0 {
-		t.Errorf("first finding = %+v after %d refused claims, want none after some", r.First, refused)
+	return refused
+}
+
+// Neither the upgrade, a newer version's success nor a resume releases the backlog of an older version.
+func TestAuditDetectsReleasedOlderVersion(t *testing.T) {
+	s := &sampleLog{World: withHeldContract(rehearsal.NewInFormat(6), 1)}
+	failed, probe, waiting := submitPayment(s.World, 1), submitPayment(s.World, 2), submitPayment(s.World, 3)
+	s.Do(s.Claim(failed))
+	s.Do(s.Report(failed, events.OutcomeUnknown, nil))
+	s.Do(heldContract(2, 1))
+	upgrade := s.Takeover().(aggregate.OpenLedger)
+	upgrade.Upgrade = true
+	s.Do(upgrade)
+	s.Do(resumePay)
+	corrected := submitPayment(s.World, 4)
+	s.Do(s.Claim(corrected))
+	s.Do(s.Report(corrected, events.OutcomeSucceeded, nil))
+	s.Do(s.Claim(probe))
+	s.Do(s.Report(probe, events.OutcomeUnknown, nil))
+	s.Do(aggregate.Pause{Caller: rehearsal.Operator, Scope: wire.PauseScope{Operation: "note"}, Reason: "outage"})
+	s.Do(resumePay)
+	s.Do(s.Claim(waiting))
+	if r := runAudit(s.Entries); r.First != nil {
+		t.Fatalf("first finding = %+v, want none", *r.First)
 	}
+	d := newTamperedLogFromStory(s)
+	editNthEvent(d, "", 1, func(ev *event, _ *events.Resumed) { ev.Operation = "note" })
+	want := firstEventPosition[events.Dispatched](d, waiting)
+	wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.PauseIgnored, want)
 }
 
 func TestAuditDetectsIgnoredHold(t *testing.T) {

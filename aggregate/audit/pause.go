@@ -44,11 +44,11 @@ func (a *Audit) checkPaused(ev *events.Event, d events.Paused) {
 func (a *Audit) checkResumed(ev *events.Event, d events.Resumed) {
 	p, key := &a.head.Pauses, a.checkPauseScope(ev, d.Principal)
 	wasDelayed := a.endDelays(ev.Tenant, ev.Operation)
-	a.check(ruleTransitions, p.InForce[key] || a.isHeld(ev.Operation) || wasDelayed, IllegalTransition, "the event resumes a scope that is not paused")
+	wasHeld := a.resumeHolds(ev.Operation)
+	a.check(ruleTransitions, p.InForce[key] || wasHeld || wasDelayed, IllegalTransition, "the event resumes a scope that is not paused")
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	delete(p.InForce, key)
 	delete(p.Unknowns, key)
-	delete(a.head.Holds, ev.Operation)
 }
 
 // checkPauseScope validates the scope of a pause or resume event, and returns the scope's key.

@@ -141,8 +141,12 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 	if a.head.Format < 7 {
 		a.head.GapsBeforeFormat7 = a.head.Gaps
 	}
+	hadSharedHolds := a.head.Format < 7
 	if a.head.Format, a.rules.format = format, format; len(a.rules.generations) == 0 {
 		a.rules.recordNewUsers(nil)
+	}
+	if hadSharedHolds && format >= 7 {
+		a.splitHolds()
 	}
 	a.head.Nodes[d.Node] = d.Writer
 	a.rules.limits = d.Limits

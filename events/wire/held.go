@@ -1,6 +1,11 @@
 package wire
 
-import "github.com/effectd/effectd/events"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
 
 // HeldBy is the reason why an admitted effect is still waiting to be claimed and sent. Of the
 // possible reasons, only a pause and a hold follow from the log. The dispatcher determines the others
@@ -15,7 +20,7 @@ const (
 	HeldByUnreachable HeldBy = "unreachable"
 	HeldByConcurrency HeldBy = "concurrency" // all of the operation's send slots are in use
 	HeldByPause       HeldBy = "paused"      // the effect is paused
-	// the operation's latest sends failed, and it sets `hold_after`
+	// the latest sends of the effect's version failed, and `hold_after` applies
 	HeldByFailing HeldBy = "failing"
 	// a secret is missing, and the operation waits for its service
 	HeldByCredential HeldBy = "credential"
@@ -29,4 +34,23 @@ type Held struct {
 	Effects   int64                `json:"effects"`
 	Until     events.Instant       `json:"until,omitzero"`  // time of the next attempt, if known
 	Detail    string               `json:"detail,omitzero"` // for example, the connection error
+	// OlderVersion is set if some of the effects are held as "failing" under a version that has a newer
+	// one, so that a resume would not end their hold. Detail then describes that hold.
+	OlderVersion bool `json:"older_version,omitzero"`
+}
+
+// AddHeld adds waiting effects to groups, which are sorted by operation and reason.
+func AddHeld(groups []Held, held Held) []Held {
+	i, found := slices.BinarySearchFunc(groups, held, func(a, b Held) int {
+		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.HeldBy, b.HeldBy))
+	})
+	if !found {
+		return slices.Insert(groups, i, held)
+	}
+	group := &groups[i]
+	group.Effects += held.Effects
+	if held.OlderVersion && !group.OlderVersion {
+		group.OlderVersion, group.Detail = true, held.Detail
+	}
+	return groups
 }

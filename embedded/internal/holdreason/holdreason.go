@@ -3,11 +3,9 @@
 package holdreason
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -114,7 +112,7 @@ func (h *Annotator) Backlog(ctx context.Context, r monitor.Reader) (all []wire.H
 	isQueued := false
 	eachAdmitted(h.State(), r, func(e *aggregate.Effect, isPaused bool) {
 		if isPaused {
-			all = addHeld(all, wire.Held{Operation: e.Operation(), HeldBy: wire.HeldByPause, Effects: 1})
+			all = wire.AddHeld(all, wire.Held{Operation: e.Operation(), HeldBy: wire.HeldByPause, Effects: 1})
 		}
 		isQueued = isQueued || !isPaused
 	})
@@ -131,18 +129,6 @@ func eachAdmitted(s *aggregate.State, r monitor.Reader, f func(e *aggregate.Effe
 		}
 		return true
 	})
-}
-
-// addHeld adds waiting effects to groups, which are sorted by operation and reason.
-func addHeld(groups []wire.Held, held wire.Held) []wire.Held {
-	i, found := slices.BinarySearchFunc(groups, held, func(a, b wire.Held) int {
-		return cmp.Or(cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.HeldBy, b.HeldBy))
-	})
-	if !found {
-		return slices.Insert(groups, i, held)
-	}
-	groups[i].Effects += held.Effects
-	return groups
 }
 
 // lookUpReasons asks both this node's dispatcher and the leader why the requested effects are
@@ -179,7 +165,7 @@ func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 		}
 		eachAdmitted(s, r, func(e *aggregate.Effect, _ bool) {
 			if held, ok := h.Dispatcher.HeldBy(e.ID); ok {
-				reply.Backlog = addHeld(reply.Backlog, held)
+				reply.Backlog = wire.AddHeld(reply.Backlog, held)
 			}
 		})
 	}

@@ -106,7 +106,7 @@ func waitOf(s *aggregate.State, e *aggregate.Effect, reported wire.HeldBy, isSen
 	}
 	w.Since = min(now, max(from, moved.Add(interval)))
 	if s.IsHeld(e) { // the probes replace the oldest effects
-		w.Since = min(w.Since, s.HoldOf(name).Since)
+		w.Since = min(w.Since, s.HoldOfVersion(name, e.Prepared.Binding.OperationVersion).Since)
 	}
 	return w
 }

@@ -84,6 +84,9 @@ func collectBacklogs(s *aggregate.State, r Reader, now events.Instant) map[event
 		if op == nil || e.IsCall() || e.ExpiresAt() <= now || now < s.NotBefore(e) || s.PauseOf(e) != nil || !r.MayCount(s, e) {
 			return true
 		}
+		if s.IsHeldInOlderVersion(e) { // it takes no turns from the newer version
+			return true
+		}
 		if all[e.Operation()] == nil {
 			all[e.Operation()] = &backlog{queueOf: map[sender]int{}}
 		}

@@ -14,8 +14,12 @@ import (
 // EffectdOperationFails and EffectdNothingSent fire if the hold lasts.
 func holdFinding(r Reader, held wire.Held) Finding {
 	advice := cmp.Or(held.Detail, "if the service works again, an operator can send them now with effectd resume --operation "+string(held.Operation))
+	sender := "operation " + string(held.Operation)
+	if held.OlderVersion {
+		sender = "an older version of " + sender
+	}
 	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Operation: held.Operation, Warning: true, Listed: true,
-		Message: fmt.Sprintf("the latest sends of operation %s failed, so its effects are held and may expire; %s; %s", held.Operation, words.DuringHold, advice)}
+		Message: fmt.Sprintf("the latest sends of %s failed, so its effects are held and may expire; %s; %s", sender, words.DuringHold, advice)}
 }
 
 // countHeldEffects counts each operation's admitted effects that a hold applies to.

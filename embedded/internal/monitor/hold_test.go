@@ -1,6 +1,7 @@
 package monitor_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,5 +25,26 @@ func TestGaugeCountsHeldEffects(t *testing.T) {
 	w.apply(aggregate.Resume{Caller: rehearsal.Operator, Scope: wire.PauseScope{Operation: "charge"}})
 	if got := w.scrape()[series]; got != "" {
 		t.Errorf("%s = %q after the resume, want no series", series, got)
+	}
+}
+
+func TestStatusDoesNotAdviseResumeForOlderVersion(t *testing.T) {
+	w := newMonitoredLedger(t)
+	text := strings.Replace(rehearsal.FragileCharge().Text, "pause_after_unknown: 2", "hold_after: 1", 1)
+	w.apply(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+	waiting := w.State.Effect(w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "waiting", "a")))
+	w.send("failed", events.OutcomeUnknown, 502)
+	advisesResume := func() bool {
+		v, held := w.view(), wire.Held{Operation: "charge", HeldBy: wire.HeldByFailing, Effects: 1}
+		v.Backlog = []wire.Held{held} // another version comes first
+		held.Detail, held.OlderVersion = w.State.HoldDetail(waiting), w.State.IsHeldInOlderVersion(waiting)
+		v.Backlog = wire.AddHeld(v.Backlog, held)
+		return strings.Contains(findingsOf(*v, rehearsal.Operator), "effectd resume")
+	}
+	before := advisesResume()
+	text = regexp.MustCompile(`version: \d+`).ReplaceAllString(text, "version: 99")
+	w.apply(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+	if after := advisesResume(); !before || after {
+		t.Errorf("advises a resume without and with a newer version = %t and %t, want true and false", before, after)
 	}
 }

@@ -73,7 +73,7 @@ func (w *world) resume(scope wire.PauseScope) {
 	w.tell("an operator resumes %+v", scope)
 	if scope.Operation == payOperation {
 		holdAfter := w.rules.newest().holdAfter
-		w.countIf(holdAfter > 0 && w.pacing.failures >= holdAfter, holdResumed)
+		w.countIf(holdAfter > 0 && w.holdOf(len(w.rules.versions)).failures >= holdAfter, holdResumed)
 		w.pacing.endHold()
 	}
 	if w.succeeds(w.operator(), wire.LedgerResume, wire.PauseRequest{PauseScope: scope, Reason: "the incident is over"}) {

@@ -73,7 +73,7 @@ func (w *world) upgrade() {
 	}
 	w.tell("the owner upgrades the log")
 	w.count(logUpgraded)
-	w.pacing.vendors = nil // the earlier formats did not record whose sends failed
+	w.pacing.endHold() // the earlier formats did not record whose sends failed
 	w.restartWith(func() {
 		before := w.node.ledger.State()
 		w.openLedger(before.Head().Fingerprint, true)

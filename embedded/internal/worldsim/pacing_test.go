@@ -12,11 +12,28 @@ import (
 
 // A pacing is the recent history of the payment operation's sends.
 type pacing struct {
-	last     *departure // of the current incarnation, if any
-	failures int        // the number of sends in a row that have failed
-	probes   int        // the number of claims since those failures reached hold_after
+	last  *departure    // of the current incarnation, if any
+	holds map[int]*hold // by version; before log format 7, all versions share the one at 0
+}
+
+type hold struct {
+	failures int // the number of sends in a row that have failed
+	probes   int // the number of claims since those failures reached hold_after
 	probedAt time.Time
 	vendors  []string // of those failures
+}
+
+func (w *world) holdOf(version int) *hold {
+	if w.format() < 7 {
+		version = 0
+	}
+	if w.pacing.holds == nil {
+		w.pacing.holds = map[int]*hold{}
+	}
+	if w.pacing.holds[version] == nil {
+		w.pacing.holds[version] = &hold{}
+	}
+	return w.pacing.holds[version]
 }
 
 // pacingOf returns the `rate` and `hold_after` that apply to e.
@@ -48,21 +65,21 @@ func (w *world) checkRate(d *departure) {
 // noteResult counts the failed sends in a row, given the first result of a send.
 func (w *world) noteResult(e *effect, isFailure bool) {
 	_, holdAfter := w.rules.pacingOf(e)
-	switch {
+	switch h := w.holdOf(int(e.version)); {
 	case e.step.invoice.isRefund():
 	case isFailure && holdAfter > 0:
-		w.pacing.failures++
-		w.pacing.vendors = append(w.pacing.vendors, e.step.invoice.vendor)
+		h.failures++
+		h.vendors = append(h.vendors, e.step.invoice.vendor)
 	default:
-		w.pacing.endHold()
+		*h = hold{}
 	}
 }
 
-func (p *pacing) endHold() { p.failures, p.probes, p.vendors = 0, 0, nil }
+func (p *pacing) endHold() { p.holds = nil }
 
 // checkHold checks that the claims slow down while the sends keep failing.
 func (w *world) checkHold(e *effect, at time.Time) {
-	p := &w.pacing
+	p := w.holdOf(int(e.version))
 	if _, holdAfter := w.rules.pacingOf(e); holdAfter == 0 || p.failures < holdAfter {
 		return
 	}

@@ -680,6 +680,7 @@ export interface Held {
   effects: number;
   until?: string;
   detail?: string;
+  older_version?: boolean;
 }
 
 export interface HistoryItem {

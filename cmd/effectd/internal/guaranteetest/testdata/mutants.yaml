@@ -1357,6 +1357,34 @@ hold is ended by a success from before the outage:
   new: h = Hold{}
   test: dispatcher.TestOutageCostsFewUnknownEffects
 
+versions share a hold:
+  guarantee: A failing version does not hold a newer one
+  file: aggregate/hold.go
+  old: strconv.FormatInt(version, 10)
+  new: strconv.FormatInt(0*version, 10)
+  test: aggregate.TestEachVersionHasItsOwnHold
+
+resume releases an older version:
+  guarantee: A failing version does not hold a newer one
+  file: aggregate/hold.go
+  old: h = s.HoldOfVersion(name, version)
+  new: h = Hold{}
+  test: aggregate.TestResumeOnlyProbesOlderVersion
+
+upgrade releases a held backlog:
+  guarantee: A failing version does not hold a newer one
+  file: aggregate/hold.go
+  old: inherit(e.Operation(), e.Prepared.Binding.OperationVersion)
+  new: _ = e
+  test: aggregate.TestUpgradeKeepsBacklogHeld
+
+versions share a requested delay:
+  guarantee: A failing version does not hold a newer one
+  file: dispatcher/service.go
+  old: return serviceID(version)
+  new: return 0
+  test: dispatcher.TestFailingVersionDoesNotDelayNewerOne
+
 backlog keeps its old rate:
   guarantee: The newest version's `rate` and `hold_after` apply
   file: aggregate/pacing.go
