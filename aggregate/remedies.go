@@ -230,6 +230,9 @@ func (r *review) retryRisks(next *Effect) (risks []wire.Risk) {
 	if r.s.isTokenRemoved(r.latest) {
 		risks = append(risks, wire.RiskTokenRemoved)
 	}
+	if b := &next.Prepared.Binding; b.Precondition == nil && r.s.contract(b).Contract.MayOverwrite() {
+		risks = append(risks, wire.RiskOverwrite)
+	}
 	return risks
 }
 

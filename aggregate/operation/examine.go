@@ -66,6 +66,7 @@ func newExaminer(c *Contract) (*examiner, []sample) {
 func Examine(c *Contract) Examination {
 	x, samples := newExaminer(c)
 	x.out.Payloads = len(samples)
+	x.checkOverwrite()
 	if len(samples) == 0 {
 		x.checkRepeats(nil)
 		x.reportProblem("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+

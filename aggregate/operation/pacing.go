@@ -96,9 +96,9 @@ func (c *compiler) parseKeepTrying(out *Contract, s section) {
 	}
 }
 
-// CouldKeepTrying reports whether the operation allows `keep_trying`, and its author has not decided.
+// CouldKeepTrying reports whether `keep_trying` suits the operation, and its author has not decided.
 func (c *Contract) CouldKeepTrying() bool {
-	return !c.setsKeepTrying && !c.ReadOnly && !c.Guarded && c.Kind != KindCaller
+	return !c.setsKeepTrying && !c.ReadOnly && !c.Guarded && c.Kind != KindCaller && !c.MayOverwrite()
 }
 
 // HonorsRetryAfter reports whether the operation is paced, so that a Retry-After header delays its

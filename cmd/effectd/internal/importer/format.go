@@ -18,6 +18,8 @@ const (
 #   read_only: true
 #   cost: {}
 `
+	overwriteComment = `# The node does not retry this request, because a late retry could overwrite a newer write.
+`
 	acceptedOutcomeComment = `  # If this response proves that the work is finished, set "means" to "completed".
 `
 	errorOutcomeComment = `  # An error alone does not prove what happened, so the effect stays unknown. Add a rule with the
@@ -71,7 +73,11 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 		w.WriteString("expires: 1h\ntimeout: 5m\nadapter:\n")
 	} else {
 		w.WriteString("expires: 1h\n")
-		if !c.ReadOnly && slices.Contains(d.adapter, member{"kind", "http"}) {
+		switch {
+		case c.ReadOnly, !slices.Contains(d.adapter, member{"kind", "http"}):
+		case slices.Contains(d.adapter, member{"method", "PUT"}), slices.Contains(d.adapter, member{"method", "PATCH"}):
+			w.WriteString(overwriteComment)
+		default:
 			w.WriteString("keep_trying: true\n")
 		}
 		w.WriteString("timeout: 30s\nadapter:\n")

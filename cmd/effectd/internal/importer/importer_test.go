@@ -188,8 +188,9 @@ func TestImportOpenAPIEndpoints(t *testing.T) {
 		if got := fmt.Sprintf("%s %v %s", call.URL, call.Header, call.Body); err != nil || c.Validate(p) != nil || got != want[1] {
 			t.Errorf("%s: %s, %v, %v", candidate.Source, got, err, c.Validate(p))
 		}
-		if !strings.Contains(c.Text, "\nexpires: ") || !c.KeepTrying {
-			t.Errorf("%s lacks expires or keep_trying, want both:\n%s", candidate.Source, c.Text)
+		isOverwrite := call.Method == "PUT" || call.Method == "PATCH"
+		if !strings.Contains(c.Text, "\nexpires: ") || c.KeepTrying == isOverwrite {
+			t.Errorf("%s: want expires, and keep_trying unless the method is PUT or PATCH:\n%s", candidate.Source, c.Text)
 		}
 		if c.Validate(mustParsePayload(t, `{"id":"a","X-Shop":"s","total":0}`)) == nil || len(c.Guarantees()) > 0 {
 			t.Errorf("%s accepts or promises too much:\n%s", candidate.Source, c.Text)
