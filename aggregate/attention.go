@@ -249,6 +249,8 @@ func (s *State) isQueriedAutomatically(e *Effect) bool {
 
 func (s *State) jobUnderwayUntil(e *Effect) events.Instant {
 	switch r := s.contract(&e.Prepared.Binding).Contract.Reconcile; {
+	case e.UnansweredSince != 0:
+		return e.UnansweredSince.Add(AttentionGrace)
 	case e.Polling != nil:
 		return e.Polling.Until.Add(AttentionGrace)
 	case r != nil && r.AutoFor > 0: // the last poll has started

@@ -61,6 +61,9 @@ type Effect struct {
 	FoundByReference bool       `json:"found_by_reference,omitzero"`
 	Polling          *Polling   `json:"polling,omitzero"`
 	Duplicate        *Duplicate `json:"duplicate,omitzero"`
+	// UnansweredSince is the time since which the service has not answered the polls of an accepted job.
+	// It is zero while the service answers, and before log format 7.
+	UnansweredSince events.Instant `json:"unanswered_since,omitzero"`
 	// SameCalls lists guarded calls with the same tool and arguments that were open when this one was
 	// prepared. Its approver is warned of them even after they have settled.
 	SameCalls []events.EffectID `json:"same_calls,omitempty"`

@@ -301,6 +301,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		}
 	case events.ReconcileEnded:
 		s.endAttempt(&e, d)
+		s.trackPollAnswer(&e, old.Running(), d, ev.Time)
 		s.head.trackResubmission(old, ev, d)
 	case events.Acknowledged:
 		e.Acknowledged = &wire.Acknowledged{By: d.By, Reason: d.Reason, At: ev.Time}

@@ -54,5 +54,25 @@ func (p *Polling) After(at events.Instant, total time.Duration) events.Instant {
 	return min(at.Add(min(age+PollDelay(0), maxPollDelay)), p.Until)
 }
 
+// ChangesPollAnswer reports whether a poll of e must be logged, because it is the first that the service
+// has left unanswered, or the first that it has answered again.
+func (s *State) ChangesPollAnswer(e *Effect, isUnanswered bool) bool {
+	return s.Format() >= 7 && e.Accepted() && isUnanswered != (e.UnansweredSince != 0)
+}
+
+// trackPollAnswer updates [Effect.UnansweredSince] with the end of the attempt a. Any answered query
+// clears it, but only a poll sets it, because an operator's query can fail from a short deadline.
+func (s *State) trackPollAnswer(e *Effect, a *Attempt, d events.ReconcileEnded, at events.Instant) {
+	isInterrupted := d.Evidence != nil && d.Evidence.Source == "ledger"
+	switch {
+	case a == nil, d.Result == events.AttemptSuperseded, isInterrupted: // no information about the service
+	case !s.ChangesPollAnswer(e, d.Unanswered):
+	case !d.Unanswered:
+		e.UnansweredSince = 0
+	case a.isPoll():
+		e.UnansweredSince = at
+	}
+}
+
 // isPoll reports whether the attempt is an automatic query for the result of an accepted job.
 func (a Attempt) isPoll() bool { return a.Completing && a.AuthorizedBy == events.SystemActor }

@@ -155,6 +155,9 @@ func (b traceBuffer) appendEffect(e *Effect) traceBuffer {
 	if p := e.Polling; p != nil {
 		b = b.appendString("polling").appendInts(int64(p.Next), int64(p.Until), int64(p.Polls))
 	}
+	if e.UnansweredSince != 0 {
+		b = b.appendString("unanswered").appendInts(int64(e.UnansweredSince))
+	}
 	for _, a := range e.Approvals {
 		b = b.appendString("approval").appendString(string(a.StatementSHA256))
 	}

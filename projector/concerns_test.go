@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
@@ -54,5 +55,31 @@ func checkConcerns(t *testing.T, w *rehearsal.World, p *Projection) {
 	}
 	if err != nil || !maps.Equal(counted, total) {
 		t.Fatalf("at entry %d: counted %v, %v, want %v", w.State.Seq(), counted, err, total)
+	}
+}
+
+func TestJobIsListedWhileItsPollsAreUnanswered(t *testing.T) {
+	w, p, applied := rehearsal.New(), newTestProjection(t), 0
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "s")).EffectID
+	w.Do(w.Claim(id))
+	accepted := w.Report(id, events.OutcomeSucceeded, nil)
+	accepted.Result.Means = events.MeansAccepted
+	w.Do(accepted)
+	for _, isUnanswered := range []bool{false, true, false} {
+		w.Tick(time.Second)
+		w.Do(aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()})
+		end := w.End(id, events.OutcomeUnknown, false)
+		end.Unanswered = isUnanswered
+		w.Do(end)
+		w.Tick(aggregate.AttentionGrace)
+		w.Do(aggregate.Pause{Caller: rehearsal.Operator, Scope: wire.PauseScope{Operation: "note"}, Reason: "moves the log's time"})
+		w.Do(aggregate.Resume{Caller: rehearsal.Operator, Scope: wire.PauseScope{Operation: "note"}})
+		mustApply(t, p, w.Entries[applied:]...)
+		applied = len(w.Entries)
+		if got := len(concernsInState(w)) == 1; got != isUnanswered {
+			t.Fatalf("needs attention = %t, want %t", got, isUnanswered)
+		}
+		checkConcerns(t, w, p)
 	}
 }

@@ -30,7 +30,8 @@
 //	R9  A query reads at most 20 pages, all from the same origin as the query's URL, and never
 //	    concludes "not found" while there are unread pages.
 //	R10 Of the polls of an accepted job, only the first, the last and those with a result or a
-//	    contradiction are logged, the latter once they are answered. The others change nothing.
+//	    contradiction are logged, the latter once they are answered. From log format 7, so are those
+//	    at which the service stops or resumes answering. The others change nothing.
 //	R11 Every query, page and resubmission waits for its operation's rate, and counts toward it.
 //	R12 The absence of an effect proves something only if the log shows that the query used the
 //	    secrets that were configured when the effect was permitted.

@@ -13,23 +13,35 @@ type pollState struct {
 	unanswered bool // the service did not answer the latest poll
 }
 
-// pollUnlogged makes a poll between a job's first and last, and logs it only if it is conclusive
-// or names another job (invariant R10). It returns false if such a result could not be logged.
+// recheckDelay is the longest delay after the first unanswered poll. A single failure would otherwise make
+// an old job need attention until its next hourly poll.
+const recheckDelay = aggregate.AttentionGrace / 2
+
+// pollUnlogged makes a poll between a job's first and last, and logs it only if it has news for the
+// ledger (invariant R10). It returns false if such a result could not be logged.
 func (a *autoRunner) pollUnlogged(ctx context.Context, e *aggregate.Effect, now events.Instant) bool {
 	c := a.boundContract(e) // not nil, because the contract has set the schedule
 	query := events.ReconcileStarted{Method: events.MethodQuery, Deadline: now.Add(aggregate.AutoDeadline(c))}
 	end := a.runTraced(ctx, e, &aggregate.Attempt{ReconcileStarted: query}, true)
+	state := a.ledger.State()
+	current := state.Effect(e.ID)
+	isNeeded := ctx.Err() == nil && current.Accepted()
 	isFinal := end.Result.Outcome != events.OutcomeUnknown && end.Result.Means != events.MeansAccepted
-	if (isFinal || a.ledger.State().ReportsOtherJob(e, end.Result)) && !a.logPoll(context.WithoutCancel(ctx), end) {
+	isChange := isNeeded && state.ChangesPollAnswer(current, end.Unanswered)
+	isNews := isFinal || isChange || state.ReportsOtherJob(e, end.Result)
+	if isNews && !a.logPoll(context.WithoutCancel(ctx), end) {
 		return false // the poll is still due
 	}
-	isNeeded := ctx.Err() == nil && a.ledger.State().Effect(e.ID).Accepted()
+	next := e.Polling.After(now, c.Reconcile.AutoFor)
+	if isChange && end.Unanswered {
+		next = min(next, now.Add(recheckDelay))
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if end.Unanswered && !a.polls[e.ID].unanswered && isNeeded {
 		a.cfg.Logger.Warn("cannot poll an accepted job; will retry", "effect_id", e.ID, "error", end.Result.Evidence.Detail)
 	}
-	a.polls[e.ID] = pollState{next: e.Polling.After(now, c.Reconcile.AutoFor), unanswered: end.Unanswered}
+	a.polls[e.ID] = pollState{next: next, unanswered: end.Unanswered}
 	return true
 }
 

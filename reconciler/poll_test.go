@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 const polledContract = `name: asked
@@ -40,7 +41,12 @@ type polledJob struct {
 }
 
 func newPolledJob(t *testing.T, status func(age int) int64) *polledJob {
-	j := &polledJob{fixture: newFixtureWithContract(t, polledContract, events.MethodQuery), status: status}
+	return newJobPolledFor(t, "100s", status)
+}
+
+func newJobPolledFor(t *testing.T, autoFor string, status func(age int) int64) *polledJob {
+	contract := strings.Replace(polledContract, "100s", autoFor, 1)
+	j := &polledJob{fixture: newFixtureWithContract(t, contract, events.MethodQuery), status: status}
 	j.respondWith(202, "")
 	j.runAttempt(t)
 	j.respond = func(context.Context, operation.Call, time.Time) (operation.Response, error) {
@@ -52,13 +58,19 @@ func newPolledJob(t *testing.T, status func(age int) int64) *polledJob {
 }
 
 // lead runs the automatic attempts of one leader for the given number of seconds.
-func (j *polledJob) lead(t *testing.T, seconds int) {
+func (j *polledJob) lead(t *testing.T, seconds int) { j.leadAndCall(t, seconds, nil) }
+
+// leadAndCall is like lead, and calls each function after its number of seconds.
+func (j *polledJob) leadAndCall(t *testing.T, seconds int, after map[int]func()) {
 	ctx, stop := context.WithCancel(t.Context())
 	go j.Run(ctx, time.Second)
-	for range seconds {
+	for i := range seconds {
 		j.elapsed.Add(int64(time.Second))
 		time.Sleep(time.Second)
 		synctest.Wait()
+		if f := after[i+1]; f != nil {
+			f()
+		}
 	}
 	stop()
 	synctest.Wait()
@@ -83,7 +95,7 @@ func (j *polledJob) wantLogged(t *testing.T, want ...events.AttemptResult) *aggr
 // The schedule continues after a restart, although the log has none of it (invariant R10).
 func TestOnlyFirstAndLastPollAreLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newPolledJob(t, func(age int) int64 { return []int64{202, 503}[age%2] })
+		j := newPolledJob(t, func(age int) int64 { return 202 })
 		j.lead(t, 19)
 		j.lead(t, 200)
 		if want := []int{1, 3, 7, 15, 20, 41, 83, 100}; !slices.Equal(j.polls, want) {
@@ -91,6 +103,58 @@ func TestOnlyFirstAndLastPollAreLogged(t *testing.T) {
 		}
 		if e := j.wantLogged(t, events.AttemptInconclusive, events.AttemptInconclusive); e.Polling != nil {
 			t.Errorf("polling = %+v, want it to have ended", e.Polling)
+		}
+	})
+}
+
+// A job needs attention a minute after its polls stop being answered, whichever leader makes them, and
+// only until one is answered.
+func TestUnansweredJobNeedsAttention(t *testing.T) {
+	const never = 1000
+	for name, tc := range map[string]struct {
+		from, until int // the ages at which the service responds with 403
+		want        []bool
+		logged      int
+	}{
+		"from the first poll": {0, never, []bool{true, true, true, true}, 1},
+		"from a later poll":   {100, never, []bool{false, false, true, true}, 2},
+		"for a while":         {100, 191, []bool{false, false, true, false}, 3},
+		"once":                {127, 128, []bool{false, false, false, false}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				j := newJobPolledFor(t, "1h", func(age int) int64 {
+					return map[bool]int64{true: 403, false: 202}[tc.from <= age && age < tc.until]
+				})
+				var got []bool
+				observe := func() {
+					now, _ := j.ledger.Now()
+					c := j.ledger.State().EndedConcern(j.effect)
+					got = append(got, c.From <= now && c.Cause == wire.AttentionUnfinished)
+				}
+				j.leadAndCall(t, 190, map[int]func(){62: observe, 186: observe, 190: observe})
+				j.lead(t, 60)
+				if observe(); !slices.Equal(got, tc.want) {
+					t.Errorf("needs attention after 62, 186, 190 and 250 seconds = %v, want %v; polls at %v", got, tc.want, j.polls)
+				}
+				j.wantLogged(t, slices.Repeat([]events.AttemptResult{events.AttemptInconclusive}, tc.logged)...)
+				j.wantCleanAudit(t)
+			})
+		})
+	}
+}
+
+func TestOperatorsAnsweredQueryEndsAttention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newJobPolledFor(t, "1h", func(age int) int64 { return map[bool]int64{true: 403, false: 202}[age < 70] })
+		j.lead(t, 70)
+		now, _ := j.ledger.Now()
+		needsAttention := func() bool { return j.ledger.State().ConcernAt(j.effect, aggregate.Wait{}, now) != nil }
+		before := needsAttention()
+		j.startAttempt(t, events.MethodQuery)
+		j.runAttempt(t)
+		if after := needsAttention(); !before || after {
+			t.Errorf("needs attention before and after the query = %t and %t, want true and false", before, after)
 		}
 	})
 }
@@ -157,15 +221,20 @@ func TestPollThatNamesAnotherJobIsAContradiction(t *testing.T) {
 		if len(e.Contradicted) != 1 || e.Contradicted[0].ProviderRef != "j2" || !e.Accepted() {
 			t.Errorf("contradictions = %+v, want one for j2 on a job that is still accepted", e.Contradicted)
 		}
-		entries, err := j.log.Read(t.Context(), 1, 100)
-		check := audit.New()
-		for _, entry := range entries {
-			check.Entry(entry)
-		}
-		if first := check.Report().First; err != nil || first != nil {
-			t.Errorf("audit: error %v, finding %+v; want neither", err, first)
-		}
+		j.wantCleanAudit(t)
 	})
+}
+
+func (j *polledJob) wantCleanAudit(t *testing.T) {
+	t.Helper()
+	entries, err := j.log.Read(t.Context(), 1, 100)
+	check := audit.New()
+	for _, entry := range entries {
+		check.Entry(entry)
+	}
+	if first := check.Report().First; err != nil || first != nil {
+		t.Errorf("audit: error %v, finding %+v; want neither", err, first)
+	}
 }
 
 // An operator's attempt starts while a poll that is not logged waits for its response. The poll's

@@ -19,7 +19,7 @@ const (
 	AttentionPartial      AttentionCause = "partial"
 	AttentionCharged      AttentionCause = "charged"     // the action failed at a cost
 	AttentionReturned     AttentionCause = "returned"    // a correction has taken back the whole cost
-	AttentionUnfinished   AttentionCause = "unfinished"  // a job has no result, and is not polled
+	AttentionUnfinished   AttentionCause = "unfinished"  // a job has no result, and is not polled, or its polls are not answered
 	AttentionRejected     AttentionCause = "rejected"    // it had no effect, and cannot be retried
 	AttentionNotRetried   AttentionCause = "not_retried" // it ended as retryable, and has no later attempt
 	AttentionRetrying     AttentionCause = "retrying"    // the node's own attempts keep failing
