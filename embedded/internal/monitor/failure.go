@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A Failure describes an operation whose recent sends have all failed. Only Operation is set if the
@@ -20,6 +21,8 @@ type Failure struct {
 	Sends     int64 // consecutive failed sends
 	Since     events.Instant
 	Detail    string // description of the most recent failure
+	// Unknown counts the effects of those sends whose outcome is still unknown.
+	Unknown int64
 
 	advice string
 }
@@ -47,12 +50,38 @@ func (v *View) failures(r Reader) (all []Failure) {
 		if f.Status >= 400 { // an HTTP status, not an exit code
 			f.Detail = "the service responded with " + formatHTTPStatus(f.Status)
 		}
-		all = append(all, Failure{name, f.Sends, f.Since, f.Detail, advice})
+		all = append(all, Failure{name, f.Sends, f.Since, f.Detail, v.countUnknownSince(r, name, f.Since), advice})
 	}
 	slices.SortFunc(all, func(a, b Failure) int {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Operation, b.Operation))
 	})
 	return all
+}
+
+// countUnknownSince counts an operation's effects that have become unknown since the given time, and
+// that the reader may see. It returns 0 for the zero time.
+func (v *View) countUnknownSince(r Reader, name events.OperationName, since events.Instant) (n int64) {
+	if since == 0 {
+		return 0
+	}
+	v.State.EnteredSince(wire.StateUnknown, since, func(e *aggregate.Effect, _ events.Instant) bool {
+		if e.Operation() == name && r.MayCount(v.State, e) {
+			n++
+		}
+		return true
+	})
+	return n
+}
+
+// describeResult returns how the sends ended, and a caveat if their actions may have happened.
+func (f Failure) describeResult() (result, caveat string) {
+	switch {
+	case f.Unknown == 0:
+		return "ended with an error", ""
+	case f.Unknown < f.Sends:
+		return "ended with an error", ", and the outcome of " + words.Count(int(f.Unknown), "effect", "effects") + " is unknown"
+	}
+	return "did not receive a usable response", ", which alone does not prove that nothing happened"
 }
 
 func (f Failure) toFinding(r Reader, began time.Time) Finding {
@@ -66,9 +95,10 @@ func (f Failure) toFinding(r Reader, began time.Time) Finding {
 	if f.Sends == 1 {
 		sends, text = "the last send, at "+since+",", fmt.Sprintf("The last send of %s, at %s,", f.Operation, when)
 	}
-	found.Message = fmt.Sprintf("%s: %s did not receive a usable response, which alone does not prove that nothing happened; the latest failure: %s; %s", f.Operation, sends, f.Detail, f.advice)
+	result, caveat := f.describeResult()
+	found.Message = fmt.Sprintf("%s: %s %s%s; the latest failure: %s; %s", f.Operation, sends, result, caveat, f.Detail, f.advice)
 	found.Notice = &Notice{On: NotifyFailing, Subject: fmt.Sprint(f.Operation, " ", f.Since.Time().UnixMilli()), Title: "An operation is failing", Operation: f.Operation,
-		Path: "/", Text: text + ` did not receive a usable response. To see the cause, run "effectd ledger status".`}
+		Path: "/", Text: text + " " + result + `. To see the cause, run "effectd ledger status".`}
 	return found
 }
 
