@@ -230,21 +230,11 @@ func explainRefusal(x *wire.Effect) string {
 
 // explainHold explains why an admitted effect has not been sent yet.
 func explainHold(by wire.HeldBy) string {
-	switch by {
-	case wire.HeldByRate:
-		return "The operation has reached its rate limit."
-	case wire.HeldByRetryAfter:
-		return "The service responded with a Retry-After header, asking the ledger to wait before sending more requests."
-	case wire.HeldByUnreachable:
-		return "The service cannot be reached."
-	case wire.HeldByFailing:
-		return "The operation's latest sends failed, so " + words.DuringHold + "."
-	case wire.HeldByPause:
-		return "Sending is paused."
-	case wire.HeldByConcurrency:
-		return "The operation has reached its concurrency limit."
+	text := words.Hold(by)
+	if text == "" {
+		return ""
 	}
-	return strings.ReplaceAll(string(by), "_", " ")
+	return strings.ToUpper(text[:1]) + text[1:] + "."
 }
 
 // displayCost returns the cost to show for an effect. For a settled effect, this is the amount

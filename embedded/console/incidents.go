@@ -166,7 +166,7 @@ func (v *userRequest) stalledOperations() (all []wire.Held) {
 		return nil // the cause is shown in the node's health status
 	}
 	for _, h := range status.Held {
-		if h.HeldBy == wire.HeldByUnreachable || h.HeldBy == wire.HeldByRetryAfter || h.HeldBy == wire.HeldByFailing {
+		if slices.Contains([]wire.HeldBy{wire.HeldByUnreachable, wire.HeldByRetryAfter, wire.HeldByFailing, wire.HeldByCredential}, h.HeldBy) {
 			all = append(all, h)
 		}
 	}

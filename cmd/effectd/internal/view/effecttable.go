@@ -68,17 +68,17 @@ func FormatAge(at events.Instant, now time.Time) string {
 // DescribeHold describes why an admitted effect is waiting. It returns "" if the effect is not
 // waiting.
 func DescribeHold(by wire.HeldBy, until events.Instant, detail string, now time.Time) string {
+	if by == "" {
+		return ""
+	}
 	text := string(by)
 	if detail != "" {
 		text += " (" + detail + ")"
 	}
-	if by != "" && !until.IsZero() {
+	if !until.IsZero() {
 		text += ", next attempt in " + words.Duration(max(0, until.Time().Sub(now)))
 	}
-	if by == wire.HeldByFailing {
-		text += "; " + words.DuringHold
-	}
-	return text
+	return text + "; " + words.Hold(by)
 }
 
 // withFinalOutcome returns x, or a copy that shows a completed job as settled with its final outcome.

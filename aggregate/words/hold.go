@@ -1,0 +1,21 @@
+package words
+
+import "github.com/effectd/effectd/events/wire"
+
+var holds = map[wire.HeldBy]string{
+	wire.HeldByRate:        "the operation has reached its rate limit",
+	wire.HeldByRetryAfter:  "the service has asked for a delay, or the node waits before it retries",
+	wire.HeldByUnreachable: "the service cannot be reached",
+	wire.HeldByConcurrency: "the operation has reached its concurrency limit",
+	wire.HeldByPause:       "sending is paused",
+	wire.HeldByFailing:     "the latest sends failed, so " + DuringHold,
+	wire.HeldByCredential:  "a secret that the operation needs is missing",
+}
+
+// Hold returns a clause that explains why an admitted effect is waiting, or "" if it is not.
+func Hold(by wire.HeldBy) string {
+	if text, isKnown := holds[by]; isKnown || by == "" {
+		return text
+	}
+	return "the node gives the reason " + string(by) // it is newer than this program
+}
