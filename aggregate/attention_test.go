@@ -214,6 +214,23 @@ func TestRequestThatThePolicyDeniesIsDecided(t *testing.T) {
 	w.wantNotReissued(denied, "denied")
 }
 
+func TestRetryThatALaterPolicyDeniesIsNoDeadEnd(t *testing.T) {
+	w := newKeepTryingFixture(t)
+	first := w.mustDo(invoiceRequest(9, ""))
+	w.mustDo(w.claimWithOwnSecret(first))
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.DenyAll})
+	w.mustDo(w.RateLimited(first))
+	denied := w.Do(rehearsal.Retry(w.State.Effect(first), "t")).EffectID
+	if got := w.view(denied).Reason; got != events.ReasonPolicyDenied {
+		t.Fatalf("the retry's reason = %q, want policy_denied", got)
+	}
+	w.wantCause(denied, aggregate.Wait{}, "policy_denied")
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	if d := w.Do(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: denied, Replace: true}); d.Refusal != nil {
+		t.Errorf("the operator's retry is refused with %v, want a new attempt", d.Refusal)
+	}
+}
+
 func TestDuplicateNeedsAttentionOnceItsOriginalMovesOn(t *testing.T) {
 	w := newInvoiceFixture(t, billRefusesDuplicates)
 	original := w.mustDo(invoiceRequest(9, ""))

@@ -1,6 +1,10 @@
 package aggregate
 
-import "github.com/effectd/effectd/events"
+import (
+	"cmp"
+
+	"github.com/effectd/effectd/events"
+)
 
 // This file finds the effects that ended as denied or as duplicates, although nobody has said no to their
 // work. They need attention (invariant A29).
@@ -23,7 +27,17 @@ func (s *State) foldEnding(e *Effect, at events.Instant) {
 func (s *State) isEndedByLaterPolicy(e *Effect, at events.Instant) bool {
 	producer, _ := s.User(e.Actor())
 	hasProducer := producer.Role == events.RoleProducer && !producer.Expired(at) && s.Owned(e)
-	return s.Format() >= 7 && hasProducer && e.Prepared.Binding.PolicyRevision < s.rules.revision
+	return s.Format() >= 7 && hasProducer && s.acceptingRevision(e) < s.rules.revision
+}
+
+// acceptingRevision returns the revision of the policy that has accepted e's request, if any has. A retry
+// without a permit repeats the request that was accepted for the previous attempt.
+func (s *State) acceptingRevision(e *Effect) int64 {
+	b := &e.Prepared.Binding
+	if b.Retry == nil || b.Retry.Replaces || e.Permit != nil {
+		return b.PolicyRevision
+	}
+	return cmp.Or(s.Effect(b.Retry.Previous), e).Prepared.Binding.PolicyRevision
 }
 
 // reopenDuplicates marks the duplicates of a step that the given replacement moves to another business key.

@@ -92,8 +92,18 @@ func (a *Audit) overruledObstacle(e *effectRecord) string {
 func (a *Audit) noteDenial(e *effectRecord) {
 	producer := a.rules.users[e.actor()]
 	hasProducer := a.isOwnedByCurrentUser(e) && producer.Role == events.RoleProducer && !producer.Expired(a.now)
-	wasWaiting := a.head.Format >= 7 && hasProducer && e.Prepared.Binding.PolicyRevision < a.rules.revision
+	wasWaiting := a.head.Format >= 7 && hasProducer && a.acceptingRevision(e) < a.rules.revision
 	e.DeniedLater = e.Permit != nil || wasWaiting
+}
+
+// acceptingRevision returns the policy revision of e, or of the attempt whose request e repeats.
+func (a *Audit) acceptingRevision(e *effectRecord) int64 {
+	if link := e.link(); link.Previous != "" && !link.Replaces {
+		if previous := a.effects.get(string(link.Previous)); previous != nil {
+			return previous.Prepared.Binding.PolicyRevision
+		}
+	}
+	return e.Prepared.Binding.PolicyRevision
 }
 
 // reissuesWaitingAttempt reports whether the current entry has ended an attempt to make room for e.
