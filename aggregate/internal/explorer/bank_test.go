@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const maxAttempts = 3
+// maxAttempts leaves room for the attempts that an operator makes beyond the largest bound.
+const maxAttempts = 5
 
 // A model records what the bank has done, and what people have asked for, signed and reported. It uses
 // none of the ledger's rules. A step or an idempotency key has the number of its first attempt.
@@ -25,6 +26,8 @@ type model struct {
 	functions   [maxAttempts]function
 	secrets     int // the number of secrets that have won an attempt
 	hasLostCall bool
+
+	office // used only for the search of one step
 }
 
 type attempt struct {
@@ -33,6 +36,7 @@ type attempt struct {
 	hasUnique    bool // its version declares a business key
 	isSent       bool
 	isSuperseded bool
+	isReplaced   bool // the producer has replaced it, or a later attempt
 	isApproved   bool // set only for a call
 	isRefused    bool // by an approver or an operator
 	// These are the transfers beside which it may be paid.

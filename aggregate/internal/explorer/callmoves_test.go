@@ -168,9 +168,7 @@ func admitReplacement(w *world, i int) {
 func reuseSecret(w *world, i int) {
 	r, before := w.callLike(i), w.used.attempts
 	r.secret = w.functions[i].secret
-	if before < maxAttempts {
-		r.replaces = w.ids[i]
-	}
+	r.replaces = w.ids[i]
 	w.count(w.history.move.name)
 	if w.begin(r); w.used.attempts > before {
 		w.fail("a used secret has created an attempt")
@@ -189,8 +187,9 @@ func loseCall(w *world, i int) {
 	w.must(aggregate.LoseTrack{Limit: maxAttempts})
 }
 
+// revoke closes the key, even if it is too late for the attempt.
 func revoke(w *world, i int) {
-	if w.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: w.ids[i]}).Refusal == nil {
+	if len(w.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: w.ids[i]}).Events) > 0 {
 		w.wasDenied, w.attempts[i].isRefused = true, true
 	}
 }

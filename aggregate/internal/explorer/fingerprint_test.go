@@ -3,6 +3,7 @@ package explorer
 import (
 	"crypto/sha256"
 	"fmt"
+	"hash/maphash"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -18,9 +19,11 @@ import (
 // the rules compare positions only with those of requests. A time becomes its minute, because a command
 // takes a millisecond, and no wait ends near a deadline.
 type fingerprint struct {
-	model
+	model  uint64
 	ledger [sha256.Size]byte
 }
+
+var modelSeed = maphash.MakeSeed()
 
 func (w *world) fingerprint() fingerprint {
 	b := fmt.Appendln(make([]byte, 0, 1024), minute(w.At))
@@ -41,19 +44,24 @@ func (w *world) fingerprint() fingerprint {
 			b = w.appendKey(append(b, key...), record)
 		})
 	}
+	b = w.appendOffice(b)
 	m := w.model
 	for i := range m.attempts {
 		if !is(wire.StateDispatched)(w, i) {
 			clear(m.attempts[i].hidden[:]) // the next send sets it again
 		}
 	}
-	return fingerprint{m, sha256.Sum256(b)}
+	return fingerprint{maphash.Comparable(modelSeed, m), sha256.Sum256(b)}
 }
 
 func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
 	b = fmt.Appendln(b, e.State, e.BusinessKey(), e.KeyState, minute(e.CreatedAt), len(e.Corrections), e.ContradictionsClosed)
 	b = fmt.Appendln(b, e.AdoptedKeys, e.ReplacedBy != "")
 	b = fmt.Appendln(b, e.StandsForStep, w.State.NotBefore(e) != 0)
+	b = fmt.Appendln(b, e.Reissued, e.Reopened, e.TokenRemoved, e.IsUndecided, e.Dismissed != nil)
+	if e.StepEnded != nil {
+		b = fmt.Appendln(b, e.StepEnded.Reason)
+	}
 	switch {
 	case e.Refused != nil:
 		b = fmt.Appendln(b, e.Refused.Reason)
@@ -76,6 +84,39 @@ func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
 	}
 	for _, c := range e.Contradicted {
 		b = fmt.Appendln(b, c.Outcome, c.Differs)
+	}
+	return b
+}
+
+// appendOffice adds what the rules read only in the search of one step.
+func (w *world) appendOffice(b []byte) []byte {
+	if w.asked == 0 {
+		return b
+	}
+	var gap aggregate.Gap
+	if w.hasGap {
+		gap = *w.State.Head().Gap
+	}
+	isAfterList := func(p events.Position) bool { return w.list.isOpen && w.listedAt.Less(p) }
+	b = fmt.Appendln(b, w.State.Format(), isAfterList(gap.Position), gap.Position.Less(w.State.Head().Format7From))
+	for n, o := range w.orders {
+		if o.isQueued || o.progress == waiting {
+			b = fmt.Appendln(b, minute(w.askedAt[n]), w.askedAt[n] < gap.Since)
+		}
+	}
+	for i, id := range w.ids[:w.used.attempts] {
+		e := w.effect(i)
+		if e == nil {
+			b = fmt.Appendln(b, w.State.NotDone(id) != nil, w.verdict(i, w.At).Attention)
+			continue
+		}
+		binding := &e.Prepared.Binding
+		b = fmt.Appendln(b, binding.OperationVersion, binding.TaskID, minute(binding.ExpiresAt), e.Prepared.Context.Auth.TokenID, e.Permit != nil)
+		b = fmt.Appendln(b, e.PreparedIn.Less(gap.Position), isAfterList(e.Position), w.list.isOpen && e.Unknown != nil)
+		b = fmt.Appendln(b, e.PreparedIn.Less(w.State.Head().Format7From) && !e.OpenInFormat7)
+		if e.Stop != nil {
+			b = fmt.Appendln(b, e.Stop.PayloadSHA256)
+		}
 	}
 	return b
 }

@@ -36,10 +36,11 @@ var moves = append([]move{
 	{"request 60 as a new step", creates, canRequest(small), request(small)},
 	{"retry", creates, isLatest, retry},
 	{"an operator retries", creates, exists, retryAsOperator},
+	{"an operator retries with `replace`", creates, isLatest, reissue},
 	{"replace with 900", creates, isLatest, replace(large)},
 	{"replace with 60", creates, isLatest, replace(small)},
 	{"replace with more than the budget", creates, is(wire.StatePrepared, wire.StateAdmitted), replace(overBudget)},
-	{"replace again, from a stale message", free, isSuperseded, redeliver},
+	{"replace again, from a stale message", free, isReplaced, redeliver},
 	{"approve", free, is(wire.StatePrepared), approve},
 	{"deny", rare, is(wire.StatePrepared), deny},
 	{"claim", free, is(wire.StateAdmitted), claim},
@@ -86,10 +87,11 @@ func exists(w *world, i int) bool        { return i < w.used.attempts }
 func isNewest(w *world, i int) bool      { return i == w.used.attempts-1 }
 func isLatest(w *world, i int) bool      { return exists(w, i) && !isSuperseded(w, i) }
 func isSuperseded(w *world, i int) bool  { return w.attempts[i].isSuperseded }
+func isReplaced(w *world, i int) bool    { return w.attempts[i].isReplaced }
 func isReported(w *world, i int) bool    { return w.transfers[i].isReported }
 func isUnreported(w *world, i int) bool  { return w.transfers[i].outcome != "" && !isReported(w, i) }
 func canChangeKey(w *world, i int) bool  { return isNewest(w, i) && !w.hasNewKey }
-func canOutwaitKey(w *world, i int) bool { return canWait(w, i) && w.hasWithin && w.period == 0 }
+func canOutwaitKey(w *world, i int) bool { return canWait(w, i) && w.hasWithin() && w.period == 0 }
 
 func isUnknownButPaid(w *world, i int) bool {
 	return is(wire.StateUnknown)(w, i) && w.transfers[w.attempts[i].key].stands()
@@ -128,7 +130,7 @@ func (w *world) submit(c aggregate.Command, step int, amount int64) aggregate.De
 	w.ids[n], w.keys[n], w.preparedIn[n] = e.ID, e.Prepared.Binding.IdempotencyKey, e.PreparedIn
 	a := attempt{step: step, key: slices.Index(w.keys[:], w.keys[n]), amount: amount, hasUnique: w.unique != "" || w.hasNewKey}
 	for i, t := range w.transfers[:n] {
-		a.lapsed[i] = w.hasWithin && t.stands() && t.isReported && t.reportedIn < w.period
+		a.lapsed[i] = w.hasWithin() && t.stands() && t.isReported && t.reportedIn < w.period
 		if w.attempts[i].step == step {
 			w.attempts[i].isSuperseded = true
 		}
@@ -153,10 +155,16 @@ func retryAsOperator(w *world, i int) {
 	w.continueStep(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: w.ids[i]}, i, "an operator makes an attempt")
 }
 
+// reissue is no new request either, but it can change the idempotency key.
+func reissue(w *world, i int) {
+	a, n := w.attempts[i], w.used.attempts
+	if w.submit(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: w.ids[i], Replace: true}, a.step, a.amount); w.used.attempts > n {
+		w.attempts[n].lapsed = a.lapsed
+	}
+}
+
 func throttle(w *world, i int) {
-	c := w.RateLimited(w.ids[i])
-	c.Result.RetryAfterMS = 1 // over by the next command
-	w.continueStep(c, i, "the ledger makes an attempt")
+	w.continueStep(w.RateLimited(w.ids[i]), i, "the ledger makes an attempt")
 }
 
 // continueStep decides a command that may repeat the request of attempt i without its producer. That is no
@@ -179,6 +187,11 @@ func replace(amount int64) func(*world, int) {
 		c, wasOpen := submission(w.attempts[i].step, amount), is(wire.StatePrepared, wire.StateAdmitted)(w, i)
 		c.Replaces = w.ids[i]
 		d := w.submit(c, w.attempts[i].step, amount)
+		for earlier, a := range w.attempts[:i+1] {
+			if a.step == w.attempts[i].step && isSuperseded(w, i) {
+				w.attempts[earlier].isReplaced = true
+			}
+		}
 		if !wasOpen || d.Refusal == nil || d.Repeat {
 			return
 		}
@@ -215,6 +228,7 @@ func deny(w *world, i int) {
 }
 
 func claim(w *world, i int) {
+	w.At = max(w.At, w.State.NotBefore(w.effect(i)))
 	w.Do(w.Claim(w.ids[i]))
 	if w.effect(i).Claim == nil {
 		w.count("a claim is refused")

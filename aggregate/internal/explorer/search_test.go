@@ -12,55 +12,29 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
 )
 
 // bounds limits the attempts of a history, its rare events, and its changes of key or time.
 type bounds struct{ attempts, rare, changes int }
 
-func TestEveryShortHistory(t *testing.T) {
-	tiertest.System(t)
-	sends.explore(t, bounds{attempts: 2, rare: 1, changes: 1})
-}
-
-func TestEveryShortHistoryOfCalls(t *testing.T) {
-	calls.explore(t, bounds{attempts: 2, rare: 1}, bounds{attempts: 2, changes: 1})
-}
-
-func TestEveryLongHistory(t *testing.T) {
-	tiertest.Soak(t)
-	sends.explore(t, bounds{attempts: 2, rare: 2, changes: 2}, bounds{attempts: 3, rare: 2})
-}
-
-func TestEveryLongHistoryOfCalls(t *testing.T) {
-	tiertest.Soak(t)
-	calls.explore(t, bounds{attempts: 2, rare: 2, changes: 2}, bounds{attempts: 3, rare: 1})
-}
-
 // A subject is a kind of operation, with everything that can happen to it.
 type subject struct {
-	isByCaller     bool
-	moves          []move
-	configurations []configuration
-	situations     []string
+	isByCaller   bool
+	setUp, judge func(*world) // for the first world, and for each new one
+	moves        []move
+	situations   []string
 }
 
 var (
-	sends = subject{false, moves, configurations, situations}
-	calls = subject{true, callMoves, configurations[:2], callSituations}
+	sends = subject{false, setUpSends, judgeSends, moves, situations}
+	calls = subject{true, setUpCalls, judgeCalls, callMoves, callSituations}
+	steps = subject{false, setUpStep, judgeStep, stepMoves, stepSituations}
 )
 
 type configuration struct {
 	name, unique string
 	keepsTrying  bool
-}
-
-var configurations = []configuration{
-	{"no unique", "", false},
-	{"refuse", "duplicate: refuse", false},
-	{"refuse within", "duplicate: refuse, within: 1m", false},
-	{"approval within", "duplicate: approval, within: 1m", false},
-	{"keep_trying", "duplicate: refuse, within: 1m", true},
+	format       int // of the log at the start; zero for the newest
 }
 
 // Each situation must occur, and each move must change something. A move that must be refused counts itself.
@@ -80,18 +54,35 @@ var situations = []string{
 	"the ledger makes an attempt",
 }
 
-func (x subject) explore(t *testing.T, limits ...bounds) {
-	counts, finished := map[string]int{}, 0
-	for _, limit := range limits {
-		for _, c := range x.configurations {
-			t.Run(fmt.Sprintf("%s %d-%d-%d", c.name, limit.attempts, limit.rare, limit.changes), func(t *testing.T) {
-				s := search{subject: x, t: t, limit: limit, counts: counts, unique: c.unique, keepsTrying: c.keepsTrying, hasWithin: strings.Contains(c.unique, "within")}
+// A plan is one bound, and the configurations that are searched up to it.
+type plan struct {
+	limit          bounds
+	configurations []configuration
+}
+
+// explore returns how often each move and situation occurred, or nil if a search was skipped or has failed.
+func (x subject) explore(t *testing.T, plans ...plan) map[string]int {
+	counts, unfinished := map[string]int{}, 0
+	for _, p := range plans {
+		for _, c := range p.configurations {
+			unfinished++
+			t.Run(fmt.Sprintf("%s %d-%d-%d", c.name, p.limit.attempts, p.limit.rare, p.limit.changes), func(t *testing.T) {
+				s := search{subject: x, configuration: c, t: t, limit: p.limit, counts: counts}
 				s.run()
-				finished++
+				unfinished--
 			})
 		}
 	}
-	if finished < len(limits)*len(x.configurations) {
+	if unfinished > 0 {
+		return nil
+	}
+	return counts
+}
+
+// cover is like explore, and also requires every move and situation to occur.
+func (x subject) cover(t *testing.T, plans ...plan) {
+	counts := x.explore(t, plans...)
+	if counts == nil {
 		return
 	}
 	wanted := slices.Clone(x.situations)
@@ -109,14 +100,18 @@ func (x subject) explore(t *testing.T, limits ...bounds) {
 // A search explores one configuration.
 type search struct {
 	subject
-	t           *testing.T
-	limit       bounds
-	counts      map[string]int
-	unique      string
-	hasWithin   bool
-	keepsTrying bool
-	version2    *operation.Contract
+	configuration
+	t        *testing.T
+	limit    bounds
+	counts   map[string]int
+	version2 *operation.Contract
+	// faults has a shortest history for each fault. If it is nil, the first fault fails the test.
+	faults map[string]*history
+	// staysInFormat rules out an upgrade, and demands the guarantees of log format 7 all the same.
+	staysInFormat bool
 }
+
+func (c configuration) hasWithin() bool { return strings.Contains(c.unique, "within") }
 
 // A world is the ledger and the model after one history. A copy is independent of the original.
 type world struct {
@@ -126,6 +121,8 @@ type world struct {
 	ids        [maxAttempts]events.EffectID
 	keys       [maxAttempts]events.IdempotencyKey
 	preparedIn [maxAttempts]events.Position
+	askedAt    [len(amounts)]events.Instant
+	listedAt   events.Position
 	history    *history
 }
 
@@ -148,7 +145,15 @@ func (h *history) String() string {
 func (w *world) effect(i int) *aggregate.Effect { return w.State.Effect(w.ids[i]) }
 func (w *world) number(id events.EffectID) int  { return slices.Index(w.ids[:w.used.attempts], id) }
 func (w *world) count(situation string)         { w.counts[situation]++ }
-func (w *world) fail(fault string)              { w.t.Fatalf("%s, after:%s", fault, w.history) }
+
+func (w *world) fail(fault string) {
+	if w.faults == nil {
+		w.t.Fatalf("%s, after:%s", fault, w.history)
+	}
+	if w.faults[fault] == nil {
+		w.faults[fault] = w.history
+	}
+}
 
 func (w *world) must(c aggregate.Command) {
 	if d := w.Do(c); d.Refusal != nil {
@@ -180,17 +185,40 @@ webhook:
 	return rehearsal.Contract(strings.Replace(text, "name: charge", "name: pay", 1))
 }
 
+func setUpSends(w *world) {
+	w.version2 = w.contract("2", "new", cmp.Or(w.unique, "duplicate: refuse"))
+	w.must(aggregate.ChangePolicy{Text: policy})
+}
+
+func setUpCalls(w *world) {
+	setUpSends(w)
+	w.openLongTask()
+}
+
+func (w *world) openLongTask() {
+	task := w.OpenTask(rehearsal.Operator, "long", "", events.Amounts{"usd_cents": 10_000}, rehearsal.Producer, rehearsal.Other)
+	task.ExpiresAt = w.At.Add(365 * 24 * time.Hour)
+	w.must(task)
+}
+
+func judgeSends(w *world) {
+	w.judgeAdvice()
+	w.judgeAttention()
+}
+
+func judgeCalls(w *world) {
+	judgeSends(w)
+	w.judgeFreeKeys()
+}
+
 // run searches breadth first, so the first fault that it finds has a shortest history.
 func (s *search) run() {
-	s.version2 = s.contract("2", "new", cmp.Or(s.unique, "duplicate: refuse"))
 	start := &world{search: s, World: *rehearsal.New()}
-	start.must(aggregate.RegisterOperation{Contract: s.contract("1", "old", s.unique)})
-	start.must(aggregate.ChangePolicy{Text: policy})
-	if s.isByCaller {
-		task := start.OpenTask(rehearsal.Operator, "long", "", events.Amounts{"usd_cents": 10_000}, rehearsal.Producer, rehearsal.Other)
-		task.ExpiresAt = start.At.Add(365 * 24 * time.Hour)
-		start.must(task)
+	if s.format != 0 {
+		start.World = *rehearsal.NewInFormat(s.format)
 	}
+	start.must(aggregate.RegisterOperation{Contract: s.contract("1", "old", s.unique)})
+	s.setUp(start)
 	seen, merges := map[fingerprint]bool{}, 0
 	for level := []*world{start}; len(level) > 0; {
 		var nextLevel []*world
@@ -199,11 +227,7 @@ func (s *search) run() {
 			for _, next := range w.successors() {
 				switch f := next.fingerprint(); {
 				case !seen[f]:
-					next.judgeAdvice()
-					next.judgeAttention()
-					if s.isByCaller {
-						next.judgeFreeKeys()
-					}
+					s.judge(next)
 					seen[f], recent[f], nextLevel = true, next, append(nextLevel, next)
 				case recent[f] != nil:
 					if merges++; merges%mergeSample == 0 {
@@ -231,6 +255,9 @@ func (w *world) successors() (all []*world) {
 			next := *w
 			next.history = &history{w.history, &w.moves[n], i}
 			m.play(&next, i)
+			if next.used.attempts > w.limit.attempts {
+				continue
+			}
 			if next.State != w.State || next.model != w.model {
 				w.count(m.name)
 				next.used.rare, next.used.changes, next.Entries = used.rare, used.changes, nil
@@ -241,9 +268,12 @@ func (w *world) successors() (all []*world) {
 	return all
 }
 
-// isPruned keeps the search of three attempts affordable. It has at most two steps, and nothing happens
-// between a claim and its result. The search of two attempts has neither restriction.
+// isPruned keeps the searches affordable. In the search of one step, no change follows a revocation. The search
+// of three sends has at most two steps, and nothing happens between a claim and its result.
 func (w *world) isPruned(m move) bool {
+	if w.asked > 0 {
+		return m.cost == change && w.isRevoked
+	}
 	if w.limit.attempts < 3 || w.isByCaller {
 		return false
 	}
