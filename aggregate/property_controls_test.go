@@ -76,6 +76,7 @@ type controlsChecker struct {
 	prepared map[events.EffectID]events.Prepared
 	sending  map[events.EffectID]bool
 	signers  map[events.EffectID]map[string]bool // by user identity
+	previous *events.Event
 }
 
 func newControlsChecker(seen map[string]int) *controlsChecker {
@@ -89,6 +90,7 @@ func (c *controlsChecker) checkEntries(t rapid.TB, entries []events.Stored) {
 	for i := range entries {
 		for j := range entries[i].Events {
 			c.checkEvent(t, &entries[i].Events[j])
+			c.previous = &entries[i].Events[j]
 		}
 	}
 }
@@ -116,7 +118,10 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		}
 	case events.Prepared:
 		c.prepared[ev.EffectID], c.signers[ev.EffectID] = d, map[string]bool{}
-		c.checkNotPaused(t, ev)
+		// A pause only holds the ledger's retry, and the attempt that takes the place of a waiting one.
+		if r := d.Binding.Retry; r == nil || !c.makesRoomFor(r) {
+			c.checkNotPaused(t, ev)
+		}
 	case events.Approved:
 		c.recordSigner(ev)
 	case events.Permitted:
@@ -149,6 +154,27 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		}
 	default:
 	}
+}
+
+// makesRoomFor reports whether the previous event has ended an attempt in favor of the one with the given link.
+func (c *controlsChecker) makesRoomFor(r *events.Retry) bool {
+	var reason events.Reason
+	switch d := c.previous.Data.(type) {
+	case events.Refused:
+		reason = d.Reason
+	case events.Settled:
+		reason = d.Reason
+	default:
+	}
+	switch {
+	case c.previous.EffectID != r.Previous:
+		return false
+	case r.Replaces:
+		return reason == events.ReasonWithdrawn
+	case r.Reissues:
+		return reason == events.ReasonReissued
+	}
+	return r.By == events.SystemActor
 }
 
 func (c *controlsChecker) recordSigner(ev *events.Event) {

@@ -118,7 +118,7 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	case r == nil:
 	case r.KeyEffectID == id:
 		s.newKey++
-	case r.Replaces:
+	case r.Replaces, r.Reissues:
 		s.sameKey++
 	default:
 		s.retries++

@@ -21,6 +21,13 @@ func (w *Walker) replacing() aggregate.Command {
 	if e == nil {
 		return w.randomPrepare()
 	}
+	cmd := w.withOtherAmount(e)
+	w.requests = append(w.requests, cmd)
+	return cmd
+}
+
+// withOtherAmount returns a replacement of e with a random amount.
+func (w *Walker) withOtherAmount(e *aggregate.Effect) aggregate.Prepare {
 	same := Retry(e, e.TaskID())
 	r := same.Request
 	if start, _, hasAmount := bytes.Cut(r.Payload, []byte(`"amount":`)); hasAmount {
@@ -28,6 +35,5 @@ func (w *Walker) replacing() aggregate.Command {
 	}
 	cmd := PrepareAs(same.Caller, r)
 	cmd.Admit, cmd.Replaces, cmd.NoRevert = true, e.ID, w.Pick(2) == 0
-	w.requests = append(w.requests, cmd)
 	return cmd
 }

@@ -18,13 +18,14 @@ const RetryRule = "outcomes[1]"
 // RetryingCharge returns version 3 of the "charge" operation, which requires log format 3. This
 // version allows a retry after an HTTP 429 response, records results, and polls accepted jobs for
 // 10 minutes.
-func RetryingCharge() *operation.Contract {
-	text := strings.Replace(fmt.Sprintf(chargeContract, 3), "reconcile:\n", `  - {when: response.status == 429, outcome: no_effect, retry: true, result: response.json}
+func RetryingCharge() *operation.Contract { return Contract(retryingChargeText(3)) }
+
+func retryingChargeText(version int) string {
+	return strings.Replace(fmt.Sprintf(chargeContract, version), "reconcile:\n", `  - {when: response.status == 429, outcome: no_effect, retry: true, result: response.json}
   - {when: response.status == 202, outcome: succeeded, means: accepted, result: response.json}
 reconcile:
   auto_for: 10m
 `, 1)
-	return Contract(text)
 }
 
 // RateLimited returns a command that reports an HTTP 429 response for a claimed effect. The
@@ -70,6 +71,9 @@ func (w *World) Restore(n int) {
 func (w *Walker) Retrying() aggregate.Command {
 	if w.State.Operation("charge", 3) == nil && w.State.Format() >= 3 && w.Pick(2) == 0 {
 		return aggregate.RegisterOperation{Contract: RetryingCharge()}
+	}
+	if w.State.Format() >= 7 && w.Pick(8) == 0 {
+		return w.steering()
 	}
 	if w.State.Format() >= 6 && w.Pick(5) == 0 {
 		return w.replacing()

@@ -23,6 +23,7 @@ type Walker struct {
 	Controls bool
 
 	requests []aggregate.Prepare // earlier requests, which the walker sometimes repeats
+	token    string              // ID of the producer's latest bearer token
 }
 
 // Random returns a random command, which may be invalid.
@@ -33,6 +34,9 @@ func (w *Walker) Random() aggregate.Command {
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 		w.Billing, w.Billing, w.Billing,
 		w.Amending, w.randomCorrection,
+	}
+	if w.State.Format() >= 7 {
+		makers = append(makers, w.steering, w.steering, w.steering)
 	}
 	if w.Controls {
 		return w.mixInControlCommands(makers[w.Pick(len(makers))]())
@@ -171,6 +175,9 @@ func (w *Walker) randomPrepare() aggregate.Command {
 	}
 	cmd := PrepareAs(w.pickProducer(), r)
 	cmd.Admit = w.Pick(3) > 0
+	if _, exists := w.State.Token(w.token); exists && cmd.Caller == Producer {
+		cmd.TokenID = w.token
+	}
 	w.requests = append(w.requests, cmd)
 	return cmd
 }
