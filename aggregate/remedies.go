@@ -73,7 +73,7 @@ func (r *review) evidenceRemedies() (all []wire.Remedy) {
 func (r *review) waitRemedies() []wire.Remedy {
 	e, resume := r.latest, byOperator(wire.LedgerResume)
 	switch pause := r.s.PauseOf(e); {
-	case !r.s.isWaiting(e, r.at):
+	case !r.s.isWaiting(e, r.at), r.endOnAdmission() != "":
 		return nil
 	case e.State == wire.StatePrepared:
 		return []wire.Remedy{{Who: events.RoleApprover, Verb: wire.PermitApprove}}
@@ -87,6 +87,20 @@ func (r *review) waitRemedies() []wire.Remedy {
 		return nil
 	}
 	return []wire.Remedy{resume}
+}
+
+// endOnAdmission returns the reason with which an approval or an admission would end the latest attempt, or "".
+func (r *review) endOnAdmission() events.Reason {
+	e := r.latest
+	if !e.isBeforeAdmission() || r.s.HasLapsed(e, r.at) {
+		return ""
+	}
+	reason := r.s.endReason(e, r.at)
+	canBeLifted := e.State == wire.StatePrepared && r.s.allowsDuplicates(e)
+	if reason == "" && !canBeLifted && r.s.isUnapprovedDuplicate(e, r.at) {
+		return events.ReasonDuplicate
+	}
+	return reason
 }
 
 // releaseRemedies offer to record that a settled attempt does not stand, if its record suggests that.
@@ -135,6 +149,9 @@ func (r *review) plainRetry() (*wire.Remedy, *wire.Obstacle) {
 	e := r.latest
 	if why := r.s.RetryObstacle(e, r.known.Credential, r.at); why != "" {
 		return nil, &wire.Obstacle{Verb: wire.EffectRetry, Why: why}
+	}
+	if reason := r.endOnAdmission(); reason != "" {
+		return nil, &wire.Obstacle{Verb: wire.EffectRetry, Why: "its admission would end it as " + string(reason)}
 	}
 	remedy := byOperator(wire.EffectRetry)
 	r.addConditions(&remedy, e)
@@ -239,14 +256,21 @@ func (r *review) retryRisks(next *Effect) (risks []wire.Risk) {
 // lacksRoom reports whether a budget or a limit would refuse to admit the latest request now.
 func (r *review) lacksRoom() bool {
 	e := r.latest
-	if e.holdsReservation() {
-		return false
+	if lacks := r.s.lacksRoomFor(e, r.at); !lacks || e.State != wire.StateAdmitted {
+		return lacks
 	}
-	chain := r.s.taskWithAncestors(e.Tenant, e.TaskID())
-	if _, refusal := (&draft{s: r.s}).reserve(e, chain); refusal != nil {
+	// The next attempt gets the room that e has reserved.
+	trial := &draft{s: r.s.Branch(), in: Input{At: r.at, Seq: r.s.Seq() + 1}}
+	ended := trial.terminateEffectWithDetail(e, events.SystemActor, events.ReasonReissued, "")
+	return trial.s.lacksRoomFor(ended, r.at)
+}
+
+func (s *State) lacksRoomFor(e *Effect, at events.Instant) bool {
+	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
+	if _, refusal := (&draft{s: s}).reserve(e, chain); refusal != nil {
 		return true
 	}
-	return len(r.s.findLimitViolations(e, chain, r.at)) > 0
+	return len(s.findLimitViolations(e, chain, at)) > 0
 }
 
 // producerRemedies are the requests with which the producer continues the step.
@@ -256,7 +280,7 @@ func (r *review) producerRemedies() (all []wire.Remedy) {
 		return nil
 	}
 	isReplaceable := r.standing.State.Terminal() && r.s.latestReplaceObstacle(r.attempts, r.at) == ""
-	isAdmissible := advice == wire.AdviceRepeat && !r.s.hasFinishedRun(e)
+	isAdmissible := advice == wire.AdviceRepeat && !r.s.hasFinishedRun(e) && r.endOnAdmission() == ""
 	submit := wire.Remedy{Who: events.RoleProducer, Verb: wire.EffectSubmit}
 	switch {
 	case e.IsCall() && isReplaceable, e.IsCall() && isAdmissible:
