@@ -32,6 +32,8 @@ var actions = []action{
 	{(*world).resumeOperation, 2, noTheme},
 	{(*world).listNotDone, 2, everyTheme},
 	{(*world).attend, 2, noTheme},
+	{(*world).reissueSome, 6, noTheme},
+	{(*world).payByHand, 2, noTheme},
 
 	{(*world).openTask, 1, slowJobs},
 	{onOpenTask((*world).openSubtask), 3, delegation},

@@ -35,7 +35,8 @@ func (w *world) checkAttention() []report {
 			e := w.byID[v.EffectID]
 			isReported[e.step.invoice] = true
 			w.countIf(e.format < 6, oldStepReported)
-			if w.isPlainlyPaid(e) {
+			w.countIf(e.isCorrected && e.taken() > 0, paidBeforeCorrected)
+			if w.isPlainlyPaid(e) && !e.isCorrected {
 				w.violate("X19", "%v needs attention as %s, want no item for the paid %s", e, r.Cause, e.step.invoice.id)
 			}
 		}
@@ -64,6 +65,8 @@ func (w *world) isOwed(s *step) bool {
 	switch e := s.latest(); {
 	case s.isStopped, w.isDeniedSince(e), w.endedRuns[*s.request.RunID] == events.RunOutcomeCancelled:
 		return false
+	case e.isDeniedLater():
+		return true
 	case e.reason == events.ReasonPolicyDenied, e.reason == events.ReasonDuplicate: // the original is owed instead
 		return false
 	case e.hasLostTask(), s.task.hasBeenClosed(), s.producer.isGone:
@@ -72,6 +75,11 @@ func (w *world) isOwed(s *step) bool {
 		return e.reason == events.ReasonExpired && !e.isForgotten && !e.isRevised && len(w.rivalsOf(e)) == 0 && e.prepared > w.rules.gapDeclared
 	}
 	return true
+}
+
+// isDeniedLater reports whether a new policy has ended a permitted attempt, since log format 7.
+func (e *effect) isDeniedLater() bool {
+	return e.reason == events.ReasonPolicyDenied && e.endedIn >= 7 && e.wasPermitted && !e.step.producer.isGone
 }
 
 func (e *effect) hasEndedBeforeUpgrade() bool { return e.ended != 0 && e.endedIn < 6 }

@@ -45,6 +45,7 @@ var callActions = []action{
 	{run: (*world).correctByHand, weight: 3},
 	{run: (*world).acknowledge, weight: 1},
 	{run: (*world).revokeCall, weight: 1},
+	{run: (*world).reopenCall, weight: 3},
 	{run: (*world).pause, weight: 1},
 	{run: (*world).resumeOperation, weight: 1},
 	{run: (*world).openTask, weight: 2},
@@ -101,7 +102,7 @@ func (w *world) addCall(e *effect, ev *events.Event) *step {
 	s := w.newStep(producer, filter(w.tasks, func(t *task) bool { return t.id == ev.TaskID })[0], k.invoice)
 	*s.request.CausalID = ev.CausalID
 	if len(k.attempts) > 0 {
-		s.origin, k.latest().isSuperseded = k.latest().step.origin, true
+		s.origin = k.latest().step.origin
 	}
 	k.attempts = append(k.attempts, e)
 	return s

@@ -171,6 +171,7 @@ func (w *world) checkAuthority(d *departure) {
 		{e.wasSent && !d.isResubmission, "it had left before"},
 		{e.admitted == 0, "it was never admitted"},
 		{s.isStopped && !wasTooLate, "a person had stopped the step"},
+		{e.isCorrected && d.isResubmission, "its producer had corrected it"},
 		{s.producer.isGone || !s.task.isHeldBy(s.producer), "its producer no longer held the task"},
 		{!w.isOpen(s.task) && !wasClaimedInTime, "its task had ended"},
 		{!s.invoice.isRefund() && w.rules.versions[e.version-1].isRetired, "its version was retired"},

@@ -47,6 +47,8 @@ func (w *world) isNotDone(e *effect) answer {
 		return open // it is listed with a warning if it was settled after the gap
 	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e), e.isForgotten:
 		return no
+	case e.isCorrected: // it needs attention instead
+		return no
 	case e.isRefused(), e.reason == events.ReasonDuplicate, w.advice(e) == wire.AdviceAskOperator:
 		return no
 	case w.isCalledOff(e) && slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a.isRevised }):
@@ -160,7 +162,7 @@ func (w *world) isAccountedFor(s *step) bool {
 	isOpen := w.isIn(wire.StatePrepared)(e) || w.isIn(wire.StatePermitted)(e)
 	// Such a duplicate has taken the key, so the specification lists neither it nor the earlier steps.
 	isStoppedDuplicate := e.admitted != 0 && e.reason == events.ReasonDuplicate
-	isDecided := e.isRefused() || w.isCalledOff(e) || isStoppedDuplicate
+	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate
 	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
 	return s.taken() > 0 || isBelievedPaid || isOpen || isDecided || isUnknown || e.isForgotten
 }

@@ -15,7 +15,7 @@ func (w *world) observe(ev *events.Event) {
 	w.count(logged(ev.Type))
 	switch d := ev.Data.(type) {
 	case events.Prepared:
-		w.addEffect(ev, &d.Binding)
+		w.addEffect(ev, &d)
 	case events.Resumed: // also by a retry with a new credential
 		if ev.Operation == payOperation {
 			w.pacing.endHold()
@@ -60,6 +60,12 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 	case events.Dispatched:
 		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
 		w.checkHold(e, at)
+		if e.isCorrected {
+			w.violate("X23", "%v is claimed, want it stopped by its correction", e)
+		}
+		if w.hasLostToken(e) && w.format() >= 7 && e.step.attempts[0].format >= 7 {
+			w.violate("X6", "the ledger's own attempt %v is claimed although its token was removed", e)
+		}
 		if w.traits.contract.isByCaller { // the controls apply at the claim, however slow the function is
 			e.call.claim = w.depart(e, e.key, false)
 		}
@@ -89,6 +95,12 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 			// The world records a person's action only after the ledger has accepted it.
 			w.after(0, func() { w.checkUnsent(e, at) })
 		}
+	case events.StepEnded:
+		e.isCorrected = d.Reason == events.ReasonSuperseded
+		e.isDismissed = e.isDismissed && !e.isCorrected
+		if !e.isCorrected { // even if the reply was too_late
+			e.step.isStopped, e.isStoppedInFlight = true, e.ended == 0
+		}
 	case events.Completed:
 		e.outcome, e.isUnfinishedJob, e.ended = d.Outcome, false, w.nextMoment()
 	}
@@ -98,7 +110,8 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 var nodeFaults = []events.Reason{events.ReasonDispatcherLost, events.ReasonShutdown, events.ReasonHistoryMissing}
 
 // interruptions are the reasons for an end that say nothing about the request.
-var interruptions = []events.Reason{events.ReasonExpired, events.ReasonNotSent, events.ReasonUnsendable, events.ReasonCredentialChanged}
+var interruptions = []events.Reason{events.ReasonExpired, events.ReasonNotSent, events.ReasonUnsendable, events.ReasonCredentialChanged,
+	events.ReasonTokenRemoved}
 
 func (w *world) noteEnd(e *effect, reason events.Reason, at time.Time) {
 	e.reason, e.ended, e.endedAt, e.isInterrupted = reason, w.nextMoment(), at, slices.Contains(interruptions, reason)
@@ -108,6 +121,7 @@ func (w *world) noteEnd(e *effect, reason events.Reason, at time.Time) {
 	}
 	w.countIf(reason == events.ReasonDuplicate && e.step.wasSentElsewhere(), alreadySentRefused)
 	w.countIf(reason == events.ReasonConditionUnmet, refundStopped)
+	w.countIf(reason == events.ReasonTokenRemoved, tokenStoppedRetry)
 }
 
 func (w *world) noteKeyTaken(e *effect) {
@@ -122,7 +136,7 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	case events.Corrected:
 		e.step.corrected += d.Charged[cents] - d.Released[cents]
 		e.isKeyReleased, e.isRevised, e.isAcknowledged = d.ReleaseKey, true, false
-		if d.ReleaseKey && e.hasKey {
+		if canBeUndone := e.hasKey || w.format() >= 7; d.ReleaseKey && canBeUndone {
 			e.released, e.releasedIn = w.nextMoment(), w.format()
 		} else if d.Cost[cents] > 0 {
 			e.released = 0
@@ -143,13 +157,13 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	}
 }
 
-func (w *world) addEffect(ev *events.Event, b *events.Binding) {
-	name := ev.CausalID
+func (w *world) addEffect(ev *events.Event, d *events.Prepared) {
+	name, b := ev.CausalID, &d.Binding
 	if b.Retry != nil {
 		name = b.Retry.FirstCausalID
 	}
 	e := &effect{id: ev.EffectID, name: ev.CausalID, version: b.OperationVersion, hasKey: b.BusinessKey != "",
-		key: b.IdempotencyKey, amount: b.MaxCost[cents],
+		key: b.IdempotencyKey, amount: b.MaxCost[cents], token: d.Context.Auth.TokenID,
 		prepared: w.nextMoment(), format: w.format(), expires: ev.Time.Time().Add(w.traits.contract.lifetime())}
 	if w.traits.contract.isByCaller {
 		e.step = w.addCall(e, ev)
@@ -159,17 +173,21 @@ func (w *world) addEffect(ev *events.Event, b *events.Binding) {
 	s := e.step
 	e.noteTaskExpiry()
 	if b.Retry != nil {
-		e.retriedBy = b.Retry.By
+		previous := w.byID[b.Retry.Previous]
+		e.retriedBy, e.isReissue = b.Retry.By, b.Retry.Reissues
+		previous.isSuperseded, previous.wasReissued = b.Retry.Replaces, b.Retry.Reissues
+		w.checkNextAttempt(e, previous, b.Retry)
 	}
 	if e.retriedBy == events.SystemActor {
 		e.expireBy(s.latest().expires)
+		w.leakToken(s.producer, e.token)
 	}
 	w.checkTwins(e)
 	w.effects, w.byID[e.id], s.attempts = append(w.effects, e), e, append(s.attempts, e)
 	if s.invoice.isRefund() {
 		w.checkPreparedRefund(e)
 	}
-	if b.Retry != nil && !b.Retry.Replaces && e.key != w.byID[b.Retry.Previous].key {
+	if b.Retry != nil && !b.Retry.Replaces && !b.Retry.Reissues && e.key != w.byID[b.Retry.Previous].key {
 		w.violate("X1", "the retry %v has a new key, want that of the previous attempt", e)
 	}
 	w.site.firstEffects.LoadOrStore(e.key, ev)
@@ -185,6 +203,8 @@ func summarize(data events.Data) string {
 		return fmt.Sprint(" ", d.Outcome, " from ", d.Evidence.Source)
 	case events.Contradicted:
 		return fmt.Sprint(" ", d.Outcome, " from ", d.Evidence.Source, " in ", d.Differs)
+	case events.StepEnded:
+		return " " + string(d.Reason)
 	case events.ReconcileStarted:
 		return " " + string(d.Method)
 	}

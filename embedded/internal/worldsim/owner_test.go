@@ -140,9 +140,12 @@ func (w *world) togglePasskey() {
 	w.mustCommand(aggregate.AddPasskey{User: p.actor(), UserID: p.key.public, Passkey: p.passkey.Passkey()})
 }
 
-func (w *world) toggleToken() {
-	p := w.anyone(events.RoleProducer)
+func (w *world) toggleToken() { w.toggleTokenOf(w.anyone(events.RoleProducer)) }
+
+func (w *world) toggleTokenOf(p *person) {
 	if p.token != "" {
+		w.tell("the owner removes the token of %s", p.name)
+		w.rules.removedTokens = append(w.rules.removedTokens, p.token)
 		w.mustCommand(aggregate.RemoveToken{User: p.actor(), ID: p.token})
 		p.token = ""
 		return

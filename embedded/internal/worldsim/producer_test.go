@@ -181,7 +181,7 @@ func (w *world) repeatBlindly() {
 }
 
 func (w *world) withdraw() {
-	if s := pickRecent(w, w.steps, func(s *step) bool { return s.isFollowed() && len(s.attempts) > 0 }); s != nil {
+	if s := pickRecent(w, w.steps, func(s *step) bool { return s.isFollowed() && s.isAccepted() && !w.hasQueuedCorrection(s) }); s != nil {
 		w.stopStep(s.producer, wire.EffectWithdraw, s)
 	}
 }
@@ -193,8 +193,11 @@ func (w *world) stopStep(p *person, verb wire.Verb, s *step) {
 	switch _, refusal := w.request(p, verb, wire.EffectReasonRequest{EffectID: e.id, Reason: "a mistake"}); {
 	case refusal == nil:
 		s.isStopped = true
-	case refusal.Code == wire.TooLate && e.ended == 0 && w.keepsTrying(e):
+	case refusal.Code != wire.TooLate:
+	case e.ended == 0 && w.keepsTrying(e):
 		s.isStopped, e.isStoppedInFlight = true, true
+	case verb == wire.PermitRevoke && w.format() >= 7 && !w.isCollected(e):
+		s.isStopped, e.isStoppedInFlight = true, e.ended == 0
 	}
 }
 

@@ -45,6 +45,8 @@ type published struct {
 	ledger.QueuedRequest
 	step     *step
 	isReused bool // the request is for another action than its step
+	// correctedAmount is set if the request has `replaces`.
+	correctedAmount int64
 }
 
 // A denial is the record that the intake keeps of a refused request.
@@ -102,7 +104,10 @@ func (w *world) republish() {
 	r := pickRecent(w, w.queues[p.name].published, func(r *published) bool {
 		return r.step.producer == p && wantsRetry == (r.Request.RetryOf != "")
 	})
-	if r != nil {
+	if r == nil {
+		return
+	}
+	if isTakenBack := r.isCorrection() && r.step.isStopped; !isTakenBack {
 		w.enqueue(*r)
 	}
 }
@@ -152,8 +157,10 @@ func (w *world) serve(q *queue) {
 		w.tell("the queued request for %v is refused: %v", r.step, refusal)
 		if slices.Contains(waitingCodes, refusal.Code) && !w.isStuck(r) {
 			w.count(queueBlocked)
+			w.logStops(q.waiting)
 			return
 		}
+		w.logStops(q.waiting[:1])
 		w.countIf(r.isReused && refusal.Code == wire.BindingMismatch, reusedStepDenied)
 		w.recordDenial(r, refusal)
 		q.waiting = q.waiting[1:]
@@ -161,7 +168,7 @@ func (w *world) serve(q *queue) {
 }
 
 // waitingCodes are the refusals after which the guide promises that a request stays in the queue.
-var waitingCodes = []wire.Code{wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted, wire.LedgerUnavailable}
+var waitingCodes = []wire.Code{wire.Paused, wire.QuotaExceeded, wire.CapacityExhausted, wire.LedgerUnavailable, wire.WaitTimeout}
 
 // isStuck reports, as a violation, a request that still has to wait long after the faults have stopped.
 func (w *world) isStuck(r *published) bool {
@@ -176,7 +183,9 @@ func (w *world) isStuck(r *published) bool {
 func (w *world) decideBatch(waiting []*published) (accepted int, refusal *wire.Error) {
 	var requests []ledger.QueuedRequest
 	for _, r := range waiting {
-		requests = append(requests, r.QueuedRequest)
+		if requests = append(requests, r.QueuedRequest); r.isCorrection() {
+			r.step.lastCorrected = w.nextMoment()
+		}
 	}
 	first, before := waiting[0], len(w.effects)
 	retryable := w.retryableAttempt(first.step)
@@ -209,7 +218,11 @@ func (w *world) decideBatch(waiting []*published) (accepted int, refusal *wire.E
 		if w.keepsTrying(e) { // the time in the queue counts
 			e.expireBy(decided[i].Since.Time().Add(w.traits.contract.lifetime()))
 		}
-		w.countIf(e != e.step.attempts[0], queuedRetry)
+		if decided[i].isCorrection() {
+			w.checkUnpaid(e.step, "a replacement")
+			e.step.request, e.step.isFinished = decided[i].Request.PrepareRequest, false
+		}
+		w.countIf(decided[i].Request.RetryOf != "", queuedRetry)
 		decided = decided[i+1:]
 	}
 	return accepted, refusal
@@ -230,5 +243,8 @@ func (r *published) asksFor(e *effect) bool {
 		return false
 	}
 	n := slices.Index(e.step.attempts, e)
+	if r.isCorrection() {
+		return n > 0 && e.step.attempts[n-1].isSuperseded && e.amount == r.correctedAmount
+	}
 	return n == 0 || r.Request.RetryOf == e.step.attempts[n-1].id
 }

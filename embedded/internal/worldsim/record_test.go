@@ -31,6 +31,8 @@ type step struct {
 	origin *step
 	// lostTask is the last moment at which the task or an ancestor was taken from the producer.
 	lostTask int
+	// lastCorrected is the last moment at which the ledger was given a correction.
+	lastCorrected int
 
 	isReplaced      bool // the producer has followed the advice new_step
 	isFinished      bool // the producer has stopped following the step
@@ -100,12 +102,16 @@ type effect struct {
 	changedAt time.Time    // of its latest event
 	endedIn   int          // the log format at its end
 	retriedBy events.Actor // empty if the producer requested it
+	token     string       // the ID of its request's bearer token, if any
 
 	wasTaskOpenAtClaim  bool
 	isDismissed         bool
 	isAcknowledged      bool // an operator has accepted its alarm, and has not corrected it since
 	isStoppedInFlight   bool
 	isSuperseded        bool // the next attempt has replaced it
+	isCorrected         bool // a correction has stopped its request
+	isReissue           bool
+	wasReissued         bool
 	mayHaveAdoptedKey   bool // it has no business key, and was revised after one had been declared
 	wasPermitted        bool
 	hadWrongClock       bool // it was claimed before the clock was corrected

@@ -88,7 +88,7 @@ func (w *world) correctRefundedPayment() {
 // objection returns what the owner has against a new refund, going by the books, or "" if nothing.
 func (inv *invoice) objection() string {
 	switch p := inv.payment; {
-	case p.isRevised, p.isSuperseded:
+	case p.isRevised, p.isSuperseded, p.wasReissued:
 		return "contradicted or corrected"
 	case !p.isPaid():
 		return refundUnpaid

@@ -23,7 +23,11 @@ var (
 )
 
 // replaceActions are added to the runs whose producers know `replaces`.
-var replaceActions = []action{{(*world).correctAmount, 25, everyTheme}}
+var replaceActions = []action{
+	{(*world).correctAmount, 25, everyTheme},
+	{(*world).correctInFlight, 10, everyTheme},
+	{(*world).queueCorrection, 25, everyTheme},
+}
 
 // addReplacements lets the producers of a run correct their steps, many of which are declined.
 func (t *traits) addReplacements() {
@@ -36,7 +40,7 @@ func (w *world) followsHint(s *step, v *wire.Effect) bool {
 	if !w.traits.hasReplacements || !v.Replaceable || !s.isWanted() || w.strays(0.2) {
 		return false
 	}
-	return w.replaceAttempt(s.latest(), w.correctedAmount(s))
+	return w.replaceAttempt(w.namedAttempt(s), w.correctedAmount(s))
 }
 
 func (w *world) correctedAmount(s *step) int64 { return s.invoice.amount - pick[int64](w, 0, 200, 400) }
@@ -49,7 +53,7 @@ func (w *world) correctAmount() {
 		return isCandidate && s.isWanted()
 	})
 	if s != nil {
-		w.replaceAttempt(s.latest(), w.correctedAmount(s))
+		w.replaceAttempt(w.namedAttempt(s), w.correctedAmount(s))
 	}
 }
 
@@ -71,30 +75,39 @@ func (w *world) isReplaceable(e *effect) bool {
 // replaceAttempt sends a replacement of e, and reports whether that has created an attempt.
 func (w *world) replaceAttempt(e *effect, amount int64) bool {
 	s := e.step
-	latest, wasReplaceable, wasOpen := s.latest(), w.isReplaceable(s.latest()), e.ended == 0
-	r := wire.SubmitRequest{PrepareRequest: s.request, Wait: wire.WaitNone, Replaces: e.id}
-	r.Version, r.Payload = 0, events.CanonicalOf(map[string]any{"invoice": s.invoice.id, "vendor": s.invoice.vendor, "amount": amount})
+	latest, wasReplaceable, wasOpen := s.latest(), w.isReplaceable(s.latest()), s.latest().ended == 0
+	isCurrent := e == latest
+	if w.format() >= 7 {
+		isCurrent = slices.Contains(s.currentRequest(), e)
+	}
+	findsFlight := latest.isInFlight && w.corrects(e, amount)
+	r := s.correction(e, amount)
+	r.Wait, s.lastCorrected = wire.WaitNone, w.nextMoment()
 	w.tell("%s replaces the attempt %v with %d", s.producer.name, e, amount)
 	_, refusal := w.request(s.producer, wire.EffectSubmit, r)
 	if s.latest() == latest {
-		w.countIf(refusal != nil && refusal.NotReplaced == e.id, openKept)
-		w.countIf(e != latest && wasReplaceable, staleReplacement)
+		w.countIf(refusal != nil && refusal.NotReplaced == latest.id, openKept)
+		w.countIf(!isCurrent && wasReplaceable, staleReplacement)
 		w.countIf(e == latest && e.prepared < w.rules.gapDeclared, gapStoppedReplacement)
-		if wasOpen && e.reason == events.ReasonWithdrawn {
-			w.violate("X18", "%v was withdrawn by a refused replacement, want it unchanged", e)
+		if wasOpen && latest.reason == events.ReasonWithdrawn {
+			w.violate("X18", "%v was withdrawn by a refused replacement, want it unchanged", latest)
+		}
+		if findsFlight {
+			w.awaitResult(e, amount)
 		}
 		return false
 	}
 	switch {
-	case e != latest, !wasReplaceable, e.prepared < w.rules.gapDeclared:
+	case !isCurrent, !wasReplaceable, latest.prepared < w.rules.gapDeclared:
 		w.violate("X18", "the replacement of %v created %v, want no attempt", e, s.latest())
 	case s.latest().amount != amount:
 		w.violate("X18", "%v is for %d, want %d", s.latest(), s.latest().amount, amount)
 	}
 	w.checkUnpaid(s, "a replacement")
-	w.countIf(wasOpen && e.reason == events.ReasonWithdrawn, openReplaced)
-	w.countIf(e.isUndone(), returnReplaced)
-	s.request, s.isFinished, e.isSuperseded = r.PrepareRequest, false, true
+	w.countIf(wasOpen && latest.reason == events.ReasonWithdrawn, openReplaced)
+	w.countIf(latest.isUndone(), returnReplaced)
+	w.countIf(e != latest && latest.retriedBy != "", correctedByFirstID)
+	s.request, s.isFinished = r.PrepareRequest, false
 	if w.strays(0.5) { // a copy of the request arrives, or that of a second worker who read the same hint
 		w.after(w.upTo(pick(w, 10*time.Millisecond, 20*time.Second)), func() {
 			if !s.producer.isGone {
@@ -108,7 +121,8 @@ func (w *world) replaceAttempt(e *effect, amount int64) bool {
 // noteChargedReplacement counts the situations in which e has been charged.
 func (w *world) noteChargedReplacement(e *effect) {
 	first := e.step.attempts[0]
-	w.countIf(e.key != first.key, paidUnderNewKey)
+	w.countIf(e.key != first.key && !e.isReissue, paidUnderNewKey)
+	w.countIf(e.isReissue, paidByReissue)
 	w.countIf(first.isSuperseded && e != first && !e.hasKey, paidWithoutUnique)
 	w.countIf(slices.ContainsFunc(e.step.attempts, func(other *effect) bool {
 		return other.wasSent && other.key == e.key && other.amount != e.amount

@@ -30,6 +30,7 @@ type rules struct {
 	policy   policyTerms
 	pauses   []wire.PauseScope
 
+	removedTokens []string
 	allowsRefunds bool
 	permitTTL     time.Duration // zero unless the owner has chosen one
 

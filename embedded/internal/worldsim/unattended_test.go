@@ -2,7 +2,6 @@ package worldsim
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -23,6 +22,8 @@ var unattendedActions = []action{
 	{(*world).attend, 6, everyTheme},
 	{(*world).interruptService, 4, everyTheme},
 	{(*world).queueMalformed, 2, everyTheme},
+	{(*world).issueToken, 8, everyTheme},
+	{(*world).blockByMistake, 2, everyTheme},
 	{(*world).idle, 2, everyTheme},
 }
 
@@ -30,7 +31,7 @@ var unattendedActions = []action{
 func (w *world) leaveUnattended() {
 	t := &w.traits
 	t.isUnattended, t.hasRetryLoops, t.contract.keepsTrying = true, w.chance(0.4), w.chance(0.5)
-	t.hasRefunds, t.formerFormat, t.actions = false, 5, min(t.actions, 60)
+	t.hasRefunds, t.formerFormat, t.actions = false, pick(w, 5, 6), min(t.actions, 60)
 	t.faults[rateLimit] = max(t.faults[rateLimit], 0.2)
 	if w.chance(0.5) {
 		t.addQueue()
@@ -97,7 +98,8 @@ func (w *world) followRemedy(item report, v *wire.Effect) {
 		if !e.step.hasPendingCharge() { // the operator looks it up on the service's dashboard
 			w.repair(e)
 		}
-	case strings.Contains(item.Remedy, " retry ") && w.retryAsOperator(e):
+	case v.Verdict.Remedy(wire.EffectRetry, false) != nil && w.retryAsOperator(e):
+	case v.Verdict.Remedy(wire.EffectRetry, true) != nil && w.reissueListed(e):
 	case v.Attention.NoDismissal == "" && !w.strays(0.7):
 		w.dismiss(e)
 	}
@@ -124,6 +126,14 @@ func (w *world) retryAsOperator(e *effect) bool {
 		})
 	}
 	return true
+}
+
+// reissueListed reissues a step that needs attention, unless the service keeps declining it.
+func (w *world) reissueListed(e *effect) (isReissued bool) {
+	if len(e.step.attempts) < events.MaxStepAttempts {
+		_, isReissued = w.reissue(e, "")
+	}
+	return isReissued
 }
 
 func (w *world) dismiss(e *effect) {

@@ -33,6 +33,12 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 		return !at.Before(e.expires)
 	case events.ReasonWithdrawn, events.ReasonRevoked:
 		return s.isStopped || e.isSuperseded
+	case events.ReasonSuperseded:
+		return s.lastCorrected > e.prepared
+	case events.ReasonReissued:
+		return e.wasReissued
+	case events.ReasonTokenRemoved:
+		return w.hasLostToken(e)
 	case events.ReasonTaskClosed:
 		return e.hasLostTask() || s.producer.isGone || s.task.hasBeenClosed()
 	case events.ReasonRunCancelled:

@@ -34,7 +34,8 @@
 //	X16 No request leaves with a key that the owner has recorded as already sent.
 //	X17 A payment that was claimed under a wrong clock is not resubmitted, or concluded to be absent.
 //	X18 A replacement creates an attempt only in place of the latest one, if that was reported as
-//	    replaceable. A refused replacement withdraws nothing.
+//	    replaceable, and no other replacement is newer than the attempt that it names. A refused
+//	    replacement withdraws nothing.
 //	X19 Every requested invoice that the service has not paid is underway, was refused by somebody,
 //	    or needs attention. Paid work needs none.
 //	X20 Without any producer, an operator who follows the remedies clears every item, and has to
@@ -42,6 +43,10 @@
 //	X21 A producer's function starts again for a key only after it has ended, and it, an operator or
 //	    the service has stated that nothing was done. A secret wins at most one attempt.
 //	X22 Every unpaid key was refused or needs attention, and the next call pays it once that is resolved.
+//	X23 Once a correction has found its step in flight, or has been read from the queue, the earlier
+//	    amount is not claimed, retried, resubmitted or reissued.
+//	X24 An operator reissues only the same request of an unpaid step that nobody has stopped, and not
+//	    from an outdated list. A step that did not happen can be closed.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -169,7 +174,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		w.traits.addReplacements()
 	}
 	if seed%4 == 0 {
-		w.traits.formerFormat = 5
+		w.traits.formerFormat = pick(w, 5, 6)
 	}
 	if seed%7 == 0 {
 		w.traits.addQueue()
