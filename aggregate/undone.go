@@ -79,7 +79,8 @@ func (s *State) mayStillStand(c *Causal) bool {
 	}
 	attempt := s.Effect(c.EffectID)
 	if attempt == nil {
-		return c.Contradicted && c.ReleasedKey == ""
+		isUndone := c.Undone && s.Format() >= 7 // it may have had no key to release
+		return c.Contradicted && c.ReleasedKey == "" && !isUndone
 	}
 	if attempt.OpenContradictions() > 0 {
 		return true

@@ -229,16 +229,18 @@ func TestReleaseChangesAdviceFromFormat5AndWithoutAKeyFromFormat7(t *testing.T) 
 }
 
 func TestCollectedReturnIsNotReportedAsDone(t *testing.T) {
-	w := newBillFixture(t)
-	id := w.pay(billHoldsKeyForever)
-	w.report(id, events.OutcomeFailed, "a", 0)
-	w.release(id)
-	w.Tick(30 * 24 * time.Hour)
-	w.mustDo(aggregate.Collect{Limit: 10})
-	if v := w.State.CollectedView(w.State.CausalOf(id)); w.State.Effect(id) != nil || v.Advice != wire.AdviceStop || !v.Undone {
-		t.Errorf("advice = %s, undone = %v; want a collected effect with stop and true", v.Advice, v.Undone)
-	}
-	if w.State.NotDoneAt(id, w.At) == nil {
-		t.Error("the step is not listed as not done, want it listed")
+	for _, kind := range []int64{billHoldsKeyForever, billHasNoKey} {
+		w := newBillFixture(t)
+		id := w.pay(kind)
+		w.report(id, events.OutcomeFailed, "a", 0)
+		w.release(id)
+		w.Tick(30 * 24 * time.Hour)
+		w.mustDo(aggregate.Collect{Limit: 10})
+		if v := w.State.CollectedView(w.State.CausalOf(id)); w.State.Effect(id) != nil || v.Advice != wire.AdviceStop || !v.Undone {
+			t.Errorf("advice = %s, undone = %v; want a collected effect with stop and true", v.Advice, v.Undone)
+		}
+		if w.State.NotDoneAt(id, w.At) == nil {
+			t.Errorf("the step of version %d is not listed as not done, want it listed", kind)
+		}
 	}
 }
