@@ -20,11 +20,15 @@ import (
 type suspects struct {
 	effects map[events.EffectID]struct{}
 	steps   map[Name]struct{} // by the name of any attempt
+	// successes are suspects only if a correction has stopped their request.
+	successes map[events.EffectID]struct{}
 }
 
-func newSuspects() suspects { return suspects{map[events.EffectID]struct{}{}, map[Name]struct{}{}} }
+func newSuspects() suspects {
+	return suspects{map[events.EffectID]struct{}{}, map[Name]struct{}{}, map[events.EffectID]struct{}{}}
+}
 
-// addEntries adds the suspects of some entries. An effect that simply succeeds adds none.
+// addEntries adds the suspects of some entries.
 func (x suspects) addEntries(entries []events.Stored) {
 	for i := range entries {
 		for j := range entries[i].Events {
@@ -43,6 +47,8 @@ func (x suspects) addEvent(ev *events.Event) {
 	case events.Settled:
 		if d.Outcome != events.OutcomeSucceeded || d.Means == events.MeansAccepted {
 			x.effects[ev.EffectID] = struct{}{}
+		} else {
+			x.successes[ev.EffectID] = struct{}{}
 		}
 	case events.Refused, events.StepEnded:
 		x.effects[ev.EffectID] = struct{}{}
@@ -60,6 +66,11 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 	ids := p.suspects.effects
 	for n := range p.suspects.steps {
 		ids[to.LatestAttempt(n.Tenant, n.RunID, n.CausalID)] = struct{}{}
+	}
+	for id := range p.suspects.successes { // a correction may have found it in flight
+		if e := to.Effect(id); e != nil && e.StepEnded != nil {
+			ids[id] = struct{}{}
+		}
 	}
 	if len(ids) > 0 { // a replacement can reopen a duplicate without an event about it
 		for k := range p.changed {
