@@ -100,7 +100,7 @@ var effectColumns = []string{"created_at", "effect_id", "state", "outcome", "com
 var lastEffectColumns = []string{"contradicted", "contradictions_open", "corrections", "token_id", "approvers", "evidence_reference"}
 
 // sendingColumns follow all other columns, for the same reason.
-var sendingColumns = []string{"key_sent", "sent_at", "settled_at", "corrected_at"}
+var sendingColumns = []string{"key_sent", "sent_at", "settled_at", "corrected_at", "fate"}
 
 func (e Effects) newRow(x *wire.Effect) effectRow {
 	var completion wire.Completion
@@ -175,6 +175,7 @@ func encodeSending(x *wire.Effect) string {
 		corrected = x.Corrections[n-1].At
 	}
 	f.addUnquoted(formatTime(x.SentAt), formatTime(settled), formatTime(corrected))
+	f.addText(string(x.Fate))
 	return string(f.bytes)
 }
 
