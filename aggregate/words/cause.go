@@ -45,14 +45,12 @@ var causes = map[wire.AttentionCause]string{
 	wire.AttentionCause(events.ReasonRunFinished):       "ended without the action, because the run had finished",
 	wire.AttentionCause(events.ReasonNotSent):           "never reached the service",
 	wire.AttentionCause(events.ReasonUnsendable):        "could not be sent",
-
-	wire.AttentionCause(wire.HeldByUnreachable): "waiting: the service is unreachable",
-	wire.AttentionCause(wire.HeldByRetryAfter):  "waiting: the service has asked for a delay, or keeps failing",
-	wire.AttentionCause(wire.HeldByFailing):     "waiting: the latest sends failed",
-	wire.AttentionCause(wire.HeldByCredential):  "waiting: the credential is missing or cannot be used",
 }
 
 // Cause describes why work needs attention, in words that follow "1 effect" or "2 effects".
 func Cause(c wire.AttentionCause) string {
+	if hold, isHold := holds[wire.HeldBy(c)]; isHold {
+		return "waiting: " + hold
+	}
 	return cmp.Or(causes[c], "could not be sent ("+string(c)+")") // any code can refuse an admission
 }

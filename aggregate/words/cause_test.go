@@ -14,10 +14,8 @@ import (
 func TestEveryCauseHasWords(t *testing.T) {
 	noCause := strings.Fields(`approval_denied withdrawn revoked task_closed run_cancelled reissued
 		classified reconciled operator_established reported
-		response_lost timeout adapter_error dispatcher_lost unclassified_response shutdown
-		rate concurrency paused`)
-	for file, typeName := range map[string]string{"wire/attention.go": "AttentionCause", "wire/held.go": "HeldBy",
-		"wire/notdone.go": "events.Reason", "effect.go": "Reason"} {
+		response_lost timeout adapter_error dispatcher_lost unclassified_response shutdown`)
+	for file, typeName := range map[string]string{"wire/attention.go": "AttentionCause", "wire/notdone.go": "events.Reason", "effect.go": "Reason"} {
 		source, err := os.ReadFile("../../events/" + file)
 		if err != nil {
 			t.Fatal(err)

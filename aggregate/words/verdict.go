@@ -160,12 +160,18 @@ var commands = map[wire.Verb]struct{ name, required string }{
 
 var roles = map[events.Role]string{events.RoleOperator: "an operator", events.RoleProducer: "its producer", events.RoleApprover: "an approver"}
 
-// Remedy describes a remedy in a sentence that starts in lower case. `target` is as in [RemedyCommand].
-func Remedy(r wire.Remedy, target string) string {
+// RemedySentence describes who can do what, in a sentence that starts in lower case.
+func RemedySentence(r wire.Remedy) string {
 	text := cmp.Or(roles[r.Who], string(r.Who)) + " can " + RemedyPurpose(r)
 	if first := Prerequisites(r); first != "" {
 		text = first + ", " + text
 	}
+	return text
+}
+
+// Remedy is [RemedySentence], followed by the command. `target` is as in [RemedyCommand].
+func Remedy(r wire.Remedy, target string) string {
+	text := RemedySentence(r)
 	if command := RemedyCommand(r, target); command != "" {
 		text += ": " + command
 	}

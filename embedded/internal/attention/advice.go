@@ -42,7 +42,7 @@ func Advise(v *wire.StepVerdict) string {
 }
 
 func describeRemedy(r wire.Remedy, command string) string {
-	text := strings.TrimSuffix(words.Remedy(r, ""), ": "+words.RemedyCommand(r, ""))
+	text := words.RemedySentence(r)
 	if command == "" {
 		return text
 	}
