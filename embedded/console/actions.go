@@ -24,12 +24,14 @@ type action struct {
 	Description string
 	Confirms    bool // ask for confirmation even for a single effect
 	request     func(events.EffectID, url.Values) any
-	appliesTo   func(*wire.Effect) bool
+	appliesTo   func(*userRequest, *wire.Effect) bool
 	// isPossible, if set, reports whether the ledger can perform the action on an effect that the
 	// action applies to. Obstacle describes the other effects, following the word "effects".
 	isPossible func(*userRequest, *wire.Effect) bool
 	Obstacle   string
 	done       string // the notice after a success, by default a description of the effect's state
+	// isAboutStep is set if the action applies to the step's latest attempt, whichever one is shown.
+	isAboutStep bool
 }
 
 func newRequestWithReason(id events.EffectID, form url.Values) any {
@@ -38,50 +40,54 @@ func newRequestWithReason(id events.EffectID, form url.Values) any {
 
 func isUnknown(x *wire.Effect) bool { return x.State == wire.StateUnknown }
 
-func isUnsent(x *wire.Effect) bool {
-	return x.State == wire.StatePrepared || x.State == wire.StatePermitted || x.State == wire.StateAdmitted
-}
+func whileUnknown(_ *userRequest, x *wire.Effect) bool { return isUnknown(x) }
 
-// isStoppable reports whether an effect can still be canceled, or its step ended before a retry.
-func isStoppable(x *wire.Effect) bool { return isUnsent(x) || x.Retryable }
-
-// isRevocable reports whether an operator can stop an effect, or give up its step.
-func isRevocable(x *wire.Effect) bool {
-	if n := x.NotDone; n != nil && n.Dropped {
+// canWithdraw reports whether the producer of x can end its step. A verdict lists only the operator's way to
+// do that, which also applies after a final answer.
+func canWithdraw(v *userRequest, x *wire.Effect) bool {
+	if x.Retryable {
 		return true
 	}
-	return isStoppable(x)
+	return v.verdictOf(x).Fate == wire.FateUnderway && offers(wire.PermitRevoke, "")(v, x)
 }
 
 var actions = []action{
 	{Name: "reconcile", Label: "Query the service", Verb: wire.EffectReconcile, Description: "Queries the service once for the outcome of " +
-		"each effect. Nothing is resent.", appliesTo: isUnknown, Obstacle: "whose contract does not define a query",
-		isPossible: func(v *userRequest, x *wire.Effect) bool { return v.contractGuarantees(x)[guaranteeQuery] },
+		"each effect. Nothing is resent.", appliesTo: whileUnknown, Obstacle: "whose contract does not define a query, or that cannot be queried now",
+		isPossible: offers(wire.EffectReconcile, events.MethodQuery),
 		request:    func(id events.EffectID, _ url.Values) any { return wire.ReconcileRequest{EffectID: id} }},
 	{Name: "resubmit", Label: "Resend with the same key", Verb: wire.EffectReconcile, Description: "Sends each request again. If the original " +
 		"request never arrived, the effect happens now. According to the contract, the service acts only once per idempotency key.",
-		appliesTo: isUnknown, Confirms: true, Obstacle: "that the ledger would refuse to resend now",
-		isPossible: func(_ *userRequest, x *wire.Effect) bool { return x.Resubmittable },
+		appliesTo: whileUnknown, Confirms: true, Obstacle: "that the ledger would refuse to resend now",
+		isPossible: offers(wire.EffectReconcile, events.MethodResubmitSameKey),
 		request: func(id events.EffectID, _ url.Values) any {
 			return wire.ReconcileRequest{EffectID: id, Method: events.MethodResubmitSameKey}
 		}},
 	{Name: "acknowledge", Label: "Accept the risk", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Accepting the risk does not resolve the outcome. Each " +
-		"effect stays unknown, and its budget stays reserved.", appliesTo: isUnknown, request: newRequestWithReason,
+		"effect stays unknown, and its budget stays reserved.", appliesTo: whileUnknown, request: newRequestWithReason,
+		isPossible: offers(wire.EffectAcknowledge, ""), Obstacle: "whose risk has already been accepted",
 		done: "The risk is accepted."},
 	{Name: "close", Label: "Close the contradiction", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Closing a contradiction " +
 		"ends its alarm. The outcome and the charged cost stay as they are.", request: newRequestWithReason, done: "The contradiction is closed.",
-		appliesTo: func(x *wire.Effect) bool { return x.ContradictionsOpen > 0 }},
+		appliesTo: func(_ *userRequest, x *wire.Effect) bool { return x.ContradictionsOpen > 0 }},
 	{Name: "clear", Label: "Clear the warning", Verb: wire.EffectAcknowledge, NeedsReason: true, Description: "Clearing the warning does not " +
 		"apply the evidence. The outcome and the cost stay as they are.", request: newRequestWithReason, done: "The warning is cleared.",
-		appliesTo: func(x *wire.Effect) bool { return x.Unapplied != nil }},
-	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: stopDescription +
-		" The reason you enter is visible to the producer that requested the effect.", appliesTo: isRevocable, request: newRequestWithReason},
-	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: stopDescription,
-		appliesTo: isStoppable, request: newRequestWithReason},
+		appliesTo: func(_ *userRequest, x *wire.Effect) bool { return x.Unapplied != nil }},
+	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Revoking is permanent: it closes the step, so " +
+		"that nobody can send, retry or replace it. Work that was done by hand needs this. The reason you enter is visible to the producer.",
+		appliesTo: offers(wire.PermitRevoke, ""), request: newRequestWithReason, isAboutStep: true},
+	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "An effect that has not been sent is " +
+		"canceled. If an attempt can be retried, its step ends, so that no retry is sent.",
+		appliesTo: canWithdraw, request: newRequestWithReason, isAboutStep: true},
 }
 
-const stopDescription = "An effect that has not been sent is permanently canceled. If an attempt can be retried, its step " +
-	"ends, so that no retry is sent."
+// Target returns the attempt to which an action on a page applies.
+func (a effectActions) Target(d action) events.EffectID {
+	if d.isAboutStep {
+		return a.Effect.Step.Latest
+	}
+	return a.Effect.EffectID
+}
 
 // findAction returns the action with the given name. It returns nil if there is no such action or
 // if the user's role is not allowed to use it.
@@ -96,7 +102,7 @@ func (v *userRequest) findAction(name string) *action {
 // Actions returns the actions that the user may apply to at least one of the effects.
 func (p *page) Actions(effects ...*wire.Effect) (all []action) {
 	for _, d := range actions {
-		if p.May(d.Verb) && slices.ContainsFunc(effects, func(x *wire.Effect) bool { return d.appliesTo(x) && p.isSupported(&d, x) }) {
+		if p.May(d.Verb) && slices.ContainsFunc(effects, func(x *wire.Effect) bool { return d.appliesTo(p.userRequest, x) && p.isSupported(&d, x) }) {
 			all = append(all, d)
 		}
 	}
@@ -186,7 +192,7 @@ func describeResult(units words.Units, d *action, x *wire.Effect) string {
 	if n := len(x.Attempts); d.Verb == wire.EffectReconcile && x.State == wire.StateUnknown && n > 0 {
 		return "The outcome is still unknown: " + words.Attempt(&x.Attempts[n-1], string(x.Attempts[n-1].Result)) + "."
 	}
-	if x.StepEnded != nil && (d.Verb == wire.PermitRevoke || d.Verb == wire.EffectWithdraw) {
+	if hasEnded := x.StepEnded != nil || isCollected(x); hasEnded && d.isAboutStep {
 		return "The step has ended, so it cannot be retried."
 	}
 	return cmp.Or(d.done, describeState(x)) + describeCharge(units, x)
@@ -198,7 +204,7 @@ func (v *userRequest) loadSelection(p *confirmActionPage) *wire.Error {
 	selected, refusal := v.selectedEffects(p.Form)
 	for _, x := range selected {
 		switch {
-		case !p.appliesTo(x):
+		case !p.appliesTo(v, x):
 		case !v.isSupported(p.action, x):
 			p.Unsupported++
 		default:

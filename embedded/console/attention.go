@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -84,9 +83,16 @@ func (i attentionItem) URL(path string) string {
 	return path + "?" + url.Values{"cause": {string(i.Cause)}, "operation": {string(i.Operation)}}.Encode()
 }
 
-// OffersRetry reports whether a retry may apply. The confirmation decides that for each effect.
-func (i attentionItem) OffersRetry() bool {
-	return strings.HasPrefix(i.Remedy, "effectd retry") || slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Attention.NoRetry == "" })
+// OffersRetry reports whether the given form of a retry is recommended for some of the item's work. The
+// confirmation decides that for each effect.
+func (i attentionItem) OffersRetry(replace bool) bool {
+	if flags, isRetry := strings.CutPrefix(i.Remedy, "effectd retry "); isRetry && strings.HasPrefix(flags, "--replace") == replace {
+		return true
+	}
+	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool {
+		r := firstRetry(x.Verdict)
+		return r != nil && r.Replace == replace
+	})
 }
 
 // OffersDismissal is like [attentionItem.OffersRetry].
@@ -94,33 +100,13 @@ func (i attentionItem) OffersDismissal() bool {
 	if len(i.Examples) == 0 {
 		return i.Cause != wire.AttentionQueued
 	}
-	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Attention.NoDismissal == "" })
+	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Verdict.Remedy(wire.EffectDismiss, false) != nil })
 }
 
-// OtherRemedy returns the item's command, unless a button or a link does the same.
+// OtherRemedy returns the item's command, unless its message or a link has the same.
 func (i attentionItem) OtherRemedy() string {
-	for _, command := range []string{"retry", "dismiss", "list"} {
-		if strings.HasPrefix(i.Remedy, "effectd "+command) {
-			return ""
-		}
+	if strings.HasPrefix(i.Remedy, "effectd list") || strings.Contains(i.Message, i.Remedy) {
+		return ""
 	}
 	return i.Remedy
-}
-
-// concernAboutEffect returns what a retry and a dismissal of x would do, or nil if neither applies.
-func (v *userRequest) concernAboutEffect(x *wire.Effect) *wire.Concern {
-	s := v.state().Reading()
-	if v.past != nil || s.Format() < 6 || x.LatestAttempt != "" {
-		return nil
-	}
-	if !x.State.Terminal() && x.State != wire.StatePermitted {
-		return nil
-	}
-	if c := s.ConcernAt(x.EffectID, aggregate.Wait{}, v.now()); c != nil {
-		return s.ConcernView(c, "", v.now())
-	}
-	if e := s.Effect(x.EffectID); e != nil && s.RetryObstacle(e, "", v.now()) == "" {
-		return &wire.Concern{NoDismissal: "it does not need attention"}
-	}
-	return nil
 }

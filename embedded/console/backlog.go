@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,29 +22,45 @@ const (
 	backlogConcurrency = 64
 )
 
+// The names of the actions.
+const (
+	labelRetry   = "Retry"
+	labelReplace = "Request again"
+	labelDismiss = "Dismiss"
+)
+
 // backlogPage confirms a retry or a dismissal, or shows its result.
 type backlogPage struct {
 	IsRetry, IsResult bool
-	LacksKeys         bool // a step has no business key
-	Steps             effectGroup
-	Skipped           []*skippedSteps
-	Pending           int                 // the new attempts that need approval
-	IDs               string              // oldest first
-	Reviewed          events.Position     // the end of the log before the effects were read
-	Denials           *wire.AttentionItem // set instead of Steps
+	// IsReplace and Task are `replace` and `task_id` of a retry.
+	IsReplace  bool
+	Task       events.TaskID
+	TaskError  *wire.Error
+	CanReplace bool         // the log's format has that choice
+	Selection  []queryParam // the parameters that select the steps
+	Steps      effectGroup
+	Notes      notedSteps // the risks of Steps, or what is unusual about their results
+	Skipped    notedSteps
+	Pending    int                 // the new attempts that need approval
+	IDs        string              // oldest first
+	Reviewed   events.Position     // the end of the log before the effects were read
+	Denials    *wire.AttentionItem // set instead of Steps
 }
 
-type skippedSteps struct {
+// notedSteps groups steps by a clause that applies to them.
+type notedSteps []*stepNote
+
+type stepNote struct {
 	effectGroup
-	Why string
+	Text string
 }
 
-func (p *backlogPage) skip(x *wire.Effect, why string) {
-	i := slices.IndexFunc(p.Skipped, func(s *skippedSteps) bool { return s.Why == why })
+func (all *notedSteps) add(x *wire.Effect, text string) {
+	i := slices.IndexFunc(*all, func(n *stepNote) bool { return n.Text == text })
 	if i < 0 {
-		i, p.Skipped = len(p.Skipped), append(p.Skipped, &skippedSteps{Why: why})
+		i, *all = len(*all), append(*all, &stepNote{Text: text})
 	}
-	p.Skipped[i].addRequested(x)
+	(*all)[i].addRequested(x)
 }
 
 // addRequested adds x with its maximum cost.
@@ -57,19 +74,50 @@ func (g *effectGroup) addRequested(x *wire.Effect) {
 
 // Label returns the name of the action.
 func (p *backlogPage) Label() string {
-	if p.IsRetry {
-		return "Retry"
+	switch {
+	case p.IsReplace:
+		return labelReplace
+	case p.IsRetry:
+		return labelRetry
 	}
-	return "Dismiss"
+	return labelDismiss
+}
+
+// ChoiceURL returns the address of the page for the same selection, with or without `replace`.
+func (p *backlogPage) ChoiceURL(replace bool) string {
+	var query []any
+	for _, param := range p.Selection {
+		query = append(query, param.Name, param.Value)
+	}
+	if replace {
+		query = append(query, "replace", 1)
+	}
+	return buildURL("/retry", query...)
+}
+
+func (v *userRequest) newBacklogPage() *backlogPage {
+	p := &backlogPage{IsRetry: v.r.URL.Path == "/retry", IsResult: v.r.Method == http.MethodPost, Reviewed: v.state().Head().Last,
+		CanReplace: v.state().Format() >= 7}
+	if p.IsRetry && v.formText("replace") != "" {
+		p.IsReplace, p.Task = true, events.TaskID(v.r.FormValue("task"))
+	}
+	for _, name := range []string{"effect", "operation", "cause"} {
+		if value := v.formText(name); value != "" {
+			p.Selection = append(p.Selection, queryParam{name, value})
+		}
+	}
+	return p
 }
 
 // handleBacklog shows what a retry or a dismissal would do, and does that when the form is posted.
 func (v *userRequest) handleBacklog() {
-	p := &backlogPage{IsRetry: v.r.URL.Path == "/retry", IsResult: v.r.Method == http.MethodPost, Reviewed: v.state().Head().Last}
+	p := v.newBacklogPage()
 	var refusal *wire.Error
 	switch {
 	case !v.canUseVerb(wire.EffectRetry), v.past != nil:
 		refusal = v.newRoleError()
+	case wire.CheckOptionalID("task", p.Task) != nil:
+		refusal = wire.CheckOptionalID("task", p.Task)
 	case v.r.FormValue("cause") == string(wire.AttentionDenied) && !p.IsRetry:
 		refusal = v.handleDenials(p)
 	case p.IsResult:
@@ -89,37 +137,105 @@ func (v *userRequest) formText(name string) string {
 }
 
 func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
-	var ids []string
-	add := func(x *wire.Effect, c *wire.Concern) {
-		const settled = "it does not need attention"
-		c = cmp.Or(c, &wire.Concern{NoRetry: settled, NoDismissal: settled})
-		switch {
-		case p.IsRetry && c.NoRetry != "":
-			p.skip(x, c.NoRetry)
-		case !p.IsRetry && c.NoDismissal != "":
-			p.skip(x, c.NoDismissal)
-		case len(ids) == maxBacklog:
-			p.skip(x, "one form cannot hold more; repeat the action, or use the command line to keep their order")
-		default:
-			p.Steps.addRequested(x)
-			p.LacksKeys = p.LacksKeys || x.BusinessKey == ""
-			ids = append(ids, string(x.EffectID))
+	if p.Task != "" {
+		if _, p.TaskError = v.getTask(p.Task); p.TaskError != nil {
+			return nil
 		}
 	}
+	var ids []string
+	add := func(x *wire.Effect) error {
+		verdict := v.verdictOf(x)
+		switch why := p.findObstacle(x, verdict); {
+		case why != "":
+			p.Skipped.add(x, why)
+		case len(ids) == maxBacklog:
+			p.Skipped.add(x, "one form cannot hold more; repeat the action, or use the command line to keep their order")
+		default:
+			p.Steps.addRequested(x)
+			ids = append(ids, string(x.EffectID))
+			for _, text := range p.listCautions(x, verdict) {
+				p.Notes.add(x, text)
+			}
+		}
+		return nil
+	}
 	if id := v.formText("effect"); id != "" {
-		x, refusal := v.getEffect(events.EffectID(id))
+		x, refusal := v.getNamedStep(p, events.EffectID(id))
 		if refusal != nil {
 			return refusal
 		}
-		add(v.withNotDoneDetails(x), v.concernAboutEffect(x))
+		_ = add(v.withNotDoneDetails(x))
 	} else {
-		r := wire.ListRequest{Operation: events.OperationName(v.formText("operation")),
-			EffectFilter: wire.EffectFilter{Attention: true, ForRetry: p.IsRetry, Cause: wire.AttentionCause(v.formText("cause"))}}
-		refusal, _ = errors.AsType[*wire.Error](v.forEachEffect(r, func(x *wire.Effect) error { add(x, x.Attention); return nil }))
+		r := wire.ListRequest{Operation: events.OperationName(v.formText("operation")), EffectFilter: wire.EffectFilter{Attention: true,
+			ForRetry: p.IsRetry && !p.IsReplace, ForReplace: p.IsReplace, Cause: wire.AttentionCause(v.formText("cause"))}}
+		refusal, _ = errors.AsType[*wire.Error](v.forEachEffect(r, add))
 	}
 	slices.Reverse(ids)
 	p.IDs = strings.Join(ids, " ")
 	return refusal
+}
+
+// getNamedStep returns the attempt to which the action applies, given any attempt of its step.
+func (v *userRequest) getNamedStep(p *backlogPage, id events.EffectID) (*wire.Effect, *wire.Error) {
+	x, refusal := v.getEffect(id)
+	if refusal != nil {
+		return nil, refusal
+	}
+	verdict := v.verdictOf(x)
+	target := verdict.Latest
+	if r := verdict.Remedy(wire.EffectDismiss, false); r != nil && !p.IsRetry {
+		target = cmp.Or(r.EffectID, target)
+	}
+	if target == id {
+		return x, nil
+	}
+	return v.getEffect(target)
+}
+
+// findObstacle returns the ledger's reason why the action does not apply to x, or "".
+func (p *backlogPage) findObstacle(x *wire.Effect, verdict *wire.StepVerdict) string {
+	verb, listed := wire.EffectRetry, cmp.Or(x.Attention, &wire.Concern{}).NoRetry // a list also finds repeated work
+	if !p.IsRetry {
+		verb, listed = wire.EffectDismiss, ""
+	}
+	switch o := verdict.Obstacle(verb, p.IsReplace); {
+	case o == nil:
+		return listed
+	case o.UnlessTask && p.Task != "" && p.Task != x.TaskID:
+		return ""
+	case p.IsReplace:
+		return cmp.Or(verdict.WhyNotReplace(), listed)
+	default:
+		return o.Why
+	}
+}
+
+// listCautions returns what an operator must know before retrying x.
+func (p *backlogPage) listCautions(x *wire.Effect, verdict *wire.StepVerdict) (all []string) {
+	if !p.IsRetry {
+		return nil
+	}
+	// With `replace`, the ledger decides a waiting attempt that would not change as a plain retry.
+	r := *cmp.Or(verdict.Remedy(wire.EffectRetry, p.IsReplace), verdict.Remedy(wire.EffectRetry, false), &wire.Remedy{})
+	if x.ByCaller {
+		all = append(all, "nothing is sent for a call; its key is freed, so that its producer can call again")
+	}
+	if r.Version != 0 {
+		all = append(all, fmt.Sprintf("the new attempt takes version %d of %s, if that accepts its payload", r.Version, x.Operation))
+	}
+	if p.Task != "" { // these two concern the old task
+		r.After = slices.DeleteFunc(slices.Clone(r.After), func(a wire.Prerequisite) bool { return a == wire.AfterTask || a == wire.AfterRoom })
+	}
+	if first := words.Prerequisites(r); first != "" {
+		all = append(all, "this can succeed only "+first)
+	}
+	if r.Verb == "" && x.BusinessKey == "" { // a verdict has no remedy for a move to another task
+		r.Risks = []wire.Risk{wire.RiskNoBusinessKey}
+	}
+	for _, risk := range r.Risks {
+		all = append(all, words.Risk(risk))
+	}
+	return all
 }
 
 func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) {
@@ -131,31 +247,49 @@ func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) {
 		results := make([]actionResult, len(chunk))
 		var all sync.WaitGroup
 		for i, id := range chunk {
-			all.Go(func() { results[i].Effect, results[i].Refusal = v.retryOrDismiss(p.IsRetry, events.EffectID(id)) })
+			all.Go(func() { results[i].Effect, results[i].Refusal = v.retryOrDismiss(p, events.EffectID(id)) })
 		}
 		all.Wait()
 		for i, r := range results {
-			if r.Refusal != nil {
-				x, _ := v.getEffect(events.EffectID(chunk[i]))
-				p.skip(cmp.Or(x, &wire.Effect{EffectID: events.EffectID(chunk[i])}), strings.TrimSuffix(describeRefusal(v.units, r.Refusal), "."))
-				continue
-			}
-			p.Steps.addRequested(v.withNotDoneDetails(r.Effect))
-			if r.State == wire.StatePrepared {
-				p.Pending++
-			}
+			v.addBacklogResult(p, events.EffectID(chunk[i]), r)
 		}
 	}
 }
 
-func (v *userRequest) retryOrDismiss(isRetry bool, id events.EffectID) (*wire.Effect, *wire.Error) {
+func (v *userRequest) addBacklogResult(p *backlogPage, id events.EffectID, r actionResult) {
+	if r.Refusal != nil {
+		x, _ := v.getEffect(id)
+		why := strings.ReplaceAll(describeRefusal(v.units, r.Refusal), "effect "+string(id), "the effect") // equal reasons share a card
+		p.Skipped.add(cmp.Or(x, &wire.Effect{EffectID: id}), strings.TrimSuffix(why, "."))
+		return
+	}
+	p.Steps.addRequested(v.withNotDoneDetails(r.Effect))
+	if r.VersionKept != "" {
+		p.Notes.add(r.Effect, fmt.Sprintf("the new attempt has kept version %d, because %s", r.Version, r.VersionKept))
+	}
+	switch {
+	case !p.IsRetry:
+	case r.Repeat:
+		p.Notes.add(r.Effect, "a later attempt already existed, so no new one was made")
+	case r.ByCaller:
+		p.Notes.add(r.Effect, "the key is free, and the next call with it performs the action")
+	case r.State == wire.StatePrepared:
+		p.Pending++
+	}
+}
+
+func (v *userRequest) retryOrDismiss(p *backlogPage, id events.EffectID) (*wire.Effect, *wire.Error) {
 	if time.Since(v.began) > bulkTimeout {
 		return nil, errNotAttempted
 	}
-	if !isRetry {
+	if !p.IsRetry {
 		return call[*wire.Effect](v, wire.EffectDismiss, wire.DismissRequest{EffectID: id, Reason: v.formText("reason"), UnchangedSince: v.formText(reviewedField)})
 	}
-	x, refusal := call[*wire.Effect](v, wire.EffectRetry, wire.RetryRequest{EffectID: id})
+	r := wire.RetryRequest{EffectID: id, Replace: p.IsReplace, TaskID: p.Task}
+	if p.CanReplace { // before log format 7, the leader may reject this member
+		r.UnchangedSince = v.formText(reviewedField)
+	}
+	x, refusal := call[*wire.Effect](v, wire.EffectRetry, r)
 	if refusal != nil {
 		return nil, refusal
 	}

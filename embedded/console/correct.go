@@ -38,7 +38,7 @@ func (v *userRequest) reviewCorrection(x *wire.Effect, r wire.CorrectRequest) re
 	p := v.newReview(x, "correct", words.ForecastCorrectRequest(x, r))
 	s := policy.NewCorrection(v.state().Head().LedgerID, v.caller().Actor(), v.wallNow(), x, r)
 	s.Nonce = newNonce()
-	p.Statement, p.FinishesJob = s.Text(), r.JobFinished
+	p.Statement, p.FinishesJob, p.ReleasesKey = s.Text(), r.JobFinished, r.ReleaseKey
 	p.Command = "effectd correct " + string(x.EffectID) + v.formatCostFlags(r.Cost)
 	if r.ReleaseKey {
 		p.Command += " --release-key"

@@ -31,8 +31,8 @@ type effectPage struct {
 	Fields         []fieldRow      // the part of the payload that the user may see
 	Call           *toolCall       // nil unless the effect is a tool call
 	Response       *wire.Response  // nil if none was stored or the user may not read it
-	Concern        *wire.Concern   // see [userRequest.concernAboutEffect]
-	Pending        *wire.Pending   // set if this user can approve or deny the effect
+	Step           stepSummary
+	Pending        *wire.Pending // set if this user can approve or deny the effect
 }
 
 // A timelineStep is one event in the timeline.
@@ -72,7 +72,7 @@ func (v *userRequest) serveEffect() {
 		return
 	}
 	body := effectPage{Effect: x, Supports: v.contractGuarantees(x), Pending: pending, IsHistoryOpen: v.r.URL.Query().Has("history")}
-	body.Concern = v.concernAboutEffect(x)
+	body.Step = v.summarizeStep(x)
 	body.Missing = v.loadTimeline(&body)
 	if o := v.state().Operation(x.Operation, x.Version); o != nil {
 		body.Purpose, body.Audit, body.Cleanup = o.Contract.Description, o.Contract.Audit, o.Contract.Cleanup
@@ -266,4 +266,13 @@ func (a effectActions) Settles() bool {
 // Corrects reports whether the user may correct the effect's cost.
 func (a effectActions) Corrects() bool {
 	return a.May(wire.EffectCorrect) && a.Effect.IsCorrectable()
+}
+
+// ReleasesKey reports whether a correction of the effect can release a key.
+func (a effectActions) ReleasesKey() bool {
+	if a.Effect.BusinessKey != "" {
+		return true
+	}
+	o := a.state().Operation(a.Effect.Operation, a.Effect.Version)
+	return a.state().Format() >= 7 && o != nil && !o.Contract.Guarded && !o.Contract.ReadOnly
 }

@@ -64,6 +64,10 @@ var templateFuncs = template.FuncMap{
 	"isAwaitingAgent": isAwaitingAgent,
 	"actor":           actorLabel,
 	"words":           underscoresToSpaces,
+	"reason":          describeReason,
+	"options":         describeOptions,
+	"keyName":         nameKey,
+	"capital":         capitalize,
 }
 
 // timeFuncs returns the template functions that show a ledger time on the wall clock.
@@ -234,7 +238,7 @@ func explainHold(by wire.HeldBy) string {
 	if text == "" {
 		return ""
 	}
-	return strings.ToUpper(text[:1]) + text[1:] + "."
+	return capitalize(text) + "."
 }
 
 // displayCost returns the cost to show for an effect. For a settled effect, this is the amount

@@ -15,6 +15,17 @@ var outcomePhrases = map[events.Outcome]string{events.OutcomeSucceeded: "succeed
 // describeState tells what happened to an effect, in complete sentences. It claims no more than the
 // ledger can prove.
 func describeState(x *wire.Effect) string {
+	if x.LatestAttempt == "" {
+		return describeAttempt(x)
+	}
+	return earlierAttemptWords.Replace(describeAttempt(x))
+}
+
+// earlierAttemptWords keep a description from being read as the fate of the step, which a later attempt decides.
+var earlierAttemptWords = strings.NewReplacer("It did not happen", "This attempt had no effect", "it did not happen", "this attempt had no effect",
+	"It ", "This attempt ")
+
+func describeAttempt(x *wire.Effect) string {
 	switch {
 	case x.ByCaller && isAwaitingSend(x):
 		return "It is allowed, and can begin when its producer calls again."
@@ -78,8 +89,25 @@ func explainEnd(reason events.Reason) string {
 		return ", because it expired"
 	case events.ReasonRevoked, events.ReasonWithdrawn:
 		return ", because it was " + string(reason)
+	case events.ReasonSuperseded:
+		return ", because its producer corrected the request"
+	case events.ReasonReissued:
+		return ", because an operator requested the step again"
+	case events.ReasonTokenRemoved:
+		return ", because the request's token was removed"
 	}
 	return ""
+}
+
+// describeReason returns a few words for the reason why an effect ended.
+func describeReason(reason events.Reason) string {
+	switch reason {
+	case events.ReasonSuperseded:
+		return "stopped by a correction"
+	case events.ReasonReissued:
+		return "requested again by an operator"
+	}
+	return underscoresToSpaces(reason)
 }
 
 // describeCharge returns a sentence that states what a settled effect costs now, after a space. It
@@ -95,7 +123,7 @@ func describeCharge(units words.Units, x *wire.Effect) string {
 var eventTitles = map[events.Type]string{events.TypePrepared: "requested", events.TypePermitted: "allowed", events.TypeAdmitted: "budget reserved",
 	events.TypeDispatched: "sending began", events.TypeSettled: "outcome recorded", events.TypeUnknown: "outcome unknown",
 	events.TypeAdmissionRefused: "not sent", events.TypeReconcileStarted: "check started", events.TypeReconcileEnded: "check ended",
-	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late"}
+	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late", events.TypeStepReopened: "may be called again"}
 
 // An outcomeChoice is an outcome that an operator can record, with its consequence.
 type outcomeChoice struct {

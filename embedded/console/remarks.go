@@ -17,6 +17,9 @@ type remark struct {
 
 func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 	add := func(isAlarm bool, text string) { all = append(all, remark{escapeForDisplay(text) + ".", isAlarm}) }
+	if x.LatestAttempt != "" {
+		add(false, "It has a later attempt, and the step is "+underscoresToSpaces(x.Fate))
+	}
 	recorded := x.Outcome
 	if c := x.Completion; c != nil {
 		recorded = c.Outcome
@@ -34,7 +37,7 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 		last := x.Corrections[n-1]
 		text := "Corrected to " + units.FormatCost(last.Cost) + " by " + string(last.By)
 		if last.ReleaseKey {
-			text += ", who released the business key"
+			text += ", who released the " + nameKey(x)
 		}
 		if n > 1 {
 			text += ", after " + words.Count(n-1, "earlier correction", "earlier corrections")
@@ -44,8 +47,8 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 	if x.LateJob {
 		add(false, "The service reported a job after the outcome was recorded, and that job has no result yet")
 	}
-	if end := x.StepEnded; end != nil {
-		add(false, "The step was "+string(end.Reason)+" by "+string(end.By)+", so it cannot be retried")
+	if x.StepEnded != nil {
+		add(false, describeStepEnd(units, x))
 	}
 	if x.Unapplied != nil {
 		add(true, explainUnapplied(x.Unapplied))
@@ -54,6 +57,30 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 		add(false, "Requested with token "+x.TokenID)
 	}
 	return all
+}
+
+func describeStepEnd(units words.Units, x *wire.Effect) string {
+	end := x.StepEnded
+	if end.Reason != events.ReasonSuperseded {
+		return "The step was " + string(end.Reason) + " by " + string(end.By) + ", so it cannot be retried"
+	}
+	amount := ""
+	if end.MaxCost != nil && !words.IsFree(*end.MaxCost) {
+		amount = " to " + units.FormatCost(*end.MaxCost)
+	}
+	text := "Its producer sent a correction" + amount
+	if x.LatestAttempt == "" {
+		text += ", which has not been applied"
+	}
+	return text
+}
+
+// nameKey returns the name of what a correction of x releases.
+func nameKey(x *wire.Effect) string {
+	if x.BusinessKey == "" {
+		return "step's key"
+	}
+	return "business key"
 }
 
 // A contradiction is contradicting evidence, with the state of its alarm.

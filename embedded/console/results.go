@@ -97,7 +97,7 @@ func approvalVerdict(x *wire.Effect) verdict {
 	case x.State == wire.StateUnknown:
 		return verdict{Words: "with an unknown outcome"}
 	case x.State == wire.StateRefused:
-		return verdict{Words: notSentPrefix + underscoresToSpaces(x.Reason)}
+		return verdict{Words: notSentPrefix + describeReason(x.Reason)}
 	case x.Outcome == events.OutcomeNoEffect && len(x.Contradicted) == 0:
 		return verdict{Words: "without effect"}
 	case b.Kind == "bad":

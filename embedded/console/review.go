@@ -26,6 +26,7 @@ type review struct {
 	Evidence    wire.OperatorEvidence
 	Warnings    []string
 	FinishesJob bool
+	ReleasesKey bool
 	Statement   string // the statement to sign, or "" if no signature is needed
 	Command     string // the equivalent command, for an operator who has no passkey
 }

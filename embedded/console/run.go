@@ -23,6 +23,7 @@ var (
 	stageUnknown    = stage{"unknown", "unknown", true, "state=unknown"}
 	stageInDoubt    = stage{"for an operator to check", "bad", true, ""}
 	stageNotDone    = stage{"not done", "bad", true, "not_done=1"}
+	stageStopped    = stage{"stopped, and needs attention", "bad", true, ""}
 	stagePrepared   = stage{"awaiting approval", "waits", true, "state=prepared"}
 	stagePermitted  = stage{"allowed, not sent", "waits", true, "state=permitted"}
 	stageAdmitted   = stage{"waiting to be sent", "runs", true, "state=admitted"}
@@ -31,7 +32,7 @@ var (
 	stageZeroed     = stage{"corrected to zero", "over", false, ""}
 	stageEnded      = stage{"refused, stopped or replaced", "over", false, ""}
 
-	stageOrder = []stage{stageDone, stageUnknown, stageInDoubt, stageNotDone, stagePrepared, stagePermitted, stageAdmitted, stageDispatched,
+	stageOrder = []stage{stageDone, stageUnknown, stageInDoubt, stageNotDone, stageStopped, stagePrepared, stagePermitted, stageAdmitted, stageDispatched,
 		stageAccepted, stageZeroed, stageEnded}
 	openStages = map[wire.State]stage{wire.StateUnknown: stageUnknown, wire.StatePrepared: stagePrepared, wire.StatePermitted: stagePermitted,
 		wire.StateAdmitted: stageAdmitted, wire.StateDispatched: stageDispatched}
@@ -48,6 +49,8 @@ func stageOf(x *wire.Effect) stage {
 		return stageInDoubt
 	case x.Advice == wire.AdviceAccepted:
 		return stageAccepted
+	case x.Advice != wire.AdviceDone && x.Verdict != nil && x.Verdict.Attention != "":
+		return stageStopped
 	case x.Advice != wire.AdviceDone:
 		return stageEnded
 	case isCorrectedToZero(x):
