@@ -86,7 +86,7 @@ func (e *Effect) lastNews(isRetriedByLedger bool) events.Position {
 		return e.Position
 	case e.retriedBy() == events.SystemActor:
 		return events.Position{}
-	case isRetriedByLedger:
+	case isRetriedByLedger, e.loggedReason() == events.ReasonCredentialChanged: // an operator's retry would end it in the same way
 		return e.PreparedIn
 	}
 	return e.Position
