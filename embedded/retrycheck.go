@@ -42,8 +42,12 @@ func (n *Node) readCorrectionsFirst(resume endpoint.Serve) endpoint.Serve {
 		reading, cancel := context.WithTimeout(ctx, wire.DefaultWait)
 		defer cancel()
 		if err := n.queue.intake.LogStops(reading, r.Caller.Tenant); err != nil {
-			return nil, wire.NewError(wire.LedgerUnavailable, "nothing was resumed, because the node has not read the request queue to its "+
+			refusal := wire.NewError(wire.LedgerUnavailable, "nothing was resumed, because the node has not read the request queue to its "+
 				"end, and the rest may have corrections ("+err.Error()+"); repeat the request to continue reading")
+			if reading.Err() != nil { // only the time was too short
+				refusal.RetryAfterMS = 1
+			}
+			return nil, refusal
 		}
 		return resume(ctx, r)
 	}
