@@ -65,7 +65,9 @@ func (u Units) Event(ev *events.Event) string {
 	case events.Corrected:
 		return u.describeCorrection(ev.Actor, d)
 	case events.StepEnded:
-		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), d.Detail)
+		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), u.describeCorrectedCost(d.MaxCost), d.Detail)
+	case events.StepReopened:
+		return "key freed by " + string(d.By)
 	case events.Dismissed:
 		return joinNonEmpty(d.Cause, "given up by "+string(ev.Actor), d.Reason)
 	case events.Retained:
@@ -153,10 +155,17 @@ func (u Units) describeCorrection(by events.Actor, d events.Corrected) string {
 		job = "job finished"
 	}
 	if d.ReleaseKey {
-		key = "business key released"
+		key = "key released"
 	}
 	return joinNonEmpty("number "+strconv.Itoa(d.Number)+" by "+string(by)+u.describeCost(d.Cost), u.describeAmounts("charged", d.Charged),
 		u.describeAmounts("released", d.Released), job, key) + describeDocument(&d.Evidence)
+}
+
+func (u Units) describeCorrectedCost(cost *events.Amounts) string {
+	if cost == nil {
+		return ""
+	}
+	return u.describeAmounts("corrected to", *cost)
 }
 
 func describeToken(a events.Auth) string {
@@ -188,6 +197,9 @@ func describeRetry(r *events.Retry) string {
 		return ", attempt " + strconv.Itoa(r.Number) + ", which replaces " + string(r.Previous)
 	}
 	text := ", attempt " + strconv.Itoa(r.Number) + " after " + string(r.Previous)
+	if r.Reissues {
+		return text + ", requested again by " + string(r.By)
+	}
 	switch r.By {
 	case "":
 		return text

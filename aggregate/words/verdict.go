@@ -135,8 +135,12 @@ func RemedyCommand(r wire.Remedy, target string) string {
 		parts = append(parts, "--retry")
 	case r.Replace:
 		parts = append(parts, "--replace")
+	case r.ReleaseKey && slices.Contains(r.After, wire.AfterProof):
+		parts = append(parts, "--cost UNIT=0 --release-key")
 	case r.ReleaseKey:
 		parts = append(parts, "--release-key")
+	case r.Verb == wire.EffectCorrect:
+		parts = append(parts, "--cost UNIT=N")
 	case r.Method == events.MethodResubmitSameKey:
 		parts = append(parts, "--method "+string(r.Method))
 	}
@@ -150,8 +154,8 @@ var commands = map[wire.Verb]struct{ name, required string }{
 	wire.EffectRetry:       {"retry", ""},
 	wire.EffectSubmit:      {"submit", ""},
 	wire.EffectReconcile:   {"reconcile", ""},
-	wire.EffectSettle:      {"settle", ""},
-	wire.EffectAcknowledge: {"acknowledge", ""},
+	wire.EffectSettle:      {"settle", "--outcome OUTCOME --source TEXT --reference TEXT"},
+	wire.EffectAcknowledge: {"acknowledge", "--reason TEXT"},
 	wire.EffectCorrect:     {"correct", "--source TEXT --reference TEXT"},
 	wire.EffectDismiss:     {"dismiss", "--reason TEXT"},
 	wire.PermitRevoke:      {"revoke", ""},

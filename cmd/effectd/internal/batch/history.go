@@ -31,12 +31,16 @@ type attempt struct {
 	obstacle  string // see [wire.Effect.NotReplaceable]
 
 	isReplaceable, isWithdrawn bool
-	isDismissed                bool
+	isDismissed, isSuperseded  bool
 	isDuplicate                bool // refused because of its business key, and never sent
 }
 
 func (a *attempt) isNotDone() bool {
 	return a.advice == wire.AdviceNewStep || a.advice == wire.AdviceRetry
+}
+
+func (a *attempt) isUnderway() bool {
+	return a.advice == wire.AdviceWait || a.advice == wire.AdviceRepeat
 }
 
 func (a *attempt) mayHappen() bool { return !a.isNotDone() && a.advice != wire.AdviceStop }
@@ -49,6 +53,7 @@ func (t *terms) newAttempt(x *wire.Effect) *attempt {
 		resource: x.Resource, updatedAt: x.UpdatedAt, isDismissed: x.Dismissed != nil,
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
 	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent
+	a.isSuperseded = x.Fate == wire.FateSuperseded
 	if a.number > 0 {
 		a.step = strings.TrimSuffix(a.step, "#"+strconv.Itoa(a.number))
 	}

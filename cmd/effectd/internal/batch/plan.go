@@ -8,6 +8,7 @@
 //	B3  Without Again, nothing is sent for a row that the ledger shows in another run or spelling.
 //	B4  A retry or replacement names the attempt that Check saw, so a plan creates at most one attempt for a row.
 //	B5  Even with Again, no row replaces its step if another step may have performed its action.
+//	B6  With Replace, a changed row is sent as a correction even if its step is in flight or done, and before new rows.
 package batch
 
 import (
@@ -16,6 +17,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
@@ -35,6 +37,8 @@ type Options struct {
 	Retry, Again bool
 	Replace      bool
 	Units        words.Units
+	// Patience is how long a correction waits for the result of an attempt in flight. Zero means a default.
+	Patience time.Duration
 	// Observer finds the steps of other producers. It may be nil.
 	Observer *client.Client
 }
@@ -52,6 +56,7 @@ type Plan struct {
 	rows        []*row
 	byStep      map[string]*row
 	problems    problems
+	canStop     bool // a correction that cannot be applied still stops the old request
 }
 
 // A Summary is what a person reviews before the rows are submitted.
@@ -129,6 +134,10 @@ func (p *Plan) summarize(task wire.Task) {
 	s := &p.Summary
 	s.Digest, s.Rows, s.Total, s.Free = p.file.Digest, len(p.rows), events.Amounts{}, events.Amounts{}
 	for _, r := range p.rows {
+		if r.isLateCorrection() {
+			s.Skipped = append(s.Skipped, Remark{r.line, r.step, p.describeChange(r) + "; the correction is only recorded, for an operator"})
+			continue
+		}
 		if r.found == nil {
 			s.New++
 		} else if p.maySend(r) {

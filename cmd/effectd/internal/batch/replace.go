@@ -1,11 +1,14 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -35,6 +38,11 @@ func (p *Plan) selectReplacements(ctx context.Context) error {
 	if !p.options.Replace {
 		return nil
 	}
+	status, err := p.ledger.Status(ctx)
+	if err != nil {
+		return err
+	}
+	p.canStop = status.Format >= 7
 	return forEach(ctx, p.rows, concurrency, func(int, int) {}, func(r *row) error { return p.selectReplacement(ctx, r) })
 }
 
@@ -43,7 +51,8 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	if a == nil || a.operation != p.terms.Name {
 		return nil
 	}
-	if !a.isReplaceable && a.obstacle == "" && !p.hasOtherCost(r) {
+	isStoppable := p.canStop && a.mayHappen()
+	if !isStoppable && !a.isReplaceable && a.obstacle == "" && !p.hasOtherCost(r) {
 		return nil
 	}
 	m, err := p.compareRequest(ctx, r)
@@ -52,14 +61,14 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	}
 	r.isChanged = slices.Contains(m.Members, "payload")
 	switch {
-	case m.Superseded:
+	case m.Superseded, a.isSuperseded && !r.isChanged:
 		r.skip(supersededNote)
-	case !a.isReplaceable && !p.hasOtherCost(r):
-		if r.isChanged {
-			r.skip("the row has changed, but the step " + a.describeFate())
-		}
+	case isStoppable && r.isChanged:
+		r.replaces = true
 	case !a.isReplaceable:
-		r.skip(fmt.Sprintf("the row has %s, but the step exists with %s, and %s", p.formatCost(r.cost), p.formatCost(a.cost), a.describeFate()))
+		if r.isChanged || p.hasOtherCost(r) {
+			r.skip(p.describeChange(r))
+		}
 	case r.isChanged:
 		r.replaces = true
 	case a.isWithdrawn:
@@ -71,6 +80,40 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	}
 	return nil
 }
+
+// describeChange explains why a changed row cannot take the place of its step's request.
+func (p *Plan) describeChange(r *row) string {
+	if !p.hasOtherCost(r) {
+		return "the row has changed, but the step " + r.found.describeFate()
+	}
+	return fmt.Sprintf("the row has %s, but the step exists with %s, and %s", p.formatCost(r.cost), p.formatCost(r.found.cost), r.found.describeFate())
+}
+
+// stopsRequest reports whether r corrects a request that has been performed, or still can be.
+func (r *row) stopsRequest() bool { return r.replaces && r.isChanged && r.found.mayHappen() }
+
+// isLateCorrection reports whether r corrects a request that has been performed, or may have been.
+func (r *row) isLateCorrection() bool { return r.stopsRequest() && !r.found.isUnderway() }
+
+// correct submits a row as a correction. If that only stops the old request, it returns that request's attempt.
+func (p *Plan) correct(ctx context.Context, r *row, request wire.SubmitRequest) (wire.Effect, error) {
+	request.Replaces, request.NoRevert = r.found.id, true
+	x, err := connect.SubmitCorrection(ctx, p.ledger, request, cmp.Or(p.options.Patience, correctionPatience))
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	if !isRefusal || refusal.Mismatch == nil {
+		return x, err
+	}
+	m := refusal.Mismatch
+	if !m.Stopped || m.Superseded {
+		return x, err
+	}
+	r.found.advice = m.Advice
+	r.replaces, r.skipped = false, p.describeChange(r)+"; the correction is recorded, and the step needs attention"
+	return p.getAttempt(ctx, wire.GetRequest{EffectID: m.LatestAttempt})
+}
+
+// correctionPatience is the default of [Options.Patience].
+const correctionPatience = 20 * time.Second
 
 // compareRequest has the ledger compare a row with its existing step, because replies contain no payload.
 // Unlike a repeated `effect.submit`, a repeated `effect.prepare` admits nothing.
@@ -87,7 +130,7 @@ func (p *Plan) compareRequest(ctx context.Context, r *row) (wire.Mismatch, error
 
 // skip leaves the row's step as it is.
 func (r *row) skip(reason string) {
-	if r.replaces && !r.found.isNotDone() {
+	if r.replaces && r.found.isUnderway() {
 		reason += "; its earlier request can still be sent, unless you run: effectd withdraw " + string(r.found.id)
 	}
 	r.replaces, r.skipped = false, reason
@@ -100,7 +143,7 @@ func (a *attempt) describeFate() string {
 		return "is done"
 	case a.advice == wire.AdviceAccepted:
 		return "was accepted by the service"
-	case a.advice == wire.AdviceWait, a.advice == wire.AdviceRepeat:
+	case a.isUnderway():
 		return "is in progress"
 	case a.advice == wire.AdviceStop:
 		return "was stopped"
@@ -128,12 +171,15 @@ func (a *attempt) rulesOutReplacement(r *row) bool {
 	return a.isWithdrawn || !slices.Equal(a.cost, r.cost)
 }
 
+// isCorrectable reports whether a correction would replace the step's request, or would be decided after its result.
+func isCorrectable(m *wire.Mismatch) bool { return m.Replaceable || m.Advice == wire.AdviceWait }
+
 func describeMismatch(m *wire.Mismatch) string {
 	switch {
 	case m == nil:
 	case m.Superseded:
 		return supersededNote
-	case m.Replaceable && slices.Contains(m.Members, "payload"):
+	case isCorrectable(m) && slices.Contains(m.Members, "payload"):
 		return "the step exists with other values; if the row corrects them, run the command again with --replace"
 	case m.Replaceable && m.Advice != wire.AdviceWait && m.Advice != wire.AdviceRepeat:
 		return "the step exists with other flags, and was not done; run the command again with --replace"

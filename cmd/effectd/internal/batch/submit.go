@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -33,7 +34,7 @@ func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 	if len(p.missingBudget()) > 0 { // the budget goes to the rows in the file's order
 		workers = 1
 	}
-	for left := slices.Clone(p.rows); ; {
+	for left := p.stopsFirst(); ; {
 		before := len(left)
 		err := forEach(ctx, left, workers, func(done, _ int) { progress(len(p.rows)-before+done, len(p.rows)) }, func(r *row) error {
 			r.result = result{}
@@ -49,6 +50,12 @@ func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 			return err
 		}
 	}
+}
+
+// stopsFirst orders the rows so that no refusal of other work, as during a pause, keeps a correction from the ledger.
+func (p *Plan) stopsFirst() []*row {
+	stops := slices.DeleteFunc(slices.Clone(p.rows), func(r *row) bool { return !r.stopsRequest() })
+	return append(stops, slices.DeleteFunc(slices.Clone(p.rows), (*row).stopsRequest)...)
 }
 
 func (p *Plan) requestOf(r *row) wire.PrepareRequest {
@@ -67,7 +74,7 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 	case r.skipped != "":
 		return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
 	case r.replaces:
-		request.Replaces, request.NoRevert = a.id, true
+		return p.correct(ctx, r, request)
 	case p.isRetry(r):
 		request.RetryOf = a.id
 	case p.isInOtherTask(a):
@@ -107,7 +114,7 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 	case refusal.Effect != nil:
 		p.recordEffect(r, refusal.Effect)
 		r.result.code, r.result.note, r.result.shortfall = refusal.Code, refusal.Message, refusal.Shortfall
-	case slices.Contains(rowFaults, refusal.Code), refusal.NotReplaced != "":
+	case slices.Contains(rowFaults, refusal.Code), refusal.NotReplaced != "", connect.IsUndecided(err), r.stopsRequest() && refusal.Code == wire.Paused:
 		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message, shortfall: refusal.Shortfall}
 	default:
 		r.result = result{code: refusal.Code, note: refusal.Message}
@@ -123,6 +130,8 @@ func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 		r.result.advice, r.result.note = NotReplaced, r.skipped
 	} else if x.ReplacedBy != "" { // the ledger's advice concerns the other request
 		r.result.advice, r.result.note = Replaced, "the step's request is now that of effect "+string(x.LatestAttempt)
+	} else if x.Fate == wire.FateSuperseded {
+		r.result.note = supersededNote
 	} else if x.NotReplaceable != "" {
 		r.result.note = "the step cannot be replaced, because " + x.NotReplaceable
 	}

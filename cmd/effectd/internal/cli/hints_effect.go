@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,151 +11,183 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file contains the hints that suggest the next step for an effect. They only put the ledger's
-// advice into words, so that following a hint never executes the effect a second time.
+// This file puts the ledger's advice for an effect into words. The commands that continue or close its
+// step come from the verdict, in hints_remedy.go.
 
-const (
-	unknownOutcomeWarning = "the effect may have happened, so do not submit it as a new request; "
-	settleHint            = "an operator can record the proven outcome: effectd settle EFFECT"
-	queryHint             = "an operator can query the service: effectd reconcile EFFECT"
-	resubmitHint          = "an operator can resend the request with the same key: effectd reconcile EFFECT --method resubmit_same_key"
-)
+// CheckBeforeNewStep warns against requesting an action that an earlier step may have performed.
+const CheckBeforeNewStep = "do not request the action in another way until an operator has confirmed from the service's records that no step has performed it"
 
-// RecoveryOptions lists the reconciliation methods that are available for unknown effects.
-type RecoveryOptions struct{ Query, Resubmit bool }
-
-// Hint returns the hint for a single effect whose outcome is unknown, listing the available ways to
-// resolve it.
-func (r RecoveryOptions) Hint() HintTemplate {
-	hint := HintTemplate(unknownOutcomeWarning)
-	if r.Query {
-		hint += queryHint + "; or "
-	}
-	if r.Resubmit {
-		hint += resubmitHint + "; or "
-	}
-	return hint + settleHint
-}
-
-// LookUpRecoveryOptions returns the reconciliation methods available for at least one of the
-// effects. If a contract cannot be read, the operation is assumed to support queries, because a
-// query is always safe to try. Only the ledger decides whether a resubmission is safe.
-func (e *Env) LookUpRecoveryOptions(effects ...wire.Effect) (r RecoveryOptions) {
-	if e.Ledger == nil || len(effects) == 0 {
-		return RecoveryOptions{Query: true}
-	}
-	// if the lookup fails, the hint is just less specific
-	registered, _ := e.Ledger.Operations(e.Ctx)
-	for _, x := range effects {
-		i := slices.IndexFunc(registered.Items, func(o wire.Operation) bool { return o.Name == x.Operation && o.Version == x.Version })
-		r.Query = r.Query || i < 0 || registered.Items[i].Supports[string(events.GuaranteeQuery)]
-		r.Resubmit = r.Resubmit || x.Resubmittable
-	}
-	return r
-}
-
-// PrintUnknownEffectHint prints the hint for an unknown effect.
-func (e *Env) PrintUnknownEffectHint(x *wire.Effect) {
-	if e.JSON {
+// PrintEffectHints prints the advice and the remedies for an effect after the effect has been displayed.
+func (e *Env) PrintEffectHints(x *wire.Effect) {
+	if e.JSON && !x.State.Terminal() {
 		return
 	}
-	ways := e.LookUpRecoveryOptions(*x)
-	hint := e.CollectPlaceholders(x).Expand(ways.Hint())
-	if x.ByCaller {
-		hint = unknownCallHint(x, ways.Query)
+	if x.AdviceOrFallback() != wire.AdviceDone || x.LatestAttempt != "" {
+		e.Note("  → %s", Sanitize(describeAdvice(e.restateBlocker(x))))
 	}
-	e.Note("  → %s", hint)
+	if x.NotDone != nil && x.NotDone.BeforeGap {
+		e.Note("warning: the step is %s", words.GapWarning)
+	}
+	e.PrintRemedies(x)
+	switch {
+	case e.JSON, x.Outcome == events.OutcomeSucceeded, x.Evidence == nil:
+	case x.Evidence.Source == "caller":
+		e.Note("  → an operator can read the producer's error, if it reported one: effectd response %s", x.EffectID)
+	case !x.Guarded && x.Evidence.Status != 0:
+		e.Note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
+	}
 }
 
-// PrintUnknownListingHint prints the hint for a listing that contains unknown effects. The effects
-// argument is optional, and is used to make the hint more specific.
-func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
-	if e.JSON {
-		return
+// EffectHint returns the advice and the remedies for an effect, as the hint of an error.
+func EffectHint(x *wire.Effect) string {
+	lines := append([]string{describeAdvice(x)}, describeRemedies(x)...)
+	for i, line := range lines {
+		lines[i] = Sanitize(line)
 	}
-	text, ways := "effects in the unknown state may have happened, so do not submit them as new requests; ", e.LookUpRecoveryOptions(effects...)
-	if ways.Query {
-		text += "an operator can query the services: effectd reconcile --all"
-	} else {
-		text += settleHint
-	}
-	if ways.Resubmit {
-		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
-			"resubmit_same_key"
-	}
-	e.Note("  → %s", text)
+	return strings.Join(lines, "\n  → ")
 }
 
-// adviceHint puts the ledger's advice for an effect into words, with the commands that carry it
-// out.
-func adviceHint(x *wire.Effect) string {
-	advice, id := x.AdviceOrFallback(), display.ShellWord(string(x.EffectID))
-	step := FormatStepFlags(string(x.RunID), OriginalCausalID(x))
-	hint, hasReplacements := advice.Meaning(), x.Replaceable || x.NotReplaceable != ""
-	switch guarded := guardedCallHint(x); {
-	case guarded != "":
-		hint = guarded
+// describeAdvice explains where an effect stands, including any caveat.
+func describeAdvice(x *wire.Effect) string {
+	var text string
+	switch advice := x.AdviceOrFallback(); {
 	case x.LatestAttempt != "":
-		hint = "this step has been retried; to see the latest attempt, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
-		if x.ReplacedBy != "" {
-			hint = "this attempt has been replaced; to see the latest attempt, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
-		}
-		if advice == wire.AdviceAskOperator {
-			hint = advice.Meaning() + "; " + hint
-		}
-	case x.ByCaller:
-		return callHint(x)
-	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
-		hint = Placeholders{"EFFECT": id}.Expand(RecoveryOptions{Query: !x.Guarded, Resubmit: x.Resubmittable}.Hint())
-	case advice == wire.AdviceCheckFirst:
-		hint += "; an operator can record what happened: effectd settle " + id
-	case advice == wire.AdviceWait && x.BlockedBy != nil:
-		hint = "an approval alone would not send the effect now (" + x.BlockedBy.Message + "); to see its state, run: effectd get " + id
-	case advice == wire.AdviceWait:
-		hint = "wait for the effect's outcome: effectd get " + id + " --wait terminal"
-	case advice == wire.AdviceRepeat && x.AdmitError != nil && x.AdmitError.Code == wire.EffectContextMismatch:
-		hint = "repeating this request will not send the effect; use the context flags and the kind of credentials of the first request, " +
-			"or run effectd withdraw " + id + " and then follow its hint"
-		if x.Replaceable {
-			hint += " to submit the action with --replace " + step
-		}
-	case advice == wire.AdviceRepeat && x.AdmitError != nil && x.AdmitError.Code == wire.RunFinished:
-		hint = "the effect will never be sent, because its run has finished; if you still need the action, run effectd withdraw " + id +
-			" and then submit it in another run"
-	case advice == wire.AdviceRepeat && x.AdmitError != nil:
-		hint = "the effect will not be sent automatically; " + admissionRemedy(x.AdmitError) + "; the producer must then repeat the request with " + step
+		text = describeLaterAttempt(x)
+	case x.ByCaller && x.State == wire.StateDispatched:
+		return x.Next() + "; " + CallDeadlineHint(x)
+	case x.Guarded && describeGuardedAdvice(x) != "":
+		text = describeGuardedAdvice(x)
 	case advice == wire.AdviceRepeat:
-		hint = "the effect will not be sent until its producer admits it, or submits the same request with " + step +
-			", with the kind of credentials (key or token) that prepared it"
-	case advice == wire.AdviceRetry:
-		delay := ""
-		if x.RetryAfterMS > 0 {
-			delay = "wait " + words.Duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested, then "
-		}
-		hint = "the effect did not happen; "
-		if x.Replaceable {
-			hint += "a changed request needs --replace; "
-		}
-		hint += "to try again, " + delay + "submit the same request with --retry " + step
+		text = describeAdmission(x)
+	case x.ByCaller && advice == wire.AdviceStop:
+		return x.Next() + stopDetail(x)
 	case advice == wire.AdviceStop:
-		hint += stopDetail(x)
-	case advice == wire.AdviceNewStep && x.Undone:
-		hint = "its business key is free; " + nextAttemptHint(x)
-	case advice == wire.AdviceNewStep && x.RetryNumber == events.MaxStepAttempts && !hasReplacements:
-		hint = fmt.Sprintf("the step has used all %d attempts, and none of them took effect; %s", events.MaxStepAttempts, nextAttemptHint(x))
-	case advice == wire.AdviceNewStep:
-		hint = "the step has ended without performing the action; " + nextAttemptHint(x)
-		if x.Outcome != events.OutcomeFailed && !hasReplacements { // it may be retryable apart from its task
-			hint += "; do not also retry this step under another task"
-		}
-		if KeepsKeyAfterCorrection(x) && !x.Replaceable {
-			hint += "; first, an operator must release its business key: effectd correct " + id + " --release-key --source TEXT --reference TEXT"
-		}
+		text = advice.Meaning() + stopDetail(x)
+	case advice == wire.AdviceWait && !x.ByCaller:
+		text = describeWait(x)
+	case x.Verdict == nil && x.ByCaller:
+		return x.Next()
+	case x.Verdict == nil:
+		text = describeBareAdvice(x)
+	default:
+		text = describeEnd(x)
 	}
 	if caveat := x.Caveat(); caveat != "" {
-		return caveat + "; " + hint
+		return caveat + "; " + text
 	}
-	return hint
+	return text
+}
+
+func describeLaterAttempt(x *wire.Effect) string {
+	text := "this step has been retried"
+	if x.ReplacedBy != "" {
+		text = "this attempt has been replaced"
+	}
+	if advice := x.AdviceOrFallback(); advice == wire.AdviceAskOperator {
+		text = advice.Meaning() + "; " + text
+	}
+	return text + "; to see the latest attempt, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
+}
+
+func describeWait(x *wire.Effect) string {
+	id := display.ShellWord(string(x.EffectID))
+	if x.BlockedBy != nil {
+		return "an approval alone would not send the effect now (" + x.BlockedBy.Message + "); to see its state, run: effectd get " + id
+	}
+	return "wait for the effect's outcome: effectd get " + id + " --wait terminal"
+}
+
+// describeAdmission explains why a permitted effect has not been admitted.
+func describeAdmission(x *wire.Effect) string {
+	switch refusal := x.AdmitError; {
+	case refusal == nil && x.ByCaller:
+		return "the action has not begun, and begins only when its producer calls again with the same key"
+	case refusal == nil:
+		return "the effect will not be sent until its producer admits it or submits the same request, with the kind of credentials " +
+			"(key or token) that prepared it"
+	case refusal.Code == wire.EffectContextMismatch:
+		return "repeating this request will not send the effect; use the context flags and the kind of credentials of the first request"
+	case refusal.Code == wire.RunFinished:
+		return "the effect will never be sent, because its run has finished"
+	default:
+		return "the effect will not be sent automatically; " + admissionRemedy(refusal)
+	}
+}
+
+// describeEnd explains the advice for an attempt that is not waiting, and leaves the next step to the remedies.
+func describeEnd(x *wire.Effect) string {
+	var text string
+	switch advice := x.AdviceOrFallback(); {
+	case advice == wire.AdviceAskOperator && x.ByCaller:
+		return "the action may have happened, so do not use another key"
+	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
+		return "the effect may have happened, so do not submit it as a new request"
+	case advice != wire.AdviceRetry && advice != wire.AdviceNewStep:
+		return advice.Meaning()
+	case x.Fate == wire.FateSuperseded:
+		text = "a correction has stopped this request, which is never sent again"
+	case x.Undone:
+		text = "the action no longer stands"
+	case advice == wire.AdviceRetry:
+		text = describeRetryable(x)
+	case x.Replaceable:
+		text = "the attempt has ended without performing the action; fix the cause before you request it again"
+	case x.NotReplaceable == "": // the log's format has no replacements
+		return describeBareAdvice(x)
+	default:
+		text = "the attempt has ended without performing the action"
+	}
+	if x.NotReplaceable != "" && !x.Retryable {
+		text += "; its producer cannot replace it, because " + x.NotReplaceable + "; " + CheckBeforeNewStep
+	}
+	return text
+}
+
+// describeBareAdvice names the flags that carry out the advice, for a ledger that offers no remedy for it.
+func describeBareAdvice(x *wire.Effect) string {
+	const ended = "the step has ended without performing the action; "
+	step := FormatStepFlags(string(x.RunID), OriginalCausalID(x))
+	switch advice := x.AdviceOrFallback(); {
+	case advice == wire.AdviceRetry:
+		return describeRetryable(x) + "; to try again, submit the same request with --retry " + step
+	case advice != wire.AdviceNewStep:
+		return advice.Meaning()
+	case x.Replaceable:
+		return ended + "if you still need it, and have not requested it elsewhere, fix the cause and submit it with --replace " + step
+	case x.NotReplaceable != "":
+		return ended + "the effect cannot be replaced, because " + x.NotReplaceable + "; " + CheckBeforeNewStep
+	}
+	return ended + "if you still need it, fix the cause and submit it with a new --step; do not also retry this step under another task"
+}
+
+func describeRetryable(x *wire.Effect) string {
+	if x.RetryAfterMS == 0 {
+		return "the effect did not happen"
+	}
+	return "the effect did not happen; before a retry, wait " + words.Duration(time.Duration(x.RetryAfterMS)*time.Millisecond) + " as the service requested"
+}
+
+// describeGuardedAdvice returns "" if the usual words apply. Only the agent can send or repeat a guarded call.
+func describeGuardedAdvice(x *wire.Effect) string {
+	switch x.Advice {
+	case wire.AdviceCheckFirst:
+		return "the tool returned an error, and may have changed something; check what happened before the agent repeats the call"
+	case wire.AdviceStop:
+		if x.State == wire.StateRefused {
+			return "the call was not sent, and will not be"
+		}
+	case wire.AdviceRepeat:
+		if x.AdmitError != nil {
+			return "the call has not started; " + admissionRemedy(x.AdmitError) + "; then tell the agent to continue"
+		}
+		return "the call has not started; tell the agent to continue, unless it is still waiting for an earlier call"
+	case wire.AdviceRetry, wire.AdviceNewStep:
+		if x.Outcome == events.OutcomeFailed {
+			return "the call failed; if you still need the action, ask the agent for a corrected call"
+		}
+		return "if you still need the action, ask the agent to call the tool again"
+	}
+	return ""
 }
 
 // FormatStepFlags returns the flags that name a step.
@@ -202,49 +232,6 @@ func OriginalCausalID(x *wire.Effect) string {
 	return strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber))
 }
 
-// PrintEffectHints prints the next-step hints for an effect after the effect has been displayed.
-func (e *Env) PrintEffectHints(x *wire.Effect) {
-	switch advice := x.AdviceOrFallback(); {
-	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
-		e.PrintUnknownEffectHint(x)
-	case advice == wire.AdviceDone && x.LatestAttempt == "", e.JSON && !x.State.Terminal():
-	default:
-		e.Note("  → %s", Sanitize(adviceHint(e.restateBlocker(x))))
-	}
-	if x.NotDone != nil && x.NotDone.BeforeGap {
-		e.Note("warning: the step is %s", words.GapWarning)
-	}
-	if hint := operatorHint(x); hint != "" {
-		e.Note("  → %s", Sanitize(hint))
-	}
-	if !e.JSON && !x.Guarded && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Status != 0 {
-		e.Note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
-	}
-	if !e.JSON && x.Outcome != events.OutcomeSucceeded && x.Evidence != nil && x.Evidence.Source == "caller" {
-		e.Note("  → an operator can read the producer's error, if it reported one: effectd response %s", x.EffectID)
-	}
-}
-
-// operatorHint tells what an operator can do about a step that its producer has left, or returns "".
-func operatorHint(x *wire.Effect) string {
-	id := display.ShellWord(string(x.EffectID))
-	isOverLimit := x.Advice == wire.AdviceRepeat && x.AdmitError != nil && x.AdmitError.Shortfall != nil
-	isZeroed := len(x.Corrections) > 0 && !x.HasCost() && !words.IsFree(x.MaxCost)
-	hasLogFormat6 := x.Replaceable || x.NotReplaceable != ""
-	switch {
-	case x.Guarded, x.LatestAttempt != "", x.Dismissed != nil:
-	case isZeroed && x.Advice == wire.AdviceDone && x.BusinessKey != "":
-		return "the cost is zero, but the business key is still held; if the payment was returned and must be made again, run: effectd correct " +
-			id + " --release-key --source TEXT --reference TEXT"
-	case !hasLogFormat6, x.ByCaller:
-	case isOverLimit:
-		return "once there is room, an operator can also send it: effectd retry " + id
-	case x.Retryable && x.Receipt != nil:
-		return "unless the producer's own expiry has passed, an operator can also send it: effectd retry " + id
-	}
-	return ""
-}
-
 // restateBlocker returns x, or a copy in which the amounts of BlockedBy are formatted for people.
 func (e *Env) restateBlocker(x *wire.Effect) *wire.Effect {
 	if x.BlockedBy == nil {
@@ -253,29 +240,4 @@ func (e *Env) restateBlocker(x *wire.Effect) *wire.Effect {
 	shown := *x
 	shown.BlockedBy = &wire.AdmitError{Code: x.BlockedBy.Code, Message: e.Units().AdmitError(x.BlockedBy)}
 	return &shown
-}
-
-// KeepsKeyAfterCorrection reports whether x or its job failed at a cost, and its corrections have left
-// its business key held.
-func KeepsKeyAfterCorrection(x *wire.Effect) bool {
-	isHeld := len(x.Corrections) > 0 && x.Outcome == events.OutcomeFailed && !words.IsFree(x.Cost)
-	if job := x.Completion; job != nil {
-		isHeld = len(x.Corrections) > 0 && x.Corrections[0].At > job.At && job.Outcome == events.OutcomeFailed && isJobCharged(x)
-	}
-	for _, c := range x.Corrections {
-		isHeld = !c.ReleaseKey && (isHeld || !words.IsFree(c.Cost))
-	}
-	return isHeld && x.BusinessKey != ""
-}
-
-// isJobCharged reports whether anything remained charged for x when its job completed.
-func isJobCharged(x *wire.Effect) bool {
-	for _, amounts := range []events.Amounts{x.Cost, x.Completion.Cost} {
-		for u := range amounts {
-			if x.Cost[u]+x.Completion.Cost[u] > x.Completion.Released[u] {
-				return true
-			}
-		}
-	}
-	return false
 }

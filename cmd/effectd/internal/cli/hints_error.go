@@ -79,8 +79,8 @@ var adviceByCode = map[wire.Code]HintTemplate{
 	wire.LedgerUntrusted: "the node will not write to the log or send effects until the ledger is trusted again; to find " +
 		"the cause and how to fix it, run: effectd doctor",
 	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
-	wire.Paused: "retry the same command after an operator has run effectd resume; to see what is paused, run: " +
-		"effectd ledger status",
+	wire.Paused: "repeat the command after the pause; a resume sends the waiting effects as they are, so correct a wrong one before that, " +
+		"with --replace; to see what is paused, run: effectd ledger status",
 	wire.NotDispatching: "to find out why effects are not being sent, run: effectd ledger status",
 	wire.NoResponse: "a response is stored only if the effect did not succeed or the operation sets \"return_response\"; " +
 		"it is deleted after the \"response_keep\" period; to see the recorded evidence, run: effectd get EFFECT",
@@ -135,9 +135,9 @@ func (p Placeholders) adviceForRefusal(refusal *wire.Error) string {
 	case code == wire.WaitTimeout && x.Permit != nil && x.Permit.State == wire.PermitPendingState:
 		return p.Expand(adviceByCode[wire.PermitRequired])
 	case code == wire.EffectContextMismatch && x.State == wire.StateRefused:
-		return adviceHint(x) + "; to admit an effect, " + p.Expand(adviceByCode[code])
+		return EffectHint(x) + "\n  → to admit an effect, " + p.Expand(adviceByCode[code])
 	case EffectStateCodes[code], IsStoredRefusal(refusal):
-		return adviceHint(x)
+		return EffectHint(x)
 	}
 	return p.Expand(adviceByCode[refusal.Code])
 }
@@ -241,7 +241,7 @@ func AdviceForRequest(r *wire.RequestStatus) string {
 		return "if the action is still needed, publish the request again with the same run and step, never a new step"
 	}
 	if r.Code == wire.BindingMismatch {
-		return "this request had no effect; check the effect that the step already has, and use a new --step only for a different action"
+		return "this request had no effect; if it corrects the step, submit it with --replace; use a new --step only for a different action"
 	}
 	if r.Code == wire.UnknownRun || r.Code == wire.RunCancelled || r.Code == wire.RunFinished {
 		return "this request had no effect, and its run accepts no requests from this user; use another run only for an action that " +

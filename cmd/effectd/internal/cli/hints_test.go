@@ -39,7 +39,7 @@ func TestNewStepHintWarnsAgainstARetry(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []events.Reason{events.ReasonExpired, events.ReasonNotSent, events.ReasonClassified} {
 		x := wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Reason: reason, Advice: wire.AdviceNewStep}
-		if got := adviceHint(&x); !strings.Contains(got, "do not also retry") {
+		if got := EffectHint(&x); !strings.Contains(got, "do not also retry") {
 			t.Errorf("hint after %s = %q, want a warning against a retry", reason, got)
 		}
 	}
@@ -47,10 +47,11 @@ func TestNewStepHintWarnsAgainstARetry(t *testing.T) {
 
 func TestHintDependsOnAttemptOutcome(t *testing.T) {
 	t.Parallel()
+	retry := &wire.StepVerdict{Remedies: []wire.Remedy{{Who: events.RoleProducer, Verb: wire.EffectSubmit, Retry: true}}}
 	for want, x := range map[string]wire.Effect{
 		"--retry --run-id r --step 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
-		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2"},
-		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500},
+		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2", Verdict: retry},
+		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500, Verdict: retry},
 		"effectd get LATER":               {State: wire.StateRefused, LatestAttempt: "LATER"},
 		"may have happened":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
 	} {
@@ -63,13 +64,16 @@ func TestHintDependsOnAttemptOutcome(t *testing.T) {
 	}
 }
 
-func TestCallBeforeGapHasARemedy(t *testing.T) {
+func TestHintNamesOnlyTheCommandsOfTheVerdict(t *testing.T) {
 	t.Parallel()
-	x := wire.Effect{EffectID: "E", ByCaller: true, State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceAskOperator}
-	for why, want := range map[string]bool{"it is older than a gap in the ledger's history": true, "": false} {
-		x.NotReplaceable = why
-		if got := adviceHint(&x); strings.Contains(got, "new key; then run: effectd dismiss E") != want {
-			t.Errorf("hint = %q, want a new key and a dismissal = %v", got, want)
+	x := wire.Effect{EffectID: "E", State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceRetry, Retryable: true, Replaceable: true}
+	for _, x.Verdict = range []*wire.StepVerdict{nil, {Latest: "E"}} {
+		if got := EffectHint(&x); strings.Contains(got, "effectd retry") || strings.Contains(got, "effectd submit") {
+			t.Errorf("hint = %q, want no command", got)
 		}
+	}
+	x.ByCaller, x.Verdict.Remedies = true, []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectRetry, Replace: true}}
+	if got, want := EffectHint(&x), FreesKey+": effectd retry E --replace"; !strings.Contains(got, want) {
+		t.Errorf("hint = %q, want it to contain %q", got, want)
 	}
 }

@@ -45,7 +45,7 @@ func TestRetryAndDismissActOnWhatTheyShowed(t *testing.T) {
 	b.do("retry", "-o", "pay").want(t, 1).wantStderr(t, "1 step for USD 50.00", "nothing was changed")
 
 	var newer string
-	b.confirmAfter(func() { newer = b.pay("c", "C", http.StatusTooManyRequests) }, "retry", "-o", "pay").want(t, 0).wantStdout(t, declined, "only the producer")
+	b.confirmAfter(func() { newer = b.pay("c", "C", http.StatusTooManyRequests) }, "retry", "-o", "pay").want(t, 0).wantStdout(t, declined, "retry --replace")
 	b.awaitSuccess("b")
 	b.do("retry", throttled, "--yes").want(t, 0).wantStderr(t, "no new one was made")
 	b.do("history", "--run-id", "r", "--step", "b").wantStdout(t, "retried by main/operator")

@@ -110,7 +110,7 @@ func TestHintsNameKeyOfCorrectedJob(t *testing.T) {
 	b := openBooks(t, uniqueInvoice, "")
 	charged, free := b.pay("a1", "a", 202), b.pay("b1", "b", 202)
 	b.do(withEvidence("1", "settle", charged, "--outcome", "failed")...).want(t, 0)
-	b.do(withEvidence("2", "correct", charged, "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "must release its business key")
+	b.do(withEvidence("2", "correct", charged, "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "until an operator releases it", "--release-key")
 	b.do(payArgs("a2", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
 	b.notify(free, "returned", "", "recorded")
 	if r := b.do(withEvidence("3", "correct", free, "--cost", "usd_cents=0")...).want(t, 0); strings.Contains(r.err, "--release-key") {

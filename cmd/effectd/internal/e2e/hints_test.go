@@ -182,7 +182,7 @@ forbid (principal, action == Action::"commit", resource);`
 	id := string(decodeJSON[wire.Effect](t, submit("none").want(t, 0)).EffectID)
 
 	do("task", "amend", "root", "--limit", "usd_cents=10/day").want(t, 0)
-	do("approve", id, "--yes").want(t, 0).wantStderr(t, "root --limit usd_cents=N/day", "must then repeat the request with --run-id r --step s")
+	do("approve", id, "--yes").want(t, 0).wantStderr(t, "root --limit usd_cents=N/day", "its producer can submit the same request: effectd submit --run-id r --step s")
 	do("task", "amend", "root", "--remove-limit", "usd_cents/day", "-b", "usd_cents=10").want(t, 0)
 	submit("terminal").want(t, 1).wantStderr(t, "root --budget")
 	do("get", id).want(t, 0).wantStderr(t, "root --budget usd_cents=N")
@@ -212,7 +212,7 @@ func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 		return do(append([]string{"correct", "--run-id", "first", "--step", "first", "--source", "bank", "--reference", "statement", "--yes"}, args...)...)
 	}
 	correct("--release-key").want(t, 1).wantStderr(t, "only at a cost of zero")
-	correct("--cost", "usd_cents=0").want(t, 0).wantStderr(t, "must release its business key")
+	correct("--cost", "usd_cents=0").want(t, 0).wantStderr(t, "until an operator releases it", "--release-key")
 	do(buildSubmitArgsForStep("early", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
 	correct("--release-key").want(t, 0)
 	do(buildSubmitArgsForStep("second", "a")...).want(t, 1).wantStderr(t, "stored refusal", "held its business key at the time")

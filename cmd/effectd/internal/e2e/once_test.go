@@ -140,7 +140,7 @@ func TestOperatorIsToldOnlyWhatWorksForACall(t *testing.T) {
 			t.Errorf("%v printed:\n%s\nwant another call as the only remedy", args, text)
 		}
 	}
-	b.do(withEvidence("returned", "correct", perform(events.OutcomeSucceeded), "--release-key", "--yes")...).wantStderr(t, "has no business key")
+	b.do(withEvidence("returned", "correct", perform(events.OutcomeSucceeded), "--release-key", "--yes")...).wantStderr(t, "call the function again")
 	running := post(wire.EffectBegin, wire.BeginRequest{Operation: "own", Key: "k", Payload: events.Raw("{}"), Claim: string(events.DigestOf("k")), TaskID: "shop"})
 	b.do("get", string(running.EffectID)).want(t, 0).wantStdout(t, "deadline").wantStderr(t, "becomes unknown", "--outcome OUTCOME")
 	unknown := perform(wire.FinishUnknown)

@@ -38,14 +38,12 @@ func TestSubmitReplaceCorrectsStepInPlace(t *testing.T) {
 	b.submitAmount("a", "A", 5000, "--replace").want(t, 1).wantStderr(t, "out of date")
 	byStep("response").want(t, 0).wantStdout(t, second)
 	third := b.pay("a", "A", http.StatusCreated, "--replaces", second)
-	b.submitAmount("a", "A", 700, "--replace").want(t, 1).wantStderr(t, "the action has happened")
+	b.submitAmount("a", "A", 700, "--replace").want(t, 1).wantStderr(t, "performed with its old values")
 	if got := b.requests.Load(); got != 3 {
 		t.Errorf("the service received %d requests, want 3", got)
 	}
 
-	if line, _, _ := strings.Cut(byStep("get").want(t, 0).out, "\n"); !strings.Contains(line, third) {
-		t.Errorf("get begins with %q, want the latest attempt %s", line, third)
-	}
+	byStep("get").want(t, 0).wantFate(t, "done, but its correction came too late; this is the latest of 3 attempts").wantStdout(t, third)
 	if got := decodeJSON[wire.Effect](t, byStep("get", "--json")).EffectID; string(got) != first {
 		t.Errorf("get --json returned %s, want the first attempt %s", got, first)
 	}

@@ -164,3 +164,14 @@ func (i invocation) runOnTerminalWithStderr(t *testing.T, columns uint16, input 
 	out, _ := io.ReadAll(terminal) // the read fails once the command closes its end of the terminal
 	return cmdResult{code: <-code, out: string(out)}
 }
+
+func TestPolicyApplyAsksBeforeItEndsAcceptedWork(t *testing.T) {
+	t.Parallel()
+	k := openScriptedBank(t, "concurrency: 1\n")
+	_, release := k.requestAndHold("first", 1)
+	k.request("a", 600)
+	editFile(t, k.dir+"/policy.cedar", func(text string) string { return text + forbidLargePayments })
+	invocation{}.runOnTerminal(t, 200, "n\n", "policy", "apply", "--data", k.dir).want(t, 1).wantStdout(t, "1 step for USD 6.00", "Apply the policy?", "undo the edit")
+	release()
+	k.awaitSuccess("a")
+}

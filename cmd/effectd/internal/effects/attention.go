@@ -70,6 +70,9 @@ func describeItem(p *cli.Page, item wire.AttentionItem) string {
 	if len(item.Amounts) > 0 {
 		text += ", " + p.Cost(item.Amounts)
 	}
+	if len(item.Corrected) > 0 {
+		text += ", corrected to " + p.Cost(item.Corrected)
+	}
 	return text
 }
 
@@ -109,7 +112,8 @@ func isKnownCause(cause wire.AttentionCause) bool {
 		wire.AttentionCharged, wire.AttentionReturned, wire.AttentionUnfinished, wire.AttentionRejected, wire.AttentionNotRetried,
 		wire.AttentionRetrying, wire.AttentionNotAdmitted, wire.AttentionExpiring, wire.AttentionStalled}
 	reasons := []events.Reason{wire.NotDoneFailed, wire.NotDoneKeyReleased, events.ReasonCredentialChanged, events.ReasonContextMismatch,
-		events.ReasonKeyOutdated, events.ReasonNotSent, events.ReasonUnsendable, events.ReasonHistoryMissing}
+		events.ReasonKeyOutdated, events.ReasonNotSent, events.ReasonUnsendable, events.ReasonHistoryMissing, events.ReasonSuperseded,
+		events.ReasonTokenRemoved}
 	holds := []wire.HeldBy{wire.HeldByRetryAfter, wire.HeldByUnreachable, wire.HeldByFailing, wire.HeldByCredential}
 	return slices.Contains(named, cause) || slices.Contains(reasons, events.Reason(cause)) || slices.Contains(holds, wire.HeldBy(cause)) ||
 		wire.Codes()[wire.Code(cause)] != 0

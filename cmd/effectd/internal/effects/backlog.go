@@ -55,16 +55,26 @@ type backlogStep struct {
 	cost      events.Amounts
 	reviewed  events.Position
 	hasKey    bool
-	hasEnded  bool
 	isDone    bool
 	// isRequested is set if the operator named the step, or agreed to it.
 	isRequested bool
 	dismissal   *wire.Dismissal
+
+	task            events.TaskID
+	verdict         *wire.StepVerdict // nil if the step is routine, or the node is older than 0.7.0
+	hasFate, isCall bool
+	remark          string // about the result
 }
 
 func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
 	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: cli.OriginalCausalID(x), operation: x.Operation, concern: concernOf(x),
-		cost: x.MaxCost, hasEnded: x.State.Terminal(), reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, hasKey: x.BusinessKey != ""}
+		cost: x.MaxCost, reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, hasKey: x.BusinessKey != "",
+		task: x.TaskID, verdict: x.Verdict, hasFate: x.Fate != "", isCall: x.ByCaller}
+}
+
+// namesEarlierAttempt reports whether the operator has named an attempt that has a later one.
+func (s *backlogStep) namesEarlierAttempt() bool {
+	return s.isRequested && s.verdict != nil && s.verdict.Latest != s.EffectID
 }
 
 // skip leaves the step out, unless `why` is empty.

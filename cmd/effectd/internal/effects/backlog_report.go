@@ -38,7 +38,7 @@ func (b backlog) printSkipped(e *cli.Env, p *cli.Page, label string) {
 }
 
 // confirm shows what a command would do with the backlog, and asks.
-func (b backlog) confirm(e *cli.Env, yes bool, question, consequence string) error {
+func (b backlog) confirm(e *cli.Env, yes bool, question string, printConsequences func(*cli.Page)) error {
 	open := b.open()
 	if len(open) == 0 {
 		return nil
@@ -54,7 +54,7 @@ func (b backlog) confirm(e *cli.Env, yes bool, question, consequence string) err
 				p.Field("warning", fmt.Sprintf("%s was dismissed by %s: %s", s.EffectID, d.By, d.Reason))
 			}
 		}
-		p.Field("note", consequence)
+		printConsequences(p)
 		if !yes { // the result names them too
 			b.printSkipped(e, p, "skips")
 		}

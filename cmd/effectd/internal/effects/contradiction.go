@@ -31,6 +31,8 @@ func printLaterEvidence(p *cli.Page, x *wire.Effect, now time.Time) {
 		}
 		if c.ReleaseKey && x.BusinessKey != "" {
 			text += ", business key released"
+		} else if c.ReleaseKey && x.Undone {
+			text += ", key released"
 		}
 		p.Field("correction "+strconv.Itoa(c.Number), text+"; "+words.Evidence(&c.Evidence)+", "+cli.FormatTime(c.At, now))
 	}
@@ -51,23 +53,20 @@ func describeContradiction(p *cli.Page, c *events.Contradicted) string {
 	return text + "; " + words.Evidence(&c.Evidence)
 }
 
-// printAlarmHints prints how an operator closes the effect's open alarms.
+// printAlarmHints explains the effect's open alarms. The remedies that close them must follow.
 func printAlarmHints(e *cli.Env, x *wire.Effect) {
 	id := display.ShellWord(string(x.EffectID))
 	switch {
 	case e.JSON:
 	case x.ContradictionsOpen > 0:
-		e.Note("  → later evidence contradicts this effect; an operator can check the service's records, and then correct the cost with "+
-			"effectd correct %s --cost UNIT=N --source TEXT --reference TEXT; or, if the cost is right, close the alarm: effectd acknowledge %[1]s --reason TEXT", id)
-		if x.BusinessKey != "" {
-			e.Note("  → if the action was undone, such as a returned payment, correct the cost to 0 and add --release-key, so that it can be requested again")
-		}
+		e.Note("  → later evidence contradicts this effect; an operator must check the service's records; then effectd correct " +
+			"changes the cost, and effectd acknowledge keeps it")
+		e.Note("  → if the action was undone, such as a returned payment, correct the cost to 0 and add --release-key, so that it can be requested again")
 		if same := cmp.Or(x.BusinessKey, x.Resource); same != "" {
 			e.Note("  → another step may have performed the same action; to check, run: effectd list --search %s", cli.Sanitize(display.ShellWord(same)))
 		}
 	case x.Unapplied != nil:
-		e.Note("  → the recorded outcome may be wrong; an operator can check the service's records, and then clear the warning: "+
-			"effectd acknowledge %s --reason TEXT", id)
+		e.Note("  → the recorded outcome may be wrong; an operator must check the service's records, and then acknowledge the warning")
 	case x.LateJob:
 		e.Note("  → the job can still perform the action; if its result does not arrive, an operator can check that it has finished, "+
 			"and record that: effectd correct %s --job-finished --source TEXT --reference TEXT", id)
@@ -81,14 +80,29 @@ func printCurrentCost(e *cli.Env, id events.EffectID) {
 		return
 	}
 	x, err := e.Ledger.Get(e.Ctx, wire.GetRequest{EffectID: id})
-	if err != nil || len(x.Contradicted)+len(x.Corrections) == 0 && x.Completion == nil && x.Unapplied == nil {
+	if err != nil {
 		return // the view itself is complete, so a failed lookup does not fail the command
+	}
+	printLaterState(e, &x)
+	if hasLaterEvidence(&x) {
+		e.PrintRemedies(&x)
+	}
+}
+
+func hasLaterEvidence(x *wire.Effect) bool {
+	return len(x.Contradicted)+len(x.Corrections) > 0 || x.Completion != nil || x.Unapplied != nil
+}
+
+// printLaterState is [printCurrentCost] without the remedies.
+func printLaterState(e *cli.Env, x *wire.Effect) {
+	if !hasLaterEvidence(x) {
+		return
 	}
 	e.PrintPage(func(p *cli.Page) {
 		p.Line("")
-		p.Field("state now", words.State(&x))
-		p.Field("cost now", p.Amounts(words.Charged(&x)))
-		printLaterEvidence(p, &x, e.Now())
+		p.Field("state now", words.State(x))
+		p.Field("cost now", p.Amounts(words.Charged(x)))
+		printLaterEvidence(p, x, e.Now())
 	})
-	printAlarmHints(e, &x)
+	printAlarmHints(e, x)
 }

@@ -24,7 +24,7 @@ type CorrectCmd struct {
 	cli.Target
 	cli.EffectRef
 	Cost        cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost. Money can be written in its currency, as in USD=12.50."`
-	ReleaseKey  bool            `help:"Release the effect's business key, so that the action can be requested again. Requires a cost of zero."`
+	ReleaseKey  bool            `help:"Record that the action does not stand, so that its step, or its key of once, can be requested again. Also releases a business key. Requires a cost of zero."`
 	JobFinished bool            `help:"State that a job that the service reported after the settlement has finished. Use this only if its result does not arrive, and you have checked the service's records."`
 	Source      string          `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
 	Reference   string          `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
@@ -76,8 +76,9 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 		}
 		delete(r.Cost, aggregate.UnitEffects)
 	}
-	if c.ReleaseKey && x.BusinessKey == "" && x.Operation != "" {
-		e.Note("warning: the effect has no business key (\"unique\" in the operation file) for --release-key to release")
+	isKeyless := x.BusinessKey == "" && x.Operation != ""
+	if c.ReleaseKey && isKeyless && status.Format < 7 {
+		e.Note("warning: before log format 7, --release-key needs a business key (\"unique\" in the operation file), and the effect has none")
 	}
 	var refusal *wire.Error
 	if x.Repeat, refusal = words.CheckCorrection(&x, r); refusal != nil {
@@ -151,6 +152,9 @@ func printCorrection(p *cli.Page, s *policy.Correction, x *wire.Effect, r wire.C
 	}
 	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)
+	if r.ReleaseKey && x.BusinessKey == "" {
+		p.Field("releases", "you state that the action does not stand; if its step is requested again, the action is performed again")
+	}
 	for i := len(x.Contradicted) - x.ContradictionsOpen; i < len(x.Contradicted); i++ {
 		p.Field("closes", describeContradiction(p, &x.Contradicted[i]))
 	}

@@ -48,7 +48,10 @@ func (c *DismissCmd) Run(e *cli.Env) error {
 		for _, s := range b {
 			s.skip(s.concern.NoDismissal)
 		}
-		if err := b.confirm(e, c.Yes, "Dismiss them?", "they are no longer reported, but this does not stop their producers"); err != nil {
+		if err := b.confirm(e, c.Yes, "Dismiss them?", func(p *cli.Page) {
+			p.Field("note", "they are no longer reported, but their producers or an operator can still continue them")
+			p.Field("warning", "work that was done by hand needs effectd revoke, which closes its step permanently")
+		}); err != nil {
 			return err
 		}
 		return b.report(e, "dismissed", b.apply(e, backlogConcurrency, func(s *backlogStep) error {

@@ -18,8 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Print shows an effect's request, state and evidence.
+// Print shows the fate of an effect's step, and the effect's request, state and evidence.
 func Print(p *cli.Page, x *wire.Effect, now time.Time) {
+	printFate(p, x)
 	if x.Request != nil {
 		p.Field("newest request", describeNewestRequest(x)+"; an earlier request created this effect")
 	}
@@ -64,6 +65,28 @@ func Print(p *cli.Page, x *wire.Effect, now time.Time) {
 	if x.Repeat {
 		p.Field("repeat", "yes; this was a repeated request, so nothing new was created")
 	}
+}
+
+// printFate shows what became of the step of x. A node before 0.7.0 does not report that.
+func printFate(p *cli.Page, x *wire.Effect) {
+	p.Field("fate", words.Fate(x))
+	p.Field("superseded", describeSuperseded(p, x))
+}
+
+// describeSuperseded formats both amounts of a step that a correction has stopped, or returns "".
+func describeSuperseded(p *cli.Page, x *wire.Effect) string {
+	if x.Verdict == nil || x.Verdict.Superseded == nil {
+		return ""
+	}
+	return describeAmounts(p, x.Verdict.Superseded.Requested, x.Verdict.Superseded.Corrected)
+}
+
+// describeAmounts formats the amounts of a request, and those of its correction if there are any.
+func describeAmounts(p *cli.Page, requested, corrected events.Amounts) string {
+	if len(corrected) == 0 {
+		return p.Amounts(requested)
+	}
+	return p.Cost(requested) + ", corrected to " + p.Cost(corrected)
 }
 
 // printRetryInfo prints an effect's retry information: its retry number, the latest attempt of the

@@ -3,6 +3,7 @@ package effects
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -49,7 +50,7 @@ func (c *GetCmd) Run(e *cli.Env) error {
 		}
 		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
 		err = showEffect(e, &x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
-		if x.Retryable && !x.Guarded && !x.ByCaller { // the ledger does not record whether a request came from the queue
+		if slices.ContainsFunc(cli.Remedies(&x), func(r wire.Remedy) bool { return r.Retry }) { // the ledger does not record whether a request came from the queue
 			e.Note("  → with --queue, use --retry-of %s instead of --retry", cli.Sanitize(display.ShellWord(string(x.EffectID))))
 		}
 		return err
@@ -75,12 +76,11 @@ func printFirstAttempt(e *cli.Env, x *wire.Effect) {
 // The hint and the exit code describe that request.
 func (c *GetCmd) showEarlierEffect(e *cli.Env, x *wire.Effect) error {
 	e.Show(x, func(p *cli.Page) { Print(p, x, e.Now()) })
-	next := cli.AdviceForRequest(x.Request)
-	if x.Replaceable && x.Request.Code == wire.BindingMismatch {
-		next = "this request had no effect; if it corrects the step, submit it with --replace"
-	}
-	e.Note("  → the step's newest request %s; %s", cli.Sanitize(describeNewestRequest(x)), next)
+	e.Note("  → the step's newest request %s; %s", cli.Sanitize(describeNewestRequest(x)), cli.AdviceForRequest(x.Request))
 	printAlarmHints(e, x)
+	if x.Verdict != nil && x.Verdict.Attention != "" { // otherwise they would continue a request that the producer has given up
+		e.PrintRemedies(x)
+	}
 	switch waits := c.Wait != wire.WaitNone; {
 	case waits && x.Request.State == wire.RequestDenied:
 		return cli.ExitRefused

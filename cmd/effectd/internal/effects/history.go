@@ -30,17 +30,7 @@ func (c *HistoryCmd) Run(e *cli.Env) error {
 		if err != nil {
 			return err
 		}
-		for i, id := range attempts {
-			pages, err := connect.History(ctx, l, id)
-			if err != nil {
-				return err
-			}
-			printAttemptHeading(e, attempts, i)
-			if err := printHistory(e, pages); err != nil {
-				return err
-			}
-		}
-		return nil
+		return c.printAttempts(e, attempts, func(id events.EffectID) ([]wire.History, error) { return connect.History(ctx, l, id) })
 	})
 	if errors.Is(err, connect.ErrNotRunning) {
 		return c.runOffline(e)
@@ -72,33 +62,7 @@ func printHistory(e *cli.Env, pages []wire.History) error {
 		return err
 	}
 	e.PrintPage(func(p *cli.Page) { PrintTimeline(p, steps) })
-	if len(steps) > 0 {
-		printCurrentCost(e, steps[0].Event.EffectID)
-	}
-	if id := unresolvedEffectID(steps); id != "" {
-		x := wire.Effect{EffectID: id}
-		if e.Ledger != nil { // Fetch the effect, because the hint depends on its contract.
-			if current, err := e.Ledger.Get(e.Ctx, wire.GetRequest{EffectID: id}); err == nil {
-				x = current
-			}
-		}
-		e.PrintUnknownEffectHint(&x)
-	}
 	return nil
-}
-
-// unresolvedEffectID returns the effect's ID if, after the last event in the timeline, its outcome
-// is still unknown and has not been acknowledged. Otherwise it returns "".
-func unresolvedEffectID(steps []TimelineEvent) (id events.EffectID) {
-	for _, s := range steps {
-		switch s.Event.Type {
-		case events.TypeUnknown:
-			id = s.Event.EffectID
-		case events.TypeSettled, events.TypeAcknowledged:
-			id = ""
-		}
-	}
-	return id
 }
 
 // runOffline reads the history from the log of a stopped node.
@@ -134,11 +98,10 @@ func (c *HistoryCmd) runOffline(e *cli.Env) error {
 	if len(items) == 0 && damage == nil {
 		return wire.NoSuchEffect()
 	}
-	for i, id := range attempts {
-		printAttemptHeading(e, attempts, i)
-		if err := printHistory(e, []wire.History{{Items: items[id], Position: at}}); err != nil {
-			return err
-		}
+	if err := c.printAttempts(e, attempts, func(id events.EffectID) ([]wire.History, error) {
+		return []wire.History{{Items: items[id], Position: at}}, nil
+	}); err != nil {
+		return err
 	}
 	return e.ReportDamage(damage)
 }

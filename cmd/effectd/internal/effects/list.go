@@ -117,7 +117,7 @@ type listedPage struct {
 // print prints the pages that the flags select, and reports whether the whole list is empty.
 func (c *ListCmd) print(e *cli.Env, read func(cursor string) (listedPage, error)) (isEmpty bool, _ error) {
 	isEmpty = c.Cursor == ""
-	printTable, notes := view.PrintEffectTable, &notDoneNotes{}
+	printTable, notes := view.PrintEffectTable, &stepsFooter{keyless: map[string]bool{}}
 	if c.selectsNotDone() || c.selectsAttention() {
 		printTable = printNotDoneTable
 		defer func() {

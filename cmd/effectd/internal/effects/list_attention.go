@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -17,9 +18,14 @@ func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time) {
 	p.Row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
 	for i := range items {
 		x := &items[i]
-		p.Row(string(x.EffectID), string(concernOf(x).Cause), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
-			p.Amounts(x.MaxCost), string(x.Advice), view.FormatAge(x.CreatedAt, now))
+		p.Row(string(x.EffectID), string(concernOf(x).Cause)+view.MarkEarlierAttempt(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
+			describeRequest(p, x), string(x.Advice), view.FormatAge(x.CreatedAt, now))
 	}
+}
+
+// describeRequest formats the amount that x requested, and that of the correction that has stopped it.
+func describeRequest(p *cli.Page, x *wire.Effect) string {
+	return cmp.Or(describeSuperseded(p, x), p.Amounts(x.MaxCost))
 }
 
 func concernOf(x *wire.Effect) wire.Concern {

@@ -24,7 +24,7 @@ func printNotDoneTable(p *cli.Page, items []wire.Effect, now time.Time) {
 	for i := range items {
 		x := &items[i]
 		p.Row(string(x.EffectID), describeNotDone(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
-			p.Amounts(x.MaxCost), string(x.Advice), view.FormatAge(x.CreatedAt, now), nextActionFor(x))
+			describeRequest(p, x), string(x.Advice), view.FormatAge(x.CreatedAt, now), abbreviateFirstRemedy(x))
 		totals.add(x.MaxCost, x.CreatedAt)
 	}
 	p.Line("total: " + describeRequested(p, totals))
@@ -34,17 +34,17 @@ func describeRequested(p *cli.Page, t batchTotals) string {
 	return strings.TrimSuffix(words.Count(t.count, "step", "steps")+", "+p.Amounts(t.sum), ", ")
 }
 
-// nextActionFor abbreviates the hint that applies to a step that is not done.
-func nextActionFor(x *wire.Effect) string {
+// abbreviateFirstRemedy returns the command and the flags of the recommended remedy, without placeholders.
+func abbreviateFirstRemedy(x *wire.Effect) string {
+	remedies := cli.Remedies(x)
 	switch {
-	case x.ByCaller && x.Replaceable:
+	case len(remedies) == 0:
+		return "get"
+	case remedies[0].Verb == wire.EffectBegin:
 		return "call again"
-	case x.Retryable:
-		return "retry"
-	case x.Replaceable:
-		return "submit --replace"
 	}
-	return "get"
+	command, _, _ := strings.Cut(words.RemedyCommand(remedies[0], "EFFECT"), " --source")
+	return strings.NewReplacer("effectd ", "", " EFFECT", "", " --reason TEXT", "").Replace(command)
 }
 
 // describeNotDone describes why the step of x is not done, or returns "".
@@ -64,26 +64,28 @@ func describeNotDone(x *wire.Effect) string {
 	return words.NotDone(x)
 }
 
-// notDoneNotes gathers what the reader of a list of steps that are not done must know.
-type notDoneNotes struct {
-	keyless                                map[string]bool // the operations of the steps without a business key
-	hasRetryable, hasCollected, hasDropped bool
-	hasAny, hasReplaceable, hasObstacle    bool
-	hasCall                                bool
-	totals                                 batchTotals
-	pages                                  int
-	beforeGap                              int
+// A stepsFooter gathers what follows a list of steps that are not done or need attention.
+type stepsFooter struct {
+	keyless      map[string]bool // the operations of the steps without a business key
+	remedies     []string        // of all steps, each in words once
+	totals       batchTotals
+	pages        int
+	beforeGap    int
+	hasCollected bool
 }
 
-func (n *notDoneNotes) add(items []wire.Effect) {
+func (n *stepsFooter) add(items []wire.Effect) {
 	n.pages += min(len(items), 1)
-	for _, x := range items {
+	for i := range items {
+		x := &items[i]
 		n.totals.add(x.MaxCost, x.CreatedAt)
+		for _, r := range cli.Remedies(x) {
+			if text := cli.DescribeListedRemedy(x, r); !slices.Contains(n.remedies, text) {
+				n.remedies = append(n.remedies, text)
+			}
+		}
 		if x.NotDone == nil {
 			continue
-		}
-		if n.keyless == nil {
-			n.keyless = map[string]bool{}
 		}
 		if x.BusinessKey == "" && !x.ByCaller {
 			n.keyless[string(x.Operation)] = true
@@ -91,17 +93,13 @@ func (n *notDoneNotes) add(items []wire.Effect) {
 		if x.NotDone.BeforeGap {
 			n.beforeGap++
 		}
-		if x.ByCaller && x.Replaceable {
-			n.hasAny, n.hasCall = true, true
-			continue
+		if x.NotDone.Collected && !x.Replaceable {
+			n.hasCollected = true
 		}
-		n.hasAny, n.hasRetryable = true, n.hasRetryable || x.Retryable
-		n.hasReplaceable, n.hasObstacle = n.hasReplaceable || x.Replaceable, n.hasObstacle || x.NotReplaceable != ""
-		n.hasCollected, n.hasDropped = n.hasCollected || x.NotDone.Collected, n.hasDropped || x.NotDone.Dropped
 	}
 }
 
-func (n *notDoneNotes) printWarnings(e *cli.Env) {
+func (n *stepsFooter) printWarnings(e *cli.Env) {
 	if n.beforeGap > 0 {
 		e.Note("warning: %s %s", words.Count(n.beforeGap, "step is", "steps are"), words.GapWarning)
 	}
@@ -111,32 +109,18 @@ func (n *notDoneNotes) printWarnings(e *cli.Env) {
 	}
 }
 
-func (n *notDoneNotes) printHints(e *cli.Env) {
+func (n *stepsFooter) printHints(e *cli.Env) {
 	if n.pages > 1 {
 		e.NotePage(func(p *cli.Page) { p.Line("total of all pages: " + describeRequested(p, n.totals)) })
 	}
-	if n.hasRetryable {
-		e.Note("  → where the advice is retry, an operator can run effectd retry EFFECT; or the producer can submit the same request with the same --run-id and --step, and with --retry (or --queue --retry-of EFFECT)")
-	}
-	if n.hasReplaceable {
-		e.Note("  → once the cause is fixed, the producer can submit the request or its file with the same --run-id and step, and with --replace")
-	}
-	if n.hasCall {
-		e.Note("  → a step that its producer performs with once gets another attempt when the program calls again with the same key")
-	}
-	if n.hasObstacle {
-		e.Note("  → some steps cannot be replaced, and their details give the reason")
+	for _, text := range n.remedies {
+		e.Note("  → %s", cli.Sanitize(text))
 	}
 	if n.hasCollected {
 		e.Note("  → a collected step cannot be retried or replaced, and its advice is stop; %s", cli.CheckBeforeNewStep)
 	}
-	if n.hasAny {
-		e.Note("  → to see a step's details and what to do next, run: effectd get EFFECT")
-	}
-	if n.hasCall { // revoking would block its key permanently
-		e.Note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT")
-	} else if n.hasDropped {
-		e.Note("  → an operator can give up a step with effectd dismiss EFFECT --reason TEXT; to end every dropped step permanently, run: effectd revoke --dropped")
+	if n.totals.count > 0 {
+		e.Note("  → to see a step's details and which commands apply to it, run: effectd get EFFECT")
 	}
 }
 

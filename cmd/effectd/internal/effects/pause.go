@@ -2,12 +2,16 @@ package effects
 
 import (
 	"context"
+	"errors"
+	"sync"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -74,7 +78,12 @@ type PauseCmd struct {
 
 // Run implements the command.
 func (c *PauseCmd) Run(e *cli.Env) error {
-	return c.sendPauseRequest(e, &c.Target, (*client.Client).Pause, c.Reason, "paused", "already paused")
+	err := c.sendPauseRequest(e, &c.Target, (*client.Client).Pause, c.Reason, "paused", "already paused")
+	if err == nil && !e.JSON {
+		e.Note("note: a resume sends the waiting effects as they are; before that, their producers can correct them with --replace, " +
+			"and an operator can revoke them")
+	}
+	return err
 }
 
 // ResumeCmd lifts the pause that was created with the same selector flags.
@@ -86,5 +95,29 @@ type ResumeCmd struct {
 
 // Run implements the command.
 func (c *ResumeCmd) Run(e *cli.Env) error {
-	return c.sendPauseRequest(e, &c.Target, (*client.Client).Resume, c.Reason, "resumed", "no pause to lift")
+	resume := func(l *client.Client, ctx context.Context, r wire.PauseRequest) (wire.PauseReply, error) {
+		return ResumeAfterQueue(ctx, l.Resume, r, func() { e.Note("waiting for the node to read the corrections in the request queue") })
+	}
+	return c.sendPauseRequest(e, &c.Target, resume, c.Reason, "resumed", "no pause to lift")
+}
+
+// resumePatience is how long `resume` lets the node read the request queue.
+const resumePatience = 5 * time.Minute
+
+// ResumeAfterQueue repeats a resume while the node is still reading the request queue. Each request
+// continues where the last one ended. It calls onWait before the first repeat.
+func ResumeAfterQueue(ctx context.Context, resume func(context.Context, wire.PauseRequest) (wire.PauseReply, error), r wire.PauseRequest, onWait func()) (wire.PauseReply, error) {
+	waiting, cancel := context.WithTimeout(ctx, resumePatience)
+	defer cancel()
+	for announce := sync.OnceFunc(onWait); ; {
+		reply, err := resume(ctx, r)
+		refusal, isRefusal := errors.AsType[*wire.Error](err)
+		if !isRefusal || refusal.Code != wire.LedgerUnavailable || refusal.RetryAfterMS == 0 {
+			return reply, err
+		}
+		announce()
+		if !wait.For(waiting, time.Duration(refusal.RetryAfterMS)*time.Millisecond) {
+			return reply, clierr.Hint(err, "run the same command again, which continues where the node stopped reading")
+		}
+	}
 }

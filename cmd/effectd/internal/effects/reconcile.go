@@ -55,8 +55,7 @@ func (c *ReconcileCmd) Run(e *cli.Env) error {
 		x, err := l.Reconcile(ctx, c.newRequest(id))
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
-			hint := e.LookUpRecoveryOptions(*refusal.Effect).Hint() + "; or accept the risk: effectd acknowledge EFFECT --reason TEXT"
-			return clierr.Hint(err, "%s", e.CollectPlaceholders(refusal.Effect).Expand(hint))
+			return clierr.Hint(err, "%s", cli.EffectHint(refusal.Effect))
 		}
 		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), true)
 	})
@@ -140,7 +139,7 @@ func (c *ReconcileCmd) printHintForUnknownEffects(e *cli.Env, items []reconcileR
 	}
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
 		"effectd settle EFFECT"
-	if events.Method(c.Method) == events.MethodQuery && e.LookUpRecoveryOptions(remaining...).Resubmit {
+	if events.Method(c.Method) == events.MethodQuery && cli.CanReconcile(events.MethodResubmitSameKey, remaining) {
 		text += "; or resend the request with the same key, if the contract allows it: effectd reconcile EFFECT --method " +
 			"resubmit_same_key"
 	}

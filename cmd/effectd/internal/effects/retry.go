@@ -1,12 +1,13 @@
 package effects
 
 import (
+	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -16,6 +17,8 @@ import (
 type RetryCmd struct {
 	cli.Target
 	backlogFlags
+	Replace bool   `help:"Request each step again with the same payload, under the operation's newest version if it fits. Also applies to a waiting, declined or returned step."`
+	ToTask  string `name:"to-task" placeholder:"ID" help:"With --replace: charge the new attempts to this task, which their producer must hold."`
 }
 
 // maxOrderedRetries is the largest backlog that is retried one step at a time. In a larger one, only the
@@ -23,54 +26,108 @@ type RetryCmd struct {
 const maxOrderedRetries = 1000
 
 // Validate is called by kong.
-func (c *RetryCmd) Validate() error { return c.validate() }
+func (c *RetryCmd) Validate() error {
+	if c.ToTask != "" && !c.Replace {
+		return clierr.Usage("--to-task requires --replace", "")
+	}
+	return c.validate()
+}
 
 // Run implements the command.
 func (c *RetryCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		r := c.buildRequest()
-		r.ForRetry = true
-		b, err := c.load(e, l, r)
+		b, err := c.selectSteps(e, l)
 		if err != nil {
 			return err
 		}
-		for _, s := range b {
-			s.skip(s.concern.NoRetry)
-		}
-		consequence := "each is sent as its producer requested it, with the current credential"
-		if slices.ContainsFunc(b.open(), func(s *backlogStep) bool { return !s.hasKey }) {
-			consequence += "; without a business key, " + words.KeylessWarning
-		}
-		if err := b.confirm(e, c.Yes, "Retry them?", consequence); err != nil {
+		if err := b.confirm(e, c.Yes, "Retry them?", func(p *cli.Page) { c.printConsequences(p, b.open()) }); err != nil {
 			return err
 		}
 		width := 1
 		if len(b.open()) > maxOrderedRetries {
 			width = backlogConcurrency
 		}
-		var pending, repeats atomic.Int64
-		err = b.apply(e, width, func(s *backlogStep) error {
-			x, err := client.Call[wire.RetryRequest, wire.Effect](ctx, l, wire.EffectRetry, wire.RetryRequest{EffectID: s.EffectID})
-			if err != nil {
-				return err
+		err = b.report(e, "retried", b.apply(e, width, func(s *backlogStep) error { return c.retry(ctx, l, s) }))
+		b.done().eachGroup(func(s *backlogStep) string { return s.remark }, func(remark string, group backlog) {
+			if remark != "" {
+				e.Note("note: %s: %s", words.Count(len(group), "step", "steps"), cli.Sanitize(remark))
 			}
-			if refusal := words.CheckRetried(&x); refusal != nil {
-				return refusal
-			}
-			if x.Repeat {
-				repeats.Add(1)
-			} else if x.State == wire.StatePrepared {
-				pending.Add(1)
-			}
-			return nil
 		})
-		err = b.report(e, "retried", err)
-		if n := repeats.Load(); n > 0 {
-			e.Note("note: %s already had a later attempt, so no new one was made", words.Count(int(n), "step", "steps"))
-		}
-		if n := pending.Load(); n > 0 {
-			e.Note("%s waiting for approval; an approver can run: effectd pending", words.Count(int(n), "step is", "steps are"))
-		}
 		return err
 	})
+}
+
+// selectSteps returns the selected steps, and skips those that the ledger would refuse.
+func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
+	if err := c.checkSupport(e.Ctx, l); err != nil {
+		return nil, err
+	}
+	r := c.buildRequest()
+	r.ForRetry, r.ForReplace = !c.Replace, c.Replace
+	b, err := c.load(e, l, r)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range b.open() {
+		if !s.namesEarlierAttempt() {
+			s.skip(c.findObstacle(s))
+			continue
+		}
+		// Only the ledger can tell whether the request is a repeat, so it keeps the ID that was named.
+		latest, err := l.Get(e.Ctx, wire.GetRequest{EffectID: s.verdict.Latest})
+		if err != nil {
+			return nil, err
+		}
+		id := s.EffectID
+		*s = *newBacklogStep(&latest, latest.Position)
+		s.EffectID, s.isRequested = id, true
+	}
+	return b, nil
+}
+
+func (c *RetryCmd) checkSupport(ctx context.Context, l *client.Client) error {
+	if !c.Replace {
+		return nil
+	}
+	status, err := l.Status(ctx)
+	if err != nil || status.Format >= 7 {
+		return err
+	}
+	return clierr.Hint(wire.NewError(wire.Unsupported, "retry --replace requires log format 7"),
+		"once every node is running version 0.7.0 or later, an operator can run: effectd ledger upgrade")
+}
+
+// findObstacle returns why the ledger would refuse the step, or why its flags must not select it, or "".
+func (c *RetryCmd) findObstacle(s *backlogStep) string {
+	if !c.Replace {
+		return s.concern.NoRetry
+	}
+	why := cmp.Or(s.concern.NoRetry, s.verdict.WhyNotReplace())
+	if c.ToTask == "" || c.ToTask == string(s.task) {
+		if slices.Contains(c.remedyFor(s).After, wire.AfterTask) {
+			return cmp.Or(why, "its task has expired; name another task that its producer holds, with --to-task")
+		}
+		return why
+	}
+	if o := s.verdict.Obstacle(wire.EffectRetry, true); o != nil && o.UnlessTask && o.Why == why {
+		return ""
+	}
+	return why
+}
+
+// retry requests one step, and keeps what the operator should know about the result.
+func (c *RetryCmd) retry(ctx context.Context, l *client.Client, s *backlogStep) error {
+	r := wire.RetryRequest{EffectID: s.EffectID, Replace: c.Replace, TaskID: events.TaskID(c.ToTask)}
+	if s.hasFate { // an older node rejects the member
+		r.UnchangedSince = s.reviewed.String()
+	}
+	x, err := client.Call[wire.RetryRequest, wire.Effect](ctx, l, wire.EffectRetry, r)
+	if err != nil {
+		return err
+	}
+	if refusal := words.CheckRetried(&x); refusal != nil {
+		return refusal
+	}
+	s.remark = describeRetried(&x)
+	return nil
 }

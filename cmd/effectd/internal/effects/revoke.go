@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// RevokeCmd revokes the authority of an effect that has not been claimed yet, or gives up a step.
+// RevokeCmd closes a step permanently, and cancels its attempt if that has not been claimed yet.
 type RevokeCmd struct {
 	cli.Target
 	optionalEffectRef
@@ -52,8 +52,31 @@ func (c *RevokeCmd) Run(e *cli.Env) error {
 			return err
 		}
 		x, err := l.Revoke(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), false)
+		if err != nil {
+			return explainLateRevocation(cli.MarkOutcomeUnknown(err))
+		}
+		e.Show(x, func(p *cli.Page) { Print(p, &x, e.Now()) })
+		printAlarmHints(e, &x)
+		e.PrintRemedies(&x)
+		e.Note("note: %s", closedPermanently)
+		return nil
 	})
+}
+
+const closedPermanently = "the step is closed permanently, so nobody can retry, resubmit or replace it"
+
+// explainLateRevocation adds a hint if a revocation came too late for the latest attempt, but has closed its step.
+func explainLateRevocation(err error) error {
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	if !isRefusal || refusal.Code != wire.TooLate || refusal.Effect == nil {
+		return err
+	}
+	x := refusal.Effect
+	if x.StepEnded == nil || x.StepEnded.Reason != events.ReasonRevoked {
+		return err
+	}
+	return clierr.Hint(err, "%s; but this attempt cannot be recalled, so check its outcome before you do the work in another way: effectd get %s",
+		closedPermanently, x.EffectID)
 }
 
 // A revokeSummary is the output of "revoke --dropped".
@@ -82,7 +105,7 @@ func (c *RevokeCmd) revokeDropped(ctx context.Context, e *cli.Env, l *client.Cli
 	if len(steps) == 0 {
 		e.NoteUnknownOperation(l, c.Operation)
 	} else if err := c.Ask(e, "Revoke them?", func(p *cli.Page) {
-		p.Field("gives up", view.DescribeEffects(p, steps, "dropped step", "dropped steps")+", which can then never be retried")
+		p.Field("gives up", view.DescribeEffects(p, steps, "dropped step", "dropped steps")+", which are closed permanently and can then never be retried")
 	}); err != nil {
 		return err
 	}

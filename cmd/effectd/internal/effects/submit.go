@@ -87,12 +87,12 @@ func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand
 type SubmitCmd struct {
 	effectFlags
 	Wait     string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"What to wait for: \"none\" returns immediately, \"admitted\" waits until the effect is admitted, and \"terminal\" waits until it has a result."`
-	Timeout  time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
+	Timeout  time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal, and for a correction of an attempt in flight)."`
 	Queue    bool          `help:"Add the request to the durable queue, and return without waiting for a decision. If the queue is full, wait for up to --timeout."`
 	Retry    bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step, or --from."`
 	RetryOf  string        `name:"retry-of" placeholder:"EFFECT" help:"Like --retry, but only while this effect is the step's latest attempt, so that repeating the command starts nothing. With --queue, use it instead of --retry."`
-	Replace  bool          `help:"Correct the step in place: if its latest attempt was not done or is still unsent, make this request the next attempt. Never goes back to a payload that was replaced. Requires --run-id and --step, or --from."`
-	Replaces string        `placeholder:"EFFECT" help:"Like --replace, but only while this effect is the step's latest attempt. It can also go back to an earlier payload."`
+	Replace  bool          `help:"Correct the step in place: if its latest attempt was not done or is still unsent, make this request the next attempt. If it is too late for that, still stop the old request. Never goes back to a payload that was replaced. Requires --run-id and --step, or --from."`
+	Replaces string        `placeholder:"EFFECT" help:"Like --replace, but only if you have not replaced this attempt yet. It can also go back to an earlier payload."`
 	rowFlags
 	Payload string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
 }
@@ -159,8 +159,7 @@ func (c *SubmitCmd) Run(e *cli.Env) error {
 // submitAndWait submits the effect and waits for the result. If the effect requires approval, a
 // notice is printed before the wait begins.
 func (c *SubmitCmd) submitAndWait(ctx context.Context, e *cli.Env, l *client.Client, r wire.SubmitRequest) (wire.Effect, error) {
-	r.Wait = wire.WaitNone
-	x, err := l.Submit(ctx, r)
+	x, err := c.submitOnce(ctx, e, l, r)
 	if err != nil || wire.Awaited(c.Wait)(&x) {
 		return x, err
 	}
@@ -188,8 +187,8 @@ func showEffect(e *cli.Env, x *wire.Effect, err error, awaited bool) error {
 		return explainDuplicate(e, err)
 	}
 	e.Show(x, func(p *cli.Page) { Print(p, x, e.Now()) })
-	e.PrintEffectHints(x)
 	printAlarmHints(e, x)
+	e.PrintEffectHints(x)
 	if awaited {
 		return OutcomeExitCode(x)
 	}

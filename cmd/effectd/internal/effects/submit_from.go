@@ -57,7 +57,7 @@ func (c *SubmitCmd) submitFile(e *cli.Env) error {
 		return noteNothingSubmitted(err)
 	}
 	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		if err := c.checkReplaceSupport(ctx, l); err != nil {
+		if _, err := c.checkReplaceSupport(ctx, l); err != nil {
 			return err
 		}
 		observer := c.dialObserver()
@@ -108,7 +108,7 @@ func (c *SubmitCmd) checkRows(ctx context.Context, e *cli.Env, l, observer *clie
 	if o.Units, err = e.LoadUnits(); err != nil {
 		return nil, err
 	}
-	o.Observer = observer
+	o.Observer, o.Patience = observer, c.Timeout
 	return batch.Check(ctx, l, file, o)
 }
 

@@ -1,11 +1,14 @@
 package effects
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -13,23 +16,25 @@ import (
 
 func (c *SubmitCmd) isReplacing() bool { return c.Replace || c.Replaces != "" }
 
-// checkReplaceSupport refuses a replacement that the ledger would not make.
-func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) error {
+// checkReplaceSupport refuses a replacement that the ledger would not make. It reports whether a correction
+// that cannot be applied at once stops the old request.
+func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) (canStop bool, _ error) {
 	if !c.isReplacing() {
-		return nil
+		return false, nil
 	}
 	status, err := l.Status(ctx)
 	if err != nil || status.Format >= 6 {
-		return err
+		return status.Format >= 7, err
 	}
-	return clierr.Hint(wire.NewError(wire.Unsupported, "replacements require log format 6, so nothing was submitted"),
+	return false, clierr.Hint(wire.NewError(wire.Unsupported, "replacements require log format 6, so nothing was submitted"),
 		"once every node is running version 0.6.0 or later, an operator can run: effectd ledger upgrade")
 }
 
 // buildSubmission adds to r the attempt that it retries or replaces.
 func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.Client, r wire.PrepareRequest) (wire.SubmitRequest, error) {
 	request := wire.SubmitRequest{PrepareRequest: r, Replaces: events.EffectID(c.Replaces)}
-	if err := c.checkReplaceSupport(ctx, l); err != nil || c.Replaces != "" {
+	canStop, err := c.checkReplaceSupport(ctx, l)
+	if err != nil || c.Replaces != "" {
 		return request, err
 	}
 	request.Retry, request.RetryOf = c.Retry && !c.Queue, events.EffectID(c.RetryOf)
@@ -41,7 +46,9 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.UnknownEffect {
 		newest, err = refusal.Request, nil
 	}
-	if c.Queue && newest != nil && newest.State == wire.RequestQueued { // it would be decided first, and this request denied
+	isBehindRequest := c.Queue && newest != nil && newest.State == wire.RequestQueued
+	canOvertake := canStop && x.EffectID != ""
+	if isBehindRequest && !canOvertake { // that request would be decided first, and this one denied
 		return request, clierr.Hint(errors.New("nothing was queued, because an earlier request for the step is still in the queue, and can be sent"),
 			"repeat this command without --queue, or after that request has been decided: effectd get --as %s %s", e.Producer, cli.FormatStepFlags(c.RunID, c.CausalID))
 	}
@@ -52,7 +59,59 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 		return request, err
 	}
 	if x.Replaceable || !c.Retry {
-		request.Retry, request.Replaces, request.NoRevert = false, x.EffectID, true
+		return asCorrectionOf(x.EffectID, request), nil
 	}
 	return request, nil
+}
+
+func asCorrectionOf(id events.EffectID, r wire.SubmitRequest) wire.SubmitRequest {
+	r.Retry, r.Replaces, r.NoRevert = false, id, true
+	return r
+}
+
+// submitOnce returns as soon as the ledger has decided the request.
+func (c *SubmitCmd) submitOnce(ctx context.Context, e *cli.Env, l *client.Client, r wire.SubmitRequest) (wire.Effect, error) {
+	if r.Replaces == "" {
+		r.Wait = wire.WaitNone
+		x, err := l.Submit(ctx, r)
+		// With --retry, or if the step is newer than the lookup, only the ledger could tell that this is a correction.
+		m := mismatchOf(err)
+		if !c.Replace || !slices.Contains(m.Members, "payload") {
+			return x, err
+		}
+		r = asCorrectionOf(m.LatestAttempt, r)
+	}
+	x, err := connect.SubmitCorrection(ctx, l, r, cmp.Or(c.Timeout, cli.TerminalWaitTimeout))
+	return x, explainUnapplied(e, l, err)
+}
+
+// mismatchOf returns the zero value unless err describes a mismatch.
+func mismatchOf(err error) wire.Mismatch {
+	if refusal, isRefusal := errors.AsType[*wire.Error](err); isRefusal && refusal.Mismatch != nil {
+		return *refusal.Mismatch
+	}
+	return wire.Mismatch{}
+}
+
+// explainUnapplied adds a hint to the error of a correction that has only stopped the old request.
+func explainUnapplied(e *cli.Env, l *client.Client, err error) error {
+	if connect.IsUndecided(err) {
+		return clierr.Hint(err, "the correction is not applied unless you run the same command again; a longer --timeout waits longer")
+	}
+	m := mismatchOf(err)
+	if !m.Stopped || m.Superseded {
+		return err
+	}
+	text := "the correction was not applied, and the step needs attention; "
+	if m.Advice == wire.AdviceDone {
+		text += "the earlier request was performed with its old values"
+	} else {
+		text += "for the earlier request, " + m.Advice.Meaning()
+	}
+	// If the lookup fails, only the amounts are missing.
+	x, _ := l.Get(e.Ctx, wire.GetRequest{EffectID: m.LatestAttempt})
+	if amounts := describeSuperseded(e.NewPage(e.Err), &x); amounts != "" {
+		text += " (" + amounts + ")"
+	}
+	return clierr.Hint(err, "%s; to see the step, run: effectd get %s", cli.Sanitize(text), m.LatestAttempt)
 }

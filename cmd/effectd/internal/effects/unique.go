@@ -102,8 +102,8 @@ func printRefusal(p *cli.Page, x *wire.Effect) {
 	p.Field("duplicate of", string(x.DuplicateOf))
 }
 
-// explainDuplicate adds a hint to a `duplicate_effect` error if the original effect failed but
-// still incurred a cost. The hint is needed because only a correction releases such an effect's key.
+// explainDuplicate adds a hint to a `duplicate_effect` error if an operator could release the key of the
+// original effect.
 func explainDuplicate(e *cli.Env, err error) error {
 	var refusal *wire.Error
 	if !errors.As(err, &refusal) || refusal.Code != wire.DuplicateEffect || refusal.Effect == nil || refusal.Effect.DuplicateOf == "" || e.Ledger == nil {
@@ -111,16 +111,17 @@ func explainDuplicate(e *cli.Env, err error) error {
 	}
 	// Ignore the error, because a failed lookup only results in a less specific hint.
 	first, _ := e.Ledger.Get(e.Ctx, wire.GetRequest{EffectID: refusal.Effect.DuplicateOf})
-	if !isFailureWithCost(&first) && !(first.Advice == wire.AdviceNewStep && cli.KeepsKeyAfterCorrection(&first)) {
+	remedies := cli.Remedies(&first)
+	i := slices.IndexFunc(remedies, func(r wire.Remedy) bool { return r.ReleaseKey })
+	if i < 0 {
 		return err
 	}
 	caveat := refusal.Effect.Caveat()
 	if caveat != "" {
 		caveat += "; "
 	}
-	return clierr.Hint(err, caveat+"this effect was not sent, because an earlier effect holds its business key. That effect failed but was charged "+
-		"(see effectd get %s). If the service's records show that it cost nothing, an operator can release the key: "+
-		"effectd correct %[1]s --cost UNIT=0 --release-key --source TEXT --reference TEXT", first.EffectID)
+	return clierr.Hint(err, "%sthis effect was not sent, because an earlier effect holds its business key (see effectd get %s); %s",
+		caveat, first.EffectID, cli.DescribeRemedy(&first, remedies[i]))
 }
 
 // isFailureWithCost reports whether an effect or its job failed but still incurred a cost. It

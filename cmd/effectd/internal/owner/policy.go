@@ -211,6 +211,7 @@ func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Fa
 type policyApplyCmd struct {
 	policyFileFlags
 	Replace bool `help:"Apply the files even if they are based on an outdated revision. This overwrites the newer revision in the log."`
+	cli.YesFlag
 }
 
 // Run implements the command.
@@ -225,6 +226,12 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 	}
 	digest := events.DigestBytes(text)
 	before, nodeErr := connect.Node(h)
+	parsed, parseErr := policy.Parse(text, nil) // the node, or the check below, reports the error
+	if nodeErr == nil && parseErr == nil && c.changesPolicy(h, before, digest) {
+		if err := c.confirmEndedWork(e, h, text); err != nil {
+			return err
+		}
+	}
 	if c.Replace && !before.Watch { // with --watch, only the revision decides
 		if nodeErr != nil {
 			return nodeErr
@@ -236,7 +243,6 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 			return err
 		}
 	}
-	parsed, parseErr := policy.Parse(text, nil) // the node, or the check below, reports the error
 	if parsed.HasQuorums() && parsed.CheckQuorums() == nil {
 		if err := h.Rebase(func(b *home.Basis) { b.Reapply = true }); err != nil {
 			return err
@@ -311,6 +317,13 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 		}
 	})
 	return nil
+}
+
+// changesPolicy reports whether a reload would replace the running node's policy with the file's.
+func (c *policyApplyCmd) changesPolicy(h *home.Home, node nodefile.Info, file events.Digest) bool {
+	basis, _ := h.Basis() // [policyApplyCmd.checkOutdated] reports the error
+	isCurrent := c.Replace || basis.Policy.Number >= node.PolicyRevision
+	return isCurrent && file != node.PolicySHA256
 }
 
 // listCutoffWarnings names the new versions that a gap will block once the stopped node has started.

@@ -185,7 +185,23 @@ func (c *userRemoveTokenCmd) Run(e *cli.Env) error {
 		p.Field("status", map[bool]string{true: "every node rejects this token",
 			false: "takes effect when this node next starts; any other nodes accept the token until then"}[known])
 	})
+	if !e.JSON {
+		c.noteRequests(e, h, id)
+	}
 	return nil
+}
+
+// noteRequests tells what becomes of the requests that were made with a removed token.
+func (c *userRemoveTokenCmd) noteRequests(e *cli.Env, h *home.Home, id string) {
+	text := "the node makes no further attempts for this token's requests"
+	if status, err := askStatus(e, h); err != nil || status.Format < 7 {
+		text = "in log format 7, " + text
+	}
+	list := "effectd list --token " + id
+	if events.Tenant(c.Tenant) != home.DefaultTenant {
+		list += " --as " + display.ShellWord(c.Tenant) + "/OPERATOR"
+	}
+	e.Note("note: %s, but it still sends a first attempt that it has accepted; to find them, run: %s", text, list)
 }
 
 // loadUserTokens returns a user's tokens, including new tokens that are still queued for the node

@@ -52,7 +52,7 @@ type Commands struct {
 	Console     node.ConsoleCmd        `cmd:"" group:"people" users:"any user" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
 	Attention   effects.AttentionCmd   `cmd:"" group:"people" users:"operator, auditor" help:"Show the work that is not done, not underway and not decided. Exits with 1 if there is any."`
 	Retry       effects.RetryCmd       `cmd:"" group:"people" help:"Send work that provably did not happen, without its producer."`
-	Dismiss     effects.DismissCmd     `cmd:"" group:"people" help:"Give up work that needs attention, so that it is no longer reported."`
+	Dismiss     effects.DismissCmd     `cmd:"" group:"people" help:"Stop reporting work that needs attention. For work that was done by hand, use revoke."`
 	Pending     effects.PendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
 	Approve     effects.ApproveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
 	Deny        effects.DenyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
@@ -60,7 +60,7 @@ type Commands struct {
 	Report      tasks.ReportCmd        `cmd:"" group:"people" users:"operator, auditor" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       effects.PauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
 	Resume      effects.ResumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation, also end a hold (hold_after)."`
-	Revoke      effects.RevokeCmd      `cmd:"" group:"people" help:"Cancel any user's effect before it is sent, or stop its step from being retried."`
+	Revoke      effects.RevokeCmd      `cmd:"" group:"people" help:"Close any user's step permanently, and cancel its effect if that is not sent yet."`
 	Reconcile   effects.ReconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Match       effects.MatchCmd       `cmd:"" group:"people" users:"without --settle: auditor" help:"Compare an operation's effects with the service's statement, and settle the unknown ones that it proves."`
 	Settle      effects.SettleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect or of a job, with evidence."`

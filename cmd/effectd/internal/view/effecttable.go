@@ -3,6 +3,7 @@ package view
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -45,8 +46,8 @@ func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time) {
 			state += ", expired"
 		}
 		switch {
-		case x.LatestAttempt != "" && x.ReplacedBy == "":
-			state += ", retried"
+		case x.LatestAttempt != "":
+			state += MarkEarlierAttempt(x)
 		case x.Dismissed != nil:
 			state += ", dismissed"
 		}
@@ -55,6 +56,21 @@ func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time) {
 		cells = append(cells[:beforeCall], x.Directory, cli.TruncateTo(x.ShortArguments, 120))
 		p.Row(cells[:len(columns)]...)
 	}
+}
+
+// MarkEarlierAttempt returns the suffix for the row of an attempt that has a later one, and otherwise "".
+func MarkEarlierAttempt(x *wire.Effect) string {
+	mark := ", retried"
+	switch {
+	case x.LatestAttempt == "":
+		return ""
+	case x.ReplacedBy != "":
+		mark = ", replaced"
+	}
+	if x.Fate == "" {
+		return mark
+	}
+	return mark + " (step " + strings.ReplaceAll(string(x.Fate), "_", " ") + ")"
 }
 
 // FormatAge formats the time elapsed since the given instant for display in a table.

@@ -669,8 +669,8 @@ audit accepts two retries of one attempt:
 hint suggests a new step:
   guarantee: After an attempt ends in a retryable state
   file: cmd/effectd/internal/cli/hints_effect.go
-  old: '"submit the same request with --retry " + step'
-  new: newStepHint
+  old: 'submit the same request with --retry " + step'
+  new: 'submit it with a new --step"'
   test: cmd/effectd/internal/cli.TestHintDependsOnAttemptOutcome
 
 dropped step vanishes at collection:

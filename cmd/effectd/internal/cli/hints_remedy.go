@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file puts the remedies of a step's verdict into words. It never chooses one.
+
+// Remedies returns the remedies that apply to the attempt x. A node before 0.7.0 names none.
+func Remedies(x *wire.Effect) []wire.Remedy {
+	if x.Verdict == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(x.Verdict.Remedies), func(r wire.Remedy) bool {
+		return r.EffectID == "" && x.Verdict.Latest != x.EffectID
+	})
+}
+
+// PrintRemedies prints who can do what next about x.
+func (e *Env) PrintRemedies(x *wire.Effect) {
+	for _, line := range describeRemedies(x) {
+		e.Note("  → %s", Sanitize(line))
+	}
+}
+
+func describeRemedies(x *wire.Effect) (lines []string) {
+	for _, r := range Remedies(x) {
+		lines = append(lines, DescribeRemedy(x, r))
+	}
+	return lines
+}
+
+// DescribeRemedy describes a remedy for x, with a command that names x or its step.
+func DescribeRemedy(x *wire.Effect, r wire.Remedy) string {
+	id := display.ShellWord(string(cmp.Or(r.EffectID, x.EffectID)))
+	return describeRemedy(x, r, id, FormatStepFlags(string(x.RunID), OriginalCausalID(x)))
+}
+
+// DescribeListedRemedy is like [DescribeRemedy], but with placeholders, so that many steps can share it.
+func DescribeListedRemedy(x *wire.Effect, r wire.Remedy) string {
+	return describeRemedy(x, r, "EFFECT", "--run-id RUN --step STEP")
+}
+
+// FreesKey describes what an operator's retry does for a call, which only its producer can perform.
+const FreesKey = "free its key, so that the next call with that key performs the action"
+
+func describeRemedy(x *wire.Effect, r wire.Remedy, effect, step string) string {
+	if r.Verb == wire.EffectSubmit { // the step comes last, so that its name ends the line
+		return strings.Replace(words.Remedy(r, ""), "submit  ", "submit ", 1) + " " + step
+	}
+	text := words.Remedy(r, effect)
+	if x.ByCaller && r.Verb == wire.EffectRetry {
+		return strings.Replace(text, words.RemedyPurpose(r), FreesKey, 1)
+	}
+	return text
+}
+
+// CanReconcile reports whether the verdict of at least one of the effects offers a reconciliation method.
+func CanReconcile(m events.Method, effects []wire.Effect) bool {
+	return slices.ContainsFunc(effects, func(x wire.Effect) bool {
+		return slices.ContainsFunc(Remedies(&x), func(r wire.Remedy) bool { return r.Method == m })
+	})
+}
+
+// PrintUnknownListingHint prints the hint for a listing that contains the given unknown effects.
+func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
+	if e.JSON {
+		return
+	}
+	text := "effects in the unknown state may have happened, so do not submit them as new requests; "
+	if CanReconcile(events.MethodQuery, effects) {
+		text += "an operator can query the services: effectd reconcile --all"
+	} else {
+		text += "an operator can record the proven outcome: effectd settle EFFECT"
+	}
+	if CanReconcile(events.MethodResubmitSameKey, effects) {
+		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
+			"resubmit_same_key"
+	}
+	e.Note("  → %s", text)
+}

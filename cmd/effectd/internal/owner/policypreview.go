@@ -1,0 +1,102 @@
+package owner
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// previewTimeout bounds the replay, because the new policy may be meant to stop work that is being sent.
+const previewTimeout = 10 * time.Second
+
+// confirmEndedWork shows the accepted work that a policy would end, and asks on a terminal.
+func (c *policyApplyCmd) confirmEndedWork(e *cli.Env, h *home.Home, text []byte) error {
+	status, err := askStatus(e, h)
+	var unsent int64
+	for _, state := range view.UnsentStates {
+		unsent += status.Effects[state]
+	}
+	if err == nil && unsent == 0 && hasOnlyDefaultTenant(h) { // the status counts one tenant
+		return nil
+	}
+	ended, isKnown := listEndedByPolicy(e, h, text)
+	if isKnown && len(ended) == 0 {
+		return nil
+	}
+	show := func(p *cli.Page) {
+		if !isKnown {
+			p.Field("warning", "the new policy ends the accepted work that it does not allow; the log could not be read in time to count that work")
+			return
+		}
+		p.Units = func() words.Units { return words.NewUnits(status.Units) }
+		printEndedWork(p, ended)
+		if status.Format >= 7 {
+			p.Field("note", "they will need attention; once the policy allows them again, an operator can run effectd retry --replace --cause policy_denied")
+		}
+	}
+	if !c.Asks(e) {
+		e.NotePage(show)
+		return nil
+	}
+	if err := c.Ask(e, "Apply the policy?", show); err != nil {
+		return clierr.Hint(err, "the node loads %s at its next reload or start, so undo the edit if you do not want it", h.PolicyFile())
+	}
+	return nil
+}
+
+func hasOnlyDefaultTenant(h *home.Home) bool {
+	users, err := h.Users()
+	return err == nil && !slices.ContainsFunc(users, func(u events.User) bool { return u.Tenant != home.DefaultTenant })
+}
+
+func printEndedWork(p *cli.Page, ended []*aggregate.Effect) {
+	sum := events.Amounts{}
+	var names []view.StepName
+	for _, x := range ended {
+		view.AddAmounts(sum, x.Prepared.Binding.MaxCost)
+		names = append(names, view.StepName{EffectID: x.ID, RunID: x.Prepared.Context.RunID, Step: string(x.FirstCausalID())})
+	}
+	p.Field("ends", view.DescribeSteps(p, len(ended), sum)+", accepted and not yet sent, which the new policy does not allow")
+	view.PrintStepNames(p, names, "the count and the sum include them")
+}
+
+func listEndedByPolicy(e *cli.Env, h *home.Home, text []byte) (_ []*aggregate.Effect, isKnown bool) {
+	unbounded := e.Ctx
+	bounded, cancel := context.WithTimeout(unbounded, previewTimeout)
+	defer cancel()
+	e.Ctx = bounded
+	defer func() { e.Ctx = unbounded }()
+	from := cli.LogSourceFlags{IsOwner: true}
+	from.Data = h.Dir()
+	end, damage, err := from.LoadStateFromFlag(e, "", "")
+	if err != nil || damage != nil {
+		return nil, false
+	}
+	return end.State.EndedByPolicy(string(text), end.Time), true
+}
+
+// askStatus asks the running node as the data directory's operator.
+func askStatus(e *cli.Env, h *home.Home) (wire.Status, error) {
+	who, err := connect.Target{Data: h.Dir()}.Identity(events.RoleOperator)
+	if err != nil {
+		return wire.Status{}, err
+	}
+	l, err := who.Dial()
+	if err != nil {
+		return wire.Status{}, err
+	}
+	defer l.Close()
+	ctx, cancel := context.WithTimeout(e.Ctx, wire.DefaultWait)
+	defer cancel()
+	return l.Status(ctx)
+}
