@@ -81,12 +81,21 @@ func (r *review) waitRemedies() []wire.Remedy {
 		return nil
 	case pause != nil:
 		resume.Pause = &pause.PauseScope
-	case r.s.IsHeld(e) && r.s.retryObstacle(e, r.known.Credential, r.at) != "":
-		resume.Pause, resume.After = &wire.PauseScope{Operation: e.Operation()}, []wire.Prerequisite{wire.AfterRepair}
-	default:
+	case !r.s.IsHeld(e), r.s.retryObstacle(e, r.known.Credential, r.at) == "":
 		return nil
+	case r.awaitsNewPermit():
+		return []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectRetry, After: []wire.Prerequisite{wire.AfterRepair}}}
+	default:
+		resume.Pause, resume.After = &wire.PauseScope{Operation: e.Operation()}, []wire.Prerequisite{wire.AfterRepair}
 	}
 	return []wire.Remedy{resume}
+}
+
+// awaitsNewPermit reports whether the service rejects the secrets of the held attempt, and replacing them
+// will void its permit.
+func (r *review) awaitsNewPermit() bool {
+	isRejected := r.s.Format() >= 6 && r.s.RejectedCredential(r.latest.Operation()) != ""
+	return isRejected && r.contract().CredentialIdentity == "" && r.s.newerVersion(r.latest) == nil
 }
 
 // endOnAdmission returns the reason with which an approval or an admission would end the latest attempt, or "".

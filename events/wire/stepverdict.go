@@ -147,7 +147,7 @@ func (v *StepVerdict) WhyNotReplace() string {
 	if o == nil {
 		return ""
 	}
-	if o.UnlessTask && v.Remedy(EffectRetry, false) != nil {
+	if o.UnlessTask && v.Obstacle(EffectRetry, false) == nil {
 		return ""
 	}
 	return o.Why

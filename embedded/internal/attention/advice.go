@@ -86,10 +86,17 @@ func (a groupAdvice) command(x sample, r wire.Remedy) string {
 	return command(r, a.flags())
 }
 
-// isRunnable reports whether an operator can run the remedy for a whole group now, without further arguments.
-func isRunnable(r *wire.Remedy) bool {
-	if r == nil || len(r.After) > 0 {
+// isRunnable reports whether an operator can run the remedy for a whole group without further arguments, once
+// the group's own cause is fixed.
+func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
+	if r == nil {
 		return false
+	}
+	for _, p := range r.After {
+		isCredential := p == wire.AfterRepair && a.rejection != ""
+		if p != wire.AfterRoom && !isCredential {
+			return false
+		}
 	}
 	return r.Verb == wire.EffectRetry || r.Verb == wire.LedgerResume
 }
@@ -97,7 +104,7 @@ func isRunnable(r *wire.Remedy) bool {
 // runnableCommand returns the first recommended remedy that is runnable, or else the command that lists the group.
 func (a groupAdvice) runnableCommand() string {
 	for _, x := range a.samples {
-		if r := recommended(x.StepVerdict); isRunnable(r) {
+		if r := recommended(x.StepVerdict); a.isRunnable(r) {
 			return a.command(x, *r)
 		}
 	}
