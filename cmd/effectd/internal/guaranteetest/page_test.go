@@ -24,7 +24,7 @@ var (
 	citedFilePattern = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
 )
 
-// A row is one row of a table on the page.
+// A row is one row of a table of guarantees on the page.
 type row struct {
 	section string
 	cells   []string // always three
@@ -32,12 +32,16 @@ type row struct {
 
 func readRows(t *testing.T) (rows []row) {
 	t.Helper()
-	section := ""
+	section, listsGuarantees := "", false
 	for line := range strings.Lines(readFile(t, pageFile)) {
 		if heading, ok := strings.CutPrefix(line, "## "); ok {
 			section = strings.TrimSpace(heading)
 		}
-		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| ---") || strings.Contains(line, "| verified by |") {
+		if isHeader := strings.Contains(line, "| verified by |"); isHeader || !strings.HasPrefix(line, "| ") {
+			listsGuarantees = isHeader
+			continue
+		}
+		if !listsGuarantees || strings.HasPrefix(line, "| ---") {
 			continue
 		}
 		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
