@@ -66,6 +66,7 @@ type clientCase struct {
 		Always  bool
 	}
 	Result map[string]any
+	MCPHas string `json:"mcp_has"`
 }
 
 // TestConformanceCases runs the conformance cases that all of the client libraries share. It uses a
@@ -253,6 +254,10 @@ func summarizeResult(r Result, err error, asked map[string]any) map[string]any {
 	case err != nil:
 		all["error"] = err.Error()
 	}
+	if part, ok := asked["error_has"].(string); ok && err != nil && strings.Contains(err.Error(), part) {
+		all["error_has"] = part
+	}
+	var fate wire.Fate
 	switch r := r.(type) {
 	case Settled:
 		all = map[string]any{"kind": "settled", "outcome": string(r.Outcome), "means": string(r.Means), "provider_ref": r.ProviderRef, "cost": amountsAsJSON(r.Cost), "reason": string(r.Reason),
@@ -263,6 +268,7 @@ func summarizeResult(r Result, err error, asked map[string]any) map[string]any {
 		all = map[string]any{"kind": "waiting", "until": r.Until.Format(time.RFC3339)}
 	case Refused:
 		all = map[string]any{"kind": "refused", "code": string(r.Code), "field": r.Field, "again": r.Again, "next_has": r.Next, "advice": nil}
+		fate = r.Fate
 		if r.Advice != "" {
 			all["advice"] = string(r.Advice)
 		}
@@ -273,7 +279,12 @@ func summarizeResult(r Result, err error, asked map[string]any) map[string]any {
 		all["effect_id"] = string(r.Snapshot().EffectID)
 		if all["kind"] != "refused" {
 			all["advice"], all["next_has"] = string(r.Snapshot().Advice), r.Snapshot().Next()
+			fate = r.Snapshot().Fate
 		}
+	}
+	all["fate"] = nil
+	if fate != "" {
+		all["fate"] = string(fate)
 	}
 	next, _ := all["next_has"].(string)
 	if part, ok := asked["next_has"].(string); ok && strings.Contains(next, part) {

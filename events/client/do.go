@@ -18,6 +18,10 @@ import (
 // attempt provably did not happen. The result always describes the step's latest attempt. If another
 // request has replaced this one, the result is [Refused] with the code "binding_mismatch".
 //
+// A correction ([Request.Replaces]) that finds an attempt in flight stops the old request, and waits
+// for that attempt's result. If ctx is done first, the error is ErrNoAnswer, and the correction is
+// applied only if you call Do again.
+//
 // An error means that no decision was received from the ledger:
 //
 //	ErrInvalid      the request is invalid and was not sent

@@ -53,7 +53,7 @@ var adviceByCode = map[wire.Code]string{
 	wire.BindingMismatch: "this step was already used for a different request; call Step to see that request's outcome. If you meant to retry " +
 		"the original request, resend it unchanged. If this is a new action, use a new step",
 
-	wire.Paused:       "this request had no effect; retry the same step after an operator has lifted the pause",
+	wire.Paused:       "this request was not sent; repeat it under the same step after an operator has lifted the pause",
 	wire.PolicyDenied: "the owner's policy does not allow this request",
 	wire.BudgetExceeded: "the cost exceeds the task's budget or the request's maximum cost. You can raise the budget (effectd task amend), raise " +
 		"the maximum cost, or wait for reserved budget to be released. Then retry the same step",
@@ -111,7 +111,7 @@ func newRefusedResult(e *wire.Error) Refused {
 	if e.Effect == nil || e.Code == wire.BindingMismatch || e.Request != nil {
 		return r
 	}
-	r.Advice = addFallbacks(e.Effect).Advice
+	r.Advice, r.Fate = addFallbacks(e.Effect).Advice, e.Effect.Fate
 	isUnadmitted := e.Effect.State == wire.StatePrepared || e.Effect.State == wire.StatePermitted
 	r.Again = r.Advice == wire.AdviceRetry || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait && isUnadmitted
 	if !r.Again || !isUnadmitted { // otherwise the code has the more specific remedy
@@ -119,6 +119,9 @@ func newRefusedResult(e *wire.Error) Refused {
 	}
 	return r
 }
+
+// adviceAfterAction has the advice for an action that has happened, or may have.
+var adviceAfterAction = []wire.Advice{wire.AdviceDone, wire.AdviceAccepted, wire.AdviceAskOperator, wire.AdviceCheckFirst}
 
 // replacementAdvice returns the advice for a refusal that concerns a replacement, or "".
 func replacementAdvice(e *wire.Error) string {
@@ -129,9 +132,13 @@ func replacementAdvice(e *wire.Error) string {
 		return "replaces must name an attempt of the same run and step; look up the step, and do not submit the action under another step"
 	case m == nil:
 	case m.Superseded:
-		return "this payload has been superseded; check the step's latest attempt, and do not submit the action under another step"
+		return "this payload has been superseded, so do not submit it again; check the step's latest attempt, and do not submit the action under another step"
+	case m.Stopped && slices.Contains(adviceAfterAction, m.Advice):
+		return "the correction came too late, and was not applied; for the step's earlier request, " + m.Advice.Meaning()
 	case m.Replaceable && !slices.Contains(m.Members, "operation"):
 		return "the step has a different request; if this one corrects it, submit it under the same step with replaces set to " + string(m.LatestAttempt)
+	case m.Stopped:
+		return "a correction has stopped the step's request, and this request was not applied; see the error message, and do not submit the action under another step"
 	}
 	return ""
 }

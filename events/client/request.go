@@ -52,9 +52,9 @@ type Request struct {
 	// MaxAttempts limits the number of attempts per call when Retry is set. If it is 0, the call is
 	// limited only by the context and by the ledger's maximum of ten attempts per step.
 	MaxAttempts int
-	// Replaces corrects the step. If it is the ID of the step's latest attempt, and that attempt is
-	// replaceable, the request becomes the next attempt, and its payload may differ. Repeating the
-	// request with the same ID never creates a second replacement.
+	// Replaces corrects the step. It is the effect ID that you were given for the request to correct,
+	// even if the step has been retried since. If the step is replaceable, the request becomes its next
+	// attempt, and its payload may differ. Repeating it never creates a second replacement.
 	Replaces events.EffectID
 
 	// These fields describe where the request came from, and are recorded in the log. Retries must

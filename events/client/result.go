@@ -16,6 +16,7 @@ import (
 //
 // Each result has an Advice field with the ledger's advice on what to do next, and Next puts that
 // advice into words. For an older node, the client fills in [wire.Effect.AdviceOrFallback].
+// Fate tells what has become of the step as a whole. It is empty if the node is older than 0.7.0.
 //
 //sumtype:decl
 type Result interface {
@@ -63,8 +64,8 @@ type (
 	// is no effect ID.
 	Underway struct{ wire.Effect }
 
-	// Refused means that the ledger rejected the request, so this call had no effect. If an earlier
-	// request for the same step may have taken effect, Next includes a warning.
+	// Refused means that the ledger rejected the request, so this call did not perform the action. If an
+	// earlier request for the same step may have taken effect, Next includes a warning.
 	Refused struct {
 		// Code is the error code, such as "budget_exceeded". It is empty if the ledger no longer
 		// stores the reason.
@@ -77,6 +78,8 @@ type (
 		// Advice is the ledger's advice for the effect. It is empty if this request has no effect,
 		// unless Request has advice.
 		Advice wire.Advice
+		// Fate is that of the effect's step. It is empty if this request has no effect.
+		Fate wire.Fate
 		// Again reports whether the run and step can be reused. If an effect exists, the payload
 		// must stay the same, unless [Request.Replaces] is set. If Again is false, Next explains what
 		// to check first.
@@ -156,6 +159,9 @@ func (r Settled) String() string {
 	}
 	if r.StepInDoubt && len(r.Contradicted) == 0 {
 		text += ", but the step may have taken effect"
+	}
+	if r.Verdict != nil && r.Verdict.Superseded != nil {
+		text += "; a correction has not been applied"
 	}
 	return text
 }

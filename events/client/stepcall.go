@@ -89,7 +89,7 @@ func (sc *stepCall) do(ctx context.Context) (Result, error) {
 		if sc.lastErr == nil && sc.known == nil && sc.attempt != nil {
 			continue // fetch the newer attempt immediately
 		}
-		if sc.lastErr == nil { // the ledger replied that the effect is still in progress
+		if sc.lastErr == nil || isWaitTimeout(sc.lastErr) { // the ledger has already waited
 			wait, pause = min(2*wait, maxWait), minBackoff
 		}
 		if sc.known != nil && capWait(ctx, wait) < minWait {
@@ -106,6 +106,11 @@ func (sc *stepCall) do(ctx context.Context) (Result, error) {
 		}
 	}
 	return sc.resultOnTimeout(ctx)
+}
+
+func isWaitTimeout(err error) bool {
+	refusal, ok := errors.AsType[*wire.Error](err)
+	return ok && refusal.Code == wire.WaitTimeout
 }
 
 // errClosed is returned for requests made after Close.
@@ -238,11 +243,8 @@ func continues(e, known *wire.Effect) bool { return e.EffectID == known.EffectID
 // request is resent if the error code indicates a retry, or if the refusal leaves open whether an
 // earlier request was processed.
 func (sc *stepCall) handleRefusal(e *wire.Error) Result {
-	if e.Code == wire.WaitTimeout {
-		if e.Effect != nil {
-			return sc.handleEffect(e.Effect)
-		}
-		return nil
+	if e.Code == wire.WaitTimeout && e.Effect != nil {
+		return sc.handleEffect(e.Effect)
 	}
 	if e.Effect != nil && e.Effect.LatestAttempt != "" {
 		return sc.handleEffect(e.Effect)
@@ -252,6 +254,8 @@ func (sc *stepCall) handleRefusal(e *wire.Error) Result {
 	}
 	switch {
 	case e.Code == wire.CommitUnknown, e.Code == wire.TokenInvalidated:
+		sc.maybeProcessed = true
+	case e.Code == wire.WaitTimeout: // a correction has stopped the attempt in flight, and waits for its result
 		sc.maybeProcessed = true
 	case e.Code == wire.LedgerUnavailable, e.Code == wire.RequestTimeout:
 	case preLookupCodes[e.Code] && sc.maybeProcessed:
@@ -289,7 +293,7 @@ func (sc *stepCall) classifyFailure(err error) error {
 		return fmt.Errorf("%s: %w", sc.describeStep(), wrapWithSentinel(ErrUnreachable, err))
 	case sc.maybeProcessed || errors.Is(err, ErrNoAnswer):
 		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, and do not change "+
-			"either of them: %w", sc.describeStep(), wrapWithSentinel(ErrNoAnswer, err))
+			"the request: %w", sc.describeStep(), wrapWithSentinel(ErrNoAnswer, err))
 	case errors.Is(err, ErrDenied):
 		return fmt.Errorf("%s: this call had no effect: %w", sc.describeStep(), err)
 	}

@@ -173,7 +173,7 @@ const (
 	// Next step: Repeat the same request after an operator has resumed.
 	Paused Code = "paused"
 	// WaitTimeout means that the wait timed out, but the effect is still in progress. Its state is
-	// in `effect`.
+	// in `effect`, unless the request is a correction that waits for an earlier attempt's result.
 	// Next step: Request it again.
 	WaitTimeout Code = "wait_timeout"
 )

@@ -1,13 +1,15 @@
 package wire
 
 import (
+	"cmp"
 	"maps"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 )
 
-// This file puts the ledger's advice into words, and derives the members that an older node does
-// not report. The TypeScript and Python clients have the same rules, and the shared client cases
+// This file puts the ledger's advice and verdict into words, and derives the members that an older node
+// does not report. The TypeScript and Python clients have the same rules, and the shared client cases
 // test all three.
 
 const noOtherStep = "do not submit the action under another step"
@@ -24,6 +26,15 @@ var meaningByAdvice = map[Advice]string{
 	AdviceRetry:    "the action did not happen; to try again, submit the same request under the same step with retry set (in the queue, retry_of)",
 	AdviceStop:     noOtherStep + ", and do not try another way",
 	AdviceNewStep:  "the step has ended without performing the action; if you still need it, fix the cause and submit it as a new step",
+}
+
+var meaningByPrerequisite = map[Prerequisite]string{
+	AfterResume:     "an operator has lifted the pause",
+	AfterPolicy:     "the policy allows the request",
+	AfterRoom:       "the task's budgets and limits have room",
+	AfterTask:       "the request names another open task",
+	AfterAllow:      "the owner has allowed the operation after the gap in the history",
+	AfterCorrection: "the payload has been corrected",
 }
 
 // Meaning describes the advice in a phrase that starts in lower case. It returns "" for advice that
@@ -117,6 +128,9 @@ func (e *Effect) Caveat() string {
 // Next describes what the effect's producer should do next, including any [Effect.Caveat].
 func (e *Effect) Next() string {
 	next := e.describeAdvice()
+	if e.Verdict != nil && e.Verdict.Superseded != nil && e.Fate != FateSuperseded {
+		next = "a correction has not been applied, so this is the state of the earlier request; " + next
+	}
 	if caveat := e.Caveat(); caveat != "" {
 		return caveat + "; " + next
 	}
@@ -124,15 +138,20 @@ func (e *Effect) Next() string {
 }
 
 func (e *Effect) describeAdvice() string {
+	const superseded = "a correction has stopped this request, so do not submit its payload again"
 	switch advice := e.AdviceOrFallback(); {
 	case e.ByCaller && e.LatestAttempt == "":
 		return e.describeCallAdvice()
 	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep:
 		return "the step has a later attempt, whose request may differ; check effect " + string(e.LatestAttempt) + ", and " + noOtherStep
+	case e.Fate == FateSuperseded && e.Replaceable:
+		return superseded + "; to continue the step, submit the correction with replaces set to " + string(e.EffectID)
+	case e.Fate == FateSuperseded:
+		return superseded + "; " + noOtherStep
 	case advice == AdviceNewStep && e.Replaceable:
-		return "if you still need the action, fix the cause and submit it under the same step with replaces set to " + string(e.EffectID)
+		return "if you still need the action, fix the cause and submit it under the same step with replaces set to " + string(e.EffectID) + e.describePrerequisites()
 	case advice == AdviceRetry && e.Replaceable:
-		return advice.Meaning() + "; to correct the request instead, set replaces to " + string(e.EffectID)
+		return advice.Meaning() + e.describePrerequisites() + "; to correct the request instead, set replaces to " + string(e.EffectID)
 	case advice == AdviceNewStep && e.NotReplaceable != "":
 		return "the effect cannot be replaced, because " + e.NotReplaceable + "; " + noOtherStep + " until an operator has confirmed that no step has performed it"
 	case e.NotReplaceable != "":
@@ -140,6 +159,18 @@ func (e *Effect) describeAdvice() string {
 	default:
 		return advice.Meaning()
 	}
+}
+
+// describePrerequisites returns a clause with the conditions of the producer's recommended remedy, or "".
+func (e *Effect) describePrerequisites() string {
+	var conditions []string
+	for _, p := range cmp.Or(e.Verdict.Remedy(EffectSubmit, false), e.Verdict.Remedy(EffectSubmit, true), &Remedy{}).After {
+		conditions = append(conditions, cmp.Or(meaningByPrerequisite[p], string(p)))
+	}
+	if len(conditions) == 0 {
+		return ""
+	}
+	return ", once " + strings.Join(conditions, " and ")
 }
 
 // describeCallAdvice is describeAdvice for an effect that its producer performs.
@@ -150,9 +181,9 @@ func (e *Effect) describeCallAdvice() string {
 		return "the action has been performed; " + noOtherKey
 	case advice == AdviceAskOperator:
 		return "the action may have happened; " + noOtherKey + ", and ask an operator to check the service's records"
-	case e.State == StateDispatched:
+	case advice == AdviceWait && e.State == StateDispatched:
 		return "a producer has begun the action, and has not reported its result yet; " + noOtherKey
-	case !e.State.Terminal():
+	case advice == AdviceWait, advice == AdviceRepeat:
 		return "the action has not begun, and begins only when its producer calls again with the same key"
 	case e.Replaceable:
 		return "if you still need the action, fix the cause and call again with the same key"

@@ -70,21 +70,39 @@ func (s *Server) handleToolCall(ctx context.Context, r *sdk.CallToolRequest, o c
 }
 
 // handleUnsupported handles a call to an operation whose contract does not provide a way to resolve
-// an unknown outcome. It never submits a new effect. However, if the step already created an effect
-// under an earlier version of the contract that had stronger guarantees, it reports that effect.
+// an unknown outcome. It never submits a new effect under that version. However, if the step already
+// created an effect under an earlier version that had stronger guarantees, it reports or corrects that effect.
 func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
 	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
 	if err != nil {
 		return newUnreachableResult(a.Step)
 	}
+	unsupported := wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor does it guarantee "))
 	switch x := before.Snapshot(); {
-	case x == nil, x.Retryable && a.Retry, x.EffectID == a.Replaces:
-		return newRefusedResult(a.Step, wire.NewError(wire.Unsupported, "the contract of "+string(o.Name)+" does not guarantee "+strings.Join(o.lacks, "; nor does it guarantee ")))
+	case x == nil:
+		return newRefusedResult(a.Step, unsupported)
+	case a.Replaces != "" && x.Operation == o.Name && s.hasStrictVersion(ctx, x):
+		// The ledger must see the correction whatever the step's state, or the old request is not stopped.
+		a.version = x.Version
+		return s.submit(ctx, o.Name, a)
+	case a.Replaces != "":
+		r := newRefusedResult(a.Step, unsupported)
+		r.Next += " The earlier request has not been stopped, so do not request the action under another step."
+		r.failed = false // invariant T4
+		return r
+	case x.Retryable && a.Retry:
+		return newRefusedResult(a.Step, unsupported)
 	case wasAdmitted(x.State):
-		a.Retry, a.Replaces = false, "" // resubmitting then only reads the existing effect
+		a.Retry = false // resubmitting then only reads the existing effect
 		return s.submit(ctx, o.Name, a)
 	}
 	return convertClientResult(a.Step, before, nil)
+}
+
+// hasStrictVersion reports whether x's version of its operation meets the [Strict] profile.
+func (s *Server) hasStrictVersion(ctx context.Context, x *wire.Effect) bool {
+	own := s.lookUpContract(ctx, x)
+	return len(missingGuarantees(&own)) == 0
 }
 
 // reloadOperation fetches the current version of an operation, because that version may offer
@@ -107,7 +125,12 @@ func (s *Server) reloadOperation(ctx context.Context, o catalogEntry) (now catal
 // submit submits the step, or returns its outcome if it was already submitted.
 func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs) Result {
 	answer, err := s.send(ctx, o, a)
-	return s.buildResult(ctx, a.Step, answer, err)
+	r := s.buildResult(ctx, a.Step, answer, err)
+	// Without `replaces`, the repeat of an undecided or refused correction would be a mismatch.
+	if a.Replaces != "" && r.EffectID == "" && r.Code != wire.BindingMismatch {
+		r.Next += adviceKeepReplaces
+	}
+	return r
 }
 
 // send submits the step. After a binding mismatch, it also fetches the step's existing effect.
@@ -150,6 +173,10 @@ func convertClientResult(step events.CausalID, answer client.Result, err error) 
 		return newRefusedResult(step, refusal)
 	case errors.Is(err, client.ErrInvalid):
 		return newRefusedResult(step, wire.NewError(wire.InvalidRequest, err.Error()))
+	case errors.As(err, &refusal) && refusal.Code == wire.WaitTimeout:
+		r := newUnansweredResult(step)
+		r.Code, r.summary = refusal.Code, "This call has no result yet: "+refusal.Message+"."
+		return r
 	case errors.Is(err, client.ErrNoAnswer):
 		return newUnansweredResult(step)
 	case errors.Is(err, client.ErrDenied):

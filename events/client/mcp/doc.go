@@ -11,8 +11,8 @@
 //	T2  The step name is used as the effect's causal ID. The effect therefore happens at most
 //	    once, even if the call is repeated or a process is killed.
 //	T3  No input from a client or a model counts as an approval. A tool accepts the arguments
-//	    `step`, `payload`, `retry` and `precondition`, and rejects all others. A wrapped tool
-//	    accepts only a step beside its own arguments, which are the payload.
+//	    `step`, `payload`, `retry`, `replaces` and `precondition`, and rejects all others. A wrapped
+//	    tool accepts only a step beside its own arguments, which are the payload.
 //	T4  An effect that may have happened is never reported as an error, because models react to
 //	    errors by trying another way. A retry or a new step is suggested only if the ledger
 //	    advises it. The exception is a wrapped tool whose advice allows a corrected call.

@@ -27,8 +27,18 @@ const (
 		"ID (effectd mcp --run-id)."
 )
 
-// describeAdvice puts the ledger's advice for an effect into words.
+// describeAdvice puts the ledger's advice and verdict for an effect into words.
 func describeAdvice(x *wire.Effect) string {
+	if x.Fate == wire.FateSuperseded {
+		return adviceForSuperseded(x)
+	}
+	if x.Verdict != nil && x.Verdict.Superseded != nil {
+		return adviceUnappliedCorrection + meaningOfAdvice(x)
+	}
+	return meaningOfAdvice(x)
+}
+
+func meaningOfAdvice(x *wire.Effect) string {
 	switch x.AdviceOrFallback() {
 	case wire.AdviceCheckFirst:
 		return "The tool may have changed something, so check what happened first. A corrected call needs a new step and a new approval."
@@ -49,7 +59,7 @@ func describeAdvice(x *wire.Effect) string {
 		}
 		return "Call the tool again with the same step and the same payload."
 	case wire.AdviceRetry:
-		return retryAdvice(x.RetryAfterMS)
+		return retryAdvice(x.RetryAfterMS) + describePrerequisites(x.Verdict.Remedy(wire.EffectSubmit, false))
 	case wire.AdviceStop:
 		return "Do not request it again, even under another step or with a changed payload, and do not try another way. " +
 			adviceTellUser
@@ -168,10 +178,12 @@ func describeIdentity(x *wire.Effect) (text string) {
 }
 
 // adviceForMismatch returns advice for a call that reused a step name with a different request.
-// The argument is the effect that the earlier request created.
-func adviceForMismatch(x *wire.Effect) string {
+// x is the effect that the earlier request created.
+func adviceForMismatch(x *wire.Effect, isSameTool bool) string {
 	other, instead := " If you meant a different action, give it a different step name.", adviceAbandonEarlier
-	if x.Replaceable {
+	// A correction also stops a request that is in flight, although it cannot replace that at once.
+	canBeStopped := isSameTool && x.Fate == wire.FateUnderway
+	if x.Replaceable || canBeStopped {
 		other, instead = adviceCorrectEarlier(x.EffectID)+other, adviceReplaceUnsent(x.EffectID)
 	}
 	switch x.AdviceOrFallback() {

@@ -57,6 +57,8 @@ type Result struct {
 
 	// Advice is the ledger's advice for the effect, which Next puts into words.
 	Advice wire.Advice `json:"advice,omitzero"`
+	// Fate is that of the effect's step. It is absent if the node is older than 0.7.0.
+	Fate wire.Fate `json:"fate,omitzero"`
 	// Charged is the cost that is charged now, whereas Cost is the cost at settlement.
 	Charged      events.Amounts  `json:"charged,omitempty"`
 	Contradicted []Contradiction `json:"contradicted,omitempty"`
@@ -73,6 +75,7 @@ type Result struct {
 	content      []sdk.Content   // the service's stored response
 	toolResult   *upstreamResult // the same response, if it is an MCP tool's complete answer
 	reason       events.Reason   // why the effect ended, unless a rule classified it; may be empty
+	isOutOfScope bool            // the step cannot continue in its run and task
 
 	updatedAt events.Instant
 	// isStale is set if a wrapped write had ended before this call, and the agent was not waiting for it.
@@ -127,7 +130,7 @@ func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	r.Refusal, r.DuplicateOf, r.Replaceable, r.updatedAt = x.Refusal, x.DuplicateOf, x.Replaceable, x.UpdatedAt
-	r.Advice, r.Next, r.Charged = x.AdviceOrFallback(), describeAdvice(x), x.CurrentCost()
+	r.Advice, r.Fate, r.Next, r.Charged = x.AdviceOrFallback(), x.Fate, describeAdvice(x), x.CurrentCost()
 	for _, c := range x.Contradicted {
 		r.Contradicted = append(r.Contradicted, Contradiction{Outcome: c.Outcome})
 	}
@@ -147,6 +150,7 @@ func describeEffect(x *wire.Effect) Result {
 		r.summary = describeInFlight(x)
 	}
 	r.summary += describeIdentity(x)
+	r.isOutOfScope = hasRunOrTaskEnded(x)
 	if x.Reason != events.ReasonClassified {
 		r.reason = x.Reason
 	}
@@ -223,14 +227,23 @@ func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 		r.Next = "Call effect_status to find the step of that effect. Do not request the action under another step."
 		return r
 	case mismatch.Superseded:
-		r.summary = "This call was NOT done, because a different request has replaced it in the step " + strconv.Quote(string(step)) + "."
+		r.summary = "This call was NOT done, because a different request has superseded it in the step " + strconv.Quote(string(step)) + "."
+	case isTooLate(mismatch):
+		r.summary = "This correction was NOT done, because it came too late: the earlier call for the step " + strconv.Quote(string(step)) + " has taken effect, or may have."
 	}
 	if x := e.Effect; x != nil {
-		x.Replaceable = x.Replaceable && !slices.Contains(mismatch.Members, "operation")
+		isSameTool := !slices.Contains(mismatch.Members, "operation")
+		x.Replaceable = x.Replaceable && isSameTool
 		earlier := describeEffect(x)
 		r.Earlier = &earlier
 		r.summary += "\nResult of the earlier call: " + earlier.summary
-		r.Next = adviceForMismatch(x)
+		r.Next = adviceForMismatch(x, isSameTool)
+	}
+	switch {
+	case mismatch.Superseded:
+		r.Next = adviceSupersededPayload
+	case isTooLate(mismatch):
+		r.Next = adviceTooLate
 	}
 	return r
 }

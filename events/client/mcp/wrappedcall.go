@@ -265,8 +265,9 @@ func (s *Server) newWriteResult(r Result) (*sdk.CallToolResult, error) {
 	if r.WaitingFor != nil || r.State == wire.StateAdmitted || r.State == wire.StateDispatched {
 		r.Next = strings.Replace(r.Next, "Call "+toolStatus, "Call the tool again with the same step and the same payload", 1)
 	}
-	hasEnded := r.reason == events.ReasonRunCancelled || r.reason == events.ReasonTaskClosed
-	out.IsError = r.Advice == wire.AdviceCheckFirst || r.Advice == wire.AdviceNewStep && !hasEnded || r.EffectID == "" && isCorrectable(r.Code)
+	canStartOver := r.Advice == wire.AdviceNewStep && !r.isOutOfScope
+	hasWrongArguments := r.EffectID == "" && isCorrectable(r.Code)
+	out.IsError = r.Advice == wire.AdviceCheckFirst || canStartOver || hasWrongArguments
 	if r.Earlier != nil { // the step was used for another call
 		out.IsError = !slices.Contains([]wire.Advice{wire.AdviceAskOperator, wire.AdviceWait, wire.AdviceStop}, r.Earlier.Advice)
 	}

@@ -183,8 +183,9 @@ export interface Request<P = unknown> extends Step {
    */
   retry?: boolean;
   /**
-   * Corrects the step. If this is the ID of the step's latest attempt, and that attempt is replaceable, the request
-   * becomes the next attempt, and its payload may differ. Repeating the request never creates a second replacement.
+   * Corrects the step. This is the effect ID that you were given for the request to correct, even if the step has been
+   * retried since. If the step is replaceable, the request becomes its next attempt, and its payload may differ.
+   * Repeating it never creates a second replacement.
    */
   replaces?: string;
   service?: string;
@@ -196,10 +197,15 @@ export interface Request<P = unknown> extends Step {
 /** The state of an effect, as reported by the ledger. */
 export type Result = Settled | Waiting | Unknown | Refused | Underway;
 
+/** What has become of a step as a whole. A newer node may report further values. */
+export type Fate = "done" | "accepted" | "underway" | "unknown" | "not_done" | "superseded" | "undone" | "stopped" | (string & {});
+
 /** The members that tell the caller what to do next. */
 export interface Advised {
   /** The ledger's advice. For an older node, it is the most cautious advice that the state allows. */
   advice: Advice;
+  /** Absent if the node is older than 0.7.0, or the request is still in the queue. */
+  fate?: Fate;
   /** The advice in words. */
   next: string;
 }
@@ -256,6 +262,8 @@ export interface Refused {
   again: boolean;
   /** The ledger's advice for the effect. Absent if this request has no effect, unless `request` has advice. */
   advice?: Advice;
+  /** The fate of the effect's step. Absent if this request has no effect, or the node is older than 0.7.0. */
+  fate?: Fate;
   /** Human-readable advice on what to do next. */
   next: string;
   /** The limit that was exceeded and its current usage. Set only if `code` is `limit_exceeded`. */

@@ -45,6 +45,8 @@ def test_case(case, ledger):
         else:
             result = client.do(**ask, timeout=within_ms / 1000)
 
+    if "error_has" in want:
+        assert want.pop("error_has") in str(result)
     if "next_has" in want:
         assert want.pop("next_has") in result.next
     if want.get("contradicted"):

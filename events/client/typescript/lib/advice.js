@@ -1,4 +1,4 @@
-// Puts the ledger's advice into words. Only the ledger decides whether a retry or a new step is safe.
+// Puts the ledger's advice and verdict into words. Only the ledger decides whether a retry or a new step is safe.
 
 /** @typedef {import("../wire.js").Effect} Effect */
 /** @typedef {import("../index.js").Advice} Advice */
@@ -16,6 +16,16 @@ export const meanings = {
   retry: "the action did not happen; to try again, submit the same request under the same step with retry set (in the queue, retry_of)",
   stop: `${sameStep}, and do not try another way`,
   new_step: "the step has ended without performing the action; if you still need it, fix the cause and submit it as a new step",
+};
+
+/** @type {Record<string, string>} */
+const prerequisites = {
+  resume: "an operator has lifted the pause",
+  policy: "the policy allows the request",
+  room: "the task's budgets and limits have room",
+  task: "the request names another open task",
+  allow: "the owner has allowed the operation after the gap in the history",
+  correction: "the payload has been corrected",
 };
 
 /**
@@ -72,16 +82,31 @@ export function advise(effect) {
   } else if (effect.repeat && (refused || advice === "stop" || advice === "new_step")) {
     caveat = `this is the stored ${refused ? "refusal" : "result"} of the step, which a repeat returns even if the cause has gone; `;
   }
-  return { advice, next: caveat + describe(advice, effect) };
+  if (effect.verdict?.superseded && effect.fate !== "superseded") caveat += "a correction has not been applied, so this is the state of the earlier request; ";
+  return { advice, ...(effect.fate && { fate: effect.fate }), next: caveat + describe(advice, effect) };
+}
+
+/**
+ * Returns a clause with the conditions of the producer's recommended remedy, or "".
+ *
+ * @param {Effect["verdict"]} verdict
+ */
+function describePrerequisites(verdict) {
+  const after = verdict?.remedies?.find(({ verb }) => verb === "effect.submit")?.after ?? [];
+  return after.length ? `, once ${after.map((name) => prerequisites[name] ?? name).join(" and ")}` : "";
 }
 
 /**
  * @param {Advice} advice
  * @param {Effect} effect
  */
-function describe(advice, { effect_id, replaceable, not_replaceable }) {
-  if (replaceable && advice === "new_step") return `if you still need the action, fix the cause and submit it under the same step with replaces set to ${effect_id}`;
-  if (replaceable && advice === "retry") return `${meanings.retry}; to correct the request instead, set replaces to ${effect_id}`;
+function describe(advice, { effect_id, fate, verdict, replaceable, not_replaceable }) {
+  const superseded = "a correction has stopped this request, so do not submit its payload again";
+  if (fate === "superseded" && replaceable) return `${superseded}; to continue the step, submit the correction with replaces set to ${effect_id}`;
+  if (fate === "superseded") return `${superseded}; ${sameStep}`;
+  const once = describePrerequisites(verdict);
+  if (replaceable && advice === "new_step") return `if you still need the action, fix the cause and submit it under the same step with replaces set to ${effect_id}${once}`;
+  if (replaceable && advice === "retry") return `${meanings.retry}${once}; to correct the request instead, set replaces to ${effect_id}`;
   if (not_replaceable && advice === "new_step") {
     return `the effect cannot be replaced, because ${not_replaceable}; do not submit the action under another step until an operator has confirmed that no step has performed it`;
   }

@@ -3,7 +3,7 @@ import { advise, chargedOf, meanings } from "./advice.js";
 /** @typedef {import("../index.js").Result} Result */
 
 /** Maps a refusal reason to its error code, for the cases where the two names differ. */
-const codes = { approval_denied: "policy_denied", withdrawn: "revoked", contradicted: "revoked", business_key_outdated: "operation_retired" };
+const codes = { approval_denied: "policy_denied", withdrawn: "revoked", superseded: "revoked", reissued: "revoked", contradicted: "revoked", business_key_outdated: "operation_retired" };
 
 /** The error codes after which the caller cannot reuse the same run and step, even though no effect was created. */
 const used = new Set(["binding_mismatch", "unknown_run", "run_cancelled", "run_finished"]);
@@ -14,10 +14,13 @@ const used = new Set(["binding_mismatch", "unknown_run", "run_cancelled", "run_f
  */
 export const beforeLookup = new Set(["forbidden", "quota_exceeded", "capacity_exhausted", "not_dispatching", "clock_untrusted", "ledger_untrusted"]);
 
+/** The advice for an action that has happened, or may have. */
+const afterAction = new Set(["done", "accepted", "ask_operator", "check_first"]);
+
 const next = {
   later: "retry the same step later",
   undecided: "retry the same step later. An earlier request for this step may still have taken effect",
-  paused: "this request had no effect; retry the same step after an operator has lifted the pause",
+  paused: "this request was not sent; repeat it under the same step after an operator has lifted the pause",
   correct: "fix the problem described in the error message and retry the same step",
   unmet:
     "the request does not meet a condition that the operation's owner has set; if the payload is wrong, correct it and retry the same step. Do not perform the action in another way",
@@ -25,7 +28,9 @@ const next = {
     "the step's newest queued request was denied, because the step already has the effect of a different request; check that effect, and use a new step only for a different action",
   notReplaced: "the open attempt was not replaced, and can still be sent; withdraw it, or fix the cause and repeat the replacement",
   foreign: "replaces must name an attempt of the same run and step; look up the step, and do not submit the action under another step",
-  superseded: "this payload has been superseded; check the step's latest attempt, and do not submit the action under another step",
+  superseded: "this payload has been superseded, so do not submit it again; check the step's latest attempt, and do not submit the action under another step",
+  tooLate: "the correction came too late, and was not applied; for the step's earlier request, ",
+  stopped: "a correction has stopped the step's request, and this request was not applied; see the error message, and do not submit the action under another step",
   replace: "the step has a different request; if this one corrects it, submit it under the same step with replaces set to ",
   look: "check the outcomes of this run's effects first, and use another run or step only for actions that have not been submitted before",
 };
@@ -93,13 +98,16 @@ export function refusedBy({ code, message, field, limit, retry_after_ms, effect,
     if (not_replaced) return refused(!used.has(cause), next.notReplaced);
     if (code === "binding_mismatch" && field === "replaces") return refused(false, next.foreign);
     if (mismatch?.superseded) return refused(false, next.superseded);
+    if (mismatch?.stopped && afterAction.has(mismatch.advice)) return refused(false, next.tooLate + meanings[mismatch.advice]);
     if (mismatch?.replaceable && !mismatch.members?.includes("operation")) return refused(false, next.replace + mismatch.latest_attempt);
+    if (mismatch?.stopped) return refused(false, next.stopped);
     if (cause === "paused") return refused(true, next.paused);
     if (cause === "condition_unmet") return refused(true, next.unmet);
     if (used.has(cause)) return refused(false, next.look);
     return refused(true, beforeLookup.has(cause) ? next.undecided : next.correct);
   }
-  const { advice, next: words } = advise(effect);
+  const { next: words, ...advised } = advise(effect);
+  const { advice } = advised;
   const unadmitted = (advice === "wait" || advice === "repeat") && (effect.state === "prepared" || effect.state === "permitted");
-  return { ...refused(unadmitted || advice === "retry", unadmitted ? next.later : words), advice };
+  return { ...refused(unadmitted || advice === "retry", unadmitted ? next.later : words), ...advised };
 }

@@ -87,10 +87,10 @@ export class StepCall {
       const result = this.#resultOf(answer);
       if (result) return result;
       if ("reply" in answer && answer.reply.latest_attempt && this.#attempt) continue;
-      if ("refusal" in answer && answer.refusal.code === "wait_timeout" && this.#known) {
+      if ("refusal" in answer && answer.refusal.code === "wait_timeout") {
         longest = Math.min(2 * longest, wait.most);
         rest = pause.first;
-        continue;
+        if (this.#known) continue;
       }
       await this.#until.pause(Math.min(rest * (0.5 + Math.random() / 2), this.#until.left));
       rest = Math.min(2 * rest, pause.most);
@@ -192,7 +192,7 @@ export class StepCall {
   #fail(cause = this.#lastError ?? this.#until.signal.reason) {
     const why = cause instanceof Error ? cause.message : String(cause);
     if (!this.#submits) throw new NoAnswer(`cannot read the state of the effect: ${why}`, { cause });
-    if (this.#served) throw new NoAnswer(`no reply was received, so the action may have been done; retry with the same run and step (${why})`, { cause });
+    if (this.#served) throw new NoAnswer(`no result was received, so the action may have been done; retry with the same run and step, and do not change the request (${why})`, { cause });
     throw new Unreachable(`nothing was done, because no node processed the request: ${why}`, { cause });
   }
 }

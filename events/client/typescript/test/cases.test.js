@@ -119,6 +119,7 @@ describe("every client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS
 
       if (c.result.error) {
         assert.ok(result instanceof kinds[c.result.error], `want ${c.result.error}, not ${result.kind ?? result.stack}`);
+        if (c.result.error_has) assert.ok(result.message.includes(c.result.error_has), result.message);
         if (c.result.field) assert.equal(result.field, c.result.field);
       } else {
         if (result instanceof Error) throw result;

@@ -24,7 +24,7 @@ P4  A result always describes the latest attempt of a step, never a superseded a
 P5  The token is sent only to the configured URL and never appears in an error.
 """
 
-from ._advice import Advice
+from ._advice import Advice, Fate
 from ._client import AsyncClient, Client
 from ._errors import (
     AlreadyDone,
@@ -57,6 +57,7 @@ __all__ = [
     "Declined",
     "Denied",
     "EffectdError",
+    "Fate",
     "Found",
     "InProgress",
     "InvalidRequest",

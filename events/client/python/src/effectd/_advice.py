@@ -1,4 +1,4 @@
-"""Puts the ledger's advice and refusals into words.
+"""Puts the ledger's advice, verdicts and refusals into words.
 
 Only the ledger decides whether a retry or a new step is safe (invariant P3).
 """
@@ -8,6 +8,10 @@ from typing import Any, Literal, TypeAlias
 
 Advice: TypeAlias = Literal[
     "check_first", "ask_operator", "accepted", "done", "wait", "repeat", "retry", "stop", "new_step"
+]
+
+Fate: TypeAlias = Literal[
+    "done", "accepted", "underway", "unknown", "not_done", "superseded", "undone", "stopped"
 ]
 
 _SAME_STEP = "do not submit the action under another step"
@@ -28,6 +32,18 @@ MEANINGS: dict[Advice, str] = {
     "new_step": "the step has ended without performing the action; if you still need it, fix the "
     "cause and submit it as a new step",
 }
+
+_PREREQUISITES = {
+    "resume": "an operator has lifted the pause",
+    "policy": "the policy allows the request",
+    "room": "the task's budgets and limits have room",
+    "task": "the request names another open task",
+    "allow": "the owner has allowed the operation after the gap in the history",
+    "correction": "the payload has been corrected",
+}
+
+# The advice for an action that has happened, or may have.
+_AFTER_ACTION = frozenset({"done", "accepted", "ask_operator", "check_first"})
 
 BEFORE_LOOKUP = frozenset(
     {
@@ -90,8 +106,8 @@ NEXT: dict[str | None, str] = {
     "the outcome of that request. To repeat that request, send it unchanged. Use a new step only "
     "for a new action",
     "policy_denied": "the owner's policy does not allow this request",
-    "paused": "this request had no effect; retry the same step after an operator has lifted the "
-    "pause",
+    "paused": "this request was not sent; repeat it under the same step after an operator has "
+    "lifted the pause",
     "limit_exceeded": "the cost exceeds one of the task's limits; retry the same step after the "
     "limit has reset or has been raised (effectd task amend)",
     "unknown_verb": f"correct the URL of the HTTP API; then retry the same step{_EARLIER}",
@@ -162,10 +178,20 @@ def charged_of(effect: dict[str, Any]) -> dict[str, int]:
     return dict(total)
 
 
+def has_unapplied_correction(effect: dict[str, Any]) -> bool:
+    """Report whether a correction has stopped the effect's request without replacing it."""
+    return "superseded" in effect.get("verdict", {})
+
+
 def next_of(effect: dict[str, Any]) -> str:
     """Describe what to do next, and why the reply may not describe the present."""
     advice = advice_of(effect)
     words = _describe(advice, effect)
+    if has_unapplied_correction(effect) and effect.get("fate") != "superseded":
+        words = (
+            "a correction has not been applied, so this is the state of the earlier request; "
+            f"{words}"
+        )
     if effect.get("undone"):
         return f"an operator has recorded that the action was undone; {words}"
     if effect.get("contradicted"):
@@ -180,14 +206,24 @@ def next_of(effect: dict[str, Any]) -> str:
 
 
 def _describe(advice: Advice, effect: dict[str, Any]) -> str:
-    words = MEANINGS[advice]
+    words, once = MEANINGS[advice], _describe_prerequisites(effect)
+    if effect.get("fate") == "superseded":
+        stopped = "a correction has stopped this request, so do not submit its payload again"
+        if not effect.get("replaceable"):
+            return f"{stopped}; {_SAME_STEP}"
+        return (
+            f"{stopped}; to continue the step, submit the correction with replaces set to "
+            f"{effect['effect_id']}"
+        )
     if effect.get("replaceable") and advice == "new_step":
         return (
             "if you still need the action, fix the cause and submit it under the same step with "
-            f"replaces set to {effect['effect_id']}"
+            f"replaces set to {effect['effect_id']}{once}"
         )
     if effect.get("replaceable") and advice == "retry":
-        return f"{words}; to correct the request instead, set replaces to {effect['effect_id']}"
+        return (
+            f"{words}{once}; to correct the request instead, set replaces to {effect['effect_id']}"
+        )
     if why := effect.get("not_replaceable"):
         if advice == "new_step":
             return (
@@ -196,6 +232,15 @@ def _describe(advice: Advice, effect: dict[str, Any]) -> str:
             )
         return f"{words}; the effect cannot be replaced, because {why}"
     return words
+
+
+def _describe_prerequisites(effect: dict[str, Any]) -> str:
+    """Return a clause with the conditions of the producer's recommended remedy, or ""."""
+    remedies = effect.get("verdict", {}).get("remedies", [])
+    after: list[str] = next(
+        (r.get("after", []) for r in remedies if r["verb"] == "effect.submit"), []
+    )
+    return ", once " + " and ".join(_PREREQUISITES.get(p, p) for p in after) if after else ""
 
 
 def replacement_advice(error: dict[str, Any]) -> str | None:
@@ -213,13 +258,23 @@ def replacement_advice(error: dict[str, Any]) -> str | None:
         )
     if mismatch.get("superseded"):
         return (
-            "this payload has been superseded; check the step's latest attempt, and do not "
-            "submit the action under another step"
+            "this payload has been superseded, so do not submit it again; check the step's latest "
+            f"attempt, and {_SAME_STEP}"
+        )
+    if mismatch.get("stopped") and mismatch["advice"] in _AFTER_ACTION:
+        return (
+            "the correction came too late, and was not applied; for the step's earlier request, "
+            f"{MEANINGS[mismatch['advice']]}"
         )
     if mismatch.get("replaceable") and "operation" not in mismatch.get("members", []):
         return (
             "the step has a different request; if this one corrects it, submit it under the "
             f"same step with replaces set to {mismatch['latest_attempt']}"
+        )
+    if mismatch.get("stopped"):
+        return (
+            "a correction has stopped the step's request, and this request was not applied; see "
+            f"the error message, and {_SAME_STEP}"
         )
     return None
 

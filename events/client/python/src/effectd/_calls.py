@@ -143,7 +143,7 @@ class _StepCall:
                 return result
             if not self.last_error and not self.known and self.attempt:
                 continue  # a newer attempt exists, so read it immediately
-            if not self.last_error:  # the ledger replied that the effect is still in progress
+            if self._has_ledger_waited():
                 wait, pause = min(2 * wait, MAX_WAIT), MIN_BACKOFF
             if self.known and deadline.cap(wait) < MIN_WAIT:
                 break
@@ -154,6 +154,10 @@ class _StepCall:
         if self.known:
             return self.known
         raise self._failure(self.last_error or Unreachable("timed out"))
+
+    def _has_ledger_waited(self) -> bool:
+        error = self.last_error
+        return error.code == "wait_timeout" if isinstance(error, Refusal) else error is None
 
     def _request(self, wait: float) -> Send:
         if self.attempt is None:
@@ -169,9 +173,11 @@ class _StepCall:
                 return self._handle_effect(reply)
             case dict():
                 self.last_error = NoAnswer("the response is not an effect; check the URL")
+            case Refusal(code="wait_timeout") if reply.effect:
+                return self._handle_effect(reply.effect)
             case Refusal(code="wait_timeout"):
-                self.maybe_processed = True
-                return self._handle_effect(reply.effect) if reply.effect else None
+                # A correction has stopped the attempt in flight, and waits for its result.
+                self.maybe_processed, self.last_error = True, reply
             case Refusal() if reply.effect and reply.effect.get("latest_attempt"):
                 return self._handle_effect(reply.effect)
             case Refusal(request={"state": "queued"}):

@@ -42,7 +42,8 @@ class Refusal(EffectdError):
     """The ledger replied to a single request with an error. `error` holds the full error object.
 
     If the code is "wait_timeout", the effect is still in progress and `effect` holds its current
-    state. If it is "unknown_effect", `request` may hold the status of a published request.
+    state, unless the request is a correction that has not been decided. If it is "unknown_effect",
+    `request` may hold the status of a published request.
     """
 
     def __init__(self, error: dict[str, Any]) -> None:

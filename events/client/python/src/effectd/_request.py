@@ -29,7 +29,7 @@ class Options(TypedDict, total=False):
     subject: str | None
     """The party on whose behalf the effect is requested. The policy and approvers can see it."""
     replaces: str | None
-    """The ID of the step's latest attempt, which this request corrects if it is replaceable."""
+    """The effect ID that you were given for the request that this one corrects."""
     service: str | None
     session: str | None
     process: str | None

@@ -5,7 +5,17 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import Any, Literal, TypeAlias
 
-from ._advice import MEANINGS, Advice, advice_of, advise, charged_of, next_of, replacement_advice
+from ._advice import (
+    MEANINGS,
+    Advice,
+    Fate,
+    advice_of,
+    advise,
+    charged_of,
+    has_unapplied_correction,
+    next_of,
+    replacement_advice,
+)
 
 Outcome: TypeAlias = Literal["succeeded", "failed", "partial", "no_effect"]
 
@@ -19,6 +29,11 @@ class _Advised:
     def advice(self) -> Advice:
         """The ledger's advice on what to do next."""
         return advice_of(self.effect)
+
+    @property
+    def fate(self) -> Fate | None:
+        """What has become of the step as a whole. None if it is queued, or before node 0.7.0."""
+        return self.effect.get("fate")
 
     @property
     def next(self) -> str:
@@ -90,6 +105,8 @@ class Settled(_Advised):
             text += f", contradicted by later evidence ({later['outcome']})"
         if self.effect.get("step_in_doubt") and not self.contradicted:
             text += ", but the step may have taken effect"
+        if has_unapplied_correction(self.effect):
+            text += "; a correction has not been applied"
         return text
 
 
@@ -148,7 +165,7 @@ class Underway(_Advised):
 
 @dataclass(frozen=True, kw_only=True)
 class Refused:
-    """The ledger rejected the request, so this call had no effect."""
+    """The ledger rejected the request, so this call did not perform the action."""
 
     code: str | None
     """The error code, such as "budget_exceeded". None if the ledger no longer stores the reason."""
@@ -169,6 +186,8 @@ class Refused:
     """The complete error object that the ledger returned."""
     advice: Advice | None = None
     """The ledger's advice for the effect. None if there is none, and `request` has no advice."""
+    fate: Fate | None = None
+    """The fate of the effect's step. None if this request has no effect, or before node 0.7.0."""
 
     @property
     def request(self) -> dict[str, Any] | None:
@@ -214,6 +233,8 @@ _REFUSALS = {
     "expired": ("expired", "the effect expired before it was admitted"),
     "withdrawn": ("revoked", "the producer withdrew the effect"),
     "revoked": ("revoked", "an operator revoked the effect"),
+    "superseded": ("revoked", "a correction from the producer stopped the effect"),
+    "reissued": ("revoked", "an operator has requested the step again in place of the effect"),
     "task_closed": ("task_closed", "the effect's task or a parent task is closed"),
     "run_cancelled": ("run_cancelled", "the effect's run was canceled"),
     "operation_retired": ("operation_retired", "this version of the operation has been retired"),
@@ -296,6 +317,7 @@ def refused(error: dict[str, Any]) -> Refused:
         field=error.get("field"),
         message=error.get("message", ""),
         advice=advice,
+        fate=effect.get("fate") if effect and advice else None,
         next=words,
         again=again,
         limit=error.get("limit"),
