@@ -83,3 +83,24 @@ func TestJobIsListedWhileItsPollsAreUnanswered(t *testing.T) {
 		checkConcerns(t, w, p)
 	}
 }
+
+// The success of an attempt usually changes no row, but it does if a correction has stopped the attempt in flight.
+func TestLateCorrectionIsListedAfterTheSendSucceeds(t *testing.T) {
+	w, p := rehearsal.New(), newTestProjection(t)
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":9}`, "run", "s")).EffectID
+	w.Do(w.Claim(id))
+	correction := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":6}`, "run", "s")
+	correction.Replaces = id
+	w.Do(correction)
+	mustApply(t, p, w.Entries...)
+	checkConcerns(t, w, p)
+
+	applied := len(w.Entries)
+	w.Do(w.Report(id, events.OutcomeSucceeded, nil))
+	mustApply(t, p, w.Entries[applied:]...)
+	if all := concernsInState(w); len(all) != 1 || all[0].Cause != causeSuperseded {
+		t.Fatalf("concerns = %v, want one with the cause %s", all, causeSuperseded)
+	}
+	checkConcerns(t, w, p)
+}
