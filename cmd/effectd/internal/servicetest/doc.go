@@ -12,4 +12,6 @@
 //   - an effect becomes unknown if its response is lost;
 //   - a query then settles the effect correctly, if the server supports queries;
 //   - no request reaches the server twice.
+//
+// The soak tier also runs whole backlogs against a bank that keeps its own record.
 package servicetest
