@@ -1102,6 +1102,7 @@ export interface Refusal {
 export interface Remedy {
   who: Role;
   verb: string;
+  effect_id?: string;
   retry?: boolean;
   replace?: boolean;
   release_key?: boolean;
