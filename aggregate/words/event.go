@@ -165,7 +165,7 @@ func (u Units) describeCorrectedCost(cost *events.Amounts) string {
 	if cost == nil {
 		return ""
 	}
-	return u.describeAmounts("corrected to", *cost)
+	return u.describeAmounts("correction asks for", *cost)
 }
 
 func describeToken(a events.Auth) string {

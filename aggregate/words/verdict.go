@@ -21,7 +21,7 @@ var fates = map[wire.Fate]string{
 	wire.FateNotDone:    "not done",
 	wire.FateSuperseded: "not done, and stopped by a correction that has not been applied",
 	wire.FateUndone:     "undone",
-	wire.FateStopped:    "not done, and decided against",
+	wire.FateStopped:    "not done through the ledger, and decided against",
 }
 
 // Fate describes the step of x as a whole, and names its latest attempt if that is another one. It returns ""
@@ -43,13 +43,22 @@ func Fate(x *wire.Effect) string {
 	return text
 }
 
+// LateCorrection tells an operator what is left to do if a request was performed before its correction came.
+const LateCorrection = "pay or recover any difference separately (with a refund, or under another operation or business key), " +
+	"and then dismiss the item"
+
+// SupersededAmounts formats the costs of a request and of a correction that has not been applied.
+func SupersededAmounts(requested, corrected string) string {
+	return "requested " + requested + ", correction asks for " + corrected
+}
+
 var risks = map[wire.Risk]string{
-	wire.RiskFinalAnswer:   "the producer was given a final answer, and may have done the work in another way",
+	wire.RiskFinalAnswer:   "the producer may have been given a final answer, and done the work in another way",
 	wire.RiskNoBusinessKey: "without a business key, " + KeylessWarning,
 	wire.RiskGap: "the step is older than a gap in the ledger's history, which may hold a correction, a revocation or a payment " +
 		"under another name; check the service's records first",
 	wire.RiskTokenRemoved: "the node stopped retrying, because the token with which the step was requested has been removed; " +
-		"check that the request is genuine",
+		"check that the request is genuine; the node will not retry an operator's attempt either",
 	wire.RiskOverwrite:    "the request is an unconditional write, which may overwrite a newer one",
 	wire.RiskNewApproval:  "the new attempt needs new approvals",
 	wire.RiskOlderVersion: "the new attempt keeps its version of the operation, although a newer one exists",
@@ -66,7 +75,7 @@ var prerequisites = map[wire.Prerequisite]string{
 	wire.AfterAllow:      "the owner has allowed the operation after the gap (effectd ledger confirm-place --allow)",
 	wire.AfterRepair:     "the cause of the failures is fixed",
 	wire.AfterProof:      "the service's records show that nothing was done or charged",
-	wire.AfterCorrection: "it has the corrected payload",
+	wire.AfterCorrection: "the payload has been corrected",
 }
 
 // Prerequisites returns a clause such as "once the policy allows it again", or "" if r needs nothing.
@@ -74,6 +83,9 @@ func Prerequisites(r wire.Remedy) string {
 	var all []string
 	for _, p := range r.After {
 		text := cmp.Or(prerequisites[p], string(p))
+		if p == wire.AfterTask && r.Who == events.RoleProducer {
+			text = "the request names another open task"
+		}
 		if p == wire.AfterResume && r.Pause != nil {
 			text += " (" + ResumeCommand(*r.Pause) + ")"
 		}
@@ -97,7 +109,7 @@ func RemedyPurpose(r wire.Remedy) string {
 	case r.Verb == wire.EffectSubmit && r.Retry:
 		return "retry it"
 	case r.ReleaseKey:
-		return "record that it does not stand, which allows it again"
+		return "record that it was returned, undone or never performed, so that it can be done again"
 	case r.Method == events.MethodResubmitSameKey:
 		return "resend the request with the same key"
 	}
@@ -112,7 +124,7 @@ var purposes = map[wire.Verb]string{
 	wire.EffectSettle:      "record the proven outcome",
 	wire.EffectAcknowledge: "accept it as it stands",
 	wire.EffectCorrect:     "correct its cost",
-	wire.EffectDismiss:     "silence it, which does not stop anyone from continuing it",
+	wire.EffectDismiss:     "silence the item, which changes nothing else",
 	wire.PermitRevoke:      "close it permanently, for example after it was done by hand",
 	wire.PermitApprove:     "decide it",
 	wire.LedgerResume:      "let it be sent",
@@ -173,11 +185,28 @@ func RemedySentence(r wire.Remedy) string {
 	return text
 }
 
-// Remedy is [RemedySentence], followed by the command. `target` is as in [RemedyCommand].
+// Remedy is [RemedySentence], followed by the command. `target` is as in [RemedyCommand]. For a submission,
+// it names only the flags, because the rest of the command is the producer's own request.
 func Remedy(r wire.Remedy, target string) string {
 	text := RemedySentence(r)
+	if r.Verb == wire.EffectSubmit {
+		return strings.TrimSpace(text + describeResubmission(r, target))
+	}
 	if command := RemedyCommand(r, target); command != "" {
 		text += ": " + command
 	}
 	return text
+}
+
+// describeResubmission ends with `step`, so that no punctuation follows a name.
+func describeResubmission(r wire.Remedy, step string) string {
+	switch {
+	case r.Retry:
+		return ": submit the request again with --retry " + step
+	case r.Replace:
+		return ": submit the request again with --replace " + step
+	case step != "":
+		return " with " + step
+	}
+	return ""
 }

@@ -203,7 +203,7 @@ func TestRequestAgainInBrowser(t *testing.T) {
 	b.click(`//main//a[.="Retry"]`)
 	b.waitForText("Left out: 1 step")
 	b.click(`//main//a[.="Request again"]`)
-	b.waitForText("The producer was given a final answer")
+	b.waitForText("The producer may have been given a final answer")
 	b.click("main form.dock button")
 	b.waitForText("Requested again: 1 step, USD 9.00")
 	w.awaitLatest(one)

@@ -42,6 +42,9 @@ func Advise(v *wire.StepVerdict) string {
 }
 
 func describeRemedy(r wire.Remedy, command string) string {
+	if r.Verb == wire.EffectSubmit {
+		return words.Remedy(r, "")
+	}
 	text := words.RemedySentence(r)
 	if command == "" {
 		return text

@@ -59,7 +59,7 @@ func (i Item) Describe() string {
 func (i Item) DescribeAmounts(units words.Units) string {
 	switch {
 	case len(i.Corrected) > 0:
-		return units.FormatCost(i.Amounts) + ", corrected to " + units.FormatCost(i.Corrected)
+		return words.SupersededAmounts(units.FormatCost(i.Amounts), units.FormatCost(i.Corrected))
 	case words.IsFree(i.Amounts):
 		return ""
 	}

@@ -84,8 +84,10 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 		next += ", and a step that has a different request changes only if its producer can replace it (effectd submit --replace)"
 	case item.IsOverdue:
 		next = "a queued request expired before it was decided, and only its producer can publish it again"
+	case slices.ContainsFunc(denials, func(d *wire.Denial) bool { return d.Replaces != "" }):
+		next += `, and a correction needs --replace (in a message, "replaces") again`
 	}
-	item.Message = fmt.Sprintf("%s %s (%s); %s; to give up the work, run effectd dismiss --cause denied --reason TEXT",
+	item.Message = fmt.Sprintf("%s %s (%s); %s; to only silence this, run effectd dismiss --cause denied --reason TEXT",
 		words.Count(len(denials), "queued request was", "queued requests were"), words.Cause(item.Cause),
 		strings.Join(slices.Sorted(maps.Keys(codes)), ", "), next)
 	return item

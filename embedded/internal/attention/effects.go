@@ -97,9 +97,19 @@ func (b *builder) describeOldRequests(g projector.ConcernGroup, samples []sample
 	for _, x := range samples {
 		counts[b.describeOldRequest(x)]++
 	}
+	switch counts[wasPerformed] {
+	case 0:
+		return describeCounts(counts, g.Count)
+	case g.Count:
+		return describeCounts(counts, g.Count) + " with its old values; " + words.LateCorrection
+	}
+	return describeCounts(counts, g.Count) + "; where the old amount was paid, " + words.LateCorrection
+}
+
+func describeCounts(counts map[string]int64, total int64) string {
 	var parts []string
 	for _, text := range []string{wasPerformed, wasAccepted, mayBeDone, wasTakenBack, wasNotDone} {
-		if counts[text] == g.Count {
+		if counts[text] == total {
 			return "the old request " + text
 		}
 		if counts[text] > 0 {

@@ -114,7 +114,7 @@ func TestItemHasTheRemedyOfTheVerdict(t *testing.T) {
 			prepare.Admit = false
 			w.do(prepare)
 			w.Tick(time.Hour)
-		}, list, []string{"effectd submit --retry", "permanently", "!--replace", "!effectd retry"}},
+		}, list, []string{"submit the request again with --retry", "permanently", "!--replace", "!effectd retry"}},
 		"the policy still forbids it": {(*ledger).forbidBills, list, []string{"once the policy allows it again", reissue + "policy_denied"}},
 		"the policy was put back": {func(w *ledger) {
 			w.forbidBills()
@@ -132,9 +132,9 @@ func TestItemHasTheRemedyOfTheVerdict(t *testing.T) {
 		"unknown": {func(w *ledger) { w.end(w.submit(9), events.OutcomeUnknown, 0) }, list,
 			[]string{"effectd reconcile", "effectd settle", "effectd acknowledge", "!dismiss", "!revoke"}},
 		"superseded and paid": {func(w *ledger) { w.supersede(events.OutcomeSucceeded, 9) }, list,
-			[]string{"the old request was already paid", "!effectd retry", "!submit", "!revoke"}},
+			[]string{"the old request was already paid", "recover any difference separately", "!effectd retry", "!submit", "!revoke"}},
 		"superseded and declined": {func(w *ledger) { w.supersede(events.OutcomeFailed, 0) }, list,
-			[]string{"the old request was not paid", "effectd submit --replace", "!effectd retry"}},
+			[]string{"the old request was not paid", "!difference", "submit the request again with --replace", "!effectd retry"}},
 		"superseded and returned": {func(w *ledger) {
 			w.do(w.Correct(rehearsal.Operator, w.supersede(events.OutcomeSucceeded, 9), events.Amounts{"usd_cents": 0}, true))
 		}, list, []string{"the old request was taken back"}},
@@ -144,7 +144,7 @@ func TestItemHasTheRemedyOfTheVerdict(t *testing.T) {
 			for range 20 {
 				w.supersede(events.OutcomeFailed, 0)
 			}
-		}, list, []string{"already paid or performed for 1 of them", "not paid or performed for 21 of them", "for some, "}},
+		}, list, []string{"already paid or performed for 1 of them", "not paid or performed for 21 of them", "where the old amount was paid", "for some, "}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newLedger(t)

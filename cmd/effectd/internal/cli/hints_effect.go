@@ -60,9 +60,9 @@ func describeAdvice(x *wire.Effect) string {
 	case advice == wire.AdviceRepeat:
 		text = describeAdmission(x)
 	case x.ByCaller && advice == wire.AdviceStop:
-		return x.Next() + stopDetail(x)
+		return addressProducer(x) + x.Next() + stopDetail(x)
 	case advice == wire.AdviceStop:
-		text = advice.Meaning() + stopDetail(x)
+		text = addressProducer(x) + advice.Meaning() + stopDetail(x)
 	case advice == wire.AdviceWait && !x.ByCaller:
 		text = describeWait(x)
 	case x.Verdict == nil && x.ByCaller:
@@ -76,6 +76,14 @@ func describeAdvice(x *wire.Effect) string {
 		return caveat + "; " + text
 	}
 	return text
+}
+
+// addressProducer introduces the advice `stop` if an operator can nevertheless continue the step.
+func addressProducer(x *wire.Effect) string {
+	if x.Verdict.Remedy(wire.EffectRetry, true) == nil {
+		return ""
+	}
+	return "advice for the producer: "
 }
 
 func describeLaterAttempt(x *wire.Effect) string {

@@ -228,6 +228,10 @@ func archiveAdvice(message string) string {
 	return ""
 }
 
+func isRunRefusal(code wire.Code) bool {
+	return code == wire.UnknownRun || code == wire.RunCancelled || code == wire.RunFinished
+}
+
 // AdviceForRequest returns the next step for a published request that has not created an effect.
 func AdviceForRequest(r *wire.RequestStatus) string {
 	if r.State == wire.RequestQueued {
@@ -243,7 +247,7 @@ func AdviceForRequest(r *wire.RequestStatus) string {
 	if r.Code == wire.BindingMismatch {
 		return "this request had no effect; if it corrects the step, submit it with --replace; use a new --step only for a different action"
 	}
-	if r.Code == wire.UnknownRun || r.Code == wire.RunCancelled || r.Code == wire.RunFinished {
+	if isRunRefusal(r.Code) {
 		return "this request had no effect, and its run accepts no requests from this user; use another run only for an action that " +
 			"has not been submitted before"
 	}

@@ -32,6 +32,31 @@ func describeMismatch(m *wire.Mismatch) string {
 	return "to repeat the step, submit the original request unchanged"
 }
 
+// AdviceForOutdatedID describes a correction that names an attempt from before the step's current request.
+func AdviceForOutdatedID(m wire.Mismatch) string {
+	text := "nothing was corrected; repeat this command with --replace instead of --replaces"
+	if !m.Replaceable {
+		return text
+	}
+	return text + "\n  → the step's current request can still be sent; to prevent that, run now: effectd withdraw " +
+		Sanitize(display.ShellWord(string(m.LatestAttempt)))
+}
+
+// AdviceForNewestRequest is like [AdviceForRequest], for a request whose step already has the effect x.
+func AdviceForNewestRequest(x *wire.Effect) string {
+	r := x.Request
+	switch {
+	case r.State != wire.RequestDenied, r.Advice != "", isRunRefusal(r.Code):
+		return AdviceForRequest(r)
+	case isCorrectedTooLate(x):
+		return "this request had no effect"
+	case r.Code == wire.BindingMismatch:
+		return AdviceForRequest(r)
+	}
+	return "this request had no effect; remove the cause of the denial, and publish it again with the same run and step, " +
+		`and with --replace (in a message, "replaces") if it is a correction; never use a new step`
+}
+
 // notReplacedHint follows the hint for a refusal that has left an open attempt as it was.
 func notReplacedHint(refusal *wire.Error) string {
 	if refusal.NotReplaced == "" {

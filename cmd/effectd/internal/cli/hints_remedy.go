@@ -13,14 +13,26 @@ import (
 
 // This file puts the remedies of a step's verdict into words. It never chooses one.
 
-// Remedies returns the remedies that apply to the attempt x. A node before 0.7.0 names none.
+// Remedies returns the remedies that apply to the attempt x. A node before 0.7.0 names none. It omits
+// `retry --replace` if a plain retry does the same.
 func Remedies(x *wire.Effect) []wire.Remedy {
 	if x.Verdict == nil {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(x.Verdict.Remedies), func(r wire.Remedy) bool {
-		return r.EffectID == "" && x.Verdict.Latest != x.EffectID
+		isForLaterAttempt := r.EffectID == "" && x.Verdict.Latest != x.EffectID
+		return isForLaterAttempt || repeatsPlainRetry(x.Verdict, r)
 	})
+}
+
+func repeatsPlainRetry(v *wire.StepVerdict, r wire.Remedy) bool {
+	changesAttempt := r.Version != 0 || slices.Contains(r.After, wire.AfterTask)
+	return r.Verb == wire.EffectRetry && r.Replace && !changesAttempt && v.Remedy(wire.EffectRetry, false) != nil
+}
+
+// isCorrectedTooLate reports whether the step of x was performed, although its producer has tried to correct it.
+func isCorrectedTooLate(x *wire.Effect) bool {
+	return x.Fate == wire.FateDone && x.Verdict != nil && x.Verdict.Superseded != nil
 }
 
 // PrintRemedies prints who can do what next about x.
@@ -31,8 +43,16 @@ func (e *Env) PrintRemedies(x *wire.Effect) {
 }
 
 func describeRemedies(x *wire.Effect) (lines []string) {
+	if isCorrectedTooLate(x) && x.Verdict.Remedy(wire.EffectDismiss, false) != nil {
+		lines = append(lines, "the old request was paid or performed with its old values; "+words.LateCorrection)
+	}
 	for _, r := range Remedies(x) {
 		lines = append(lines, DescribeRemedy(x, r))
+		for _, risk := range r.Risks {
+			if warning := "warning: " + words.Risk(risk); !slices.Contains(lines, warning) {
+				lines = append(lines, warning)
+			}
+		}
 	}
 	return lines
 }
@@ -52,8 +72,8 @@ func DescribeListedRemedy(x *wire.Effect, r wire.Remedy) string {
 const FreesKey = "free its key, so that the next call with that key performs the action"
 
 func describeRemedy(x *wire.Effect, r wire.Remedy, effect, step string) string {
-	if r.Verb == wire.EffectSubmit { // the step comes last, so that its name ends the line
-		return strings.Replace(words.Remedy(r, ""), "submit  ", "submit ", 1) + " " + step
+	if r.Verb == wire.EffectSubmit {
+		return words.Remedy(r, step)
 	}
 	text := words.Remedy(r, effect)
 	if x.ByCaller && r.Verb == wire.EffectRetry {

@@ -64,6 +64,17 @@ func TestHintDependsOnAttemptOutcome(t *testing.T) {
 	}
 }
 
+func TestHintOffersAReissueOnlyIfItDiffersFromARetry(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[int64]bool{0: false, 2: true} {
+		x := wire.Effect{EffectID: "E", Advice: wire.AdviceRetry, Verdict: &wire.StepVerdict{Latest: "E", Remedies: []wire.Remedy{
+			{Who: events.RoleOperator, Verb: wire.EffectRetry}, {Who: events.RoleOperator, Verb: wire.EffectRetry, Replace: true, Version: version}}}}
+		if got := EffectHint(&x); strings.Contains(got, "effectd retry E --replace") != want {
+			t.Errorf("hint with version %d = %q, want --replace: %t", version, got, want)
+		}
+	}
+}
+
 func TestHintNamesOnlyTheCommandsOfTheVerdict(t *testing.T) {
 	t.Parallel()
 	x := wire.Effect{EffectID: "E", State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceRetry, Retryable: true, Replaceable: true}

@@ -182,7 +182,7 @@ forbid (principal, action == Action::"commit", resource);`
 	id := string(decodeJSON[wire.Effect](t, submit("none").want(t, 0)).EffectID)
 
 	do("task", "amend", "root", "--limit", "usd_cents=10/day").want(t, 0)
-	do("approve", id, "--yes").want(t, 0).wantStderr(t, "root --limit usd_cents=N/day", "its producer can submit the same request: effectd submit --run-id r --step s")
+	do("approve", id, "--yes").want(t, 0).wantStderr(t, "root --limit usd_cents=N/day", "its producer can submit the same request with --run-id r --step s")
 	do("task", "amend", "root", "--remove-limit", "usd_cents/day", "-b", "usd_cents=10").want(t, 0)
 	submit("terminal").want(t, 1).wantStderr(t, "root --budget")
 	do("get", id).want(t, 0).wantStderr(t, "root --budget usd_cents=N")

@@ -33,7 +33,7 @@ func TestEveryViewOfAnEarlierAttemptShowsThatItsStepIsDone(t *testing.T) {
 	latest := string(k.get(first).LatestAttempt)
 
 	k.do("get", first).wantFate(t, "done; the latest attempt is number 2, effect "+latest)
-	history := strings.TrimSpace(k.do("history", first).want(t, 0).wantFate(t, "done").out)
+	history := strings.TrimSpace(k.do("history", first).want(t, 0).wantFate(t, "done").wantStderr(t, "--run-id r --step a\n").out)
 	if last := history[strings.LastIndexByte(history, '\n')+1:]; !strings.Contains(last, "done") || !strings.Contains(last, latest) {
 		t.Errorf("history ends with %q, want the step's fate and its latest attempt", last)
 	}
@@ -48,7 +48,7 @@ func TestEveryViewOfAnEarlierAttemptShowsThatItsStepIsDone(t *testing.T) {
 func TestCorrectionOfAnAttemptInFlight(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, "")
-	const amounts = "USD 9.00, corrected to USD 6.00"
+	const amounts = "requested USD 9.00, correction asks for USD 6.00"
 	paid, release := k.requestAndHold("a", 900)
 	r := k.submitAmount("a", "a", 600, "--replace", "--retry", "--timeout", "50ms").want(t, 3).wantStderr(t, "run the same command again")
 	if r.out != "" {
@@ -56,10 +56,10 @@ func TestCorrectionOfAnAttemptInFlight(t *testing.T) {
 	}
 	release()
 	k.submitAmount("a", "a", 600, "--replace", "--timeout", "5m").want(t, 1).wantStderr(t, "performed with its old values", amounts, "needs attention")
-	k.do("get", paid).wantFate(t, "done, but its correction came too late").wantStdout(t, amounts)
-	k.do("history", paid).wantStdout(t, amounts, "superseded by main/producer, corrected to USD 6.00")
+	k.do("get", paid).wantFate(t, "done, but its correction came too late").wantStdout(t, amounts).wantStderr(t, "recover any difference separately")
+	k.do("history", paid).wantStdout(t, amounts, "superseded by main/producer, correction asks for USD 6.00")
 	k.do("list", "--cause", "superseded").want(t, 0).wantStdout(t, amounts)
-	k.do("attention").want(t, 1).wantStdout(t, "1 superseded, USD 9.00")
+	k.do("attention").want(t, 1).wantStdout(t, "1 superseded, "+amounts, "recover any difference separately")
 
 	k.answer(800, http.StatusPaymentRequired)
 	declined, release := k.requestAndHold("b", 800)
@@ -67,10 +67,22 @@ func TestCorrectionOfAnAttemptInFlight(t *testing.T) {
 	go func() {
 		result <- k.submitAmount("b", "b", 500, "--replaces", declined, "--wait", "terminal", "--timeout", "5m")
 	}()
-	k.awaitOutput("corrected to USD 5.00", "get", declined)
+	k.awaitOutput("correction asks for USD 5.00", "get", declined)
 	release()
 	(<-result).want(t, 0).wantFate(t, "done").wantStdout(t, "b#2")
 	k.wantPaid(500, 900)
+}
+
+func TestCorrectionWithAnOutdatedIDWarnsOfTheCurrentRequest(t *testing.T) {
+	t.Parallel()
+	k := openScriptedBank(t, "rate: 1/h\n")
+	k.request("first", 1, "--wait", "terminal")
+	first := k.request("a", 900)
+	k.do("pause", "-o", "pay", "--reason", "wrong amounts").want(t, 0)
+	second := k.request("a", 800, "--replaces", first)
+	k.submitAmount("a", "a", 700, "--replaces", first).want(t, 1).wantStderr(t, "with --replace instead", "effectd withdraw "+second)
+	k.submitAmount("a", "a", 700, "--replace").want(t, 0).wantStdout(t, "a#3")
+	k.do("resume", "-o", "pay").want(t, 0).wantStdout(t, "resumed")
 }
 
 func TestCorrectionsDuringAPauseWin(t *testing.T) {
@@ -127,6 +139,7 @@ func TestDeniedCorrectionStaysReportedAfterARedelivery(t *testing.T) {
 	id := k.request("a", 900)
 	k.submitAmount("a", "a", 0, "--replace", "--queue").want(t, 0)
 	k.awaitOutput("1 denied", "attention")
+	k.do("get", "--as", "producer", "--run-id", "r", "--step", "a").wantStderr(t, "same run and step, and with --replace")
 	release()
 	k.submitAmount("a", "a", 900, "--queue").want(t, 0)
 	k.submitAmount("last", "last", 2, "--queue").want(t, 0)

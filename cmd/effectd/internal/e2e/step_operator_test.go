@@ -32,7 +32,7 @@ func TestRevokeClosesAStepPermanently(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, "")
 	declined := k.decline("a", 900)
-	k.do("revoke", declined).want(t, 0).wantFate(t, "not done, and decided against").wantStderr(t, "closed permanently")
+	k.do("revoke", declined).want(t, 0).wantFate(t, "not done through the ledger, and decided against").wantStderr(t, "closed permanently")
 	k.submitAmount("a", "a", 600, "--replace").want(t, 1)
 	k.do("retry", "--replace", declined, "--yes").want(t, 1).wantStdout(t, "an operator has revoked it")
 
@@ -43,6 +43,14 @@ func TestRevokeClosesAStepPermanently(t *testing.T) {
 	k.do("get", flying, "--wait", "terminal").want(t, 1)
 	k.submitAmount("b", "b", 800, "--retry", "--wait", "terminal").want(t, 1)
 	k.wantPaid()
+}
+
+func TestRevokeWarnsThatTheBusinessKeyStaysFree(t *testing.T) {
+	t.Parallel()
+	k := openScriptedBank(t, uniqueInvoice)
+	k.do("revoke", k.decline("a", 900)).want(t, 0).wantStderr(t, "does not reserve the business key")
+	k.submitAmount("again", "a", 900, "--wait", "terminal").want(t, 0)
+	k.wantPaid(900)
 }
 
 const forbidLargePayments = `forbid (principal, action == Action::"commit", resource) when { context.max_cost.usd_cents > 500 };`
@@ -56,9 +64,10 @@ func TestWorkThatAMistakenPolicyEndsIsShownAndCanContinue(t *testing.T) {
 	k.request("small", 100)
 	policy := filepath.Join(k.dir, "policy.cedar")
 	editFile(t, policy, func(text string) string { return text + forbidLargePayments })
-	k.do("policy", "apply").want(t, 0).wantStderr(t, "2 steps for USD 13.00", "r/a", "r/b")
+	k.do("policy", "apply").want(t, 0).wantStderr(t, "2 steps for USD 13.00", "r/a", "r/b", "sending continues", "--attention --cause policy_denied")
 	release()
 	k.awaitOutput("2 policy_denied", "attention")
+	k.do("get", "--run-id", "r", "--step", "a").wantStderr(t, "advice for the producer: do not", "an operator can request it again")
 	retry := []string{"retry", "--replace", "--cause", "policy_denied", "--yes"}
 	k.do(retry...).want(t, 1).wantStderr(t, "only once the policy allows it again")
 
@@ -77,7 +86,7 @@ func TestOperatorFinishesWorkWithoutItsProducer(t *testing.T) {
 	k.do(withEvidence("1", "settle", lost, "--outcome", "no_effect", "--yes")...).want(t, 0).wantStderr(t, "effectd retry "+lost+" --replace")
 	k.decline("declined", 200)
 	k.do("retry", "-o", "pay", "--yes").want(t, 1).wantStdout(t, "0 steps", "retry --replace")
-	k.do("retry", "--replace", "-o", "pay", "--yes").want(t, 0).wantStdout(t, "2 steps").wantStderr(t, "2 steps for USD 3.00: the producer was given a final answer")
+	k.do("retry", "--replace", "-o", "pay", "--yes").want(t, 0).wantStdout(t, "2 steps").wantStderr(t, "2 steps for USD 3.00: the producer may have been given a final answer")
 	k.awaitSuccess("lost", "declined")
 
 	late := k.decline("late", 300)
@@ -110,7 +119,7 @@ func TestRetryReplaceMovesAWaitingAttemptOnlyIfItChanges(t *testing.T) {
 
 // listedRemedies returns the commands that the hints in text name, without their arguments.
 func listedRemedies(text string) (all []string) {
-	for _, found := range regexp.MustCompile(`effectd (retry|submit|dismiss|revoke)\b[^\n;]*`).FindAllStringSubmatch(text, -1) {
+	for _, found := range regexp.MustCompile(`(?:effectd|:) (retry|submit|dismiss|revoke)\b[^\n;]*`).FindAllStringSubmatch(text, -1) {
 		all = append(all, found[1]+regexp.MustCompile(` --(retry|replace)\b`).FindString(found[0]))
 	}
 	return all
@@ -204,6 +213,7 @@ func TestRemovedTokenEndsTheNodesRetries(t *testing.T) {
 	k.do(strings.Fields(list)[1:]...).wantStdout(t, id)
 	release()
 	k.awaitOutput("1 token_removed", "attention")
+	k.do("get", id).wantStderr(t, "has been removed", "will not retry an operator's attempt")
 	k.do("retry", "--cause", "token_removed").want(t, 1).wantStderr(t, "has been removed", "nothing was changed")
 	k.wantPaid()
 }

@@ -67,11 +67,11 @@ func describeItem(p *cli.Page, item wire.AttentionItem) string {
 		return string(item.Cause)
 	}
 	text := fmt.Sprintf("%d %s", item.Count, item.Cause)
-	if len(item.Amounts) > 0 {
+	switch {
+	case len(item.Corrected) > 0:
+		text += ", " + describeAmounts(p, item.Amounts, item.Corrected)
+	case len(item.Amounts) > 0:
 		text += ", " + p.Cost(item.Amounts)
-	}
-	if len(item.Corrected) > 0 {
-		text += ", corrected to " + p.Cost(item.Corrected)
 	}
 	return text
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// DismissCmd gives up work that needs attention.
+// DismissCmd silences work that needs attention.
 type DismissCmd struct {
 	cli.Target
 	backlogFlags
-	Reason string `required:"" placeholder:"TEXT" help:"Reason for giving up the work, recorded in the log."`
+	Reason string `required:"" placeholder:"TEXT" help:"Reason for dismissing the work, recorded in the log."`
 }
 
 // Validate is called by kong.
@@ -30,7 +30,7 @@ func (c *DismissCmd) Validate() error {
 	case c.Cause == wire.AttentionDenied && c.Task+c.RunID != "":
 		return clierr.Usage("denied requests can be selected only by --operation", "")
 	case strings.TrimSpace(c.Reason) == "":
-		return clierr.Usage("explain with --reason why the work is given up", "")
+		return clierr.Usage("explain with --reason why the work needs no more attention", "")
 	}
 	return c.validate()
 }
@@ -49,7 +49,7 @@ func (c *DismissCmd) Run(e *cli.Env) error {
 			s.skip(s.concern.NoDismissal)
 		}
 		if err := b.confirm(e, c.Yes, "Dismiss them?", func(p *cli.Page) {
-			p.Field("note", "they are no longer reported, but their producers or an operator can still continue them")
+			p.Field("note", "this only silences them, and changes nothing else")
 			p.Field("warning", "work that was done by hand needs effectd revoke, which closes its step permanently")
 		}); err != nil {
 			return err

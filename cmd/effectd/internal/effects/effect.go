@@ -86,7 +86,7 @@ func describeAmounts(p *cli.Page, requested, corrected events.Amounts) string {
 	if len(corrected) == 0 {
 		return p.Amounts(requested)
 	}
-	return p.Cost(requested) + ", corrected to " + p.Cost(corrected)
+	return words.SupersededAmounts(p.Cost(requested), p.Cost(corrected))
 }
 
 // printRetryInfo prints an effect's retry information: its retry number, the latest attempt of the

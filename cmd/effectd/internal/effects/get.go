@@ -69,14 +69,18 @@ func printFirstAttempt(e *cli.Env, x *wire.Effect) {
 		p.Field("first attempt", string(x.EffectID)+", "+words.State(x))
 	})
 	printAlarmHints(e, x)
-	e.Note("  → to see all attempts, run: effectd history %s", cli.Sanitize(cli.FormatStepFlags(string(x.RunID), string(x.CausalID))))
+	printAllAttemptsHint(e, x)
+}
+
+func printAllAttemptsHint(e *cli.Env, x *wire.Effect) {
+	e.Note("  → to see all attempts, run: effectd history %s", cli.Sanitize(cli.FormatStepFlags(string(x.RunID), cli.OriginalCausalID(x))))
 }
 
 // showEarlierEffect shows the effect of a step whose newest queued request is undecided or was denied.
 // The hint and the exit code describe that request.
 func (c *GetCmd) showEarlierEffect(e *cli.Env, x *wire.Effect) error {
 	e.Show(x, func(p *cli.Page) { Print(p, x, e.Now()) })
-	e.Note("  → the step's newest request %s; %s", cli.Sanitize(describeNewestRequest(x)), cli.AdviceForRequest(x.Request))
+	e.Note("  → the step's newest request %s; %s", cli.Sanitize(describeNewestRequest(x)), cli.AdviceForNewestRequest(x))
 	printAlarmHints(e, x)
 	if x.Verdict != nil && x.Verdict.Attention != "" { // otherwise they would continue a request that the producer has given up
 		e.PrintRemedies(x)

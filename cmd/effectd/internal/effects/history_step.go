@@ -63,5 +63,9 @@ func (c *HistoryCmd) printAttempts(e *cli.Env, attempts []events.EffectID, read 
 		})
 	}
 	e.PrintEffectHints(last)
+	hasOtherAttempts := last.LatestAttempt != "" || last.RetryNumber > 0
+	if c.Effect != "" && hasOtherAttempts && last.RunID != "" {
+		printAllAttemptsHint(e, last)
+	}
 	return nil
 }

@@ -19,8 +19,8 @@ import (
 // that an omitted flag, which selects the whole tenant, can be distinguished from an empty value.
 // An empty value, which might come from an unset shell variable, is rejected.
 type pauseSelector struct {
-	Operation *string `xor:"scope" placeholder:"NAME" help:"Apply only to this operation (default: the whole tenant)."`
-	Task      *string `xor:"scope" placeholder:"TASK" help:"Apply only to this task and its descendants."`
+	Operation *string `short:"o" xor:"scope" placeholder:"NAME" help:"Apply only to this operation (default: the whole tenant)."`
+	Task      *string `short:"t" xor:"scope" placeholder:"TASK" help:"Apply only to this task and its descendants."`
 	Principal *string `xor:"scope" placeholder:"USER" help:"Apply only to this producer."`
 }
 

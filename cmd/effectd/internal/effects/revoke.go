@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -59,11 +60,17 @@ func (c *RevokeCmd) Run(e *cli.Env) error {
 		printAlarmHints(e, &x)
 		e.PrintRemedies(&x)
 		e.Note("note: %s", closedPermanently)
+		if x.BusinessKey != "" {
+			e.Note("warning: %s", keyNotReserved)
+		}
 		return nil
 	})
 }
 
 const closedPermanently = "the step is closed permanently, so nobody can retry, resubmit or replace it"
+
+const keyNotReserved = "revoking does not reserve the business key, so a new step with the same key can still be sent, " +
+	"even if the work was done by hand"
 
 // explainLateRevocation adds a hint if a revocation came too late for the latest attempt, but has closed its step.
 func explainLateRevocation(err error) error {
@@ -106,6 +113,9 @@ func (c *RevokeCmd) revokeDropped(ctx context.Context, e *cli.Env, l *client.Cli
 		e.NoteUnknownOperation(l, c.Operation)
 	} else if err := c.Ask(e, "Revoke them?", func(p *cli.Page) {
 		p.Field("gives up", view.DescribeEffects(p, steps, "dropped step", "dropped steps")+", which are closed permanently and can then never be retried")
+		if slices.ContainsFunc(steps, func(x wire.Effect) bool { return x.BusinessKey != "" }) {
+			p.Field("warning", keyNotReserved)
+		}
 	}); err != nil {
 		return err
 	}

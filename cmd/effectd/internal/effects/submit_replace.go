@@ -82,7 +82,19 @@ func (c *SubmitCmd) submitOnce(ctx context.Context, e *cli.Env, l *client.Client
 		r = asCorrectionOf(m.LatestAttempt, r)
 	}
 	x, err := connect.SubmitCorrection(ctx, l, r, cmp.Or(c.Timeout, cli.TerminalWaitTimeout))
+	if m := mismatchOf(err); c.namesOutdatedAttempt(m) {
+		return x, clierr.Hint(err, "%s", cli.AdviceForOutdatedID(m))
+	}
 	return x, explainUnapplied(e, l, err)
+}
+
+// namesOutdatedAttempt reports whether --replaces has missed a later request, which can still be sent.
+func (c *SubmitCmd) namesOutdatedAttempt(m wire.Mismatch) bool {
+	if c.Replaces == "" || c.Replaces == string(m.LatestAttempt) || slices.Contains(m.Members, "operation") {
+		return false
+	}
+	canBeSent := m.Advice == wire.AdviceWait || m.Advice == wire.AdviceRepeat || m.Advice == wire.AdviceRetry
+	return canBeSent && !m.Stopped && !m.Superseded
 }
 
 // mismatchOf returns the zero value unless err describes a mismatch.

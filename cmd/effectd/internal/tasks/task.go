@@ -24,7 +24,7 @@ type Cmd struct {
 	Amend taskAmendCmd `cmd:"" users:"for a child task that it opened: producer" help:"Change the budgets, limits, holders or expiry of an open task."`
 	Get   taskGetCmd   `cmd:"" users:"operator, auditor, its producers" help:"Show a task, including how much of its budget is spent, held and free."`
 	Tree  taskTreeCmd  `cmd:"" users:"operator, auditor, its producers" help:"Show the task hierarchy, including how much of each budget is spent, held and free."`
-	Close taskCloseCmd `cmd:"" users:"for its own child task: producer" help:"Close a task and its subtasks, so that they cannot be used for any more effects."`
+	Close taskCloseCmd `cmd:"" users:"for its own child task: producer" help:"Close a task and its subtasks, so that they cannot be used for any more effects. An operator cannot retry the steps of a closed task."`
 }
 
 // taskOpenCmd opens a task. Only operators can open root tasks, but producers can open child tasks
