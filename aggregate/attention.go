@@ -340,7 +340,7 @@ func (s *State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f 
 // IsTakenOver reports whether another step has performed the action of a step that is not done, is
 // performing it, or was denied. Unlike in [State.IsSuperseded], a step that came to nothing does not count.
 func (s *State) IsTakenOver(c *Concern) bool {
-	if !c.Step.IsFree {
+	if !c.Step.IsFree || c.Cause == causeSuperseded { // the other step may have the earlier amount
 		return false
 	}
 	return s.hasRivalOfStep(c.Step, forAttention)

@@ -26,6 +26,9 @@ type businessKey struct {
 	Dropped *keyHolder `json:"dropped,omitzero"`
 	// LastDenial is the latest denial of an effect with this key. It is recorded since log format 5.
 	LastDenial *wire.EarlierDenial `json:"last_denial,omitzero"`
+	// LastUnadmitted is the latest request with this key that ended before its admission, although no rule
+	// had refused it outright. Its position is that of the request. It is recorded since log format 7.
+	LastUnadmitted *keyTaker `json:"last_unadmitted,omitzero"`
 	// Sent is set while the owner states that the key was already sent. Such a record has no tenant.
 	Sent    *sentKey `json:"sent,omitzero"`
 	changed uint64

@@ -72,7 +72,7 @@ func (c Correct) decide(t *draft) *wire.Error {
 	if refusal := cmp.Or(t.s.CheckUnchanged(e.ID, c.UnchangedSince), t.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)); refusal != nil {
 		return refusal
 	}
-	if refusal := c.checkCost(e); refusal != nil {
+	if refusal := cmp.Or(c.checkCost(e), c.checkAttempt(t.s, e)); refusal != nil {
 		return refusal
 	}
 	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.ReleaseKey {
@@ -110,6 +110,20 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 	case c.JobFinished && !e.hasLateJob():
 		return wire.FieldError(wire.IllegalTransition, "job_finished", "the effect has no late job that is waiting for a result; "+
 			"review the effect, and omit this option")
+	}
+	return nil
+}
+
+// checkAttempt refuses to release the key of an earlier attempt that never stood. An operator who names a step
+// by its first attempt would otherwise take the step for reopened.
+func (c Correct) checkAttempt(s *State, e *Effect) *wire.Error {
+	neverStood := e.currentKeyState() == keyFree && len(e.Contradicted) == 0 && !e.HasUnapplied && isZeroCost(e.currentCost())
+	if s.Format() < 7 || !c.ReleaseKey || !neverStood {
+		return nil
+	}
+	if latest := s.step(e.causalRecord()).latest().EffectID; latest != e.ID {
+		return wire.FieldError(wire.IllegalTransition, "release_key", "this attempt had no effect, so there is nothing to release; "+
+			"the step's latest attempt is effect "+string(latest))
 	}
 	return nil
 }

@@ -93,12 +93,12 @@
 //	A31 A claimed call frees its key only by the report of the claim's holder, an operator's settlement, or
 //	    the service's failure after the holder has reported its end. The exit of a node does not end the
 //	    claim. (Since log format 6.)
-//	A32 Once a correction has found its step in flight or performed, or has been read from the queue and not
-//	    applied, the earlier payload is not claimed, retried, resubmitted or reissued. The step needs attention
-//	    until it is replaced, revoked or dismissed. (Since log format 7.)
+//	A32 Once a correction has been read and not applied, the earlier payload is not claimed, retried, resubmitted
+//	    or reissued, unless a direct request was refused for its own fault. The step needs attention until it is
+//	    replaced, revoked or dismissed. (Since log format 7.)
 //	A33 An operator reissues only a submitted step that its producer could replace apart from a gap or a later
-//	    policy, and has neither withdrawn nor corrected. The payload, the resource and the maximum cost stay
-//	    the same. (Since log format 7.)
+//	    policy, and has not withdrawn, corrected or requested again under another step. The payload, the resource
+//	    and the maximum cost stay the same. (Since log format 7.)
 //	A34 A revoked step gets no further attempt and no resubmission, whichever attempt was named.
 //	    (Since log format 7.)
 //	A35 No remedy in a verdict is refused because of its step's state.

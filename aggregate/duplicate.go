@@ -35,6 +35,7 @@ func (s *State) foldDuplicate(e *Effect, ev *events.Event) {
 		if d.Reason == events.ReasonApprovalDenied {
 			s.recordDenial(e, ev)
 		}
+		s.recordUnadmitted(e, ev.Time)
 	case events.Settled:
 		if d.Reason == events.ReasonDuplicate {
 			e.noteDuplicate(s.rivals(e, forAdmission, ev.Time))

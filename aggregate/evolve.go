@@ -320,7 +320,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		d.ProviderRef = cmp.Or(d.ProviderRef, e.corroboratedRef())
 		e.Corroborated = &d
 	case events.StepEnded:
-		e.foldStepEnded(d, ev.Time)
+		e.foldStepEnded(d, ev.Time, s.head.Clock)
 		if s.Format() >= 7 {
 			e.UpdatedAt = old.UpdatedAt // as for a dismissal
 		}

@@ -63,6 +63,16 @@ func (c Prepare) hasSupersededPayload(s *State, p step) bool {
 	return !p.latest().Collected && !hasPayload(p.latest()) && slices.ContainsFunc(p.superseded(), hasPayload)
 }
 
+// asksToRevert reports whether c, which has a superseded payload, cannot be a copy of a request that was applied.
+func (c Prepare) asksToRevert(s *State, p step) bool {
+	named := slices.IndexFunc(p, func(attempt *Causal) bool { return attempt.EffectID == c.Replaces })
+	if named < 0 || c.NoRevert {
+		return false
+	}
+	wasApplied := func(attempt *Causal) bool { return attempt.isReplacement() && c.hasPayloadOf(s, attempt) }
+	return !slices.ContainsFunc(p[named+1:], wasApplied)
+}
+
 // hasPayloadOf reports whether c has the payload of an attempt that is live, or was replaced.
 func (c Prepare) hasPayloadOf(s *State, attempt *Causal) bool {
 	digest := attempt.SupersededPayload
@@ -161,10 +171,13 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 		Superseded: c.hasSupersededPayload(s, attempts)}
 	refusal.Mismatch = m
 	e := s.Effect(latest.EffectID)
-	m.Stopped = e.isStopped()
+	m.Stopped, m.Reverts = e.isStopped(), m.Superseded && c.asksToRevert(s, attempts)
 	if c.hasLostToCorrection(s, e) {
 		m.Superseded = true
 		refusal.Message = "this payload has been superseded by a correction of effect " + string(e.ID) + ", and is never sent from now on"
+		if c.isOutdated(e) && e.Stop.isWithdrawal() {
+			refusal.Message = "the correction was not applied, because effect " + string(e.ID) + " was withdrawn while it waited"
+		}
 		return refusal
 	}
 	if e != nil {
@@ -178,6 +191,8 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	switch {
 	case slices.Contains(m.Members, "operation"):
 		refusal.Message += "; a step cannot change its operation"
+	case m.Reverts:
+		refusal.Message += `; this payload has been superseded, and a return to it must name the step's latest attempt in "replaces", which is ` + effect
 	case m.Superseded:
 		refusal.Message += "; this payload has been superseded, and the step's latest attempt is " + effect
 	case c.Replaces != "" && !c.namesLatestAttempt(s, attempts):
@@ -190,6 +205,8 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 		if e != nil && s.canReissue(e, at) {
 			refusal.Message += "; an operator can still request it again unless you withdraw it"
 		}
+	case m.Stopped && c.Replaces != "" && e.loggedReason() == events.ReasonPolicyDenied:
+		refusal.Message += "; the policy had ended " + effect + ", so send the correction again once the policy allows it"
 	case m.Stopped:
 		refusal.Message += "; a correction of " + effect + ` must name it in "replaces"`
 	default:

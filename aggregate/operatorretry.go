@@ -217,7 +217,7 @@ func (s *State) retryObstacle(e *Effect, credential events.Digest, at events.Ins
 	case s.hasFinishedRun(e):
 		return "its run has finished"
 	}
-	return ""
+	return s.laterStepObstacle(e, at)
 }
 
 // wasSubmitted reports whether e's producer has asked to send it.

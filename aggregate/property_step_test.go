@@ -6,8 +6,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Corrected, revoked and withdrawn requests stay unsent, and a reissue changes no request (invariants A32 to A34).
@@ -20,6 +22,9 @@ func TestEndedStepsStayEnded(t *testing.T) {
 				w.Do(w.Retrying())
 			} else {
 				w.Step()
+			}
+			if w.Pick(60) == 0 {
+				reissueAll(&w)
 			}
 		}
 		c := stepChecker{seen: seen, prepared: map[events.EffectID]events.Prepared{}, ended: map[events.EffectID]events.Reason{}, removed: map[string]bool{}}
@@ -34,6 +39,22 @@ func TestEndedStepsStayEnded(t *testing.T) {
 		if seen[name] == 0 {
 			t.Errorf("no walk had any %s, want some: %v", name, seen)
 		}
+	}
+}
+
+// reissueAll reissues every step that allows it, half of them into another task.
+func reissueAll(w *rehearsal.Walker) {
+	var all []events.EffectID
+	w.State.EachEffect(func(e *aggregate.Effect) bool {
+		if w.State.View(e, w.At).Verdict.Remedy(wire.EffectRetry, true) != nil {
+			all = append(all, e.ID)
+		}
+		return true
+	})
+	for _, id := range all {
+		c := reissue(id)
+		c.TaskID = []events.TaskID{"", "child"}[w.Pick(2)]
+		w.Do(c)
 	}
 }
 
@@ -74,7 +95,8 @@ func (c *stepChecker) checkEvent(t rapid.TB, ev *events.Event) {
 
 func (c *stepChecker) noteEnd(id events.EffectID, reason events.Reason) {
 	isPersons := reason == events.ReasonRevoked || reason == events.ReasonWithdrawn || reason == events.ReasonSuperseded
-	if isPersons && c.ended[id] != events.ReasonRevoked {
+	staysStopped := c.ended[id] == events.ReasonSuperseded && reason == events.ReasonWithdrawn
+	if isPersons && c.ended[id] != events.ReasonRevoked && !staysStopped {
 		c.ended[id] = reason
 	}
 }

@@ -39,13 +39,10 @@ func (c RetryByOperator) reissue(t *draft, user events.User, e *Effect) *wire.Er
 		return refusal
 	}
 	t.d.VersionKept = to.whyKept
-	if isWaiting {
-		return c.reissueWaiting(t, user, e, to)
-	}
-	if refusal := pausedError(t.s.PauseOf(to.applyTo(e))); refusal != nil {
+	if refusal := pausedError(t.s.PauseOf(to.applyTo(e))); refusal != nil && !isWaiting {
 		return refusal
 	}
-	return c.makeNextAttempt(t, user, t.recordLapse(e), to)
+	return c.reissueOrRollBack(t, user, t.recordLapse(e), to)
 }
 
 // retryUnchanged decides the reissue of a waiting attempt that would keep its version and its task.
@@ -59,10 +56,13 @@ func (c RetryByOperator) retryUnchanged(t *draft, user events.User, e *Effect, t
 	return c.retry(t, user, e)
 }
 
-// reissueWaiting ends e, whose reservation and business key the next attempt needs. A refusal rolls that back.
-func (c RetryByOperator) reissueWaiting(t *draft, user events.User, e *Effect, to destination) *wire.Error {
-	rollBack := t.savepoint()
-	ended := t.terminateEffectWithDetail(e, c.Actor(), events.ReasonReissued, "an operator requested the step again")
+// reissueOrRollBack makes the attempt after e, or changes nothing. It first ends e if that is waiting, because
+// the next attempt needs its reservation and business key.
+func (c RetryByOperator) reissueOrRollBack(t *draft, user events.User, e *Effect, to destination) *wire.Error {
+	rollBack, ended := t.savepoint(), e
+	if e.isBeforeClaim() {
+		ended = t.terminateEffectWithDetail(e, c.Actor(), events.ReasonReissued, "an operator requested the step again")
+	}
 	refusal := c.makeNextAttempt(t, user, ended, to)
 	if refusal == nil {
 		return nil
@@ -70,7 +70,10 @@ func (c RetryByOperator) reissueWaiting(t *draft, user events.User, e *Effect, t
 	rollBack()
 	t.d.EffectID = e.ID
 	explained := *refusal
-	explained.Message += "; effect " + string(e.ID) + " is unchanged, and can still be sent"
+	explained.Message += "; effect " + string(e.ID) + " is unchanged"
+	if e.isBeforeClaim() {
+		explained.Message += ", and can still be sent"
+	}
 	return &explained
 }
 
@@ -250,7 +253,7 @@ func (s *State) reissueObstacle(e *Effect, at events.Instant) string {
 	case s.reliesOnRevised(e):
 		return "it relies on an effect that has been replaced, contradicted or corrected"
 	}
-	return ""
+	return s.laterStepObstacle(e, at)
 }
 
 // replaceObstacleForOperator is [State.replaceObstacle] without the two obstacles that an operator can

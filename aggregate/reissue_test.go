@@ -167,6 +167,43 @@ func TestRefusedReissueLeavesAWaitingAttempt(t *testing.T) {
 	}
 }
 
+func TestRefusedReissueMakesNoAttempt(t *testing.T) {
+	w := newInvoiceFixture(t, billRefusesDuplicates)
+	w.mustDo(w.OpenTask(rehearsal.Operator, "small", "", usdCents(1), rehearsal.Producer))
+	c := reissue(w.declineInvoice())
+	c.TaskID = "small"
+	d := w.Do(c)
+	if wantRefusal(t, d, wire.BudgetExceeded); len(d.Events) > 0 {
+		t.Errorf("%d events, want none", len(d.Events))
+	}
+}
+
+func underAnotherStep(r *wire.PrepareRequest) { r.SealedContext = rehearsal.Sealed("run", "INV-7b") }
+
+// Invariant A33.
+func TestOperatorDoesNotSendWhatALaterStepHasRequested(t *testing.T) {
+	type id = events.EffectID
+	const needsApproval = 9_000
+	for name, c := range map[string]struct {
+		amount int
+		then   func(*billFixture, id)
+	}{
+		"declined":             {6, func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 0) }},
+		"revoked":              {6, func(w *billFixture, e id) { w.mustDo(revocation(e)) }},
+		"awaiting an approval": {needsApproval, func(w *billFixture, e id) { w.pendingApproval(e) }},
+		"revoked unapproved":   {needsApproval, func(w *billFixture, e id) { w.pendingApproval(e); w.mustDo(revocation(e)) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newInvoiceFixture(t, billHoldsKeyForever)
+			throttled := w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(invoiceRequest(9, ""))))))
+			later := w.mustDo(invoiceRequest(c.amount, "", underAnotherStep))
+			c.then(w, later)
+			w.wantNotReissued(throttled, string(later))
+			wantRefusal(t, w.Do(retryByOperator(throttled)), wire.IllegalTransition)
+		})
+	}
+}
+
 func TestStepFromBeforeAGapNeedsItsOperationAllowed(t *testing.T) {
 	w := newInvoiceFixture(t, billHasNoKey)
 	declined := w.declineInvoice()

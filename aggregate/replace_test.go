@@ -99,7 +99,7 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 		"charged":     {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 1) }},
 		"revoked":     {obstacle: "revoked", then: func(w *billFixture, e id) { w.mustDo(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e}) }},
 		"open at gap": {obstacle: "gap", then: func(w *billFixture, _ id) { w.loseHistory() }},
-		"declined before a gap": {obstacle: "may have happened", then: func(w *billFixture, e id) {
+		"declined before a gap": {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) {
 			w.end(e, events.OutcomeFailed, 0)
 			w.loseHistory()
 		}},
@@ -195,6 +195,7 @@ func TestSupersededPayloadChangesNothing(t *testing.T) {
 	lookedUp.NoRevert = true
 	want := wire.Mismatch{Members: []string{"payload"}, Superseded: true, LatestAttempt: second, Advice: wire.AdviceRetry, Replaceable: true}
 	for _, c := range []aggregate.Prepare{invoiceRequest(9, ""), invoiceRequest(9, first), withRetry(invoiceRequest(9, "")), lookedUp} {
+		want.Reverts = c.Replaces == first
 		if got := w.wantUnchanged(c, wire.BindingMismatch, "superseded").Mismatch; !reflect.DeepEqual(*got, want) {
 			t.Errorf("mismatch = %+v, want %+v", *got, want)
 		}
@@ -202,6 +203,9 @@ func TestSupersededPayloadChangesNothing(t *testing.T) {
 	w.wantUnchanged(invoiceRequest(7, first), wire.BindingMismatch, "names an earlier attempt")
 	if got := w.view(w.mustDo(invoiceRequest(9, second))).Replaces; got != second {
 		t.Errorf("replaces = %q, want a deliberate return to replace %s", got, second)
+	}
+	if m := w.wantUnchanged(invoiceRequest(6, first), wire.BindingMismatch, "superseded").Mismatch; m.Reverts {
+		t.Errorf("mismatch = %+v, want a late copy of the first correction not to revert", m)
 	}
 }
 

@@ -14,11 +14,13 @@ import (
 // nothing for any other request. Like [Prepare], it can ask for the digests of a protected payload.
 type Supersede struct{ Prepare }
 
-// A stop identifies the latest correction that has stopped an attempt.
+// A stop is the producer's latest word on a stopped attempt: a correction, or the withdrawal of all of them.
 type stop struct {
-	PayloadSHA256 events.Digest  `json:"payload_sha256"`
-	RequestedAt   events.Instant `json:"requested_at"` // by the wall clock
+	PayloadSHA256 events.Digest  `json:"payload_sha256,omitzero"` // empty after a withdrawal
+	RequestedAt   events.Instant `json:"requested_at"`            // by the wall clock
 }
+
+func (s *stop) isWithdrawal() bool { return s.PayloadSHA256 == "" }
 
 func (c Supersede) decide(t *draft) *wire.Error {
 	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
@@ -96,7 +98,7 @@ func (c Prepare) corrects(s *State, e *Effect) bool {
 	return !slices.ContainsFunc(s.step(e.causalRecord()), hasPayload) && !c.isOutdated(e)
 }
 
-// isOutdated reports whether c has waited, and a later correction has stopped e in the meantime.
+// isOutdated reports whether c has waited, and the stopped attempt e has since been corrected again or withdrawn.
 func (c Prepare) isOutdated(e *Effect) bool {
 	hasWaited := c.Queued != 0 || c.ReceivedAt != 0
 	return hasWaited && e.isStopped() && !c.hasStopped(e) && c.requestedAt <= e.Stop.RequestedAt
@@ -104,7 +106,7 @@ func (c Prepare) isOutdated(e *Effect) bool {
 
 // hasStopped reports whether the latest correction that has stopped e has c's payload.
 func (c Prepare) hasStopped(e *Effect) bool {
-	return e.isStopped() && slices.Contains(c.payloadDigests(), e.Stop.PayloadSHA256)
+	return e.isStopped() && !e.Stop.isWithdrawal() && slices.Contains(c.payloadDigests(), e.Stop.PayloadSHA256)
 }
 
 // hasLostToCorrection reports whether c would undo the correction that has stopped e.
@@ -123,12 +125,27 @@ func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effe
 		return nil
 	case c.Queued != 0:
 		return e
-	case e.Operation() != c.Request.Operation, s.hasComeToNothing(e, attempts):
+	case e.Operation() != c.Request.Operation:
+		return nil
+	case s.isCorrectionBlocked(e, at):
+		return e
+	case s.hasComeToNothing(e, attempts):
 		return nil
 	case e.State == wire.StateDispatched, fateOfAdvice[s.stepAdvice(attempts, at)] != "":
 		return e
 	}
 	return nil
+}
+
+// isCorrectionBlocked reports whether even a faultless correction of e may be refused, for a cause that an
+// operator could remove, and then send e's request.
+func (s *State) isCorrectionBlocked(e *Effect, at events.Instant) bool {
+	isPaused := s.PauseOf(e) != nil && !s.isWaiting(e, at)
+	isDenied := e.loggedReason() == events.ReasonPolicyDenied || s.isForbidden(e.asNewRequest(), at)
+	if !isPaused && !isDenied && !s.precedesGap(e) && !s.awaitsAllow(e, at) && !s.hasExpiredTask(e, at) {
+		return false
+	}
+	return e.isStopped() || s.reissueObstacle(e, at) == ""
 }
 
 // stopAfterRefusal stops the old request if c is a correction that must not be lost, and returns the
@@ -186,8 +203,26 @@ func (c Prepare) maxCostIfValid(t *draft, e *Effect) events.Amounts {
 	return c.computeTerms(op.Contract, t.s.keyContract(op.Contract), references).bound
 }
 
+// withdrawCorrections withdraws the stopped attempt e, so that no correction that is waiting is applied.
+func (t *draft) withdrawCorrections(e *Effect, attempts step, by events.Actor, why string) *wire.Error {
+	if t.d.Repeat = e.Stop.isWithdrawal(); !t.d.Repeat {
+		t.emitEffectEvent(e, by, events.StepEnded{By: by, Detail: why, Reason: events.ReasonWithdrawn})
+	}
+	if t.s.hasComeToNothing(e, attempts) {
+		return nil
+	}
+	return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, "+
+		"but the step will not be retried, and no correction that the ledger has read will be applied")
+}
+
 // foldStepEnded applies a [events.StepEnded] event to the record of a live effect.
-func (e *Effect) foldStepEnded(d events.StepEnded, at events.Instant) {
+func (e *Effect) foldStepEnded(d events.StepEnded, at events.Instant, clock Clock) {
+	if d.Reason == events.ReasonWithdrawn && e.isStopped() { // the request stays superseded
+		ended := *e.StepEnded
+		ended.At = at
+		e.StepEnded, e.Stop = &ended, &stop{RequestedAt: clock.WallTime(at)}
+		return
+	}
 	e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: at, MaxCost: d.MaxCost}
 	if d.Reason == events.ReasonSuperseded {
 		e.Stop, e.Dismissed = &stop{PayloadSHA256: d.PayloadSHA256, RequestedAt: d.RequestedAt}, nil

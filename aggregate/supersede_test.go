@@ -130,7 +130,7 @@ func TestUnknownAttemptIsNotResubmittedAfterACorrection(t *testing.T) {
 }
 
 // Invariant A32.
-func TestDeniedCorrectionStopsOnlyIfItWasQueued(t *testing.T) {
+func TestFaultyCorrectionStopsOnlyIfItWasQueued(t *testing.T) {
 	invalid := func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"amount":"6"}`) }
 	noTask := func(r *wire.PrepareRequest) { r.TaskID = "none" }
 	for name, c := range map[string]struct {
@@ -160,12 +160,83 @@ func TestDeniedCorrectionStopsOnlyIfItWasQueued(t *testing.T) {
 	}
 }
 
-func TestCorrectionDoesNotReviveADenial(t *testing.T) {
-	w := newInvoiceFixture(t, billHasNoKey)
+// Invariant A32.
+func TestBlockedCorrectionStopsWhatAnOperatorCouldSend(t *testing.T) {
+	type id = events.EffectID
+	decline := func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 0) }
+	forbid := aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `forbid(principal in Role::"producer", action, resource);`}
+	for name, c := range map[string]struct {
+		block   func(*billFixture, id)
+		unblock aggregate.Command
+	}{
+		"paused": {unblock: aggregate.Resume{Caller: rehearsal.Operator, Reason: "checked"}, block: func(w *billFixture, e id) {
+			decline(w, e)
+			w.mustDo(aggregate.Pause{Caller: rehearsal.Operator, Reason: "check"})
+		}},
+		"forbidden": {unblock: aggregate.ChangePolicy{Text: rehearsal.BillPolicy}, block: func(w *billFixture, e id) {
+			decline(w, e)
+			w.mustDo(forbid)
+		}},
+		"forbidden while waiting": {unblock: aggregate.ChangePolicy{Text: rehearsal.BillPolicy}, block: func(w *billFixture, _ id) { w.mustDo(forbid) }},
+		"ended by policy":         {block: func(w *billFixture, e id) { w.endByPolicy(e) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newInvoiceFixture(t, billHasNoKey)
+			first := w.mustDo(invoiceRequest(9, ""))
+			c.block(w, first)
+			if refusal := w.Do(invoiceRequest(6, first)).Refusal; refusal == nil || !strings.Contains(refusal.Message, "the correction is recorded") {
+				t.Fatalf("refusal = %v, want one that tells of the stop", refusal)
+			}
+			if c.unblock != nil {
+				w.mustDo(c.unblock)
+			}
+			w.wantStopped(first, 6)
+			w.wantOldRequestNeverSent(first)
+			w.wantCharged(w.end(w.mustDo(invoiceRequest(6, first)), events.OutcomeSucceeded, 6), 6)
+			checkAuditAndDigest(t, w.World)
+		})
+	}
+}
+
+func TestCorrectionDoesNotReviveADeadEnd(t *testing.T) {
+	w := newBillFixtureInFormat(t, 6)
+	w.govern(billHasNoKey)
 	ended := w.endByPolicy(w.mustDo(invoiceRequest(9, "")))
+	w.upgradeLog()
 	w.Do(w.queued(invoiceRequest(6, ended)))
 	w.wantAdvice(ended, wire.AdviceStop)
-	w.wantOldRequestNeverSent(ended)
+	w.wantUnchanged(invoiceRequest(6, ended), wire.BindingMismatch, "cannot be replaced")
+}
+
+// Invariant A32.
+func TestWithdrawalCancelsAWaitingCorrection(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.mustDo(w.Claim(w.mustDo(invoiceRequest(9, ""))))
+	withdrawal := aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first}
+	var waiting []aggregate.Prepare
+	for range 2 { // the producer changes its mind twice
+		waiting = append(waiting, w.queued(invoiceRequest(6, first)))
+		wantRefusal(t, w.Do(waiting[len(waiting)-1]), wire.WaitTimeout)
+		wantRefusal(t, w.Do(withdrawal), wire.TooLate)
+	}
+	w.mustDo(w.RateLimited(first))
+	for _, c := range waiting {
+		w.wantUnchanged(c, wire.BindingMismatch, "was withdrawn while it waited")
+	}
+	if d := w.Do(withdrawal); !d.Repeat || d.Refusal != nil {
+		t.Errorf("another withdrawal has repeat = %v and the refusal %v, want true and none", d.Repeat, d.Refusal)
+	}
+	w.wantOldRequestNeverSent(first)
+	w.mustDo(w.queued(invoiceRequest(6, first)))
+	checkAuditAndDigest(t, w.World)
+}
+
+func TestStoppedStepNeedsAttentionAlthoughAnotherHasItsKey(t *testing.T) {
+	w := newInvoiceFixture(t, billHoldsKeyForever)
+	first := w.mustDo(invoiceRequest(9, ""))
+	w.mustDo(aggregate.Supersede{Prepare: w.queued(invoiceRequest(6, first))})
+	w.mustDo(invoiceRequest(9, "", underAnotherStep))
+	w.wantCause(first, aggregate.Wait{}, "superseded")
 }
 
 func TestLastOfSeveralWaitingCorrectionsWins(t *testing.T) {

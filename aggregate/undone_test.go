@@ -167,7 +167,8 @@ func TestCollectedReturnIsNotListedOnceAnEarlierAttemptIsCharged(t *testing.T) {
 	second := w.report(w.mustDo(w.Claim(w.mustDo(request))), events.OutcomeSucceeded, "b", 5).EffectID
 	w.release(second)
 	w.Tick(30 * 24 * time.Hour)
-	w.release(first) // postpones its collection
+	wantRefusal(t, w.Do(w.Correct(rehearsal.Operator, first, usdCents(0), true)), wire.IllegalTransition)
+	w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(0), false)) // postpones its collection
 	w.mustDo(aggregate.Collect{Limit: 1})
 	if w.State.Effect(second) != nil || w.State.NotDoneAt(second, w.At) == nil {
 		t.Fatal("want the returned attempt collected, and its step not done")

@@ -32,6 +32,8 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	case e.ReplacedBy != "":
 		return wire.NewError(wire.TooLate, "the effect has been replaced, so nothing was stopped; the step's latest attempt is effect "+
 			string(attempts.latest().EffectID))
+	case e.isStopped():
+		return t.withdrawCorrections(e, attempts, actor, why)
 	case e.MayHaveBeenSent() && !e.State.Terminal() && t.s.keepsTrying(e):
 		if e.StepEnded == nil {
 			t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
@@ -39,8 +41,7 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, but the step will not be retried")
 	case e.State == wire.StateRefused && e.Refused.Reason == reason,
 		e.State == wire.StateSettled && e.Settled.Reason == reason,
-		e.StepEnded != nil && e.StepEnded.Reason == reason,
-		e.isStopped() && t.s.hasComeToNothing(e, attempts):
+		e.StepEnded != nil && e.StepEnded.Reason == reason:
 		t.d.Repeat = true
 		return nil
 	case e.isBeforeClaim():
@@ -51,6 +52,8 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	switch latest := attempts.latest().EffectID; {
 	case latest != e.ID:
 		message += ", and the step's latest attempt is effect " + string(latest)
+	case t.s.Format() >= 7 && !e.State.Terminal() && !e.IsCall() && !t.s.isGuarded(e) && e.StepEnded == nil:
+		message += "; if the attempt comes to nothing, an operator can request it again unless you withdraw it then"
 	case t.s.isRevokedAfterExpiry(e, reason):
 		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		return nil

@@ -111,7 +111,7 @@ func TestAuditDetectsForgedEndsOfAStep(t *testing.T) {
 		{"revoked twice", audit.IllegalTransition, illegal, after(func(p *payouts) id { return p.revoke(paid(p)) }, revocation)},
 		{"a replaced attempt is revoked", audit.IllegalTransition, illegal, after(func(p *payouts) id { e := declined(p); p.replace(e, "b"); return e }, revocation)},
 		{"a payment is withdrawn", audit.IllegalTransition, illegal, after(paid, withdrawal)},
-		{"a stop is withdrawn", audit.IllegalTransition, illegal, after(func(p *payouts) id { return p.stop(declined(p)) }, withdrawal)},
+		{"a stop is withdrawn twice", audit.IllegalTransition, illegal, after(func(p *payouts) id { return p.withdraw(p.stop(declined(p))) }, withdrawal)},
 		{"a revoked step is stopped", audit.IllegalTransition, illegal, after(func(p *payouts) id { return p.revoke(declined(p)) }, stopEvent())},
 		{"a denied step is stopped", audit.IllegalTransition, illegal, after((*payouts).denyOutright, stopEvent())},
 		{"a call is stopped", audit.IllegalTransition, illegal, after(func(p *payouts) id { return newCalls(p).claim().id }, stopEvent())},

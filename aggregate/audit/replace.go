@@ -15,6 +15,9 @@ import (
 // checkReplacement checks that e may replace `previous`, and completes the link that e must have.
 func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) {
 	obstacle := cmp.Or(previous.endingObstacle(), a.historyObstacle(previous))
+	if previous.isStopped() && previous.endReason() == events.ReasonPolicyDenied {
+		obstacle = cmp.Or(obstacle, a.overruledObstacle(previous))
+	}
 	a.requireOfAttempt(obstacle == "", "the previous attempt cannot be replaced, because "+obstacle)
 	a.requireOfAttempt(e.Prepared.Binding.Operation == previous.Prepared.Binding.Operation, "the replacement has another operation than its step")
 	isRevived := previous.isStopped() && e.Prepared.Binding.PayloadSHA256 == previous.Prepared.Binding.PayloadSHA256
@@ -93,7 +96,7 @@ func (e *effectRecord) endingObstacle() string {
 		return "it has not ended"
 	case isDenied && e.isCall() && !e.hasEndedAs(events.ReasonRevoked): // a program cannot choose another key
 		return ""
-	case isDenied, e.isClosed():
+	case e.isClosed(), isDenied && !e.isStopped():
 		return "it was denied, revoked or a duplicate"
 	}
 	return e.outcomeObstacle()

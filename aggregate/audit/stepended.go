@@ -22,7 +22,10 @@ func (a *Audit) checkStepEnded(ev *events.Event, e *effectRecord, d events.StepE
 	if d.Reason == events.ReasonSuperseded {
 		a.checkNewPayload(e, d.PayloadSHA256)
 	}
-	e.StepEnded, e.StoppedBy = d.Reason, d.PayloadSHA256
+	if !e.isStopped() || d.Reason != events.ReasonWithdrawn { // that withdraws only the corrections
+		e.StepEnded = d.Reason
+	}
+	e.StoppedBy = d.PayloadSHA256
 }
 
 // canEndStep reports whether e's history allows a `step-ended` event with the given reason.
@@ -32,6 +35,8 @@ func (a *Audit) canEndStep(e *effectRecord, reason events.Reason) bool {
 		return a.canBeStopped(e)
 	case reason == events.ReasonRevoked && a.head.Format >= 7:
 		return !e.hasEndedAs(events.ReasonRevoked)
+	case reason == events.ReasonWithdrawn && e.isStopped():
+		return e.StoppedBy != ""
 	case e.StepEnded != "":
 		return false
 	case e.isRetryable(), !e.isFinished() && a.keepsTrying(e):

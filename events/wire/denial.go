@@ -32,7 +32,8 @@ type Denial struct {
 	Replaces events.EffectID `json:"replaces,omitzero"`
 	// Operation is the operation that a queued request named. Versions before 0.6.0 did not set it.
 	Operation events.OperationName `json:"operation,omitzero"`
-	// LatestAttempt and Superseded are those of the [Mismatch] of a queued request.
+	// LatestAttempt and Superseded are those of the [Mismatch] of a queued request. Superseded is not
+	// set if the request reverts.
 	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
 	Superseded    bool            `json:"superseded,omitzero"`
 	// Advice is [AdviceAskOperator] if a queued request may have taken effect in history that the

@@ -14,6 +14,9 @@ type Mismatch struct {
 	Replaceable bool   `json:"replaceable,omitzero"`
 	// Stopped is set if a correction has stopped the latest attempt's request, so that it is never sent again.
 	Stopped bool `json:"stopped,omitzero"`
+	// Reverts is set with Superseded if the request has `replaces`, and no replacement with its payload has
+	// followed the attempt that it names. It is then a correction back to that payload, and not a late copy.
+	Reverts bool `json:"reverts,omitzero"`
 }
 
 // An OtherRequest is another request for the same work as a pending effect.

@@ -150,25 +150,7 @@ func (w *world) noteRefusal(n int, refusal *wire.Error) {
 
 // isTrueReason lists every reason for which a direct correction may leave the old request in force.
 func (w *world) isTrueReason(o order, refusal *wire.Error) bool {
-	isTooLate := w.isOutcomeOpen() || w.paidAmount() != 0
-	switch refusal.Code {
-	case wire.PolicyDenied:
-		return w.policy != ""
-	case wire.Paused:
-		return w.isPaused && hasEnded(w)
-	case wire.BudgetExceeded:
-		return o.amount == overBudget
-	case wire.Expired:
-		return w.hasTaskExpired && !w.hasLongTask
-	case wire.BindingMismatch:
-		isDenied := w.policy != "" || w.isEndedByPolicy()
-		isUnreplaceable := isDenied || w.hasGap
-		return isUnreplaceable && !isTooLate
-	case wire.Unsupported:
-		return w.hasGap
-	default:
-		return false
-	}
+	return refusal.Code == wire.BudgetExceeded && o.amount == overBudget
 }
 
 // judgeSend judges the claim or the resubmission of attempt i.

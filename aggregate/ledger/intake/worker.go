@@ -222,7 +222,7 @@ func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Erro
 	d.RetryOf, d.Replaces = parseNamedAttempts(body)
 	d.Operation = parseUndecided(c, d.RequestSeq, d.QueuedAt, body).Operation
 	if m := refusal.Mismatch; m != nil {
-		d.LatestAttempt, d.Superseded = m.LatestAttempt, m.Superseded
+		d.LatestAttempt, d.Superseded = m.LatestAttempt, m.Superseded && !m.Reverts
 	}
 	return d
 }

@@ -852,6 +852,7 @@ export interface Mismatch {
   advice: Advice;
   replaceable?: boolean;
   stopped?: boolean;
+  reverts?: boolean;
 }
 
 export interface NodeStatus {

@@ -831,6 +831,27 @@ correction in flight stops nothing:
   new: "case fateOfAdvice"
   test: aggregate.TestCorrectionStopsAnAttemptInFlight
 
+blocked correction stops nothing:
+  guarantee: A correction that a pause
+  file: aggregate/supersede.go
+  old: "case s.isCorrectionBlocked(e, at):"
+  new: "case false:"
+  test: aggregate.TestBlockedCorrectionStopsWhatAnOperatorCouldSend
+
+withdrawal leaves a correction waiting:
+  guarantee: A withdrawal cancels the corrections
+  file: aggregate/supersede.go
+  old: "&stop{RequestedAt: clock.WallTime(at)}"
+  new: "&stop{}"
+  test: aggregate.TestWithdrawalCancelsAWaitingCorrection
+
+unadmitted later step is overlooked:
+  guarantee: An operator does not send a request whose business key
+  file: aggregate/laterstep.go
+  old: "case k != nil && k.LastUnadmitted != nil &&"
+  new: "case false && k.LastUnadmitted != nil &&"
+  test: aggregate.TestOperatorDoesNotSendWhatALaterStepHasRequested
+
 stopped payload replaces itself:
   guarantee: A stopped request is never retried
   file: aggregate/supersede.go
@@ -857,7 +878,7 @@ denied correction stops nothing:
   file: aggregate/supersede.go
   old: "case c.Queued != 0:"
   new: "case false:"
-  test: aggregate.TestDeniedCorrectionStopsOnlyIfItWasQueued
+  test: aggregate.TestFaultyCorrectionStopsOnlyIfItWasQueued
 
 malformed correction stops nothing:
   guarantee: A queued correction that is denied
