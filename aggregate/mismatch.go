@@ -66,7 +66,7 @@ func (c Prepare) hasSupersededPayload(s *State, p step) bool {
 // asksToRevert reports whether c, which has a superseded payload, cannot be a copy of a request that was applied.
 func (c Prepare) asksToRevert(s *State, p step) bool {
 	named := slices.IndexFunc(p, func(attempt *Causal) bool { return attempt.EffectID == c.Replaces })
-	if named < 0 || c.NoRevert {
+	if named < 0 {
 		return false
 	}
 	wasApplied := func(attempt *Causal) bool { return attempt.isReplacement() && c.hasPayloadOf(s, attempt) }
@@ -191,7 +191,7 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	switch {
 	case slices.Contains(m.Members, "operation"):
 		refusal.Message += "; a step cannot change its operation"
-	case m.Reverts:
+	case m.Reverts && !c.NoRevert:
 		refusal.Message += `; this payload has been superseded, and a return to it must name the step's latest attempt in "replaces", which is ` + effect
 	case m.Superseded:
 		refusal.Message += "; this payload has been superseded, and the step's latest attempt is " + effect

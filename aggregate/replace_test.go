@@ -195,7 +195,7 @@ func TestSupersededPayloadChangesNothing(t *testing.T) {
 	lookedUp.NoRevert = true
 	want := wire.Mismatch{Members: []string{"payload"}, Superseded: true, LatestAttempt: second, Advice: wire.AdviceRetry, Replaceable: true}
 	for _, c := range []aggregate.Prepare{invoiceRequest(9, ""), invoiceRequest(9, first), withRetry(invoiceRequest(9, "")), lookedUp} {
-		want.Reverts = c.Replaces == first
+		want.Reverts = c.Replaces != ""
 		if got := w.wantUnchanged(c, wire.BindingMismatch, "superseded").Mismatch; !reflect.DeepEqual(*got, want) {
 			t.Errorf("mismatch = %+v, want %+v", *got, want)
 		}
