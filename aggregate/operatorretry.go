@@ -205,7 +205,7 @@ func (s *State) retryObstacle(e *Effect, credential events.Digest, at events.Ins
 	case e.IsCall():
 		return onlyByCallingAgain
 	case advice == wire.AdviceNewStep:
-		return "its producer was given a final answer, so only the producer can replace it"
+		return "its outcome is final, so only its producer can replace it"
 	case advice == wire.AdviceWait && !hasOldSecrets:
 		return "it has not ended"
 	case s.isGuarded(e):

@@ -111,7 +111,7 @@ func TestSupersededStepShowsBothAmounts(t *testing.T) {
 	x, b := w.request("A", http.StatusOK), w.newSignedInBrowser("operator")
 	w.supersede(x)
 	b.assertPage(pathOf(x), "done, but its correction came too late", "USD 9.00", "USD 6.00", "Dismiss…", "!Retry…", "!Request again…", `!value="revoke"`)
-	b.assertPage("/", "pay: 1 superseded, USD 9.00, corrected to USD 6.00", "already paid", "!Retry…", "!Request again…")
+	b.assertPage("/", "pay: 1 superseded, USD 9.00, correction asks for USD 6.00", "already paid", "!Retry…", "!Request again…")
 	b.assertPage("/retry?replace=1&cause=superseded", "Nothing to do", "its producer has corrected it")
 }
 
