@@ -63,6 +63,11 @@ func (c Prepare) hasSupersededPayload(s *State, p step) bool {
 	return !p.latest().Collected && !hasPayload(p.latest()) && slices.ContainsFunc(p.superseded(), hasPayload)
 }
 
+// mayRevert reports whether c is a correction even if it has a superseded payload.
+func (c Prepare) mayRevert(s *State, p step) bool {
+	return s.Format() >= 7 && !c.NoRevert && c.namesLatestAttempt(s, p)
+}
+
 // asksToRevert reports whether c, which has a superseded payload, cannot be a copy of a request that was applied.
 func (c Prepare) asksToRevert(s *State, p step) bool {
 	named := slices.IndexFunc(p, func(attempt *Causal) bool { return attempt.EffectID == c.Replaces })
@@ -168,15 +173,15 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	}
 	obstacle := s.latestReplaceObstacle(attempts, at)
 	m := &wire.Mismatch{LatestAttempt: latest.EffectID, Advice: s.stepAdvice(attempts, at), Replaceable: obstacle == "",
-		Superseded: c.hasSupersededPayload(s, attempts)}
+		Superseded: c.hasSupersededPayload(s, attempts) && !c.mayRevert(s, attempts)}
 	refusal.Mismatch = m
 	e := s.Effect(latest.EffectID)
 	m.Stopped, m.Reverts = e.isStopped(), m.Superseded && c.asksToRevert(s, attempts)
 	if c.hasLostToCorrection(s, e) {
 		m.Superseded = true
 		refusal.Message = "this payload has been superseded by a correction of effect " + string(e.ID) + ", and is never sent from now on"
-		if c.isOutdated(e) && e.Stop.isWithdrawal() {
-			refusal.Message = "the correction was not applied, because effect " + string(e.ID) + " was withdrawn while it waited"
+		if c.isOutdated(e) && e.Stop.IsWithdrawn {
+			refusal.Message = "this correction was withdrawn with effect " + string(e.ID) + ", so it is not applied"
 		}
 		return refusal
 	}
@@ -191,7 +196,7 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	switch {
 	case slices.Contains(m.Members, "operation"):
 		refusal.Message += "; a step cannot change its operation"
-	case m.Reverts && !c.NoRevert:
+	case m.Reverts && !c.NoRevert && !c.namesLatestAttempt(s, attempts):
 		refusal.Message += `; this payload has been superseded, and a return to it must name the step's latest attempt in "replaces", which is ` + effect
 	case m.Superseded:
 		refusal.Message += "; this payload has been superseded, and the step's latest attempt is " + effect
@@ -206,7 +211,7 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 			refusal.Message += "; an operator can still request it again unless you withdraw it"
 		}
 	case m.Stopped && c.Replaces != "" && e.loggedReason() == events.ReasonPolicyDenied:
-		refusal.Message += "; the policy had ended " + effect + ", so send the correction again once the policy allows it"
+		refusal.Message += "; the policy had ended " + effect + ", so send the correction again to have it decided"
 	case m.Stopped:
 		refusal.Message += "; a correction of " + effect + ` must name it in "replaces"`
 	default:

@@ -92,6 +92,9 @@ func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.E
 		return wire.FieldError(wire.Unsupported, "causal_id", "this step already has an effect, but the node cannot tell whether this "+
 			"request repeats it, because keys/payload.xk lacks one of the ledger's keys; look up the step's outcome, and do not use a new step")
 	}
+	if refusal := c.checkNotWithdrawnSince(t.s, attempts); refusal != nil {
+		return refusal
+	}
 	if previous := t.s.attemptToReplace(c, attempts, t.in.At); previous != nil {
 		return c.replace(t, user, previous)
 	}

@@ -157,6 +157,18 @@ func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *E
 	return e
 }
 
+// checkNotWithdrawnSince refuses a queued replacement that its producer's withdrawal has overtaken.
+func (c Prepare) checkNotWithdrawnSince(s *State, attempts step) *wire.Error {
+	if s.Format() < 7 || c.Decided || !c.namesLatestAttempt(s, attempts) {
+		return nil
+	}
+	if latest := attempts.latest().EffectID; c.wasQueuedBeforeWithdrawal(s.Effect(latest)) {
+		return wire.FieldError(wire.BindingMismatch, "replaces", "effect "+string(latest)+" was withdrawn after this request had been queued, "+
+			"so it was not replaced; if you still need the action, publish the request again")
+	}
+	return nil
+}
+
 // revivesStoppedRequest reports whether c would replace a stopped attempt with its own payload.
 func (c Prepare) revivesStoppedRequest(s *State, attempts step, at events.Instant) bool {
 	if c.Decided || !c.namesLatestAttempt(s, attempts) {

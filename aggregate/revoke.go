@@ -70,8 +70,9 @@ func (c Revoke) closeCollected(t *draft, attempts step) *wire.Error {
 	n := findRecord(t.s, t.s.notDone, KindNotDone, string(latest.EffectID))
 	didNothing := t.s.hasCollectedComeToNothing(attempts)
 	isOpen := n != nil && !n.Revoked
+	isClosable := didNothing || t.s.stoppedCollected(latest) != nil
 	t.d.Collected, t.d.Repeat = latest, true
-	if isOpen && (didNothing || n.Cause == causeSuperseded) {
+	if isOpen && isClosable {
 		t.emit(eventEnvelope{actor: c.Actor(), collected: latest, operation: n.Operation}, c.event())
 		t.d.Repeat = false
 	}

@@ -14,13 +14,13 @@ import (
 // nothing for any other request. Like [Prepare], it can ask for the digests of a protected payload.
 type Supersede struct{ Prepare }
 
-// A stop is the producer's latest word on a stopped attempt: a correction, or the withdrawal of all of them.
+// A stop identifies the latest correction that has stopped an attempt.
 type stop struct {
-	PayloadSHA256 events.Digest  `json:"payload_sha256,omitzero"` // empty after a withdrawal
-	RequestedAt   events.Instant `json:"requested_at"`            // by the wall clock
+	PayloadSHA256 events.Digest `json:"payload_sha256"`
+	// RequestedAt is the wall-clock time of the correction, or of its withdrawal.
+	RequestedAt events.Instant `json:"requested_at"`
+	IsWithdrawn bool           `json:"withdrawn,omitzero"`
 }
-
-func (s *stop) isWithdrawal() bool { return s.PayloadSHA256 == "" }
 
 func (c Supersede) decide(t *draft) *wire.Error {
 	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
@@ -77,7 +77,7 @@ func (s *State) stoppableAttempt(c Prepare, attempts step) *Effect {
 	switch e := s.Effect(attempts.latest().EffectID); {
 	case e == nil, e.Actor() != c.Actor(), !s.Owned(e):
 		return nil
-	case e.IsCall(), s.isGuarded(e), s.isReadOnly(e), e.isClosed():
+	case e.IsCall(), s.isGuarded(e), s.isReadOnly(e), e.isClosed(), c.wasQueuedBeforeWithdrawal(e):
 		return nil
 	default:
 		return e
@@ -92,21 +92,40 @@ func (c Prepare) lacksDigests(s *State, e *Effect) bool {
 	return c.Sealing.PayloadSHA256 == "" || c.Sealing.lacksKey(s.head.Keys)
 }
 
-// corrects reports whether c has a payload that is new to e's step, and no later correction is waiting.
+// corrects reports whether c, which names the current request, is the producer's latest wish and has another
+// payload than e. A late copy of an earlier request cannot name the current one, but an old script that has
+// looked it up can. That has NoRevert.
 func (c Prepare) corrects(s *State, e *Effect) bool {
-	hasPayload := func(attempt *Causal) bool { return c.hasPayloadOf(s, attempt) }
-	return !slices.ContainsFunc(s.step(e.causalRecord()), hasPayload) && !c.isOutdated(e)
+	if c.NoRevert && c.hasSupersededPayload(s, s.step(e.causalRecord())) {
+		return false
+	}
+	return !c.hasPayloadOf(s, e.causalRecord()) && !c.isOutdated(e)
 }
 
-// isOutdated reports whether c has waited, and the stopped attempt e has since been corrected again or withdrawn.
+// isOutdated reports whether a later correction or a withdrawal of the stopped attempt e has overtaken c. A
+// withdrawn correction stays outdated, because a client repeats its request while it waits.
 func (c Prepare) isOutdated(e *Effect) bool {
+	if c.hasStopped(e) {
+		return e.Stop.IsWithdrawn
+	}
 	hasWaited := c.Queued != 0 || c.ReceivedAt != 0
-	return hasWaited && e.isStopped() && !c.hasStopped(e) && c.requestedAt <= e.Stop.RequestedAt
+	return hasWaited && e.isStopped() && c.requestedAt <= e.Stop.RequestedAt
+}
+
+// wasQueuedBeforeWithdrawal reports whether e's producer withdrew it while c was in the queue. e may be nil.
+func (c Prepare) wasQueuedBeforeWithdrawal(e *Effect) bool {
+	switch {
+	case c.Queued == 0, e == nil:
+		return false
+	case e.StepEnded != nil:
+		return e.StepEnded.Reason == events.ReasonWithdrawn && c.Queued < e.StepEnded.At
+	}
+	return e.loggedReason() == events.ReasonWithdrawn && c.Queued < e.endedAt()
 }
 
 // hasStopped reports whether the latest correction that has stopped e has c's payload.
 func (c Prepare) hasStopped(e *Effect) bool {
-	return e.isStopped() && !e.Stop.isWithdrawal() && slices.Contains(c.payloadDigests(), e.Stop.PayloadSHA256)
+	return e.isStopped() && slices.Contains(c.payloadDigests(), e.Stop.PayloadSHA256)
 }
 
 // hasLostToCorrection reports whether c would undo the correction that has stopped e.
@@ -205,22 +224,22 @@ func (c Prepare) maxCostIfValid(t *draft, e *Effect) events.Amounts {
 
 // withdrawCorrections withdraws the stopped attempt e, so that no correction that is waiting is applied.
 func (t *draft) withdrawCorrections(e *Effect, attempts step, by events.Actor, why string) *wire.Error {
-	if t.d.Repeat = e.Stop.isWithdrawal(); !t.d.Repeat {
+	if t.d.Repeat = e.Stop.IsWithdrawn; !t.d.Repeat {
 		t.emitEffectEvent(e, by, events.StepEnded{By: by, Detail: why, Reason: events.ReasonWithdrawn})
 	}
 	if t.s.hasComeToNothing(e, attempts) {
 		return nil
 	}
 	return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, "+
-		"but the step will not be retried, and no correction that the ledger has read will be applied")
+		"but the step will not be retried, and its correction is withdrawn")
 }
 
 // foldStepEnded applies a [events.StepEnded] event to the record of a live effect.
 func (e *Effect) foldStepEnded(d events.StepEnded, at events.Instant, clock Clock) {
 	if d.Reason == events.ReasonWithdrawn && e.isStopped() { // the request stays superseded
 		ended := *e.StepEnded
-		ended.At = at
-		e.StepEnded, e.Stop = &ended, &stop{RequestedAt: clock.WallTime(at)}
+		ended.At, ended.MaxCost, ended.Detail = at, nil, "the correction was withdrawn"
+		e.StepEnded, e.Stop = &ended, &stop{PayloadSHA256: e.Stop.PayloadSHA256, RequestedAt: clock.WallTime(at), IsWithdrawn: true}
 		return
 	}
 	e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: at, MaxCost: d.MaxCost}

@@ -214,20 +214,61 @@ func TestWithdrawalCancelsAWaitingCorrection(t *testing.T) {
 	first := w.mustDo(w.Claim(w.mustDo(invoiceRequest(9, ""))))
 	withdrawal := aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first}
 	var waiting []aggregate.Prepare
-	for range 2 { // the producer changes its mind twice
-		waiting = append(waiting, w.queued(invoiceRequest(6, first)))
+	for _, amount := range []int{7, 6} { // the producer changes its mind twice
+		waiting = append(waiting, w.queued(invoiceRequest(amount, first)))
 		wantRefusal(t, w.Do(waiting[len(waiting)-1]), wire.WaitTimeout)
 		wantRefusal(t, w.Do(withdrawal), wire.TooLate)
 	}
 	w.mustDo(w.RateLimited(first))
-	for _, c := range waiting {
-		w.wantUnchanged(c, wire.BindingMismatch, "was withdrawn while it waited")
+	for _, c := range append(waiting, invoiceRequest(6, first)) { // a client repeats its request
+		w.wantUnchanged(c, wire.BindingMismatch, "this correction was withdrawn")
 	}
+	w.wantStopped(first, 0)
 	if d := w.Do(withdrawal); !d.Repeat || d.Refusal != nil {
 		t.Errorf("another withdrawal has repeat = %v and the refusal %v, want true and none", d.Repeat, d.Refusal)
 	}
 	w.wantOldRequestNeverSent(first)
-	w.mustDo(w.queued(invoiceRequest(6, first)))
+	w.mustDo(w.queued(invoiceRequest(5, first)))
+	checkAuditAndDigest(t, w.World)
+}
+
+func TestWithdrawalOvertakesTheQueue(t *testing.T) {
+	for name, end := range map[string]func(*billFixture, events.EffectID){
+		"waiting":  func(*billFixture, events.EffectID) {},
+		"declined": func(w *billFixture, id events.EffectID) { w.end(id, events.OutcomeFailed, 0) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newInvoiceFixture(t, billHasNoKey)
+			first := w.mustDo(invoiceRequest(9, ""))
+			end(w, first)
+			queue := []aggregate.Prepare{w.queued(invoiceRequest(9, first)), w.queued(invoiceRequest(6, first))}
+			w.Tick(time.Second)
+			w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first})
+			for _, c := range queue {
+				w.wantUnchanged(c, wire.BindingMismatch, "withdrawn after this request had been queued")
+			}
+			w.mustDo(w.queued(invoiceRequest(6, first)))
+		})
+	}
+}
+
+// Invariant A32.
+func TestDeliberateReturnStopsAnAttemptInFlight(t *testing.T) {
+	w := newKeepTryingFixture(t)
+	first := w.mustDo(invoiceRequest(9, ""))
+	second := w.mustDo(w.claimWithOwnSecret(w.mustDo(invoiceRequest(6, first))))
+	oldScript := invoiceRequest(9, second)
+	oldScript.NoRevert = true
+	for _, c := range []aggregate.Prepare{oldScript, invoiceRequest(9, first), w.queued(invoiceRequest(9, ""))} {
+		w.wantUnchanged(c, wire.BindingMismatch, "superseded")
+	}
+	wantRefusal(t, w.Do(invoiceRequest(9, second)), wire.WaitTimeout)
+	if later := w.view(w.mustDo(w.RateLimited(second))).LatestAttempt; later != "" {
+		t.Fatalf("the ledger has made attempt %s, want none", later)
+	}
+	if got := w.view(w.mustDo(invoiceRequest(9, second))).MaxCost["usd_cents"]; got != 9 {
+		t.Errorf("amount = %d, want 9", got)
+	}
 	checkAuditAndDigest(t, w.World)
 }
 

@@ -52,7 +52,7 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	switch latest := attempts.latest().EffectID; {
 	case latest != e.ID:
 		message += ", and the step's latest attempt is effect " + string(latest)
-	case t.s.Format() >= 7 && !e.State.Terminal() && !e.IsCall() && !t.s.isGuarded(e) && e.StepEnded == nil:
+	case t.s.Format() >= 7 && !e.hasEnded() && !e.IsCall() && !t.s.isGuarded(e) && e.StepEnded == nil:
 		message += "; if the attempt comes to nothing, an operator can request it again unless you withdraw it then"
 	case t.s.isRevokedAfterExpiry(e, reason):
 		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})

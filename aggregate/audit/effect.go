@@ -108,6 +108,8 @@ type effectRecord struct {
 	// StepEnded is the reason of the latest `step-ended` event, and StoppedBy the digest of its correction.
 	StepEnded events.Reason `json:"step_ended_as,omitzero"`
 	StoppedBy events.Digest `json:"stopped_by,omitzero"`
+	// IsStopWithdrawn is set if the producer has withdrawn that correction.
+	IsStopWithdrawn bool `json:"stop_withdrawn,omitzero"`
 	// DeniedLater is true if the effect ended as policy_denied after a policy had accepted it.
 	DeniedLater bool `json:"denied_later,omitzero"`
 	// Reopened is true if a correction has undone the effect since log format 7, and ZeroedEarlier if one had

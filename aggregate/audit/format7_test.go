@@ -116,7 +116,7 @@ func TestAuditDetectsForgedEndsOfAStep(t *testing.T) {
 		{"a denied step is stopped", audit.IllegalTransition, illegal, after((*payouts).denyOutright, stopEvent())},
 		{"a call is stopped", audit.IllegalTransition, illegal, after(func(p *payouts) id { return newCalls(p).claim().id }, stopEvent())},
 		{"stopped twice", audit.ReasonUnfounded, "previous correction", after(func(p *payouts) id { return p.stop(paid(p)) }, stopEvent())},
-		{"stopped by its own payload", audit.ReasonUnfounded, "payload of an attempt", after(paid, stopWith(func(d *events.StepEnded) {
+		{"stopped by its own payload", audit.ReasonUnfounded, "payload of the attempt", after(paid, stopWith(func(d *events.StepEnded) {
 			d.PayloadSHA256 = events.DigestBytes([]byte(`{"amount":100,"invoice":"a"}`))
 		}))},
 		{"stopped by an operator", audit.ReasonUnfounded, "superseded", after(paid, stopWith(func(d *events.StepEnded) { d.By = operator }))},

@@ -22,6 +22,8 @@ func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) 
 	a.requireOfAttempt(e.Prepared.Binding.Operation == previous.Prepared.Binding.Operation, "the replacement has another operation than its step")
 	isRevived := previous.isStopped() && e.Prepared.Binding.PayloadSHA256 == previous.Prepared.Binding.PayloadSHA256
 	a.requireOfAttempt(!isRevived, "the replacement has the payload that a correction has stopped")
+	isWithdrawn := previous.IsStopWithdrawn && e.Prepared.Binding.PayloadSHA256 == previous.StoppedBy
+	a.requireOfAttempt(!isWithdrawn, "the replacement has the payload of a correction that was withdrawn")
 	want.Replaces = true
 	a.followReplaceable(e, previous, want)
 }

@@ -22,10 +22,10 @@ func (a *Audit) checkStepEnded(ev *events.Event, e *effectRecord, d events.StepE
 	if d.Reason == events.ReasonSuperseded {
 		a.checkNewPayload(e, d.PayloadSHA256)
 	}
-	if !e.isStopped() || d.Reason != events.ReasonWithdrawn { // that withdraws only the corrections
-		e.StepEnded = d.Reason
+	e.IsStopWithdrawn = e.isStopped() && d.Reason == events.ReasonWithdrawn
+	if !e.IsStopWithdrawn {
+		e.StepEnded, e.StoppedBy = d.Reason, d.PayloadSHA256
 	}
-	e.StoppedBy = d.PayloadSHA256
 }
 
 // canEndStep reports whether e's history allows a `step-ended` event with the given reason.
@@ -36,7 +36,7 @@ func (a *Audit) canEndStep(e *effectRecord, reason events.Reason) bool {
 	case reason == events.ReasonRevoked && a.head.Format >= 7:
 		return !e.hasEndedAs(events.ReasonRevoked)
 	case reason == events.ReasonWithdrawn && e.isStopped():
-		return e.StoppedBy != ""
+		return !e.IsStopWithdrawn
 	case e.StepEnded != "":
 		return false
 	case e.isRetryable(), !e.isFinished() && a.keepsTrying(e):
@@ -64,13 +64,11 @@ func (a *Audit) checkStopMembers(d events.StepEnded) {
 	a.check(ruleTransitions, isValid, ReasonUnfounded, "the event must have the digest and the time of a correction if and only if its reason is superseded")
 }
 
-// checkNewPayload checks that the correction which stops e is neither a repeat nor an earlier request.
+// checkNewPayload checks that the correction which stops e repeats neither e nor the previous correction.
 func (a *Audit) checkNewPayload(e *effectRecord, payload events.Digest) {
 	isRepeat := payload == e.StoppedBy && payload != events.ZeroDigest // that stands for any protected payload without a digest
-	for attempt := range a.attemptsUpTo(e) {
-		isRepeat = isRepeat || payload == attempt.Prepared.Binding.PayloadSHA256
-	}
-	a.check(ruleTransitions, !isRepeat, ReasonUnfounded, "the correction has the payload of an attempt, or of the previous correction")
+	isRepeat = isRepeat || payload == e.Prepared.Binding.PayloadSHA256
+	a.check(ruleTransitions, !isRepeat, ReasonUnfounded, "the correction has the payload of the attempt, or of the previous correction")
 }
 
 // checkSequel checks that, if the event at index i ends an attempt as superseded or reissued, the entry also

@@ -17,7 +17,7 @@ func (e *Endpoints) CanSupersede() bool { return e.ledger.State().Format() >= 7 
 // Supersede stops the request that a queued correction names, and returns when that is durable. It does not
 // decide the correction, which needs only its step, its payload and `replaces` to be valid.
 func (e *Endpoints) Supersede(ctx context.Context, c aggregate.Caller, r QueuedRequest) *wire.Error {
-	cmd := aggregate.Prepare{Caller: c, Request: r.Request.PrepareRequest, Replaces: r.Request.Replaces, Queued: r.Since}
+	cmd := aggregate.Prepare{Caller: c, Request: r.Request.PrepareRequest, Replaces: r.Request.Replaces, NoRevert: r.Request.NoRevert, Queued: r.Since}
 	var err error
 	if cmd.Payload, err = operation.ParsePayload(cmd.Request.Payload); err != nil {
 		cmd.Request.Operation = "" // it has no cost

@@ -72,6 +72,9 @@ func describeStepEnd(units words.Units, x *wire.Effect) string {
 	if x.LatestAttempt == "" {
 		text += ", which has not been applied"
 	}
+	if end.Detail != "" {
+		text += ": " + end.Detail
+	}
 	return text
 }
 

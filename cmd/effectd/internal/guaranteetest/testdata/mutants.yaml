@@ -841,8 +841,8 @@ blocked correction stops nothing:
 withdrawal leaves a correction waiting:
   guarantee: A withdrawal cancels the corrections
   file: aggregate/supersede.go
-  old: "&stop{RequestedAt: clock.WallTime(at)}"
-  new: "&stop{}"
+  old: "return e.Stop.IsWithdrawn"
+  new: "return false"
   test: aggregate.TestWithdrawalCancelsAWaitingCorrection
 
 unadmitted later step is overlooked:
