@@ -32,6 +32,7 @@ type attempt struct {
 
 	isReplaceable, isWithdrawn bool
 	isDismissed, isSuperseded  bool
+	isReissuable               bool // an operator can request it again
 	isDuplicate                bool // refused because of its business key, and never sent
 }
 
@@ -53,7 +54,7 @@ func (t *terms) newAttempt(x *wire.Effect) *attempt {
 		resource: x.Resource, updatedAt: x.UpdatedAt, isDismissed: x.Dismissed != nil,
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
 	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent
-	a.isSuperseded = x.Fate == wire.FateSuperseded
+	a.isSuperseded, a.isReissuable = x.Fate == wire.FateSuperseded, x.Verdict.Remedy(wire.EffectRetry, true) != nil
 	if a.number > 0 {
 		a.step = strings.TrimSuffix(a.step, "#"+strconv.Itoa(a.number))
 	}

@@ -51,7 +51,8 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	if a == nil || a.operation != p.terms.Name {
 		return nil
 	}
-	isStoppable := p.canStop && a.mayHappen()
+	canBeSent := a.mayHappen() || a.isReissuable
+	isStoppable := p.canStop && canBeSent
 	if !isStoppable && !a.isReplaceable && a.obstacle == "" && !p.hasOtherCost(r) {
 		return nil
 	}
@@ -89,11 +90,12 @@ func (p *Plan) describeChange(r *row) string {
 	return fmt.Sprintf("the row has %s, but the step exists with %s, and %s", p.formatCost(r.cost), p.formatCost(r.found.cost), r.found.describeFate())
 }
 
-// stopsRequest reports whether r corrects a request that has been performed, or still can be.
-func (r *row) stopsRequest() bool { return r.replaces && r.isChanged && r.found.mayHappen() }
+func (r *row) isCorrection() bool { return r.replaces && r.isChanged }
 
 // isLateCorrection reports whether r corrects a request that has been performed, or may have been.
-func (r *row) isLateCorrection() bool { return r.stopsRequest() && !r.found.isUnderway() }
+func (r *row) isLateCorrection() bool {
+	return r.isCorrection() && r.found.mayHappen() && !r.found.isUnderway()
+}
 
 // correct submits a row as a correction. If that only stops the old request, it returns that request's attempt.
 func (p *Plan) correct(ctx context.Context, r *row, request wire.SubmitRequest) (wire.Effect, error) {
@@ -109,6 +111,9 @@ func (p *Plan) correct(ctx context.Context, r *row, request wire.SubmitRequest) 
 	}
 	r.found.advice = m.Advice
 	r.replaces, r.skipped = false, p.describeChange(r)+"; the correction is recorded, and the step needs attention"
+	if m.Replaceable {
+		r.skipped += "; to apply it, run the command again"
+	}
 	return p.getAttempt(ctx, wire.GetRequest{EffectID: m.LatestAttempt})
 }
 

@@ -28,13 +28,16 @@ type Progress func(done, total int)
 var rowFaults = []wire.Code{wire.BindingMismatch, wire.InvalidPayload, wire.RecordTooLarge, wire.CostUnbounded, wire.ConditionUnmet,
 	wire.BudgetExceeded, wire.LimitExceeded, wire.ExposureExceeded, wire.DuplicateEffect, wire.UnknownEffect, wire.InvalidRequest}
 
+// blockingCodes are the refusals that affect every row, but with which the ledger stops a corrected request.
+var blockingCodes = []wire.Code{wire.Paused, wire.Expired, wire.PolicyDenied, wire.Unsupported}
+
 // Submit requests every row. It stops at an error that would also affect the remaining rows.
 func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 	workers := concurrency
 	if len(p.missingBudget()) > 0 { // the budget goes to the rows in the file's order
 		workers = 1
 	}
-	for left := p.stopsFirst(); ; {
+	for left := p.correctionsFirst(); ; {
 		before := len(left)
 		err := forEach(ctx, left, workers, func(done, _ int) { progress(len(p.rows)-before+done, len(p.rows)) }, func(r *row) error {
 			r.result = result{}
@@ -52,10 +55,10 @@ func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 	}
 }
 
-// stopsFirst orders the rows so that no refusal of other work, as during a pause, keeps a correction from the ledger.
-func (p *Plan) stopsFirst() []*row {
-	stops := slices.DeleteFunc(slices.Clone(p.rows), func(r *row) bool { return !r.stopsRequest() })
-	return append(stops, slices.DeleteFunc(slices.Clone(p.rows), (*row).stopsRequest)...)
+// correctionsFirst orders the rows so that no refusal of other work, as during a pause, keeps a correction from the ledger.
+func (p *Plan) correctionsFirst() []*row {
+	corrections := slices.DeleteFunc(slices.Clone(p.rows), func(r *row) bool { return !r.isCorrection() })
+	return append(corrections, slices.DeleteFunc(slices.Clone(p.rows), (*row).isCorrection)...)
 }
 
 func (p *Plan) requestOf(r *row) wire.PrepareRequest {
@@ -114,7 +117,8 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 	case refusal.Effect != nil:
 		p.recordEffect(r, refusal.Effect)
 		r.result.code, r.result.note, r.result.shortfall = refusal.Code, refusal.Message, refusal.Shortfall
-	case slices.Contains(rowFaults, refusal.Code), refusal.NotReplaced != "", connect.IsUndecided(err), r.stopsRequest() && refusal.Code == wire.Paused:
+	case slices.Contains(rowFaults, refusal.Code), refusal.NotReplaced != "", connect.IsUndecided(err),
+		r.isCorrection() && slices.Contains(blockingCodes, refusal.Code):
 		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message, shortfall: refusal.Shortfall}
 	default:
 		r.result = result{code: refusal.Code, note: refusal.Message}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -130,6 +131,29 @@ func TestChangedRowStopsAStepThatIsInFlightOrDone(t *testing.T) {
 	k.do("get", throttled).wantFate(t, "not done, and stopped by a correction")
 	k.submitRows(file, "--wait", "terminal").want(t, 1).wantStdout(t, "not_replaced")
 	k.wantPaid(800, 900)
+}
+
+func TestEveryChangedRowStopsWhatAnOperatorCouldSend(t *testing.T) {
+	t.Parallel()
+	k := openScriptedBank(t, "concurrency: 1\n")
+	k.decline("a", 201)
+	k.decline("b", 202)
+	_, release := k.requestAndHold("first", 1)
+	k.request("denied", 900)
+	policy := filepath.Join(k.dir, "policy.cedar")
+	editFile(t, policy, func(text string) string { return text + forbidLargePayments })
+	k.do("policy", "apply").want(t, 0)
+	release()
+	k.awaitOutput("1 policy_denied", "attention")
+	k.do("pause", "--reason", "wrong amounts").want(t, 0)
+
+	// The new row exceeds the budget, so the rows are sent one at a time.
+	file := writeFileInDir(t, t.TempDir(), "rows.csv", "invoice,amount\nother,5000.00\na,1.01\nb,1.02\ndenied,1.03\n")
+	k.submitRows(file).want(t, 1)
+	k.do("attention").want(t, 1).wantStdout(t, "3 superseded")
+	k.do("resume").want(t, 0)
+	k.submitRows(file, "--wait", "terminal").want(t, 1)
+	k.wantPaid(1, 101, 102, 103)
 }
 
 func TestDeniedCorrectionStaysReportedAfterARedelivery(t *testing.T) {

@@ -115,9 +115,12 @@ func explainUnapplied(e *cli.Env, l *client.Client, err error) error {
 		return err
 	}
 	text := "the correction was not applied, and the step needs attention; "
-	if m.Advice == wire.AdviceDone {
+	switch {
+	case m.Advice == wire.AdviceDone:
 		text += "the earlier request was performed with its old values"
-	} else {
+	case m.Replaceable:
+		text += "the earlier request was not performed, so run the same command again"
+	default:
 		text += "for the earlier request, " + m.Advice.Meaning()
 	}
 	// If the lookup fails, only the amounts are missing.
