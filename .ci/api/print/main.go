@@ -100,6 +100,9 @@ func (a *api) reach(t types.Type) {
 	a.seen[t] = true
 	switch t := t.(type) {
 	case *types.Alias:
+		if pkg := t.Obj().Pkg(); pkg != nil && strings.HasPrefix(pkg.Path(), module) {
+			a.add(t.Obj()) // a signature prints its name
+		}
 		a.reach(types.Unalias(t))
 	case *types.Named:
 		for of := range t.TypeArgs().Types() {

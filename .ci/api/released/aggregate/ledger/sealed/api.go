@@ -82,3 +82,5 @@ func (*Store) Usage(ctx context.Context) wire.Payloads                          
 func (*Store) Tidy(ctx context.Context, keep time.Duration, now stateReader) (gone int, err error) {
 	panic(0)
 }
+
+type stateReader = func(context.Context) (*aggregate.State, events.Instant, error)
