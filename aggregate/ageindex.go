@@ -58,6 +58,10 @@ func (s *State) EnteredSince(in wire.State, from events.Instant, f func(e *Effec
 		if !strings.HasPrefix(key, prefix) {
 			return false
 		}
-		return f(s.Effect(id), decodeIndexKeyTime(key[len(prefix):]))
+		e := s.Effect(id)
+		if e == nil || e.State != in { // only a damaged log leaves such an entry, and `verify` folds that too
+			return true
+		}
+		return f(e, decodeIndexKeyTime(key[len(prefix):]))
 	})
 }

@@ -66,7 +66,8 @@ func (s *State) trackUnpaused(p *wire.Pause, at events.Instant) {
 // trackProgress updates [Head.Progress] with a settlement. `was` and `e` are as in [State.trackHold].
 func (s *State) trackProgress(was, e *Effect, at events.Instant) {
 	op := s.contract(&e.Prepared.Binding)
-	if s.Format() < 6 || op == nil || was.State != wire.StateDispatched || e.isSettledAsRetryable() {
+	isDamaged := op == nil || e.Admission == nil // `verify` folds such a log too
+	if s.Format() < 6 || isDamaged || was.State != wire.StateDispatched || e.isSettledAsRetryable() {
 		return
 	}
 	if !s.hasAdmittedEffects() {
