@@ -22,7 +22,8 @@ import (
 
 // isHarmless reports whether a settlement states that the action had no effect or failed at no cost.
 func isHarmless(d *events.Settled) bool {
-	return d.Outcome == events.OutcomeNoEffect || d.Outcome == events.OutcomeFailed && !d.CostInvalid && isZeroCost(d.Cost)
+	isFreeFailure := d.Outcome == events.OutcomeFailed && !d.CostInvalid && isZeroCost(d.Cost)
+	return d.Outcome == events.OutcomeNoEffect || isFreeFailure
 }
 
 // hasHarmlessOutcome reports whether the settled effect e finally had no effect, or failed at no cost.

@@ -82,7 +82,7 @@ func (b *builder) describeExpiry(g projector.ConcernGroup) string {
 	return "the first expires at " + b.state.Head().Clock.WallTime(g.ExpiresAt).Time().UTC().Format(time.RFC3339)
 }
 
-// What became of a request that a correction has stopped.
+// The results of a request that a correction has stopped.
 const (
 	wasPerformed = "was already paid or performed"
 	wasAccepted  = "was already accepted by the service"
