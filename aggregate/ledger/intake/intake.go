@@ -30,7 +30,7 @@ type Intake struct {
 	indexes *indexes
 
 	stops       superseder // nil if the ledger is not one
-	stopCursors sync.Map   // aggregate.Caller → *stopCursor, while the principal has a worker
+	stopCursors *sync.Map  // aggregate.Caller → *stopCursor, while the principal has a worker
 }
 
 // maxConcurrentCalls limits the concurrent API calls of all workers, because the server's API queue
@@ -42,7 +42,8 @@ const maxConcurrentCalls = 2 * maxBatchRequests
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	reader := &streamReader{js: js, calls: make(chan struct{}, maxConcurrentCalls)}
 	stops, _ := l.(superseder)
-	return &Intake{js: js, ledger: inBatches(l), stops: stops, denials: d, log: log, calls: make(chan struct{}, maxConcurrentCalls), config: c,
+	return &Intake{js: js, ledger: inBatches(l), stops: stops, stopCursors: &sync.Map{}, denials: d, log: log, config: c,
+		calls:  make(chan struct{}, maxConcurrentCalls),
 		stream: beside.Attach(ctx, js, c.RequestStream(), log), indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
 }
 
