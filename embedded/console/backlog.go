@@ -139,7 +139,7 @@ func (v *userRequest) formText(name string) string {
 func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
 	if p.Task != "" {
 		if _, p.TaskError = v.getTask(p.Task); p.TaskError != nil {
-			return nil
+			return nil //nolint:nilerr // the form shows the error beside its field
 		}
 	}
 	var ids []string

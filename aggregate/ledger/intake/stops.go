@@ -115,7 +115,7 @@ func parseCorrection(body []byte) (r wire.SubmitRequest) {
 	}
 	_ = json.Unmarshal(body, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) // as in parseStep
 	r.RunID, r.CausalID, r.Replaces = &run, &step, events.EffectID(validID(members.Replaces))
-	payload, err := events.Canonicalize(events.Raw(members.Payload))
+	payload, err := events.Canonicalize(members.Payload)
 	if err != nil {
 		r.Payload = body // it equals no earlier payload
 		return r
