@@ -130,7 +130,7 @@ func (a correctorAnswer) describe() string {
 	case a.isStop():
 		return "too late"
 	case a.Kind == "refused":
-		return "refused without a stop: " + string(a.Code)
+		return "refused: " + string(a.Code)
 	case strings.Contains(a.Next, "has not been decided"):
 		return "undecided at the deadline"
 	}
