@@ -151,10 +151,14 @@ func (s *State) endingReason(e *Effect, at events.Instant) events.Reason {
 	return e.loggedReason()
 }
 
-// isExpected reports whether the rule that determined e's final outcome has `expected: true`.
+// isExpected reports whether the rule that determined e's final outcome has `expected: true`, or e is a
+// declined call of a version with `declines_expected: true`.
 func (s *State) isExpected(e *Effect) bool {
 	if e.Settled == nil {
 		return false
+	}
+	if e.isDeclinedCall() {
+		return s.contract(&e.Prepared.Binding).Contract.DeclinesExpected
 	}
 	rule := e.Settled.Evidence.Rule
 	if e.Completion != nil {

@@ -44,6 +44,9 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
 		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256}
+	if e.IsCall() && t.s.Format() >= 7 {
+		claim.Process = c.Process
+	}
 	if i := t.s.contract(&e.Prepared.Binding).Contract.Idempotency; i != nil && i.Retention > 0 {
 		firstClaim := t.in.At
 		if r := e.Prepared.Binding.Retry; r != nil && r.FirstClaimAt != 0 {

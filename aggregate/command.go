@@ -277,6 +277,7 @@ type (
 		NonceSHA256      events.Digest
 		DeadlineMS       int64
 		CredentialSHA256 events.Digest
+		Process          *events.Process // stated by the producer of a call
 	}
 	// Abandon settles an admitted effect as no_effect because it was found to be unsendable before
 	// it was claimed.

@@ -92,7 +92,8 @@
 //	    its own producer. A secret claims at most one attempt of a step. (Since log format 6.)
 //	A31 A claimed call frees its key only by the report of the claim's holder, an operator's settlement, or
 //	    the service's failure after the holder has reported its end. The exit of a node does not end the
-//	    claim. (Since log format 6.)
+//	    claim. (Since log format 6.) Since log format 7, so does its producer's fruitless search, if that
+//	    began a settling window after the holder had reported a complete end.
 //	A32 Once a correction has been read and not applied, the earlier payload is not claimed, retried, resubmitted
 //	    or reissued, unless a direct request was refused for its own fault. The step needs attention until it is
 //	    replaced, revoked or dismissed. (Since log format 7.)

@@ -118,6 +118,8 @@ type Claim struct {
 type Unknown struct {
 	events.Unknown
 	Since events.Instant `json:"since"`
+	// EndedAt is the time of a [events.CallEnded], which also sets Ending and SendEnded.
+	EndedAt events.Instant `json:"ended_at,omitzero"`
 }
 
 // Attempt is one reconciliation attempt. Result is empty while it is running.

@@ -324,6 +324,8 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		if s.Format() >= 7 {
 			e.UpdatedAt = old.UpdatedAt // as for a dismissal
 		}
+	case events.CallEnded:
+		e.foldCallEnded(d, ev.Time)
 	case events.StepReopened:
 		e.ReopenedIn, e.UpdatedAt = pos, old.UpdatedAt
 	case events.Dismissed:

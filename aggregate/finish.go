@@ -20,6 +20,10 @@ type FinishCall struct {
 	Nonce string
 	// Result has the outcome, the cost, the provider reference and the plain or sealed result.
 	Result Result
+	// Ending is how a call with an unknown outcome has ended, if its producer has stated that.
+	Ending events.Ending
+	// SearchedAt is set instead of Nonce if a search that began then has not found the action.
+	SearchedAt events.Instant
 }
 
 func (c FinishCall) decide(t *draft) *wire.Error {
@@ -39,13 +43,14 @@ func (c FinishCall) decide(t *draft) *wire.Error {
 	}
 	t.d.EffectID, t.d.Repeat = e.ID, true
 	switch r := t.s.sanitizeResult(e, c.resultFor(e, t.in.At)); {
+	case c.SearchedAt != 0:
+		return c.recordNotFound(t, e)
 	case c.Nonce == "":
 		return c.recordFound(t, e, r)
 	case r.Outcome != events.OutcomeUnknown:
 		t.settleWithEvidence(e, c.Actor(), r, settleOptions{late: e.State == wire.StateUnknown})
-	case e.State == wire.StateDispatched:
-		t.markUnknown(e, events.Unknown{Reason: r.Reason, Evidence: &r.Evidence, SendEnded: true})
-		t.d.Repeat = false
+	default:
+		c.recordEnd(t, e, r)
 	}
 	return nil
 }
@@ -60,6 +65,8 @@ func (c FinishCall) authorize(s *State, user events.User, e *Effect) *wire.Error
 		return wire.NoSuchEffect()
 	case !e.IsCall():
 		return wire.FieldError(wire.Unsupported, "effect_id", `the node sends this effect and records its result, because its operation does not have "kind: caller"`)
+	case c.SearchedAt != 0: // see [State.notFoundObstacle]
+		return nil
 	case c.Nonce == "" && !s.trustsFinders(e.Operation()):
 		return wire.FieldError(wire.Forbidden, "found", `the operation's file does not have "reconcile: {by_caller: true}", so only an operator `+
 			"can settle the effect")
@@ -129,6 +136,11 @@ func (c FinishCall) recordFound(t *draft, e *Effect, r Result) *wire.Error {
 			"an operator must review it")
 	}
 	return wire.FieldError(wire.IllegalTransition, "found", "only an unknown effect can be found to have succeeded; nothing was recorded")
+}
+
+// isDeclinedCall reports whether the producer of the settled effect e has reported a decline.
+func (e *Effect) isDeclinedCall() bool {
+	return e.IsCall() && e.Settled.Outcome == events.OutcomeFailed && e.Settled.Evidence.Source == sourceCaller
 }
 
 // hasLaterClaim reports whether an attempt after e has been claimed.

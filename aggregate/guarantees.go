@@ -44,14 +44,8 @@ func (t *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error 
 	if len(wanted) > 0 && t.s.Format() < 2 {
 		return wire.FieldError(wire.Unsupported, "require", "requesting guarantees requires log format 2; run effectd ledger upgrade")
 	}
-	return nil
-}
-
-// visibleGuarantees returns the contract's guarantees that are visible to the policy. Log format 1
-// exposes no guarantees to the policy.
-func (s *State) visibleGuarantees(c *operation.Contract) []events.Guarantee {
-	if s.Format() < 2 {
-		return nil
+	if slices.Contains(wanted, events.GuaranteeSentByNode) {
+		return t.requireFormat(7, "require")
 	}
-	return c.Guarantees()
+	return nil
 }

@@ -142,6 +142,10 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses \"context.supports\" requires log format 2; "+
 			"run effectd ledger upgrade")
 	}
+	if t.s.Format() < 7 && parsed.TestsGuarantee(events.GuaranteeSentByNode) {
+		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses the guarantee \"sent_by_node\" requires log format 7; "+
+			"run effectd ledger upgrade")
+	}
 	if refusal := t.s.checkQuorums(parsed); refusal != nil {
 		return refusal
 	}

@@ -74,5 +74,5 @@ func (s *State) permitExpiry(e *Effect, chain []*Task, approver events.Actor, at
 func (s *State) policyContext(e *Effect, contract *operation.Contract) policy.Context {
 	b, versions := &e.Prepared.Binding, s.versions(contract.Name)
 	return policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-		Exposed: func() map[string]any { return contract.ExposedOf(e.Prepared) }, Lacks: versions.Lack, Free: versions.Free, Supports: s.visibleGuarantees(contract)}
+		Exposed: func() map[string]any { return contract.ExposedOf(e.Prepared) }, Lacks: versions.Lack, Free: versions.Free, Supports: contract.GuaranteesIn(s.Format())}
 }

@@ -60,5 +60,5 @@ func (s *State) Observable(who events.User, name events.OperationName, version i
 	versions := s.versions(name)
 	return s.rules.policy.Coverage(policy.Request{Action: policy.ActionObserve, Tenant: who.Tenant, Principal: who.Principal,
 		Role: who.Role, Operation: name, Context: policy.Context{Task: task, Version: version, Lacks: versions.Lack,
-			Free: versions.Free, Supports: s.visibleGuarantees(op.Contract)}})
+			Free: versions.Free, Supports: op.Contract.GuaranteesIn(s.Format())}})
 }

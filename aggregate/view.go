@@ -36,8 +36,9 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	v.ByCaller = e.IsCall()
 	if v.ByCaller && e.Claim != nil {
-		v.Deadline = e.Claim.deadline()
+		v.Deadline, v.Process = e.Claim.deadline(), e.Claim.Process
 	}
+	v.MayBeRunning = e.mayBeRunning()
 	if e.Unknown != nil && e.State == wire.StateUnknown {
 		v.Evidence = e.Unknown.Evidence
 		v.Unknown = &wire.Unknown{Reason: e.Unknown.Reason, Since: e.Unknown.Since, Evidence: e.Unknown.Evidence}
@@ -211,6 +212,9 @@ func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events
 // OperationView returns the API representation of a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
 	v := o.View()
+	if s.Format() < 7 {
+		delete(v.Supports, string(events.GuaranteeSentByNode))
+	}
 	v.Exposes = append([]string{}, o.Contract.Exposes...)
 	if u := s.keyContract(o.Contract).Unique; u != nil {
 		v.Unique = &wire.Unique{Key: u.Key, WithinMS: u.Within.Milliseconds(), Duplicate: "refuse", Approvals: u.Approvals, Approvers: u.Approvers}

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
+	api "github.com/effectd/effectd/events/wire/endpoint"
 )
 
 // This file is the adapter of the kind "caller". Its send is the reply that grants the claim to the
@@ -53,7 +54,7 @@ func (d *Dispatcher) claimCall(ctx context.Context, s *aggregate.State, e *aggre
 		return ledger.Outcome{}, wire.NewError(wire.LedgerUntrusted, err.Error())
 	}
 	_, span := ledger.StartSpan(ctx, d.cfg.Tracer, "claim", e, d.cfg.Now())
-	o, err := d.claim(ctx, e, secret, renderedSend{contract: contractOfCall(s, e)})
+	o, err := d.claim(ctx, e, secret, renderedSend{contract: contractOfCall(s, e), process: api.Process(ctx)})
 	if err != nil {
 		return o, wire.NewError(wire.CommitUnknown, "the effect is admitted, but its claim has not been acknowledged; retry the same request")
 	}

@@ -116,6 +116,7 @@ type renderedSend struct {
 	nonce      string                  // the claim's nonce
 	secrets    operation.Held          // the secret values to send
 	seal       func(events.Raw) string // encrypts the result of a protected effect; may be nil
+	process    *events.Process         // stated by the producer of a call; may be nil
 }
 
 // render builds the request for an effect. It runs before the effect is claimed, so that an effect
@@ -246,7 +247,7 @@ func (d *Dispatcher) anchorClaim(ctx context.Context, s *aggregate.State) error 
 func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce string, ready renderedSend) (ledger.Outcome, error) {
 	o, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
 		Dispatcher: d.cfg.Self, NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: ready.contract.Timeout.Milliseconds(),
-		CredentialSHA256: ready.credential})
+		CredentialSHA256: ready.credential, Process: ready.process})
 	if err == nil && o.Refusal != nil && o.Refusal.Code != wire.Paused {
 		d.cfg.Logger.Error("claim refused", "effect_id", e.ID, "code", o.Refusal.Code)
 	}

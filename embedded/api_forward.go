@@ -76,6 +76,9 @@ func (a apiNode) sendToLeader(ctx context.Context, token events.Digest, r endpoi
 	for name, values := range tracecontext.Headers(tracecontext.Extract(context.Background(), r.Header)) {
 		header[name] = values
 	}
+	if process := events.ParseProcess(r.Header.Get(wire.HeaderProcess)); process != nil {
+		header.Set(wire.HeaderProcess, process.String())
+	}
 	return n.connections.Ledger.RequestMsgWithContext(ctx, &nats.Msg{Subject: wire.NodeSubject(n.dir.Home.LedgerID(), verbAPI), Header: header, Data: r.Body})
 }
 

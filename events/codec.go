@@ -219,7 +219,7 @@ func Types() []Data {
 		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{}, AccountPinned{},
 		AlreadySent{}, ClockConfirmed{},
 		Dismissed{}, DenialsDismissed{},
-		StepReopened{},
+		StepReopened{}, CallEnded{},
 	}
 }
 
@@ -277,6 +277,7 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeMarkForgotten:       newDataDecoder[MarkForgotten](),
 	TypeDismissed:           newDataDecoder[Dismissed](),
 	TypeDenialsDismissed:    newDataDecoder[DenialsDismissed](),
+	TypeCallEnded:           newDataDecoder[CallEnded](),
 	TypeStepReopened:        newDataDecoder[StepReopened](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),
 	TypeAlreadySent:         newDataDecoder[AlreadySent](),

@@ -72,6 +72,7 @@ const (
 	TypeAlreadySent    Type = "already-sent"    // added in log format 5
 	TypeClockConfirmed Type = "clock-confirmed" // added in log format 5
 
+	TypeCallEnded    Type = "call-ended"    // added in log format 7
 	TypeStepReopened Type = "step-reopened" // added in log format 7
 )
 

@@ -35,6 +35,9 @@ const (
 	// GuaranteeQuery means that the service can be queried for the outcome.
 	GuaranteeQuery           Guarantee = "query"
 	GuaranteeResubmitSameKey Guarantee = "resubmit_same_key" // the same request may be sent again
+	// GuaranteeSentByNode means that the node makes the call, and not a producer or a guard. It was added
+	// in log format 7.
+	GuaranteeSentByNode Guarantee = "sent_by_node"
 )
 
 // Guarantees returns all guarantees, sorted by name.
@@ -42,6 +45,6 @@ func Guarantees() []Guarantee {
 	return []Guarantee{
 		GuaranteeAudit, GuaranteeCleanup, GuaranteeCompletion, GuaranteeConclusiveAbsence, GuaranteeConditionalWrite, GuaranteeFiniteCost,
 		GuaranteeIdempotency, GuaranteeKeyEnforced, GuaranteePrecondition, GuaranteePreconditionRequired, GuaranteePreview, GuaranteeQuery,
-		GuaranteeResubmitSameKey,
+		GuaranteeResubmitSameKey, GuaranteeSentByNode,
 	}
 }

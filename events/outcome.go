@@ -65,7 +65,9 @@ type Dispatched struct {
 	Dispatcher       Dispatcher `json:"dispatcher"`
 	IdempotencyUntil Instant    `json:"idempotency_until,omitzero"`
 	NonceSHA256      Digest     `json:"nonce_sha256"`
-	Receipt          Receipt    `json:"receipt"`
+	// Process is the stated process that performs a call. It was added in log format 7.
+	Process *Process `json:"process,omitzero"`
+	Receipt Receipt  `json:"receipt"`
 }
 
 // Outcome is the proven result of an effect. The zero value means that no outcome is proven.
@@ -166,9 +168,11 @@ type Settled struct {
 
 // Unknown records that the effect may have been sent and that its outcome is not proven.
 type Unknown struct {
-	AuditIncomplete bool      `json:"audit_incomplete,omitzero"`
-	Evidence        *Evidence `json:"evidence,omitzero"`
-	Reason          Reason    `json:"reason"`
+	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
+	// Ending is how a call has ended, if its producer has stated that. It was added in log format 7.
+	Ending   Ending    `json:"ending,omitzero"`
+	Evidence *Evidence `json:"evidence,omitzero"`
+	Reason   Reason    `json:"reason"`
 	// Reservation is the budget that this event reserves. It is set only if the effect's admission
 	// is missing from this log.
 	Reservation *Reservation `json:"reservation,omitzero"`

@@ -154,6 +154,7 @@ var sampleDataAfterFormat1 = []Data{
 	Dismissed{Cause: "expired", Reason: "paid by hand"},
 	DenialsDismissed{Reason: "published again", Through: mustParseInstant("2026-03-13T09:26:53Z")},
 	StepReopened{By: "main/operator"},
+	CallEnded{Ending: EndingComplete},
 }
 
 var (
@@ -167,6 +168,9 @@ var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30
 // first defined, keyed by golden file name. They are kept separate from sampleData because the
 // golden files for sampleData must never change.
 var sampleDataWithNewerFields = map[string]Data{
+	"dispatched.process": Dispatched{Dispatcher: sampleDispatcher, NonceSHA256: digestString("nonce"), Receipt: sampleReceipt, DeadlineMS: 60_000,
+		Process: &Process{Host: "web-1", PID: 4242}},
+	"unknown.ending": Unknown{Reason: ReasonReported, Evidence: &sampleEvidence, Ending: EndingAbandoned},
 	"step-ended.superseded": StepEnded{By: "main/producer", MaxCost: &Amounts{"usd_cents": 600}, PayloadSHA256: digestString("correction"),
 		Reason: ReasonSuperseded, RequestedAt: mustParseInstant("2026-03-14T09:26:53Z")},
 	"prepared.reissued": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, Context: Context{V: 1},

@@ -67,6 +67,9 @@ func (a *Audit) noteCallEvent(e *effectRecord) {
 
 func (a *Audit) checkCallClaim(e *effectRecord, d events.Dispatched) {
 	a.check(ruleUnique, !slices.Contains(e.UsedNonces, d.NonceSHA256), DuplicateClaim, "the secret has already claimed an attempt of the step")
+	if d.Process != nil {
+		a.check(ruleContracts, events.ParseProcess(d.Process.String()) != nil, ClaimMismatch, "the call's process is malformed")
+	}
 	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil {
 		a.check(ruleContracts, d.DeadlineMS == c.Timeout.Milliseconds(), ClaimMismatch, "the call's deadline is not its contract's timeout")
 	}

@@ -157,7 +157,10 @@ type effectRecord struct {
 	UsedNonces []events.Digest `json:"used_nonces,omitempty"` // of the step's earlier claims
 	WasUnknown bool            `json:"was_unknown,omitzero"`
 	SendEnded  bool            `json:"send_ended,omitzero"`
-	Collected  bool            `json:"collected,omitzero"` // see [Audit.keepIfReplaceable]
+	Ending     events.Ending   `json:"ending,omitzero"`
+	// ReportedEnd is when the producer reported that the call had ended without an outcome, since log format 7.
+	ReportedEnd events.Instant `json:"reported_end,omitzero"`
+	Collected   bool           `json:"collected,omitzero"` // see [Audit.keepIfReplaceable]
 
 	// The fields from KeyVersion to HasTwin are set only if the effect has a business key.
 	KeyVersion  int64       `json:"key_version,omitzero"` // the version whose `unique` gave the key
@@ -235,6 +238,7 @@ var transitions = map[events.Type]struct {
 	events.TypeCorroborated:     {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeRetained:         {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeStepEnded:        {[]stage{stageDispatched, stageUnknown, stageSettled, stageRefused}, stageUnchanged, ""},
+	events.TypeCallEnded:        {[]stage{stageUnknown}, stageUnknown, ""},
 	events.TypeStepReopened:     {[]stage{stageSettled, stageRefused}, stageUnchanged, ""},
 	events.TypeDismissed:        {[]stage{stagePermitted, stageUnknown, stageSettled, stageRefused}, stageUnchanged, ""},
 }

@@ -1,6 +1,10 @@
 package audit
 
-import "github.com/effectd/effectd/events"
+import (
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
 
 // describeFormat7Feature names the part of an event that needs log format 7, or returns "".
 func describeFormat7Feature(data events.Data) string {
@@ -11,8 +15,37 @@ func describeFormat7Feature(data events.Data) string {
 	if d, ok := data.(events.Prepared); ok && d.Binding.Retry != nil && d.Binding.Retry.Reissues {
 		return "a reissue"
 	}
+	if feature := describeFormat7CallFeature(data); feature != "" {
+		return feature
+	}
 	if _, ok := data.(events.StepReopened); ok {
 		return "reopening a step"
+	}
+	return ""
+}
+
+// describeFormat7CallFeature is the part of [describeFormat7Feature] that concerns who performs an effect.
+func describeFormat7CallFeature(data events.Data) string {
+	var required []events.Guarantee
+	switch d := data.(type) {
+	case events.CallEnded:
+		return "the late end of a call"
+	case events.Dispatched:
+		if d.Process != nil {
+			return "the process of a call"
+		}
+	case events.Unknown:
+		if d.Ending != "" {
+			return "the ending of a call"
+		}
+	case events.Prepared:
+		required = d.Require
+	case events.TaskOpened:
+		required = d.Require
+	default:
+	}
+	if slices.Contains(required, events.GuaranteeSentByNode) {
+		return "the guarantee sent_by_node"
 	}
 	return ""
 }

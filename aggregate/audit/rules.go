@@ -249,16 +249,7 @@ func (r *rules) buildPolicyRequest(action string, who events.Actor, e *effectRec
 	u, b := r.users[who], &e.Prepared.Binding
 	return policy.Request{Action: action, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Operation: b.Operation,
 		Context: policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-			Exposed: func() map[string]any { return e.exposedFields(c) }, Lacks: r.versions[c.Name].Lack, Free: r.versions[c.Name].Free, Supports: r.visibleGuarantees(c)}}
-}
-
-// visibleGuarantees returns the contract's guarantees that are passed to the policy. Before log
-// format 2, policies cannot see any guarantees.
-func (r *rules) visibleGuarantees(c *contract) []events.Guarantee {
-	if r.format < 2 {
-		return nil
-	}
-	return c.Guarantees()
+			Exposed: func() map[string]any { return e.exposedFields(c) }, Lacks: r.versions[c.Name].Lack, Free: r.versions[c.Name].Free, Supports: c.GuaranteesIn(r.format)}}
 }
 
 // allows reports whether the logged policy allows an action.

@@ -3,6 +3,7 @@ package ledger
 import (
 	"cmp"
 	"context"
+	"strconv"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -30,8 +31,13 @@ func (e *Endpoints) ServeCalls(a callerAdapter) map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{wire.EffectBegin: endpoint.Decoded(calls.begin), wire.EffectFinish: endpoint.Decoded(calls.finish)}
 }
 
-// begin commits the admission, and then has the dispatcher claim the effect.
+// begin commits the admission, and then has the dispatcher claim the effect. While an earlier function with
+// the key is alive, it neither replaces nor claims an attempt.
 func (e callerEndpoints) begin(ctx context.Context, c aggregate.Caller, r wire.BeginRequest) (any, *wire.Error) {
+	isAlive := e.isHeard(callKey{c.Tenant, r.Operation, r.Key})
+	if isAlive {
+		r.Replaces = ""
+	}
 	run, step := wire.CallerRun(r.Operation), wire.StepOfKey(r.Key)
 	request := wire.PrepareRequest{TaskID: cmp.Or(r.TaskID, wire.DefaultTask), Operation: r.Operation, Payload: r.Payload,
 		SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}
@@ -42,9 +48,12 @@ func (e callerEndpoints) begin(ctx context.Context, c aggregate.Caller, r wire.B
 	cmd.NonceSHA256 = aggregate.DigestNonce(r.Claim)
 	o, refusal := e.submitPrepare(ctx, &cmd)
 	if refusal != nil {
+		if refusal.Effect != nil {
+			refusal.Effect.Alive = isAlive
+		}
 		return nil, refusal
 	}
-	if !o.Frozen && o.Collected == nil {
+	if !o.Frozen && o.Collected == nil && !isAlive {
 		claimed, err := e.adapter.Grant(ctx, o, r.Claim)
 		if err != nil {
 			return nil, toWireError(err)
@@ -55,18 +64,38 @@ func (e callerEndpoints) begin(ctx context.Context, c aggregate.Caller, r wire.B
 	if refusal != nil {
 		return nil, refusal
 	}
-	v.Granted = o.Claimed
+	v.Alive = isAlive
+	switch call := o.State.Effect(v.EffectID); {
+	case o.Claimed:
+		v.Granted, v.AliveAfterMS = true, max(1, call.Claim.DeadlineMS/2)
+	case call != nil && call.State == wire.StateUnknown:
+		v.Alive, v.Check = isAlive || o.At < firstHearingEnd(o.State, call), o.State.CallCheck(c, call, o.At)
+	}
 	return toHandlerResult(v, errorIfRefused(v))
 }
 
 func (e callerEndpoints) finish(ctx context.Context, c aggregate.Caller, r wire.FinishRequest) (any, *wire.Error) {
-	result := aggregate.Result{Outcome: r.Outcome, Cost: r.Cost, ProviderRef: r.ProviderRef, Evidence: events.Evidence{Result: r.Result}}
-	if r.Outcome == wire.FinishUnknown {
-		result.Outcome = events.OutcomeUnknown
+	if r.Outcome == wire.FinishRunning {
+		return e.hearSign(c, r)
 	}
-	o, err := e.adapter.Finish(context.WithoutCancel(ctx), aggregate.FinishCall{Caller: c, EffectID: r.EffectID, Nonce: r.Claim, Result: result}, r.Error)
+	cmd := aggregate.FinishCall{Caller: c, EffectID: r.EffectID, Nonce: r.Claim, Ending: r.Ending,
+		Result: aggregate.Result{Outcome: r.Outcome, Cost: r.Cost, ProviderRef: r.ProviderRef, Evidence: events.Evidence{Result: r.Result}}}
+	if r.Outcome == wire.FinishUnknown {
+		cmd.Result.Outcome = events.OutcomeUnknown
+	}
+	if r.NotFoundAt != "" {
+		at, err := strconv.ParseInt(r.NotFoundAt, 10, 64)
+		if err != nil || at <= 0 {
+			return nil, wire.FieldError(wire.InvalidRequest, "not_found_at", `must be the "check.at" of a reply to effect.begin`)
+		}
+		cmd.SearchedAt = events.Instant(at)
+	}
+	o, err := e.adapter.Finish(context.WithoutCancel(ctx), cmd, r.Error)
 	if err != nil {
 		return nil, toWireError(err)
+	}
+	if call := o.State.Effect(o.EffectID); call != nil && o.Refusal == nil && r.Claim != "" {
+		e.signs.forget(call)
 	}
 	return toHandlerResult(o.callReply(c))
 }

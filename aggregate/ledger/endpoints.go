@@ -55,12 +55,13 @@ type Endpoints struct {
 	dispatcher events.Dispatcher
 
 	evaluations evaluationLimiter
+	signs       *signsOfLife
 }
 
 // NewEndpoints returns the endpoints that submit commands to ledger l. Requests that wait for an
 // effect to change use the watcher w.
 func NewEndpoints(l decider, w watcher, a reconciler, p payloadStore, d events.Dispatcher) *Endpoints {
-	return &Endpoints{ledger: l, watcher: w, attempts: a, payloads: p, dispatcher: d}
+	return &Endpoints{ledger: l, watcher: w, attempts: a, payloads: p, dispatcher: d, signs: &signsOfLife{}}
 }
 
 // Serve returns the handler for each verb that this package implements.

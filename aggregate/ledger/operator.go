@@ -18,6 +18,11 @@ func (e *Endpoints) settle(ctx context.Context, c aggregate.Caller, r wire.Settl
 	if refusal != nil {
 		return nil, refusal
 	}
+	if r.Outcome != events.OutcomeSucceeded {
+		if refusal := e.awaitSilence(ctx, c, r.EffectID); refusal != nil {
+			return nil, refusal
+		}
+	}
 	reviewed, _ := events.ParsePosition(r.UnchangedSince) // zero if it is absent
 	return e.doAndReply(ctx, c, aggregate.SettleByOperator{Caller: c, EffectID: r.EffectID, Outcome: r.Outcome, Evidence: evidence,
 		Cost: r.Cost, ProviderRef: r.ProviderRef, UnchangedSince: reviewed, Signed: optionalSignature(r.Statement, r.Signature, r.PublicKey, r.WebAuthn)})
@@ -28,6 +33,11 @@ func (e *Endpoints) correct(ctx context.Context, c aggregate.Caller, r wire.Corr
 	evidence, refusal := parseOperatorEvidence(r.Evidence)
 	if refusal != nil {
 		return nil, refusal
+	}
+	if r.ReleaseKey {
+		if refusal := e.awaitSilence(ctx, c, r.EffectID); refusal != nil {
+			return nil, refusal
+		}
 	}
 	reviewed, _ := events.ParsePosition(r.UnchangedSince) // zero if it is absent
 	return e.doAndReply(ctx, c, aggregate.Correct{Caller: c, EffectID: r.EffectID, Cost: r.Cost, ReleaseKey: r.ReleaseKey, Evidence: evidence,

@@ -76,9 +76,29 @@ func (c *compiler) parseCallerReconcile(out *Contract, s section, r *Reconcile) 
 	if r.ByCaller && out.Kind != KindCaller {
 		c.errorf(s.get("by_caller"), `this setting requires "kind: caller"`)
 	}
-	if r.NotFoundIsConclusive && out.Kind == KindCaller {
+	if !r.NotFoundIsConclusive || out.Kind != KindCaller {
+		return
+	}
+	// The setting never applies to the node's query, which cannot tell whether the function has ended.
+	setting, isForCheck := s.get("not_found_is_conclusive"), c.format >= 7 && r.ByCaller && s.get("settling_window") != nil
+	switch {
+	case isForCheck:
+		r.NotFoundIsConclusive, r.CheckIsConclusive = false, true
+	case r.Query:
 		r.NotFoundIsConclusive = false
-		c.warn(s.get("not_found_is_conclusive"), "this setting is ignored, because the producer's function may still be running", "remove it")
+		c.warn(setting, "this setting is ignored, because it applies only to the producer's check", needsOfCheck+", or remove it")
+	case c.format >= 7:
+		r.NotFoundIsConclusive = false
+		c.errorf(setting, "this setting applies to the producer's check; %s", needsOfCheck)
+	}
+}
+
+const needsOfCheck = `set "by_caller: true", and "settling_window" to the longest time that the service may take to show an action`
+
+func (c *compiler) parseDeclinesExpected(out *Contract, n *node) {
+	out.DeclinesExpected = c.parseBoolValue(n)
+	if out.DeclinesExpected && out.Kind != KindCaller {
+		c.errorf(n, `this setting requires "kind: caller"; set "expected: true" in the rule for the decline instead`)
 	}
 }
 

@@ -72,7 +72,8 @@ func TestCompileExample(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 	want := map[string]bool{"query": true, "resubmit_same_key": false, "precondition": true, "idempotency": true, "preview": false, "finite_cost": true, "key_enforced": true,
-		"conclusive_absence": false, "conditional_write": true, "precondition_required": false, "completion": true, "audit": false, "cleanup": false}
+		"conclusive_absence": false, "conditional_write": true, "precondition_required": false, "completion": true, "audit": false, "cleanup": false,
+		"sent_by_node": true}
 	if got := c.Supports(); !reflect.DeepEqual(got, want) {
 		t.Errorf("supports %v", got)
 	}
@@ -105,7 +106,7 @@ func TestOmittedSettingsUseDefaults(t *testing.T) {
 		t.Errorf("got %s %s %d %s", c.Expires, c.Timeout, c.Concurrency, c.Payload)
 	}
 	for name, on := range c.Supports() {
-		if on {
+		if on && name != "sent_by_node" {
 			t.Errorf("%s is supported without being declared", name)
 		}
 	}

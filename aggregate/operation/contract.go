@@ -95,6 +95,8 @@ type Contract struct {
 	ReadOnly bool
 	// Guarded is true if each effect is a tool call that goes only to the guard which admitted it.
 	Guarded bool
+	// DeclinesExpected is true if a call that its producer reports as declined needs no attention.
+	DeclinesExpected bool
 
 	// CredentialIdentity names the account to which every value of the secrets belongs, by the
 	// owner's statement. If it is set, permits bind it instead of the values.
@@ -315,6 +317,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 		"concurrency", "payload", "adapter", "secrets", "precondition", "idempotency", "outcomes", "reconcile", "preview"}, "audit", "cleanup", "format")
 	keys = c.withFormat4Keys(keys, "conditions", "wrapped", "credential_identity")
 	keys = c.withFormat6Keys(c.withFormat5Keys(keys, "hold_after"), "keep_trying")
+	keys = c.withFormat7Keys(keys, "declines_expected")
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{
@@ -356,6 +359,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	out.Preview = c.parsePreview(s.get("preview"), l, out.Exposes)
 	out.Webhook = c.parseWebhookSection(s.get("webhook"), l)
 	c.parsePacing(out, s)
+	c.parseDeclinesExpected(out, s.get("declines_expected"))
 	c.parseReadOnly(out, s)
 	c.parseResponseRetention(out, s)
 	c.parseWrappedSection(out, s.get("wrapped"))

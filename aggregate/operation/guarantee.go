@@ -24,6 +24,7 @@ func (c *Contract) Supports() map[string]bool {
 		"completion":            c.canProveCompletion(),
 		"audit":                 len(c.Audit) > 0,
 		"cleanup":               len(c.Cleanup) > 0,
+		"sent_by_node":          c.Kind != KindCaller && !c.Guarded,
 	}
 }
 
@@ -42,6 +43,17 @@ func (c *Contract) canProveCompletion() bool {
 // Guarantees returns the guarantees that the contract provides, in a fixed order. The result is
 // never nil.
 func (c *Contract) Guarantees() []events.Guarantee { return c.guarantees }
+
+// GuaranteesIn returns the guarantees that the policy sees in an entry of the given log format.
+func (c *Contract) GuaranteesIn(format int) []events.Guarantee {
+	switch {
+	case format < 2:
+		return nil
+	case format < 7:
+		return slices.DeleteFunc(slices.Clone(c.guarantees), func(g events.Guarantee) bool { return g == events.GuaranteeSentByNode })
+	}
+	return c.guarantees
+}
 
 // Withholds returns the guarantees in `wanted` that the contract does not provide.
 func (c *Contract) Withholds(wanted []events.Guarantee) (out []events.Guarantee) {

@@ -154,6 +154,9 @@ type Reconcile struct {
 	AutoFor time.Duration
 	// ByCaller lets a producer settle an unknown effect whose action it has found.
 	ByCaller bool
+	// CheckIsConclusive lets a call's own producer settle it as `no_effect` if its search, which began
+	// SettlingWindow after the call's end, has found nothing.
+	CheckIsConclusive bool
 
 	query *request
 	rules []rule
@@ -190,8 +193,8 @@ func (c *compiler) parseReconcile(out *Contract, n *node, l *exprCompiler) {
 			s.requireField("rules")
 		}
 	}
-	c.checkQueryDependentSettings(s, r)
 	c.parseCallerReconcile(out, s, r)
+	c.checkQueryDependentSettings(s, r)
 	c.parseResubmission(out, s, r, l)
 	out.Reconcile = r
 }

@@ -72,6 +72,13 @@ func (c *compiler) withFormat6Keys(keys []string, added ...string) []string {
 	return append(slices.Clip(keys), added...)
 }
 
+func (c *compiler) withFormat7Keys(keys []string, added ...string) []string {
+	if c.format < 7 {
+		return keys
+	}
+	return append(slices.Clip(keys), added...)
+}
+
 // requireField returns a required field. If the field is missing, it reports an error and returns
 // nil.
 func (s section) requireField(name string) *node {

@@ -27,14 +27,32 @@ func readsContextSupports(tree *ast.Policy) (reads bool) {
 	return reads
 }
 
+// testedGuarantees returns the names that the expression n looks for in `context.supports`.
+func testedGuarantees(n ast.IsNode) []string {
+	sides, operator := splitBinaryOperator(n)
+	if !strings.HasPrefix(operator, "contains") || !isContextSupports(sides.Left) {
+		return nil
+	}
+	return collectStringLiterals(sides.Right)
+}
+
+// TestsGuarantee reports whether any policy looks for g in `context.supports`.
+func (p *Policy) TestsGuarantee(g events.Guarantee) (tests bool) {
+	for _, n := range p.policies {
+		for _, c := range n.policy.AST().Conditions {
+			ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
+				tests = tests || slices.Contains(testedGuarantees(n), string(g))
+				return true
+			})
+		}
+	}
+	return tests
+}
+
 // checkGuarantee rejects a condition that tests for an unknown guarantee, because no contract could
 // satisfy the condition.
 func (nc *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
-	sides, operator := splitBinaryOperator(n)
-	if !strings.HasPrefix(operator, "contains") || !isContextSupports(sides.Left) {
-		return
-	}
-	for _, name := range collectStringLiterals(sides.Right) {
+	for _, name := range testedGuarantees(n) {
 		if known := events.Guarantees(); !slices.Contains(known, events.Guarantee(name)) {
 			nc.faults.add(nc.findLineNumber(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, joinGuarantees(known))
 		}

@@ -66,6 +66,11 @@ func (u Units) Event(ev *events.Event) string {
 		return u.describeCorrection(ev.Actor, d)
 	case events.StepEnded:
 		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), u.describeCorrectedCost(d.MaxCost), d.Detail)
+	case events.CallEnded:
+		if d.Ending == events.EndingAbandoned {
+			return "without an outcome; work that it began may still be running"
+		}
+		return "without an outcome"
 	case events.StepReopened:
 		return "key freed by " + string(d.By)
 	case events.Dismissed:

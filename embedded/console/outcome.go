@@ -123,7 +123,8 @@ func describeCharge(units words.Units, x *wire.Effect) string {
 var eventTitles = map[events.Type]string{events.TypePrepared: "requested", events.TypePermitted: "allowed", events.TypeAdmitted: "budget reserved",
 	events.TypeDispatched: "sending began", events.TypeSettled: "outcome recorded", events.TypeUnknown: "outcome unknown",
 	events.TypeAdmissionRefused: "not sent", events.TypeReconcileStarted: "check started", events.TypeReconcileEnded: "check ended",
-	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late", events.TypeStepReopened: "may be called again"}
+	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late", events.TypeStepReopened: "may be called again",
+	events.TypeCallEnded: "function ended"}
 
 // An outcomeChoice is an outcome that an operator can record, with its consequence.
 type outcomeChoice struct {

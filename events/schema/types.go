@@ -29,7 +29,8 @@ var customSchemas = map[reflect.Type]object{
 
 	reflect.TypeFor[events.OnPermit]():      enumSchema(events.OnPermitHold, events.OnPermitAdmit),
 	reflect.TypeFor[events.Outcome]():       enumSchema(events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
-	reflect.TypeFor[reportedOutcome]():      enumSchema(events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeFailed, wire.FinishUnknown),
+	reflect.TypeFor[reportedOutcome]():      enumSchema(events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeFailed, wire.FinishUnknown, wire.FinishRunning),
+	reflect.TypeFor[events.Ending]():        enumSchema(events.EndingComplete, events.EndingAbandoned),
 	reflect.TypeFor[events.LimitOver]():     enumSchema(events.OverApproval),
 	reflect.TypeFor[events.LimitScope]():    enumSchema(events.PerResource, events.PerPrincipal),
 	reflect.TypeFor[events.Means]():         enumSchema(events.MeansAccepted, events.MeansCompleted),

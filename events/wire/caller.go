@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/events"
 )
@@ -17,6 +18,13 @@ const (
 	MaxKey = 250
 	// FinishUnknown is the outcome of a [FinishRequest] if the action may have happened.
 	FinishUnknown events.Outcome = "unknown"
+	// FinishRunning is the outcome of a [FinishRequest] that is only a sign of life. It is not logged.
+	FinishRunning events.Outcome = "running"
+	// AliveInterval is the time between a producer's signs of life.
+	AliveInterval = time.Second
+	// HeaderProcess is the header of a [BeginRequest] that states the caller's [events.Process] as "PID@HOST".
+	// Any other value is ignored.
+	HeaderProcess = "Effectd-Process"
 )
 
 // A BeginRequest prepares, admits and claims an effect. The producer may perform the action only if the
@@ -40,8 +48,13 @@ type FinishRequest struct {
 	// Found is sent instead of Claim by a producer that has found the action of an unknown effect at the
 	// service. The operation must allow that with `reconcile.by_caller`.
 	Found bool `json:"found,omitzero"`
-	// Outcome is "succeeded", "no_effect", "failed" (declined, with nothing done) or "unknown".
+	// NotFoundAt is sent instead of Claim, with the outcome "no_effect", by the producer of an unknown effect
+	// whose action the service does not have. It is the [CallCheck.At] of a reply from before the search.
+	NotFoundAt string `json:"not_found_at,omitzero"`
+	// Outcome is "succeeded", "no_effect", "failed" (declined, with nothing done), "unknown" or "running".
 	Outcome events.Outcome `json:"outcome"`
+	// Ending can accompany the outcome "unknown".
+	Ending events.Ending `json:"ending,omitzero"`
 	// Result is returned to the repeats of a success. It is dropped if it is longer than 8 KiB.
 	Result      events.Raw `json:"result,omitzero"`
 	ProviderRef string     `json:"provider_ref,omitzero"`
@@ -49,6 +62,17 @@ type FinishRequest struct {
 	Cost events.Amounts `json:"cost,omitempty"`
 	// Error is stored as a kept response, outside the log.
 	Error string `json:"error,omitzero"`
+}
+
+// A CallCheck tells a producer whether a search at the service that begins now, and finds nothing, can settle
+// an unknown call.
+type CallCheck struct {
+	// At is an opaque value for [FinishRequest.NotFoundAt].
+	At string `json:"at"`
+	// Obstacle is the reason why finding nothing would prove nothing.
+	Obstacle string `json:"obstacle,omitzero"`
+	// WaitMS is the rest of the settling window, if that is the only obstacle.
+	WaitMS int64 `json:"wait_ms,omitzero"`
 }
 
 // CallerRun returns the run that contains all effects of an operation of the kind "caller".
@@ -100,16 +124,41 @@ func checkClaim(claim *string) *Error {
 
 func (r *FinishRequest) check() *Error {
 	refusal := firstError(CheckID("effect_id", r.EffectID), CheckAmounts("cost", r.Cost), CheckOptionalID("provider_ref", r.ProviderRef),
-		CheckOneOf("outcome", r.Outcome, events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeFailed, FinishUnknown))
+		CheckOneOf("outcome", r.Outcome, events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeFailed, FinishUnknown, FinishRunning),
+		r.checkEnding())
 	switch {
 	case refusal != nil:
 		return refusal
+	case r.NotFoundAt != "":
+		return r.checkNotFound()
 	case !r.Found:
 		return checkClaim(&r.Claim)
 	case r.Claim != "":
 		return FieldError(InvalidRequest, "found", `cannot be combined with "claim"`)
 	case r.Outcome != events.OutcomeSucceeded:
-		return FieldError(InvalidRequest, "outcome", `must be "succeeded" with "found", because not finding an action proves nothing`)
+		return FieldError(InvalidRequest, "outcome", `must be "succeeded" with "found"`)
+	}
+	return nil
+}
+
+func (r *FinishRequest) checkEnding() *Error {
+	switch {
+	case r.Ending == "":
+		return nil
+	case r.Outcome != FinishUnknown:
+		return FieldError(InvalidRequest, "ending", `is allowed only with the outcome "unknown"`)
+	}
+	return CheckOneOf("ending", r.Ending, events.EndingComplete, events.EndingAbandoned)
+}
+
+func (r *FinishRequest) checkNotFound() *Error {
+	switch {
+	case r.Claim != "", r.Found:
+		return FieldError(InvalidRequest, "not_found_at", `cannot be combined with "claim" or "found"`)
+	case r.Outcome != events.OutcomeNoEffect:
+		return FieldError(InvalidRequest, "outcome", `must be "no_effect" with "not_found_at"`)
+	case r.ProviderRef != "":
+		return FieldError(InvalidRequest, "provider_ref", `cannot be combined with "not_found_at"`)
 	}
 	return nil
 }

@@ -83,6 +83,18 @@ type Effect struct {
 	Granted bool `json:"granted,omitzero"`
 	// Deadline is when the claim of an effect with ByCaller ends. Without a result, it is then unknown.
 	Deadline events.Instant `json:"deadline,omitzero"`
+	// Process is the stated process that has claimed a call. It is absent before log format 7.
+	Process *events.Process `json:"process,omitzero"`
+	// MayBeRunning is set for a claimed call without an outcome, until its producer reports that it has ended.
+	MayBeRunning bool `json:"may_be_running,omitzero"`
+	// Alive is set in the reply to `effect.begin` while the function of one of the key's attempts sends signs
+	// of life, or while a new leader still listens for them. The caller must wait.
+	Alive bool `json:"alive,omitzero"`
+	// AliveAfterMS is set with Granted. After that time, the producer sends signs of life. Versions before 0.7.0
+	// omit it, and refuse those signs and [FinishRequest.Ending].
+	AliveAfterMS int64 `json:"alive_after_ms,omitzero"`
+	// Check is set in the reply to `effect.begin` for an unknown call. Versions before 0.7.0 omit it.
+	Check *CallCheck `json:"check,omitzero"`
 	// AlreadySent is true if the effect ended as a duplicate because the ledger's owner had recorded one
 	// of its keys as already sent.
 	AlreadySent bool `json:"already_sent,omitzero"`

@@ -159,7 +159,7 @@ var verbTable = []VerbSpec{
 	define[BeginRequest, Effect](EffectBegin, "effect", byProducer,
 		"Prepare, admit and claim an effect that its producer performs."),
 	define[FinishRequest, Effect](EffectFinish, "effect", byProducer,
-		"Report the result of an effect that its producer has performed."),
+		"Report the result of an effect that its producer has performed, or that it is still running."),
 }
 
 // A VerbSpec describes a verb's request, its replies and the roles that may call it.

@@ -12,7 +12,10 @@ import (
 
 // This file has the moves for an operation that its producers perform. A step is one of its keys.
 
-const callTimeout = 5 * time.Second
+const (
+	callTimeout    = 5 * time.Second
+	settlingWindow = 90 * time.Second
+)
 
 var callContract = `name: pay
 version: %s
@@ -25,7 +28,7 @@ reconcile:
   query: {url: "http://127.0.0.1:8099/payments/${idempotency_key}"}
   rules: [{when: response.status == 200, outcome: succeeded}, {when: response.status == 404, not_found: true}]
   not_found_is_conclusive: true
-`
+  settling_window: ` + settlingWindow.String() + "\n"
 
 var rarelyCreates = bounds{attempts: 1, rare: 1}
 
@@ -46,7 +49,11 @@ var callMoves = []move{
 	{"the function is declined", free, canAct, act(declined)},
 	{"the function reports the truth", free, isRunning, reportTruth},
 	{"the function reports its decline as nothing done", rare, isRunningAfterDecline, report(events.OutcomeNoEffect)},
-	{"the function raises", free, isRunning, report(events.OutcomeUnknown)},
+	{"the function raises, and its request is still in transit", free, isRunning, raise(events.EndingComplete)},
+	{"the function is canceled, and its work goes on", free, isRunning, raise(events.EndingAbandoned)},
+	{"a library that states no ending reports that cancellation", rare, isRunning, raise("")},
+	{"the settling window passes during a search", free, canWaitOutWindow, waitOutWindow},
+	{"its producer finds nothing", free, isUnknownCallUnprocessed, findNothing},
 	{"the deadline passes during a restart", rare, is(wire.StateDispatched), outlast},
 	{"the report of an ended process arrives", free, hasEndedSilently, reportTruth},
 
@@ -70,7 +77,20 @@ func canUseNewKey(w *world, i int) bool {
 func hasStarted(w *world, i int) bool { return w.functions[i].hasStarted }
 func isRunning(w *world, i int) bool  { return w.functions[i].isRunning }
 func isPaid(w *world, i int) bool     { return w.transfers[i].stands() }
-func canAct(w *world, i int) bool     { return isRunning(w, i) && w.transfers[i].outcome == "" }
+
+func canAct(w *world, i int) bool {
+	f := w.functions[i]
+	isAtWork := f.isRunning || f.isInTransit || f.hasWorkLeft
+	return isAtWork && w.transfers[i].outcome == ""
+}
+
+func isUnknownCallUnprocessed(w *world, i int) bool {
+	return is(wire.StateUnknown)(w, i) && w.transfers[i].outcome == ""
+}
+
+func canWaitOutWindow(w *world, i int) bool {
+	return isUnknownCallUnprocessed(w, i) && !w.functions[i].hasWaited
+}
 
 func isRunningAfterDecline(w *world, i int) bool {
 	return isRunning(w, i) && w.transfers[i].outcome == declined
@@ -195,16 +215,58 @@ func revoke(w *world, i int) {
 }
 
 func act(outcome events.Outcome) func(*world, int) {
-	return func(w *world, i int) { w.transfers[i] = transfer{outcome: outcome, amount: w.attempts[i].amount} }
+	return func(w *world, i int) {
+		w.transfers[i] = transfer{outcome: outcome, amount: w.attempts[i].amount}
+		w.functions[i].isInTransit, w.functions[i].hasWorkLeft = false, false
+	}
 }
 
 func reportTruth(w *world, i int) { report(w.truth(i))(w, i) }
 
-func report(outcome events.Outcome) func(*world, int) {
+func report(outcome events.Outcome) func(*world, int) { return reportEnding(outcome, "") }
+
+// raise ends a function without an outcome. If the bank has not acted yet, it still can.
+func raise(ending events.Ending) func(*world, int) {
+	return func(w *world, i int) {
+		if f := &w.functions[i]; canAct(w, i) {
+			f.isInTransit, f.hasWorkLeft, f.hasWaited = true, ending != events.EndingComplete, false
+		}
+		reportEnding(events.OutcomeUnknown, ending)(w, i)
+	}
+}
+
+// waitOutWindow lets a request in transit get lost. A search that began before must not count.
+func waitOutWindow(w *world, i int) {
+	began := w.At
+	w.Tick(2 * settlingWindow)
+	if reportNothingFound(w, i, began) && w.functions[i].isInTransit {
+		w.fail("a search counts, although the request could still arrive when it began")
+	}
+	w.functions[i].isInTransit, w.functions[i].hasWaited = false, true
+}
+
+func findNothing(w *world, i int) {
+	if !reportNothingFound(w, i, w.At) {
+		w.count("finding nothing proves nothing")
+	}
+}
+
+func reportNothingFound(w *world, i int, began events.Instant) (isSettled bool) {
+	c := aggregate.FinishCall{Caller: producer(w.functions[i].isOther), EffectID: w.ids[i], SearchedAt: began,
+		Result: aggregate.Result{Outcome: events.OutcomeNoEffect}}
+	if len(w.Do(c).Events) == 0 {
+		return false
+	}
+	w.noteOutcome(i, events.OutcomeNoEffect)
+	return true
+}
+
+func reportEnding(outcome events.Outcome, ending events.Ending) func(*world, int) {
 	return func(w *world, i int) {
 		f := &w.functions[i]
 		f.isRunning, f.hasReported = false, true
-		c := aggregate.FinishCall{Caller: producer(f.isOther), EffectID: w.ids[i], Nonce: fmt.Sprint(f.secret), Result: aggregate.Result{Outcome: outcome}}
+		c := aggregate.FinishCall{Caller: producer(f.isOther), EffectID: w.ids[i], Nonce: fmt.Sprint(f.secret), Ending: ending,
+			Result: aggregate.Result{Outcome: outcome}}
 		if w.effect(i) == nil {
 			return
 		}
@@ -228,7 +290,8 @@ func settleCallTruthfully(w *world, i int) { settleCall(w.truth(i))(w, i) }
 
 func settleCall(outcome events.Outcome) func(*world, int) {
 	return func(w *world, i int) {
-		w.functions[i].isRunning = false
+		f := &w.functions[i]
+		f.isRunning, f.isInTransit, f.hasWorkLeft = false, false, false
 		w.must(w.SettleAt(rehearsal.Operator, w.ids[i], outcome, callCost(outcome)))
 		w.noteOutcome(i, outcome)
 	}

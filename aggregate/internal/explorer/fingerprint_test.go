@@ -1,6 +1,7 @@
 package explorer
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"hash/maphash"
@@ -81,6 +82,9 @@ func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
 	if e.IsCall() {
 		b = fmt.Appendln(b, e.State == wire.StateUnknown && e.Unknown.SendEnded, e.Accepted(), e.Completion != nil, minute(e.UpdatedAt))
 		b = fmt.Appendln(b, e.Settled != nil && e.Settled.Outcome == events.OutcomeNoEffect && e.Settled.Reason == events.ReasonReported)
+	}
+	if e.IsCall() && e.State == wire.StateUnknown {
+		b = fmt.Appendln(b, e.Unknown.Ending, minute(cmp.Or(e.Unknown.EndedAt, e.Unknown.Since)))
 	}
 	for _, c := range e.Contradicted {
 		b = fmt.Appendln(b, c.Outcome, c.Differs)

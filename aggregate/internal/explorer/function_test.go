@@ -15,11 +15,15 @@ type function struct {
 	hasStarted  bool
 	isRunning   bool
 	hasReported bool
+	isInTransit bool // its request can reach the bank, until the settling window has passed
+	hasWorkLeft bool // something that it started can pay at any time
+	hasWaited   bool // the settling window has passed since its last event
 	isCleared   bool // the last word that the ledger got about it is that no payment stands
 }
 
 var callSituations = []string{
 	"a query proves nothing about a call",
+	"finding nothing proves nothing",
 	"a function starts after its key was collected",
 	"a function starts again after a return",
 	"a function starts again for another producer",
@@ -79,6 +83,8 @@ func (w *world) startObstacle(step int, countsOtherSteps bool) string {
 			return "a person has refused the key"
 		case f.isRunning:
 			return "one is still running"
+		case f.isInTransit, f.hasWorkLeft:
+			return "an earlier one can still pay"
 		case f.hasStarted && !f.isCleared:
 			return "an earlier one may have paid"
 		}

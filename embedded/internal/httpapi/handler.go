@@ -60,7 +60,7 @@ func Handler(node Node) http.Handler {
 			RefuseUnread(w, r, refusal)
 			return
 		}
-		reply, refusal := node.Serve(r.Context(), token, endpoint.Request{Verb: verb, Body: body, Header: extractTraceHeaders(r.Header)})
+		reply, refusal := node.Serve(r.Context(), token, endpoint.Request{Verb: verb, Body: body, Header: extractHeaders(r.Header)})
 		Respond(w, reply, refusal)
 	})
 }
@@ -77,14 +77,17 @@ func hashBearerToken(h http.Header) (events.Digest, *wire.Error) {
 	return events.DigestBytes(events.WithoutMark([]byte(token))), nil
 }
 
-// extractTraceHeaders returns a request's trace context headers. No other headers are passed on to
+// extractHeaders returns a request's trace context and stated process. No other headers are passed on to
 // the node (invariant A2).
-func extractTraceHeaders(h http.Header) map[string][]string {
-	parent := h["Traceparent"]
-	if parent == nil {
-		return nil
+func extractHeaders(h http.Header) map[string][]string {
+	passed := map[string][]string{}
+	if parent := h["Traceparent"]; parent != nil {
+		passed[tracecontext.Header], passed[tracecontext.StateHeader] = parent, h["Tracestate"]
 	}
-	return map[string][]string{tracecontext.Header: parent, tracecontext.StateHeader: h["Tracestate"]}
+	if process := h[wire.HeaderProcess]; process != nil {
+		passed[wire.HeaderProcess] = process
+	}
+	return passed
 }
 
 // ReadBody reads a request body, which must be no longer than limit bytes and must arrive within

@@ -15,6 +15,7 @@ var (
 	grantRepeated = expect("a program got its grant only by asking again")
 	reportedLate  = expect("a function reported after its deadline")
 	paymentFound  = expect("a program found the payment of an unknown call")
+	nothingFound  = expect("a program's search settled a call that had done nothing")
 	callDelayed   = expect("a call waited for its delay")
 )
 
@@ -112,7 +113,7 @@ func (w *world) begin(p *program) {
 		case v.State.Terminal() && v.Replaceable:
 			w.replaceOnce(p, v.EffectID)
 		case v.State == wire.StateUnknown:
-			w.lookForPayment(p, w.byID[v.EffectID])
+			w.lookForPayment(p, w.byID[v.EffectID], v.Check)
 		case !v.State.Terminal():
 			w.countIf(v.HeldBy == wire.HeldByRetryAfter, callDelayed)
 			w.after(time.Second, func() { w.begin(p) })
@@ -157,7 +158,7 @@ func (w *world) runFunction(p *program) {
 func (w *world) reportOf(r response) wire.FinishRequest {
 	switch {
 	case r.Status == http.StatusInternalServerError, r.fact.status == statusPending, w.strikes(responseLost):
-		return wire.FinishRequest{Outcome: wire.FinishUnknown}
+		return wire.FinishRequest{Outcome: wire.FinishUnknown, Ending: events.EndingComplete}
 	case r.fact.status == statusPaid:
 		return wire.FinishRequest{Outcome: events.OutcomeSucceeded, ProviderRef: r.fact.charge.ref, Cost: events.Amounts{cents: r.fact.charge.amount}}
 	case r.fact.status == statusFailed, r.Status == http.StatusPaymentRequired: // some programs list a decline in `nothing_done`
@@ -166,8 +167,18 @@ func (w *world) reportOf(r response) wire.FinishRequest {
 	return wire.FinishRequest{Outcome: events.OutcomeNoEffect}
 }
 
-// lookForPayment is a program's `check`.
-func (w *world) lookForPayment(p *program, e *effect) {
+// lookForPayment is a program's `check`. It reports that it found nothing even if the node has named an obstacle.
+func (w *world) lookForPayment(p *program, e *effect, check *wire.CallCheck) {
+	if check != nil && len(e.step.charges) == 0 {
+		e.call.reportedNothing = e.call.reportedNothing || !e.call.isRunning
+		w.ask(p, wire.EffectFinish, wire.FinishRequest{EffectID: e.id, NotFoundAt: check.At, Outcome: events.OutcomeNoEffect}, 2,
+			func(v *wire.Effect, _ *wire.Error) {
+				if v != nil {
+					w.countIf(!v.Repeat, nothingFound)
+					w.begin(p)
+				}
+			})
+	}
 	if slices.ContainsFunc(e.step.charges, func(c *charge) bool { return c.status == statusPaid }) {
 		w.ask(p, wire.EffectFinish, wire.FinishRequest{EffectID: e.id, Found: true, Outcome: events.OutcomeSucceeded}, 2,
 			func(v *wire.Effect, _ *wire.Error) { w.countIf(v != nil && !v.Repeat, paymentFound) })

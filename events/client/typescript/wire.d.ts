@@ -159,6 +159,12 @@ export interface BudgetChange {
   after: number;
 }
 
+export interface CallCheck {
+  at: string;
+  obstacle?: string;
+  wait_ms?: number;
+}
+
 export interface Changes {
   items: Effect[];
   cursor: string;
@@ -300,6 +306,11 @@ export interface Decided {
   by_caller?: boolean;
   granted?: boolean;
   deadline?: string;
+  process?: Process;
+  may_be_running?: boolean;
+  alive?: boolean;
+  alive_after_ms?: number;
+  check?: CallCheck;
   already_sent?: boolean;
   refusal?: Refusal;
   key_sent?: string;
@@ -485,6 +496,11 @@ export interface Effect {
   by_caller?: boolean;
   granted?: boolean;
   deadline?: string;
+  process?: Process;
+  may_be_running?: boolean;
+  alive?: boolean;
+  alive_after_ms?: number;
+  check?: CallCheck;
   already_sent?: boolean;
   refusal?: Refusal;
   key_sent?: string;
@@ -564,6 +580,8 @@ export interface EffectReasonRequest {
 export interface EmptyRequest {
 }
 
+export type Ending = "complete" | "abandoned";
+
 export interface Error {
   code: Code;
   message: string;
@@ -640,7 +658,9 @@ export interface FinishRequest {
   effect_id: string;
   claim?: string;
   found?: boolean;
-  outcome: "succeeded" | "no_effect" | "failed" | "unknown";
+  not_found_at?: string;
+  outcome: "succeeded" | "no_effect" | "failed" | "unknown" | "running";
+  ending?: Ending;
   result?: unknown;
   provider_ref?: string;
   cost?: Amounts;
@@ -663,7 +683,7 @@ export interface GetRequest {
   min_position?: string;
 }
 
-export type Guarantee = "audit" | "cleanup" | "completion" | "conclusive_absence" | "conditional_write" | "finite_cost" | "idempotency" | "key_enforced" | "precondition" | "precondition_required" | "preview" | "query" | "resubmit_same_key";
+export type Guarantee = "audit" | "cleanup" | "completion" | "conclusive_absence" | "conditional_write" | "finite_cost" | "idempotency" | "key_enforced" | "precondition" | "precondition_required" | "preview" | "query" | "resubmit_same_key" | "sent_by_node";
 
 export interface Heads {
   signing: boolean;
@@ -1046,6 +1066,11 @@ export interface Previewed {
   failed?: string;
   guarantees?: string;
   sha256?: string;
+}
+
+export interface Process {
+  host: string;
+  pid: number;
 }
 
 export interface Quorum {

@@ -45,6 +45,15 @@ func TokenID(ctx context.Context) string {
 	return id
 }
 
+type processKey struct{}
+
+// Process returns the process that a request states in [wire.HeaderProcess], in a handler that was adapted
+// with [Decoded]. It returns nil if there is none.
+func Process(ctx context.Context) *events.Process {
+	stated, _ := ctx.Value(processKey{}).(string)
+	return events.ParseProcess(stated)
+}
+
 // Serve handles a request, and returns either a value to encode as JSON or a refusal. It may block.
 // ctx is the context that was passed to [New].
 type Serve func(ctx context.Context, r Request) (any, *wire.Error)
@@ -62,6 +71,9 @@ func Decoded[C ~struct {
 		}
 		if r.TokenID != "" {
 			ctx = context.WithValue(ctx, tokenKey{}, r.TokenID)
+		}
+		if stated := r.Header.Get(wire.HeaderProcess); stated != "" {
+			ctx = context.WithValue(ctx, processKey{}, stated)
 		}
 		return serve(ctx, C(r.Caller), request)
 	}

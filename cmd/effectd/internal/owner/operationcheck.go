@@ -78,6 +78,7 @@ var GuaranteeDescriptions = map[events.Guarantee][2]string{
 	events.GuaranteeAudit:   {"the log records the required audit fields for every successful effect", "no audit fields are required for a successful effect"},
 	events.GuaranteeCleanup: {"a successful outcome proves that the required cleanup is complete", "a successful outcome does not prove that " +
 		"any cleanup was done"},
+	events.GuaranteeSentByNode: {"the node makes the call itself", "the producer or a guard makes the call, and reports its outcome"},
 }
 
 // Run implements the command. It checks every file, and the exit code is 1 if any file is invalid.

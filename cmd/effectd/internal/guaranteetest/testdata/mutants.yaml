@@ -1057,6 +1057,41 @@ finding frees a call:
   new: ""
   test: aggregate.TestFindingSettlesOnlyAnUnknownCallAsASuccess
 
+search frees an abandoned call:
+  guarantee: Finding nothing frees a key only
+  file: aggregate/callend.go
+  old: "ended.Ending, ended.SendEnded, ended.EndedAt = d.Ending,"
+  new: "ended.Ending, ended.SendEnded, ended.EndedAt = events.EndingComplete,"
+  test: aggregate/internal/explorer.TestEveryShortHistoryOfCalls
+
+search counts from its report:
+  guarantee: Finding nothing frees a key only
+  file: aggregate/callend.go
+  old: "t.s.CallCheck(c.Caller, e, c.SearchedAt)"
+  new: "t.s.CallCheck(c.Caller, e, t.in.At)"
+  test: aggregate/internal/explorer.TestEveryShortHistoryOfCalls
+
+window counts from the deadline:
+  guarantee: Finding nothing frees a key only
+  file: aggregate/callend.go
+  old: "cmp.Or(e.Unknown.EndedAt, e.Unknown.Since)"
+  new: "cmp.Or(e.Unknown.Since, e.Unknown.EndedAt)"
+  test: aggregate.TestFindingNothingNeedsEveryCondition
+
+new leader does not listen:
+  guarantee: A function that sends signs of life keeps its key
+  file: aggregate/ledger/liveness.go
+  old: "return leadsSince.Add(aliveFor)"
+  new: "return leadsSince"
+  test: aggregate/ledger.TestNewLeaderListensBeforeItFreesAKey
+
+living function is replaced:
+  guarantee: A function that sends signs of life keeps its key
+  file: aggregate/ledger/liveness.go
+  old: "return now.Sub(e.signs.newest(key)) < aliveFor"
+  new: "return now.Sub(e.signs.newest(key)) < 0"
+  test: aggregate/ledger.TestResumedFunctionBlocksTheNextAttempt
+
 revoked call runs after collection:
   guarantee: A collected call runs again only
   file: aggregate/collectedcall.go
