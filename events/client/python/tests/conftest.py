@@ -2,7 +2,7 @@ import os
 
 import pytest
 
-from harness import Bank, FakeLedger, Node
+from harness import Bank, FakeLedger, Node, Project
 from once_harness import OnceLedger
 
 pytest_plugins = ["effectd.pytest_plugin"]
@@ -41,8 +41,20 @@ def binary():
 @pytest.fixture
 def dev(binary, request, monkeypatch):
     """The fixture `effectd_node`, with the binary under test."""
-    monkeypatch.setattr("effectd.pytest_plugin._find_binary", lambda: binary)
+    monkeypatch.setattr("effectd.testing._find_binary", lambda: binary)
     return request.getfixturevalue("effectd_node")
+
+
+@pytest.fixture
+def project(binary, tmp_path, monkeypatch):
+    """A node that the test can restart, and whose rules it can edit."""
+    project = Project(binary, tmp_path / "effectd-data")
+    for name in ("URL", "TOKEN", "TASK"):
+        monkeypatch.delenv(f"EFFECTD_{name}", raising=False)
+    monkeypatch.setenv("EFFECTD_DATA", str(project.data))
+    project.start()
+    yield project
+    project.kill()
 
 
 @pytest.fixture(scope="module")

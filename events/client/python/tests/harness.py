@@ -5,6 +5,7 @@ import json
 import socket
 import subprocess
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
@@ -15,6 +16,14 @@ import effectd
 
 PATIENCE = 240  # seconds; long enough for a stalled machine
 TOKEN = "effectd.main.agent.secret"
+
+
+def wait_until(condition):
+    """Wait for a change in another process, which offers nothing to block on."""
+    deadline = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < deadline, "the condition never became true"
+        time.sleep(0.05)
 
 
 class Blocking:
@@ -72,7 +81,7 @@ class FakeLedger:
             raise httpx.ConnectError("connection refused")
         assert request.headers["Authorization"] == f"Bearer {TOKEN}"
         body, verb = json.loads(request.content), request.url.path.removeprefix("/v1/")
-        self.requests.append(SimpleNamespace(verb=verb, body=body, at=self.now))
+        self.requests.append(SimpleNamespace(verb=verb, body=body, at=self.now, http=request))
         if len(self.requests) > len(self.script):
             assert self.script[-1].get("always"), "unexpected request"
         match self.script[min(len(self.requests), len(self.script)) - 1]:
@@ -209,3 +218,22 @@ class Node:
     def cli(self, *args):
         command = [self.binary, *args, "--data", self.data]
         return subprocess.check_output(command, text=True, timeout=PATIENCE).strip()
+
+
+class Project:
+    """A data directory under `effectd dev`, which listens on another port after each start."""
+
+    def __init__(self, binary, data):
+        self.binary, self.data = binary, data
+
+    def start(self):
+        flags = ["--json", "--listen=127.0.0.1:0", "--console=127.0.0.1:0", "--data", self.data]
+        self.process = subprocess.Popen([self.binary, "dev", *flags], stdout=subprocess.PIPE)
+        assert "api_url" in json.loads(self.process.stdout.readline())
+        threading.Thread(target=self.process.stdout.read, daemon=True).start()
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    cli = Node.cli

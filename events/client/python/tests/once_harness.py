@@ -3,6 +3,9 @@
 import asyncio
 import functools
 import json
+from dataclasses import dataclass
+from datetime import date
+from queue import SimpleQueue
 from types import SimpleNamespace
 
 import httpx
@@ -17,32 +20,52 @@ class OnceLedger(FakeLedger):
     def __init__(self, flavor, monkeypatch):
         super().__init__(flavor, monkeypatch)
         self.begun, self.finished, self.urls = [], {}, []
+        self.alive_after_ms, self.signs, self.sign_reply = 3_600_000, SimpleQueue(), {}
         self.before_reply = lambda verb: None
         monkeypatch.setenv("EFFECTD_URL", "http://127.0.0.1")
         monkeypatch.setenv("EFFECTD_TOKEN", TOKEN)
         monkeypatch.delenv("EFFECTD_TASK", raising=False)
         monkeypatch.delenv("EFFECTD_DATA", raising=False)
         monkeypatch.setattr("effectd._once.node.Node._recent", None)
-        monkeypatch.setattr("effectd._once.node._post", self.post)
+        monkeypatch.setattr("effectd._once.node.Node._reached", set())
+        monkeypatch.setattr("effectd._once.misuse._definitions", {})
+        monkeypatch.setattr("effectd._once.transport.post", self.post)
         for module in ("call", "decorator"):
             monkeypatch.setattr(f"effectd._once.{module}.time", SimpleNamespace(sleep=self.sleep))
 
     def post(self, endpoint, send):
         options = endpoint.post_options(send)
         self.urls.append(options["url"])
+        body = json.loads(options["content"])
+        if body.get("outcome") == "running":
+            return self.answer_sign(body)
         if self.script or self.now < self.absent_until:
             return httpx.Client(transport=httpx.MockTransport(self.respond)).post(**options)
-        body = json.loads(options["content"])
         if send.verb == "effect.begin":
             self.begun.append(body)
         else:
             self.finished[body["effect_id"]] = body
         key = body.get("key") or body["effect_id"]
         effect = {"state": "dispatched", "granted": True, "idempotency_key": f"idem-{key}"}
+        effect["alive_after_ms"] = self.alive_after_ms
         if self.outcomes.get(key) == "succeeded":
             effect = {"state": "settled", "advice": "done", **self.finished[key]}
         self.before_reply(send.verb)
         return httpx.Response(200, json={"effect_id": key, **effect})
+
+    def answer_sign(self, body):
+        """Signs have their own script, because they come from another thread."""
+        self.signs.put(body)
+        match self.sign_reply:
+            case {"refuse": error, "status": status}:
+                return httpx.Response(status, json={"error": error})
+            case {"lose": True}:
+                raise httpx.ReadError("connection closed")
+        return httpx.Response(200, json=self.sign_reply.get("reply", {}))
+
+    @property
+    def endings(self):
+        return {key: body.get("ending") for key, body in self.finished.items()}
 
     @property
     def outcomes(self):
@@ -65,6 +88,11 @@ def once(flavor, name, key, **options):
         return lambda *args, **kwargs: asyncio.run(run(*args, **kwargs))
 
     return protect if flavor == "sync" else decorate
+
+
+@dataclass
+class Ticket:
+    day: date
 
 
 def throw(error):

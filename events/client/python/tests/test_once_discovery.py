@@ -1,10 +1,14 @@
 """How `once` finds its node (invariant O7)."""
 
 import json
+import unittest
+import warnings
 
 import pytest
 
 import effectd
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*the project's own ledger")
 
 
 @pytest.fixture(autouse=True)
@@ -50,6 +54,32 @@ def test_no_node_names_dev(plain, tmp_path, fault):
     with pytest.raises(effectd.Unreachable, match=f"{fault}.*EFFECTD_DATA.*`effectd dev`"):
         plain.once()(lambda: pytest.fail("ran"))()
     assert plain.now <= 2
+
+
+def test_process_waits_for_a_node_that_it_has_reached(plain, tmp_path):
+    write_node(tmp_path, 1)
+    function = plain.once("{n}")(lambda n: None)
+    function(1)
+    (tmp_path / "effectd-data/node.json").unlink()
+    with pytest.raises(effectd.Unreachable, match=r"call again with the same key[^`]*$"):
+        function(2)
+    assert plain.now == pytest.approx(30)
+
+
+def test_warning_for_the_ledger_of_the_project(plain, tmp_path, monkeypatch):
+    write_node(tmp_path, 1)
+    function = plain.once()(lambda: None)
+    warnings.simplefilter("error")
+    with pytest.raises(RuntimeWarning, match="the project's own ledger"):
+        function()
+    assert plain.begun == []
+
+    monkeypatch.delenv("PYTEST_CURRENT_TEST")
+    function()
+    with pytest.warns(RuntimeWarning, match=r"effectd\.testing\.node"):
+        unittest.FunctionTestCase(function).debug()
+    monkeypatch.setenv("EFFECTD_DATA", "effectd-data")
+    unittest.FunctionTestCase(function).debug()
 
 
 def test_report_follows_a_new_port_but_not_a_new_ledger(plain, tmp_path):

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import itertools
+import json
 import os
 import sys
 import threading
@@ -25,6 +26,10 @@ if sys.version_info < (3, 11):
 class Unprintable(Exception):
     def __str__(self):
         raise ValueError
+
+
+class GatewayTimeout(Exception):
+    pass
 
 
 def caused_by(cause, kind=RuntimeError):
@@ -64,6 +69,10 @@ def test_exception_passes_through(fake, error, want):
         (URLError, URLError(TimeoutError()), "unknown"),
         (URLError, URLError(ConnectionRefusedError()), "no_effect"),
         (httpx.ConnectTimeout, caused_by(TimeoutError(), httpx.ConnectTimeout), "no_effect"),
+        (httpx.ConnectError, caused_by(httpx.ReadTimeout(""), httpx.ConnectError), "unknown"),
+        (ValueError, json.JSONDecodeError("", "", 0), "unknown"),
+        (RuntimeError, caused_by(ExceptionGroup("", [KeyError(), TimeoutError()])), "unknown"),
+        (GatewayTimeout, GatewayTimeout(), "unknown"),
         ((), caused_by(TimeoutError(), effectd.NothingDone), "no_effect"),
     ],
 )
@@ -71,6 +80,23 @@ def test_listed_class_does_not_cover_a_lost_connection(plain, listed, error, wan
     with pytest.raises(type(error)):
         plain.once(nothing_done=listed)(lambda: throw(error))()
     assert plain.outcomes == {"k": want}
+
+
+def test_declined_matches_only_the_class_itself(plain):
+    for key, error in (("class", LookupError), ("subclass", KeyError), ("other", ValueError)):
+        rules = {"declined": LookupError, "nothing_done": [LookupError] if key == "class" else []}
+        with pytest.raises(error):
+            plain.once(key, ignore="error", **rules)(lambda error: throw(error))(error)
+    assert plain.outcomes == {"class": "failed", "subclass": "unknown", "other": "unknown"}
+
+
+def test_error_whose_attributes_raise(plain):
+    class Broken(Exception):
+        status = response = property(lambda _: 1 / 0)
+
+    with pytest.raises(Broken):
+        plain.once(nothing_done=Broken)(lambda: throw(Broken))()
+    assert plain.outcomes == {"k": "no_effect"}
 
 
 def test_handled_timeout_counts_only_inside_the_call(plain):
@@ -239,6 +265,21 @@ def test_report_outlives_its_task_and_loop(plain):
     assert plain.outcomes == {"k": "succeeded"}
 
 
+@pytest.mark.parametrize("point", ["begin", "report"])
+def test_outage_of_twenty_seconds(fake, recwarn, point):
+    fake.absent_until = 20 if point == "begin" else 0
+    assert fake.once()(lambda: setattr(fake, "absent_until", 20) or 1)() == 1
+    assert (fake.outcomes, recwarn.list) == ({"k": "succeeded"}, [])
+
+
+def test_configured_node_is_not_replaced_by_dev(fake):
+    fake.absent_until = 99
+    with pytest.raises(effectd.TryLater) as raised:
+        fake.once()(lambda: pytest.fail("ran"))()
+    assert "effectd dev" not in str(raised.value)
+    assert fake.now == pytest.approx(30)
+
+
 def test_node_is_lost_while_the_function_runs(fake):
     @fake.once()
     def function():
@@ -247,7 +288,7 @@ def test_node_is_lost_while_the_function_runs(fake):
 
     with pytest.warns(RuntimeWarning, match="effectd settle k .*--outcome succeeded"):
         assert function() == 1
-    assert fake.now == pytest.approx(10)
+    assert fake.now == pytest.approx(30)
 
 
 @pytest.mark.parametrize("check", [lambda: True, lambda: throw(effectd.NothingDone())])

@@ -10,14 +10,21 @@ import warnings
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
-from typing import Literal, NamedTuple, NewType, TypedDict
+from typing import TYPE_CHECKING, Literal, NamedTuple, NewType, TypedDict
 from uuid import UUID
 
 import httpx
 import pytest
+from typing_extensions import Self
 
 import effectd
 from effectd._once.key import KeyTemplate
+from once_harness import Ticket
+
+if TYPE_CHECKING:
+    from fractions import Fraction  # noqa: F401
+
+    from once_harness import Ticket as Deferred
 
 DAY, ID = date(2026, 3, 1), UUID(int=7)
 NOON = datetime(2026, 3, 1, 12, tzinfo=timezone(timedelta(hours=2)))
@@ -43,6 +50,11 @@ class Pair(NamedTuple):
 
 class Row(TypedDict):
     day: date
+
+
+@dataclass
+class Wrapped:
+    ticket: Deferred
 
 
 class SDKObject(dict):
@@ -88,7 +100,7 @@ def test_bad_key_names_the_parameter(plain, value):
 
 @pytest.mark.parametrize(
     "value",
-    [object(), b"", {1}, {1: 2}, 2**53, float("nan"), Decimal("NaN"), CIRCLE, Line],
+    [object(), b"", {1}, {1: 2}, 1e20, float("nan"), Decimal("NaN"), CIRCLE, Line],
     ids=type,
 )
 def test_bad_argument_names_the_parameter(plain, value):
@@ -103,7 +115,8 @@ BAD_OPTIONS = {
     "task": ["", 1],
     "wait": [-1, "1", float("nan")],
     "check": [1, asyncio.sleep],
-    "ignore": ["c"],
+    "ignore": ["c", 1, None, [1]],
+    "declined": [Exception, TimeoutError, "KeyError", KeyError(), None],
     "nothing_done": [
         ConnectionError,
         TimeoutError,
@@ -156,6 +169,21 @@ def test_payload_does_not_depend_on_how_arguments_are_passed(plain):
     assert [body["payload"] for body in plain.begun] == [{**want, "cls": "economy"}] * 2 + [want]
 
 
+def test_large_integer_is_sent_as_text(plain):
+    plain.once("{user}")(lambda user, others: None)(2**63, [2**53 - 1, -(2**53)])
+    assert plain.begun[0]["key"] == str(2**63)
+    assert plain.begun[0]["payload"] == {"user": str(2**63), "others": [2**53 - 1, str(-(2**53))]}
+
+
+def test_two_functions_with_one_name(recwarn):
+    for _ in range(2):
+        effectd.once("twins", "sms/{a}")(lambda a: None)
+    effectd.once("twins", "mail/{a}")(lambda a: None)
+    assert recwarn.list == []
+    with pytest.warns(RuntimeWarning, match="has the same name, 'twins'"):
+        effectd.once("twins", "{b}")(lambda b: None)
+
+
 def test_task(plain, monkeypatch):
     implicit = plain.once()(lambda: None)
     implicit()
@@ -189,6 +217,11 @@ def returning(ledger, annotation, value):
         ("Row", {"day": DAY}),
         (Literal["a"], "a"),
         ("int | str", "1"),
+        ("int", 2**53),
+        (None, {"id": [-(2**64), str(2**64), 2**53 - 1]}),
+        ("str | int", 2**64),
+        ("Fraction | Deferred", Ticket(DAY)),
+        ("list[Wrapped]", [Wrapped(Ticket(DAY))]),
         pytest.param("str", "x" * 8190, id="largest"),
     ],
 )
@@ -223,7 +256,6 @@ def test_annotation_can_name_a_local_class(plain):
         ("str", "x" * 8191),
         ("str", "\ud800"),
         ("float", float("nan")),
-        ("int", 2**53),
     ],
     ids=type,
 )
@@ -233,6 +265,24 @@ def test_value_that_would_not_come_back_is_still_a_success(plain, annotation, va
         assert function() is value
     with pytest.raises(effectd.AlreadyDone):
         function()
+
+
+def test_self_is_the_class_of_the_call(plain):
+    @dataclass
+    class Receipt:
+        day: date
+
+        @classmethod
+        @plain.once("create")
+        def create(cls) -> Self:
+            return cls(DAY)
+
+        @plain.once("copy")
+        def copy(self) -> list[Self]:
+            return [self]
+
+    assert Receipt.create() == Receipt.create()
+    assert Receipt(DAY).copy() == Receipt(DAY).copy()
 
 
 def test_changed_annotation(plain):

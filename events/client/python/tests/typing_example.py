@@ -23,6 +23,14 @@ def refund(order_id: str, cents: int) -> str:
     return effectd.idempotency_key()
 
 
+def find(order_id: str) -> effectd.Found[str] | type[effectd.NotFound]:
+    return effectd.NotFound
+
+
+effectd.once("pay", key="{order_id}", check=find, declined=[KeyError])
+effectd.once("pay", key="{order_id}", check=lambda order_id: effectd.NotFound())
+
+
 class Mailer:
     @effectd.once("mail", key="{to}", nothing_done=KeyError, check=lambda *_: effectd.Found())
     async def send(self, to: str) -> None: ...

@@ -2,8 +2,8 @@
 
 Protect a function of your own:
 
-    @effectd.once("refund", key="{order_id}")
-    def refund(order_id: str, cents: int) -> str: ...
+    @effectd.once("refund", key="{refund_id}")
+    def refund(refund_id: str, cents: int) -> str: ...
 
 Or let the node perform the action:
 
@@ -24,6 +24,7 @@ P4  A result always describes the latest attempt of a step, never a superseded a
 P5  The token is sent only to the configured URL and never appears in an error.
 """
 
+from . import testing
 from ._advice import Advice, Fate
 from ._client import AsyncClient, Client
 from ._errors import (
@@ -39,9 +40,10 @@ from ._errors import (
     NothingDone,
     OutcomeUnknown,
     Refusal,
+    TryLater,
     Unreachable,
 )
-from ._once.call import Found
+from ._once.call import Found, NotFound
 from ._once.decorator import once
 from ._once.scope import idempotency_key
 from ._request import Amendment, Options
@@ -64,6 +66,7 @@ __all__ = [
     "Mismatch",
     "NeedsApproval",
     "NoAnswer",
+    "NotFound",
     "NothingDone",
     "Options",
     "Outcome",
@@ -72,10 +75,12 @@ __all__ = [
     "Refused",
     "Result",
     "Settled",
+    "TryLater",
     "Underway",
     "Unknown",
     "Unreachable",
     "Waiting",
     "idempotency_key",
     "once",
+    "testing",
 ]

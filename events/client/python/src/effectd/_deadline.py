@@ -1,13 +1,20 @@
 """Tracks how much time remains before the caller's timeout expires."""
 
+import functools
 import math
 import threading
-from time import monotonic
+import time
 
 from ._errors import InvalidRequest
 
 MARGIN = 0.5
 """The number of seconds set aside before the deadline for the ledger's response to arrive."""
+
+# freezegun stops `time.monotonic`, also where a module has imported it, but neither of these.
+if hasattr(time, "clock_gettime"):
+    monotonic = functools.partial(time.clock_gettime, time.CLOCK_MONOTONIC)
+else:
+    monotonic = functools.partial(time.monotonic)
 
 
 class Deadline:

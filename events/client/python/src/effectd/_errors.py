@@ -7,11 +7,15 @@ class EffectdError(Exception):
     """The base class of the client's errors."""
 
 
-class Unreachable(EffectdError):
+class TryLater(EffectdError):
+    """The base class of the errors after which you should make the same call again later."""
+
+
+class Unreachable(TryLater):
     """No node processed the request, so the call had no effect."""
 
 
-class NoAnswer(EffectdError):
+class NoAnswer(TryLater):
     """The response was lost, so the request may have been processed.
 
     Retry with the same run and step, never with different ones.
@@ -59,6 +63,22 @@ class Refusal(EffectdError):
         return ": ".join(filter(None, (self.code, self.field, self.message)))
 
 
+class TemporaryRefusal(Refusal, TryLater):
+    """The cause of the refusal passes, as a pause or a full quota does."""
+
+
+_TEMPORARY = (
+    *("capacity_exhausted", "quota_exceeded", "ledger_untrusted", "clock_untrusted"),
+    *("not_dispatching", "paused", "wait_timeout"),
+)
+
+
+def refusal_of(error: dict[str, Any]) -> Refusal:
+    """Return the exception for an error object of the ledger."""
+    is_temporary = error["code"] in _TEMPORARY or "retry_after_ms" in error
+    return TemporaryRefusal(error) if is_temporary else Refusal(error)
+
+
 class InvalidType(InvalidRequest, TypeError):
     """A function or a value has a type that `once` does not accept."""
 
@@ -90,7 +110,13 @@ class AlreadyDone(_NotRun):
     """An earlier call performed the action, but its value is not available."""
 
 
-class InProgress(_NotRun):
+class AlreadySent(Refusal, AlreadyDone):
+    """The ledger's owner has recorded, after a restore, that the action was performed."""
+
+    effect: dict[str, Any]
+
+
+class InProgress(_NotRun, TryLater):
     """Another call is running, or the next attempt is delayed. Call again with the same key."""
 
 
@@ -98,11 +124,15 @@ class OutcomeUnknown(_NotRun):
     """An earlier call may have performed the action. Do not use another key."""
 
 
+class OutcomeUnknownYet(OutcomeUnknown, TryLater):
+    """The outcome is unknown, but the `check` of a later call can settle it."""
+
+
 class Mismatch(_NotRun):
     """The key belongs to a call with other arguments."""
 
 
-class NeedsApproval(_NotRun):
+class NeedsApproval(_NotRun, TryLater):
     """The action needs approval. Call again with the same key after it has been approved."""
 
     @property

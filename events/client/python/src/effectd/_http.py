@@ -1,5 +1,6 @@
 """Builds HTTP requests, and interprets their responses and failures."""
 
+import functools
 import ipaddress
 import os
 import re
@@ -11,7 +12,7 @@ import httpx
 
 from ._advice import NEXT
 from ._deadline import Deadline
-from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Unreachable
+from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Unreachable, refusal_of
 from ._request import encode
 
 GRACE = 5.5
@@ -45,13 +46,14 @@ class Send:
     body: dict[str, Any]
     deadline: Deadline
     wait: float | None = None
+    headers: dict[str, str] | None = None
 
 
 class Endpoint:
     """The address of a node's HTTP API, and the token used to authenticate with it."""
 
     def __init__(self, url: str | None, token: str | None) -> None:
-        self._url = _parse_url(os.environ.get("EFFECTD_URL", "") if url is None else url)
+        self.url = _parse_url(os.environ.get("EFFECTD_URL", "") if url is None else url)
         token = (os.environ.get("EFFECTD_TOKEN", "") if token is None else token).strip()
         if not re.fullmatch(r"[!-~]+", token):
             raise ValueError(
@@ -63,14 +65,19 @@ class Endpoint:
     @property
     def is_loopback(self) -> bool:
         """Whether the node is on this machine, so that requests must bypass any proxy."""
-        return _is_loopback(self._url)
+        return _is_loopback(self.url)
 
     def client_options(self) -> dict[str, Any]:
         """Return the keyword arguments for creating an httpx client for this endpoint."""
         limits = httpx.Limits(max_connections=MAX_IN_FLIGHT, max_keepalive_connections=20)
         # Loopback requests must bypass any proxy configured in the environment (invariant P5).
-        direct = {f"all://{self._url.netloc.decode()}": None} if self.is_loopback else None
-        return {"limits": limits, "mounts": direct}
+        return {"limits": limits, "trust_env": not self.is_loopback, "verify": self.load_tls()}
+
+    def load_tls(self) -> ssl.SSLContext:
+        """Return the TLS settings. Plain HTTP must work without readable certificates."""
+        if self.url.scheme == "http":
+            return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        return httpx.create_ssl_context()
 
     def post_options(self, send: Send) -> dict[str, Any]:
         """Return the keyword arguments for httpx's `post`. The request must be sent right away."""
@@ -79,9 +86,9 @@ class Endpoint:
             wait = send.deadline.cap(send.wait)
             body, timeout = {**body, "timeout_ms": int(wait * 1000)}, min(timeout, wait + GRACE)
         return {
-            "url": f"{str(self._url).rstrip('/').removesuffix('/v1')}/v1/{send.verb}",
+            "url": f"{str(self.url).rstrip('/').removesuffix('/v1')}/v1/{send.verb}",
             "content": encode(body),
-            "headers": self._headers,
+            "headers": {**self._headers, **(send.headers or {})},
             "timeout": timeout,
             "follow_redirects": False,
         }
@@ -104,10 +111,10 @@ class Endpoint:
                 or code in NEXT
                 or code == "wait_timeout"
             ):
-                refusal = Refusal(error)
+                refusal = refusal_of(error)
                 return _NOT_REFUSALS[code](str(refusal)) if code in _NOT_REFUSALS else refusal
         return NoAnswer(  # a proxy may have forwarded the request
-            f"{response.url} returned status {status}, which is not an effectd response; "
+            f"{self.url} returned status {status}, which is not an effectd response; "
             "check the URL and any proxy"
         )
 
@@ -116,7 +123,7 @@ class Endpoint:
 
         The error's class indicates whether the request may have been processed (invariant P2).
         """
-        problem = f"{self._url}: {str(error) or type(error).__name__}"
+        problem = f"{self.url}: {str(error) or type(error).__name__}"
         if _is_certificate_error(error):
             return Misconfigured(f"{problem}; to trust a private CA, set SSL_CERT_FILE")
         if isinstance(error, _BEFORE_REQUEST):
@@ -144,6 +151,7 @@ def check_verb(verb: str) -> str:
     return verb
 
 
+@functools.lru_cache(maxsize=16)
 def _parse_url(text: str) -> httpx.URL:
     advice = "pass url= or set EFFECTD_URL to the node's address, such as http://127.0.0.1:8222"
     try:

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import time
 from pathlib import Path
 
 from celery import Celery
@@ -23,13 +24,22 @@ def kill_if(order, point):
         os.kill(os.getpid(), signal.SIGKILL)
 
 
-@app.task(autoretry_for=[effectd.InProgress], default_retry_delay=1, max_retries=None)
+@app.task(
+    autoretry_for=[effectd.TryLater],
+    max_retries=None,
+    retry_backoff=True,
+    acks_late=True,
+    reject_on_worker_lost=True,
+    retry_backoff_max=2,  # the manual's recipe keeps the default
+)
 @effectd.once("refund", key="{order}", check=find_refund, wait=1)
 def refund(order: str) -> str:
     kill_if(order, "before-refund")
     with open("refunds", "a") as refunds:
         refunds.write(f"{order}\n")
     kill_if(order, "after-refund")
+    while order.startswith("held") and not Path("node-is-down").exists():
+        time.sleep(0.05)
     return f"re_{order}"
 
 

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import time
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -10,13 +11,19 @@ import pytest
 
 import celery_shop
 import effectd
-from harness import PATIENCE
+from harness import PATIENCE, wait_until
+
+
+@pytest.fixture(scope="module")
+def broker_directory(tmp_path_factory):
+    """The application keeps its connections, so every test's broker has the same address."""
+    return tmp_path_factory.mktemp("broker")
 
 
 @pytest.fixture
-def worker(dev, tmp_path, monkeypatch):
+def worker(project, broker_directory, tmp_path, monkeypatch):
     for name in ("CELERY_BROKER_URL", "CELERY_RESULT_BACKEND"):
-        monkeypatch.setenv(name, f"redis+socket://{tmp_path}/s")
+        monkeypatch.setenv(name, f"redis+socket://{broker_directory}/s")
     monkeypatch.setenv("PYTHONPATH", os.pathsep.join(sys.path))
     with ExitStack() as stack:
 
@@ -26,10 +33,33 @@ def worker(dev, tmp_path, monkeypatch):
             stack.callback(process.terminate)
             return process
 
-        broker = start("valkey-server", "--port 0 --unixsocket s", stdout=subprocess.PIPE)
+        broker = start(
+            "valkey-server", f"--port 0 --unixsocket {broker_directory}/s", stdout=subprocess.PIPE
+        )
         assert any(b"Ready to accept" in line for line in broker.stdout)
         start("celery", "-A celery_shop worker -c 3 --without-mingle --without-gossip")
         yield
+
+
+@pytest.mark.parametrize("seconds", [20, 35])
+def test_outage(worker, project, tmp_path, seconds):
+    """Calls wait out the shorter outage by themselves, and Celery retries in the longer one."""
+    assert celery_shop.refund.delay("first").get(PATIENCE) == "re_first"
+    orders = ["held"] if seconds < 30 else []  # its report has to wait for the node
+    results = [celery_shop.refund.delay(order) for order in orders]
+    wait_until(lambda: set(orders) <= set((tmp_path / "refunds").read_text().split()))
+    project.kill()
+    (tmp_path / "node-is-down").touch()
+    later = [f"order-{n}" for n in range(30)]
+    results += [celery_shop.refund.delay(order) for order in later]
+    time.sleep(seconds)
+    project.start()
+    orders += later
+    assert [result.get(PATIENCE) for result in results] == [f"re_{order}" for order in orders]
+    assert sorted((tmp_path / "refunds").read_text().split()) == sorted(
+        [*orders, "first", "parent"]
+    )
+    assert project.cli("list", "--state", "unknown", "--csv").splitlines()[1:] == []
 
 
 def test_kill(worker, tmp_path):

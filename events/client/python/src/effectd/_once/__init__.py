@@ -12,4 +12,7 @@ O4  An interruption stops new work, but not the report.
 O5  A result is stored only if a repeat would rebuild an equal value.
 O6  Different texts in the fields of a key give different keys.
 O7  A call talks to one ledger. Connections, threads and claims never cross a fork.
+O8  An unknown call reports a complete ending only if its function has raised an exception of its
+    own, and nothing that it has started is known to go on.
+O9  Signs of life depend on neither the function's thread nor its event loop, and end with the call.
 """

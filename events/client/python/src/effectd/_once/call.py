@@ -2,13 +2,14 @@
 
 import inspect
 import os
+import secrets
 import sys
 import time
 import traceback
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar, overload
 
-from .._advice import advice_of
 from .._calls import MAX_BACKOFF, MIN_BACKOFF, MIN_RESEND_TIME
 from .._deadline import Deadline
 from .._errors import (
@@ -18,14 +19,29 @@ from .._errors import (
     InvalidType,
     NoAnswer,
     OutcomeUnknown,
+    OutcomeUnknownYet,
     Refusal,
+    TryLater,
     Unreachable,
 )
 from .._http import Reply
-from .claim import Claim, add_reasons, is_effect, is_granted, is_transient
+from .claim import (
+    OUTAGE_TIME,
+    Claim,
+    add_reasons,
+    describe_running,
+    is_done,
+    is_effect,
+    is_granted,
+    is_transient,
+)
+from .ending import may_go_on
+from .evidence import Evidence
 from .function import Function
+from .misuse import warn_in_test
 from .node import Node
-from .outcome import find_pending, outcome_of
+from .outcome import find_pending
+from .pulse import Pulse
 from .result import ResultType
 from .scope import Scope
 
@@ -33,11 +49,12 @@ T_co = TypeVar("T_co", covariant=True)
 
 # All durations are in seconds.
 REQUEST_TIME = 5.0
-REPORT_TIME = 10.0
+REPORT_TIME = OUTAGE_TIME
 INTERRUPTED_TIME = 2.0  # for a report that follows the interruption of a request
 MAX_ERROR = 2000  # characters
 
 _BAD_CONTENT = ("invalid_request", "invalid_payload", "record_too_large")
+_DETAILS = ("result", "error", "ending")  # a report is valid without these
 
 
 @dataclass(init=False)
@@ -54,6 +71,13 @@ class Found(Generic[T_co]):
         self.value = value
 
 
+class NotFound:
+    """Return this from a `check` whose search proves that the action did not happen.
+
+    The function then runs again, with the same idempotency key, if the operation's file allows it.
+    """
+
+
 class Call:
     """Only `begin`, `report` and `settle` perform I/O, and they may run in any thread."""
 
@@ -64,9 +88,14 @@ class Call:
         self.scope = Scope(function.name, request["key"])
         if self.scope.is_recursive():
             raise InProgress(f"{self._label}: called inside its own call; remove the recursion")
-        self._claim = Claim(request, self._label, function.wait)
-        self._result_type = ResultType(function.run, function.signature.return_annotation)
+        self._secret = secrets.token_hex(32)
+        self._request = {**request, "claim": self._secret}
+        self._claim = Claim(self._request, self._label, function.wait)
+        self._result_type = ResultType(function.run, function.signature.return_annotation, args)
         self._node, self._pid = Node(), os.getpid()
+        if self._node.discovered:
+            warn_in_test(self._node.discovered)
+        self._pulse = Pulse(self._node, self._secret)
         self._earlier_error = sys.exc_info()[1]
         self._effect: dict[str, Any] = {}
         # What to report if the call ends now (invariant O2).
@@ -80,24 +109,26 @@ class Call:
         self._claim.may_have_won = True
         if self._report_by:
             return Unreachable("the call has ended")
-        return self._node.send("effect.begin", self._claim.body, REQUEST_TIME)
+        self.scope.mark_begun()
+        reply = self._node.send("effect.begin", self._claim.body, REQUEST_TIME)
+        if isinstance(reply, dict) and is_granted(reply):
+            self._pulse.start(reply)  # here, because the event loop may be blocked already
+        return reply
 
     def interpret(self, reply: Reply) -> float | None:
         """Return the seconds until the next `begin`, or None if the ledger has decided."""
-        action = self._claim.interpret(reply, self._node.was_reached)
+        action = self._claim.interpret(reply, self._node.is_expected)
         if not isinstance(action, dict):
             return action
         self._effect = action
+        if not self.is_granted:
+            self.scope.mark_finished()
         self.scope.idempotency_key = action.get("idempotency_key", "")
         return None
 
     @property
     def is_granted(self) -> bool:
         return is_granted(self._effect)
-
-    @property
-    def is_done(self) -> bool:
-        return advice_of(self._effect) in ("done", "accepted")
 
     def start(self) -> Any:
         """Call the function, unless its arguments have changed since `begin` (invariant O1)."""
@@ -107,7 +138,7 @@ class Call:
             if now[name] != then[name]:
                 raise InvalidRequest(name, "changed before the function could start; pass a copy")
         self.scope.mark_performed()
-        self._outcome = {"outcome": "unknown"}
+        self._outcome = {"outcome": "unknown", "ending": "abandoned"}
         return self._function.run(*self._args, **self._kwargs)
 
     def record_value(self, value: object) -> None:
@@ -121,21 +152,29 @@ class Call:
                 "have yet to run, so the outcome is unknown; await or consume it in the function",
             )
         self._outcome = {"outcome": "succeeded"}
+        self.scope.mark_finished()
         self._outcome.update(self._dump(value))
         self._report_by = Deadline(REPORT_TIME)
 
     def classify(self, error: Exception) -> None:
         """Take the outcome from an exception of the function itself."""
-        if self._outcome["outcome"] != "unknown" or not self.scope.can_trust(error):
+        if self._outcome["outcome"] != "unknown":
             return
-        outcome = outcome_of(error, self._function.nothing_done, self._earlier_error)
-        self._outcome = {"outcome": outcome}
-        if outcome != "unknown":
-            self.scope.mark_nothing_done()
+        with suppress(Exception):  # an error that cannot be examined proves nothing (invariant O3)
+            evidence = Evidence(error, self._earlier_error)
+            outcome = self._function.rules.judge(error, evidence)
+            if outcome != "unknown" and self.scope.can_trust(error):
+                self._outcome = {"outcome": outcome}
+                self.scope.mark_nothing_done()
+            elif not may_go_on(evidence, self.scope, self._function.run.__module__):
+                self._outcome["ending"] = "complete"
 
     def record_error(self, error: BaseException) -> None:
         """Prepare the report of a call that ends with `error`, wherever that was raised."""
         self.scope.is_running = False  # leaving the scope may have been interrupted
+        self._pulse.stop()
+        if self._outcome.get("ending") != "abandoned":
+            self.scope.mark_finished()
         is_first_report = self.is_granted and self._report_by is None
         self._report_by = Deadline(REPORT_TIME if is_first_report else INTERRUPTED_TIME)
         if self._outcome["outcome"] != "succeeded":
@@ -149,6 +188,7 @@ class Call:
 
     def report(self) -> None:
         """Report the outcome, and warn if the ledger has not recorded it (invariant O3)."""
+        self._pulse.stop()
         if not self.needs_report:
             return
         deadline = self._report_by or Deadline(REPORT_TIME)
@@ -157,7 +197,10 @@ class Call:
             if not isinstance(reply, dict) or not is_granted(reply):
                 return
             self._effect = reply
-        reply = self._finish({"claim": self._claim.secret, **self._outcome}, deadline)
+        members = {"claim": self._secret, **self._outcome}
+        if "alive_after_ms" not in self._effect:  # a node before 0.7.0 rejects unknown members
+            members.pop("ending", None)
+        reply = self._finish(members, deadline)
         self._is_reported = True
         outcome = self._outcome["outcome"]
         if not isinstance(reply, dict):
@@ -172,15 +215,17 @@ class Call:
             )
 
     def load_value(self) -> Any:
-        """Return the value of the earlier call that performed the action."""
+        """Return the value of the earlier call that performed the action, or raise."""
+        if not is_done(self._effect):
+            raise self.unknown(can_pass=self.can_check)  # this call has used up its check
         if self._result_type.is_none:
             return None
         done = f"{self._label}: the action has been done, so do not repeat it, but"
         if "result" not in self._effect:
             raise AlreadyDone(
-                f"{done} no value is available. An operator or a webhook may have settled it, "
-                "another producer may have run it, or the value was too large or otherwise not "
-                "kept. If you need no value, annotate the function with `-> None`",
+                f"{done} no value is available. Values expire after 30 days. Otherwise an operator "
+                "or a webhook may have settled it, another producer may have run it, or the value "
+                "could not be stored. If you need no value, annotate the function with `-> None`",
                 self._effect,
             )
         try:
@@ -198,31 +243,54 @@ class Call:
         assert self._function.check is not None
         return self._function.check(*self._args, **self._kwargs)
 
-    def settle(self, found: object) -> Any:
-        """Record the value that `check` has found and return it, or raise OutcomeUnknown."""
-        if found is None:
+    def settle(self, finding: object) -> Found[Any] | None:
+        """Record what `check` has returned, or raise OutcomeUnknown.
+
+        Returns None if the action did not happen, in which case the call must begin again.
+        """
+        if finding is None:
             raise self.unknown("check did not find it, which proves nothing")
-        if not isinstance(found, Found) or find_pending(found.value):
-            raise self.unknown("check must return None, or Found with a finished value")
-        body = {"found": True, "outcome": "succeeded", **self._dump(found.value)}
-        reply = self._finish(body, Deadline(REPORT_TIME))
-        if not isinstance(reply, dict):
-            raise self.unknown(f"check found it, but the node has not confirmed that: {reply}")
+        if finding is NotFound or isinstance(finding, NotFound):
+            self._settle_not_found()
+            return None
+        if not isinstance(finding, Found) or find_pending(finding.value):
+            raise self.unknown("check must return None, NotFound, or Found with a finished value")
+        body = {"found": True, "outcome": "succeeded", **self._dump(finding.value)}
+        reply = self._record_finding("check found it", body)
         if reply.get("advice") == "ask_operator":
             self._effect = reply
             raise self.unknown("check found it, but the ledger has conflicting evidence")
-        return found.value
+        return finding
 
-    def unknown(self, detail: str = "") -> OutcomeUnknown:
+    def _settle_not_found(self) -> None:
+        terms = self._effect.get("check") or {"obstacle": "the node is older than 0.7.0"}
+        if "obstacle" in terms:
+            detail = f"check returned NotFound, which does not count because {terms['obstacle']}"
+            raise self.unknown(detail, can_pass="wait_ms" in terms)
+        body = {"not_found_at": terms["at"], "outcome": "no_effect"}
+        self._record_finding("check returned NotFound", body)
+        self._claim = Claim(self._request, self._label, self._function.wait)
+
+    def _record_finding(self, finding: str, members: dict[str, Any]) -> dict[str, Any]:
+        reply = self._finish(members, Deadline(REPORT_TIME))
+        if not isinstance(reply, dict):
+            detail = f"{finding}, but the node has not confirmed that: {reply}"
+            raise self.unknown(detail, can_pass=isinstance(reply, TryLater))
+        return reply
+
+    def unknown(self, detail: str = "", can_pass: bool = False) -> OutcomeUnknown:
+        """Return the error for a key in doubt. If `can_pass`, a later call can settle it."""
+        detail = f" ({detail})" if detail else ""
+        doubt = add_reasons(f"an earlier call may have performed the action{detail}", self._effect)
+        if self._effect.get("may_be_running"):
+            doubt += f"; {describe_running(self._effect)}"
+        problem = f"{self._label}: {doubt}; do not use another key"
+        if can_pass:
+            return OutcomeUnknownYet(f"{problem}; call again later with the same one", self._effect)
         remedy = f"ask an operator to look at `effectd get {self._effect['effect_id']}`"
         if self._effect["state"] == "unknown":
             remedy = self._describe_settlement("unknown")
-        detail = f" ({detail})" if detail else ""
-        doubt = add_reasons(f"an earlier call may have performed the action{detail}", self._effect)
-        return OutcomeUnknown(
-            f"{self._label}: {doubt}; do not use another key; {remedy}",
-            self._effect,
-        )
+        return OutcomeUnknown(f"{problem}; {remedy}", self._effect)
 
     def _describe_settlement(self, outcome: str) -> str:
         command = f"effectd settle {self._effect['effect_id']} --source TEXT --reference TEXT"
@@ -250,8 +318,8 @@ class Call:
             return reply
         if "result" in body:
             self._warn_not_stored(reply)
-        bare = {name: value for name, value in body.items() if name not in ("result", "error")}
-        return self._deliver("effect.finish", bare, deadline)
+        bare = {name: value for name, value in body.items() if name not in _DETAILS}
+        return reply if bare == body else self._deliver("effect.finish", bare, deadline)
 
     def _deliver(self, verb: str, body: dict[str, Any], deadline: Deadline) -> Reply:
         """Send a request at least once, and again until it is decided or the deadline passes."""

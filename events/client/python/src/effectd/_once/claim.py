@@ -1,13 +1,15 @@
 """Decides what each reply to effect.begin means for a call, without performing any I/O."""
 
 import random
-import secrets
+import re
+from collections.abc import Iterator
 from typing import Any
 
 from .._advice import advice_of
 from .._calls import MAX_BACKOFF, MIN_BACKOFF
 from .._deadline import Deadline
 from .._errors import (
+    AlreadySent,
     Denied,
     EffectdError,
     InProgress,
@@ -16,24 +18,32 @@ from .._errors import (
     NoAnswer,
     Refusal,
     Unreachable,
+    refusal_of,
 )
 from .._http import Misconfigured, Reply
 from .._results import Refused, result_of
 
 # For how many seconds requests may fail in a row.
-ABSENT_TIME = 2.0  # if no node has been reached, which probably means that none is running
+ABSENT_TIME = 2.0  # if the node is not known to exist, so that probably none is running
 OUTAGE_TIME = 30.0  # otherwise, which allows for a restart or a failover
 
 _ENDED = ("settled", "refused")
 _TRANSIENT = ("quota_exceeded", "not_dispatching")
+_KEYS_USED_UP = re.compile(r"used all \d+ idempotency keys")
+_AFTER_DECLINES = (
+    "each decline uses one, so this key cannot run again, whatever the arguments. If customers may "
+    "try more often, give each try its own ID, and use that as the key"
+)
 
 
 class Claim:
-    """One call's attempt to win its key. Send `body` until `interpret` returns an effect."""
+    """One call's attempt to win its key. Send `body` until `interpret` returns an effect.
+
+    `request` has the call's secret as its `claim`.
+    """
 
     def __init__(self, request: dict[str, Any], label: str, wait: float | None) -> None:
-        self.secret = secrets.token_hex(32)
-        self.body = {**request, "claim": self.secret}
+        self.body = request
         self.may_have_won = False  # the key is granted, or a reply is missing
         self._label = label
         self._wait = Deadline(None if wait is None else max(wait, 1e-9))
@@ -44,7 +54,7 @@ class Claim:
         self._has_replaced_refusal = False
         self._waiting: str | None = None  # the attempt that was last seen unclaimed
 
-    def interpret(self, reply: Reply, was_reached: bool) -> dict[str, Any] | float:
+    def interpret(self, reply: Reply, is_expected: bool) -> dict[str, Any] | float:
         """Return an effect that is granted, done or in doubt, or the seconds to pause.
 
         Raises the call's error in every other case.
@@ -52,15 +62,17 @@ class Claim:
         match reply:
             case dict() if is_effect(reply):
                 self._note_answer(reply)
-                action = self._handle_effect(reply)
+                effect, action = reply, self._handle_effect(reply)
             case dict():
-                return self._handle_failure(Misconfigured("the response is not an effect"), False)
+                failure = Misconfigured("the response is not an effect")
+                return self._handle_failure(failure, is_expected)
             case Refusal() if not (self._was_lost and is_transient(reply)):
                 self._note_answer({})
-                action = self._handle_refusal(reply)
+                effect, action = reply.effect or {}, self._handle_refusal(reply)
             case _:
-                return self._handle_failure(reply, was_reached)
-        self._is_first = False
+                return self._handle_failure(reply, is_expected)
+        if not effect.get("alive"):
+            self._is_first = False
         return action
 
     def _note_answer(self, effect: dict[str, Any]) -> None:
@@ -70,26 +82,40 @@ class Claim:
     def _handle_effect(self, effect: dict[str, Any]) -> dict[str, Any] | float:
         if is_granted(effect):
             return effect
+        if is_done(effect):
+            return effect
+        if effect.get("already_sent"):
+            raise self._already_sent({"code": "duplicate_effect", "effect": effect})
+        if effect.get("alive"):
+            return self._poll(effect)
         if self._can_replace(effect):
             return self._replace_ended(effect)
-        if advice_of(effect) in ("done", "accepted", "ask_operator", "check_first"):
+        if advice_of(effect) in ("ask_operator", "check_first"):
             return effect
         if effect["state"] in _ENDED or "admit_error" in effect:
             raise self._refusal(_describe_refusal(effect))
-        self._waiting = None if effect["state"] == "dispatched" else effect["effect_id"]
+        return self._poll(effect)
+
+    def _poll(self, effect: dict[str, Any]) -> float:
+        self._waiting = None if _has_started(effect) else effect["effect_id"]
         if self._wait.left() == 0:
             raise self._timeout(effect)
         return self._pause(self._wait)
 
     def _handle_refusal(self, refusal: Refusal) -> dict[str, Any] | float:
         effect = refusal.effect or {}
+        if effect.get("already_sent"):
+            raise self._already_sent(refusal.error)
+        if effect.get("alive") and not is_done(effect):
+            return self._poll(effect)
         if refusal.code == "binding_mismatch":
             mismatch = refusal.error.get("mismatch", {})
             # Two callers with different arguments must not keep replacing each other.
             if mismatch.get("replaceable") and self._is_first:
                 return self._replace(mismatch["latest_attempt"])
+            problem = _describe_mismatch(refusal.message, mismatch, self.body["payload"])
             raise Mismatch(
-                f"{self._label}: {_describe_mismatch(refusal.message, mismatch)}",
+                f"{self._label}: {problem}",
                 effect or {"effect_id": mismatch.get("latest_attempt")},
             )
         if effect.get("advice") == "ask_operator":
@@ -115,12 +141,12 @@ class Claim:
         self.body = {**self.body, "replaces": effect_id}
         return 0.0
 
-    def _handle_failure(self, error: EffectdError, was_reached: bool) -> float:
+    def _handle_failure(self, error: EffectdError, is_expected: bool) -> float:
         self._was_lost |= isinstance(error, NoAnswer)
         self.may_have_won = self._was_lost
         self._outage = self._outage or (Deadline(ABSENT_TIME), Deadline(OUTAGE_TIME))
         absent, outage = self._outage
-        deadline = outage if was_reached else absent
+        deadline = outage if is_expected else absent
         if is_transient(error) and deadline.left() > 0:
             return self._pause(deadline)
         problem = f"{self._label}: this call did not run the function: {error}"
@@ -131,6 +157,8 @@ class Claim:
             )
         if isinstance(error, Denied):
             raise Denied(problem)
+        if is_expected:
+            raise Unreachable(f"{problem}; call again with the same key when the node is reachable")
         raise Unreachable(
             f"{problem}; for an existing ledger, start its node and set EFFECTD_DATA, or "
             "EFFECTD_URL and EFFECTD_TOKEN; for a new one, run `effectd dev`"
@@ -142,20 +170,30 @@ class Claim:
 
     def _refusal(self, error: dict[str, Any]) -> Refusal:
         message = add_reasons(error.get("message", "refused"), error.get("effect") or {})
-        return Refusal({**error, "message": f"{self._label}: {message}"})
+        if _KEYS_USED_UP.search(message):
+            message += f"; {_AFTER_DECLINES}"
+        return refusal_of({**error, "message": f"{self._label}: {message}"})
+
+    def _already_sent(self, error: dict[str, Any]) -> AlreadySent:
+        message = (
+            f"{self._label}: the ledger's owner has recorded this key as already sent, so the "
+            "action has been done and has no stored value; do not repeat it under another key"
+        )
+        return AlreadySent({**error, "message": message})
 
     def _timeout(self, effect: dict[str, Any]) -> EffectdError:
-        if effect["state"] == "prepared":
+        if effect["state"] == "prepared" and not effect.get("alive"):
             where = effect.get("approval_url") or f"effectd approve {effect['effect_id']}"
             return NeedsApproval(
                 f"{self._label}: needs approval, and then another call with the same key: {where}",
                 effect,
             )
         cause = "an attempt is waiting to start"
-        if effect["state"] == "dispatched":
+        if _has_started(effect):
             cause = "another call has started, and has not reported its result"
-            if "deadline" in effect:
+            if effect["state"] == "dispatched" and "deadline" in effect:
                 cause += f"; without one, the outcome is unknown after {effect['deadline']}"
+            cause += f"; {describe_running(effect)}"
         elif "held_until" in effect:
             cause = f"the next attempt is delayed until {effect['held_until']}"
         return InProgress(f"{self._label}: {cause}; call again later with the same key", effect)
@@ -167,6 +205,25 @@ def is_effect(reply: dict[str, Any]) -> bool:
 
 def is_granted(effect: dict[str, Any]) -> bool:
     return effect.get("granted") is True
+
+
+def is_done(effect: dict[str, Any]) -> bool:
+    return advice_of(effect) in ("done", "accepted")
+
+
+def _has_started(effect: dict[str, Any]) -> bool:
+    return effect["state"] == "dispatched" or bool(effect.get("alive"))
+
+
+def describe_running(effect: dict[str, Any]) -> str:
+    """Describe a call that has not reported its end."""
+    where = ""
+    if process := effect.get("process"):
+        where = f" in process {process.get('pid')} on {process.get('host')}"
+    return (
+        f"its function may still be running{where}, so nobody may settle it as not done before "
+        "its process has ended"
+    )
 
 
 def is_transient(error: EffectdError) -> bool:
@@ -186,12 +243,31 @@ def add_reasons(message: str, effect: dict[str, Any]) -> str:
     return message
 
 
-def _describe_mismatch(message: str, mismatch: dict[str, Any]) -> str:
+def _describe_mismatch(message: str, mismatch: dict[str, Any], payload: dict[str, Any]) -> str:
+    if _KEYS_USED_UP.search(message):
+        return f"{message}; {_AFTER_DECLINES}"
     if mismatch.get("replaceable"):  # the rest explains the protocol
         message = message.partition("; effect ")[0]
     elif mismatch.get("advice") in ("stop", "new_step", "retry"):
         return f"{message}; the key is stopped, and you must not use another for the same action"
+    if "payload" in mismatch.get("members", ()):
+        message += "".join(f"; {hint}" for hint in sorted(set(_find_subtle_values(payload))))
     return f"{message}; pass the same arguments, and use another key only for a different action"
+
+
+def _find_subtle_values(value: object) -> Iterator[str]:
+    """Yield an explanation for each value that can differ from one that looks the same."""
+    match value:
+        case str() if re.fullmatch(r"-?\d+(\.\d+)?(E[+-]\d+)?", value):
+            yield 'a Decimal is compared as text, so "14" differs from "14.00"'
+        case dict():
+            if None in value.values():
+                yield "a nested field that is None differs from one that did not exist before"
+            for item in value.values():
+                yield from _find_subtle_values(item)
+        case list():
+            for item in value:
+                yield from _find_subtle_values(item)
 
 
 def _describe_refusal(effect: dict[str, Any]) -> dict[str, Any]:

@@ -6,17 +6,17 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, TypeAlias, TypeVar
 
-import anyio
 import anyio.lowlevel
 
-from .call import Call, Found
+from .call import Call, Found, NotFound
 from .function import Function, is_async
 from .outcome import ErrorTypes
 from .scope import mark_leaving
-from .workers import run_report, run_request
+from .workers import run_report, run_request, sleep
 
 F = TypeVar("F", bound=Callable[..., Any])
-Check: TypeAlias = Callable[..., Found[Any] | Awaitable[Found[Any] | None] | None]
+Finding: TypeAlias = Found[Any] | NotFound | type[NotFound] | None
+Check: TypeAlias = Callable[..., Finding | Awaitable[Finding]]
 
 
 def once(
@@ -27,23 +27,28 @@ def once(
     wait: float | None = 30.0,
     check: Check | None = None,
     nothing_done: ErrorTypes = (),
+    declined: ErrorTypes = (),
     ignore: str | Iterable[str] = (),
 ) -> Callable[[F], F]:
     """Run the decorated function at most once for each key. A repeat returns the stored value.
 
         name          the operation, such as "refund"
-        key           a template over the parameters, such as "{order_id}" or "{user.id}/{month}"
+        key           a template over the parameters, such as "{refund_id}" or "{user.id}/{day}"
         task          whose budget pays; the default is EFFECTD_TASK, or else "default"
         wait          seconds to wait for another call or an approval; None waits indefinitely
-        check         gets the same arguments if the outcome is unknown, and returns Found or None
+        check         gets the same arguments if the outcome is unknown; returns Found(value),
+                      NotFound, or None if it cannot tell
         nothing_done  exception classes which prove that the action did not happen
+        declined      exception classes for a final refusal, which changes the idempotency key
         ignore        parameters that are not part of the action, such as a connection
 
-    The function's exceptions pass through. They leave the outcome unknown, except for NothingDone,
-    Declined and those in `nothing_done`, after which the next call runs the function again.
+    Returning is a success, whatever the value. Exceptions pass through, and leave the outcome
+    unknown. After NothingDone, Declined or a listed class, the next call runs the function again,
+    but a listed class never covers a timeout, a lost connection or a server's error.
 
     A call that neither runs the function nor has a value raises AlreadyDone, InProgress,
-    OutcomeUnknown, Mismatch, NeedsApproval, or one of the errors of `Client.call`.
+    OutcomeUnknown, Mismatch, NeedsApproval, or one of the errors of `Client.call`. The error is
+    also a TryLater if you should make the same call again later.
     """
 
     def decorate(run: Any) -> Any:
@@ -57,6 +62,7 @@ def once(
             wait=wait,
             check=check,
             nothing_done=nothing_done,
+            declined=declined,
             ignore=ignore,
         )
 
@@ -81,10 +87,13 @@ def once(
 
 def _run(call: Call) -> Any:
     try:
-        while (pause := call.interpret(call.begin())) is not None:
-            time.sleep(pause)
+        _begin(call)
+        if call.can_check:
+            if found := call.settle(_check(call)):
+                return found.value
+            _begin(call)
         if not call.is_granted:
-            return call.load_value() if call.is_done else _reconcile(call)
+            return call.load_value()
         value = _perform(call)
         call.record_value(value)
         call.report()
@@ -97,10 +106,14 @@ def _run(call: Call) -> Any:
 
 async def _run_async(call: Call) -> Any:
     try:
-        while (pause := call.interpret(await run_request(call.begin))) is not None:
-            await anyio.sleep(pause)
+        await _begin_async(call)
+        if call.can_check:
+            finding = await _check_async(call)
+            if found := await run_request(lambda: call.settle(finding)):
+                return found.value
+            await _begin_async(call)
         if not call.is_granted:
-            return call.load_value() if call.is_done else await _reconcile_async(call)
+            return call.load_value()
         await anyio.lowlevel.checkpoint_if_cancelled()
         value = await _perform_async(call)
         call.record_value(value)
@@ -113,6 +126,16 @@ async def _run_async(call: Call) -> Any:
         raise
     await run_report(call.report)
     return value
+
+
+def _begin(call: Call) -> None:
+    while (pause := call.interpret(call.begin())) is not None:
+        time.sleep(pause)
+
+
+async def _begin_async(call: Call) -> None:
+    while (pause := call.interpret(await run_request(call.begin))) is not None:
+        await sleep(pause)
 
 
 def _perform(call: Call) -> Any:
@@ -133,25 +156,18 @@ async def _perform_async(call: Call) -> Any:
         raise
 
 
-def _reconcile(call: Call) -> Any:
-    if not call.can_check:
-        raise call.unknown()
+def _check(call: Call) -> object:
     try:
         with call.scope:
-            found = call.check()
+            return call.check()
     except Exception as error:
         raise call.unknown(f"check raised {type(error).__name__}") from error
-    return call.settle(found)
 
 
-async def _reconcile_async(call: Call) -> Any:
-    if not call.can_check:
-        raise call.unknown()
+async def _check_async(call: Call) -> object:
     try:
         with call.scope:
-            found = call.check()
-            if inspect.isawaitable(found):
-                found = await found
+            finding = call.check()
+            return await finding if inspect.isawaitable(finding) else finding
     except Exception as error:
         raise call.unknown(f"check raised {type(error).__name__}") from error
-    return await run_request(lambda: call.settle(found))

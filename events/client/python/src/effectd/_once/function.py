@@ -12,7 +12,8 @@ from typing import Any
 from .._errors import InvalidRequest, InvalidType
 from .._request import check_size
 from .key import KeyTemplate
-from .outcome import ErrorTypes, check_nothing_done
+from .misuse import register_name
+from .outcome import ErrorRules, ErrorTypes
 from .values import argument_to_json
 
 
@@ -27,6 +28,7 @@ class Function:
         wait: float | None,
         check: Callable[..., Any] | None,
         nothing_done: ErrorTypes,
+        declined: ErrorTypes,
         ignore: str | Iterable[str],
     ) -> None:
         _check_callables(run, check)
@@ -36,12 +38,14 @@ class Function:
         parameters = self.signature.parameters
         has_keywords = any(p.kind is p.VAR_KEYWORD for p in parameters.values())
         self._key = KeyTemplate(key, parameters, has_keywords)
-        self.nothing_done = check_nothing_done(nothing_done)
-        self._ignored = {ignore} if isinstance(ignore, str) else set(ignore)
+        self.rules = ErrorRules(nothing_done, declined)
+        self._ignored = _read_ignore(ignore)
         unknown = self._ignored - parameters.keys()
         if unknown and not has_keywords:
             raise InvalidRequest("ignore", f"{min(unknown)} is not a parameter of the function")
         self._ignored |= {"self", "cls"}.intersection(list(parameters)[:1])
+        if problem := register_name(name, run, self._key):
+            self.warn(f"effectd.once: {problem}")
 
     def build_request(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """Return the body of effect.begin, with copies of the arguments and without a secret."""
@@ -99,9 +103,16 @@ def _check_callables(run: Callable[..., Any], check: object) -> None:
                 "a generator returns before it has run; protect the call inside it instead",
             )
     if check is not None and not callable(check):
-        raise InvalidType("check", "must be a function that returns Found(value) or None")
+        raise InvalidType("check", "must be a function that returns Found(value), NotFound or None")
     if is_async(check) and not is_async(run):
         raise InvalidType("check", "can be async only if the protected function is async")
+
+
+def _read_ignore(ignore: object) -> set[str]:
+    names = [ignore] if isinstance(ignore, str) or not isinstance(ignore, Iterable) else [*ignore]
+    if not all(isinstance(name, str) for name in names):
+        raise InvalidType("ignore", "must be the name of a parameter, or a list of names")
+    return set(map(str, names))
 
 
 def _check_options(name: object, task: object, wait: object) -> None:

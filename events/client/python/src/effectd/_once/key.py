@@ -11,7 +11,7 @@ from .._errors import InvalidRequest, InvalidType
 
 MAX_KEY = 250  # bytes
 _FORBIDDEN = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
-_EXAMPLE = 'such as "{order_id}"'
+_EXAMPLE = 'such as "{refund_id}"'
 
 
 class KeyTemplate:
@@ -36,6 +36,14 @@ class KeyTemplate:
                 raise InvalidRequest("key", f"{name} is not a parameter; the function has {known}")
         marks = "".join(_choose_mark(separator) for separator in self._literals[1:-1])
         self._escapes = {ord(c): _percent_encode(c) for c in marks + "%"} if marks else {}
+
+    def may_overlap(self, other: "KeyTemplate") -> bool:
+        """Report whether the texts at both ends allow the two templates to give the same key."""
+        if not self._fields and not other._fields:
+            return self._literals == other._literals
+        starts = zip(self._literals[0], other._literals[0], strict=False)
+        ends = zip(self._literals[-1][::-1], other._literals[-1][::-1], strict=False)
+        return all(mine == theirs for mine, theirs in (*starts, *ends))
 
     def fill(self, arguments: Mapping[str, object]) -> str:
         """Return the key, or raise InvalidRequest with the name of the offending parameter."""

@@ -1,26 +1,19 @@
 """Finds the node, and sends single requests to it (invariant O7)."""
 
-import atexit
-import functools
 import json
 import os
-import ssl
-from collections import deque
+import re
+import socket
 from contextlib import suppress
 from pathlib import Path
-
-import httpx
+from typing import ClassVar
 
 from .._deadline import Deadline
 from .._errors import Denied, Unreachable
 from .._http import FAILURES, Endpoint, Misconfigured, Reply, Send
+from . import transport
 
 DIRECTORY = "effectd-data"
-MAX_IDLE = 32
-
-# A client serves one request at a time. So no lock is shared, and an interrupted request cannot
-# damage another one. The key is `Endpoint.is_loopback`.
-_idle: dict[bool, deque[httpx.Client]] = {False: deque(), True: deque()}
 
 
 class Node:
@@ -28,6 +21,7 @@ class Node:
 
     # The directory whose node replied last. A process keeps its ledger if it changes directory.
     _recent: Path | None = None
+    _reached: ClassVar[set[Path | None]] = set()  # the directories whose nodes have ever replied
 
     def __init__(self) -> None:
         self._url = os.environ.get("EFFECTD_URL")
@@ -37,12 +31,27 @@ class Node:
         self._directory = Path(data).absolute() if data else Node._recent
         self._ledger_id: str | None = None
         self.was_reached = False
+        if not self._is_configured and self._directory is None:
+            self._search()
+
+    @property
+    def discovered(self) -> Path | None:
+        """The data directory, if only the working directory has selected it."""
+        return None if self._is_configured else self._directory
+
+    @property
+    def is_expected(self) -> bool:
+        """Whether the node is known to exist, so that its absence is an outage."""
+        return bool(self._url) or self._directory in Node._reached
 
     def send(self, verb: str, body: dict[str, object], timeout: float) -> Reply:
-        reply = self._try(Send(verb, body, Deadline(timeout)))
+        headers = {"Effectd-Process": _describe_process()} if verb == "effect.begin" else None
+        reply = self._try(Send(verb, body, Deadline(timeout), headers=headers))
         can_move = not self._is_configured and not self.was_reached
         if can_move and self._search():
-            reply = self._try(Send(verb, body, Deadline(timeout)))
+            reply = self._try(Send(verb, body, Deadline(timeout), headers=headers))
+        if self.was_reached and not self._url:
+            Node._reached.add(self._directory)
         if self.was_reached and not self._is_configured:
             Node._recent = self._directory
         return reply
@@ -64,7 +73,9 @@ class Node:
             return error
         was_reached, self.was_reached = self.was_reached, True  # the request may be interrupted
         try:
-            reply = endpoint.read(_post(endpoint, send))
+            reply = endpoint.read(transport.post(endpoint, send))
+        except Misconfigured as error:
+            reply, self.was_reached = error, was_reached
         except FAILURES as error:
             reply = endpoint.classify(error)
             if isinstance(reply, Unreachable):
@@ -115,6 +126,11 @@ class Node:
         return Endpoint(url, self._token or (directory / "token").read_text())
 
 
+def _describe_process() -> str:
+    host = re.sub("[^A-Za-z0-9._-]", "_", socket.gethostname())[:253]
+    return f"{os.getpid()}@{host or '_'}"
+
+
 def _is_trusted(directory: Path) -> bool:
     return os.name != "posix" or directory.stat().st_uid in (0, os.getuid())
 
@@ -127,38 +143,3 @@ def _has_exited(pid: int | None) -> bool:
     except OSError as error:
         return isinstance(error, ProcessLookupError)
     return False
-
-
-def _post(endpoint: Endpoint, send: Send) -> httpx.Response:
-    idle = _idle[endpoint.is_loopback]
-    try:
-        client = idle.pop()
-    except IndexError:
-        client = httpx.Client(verify=_load_tls_context(), trust_env=not endpoint.is_loopback)
-    try:
-        response = client.post(**endpoint.post_options(send))
-    except BaseException:
-        client.close()
-        raise
-    if len(idle) < MAX_IDLE:
-        idle.append(client)
-    else:
-        client.close()
-    return response
-
-
-@functools.cache
-def _load_tls_context() -> ssl.SSLContext:
-    return httpx.create_ssl_context()
-
-
-@atexit.register
-def _close_idle() -> None:
-    """Close this process's descriptors, which leaves the connections of a parent open."""
-    for idle in _idle.values():
-        while idle:
-            idle.pop().close()
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_close_idle)

@@ -2,7 +2,6 @@
 
 import dataclasses
 import inspect
-import re
 from collections import deque
 from collections.abc import AsyncGenerator, Generator, Iterable
 from concurrent.futures import Future
@@ -12,6 +11,7 @@ from typing import Any, TypeAlias
 import httpx
 
 from .._errors import Declined, InvalidType, NothingDone
+from .evidence import INTERRUPTED, NOT_CONNECTED, Evidence
 
 ErrorTypes: TypeAlias = type[Exception] | Iterable[type[Exception]]
 
@@ -24,63 +24,45 @@ _INCONCLUSIVE = (
     httpx.ReadTimeout,
     httpx.RemoteProtocolError,
 )
-# Other libraries are not imported, so their classes are recognized by name.
-_INTERRUPTED = re.compile(
-    "Connection(Reset|Aborted|Closed|Lost)?Error|(Remote|Server)Disconnected|BrokenPipe|SSLEOF"
-    "|(^|Read|Write|API)Timeout|^(Read|Write|Protocol|RemoteProtocol)Error"
-    "|IncompleteRead|BadStatusLine|ExceptionGroup|NoAnswer|OutcomeUnknown"
-)
-# These precede the request, even if a timeout or a reset has caused them.
-_NOT_CONNECTED = re.compile(
-    "(Connect|ClientConnector|NewConnection|NameResolution)Error|(Connect|Pool)Timeout(Error)?"
-)
+_NOT_FINAL = {401, 403, 429}  # the service has not considered the action
 _LAZY = (Generator, AsyncGenerator, Future, map, filter)
 
 
-def check_nothing_done(given: ErrorTypes) -> tuple[type[Exception], ...]:
+class ErrorRules:
+    """The exception classes that the options `nothing_done` and `declined` list."""
+
+    def __init__(self, nothing_done: ErrorTypes, declined: ErrorTypes) -> None:
+        self._nothing_done = _check_classes("nothing_done", nothing_done)
+        self._declined = _check_classes("declined", declined)
+
+    def judge(self, error: Exception, evidence: Evidence) -> str:
+        """Return the outcome that `error` proves."""
+        if isinstance(error, Declined):
+            return "failed"
+        if isinstance(error, NothingDone):
+            return "no_effect"
+        # A listed class may also cover, or wrap, a timeout or a server's error.
+        if evidence.may_have_acted:
+            return "unknown"
+        if type(error) in self._declined and not evidence.statuses & _NOT_FINAL:
+            return "failed"
+        return "no_effect" if isinstance(error, self._nothing_done) else "unknown"
+
+
+def _check_classes(option: str, given: ErrorTypes) -> tuple[type[Exception], ...]:
     kinds = tuple(given) if isinstance(given, Iterable) else (given,)
     for kind in kinds:
         if not isinstance(kind, type) or not issubclass(kind, Exception):
-            raise InvalidType("nothing_done", f"{kind!r} is not a subclass of Exception")
-        if _NOT_CONNECTED.fullmatch(kind.__name__):
+            raise InvalidType(option, f"{kind!r} is not a subclass of Exception")
+        if NOT_CONNECTED.fullmatch(kind.__name__):
             continue
-        if _INTERRUPTED.search(kind.__name__) or any(issubclass(e, kind) for e in _INCONCLUSIVE):
+        if INTERRUPTED.search(kind.__name__) or any(issubclass(e, kind) for e in _INCONCLUSIVE):
             raise InvalidType(
-                "nothing_done",
+                option,
                 f"{kind.__name__} can be raised after the service has acted; "
                 "list only errors that prove that it has not",
             )
     return kinds
-
-
-def outcome_of(
-    error: Exception, nothing_done: tuple[type[Exception], ...], earlier: BaseException | None
-) -> str:
-    """Return the outcome that `error` proves. `earlier` was being handled before the call."""
-    if isinstance(error, Declined):
-        return "failed"
-    if isinstance(error, NothingDone):
-        return "no_effect"
-    if not isinstance(error, nothing_done):
-        return "unknown"
-    # The list may have an SDK's base class, which also covers or wraps lost connections.
-    chain: list[BaseException] = [error]
-    for link in chain:
-        if _NOT_CONNECTED.fullmatch(type(link).__name__):
-            continue
-        if type(link) not in nothing_done and _is_interruption(link):
-            return "unknown"
-        for cause in (link.__cause__, link.__context__, *link.args):
-            if isinstance(cause, BaseException) and all(cause is not e for e in (earlier, *chain)):
-                chain.append(cause)
-    return "no_effect"
-
-
-def _is_interruption(error: BaseException) -> bool:
-    if isinstance(error, ConnectionRefusedError):
-        return False
-    names = (kind.__name__ for kind in type(error).__mro__)
-    return any("Timeout" in name or _INTERRUPTED.search(name) for name in names)
 
 
 def find_pending(value: object) -> list[object]:

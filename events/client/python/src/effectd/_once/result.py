@@ -1,5 +1,6 @@
 """Stores a function's value, and rebuilds it from the return annotation (invariant O5)."""
 
+import copy
 import dataclasses
 import inspect
 import json
@@ -9,10 +10,11 @@ from datetime import date
 from decimal import Decimal
 from enum import Enum
 from types import NoneType, SimpleNamespace, UnionType
-from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, Union, get_args, get_origin
 from uuid import UUID
 
-from .values import is_model, result_to_json
+from .hints import resolve_hints
+from .values import is_model, load_model, restore_integers, result_to_json
 
 MAX_RESULT = 8 * 1024  # bytes
 _UNDEFINED = {"$undefined": True}  # stored by a TypeScript function that returns nothing
@@ -21,7 +23,10 @@ _UNDEFINED = {"$undefined": True}  # stored by a TypeScript function that return
 class ResultType:
     """A return annotation. Resolve it for each call, because it may name a later definition."""
 
-    def __init__(self, function: Callable[..., Any], annotation: object) -> None:
+    def __init__(self, function: Callable[..., Any], annotation: object, args: Any) -> None:
+        self._self: Any = Any  # the class for which `Self` stands
+        if args:
+            self._self = args[0] if issubclass(type(args[0]), type) else type(args[0])
         self._names: dict[str, Any] = {}
         self._hint: Any = Any
         if annotation is inspect.Signature.empty:
@@ -33,9 +38,9 @@ class ResultType:
                 if isinstance(cell.cell_contents, type):
                     self._names[function.__code__.co_freevars[i]] = cell.cell_contents
         holder = SimpleNamespace(__annotations__={"return": annotation})
-        with suppress(Exception):  # for example, the name is imported only for type checkers
+        with suppress(Exception):  # JSON values need no annotation
             module = getattr(function, "__globals__", {})
-            self._hint = get_type_hints(holder, module, self._names)["return"]
+            self._hint = resolve_hints(holder, module, self._names)["return"]
 
     @property
     def is_none(self) -> bool:
@@ -56,7 +61,7 @@ class ResultType:
 
     def load(self, data: Any) -> Any:
         """Rebuild a value. Raise an exception if `data` does not fit the annotation."""
-        return self._build(self._hint, None if data == _UNDEFINED else data)
+        return self._build(self._hint, None if data == _UNDEFINED else restore_integers(data))
 
     def _build(self, hint: Any, data: Any) -> Any:
         kind, parameters = get_origin(hint) or hint, get_args(hint)
@@ -68,7 +73,9 @@ class ResultType:
         if kind is Annotated:
             return self._build(parameters[0], data)
         if kind is Literal:
-            return {result_to_json(choice): choice for choice in parameters}[data]
+            return {restore_integers(result_to_json(choice)): choice for choice in parameters}[data]
+        if repr(kind) in ("typing.Self", "typing_extensions.Self"):
+            return self._build(self._self, data)
         if kind in (Any, object):
             return data
         if isinstance(kind, type):
@@ -78,7 +85,7 @@ class ResultType:
 
     def _build_class(self, kind: Any, parameters: tuple[Any, ...], data: Any) -> Any:
         if is_model(kind):
-            return kind.model_validate_json(json.dumps(data))
+            return load_model(kind, data)
         if issubclass(kind, Enum):
             return kind(data)
         match data:
@@ -127,8 +134,10 @@ class ResultType:
         return items
 
     def _build_members(self, kind: type, data: dict[str, Any]) -> dict[str, Any]:
-        hints = get_type_hints(kind, localns=self._names or None)
-        return {name: self._build(hints.get(name, Any), item) for name, item in data.items()}
+        hints = resolve_hints(kind, None, self._names)
+        inner = copy.copy(self)
+        inner._self = kind
+        return {name: inner._build(hints.get(name, Any), item) for name, item in data.items()}
 
 
 def _misfit(hint: object, data: object) -> TypeError:

@@ -1,8 +1,9 @@
 """Tracks the `once` functions that are running in the current context, and their nesting."""
 
 from collections.abc import Iterator
-from contextvars import ContextVar
-from time import monotonic_ns
+from contextvars import Context, ContextVar
+
+from .._deadline import monotonic
 
 _current: ContextVar["Scope | None"] = ContextVar("effectd_once", default=None)
 
@@ -17,8 +18,9 @@ class Scope:
     def __init__(self, name: str, key: str) -> None:
         self._work = (name, key)
         self._parent = next(_running(_current.get()), None)
-        self._created_at = monotonic_ns()
+        self.created_at = monotonic()
         self._performed: set[object] = set()  # the nested calls that may have been performed
+        self._unfinished: set[object] = set()  # the nested calls whose work may go on
         self.is_running = False
         self.idempotency_key = ""
 
@@ -34,6 +36,21 @@ class Scope:
     def is_recursive(self) -> bool:
         return any(outer._work == self._work for outer in _running(self._parent))
 
+    def is_inherited_by(self, context: Context) -> bool:
+        return context.get(_current) is self
+
+    @property
+    def has_unfinished_call(self) -> bool:
+        return bool(self._unfinished)
+
+    def mark_begun(self) -> None:
+        for outer in _running(self._parent):
+            outer._unfinished.add(self)
+
+    def mark_finished(self) -> None:
+        for outer in _running(self._parent):
+            outer._unfinished.discard(self)
+
     def mark_performed(self) -> None:
         for outer in _running(self._parent):
             outer._performed.add(self)
@@ -44,12 +61,12 @@ class Scope:
 
     def can_trust(self, error: BaseException) -> bool:
         """Report whether `error` can describe everything that the function did (invariant O2)."""
-        return not self._performed and vars(error).get(_LEFT_AT, 0) < self._created_at
+        return not self._performed and vars(error).get(_LEFT_AT, 0) < self.created_at
 
 
 def mark_leaving(error: BaseException) -> None:
     """Record that `error` is about one call, so that it proves nothing for the calls around it."""
-    vars(error)[_LEFT_AT] = monotonic_ns()
+    vars(error)[_LEFT_AT] = monotonic()
 
 
 def _running(scope: Scope | None) -> Iterator[Scope]:

@@ -5,7 +5,9 @@ pydantic is never imported, so a payload does not depend on whether it is instal
 
 import dataclasses
 import json
-from collections.abc import Mapping
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
@@ -13,17 +15,55 @@ from typing import Any
 from uuid import UUID
 
 from .._errors import InvalidRequest, InvalidType
-from .._request import MAX_DEPTH, copy_json
+from .._request import MAX_DEPTH, MAX_NUMBER, copy_json
+
+# In a result, an object with one of these as its only member stands for another value.
+BIG_INTEGER = "$bigint"  # the digits of an integer that the ledger's JSON cannot hold
+MODEL_FIELDS = "$fields"  # a model's fields by name, because it does not accept its own aliases
 
 
 def argument_to_json(name: str, value: object) -> Any:
     """Return a copy of an argument as JSON, or raise InvalidRequest with the path of the fault."""
-    return copy_json(name, _convert(name, value, 0, is_result=False))
+    return copy_json(name, _spell_integers(_convert(name, value, 0, is_result=False), str))
 
 
 def result_to_json(value: object) -> Any:
     """Like `argument_to_json`, but keep time zones, and accept sets and keys of other types."""
-    return copy_json("result", _convert("result", value, 0, is_result=True))
+    data = _convert("result", value, 0, is_result=True)
+    return copy_json("result", _spell_integers(data, lambda n: {BIG_INTEGER: str(n)}))
+
+
+def restore_integers(data: Any) -> Any:
+    """Return a stored result with its large integers as numbers."""
+    match data:
+        case {"$bigint": str(digits)} if len(data) == 1 and re.fullmatch(r"-?\d{16,}", digits):
+            return int(digits)
+        case dict():
+            return {name: restore_integers(item) for name, item in data.items()}
+        case list():
+            return list(map(restore_integers, data))
+    return data
+
+
+def load_model(kind: Any, data: Any) -> Any:
+    if not isinstance(data, dict) or data.keys() != {MODEL_FIELDS}:
+        return kind.model_validate_json(json.dumps(data))
+    text = json.dumps(data[MODEL_FIELDS])
+    try:
+        return kind.model_validate_json(text, by_alias=False, by_name=True)
+    except TypeError:  # these options need pydantic 2.11
+        return kind.model_validate_json(text)
+
+
+def _spell_integers(data: Any, spell: Callable[[int], object]) -> Any:
+    match data:
+        case int() if abs(data) > MAX_NUMBER:
+            return spell(int(data))
+        case dict():
+            return {name: _spell_integers(item, spell) for name, item in data.items()}
+        case list():
+            return [_spell_integers(item, spell) for item in data]
+    return data
 
 
 def is_model(kind: object) -> bool:
@@ -38,7 +78,7 @@ def _convert(path: str, value: Any, depth: int, *, is_result: bool) -> Any:
     if depth > MAX_DEPTH:
         raise InvalidRequest(path, f"is circular, or nested more than {MAX_DEPTH} levels deep")
     if is_model(type(value)):
-        return _dump_model(path, value)
+        return _dump_result_model(path, value) if is_result else _dump_model(path, value)
     match value:
         case Enum():
             return convert("value", value.value)
@@ -66,8 +106,17 @@ def _convert(path: str, value: Any, depth: int, *, is_result: bool) -> Any:
     raise InvalidType(path, f"{type(value).__name__} cannot be converted to JSON{remedy}")
 
 
-def _dump_model(path: str, model: Any) -> Any:
-    options = {"by_alias": True, "round_trip": True}
+def _dump_result_model(path: str, model: Any) -> Any:
+    data = _dump_model(path, model)
+    with suppress(ValueError):
+        if load_model(type(model), data) == model:
+            return data
+    by_name = _dump_model(path, model, by_alias=False)
+    return data if by_name == data else {MODEL_FIELDS: by_name}
+
+
+def _dump_model(path: str, model: Any, by_alias: bool = True) -> Any:
+    options = {"by_alias": by_alias, "round_trip": True}
     try:
         return _sort_sets(model.model_dump(mode="json", **options), model.model_dump(**options))
     except (TypeError, ValueError) as error:

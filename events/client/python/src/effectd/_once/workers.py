@@ -6,7 +6,9 @@ report survives the cancellation of its task and the end of its loop (invariant 
 
 import asyncio
 import functools
+import inspect
 import os
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
@@ -27,6 +29,13 @@ async def run_report(work: Callable[[], None]) -> None:
     """Run `work` to its end, even if the task is canceled and stops waiting."""
     with anyio.CancelScope(shield=True):
         await _run(work, is_report=True)
+
+
+async def sleep(seconds: float) -> None:
+    if inspect.isbuiltin(time.monotonic):
+        await anyio.sleep(seconds)
+    else:  # a test has frozen the event loop's clock
+        await run_request(lambda: time.sleep(seconds))
 
 
 async def _run(work: Callable[[], T], is_report: bool) -> T:

@@ -1,0 +1,203 @@
+"""Reads what an exception, and the errors behind it, show about a request (invariant O2).
+
+Other libraries are never imported, so their errors are recognized by names and attributes.
+"""
+
+import json
+import re
+import traceback
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from types import FrameType
+from typing import Any
+
+# `once` refuses a listed class with such a name, so additions belong in _DOUBTFUL.
+INTERRUPTED = re.compile(
+    "Connection(Reset|Aborted|Closed|Lost)?Error|(Remote|Server)Disconnected|BrokenPipe|SSLEOF"
+    "|(^|Read|Write|API)Timeout|^(Read|Write|Protocol|RemoteProtocol)Error"
+    "|IncompleteRead|BadStatusLine|ExceptionGroup|NoAnswer|OutcomeUnknown"
+)
+# These precede the request, even if a timeout or a reset has caused them.
+NOT_CONNECTED = re.compile(
+    "(Connect|ClientConnector(DNS)?|NewConnection|NameResolution)Error"
+    "|(Connect|Pool)Timeout(Error)?"
+)
+_DOUBTFUL = re.compile(
+    f"{INTERRUPTED.pattern}|Timeout|TimedOut|DeadlineExceeded|^(Abort|Cancelled|EOF)Error"
+    # The response cannot be read.
+    "|Decod(e|ing)Error|ChunkedEncoding|ClientPayload|ContentTypeError|HttpProcessingError"
+    "|LineTooLong|UnknownProtocol|HeaderParsing|Response(Parser|Streaming|Validation)|ChecksumError"
+    # The service has responded, but not with a refusal.
+    "|TooManyRedirects|RedirectClientError|^ResponseError|IdempotencyError"
+)
+# These mean an unreadable response, but their subclasses and namesakes do not.
+_UNREADABLE = (
+    "ssl.SSLError",
+    "botocore.exceptions.HTTPClientError",
+    "http.client.HTTPException",
+    "urllib3.exceptions.InvalidHeader",
+    "xml.etree.ElementTree.ParseError",
+)
+_DOUBTFUL_CODES = (
+    *("ETIMEDOUT", "ECONNABORTED", "ECONNRESET", "EPIPE", "request-timeout", "invalid-json"),
+    *("approval_required", "idempotency_error"),  # Stripe may yet perform, or has performed, it
+)
+_STATUS_NAMES = ("status", "status_code", "http_status", "statusCode", "HTTPStatusCode")
+_CAUSE_NAMES = ("__cause__", "args", "cause", "reason", "detail", "errors", "exceptions")
+_SOCKET_LAYER = ("builtins", "ssl", "socket", "asyncio", "anyio", "trio", "exceptiongroup")
+_MAX_BODY = 64 * 1024  # bytes
+
+
+class Evidence:
+    """An exception and the errors behind it, except `earlier`, which preceded the call."""
+
+    def __init__(self, error: BaseException, earlier: BaseException | None) -> None:
+        self.links: list[object] = []  # exceptions, or their descriptions in a mapping
+        seen = {(id(earlier), False), (id(earlier), True)} - {(id(error), False)}
+        queue: list[tuple[object, bool]] = [(error, False)]
+        for link, is_connecting in queue:
+            if (id(link), is_connecting) in seen:
+                continue
+            seen.add((id(link), is_connecting))
+            is_excused = is_connecting and package_of(type(link)) in _SOCKET_LAYER
+            if not is_excused:
+                self.links.append(link)
+            queue.extend(_find_causes(link, is_excused or _is_not_connected(link)))
+
+    @property
+    def may_have_acted(self) -> bool:
+        return any(_is_doubtful(link) or _follows_doubtful_try(link) for link in self.links)
+
+    @property
+    def statuses(self) -> set[int]:
+        return {status for link in self.links for status in _read_statuses(link)}
+
+
+def package_of(source: type | FrameType) -> str:
+    """Return the top-level package that defines a class, or the code of a frame."""
+    module = source.__module__ if isinstance(source, type) else source.f_globals.get("__name__")
+    return str(module).partition(".")[0]
+
+
+def frames_of(link: object) -> list[FrameType]:
+    """Return the frames through which an exception has passed, with the innermost last."""
+    if not isinstance(link, BaseException):
+        return []
+    return [frame for frame, _ in traceback.walk_tb(link.__traceback__)]
+
+
+def is_cancellation(link: object) -> bool:
+    return type(link).__name__ in ("CancelledError", "Cancelled")
+
+
+def _find_causes(link: object, is_connecting: bool) -> Iterator[tuple[object, bool]]:
+    """Yield the errors behind `link`, each with whether it is a part of a failure to connect."""
+    values = [_read(link, name) for name in _CAUSE_NAMES]
+    values += [_read(earlier, "error") for earlier in _find_earlier_tries(link)]
+    items = [v for value in values for v in (value if isinstance(value, list | tuple) else [value])]
+    causes = [item for item in items if isinstance(item, BaseException | dict)]
+    for cause in causes:
+        yield cause, is_connecting
+    # A context that is not also a cause may be the failure of an earlier request.
+    context = _read(link, "__context__")
+    if context is not None and all(context is not cause for cause in causes):
+        yield context, is_connecting and is_cancellation(context)
+
+
+def _is_not_connected(link: object) -> bool:
+    return isinstance(link, ConnectionRefusedError) or bool(
+        NOT_CONNECTED.fullmatch(type(link).__name__)
+    )
+
+
+def _is_doubtful(link: object) -> bool:
+    if _is_not_connected(link):
+        return False
+    kind = type(link)
+    if f"{kind.__module__}.{kind.__name__}" in _UNREADABLE:
+        return True
+    names = [base.__name__ for base in kind.__mro__] + _read_texts(link, "name", "type")
+    if any(map(_DOUBTFUL.search, names)):
+        return True
+    if any(code in _DOUBTFUL_CODES for code in _read_texts(link, "code", "type")):
+        return True
+    return not all(map(_is_refusal, _read_statuses(link)))
+
+
+def _is_refusal(status: int) -> bool:
+    return 400 <= status < 500 and status not in (408, 409)
+
+
+def _follows_doubtful_try(link: object) -> bool:
+    """Report whether the library has retried, or followed a redirect, after a possible action."""
+    if _read(_read(_read(link, "response"), "ResponseMetadata"), "RetryAttempts"):
+        return True  # botocore does not keep what happened to its earlier tries
+    if any(map(_is_later_try, frames_of(link))):
+        return True
+    return any(map(_is_doubtful, _find_earlier_tries(link)))
+
+
+def _is_later_try(frame: FrameType) -> bool:
+    match package_of(frame), frame.f_code.co_name:
+        case ("requests", "resolve_redirects") | ("urllib", "http_error_302"):
+            return True
+        case "botocore", "_send_request":
+            return bool(frame.f_locals.get("attempts", 1) != 1)
+    return False
+
+
+def _find_earlier_tries(link: object) -> list[object]:
+    """Return the records of earlier responses and errors that the HTTP libraries keep.
+
+    An exception without a response does not have them, but the frames of its traceback do.
+    """
+    response = _read(link, "response")
+    holders = [link, response, *(_read(r, "retries") for r in (response, _read(response, "raw")))]
+    for frame in frames_of(link):
+        if package_of(frame) in ("httpx", "aiohttp", "urllib3"):
+            holders += [frame.f_locals, frame.f_locals.get("retries")]
+    histories = [_read(holder, "history") for holder in holders]
+    return [item for items in histories if isinstance(items, list | tuple) for item in items]
+
+
+def _find_parts(link: object) -> list[object]:
+    """Return `link`, and the objects in which libraries keep its status and its code."""
+    response = _read(link, "response")
+    parts = [link, response, _read(response, "ResponseMetadata")]
+    error = _read(link, "error")
+    if not isinstance(error, BaseException):
+        parts.append(error)
+    content = _read(response, "_content")  # unlike `content`, this never reads from the network
+    if isinstance(content, bytes) and len(content) <= _MAX_BODY:
+        with suppress(ValueError, RecursionError):
+            body = _read(json.loads(content), "error")
+            parts.append({name: _read(body, name) for name in ("code", "type")})
+    return [part for part in parts if part is not None]
+
+
+def _read_texts(link: object, *names: str) -> list[str]:
+    values = [_read(part, name) for part in _find_parts(link) for name in names]
+    return [value for value in values if isinstance(value, str)]
+
+
+def _read_statuses(link: object) -> list[int]:
+    values = [_read(part, name) for part in _find_parts(link) for name in _STATUS_NAMES]
+    # Most numeric codes are the service's own, but some libraries have the status there.
+    return _select_statuses(values, 100) or _select_statuses([_read(link, "code")], 400)
+
+
+def _select_statuses(values: list[object], lowest: int) -> list[int]:
+    numbers = [int(v) if isinstance(v, str) and re.fullmatch(r"\d{3}", v) else v for v in values]
+    return [number for number in numbers if isinstance(number, int) and lowest <= number < 600]
+
+
+def _read(source: object, name: str) -> Any:
+    """Return an attribute or an item, or None. A property of a foreign class can raise."""
+    if name == "code" and package_of(type(source)) == "aiohttp":
+        return None  # a deprecated alias of `status`, which warns
+    try:
+        if isinstance(source, Mapping) and not isinstance(source, BaseException):
+            return source.get(name)
+        return getattr(source, name, None)
+    except Exception:
+        return None

@@ -1,0 +1,90 @@
+"""The connections of `once`, against a server that grants every key."""
+
+import json
+import socket
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import httpcore
+import pytest
+
+import effectd
+from harness import PATIENCE, TOKEN, connect
+from once_harness import once
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version, wbufsize = "HTTP/1.1", -1
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.requests.append((self.path, self.connection))
+        body = json.dumps({"effect_id": "e", "state": "dispatched", "granted": True}).encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def server(monkeypatch):
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.requests, server.url = [], f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        monkeypatch.setenv("EFFECTD_URL", server.url)
+        monkeypatch.setenv("EFFECTD_TOKEN", TOKEN)
+        for name in ("http_proxy", "https_proxy", "all_proxy", "no_proxy"):
+            monkeypatch.delenv(name, raising=False)
+            monkeypatch.delenv(name.upper(), raising=False)
+        yield server
+        server.shutdown()
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("SSL_CERT_FILE", "missing.pem"),
+        ("ALL_PROXY", "socks5://127.0.0.1:1"),
+        ("HTTPS_PROXY", "socks4://127.0.0.1:1"),
+        ("HTTP_PROXY", "http://127.0.0.1:1"),
+    ],
+)
+def test_loopback_ignores_the_environment(server, flavor, monkeypatch, name, value):
+    monkeypatch.setenv(name, value)
+    assert once(flavor, "send", "k")(lambda: 1)() == 1
+    with connect(flavor, server.url, TOKEN) as client:
+        assert client.call("effect.get")["effect_id"] == "e"
+
+
+def test_other_host_is_reached_through_the_proxy(server, monkeypatch):
+    monkeypatch.setenv("HTTP_PROXY", server.url)
+    monkeypatch.setenv("EFFECTD_URL", "http://node.invalid")
+    effectd.once("send", "k")(lambda: None)()
+    assert server.requests[0][0] == "http://node.invalid/v1/effect.begin"
+
+
+def test_unusable_proxy_is_named(server, monkeypatch):
+    monkeypatch.setenv("ALL_PROXY", "socks4://127.0.0.1:1")
+    monkeypatch.setenv("EFFECTD_URL", "http://other.invalid")
+    with pytest.raises(effectd.Unreachable, match="proxy in the environment"):
+        effectd.once("send", "k")(lambda: pytest.fail("ran"))()
+
+
+def test_mock_of_httpx_does_not_see_the_requests(server, flavor, monkeypatch):
+    """respx replaces this method."""
+    monkeypatch.setattr(httpcore.ConnectionPool, "handle_request", lambda *_: pytest.fail("seen"))
+    assert once(flavor, "send", "k")(lambda: 1)() == 1
+
+
+def test_connection_is_reused_until_the_node_closes_it(server, monkeypatch):
+    monkeypatch.setattr("effectd._once.transport.MAX_IDLE_TIME", PATIENCE)
+    monkeypatch.setattr("effectd._once.decorator.time", None)  # a retry would have to pause
+    function = effectd.once("send", "k")(lambda: None)
+    function()
+    (connection,) = {connection for _, connection in server.requests}
+    connection.shutdown(socket.SHUT_RDWR)
+    function()
+    assert len(server.requests) == 4
