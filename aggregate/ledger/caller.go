@@ -3,6 +3,7 @@ package ledger
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/effectd/effectd/aggregate"
@@ -97,7 +98,19 @@ func (e callerEndpoints) finish(ctx context.Context, c aggregate.Caller, r wire.
 	if call := o.State.Effect(o.EffectID); call != nil && o.Refusal == nil && r.Claim != "" {
 		e.signs.forget(call)
 	}
-	return toHandlerResult(o.callReply(c))
+	v, refusal := o.callReply(c)
+	if refusal == nil && o.hasSealedResult() {
+		v.Result = r.Result // which saves decrypting it again
+	}
+	return toHandlerResult(v, refusal)
+}
+
+// hasSealedResult reports whether the decision has settled a call with the encrypted result of its own report.
+func (o Outcome) hasSealedResult() bool {
+	return slices.ContainsFunc(o.Events, func(ev events.Event) bool {
+		d, isSettlement := ev.Data.(events.Settled)
+		return isSettlement && d.Reason == events.ReasonReported && d.Evidence.ResultSealed != ""
+	})
 }
 
 // callReply returns the effect or the refusal as the given producer may see it.

@@ -11,23 +11,33 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // ResultSealer returns a function that encrypts the results of the protected effect e, so that they
 // can be written to the log (invariant S6). The returned function does not perform any I/O.
 // ResultSealer returns the same errors as [Store.Open].
 func (s *Store) ResultSealer(ctx context.Context, e *aggregate.Effect) (func(events.Raw) string, error) {
-	p, err := s.unseal(ctx, e)
-	if err != nil {
-		return nil, err
-	}
-	aead, err := p.newResultCipher()
+	aead, err := s.resultCipher(ctx, e)
 	if err != nil {
 		return nil, err
 	}
 	return func(result events.Raw) string {
 		return base64.StdEncoding.EncodeToString(aead.Seal(nil, nil, result, []byte(e.ID)))
 	}, nil
+}
+
+func (s *Store) resultCipher(ctx context.Context, e *aggregate.Effect) (cipher.AEAD, error) {
+	// No node can have removed the payload while the first attempt is still in flight (invariant S5).
+	isPayloadUnchanged := e.State == wire.StateDispatched && e.Prepared.Binding.Retry == nil
+	if aead := s.recent.take(e.Prepared.PayloadRef); aead != nil && isPayloadUnchanged {
+		return aead, nil
+	}
+	p, err := s.unseal(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	return p.newResultCipher()
 }
 
 // OpenResult decrypts a result that was sealed for e. After [ErrAway] the caller may retry. Any

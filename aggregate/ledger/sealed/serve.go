@@ -101,7 +101,7 @@ func (r Reader) OpenResults(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, request endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, request)
 		view, _ := reply.(*wire.Effect)
-		if view == nil || view.Evidence == nil || !r.State().Protects(view.Operation) {
+		if view == nil || view.Evidence == nil || view.Result != nil || !r.State().Protects(view.Operation) {
 			return reply, refusal
 		}
 		e := r.State().Reading().Effect(view.EffectID)

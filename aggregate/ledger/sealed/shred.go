@@ -22,6 +22,7 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 	if err != nil || e.Prepared.PayloadRef == "" {
 		return found, err
 	}
+	s.recent.take(e.Prepared.PayloadRef)
 	at, err := s.attach(ctx)
 	if err != nil {
 		return false, err

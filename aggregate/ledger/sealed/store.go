@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,7 @@ type Store struct {
 	at *streamAndKey // nil until the stream and the key have been validated
 
 	orphans   orphanGuard
+	recent    recentCiphers
 	responses *Responses
 
 	tidyBatch  int
@@ -130,37 +132,45 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 		}
 		return next, nil
 	}
-	refusal := s.put(ctx, at, wire.PayloadSubject(c.Tenant, next.PayloadSHA256), r.Payload)
+	subject := wire.PayloadSubject(c.Tenant, next.PayloadSHA256)
+	written, refusal := s.put(ctx, at, subject, r.Payload)
 	next.Stored = refusal == nil
+	isFirstCall := c.NonceSHA256 != "" && c.Replaces == ""
+	if written != nil && isFirstCall && slices.Index(next.Keys, at.key.public) == 0 { // the digest has this key, too
+		if aead, err := (unsealedPayload{ciphertext: written, key: at.key}).newResultCipher(); err == nil {
+			s.recent.add(subject, aead)
+		}
+	}
 	return next, refusal
 }
 
-// put stores a payload and blocks until the write is durable (invariant S1).
-func (s *Store) put(ctx context.Context, at *streamAndKey, subject string, payload events.Raw) *wire.Error {
+// put stores a payload and blocks until the write is durable (invariant S1). It returns the ciphertext, unless
+// the stream may hold an earlier copy instead.
+func (s *Store) put(ctx context.Context, at *streamAndKey, subject string, payload events.Raw) (written []byte, _ *wire.Error) {
 	body, err := at.key.seal(payload)
 	if err != nil {
-		return wire.NewError(wire.LedgerUnavailable, "the payload could not be encrypted")
+		return nil, wire.NewError(wire.LedgerUnavailable, "the payload could not be encrypted")
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
 	for range 2 {
 		if _, err = s.js.Publish(ctx, subject, body); err == nil {
-			return nil
+			return body, nil
 		}
 		// Check whether the payload was stored despite the error. The acknowledgement may have been
 		// lost, or the stream may have rejected the payload because it already has a copy
 		// (invariant S2).
 		s.orphans.protect(subject)
 		if _, e := at.read(ctx, subject); e == nil {
-			return nil
+			return nil, nil
 		} else if !errors.Is(e, ErrGone) {
 			break
 		}
 	}
 	if isStorageFull(err) {
-		return wire.NewError(wire.CapacityExhausted, "the protected payload store is full")
+		return nil, wire.NewError(wire.CapacityExhausted, "the protected payload store is full")
 	}
-	return wire.NewError(wire.LedgerUnavailable, "the payload could not be stored; nothing was prepared")
+	return nil, wire.NewError(wire.LedgerUnavailable, "the payload could not be stored; nothing was prepared")
 }
 
 // Error codes that the NATS server returns when it has run out of storage.
