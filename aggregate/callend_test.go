@@ -82,6 +82,9 @@ func TestFindingNothingNeedsEveryCondition(t *testing.T) {
 	}{
 		{"no report", "not reported its end", func(w callFixture) search { return afterWindow(w, w.abandon("a")) }},
 		{"abandoned", "left work behind, which", func(w callFixture) search { return afterWindow(w, w.raise(events.EndingAbandoned)) }},
+		{"abandoned after its deadline", "left work behind, which", func(w callFixture) search {
+			return afterWindow(w, w.end(w.abandon("a"), events.EndingAbandoned))
+		}},
 		{"no ending", "did not record", func(w callFixture) search { return afterWindow(w, w.raise("")) }},
 		{"a second ending", "left work behind, which", func(w callFixture) search {
 			return afterWindow(w, w.end(w.raise(events.EndingAbandoned), events.EndingComplete))

@@ -50,7 +50,7 @@ var callMoves = []move{
 	{"the function reports the truth", free, isRunning, reportTruth},
 	{"the function reports its decline as nothing done", rare, isRunningAfterDecline, report(events.OutcomeNoEffect)},
 	{"the function raises, and its request is still in transit", free, isRunning, raise(events.EndingComplete)},
-	{"the function is canceled, and its work goes on", free, isRunning, raise(events.EndingAbandoned)},
+	{"the function is canceled, and its work goes on", rare, isRunning, raise(events.EndingAbandoned)},
 	{"a library that states no ending reports that cancellation", rare, isRunning, raise("")},
 	{"the settling window passes during a search", free, canWaitOutWindow, waitOutWindow},
 	{"its producer finds nothing", free, isUnknownCallUnprocessed, findNothing},
@@ -88,8 +88,10 @@ func isUnknownCallUnprocessed(w *world, i int) bool {
 	return is(wire.StateUnknown)(w, i) && w.transfers[i].outcome == ""
 }
 
+// canWaitOutWindow leaves the later attempts to the long searches, because each wait doubles the states.
 func canWaitOutWindow(w *world, i int) bool {
-	return isUnknownCallUnprocessed(w, i) && !w.functions[i].hasWaited
+	isWorthwhile := i == 0 || w.limit.rare > 1
+	return isWorthwhile && isUnknownCallUnprocessed(w, i) && !w.functions[i].hasWaited
 }
 
 func isRunningAfterDecline(w *world, i int) bool {
@@ -357,6 +359,9 @@ func returnCall(w *world, i int) {
 
 func collectCalls(w *world, _ int) {
 	w.hasDayGone = true
+	for i := range w.functions {
+		w.functions[i].isInTransit = false
+	}
 	w.wait(31 * 24 * time.Hour)
 	w.must(aggregate.Collect{Limit: maxAttempts})
 }

@@ -1062,7 +1062,7 @@ search frees an abandoned call:
   file: aggregate/callend.go
   old: "ended.Ending, ended.SendEnded, ended.EndedAt = d.Ending,"
   new: "ended.Ending, ended.SendEnded, ended.EndedAt = events.EndingComplete,"
-  test: aggregate/internal/explorer.TestEveryShortHistoryOfCalls
+  test: aggregate.TestFindingNothingNeedsEveryCondition
 
 search counts from its report:
   guarantee: Finding nothing frees a key only
