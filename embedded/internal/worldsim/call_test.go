@@ -148,6 +148,7 @@ func (w *world) checkStart(k *callKey, e *effect) {
 		w.countIf(w.isCollected(earlier), calledAfterCollection)
 		wasDeclined := len(earlier.step.charges) > 0 && earlier.taken() == 0
 		switch {
+		case earlier == e && e.isStoppedInFlight: // the operator was told that it is too late
 		case earlier.step.isStopped:
 			w.violate("X21", "%v starts although a person has stopped %v", e, earlier)
 		case !earlier.call.hasStarted:
