@@ -23,6 +23,7 @@ func main() {
 	var p releaseBinary
 	flag.StringVar(&p.binary, "binary", "", "path of the binary to package")
 	flag.StringVar(&p.license, "license", "LICENSE", "license file")
+	flag.StringVar(&p.os, "os", "linux", "target operating system of a wheel (a GOOS value)")
 	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "target architecture (a GOARCH value)")
 	flag.StringVar(&p.version, "version", "", "version of the image or the wheel")
 	seconds := flag.Int64("time", 0, "build time, in Unix seconds")
@@ -44,8 +45,8 @@ func main() {
 
 // A releaseBinary is an effectd binary with its metadata.
 type releaseBinary struct {
-	binary, license, arch, version string
-	created                        time.Time
+	binary, license, os, arch, version string
+	created                            time.Time
 }
 
 // writeImage builds the container image and writes it to the file `out`.

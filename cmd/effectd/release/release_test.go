@@ -2,7 +2,10 @@ package main
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"bytes"
+	"debug/macho"
+	"encoding/binary"
 	"errors"
 	"io"
 	"io/fs"
@@ -14,6 +17,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
@@ -32,9 +36,13 @@ func TestReleaseArtifactsBuildAndRun(t *testing.T) {
 	dist, again := newWritableDir(t), newWritableDir(t)
 	run(t, exec.Command("./build", dist))
 	wheels, err := fs.Glob(os.DirFS(dist), "*.whl")
-	if err != nil || len(wheels) != 1 {
-		t.Fatalf("wheels = %v (%v), want one", wheels, err)
+	if err != nil || len(wheels) != 3 {
+		t.Fatalf("wheels = %v (%v), want one for Linux and two for macOS", wheels, err)
 	}
+	t.Run("macOS", func(t *testing.T) {
+		checkMacWheel(t, dist, "macosx_12_0_arm64", macho.CpuArm64)
+		checkMacWheel(t, dist, "macosx_12_0_x86_64", macho.CpuAmd64)
+	})
 	t.Run("reproducible", func(t *testing.T) {
 		run(t, exec.Command("./build", again))
 		for _, name := range slices.Concat(releaseArtifacts, wheels) {
@@ -62,6 +70,64 @@ func TestReleaseArtifactsBuildAndRun(t *testing.T) {
 		}
 	})
 	t.Run("image", func(t *testing.T) { checkImage(t, filepath.Join(dist, "effectd-image.tar")) })
+}
+
+// checkMacWheel checks that the wheel with a platform tag has a program for that processor.
+func checkMacWheel(t *testing.T, dist, tag string, cpu macho.Cpu) {
+	wheel, err := zip.OpenReader(filepath.Join(dist, findOne(t, os.DirFS(dist), "*-"+tag+".whl")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer wheel.Close()
+	content, err := fs.ReadFile(wheel, findOne(t, wheel, "*.data/scripts/effectd"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	program, err := macho.NewFile(bytes.NewReader(content))
+	if err != nil {
+		t.Fatalf("%s: %v, want a program for macOS", tag, err)
+	}
+	if program.Cpu != cpu {
+		t.Errorf("%s: processor = %v, want %v", tag, program.Cpu, cpu)
+	}
+}
+
+func findOne(t *testing.T, in fs.FS, pattern string) string {
+	t.Helper()
+	names, err := fs.Glob(in, pattern)
+	if err != nil || len(names) != 1 {
+		t.Fatalf("%s matches %v (%v), want one file", pattern, names, err)
+	}
+	return names[0]
+}
+
+// PyPI reads a wheel's members in order, so each header must have the member's size.
+func TestWheelCanBeReadAsAStream(t *testing.T) {
+	dist := t.TempDir()
+	p := releaseBinary{binary: "build", os: "darwin", arch: "arm64", version: "1.2.3", created: time.Unix(1_800_000_000, 0).UTC()}
+	if err := p.writeWheel("../../../events/client/python", dist); err != nil {
+		t.Fatal(err)
+	}
+	rest := readFile(t, dist, "effectd-1.2.3-py3-none-macosx_12_0_arm64.whl")
+	wheel, err := zip.NewReader(bytes.NewReader(rest), int64(len(rest)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := fs.ReadFile(wheel, "effectd-1.2.3.data/scripts/effectd"); !bytes.Equal(got, readFile(t, ".", p.binary)) {
+		t.Errorf("the program has %d bytes (%v), want the content of %s", len(got), err, p.binary)
+	}
+	for _, f := range wheel.File {
+		const fixedHeader = 30
+		order := binary.LittleEndian
+		flags, size := order.Uint16(rest[6:]), order.Uint32(rest[18:])
+		if flags&dataDescriptorFlag != 0 || uint64(size) != f.CompressedSize64 {
+			t.Fatalf("%s: flags = %#x and size = %d, want no data descriptor and %d", f.Name, flags, size, f.CompressedSize64)
+		}
+		rest = rest[fixedHeader+int(order.Uint16(rest[26:]))+int(order.Uint16(rest[28:]))+int(size):]
+	}
+	if !bytes.HasPrefix(rest, []byte("PK\x01\x02")) {
+		t.Errorf("the members are followed by %q, want the central directory", rest[:4])
+	}
 }
 
 // checkSystemdUnit uses systemd-analyze to verify the systemd unit file that is installed under

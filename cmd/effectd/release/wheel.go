@@ -13,8 +13,17 @@ import (
 	"strings"
 )
 
-// wheelMachines maps a GOARCH value to its name in a wheel's platform tag.
-var wheelMachines = map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
+// wheelPlatforms maps GOOS/GOARCH to a wheel's platform tags. The binary for Linux is static, so it
+// runs with any C library. Go 1.26 requires macOS 12.
+var wheelPlatforms = map[string][]string{
+	"linux/amd64":  {"manylinux2014_x86_64", "manylinux_2_17_x86_64", "musllinux_1_1_x86_64"},
+	"linux/arm64":  {"manylinux2014_aarch64", "manylinux_2_17_aarch64", "musllinux_1_1_aarch64"},
+	"darwin/amd64": {"macosx_12_0_x86_64"},
+	"darwin/arm64": {"macosx_12_0_arm64"},
+}
+
+// dataDescriptorFlag marks a ZIP member whose sizes and checksum follow its content.
+const dataDescriptorFlag = 0x8
 
 // A wheelFile is a member of a wheel's archive.
 type wheelFile struct {
@@ -26,13 +35,11 @@ type wheelFile struct {
 // writeWheel writes a wheel with the binary and the Python client in `project` to the directory `out`.
 // It needs no Python, so the release depends only on the commit and on the version of Go.
 func (p releaseBinary) writeWheel(project, out string) error {
-	machine, ok := wheelMachines[p.arch]
+	platforms, ok := wheelPlatforms[p.os+"/"+p.arch]
 	if !ok {
-		fmt.Fprintf(os.Stderr, "skipping the wheel, which has no platform tag for %s\n", p.arch)
+		fmt.Fprintf(os.Stderr, "skipping the wheel, which has no platform tag for %s/%s\n", p.os, p.arch)
 		return nil
 	}
-	// The binary is static, so it runs with any C library.
-	platforms := []string{"manylinux2014_" + machine, "manylinux_2_17_" + machine, "musllinux_1_1_" + machine}
 	description := []byte("Wheel-Version: 1.0\nGenerator: effectd\nRoot-Is-Purelib: false\n")
 	for _, platform := range platforms {
 		description = fmt.Appendf(description, "Tag: py3-none-%s\n", platform)
@@ -99,6 +106,27 @@ func (p releaseBinary) zipFiles(files []wheelFile) ([]byte, error) {
 			return nil, err
 		}
 	}
-	err := w.Close()
+	if err := w.Close(); err != nil {
+		return nil, err
+	}
+	return removeDataDescriptors(archive.Bytes())
+}
+
+// removeDataDescriptors moves each member's sizes and checksum into its header. archive/zip writes them
+// after the content, and PyPI rejects such a wheel.
+func removeDataDescriptors(streamed []byte) ([]byte, error) {
+	r, err := zip.NewReader(bytes.NewReader(streamed), int64(len(streamed)))
+	if err != nil {
+		return nil, err
+	}
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	for _, f := range r.File {
+		f.Flags &^= dataDescriptorFlag
+		if err := w.Copy(f); err != nil {
+			return nil, err
+		}
+	}
+	err = w.Close()
 	return archive.Bytes(), err
 }
