@@ -87,8 +87,11 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 		e.Key = keySent
 	case ByStep:
 		e.Key = e.Step
-		if o.KeyColumns > 1 && strings.Count(e.Step, "/") >= o.KeyColumns-1 {
-			e.parts = table.SplitKey(e.Step, o.KeyColumns)
+		if x.RunID == wire.CallerRun(x.Operation) { // the service has the key, which may differ from its step
+			e.Key = wire.KeyOfStep(x.CausalID)
+		}
+		if o.KeyColumns > 1 && strings.Count(e.Key, "/") >= o.KeyColumns-1 {
+			e.parts = table.SplitKey(e.Key, o.KeyColumns)
 		}
 	case ByProviderRef:
 		if e.Key = x.ProviderRef; x.Completion != nil {

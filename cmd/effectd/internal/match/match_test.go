@@ -339,3 +339,12 @@ func timeMatch(b *testing.B, n int) time.Duration {
 	}
 	return time.Since(start)
 }
+
+func TestCallIsMatchedByItsKey(t *testing.T) {
+	for step, want := range map[events.CausalID]string{"inv": "inv", "inv#2": "inv", "inv#2#": "inv#2", "inv#2##3": "inv#2"} {
+		x := wire.Effect{Operation: "refund", RunID: wire.CallerRun("refund"), CausalID: step, State: wire.StateUnknown}
+		if got := NewEntry(&x, &Options{By: ByStep}).Key; got != want {
+			t.Errorf("key of step %s = %q, want %q", step, got, want)
+		}
+	}
+}
