@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
@@ -48,6 +49,14 @@ func LoadRetired(h *home.Home, contracts []*operation.Contract, registered func(
 // contract is in another file or is already registered (see [LoadKnownContracts]).
 func SameVersions(contracts []*operation.Contract, registered func(OperationVersion) events.Digest) error {
 	return rulesync.CheckVersions(contracts, newRulesRegistry(registered))
+}
+
+// VersionWarnings describes the operation files that are older than the version in force, and the
+// new ones that drop a cost, a business key or the protection of the payload.
+func VersionWarnings(h *home.Home, contracts []*operation.Contract, registered []*aggregate.Operation) []string {
+	retired, _ := h.Retired() // LoadRetired reports the error
+	found := rulesync.CompareVersions(contracts, retired, registered)
+	return append(found.Older, found.Weaker...)
 }
 
 // ReadPolicy parses a policy file and validates it against the contracts in the configuration

@@ -2,6 +2,7 @@ package rulesync
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -13,7 +14,8 @@ type changes struct {
 	loaded     []string              // one description for each change
 	kinds      []string              // "limits" and "users"
 	contracts  []*operation.Contract // the versions that were registered
-	collection string                // see [warnAboutCollection]
+	versions   VersionComparison
+	collection string // see [warnAboutCollection]
 }
 
 func (c *changes) add(format string, args ...any) {
@@ -21,7 +23,7 @@ func (c *changes) add(format string, args ...any) {
 }
 
 // warnings returns the findings of `effectd operation check` for the registered versions, and names
-// those that a gap blocks.
+// those that a gap blocks. It ends with the older and the weaker files.
 func (c *changes) warnings(state *aggregate.State) (all []string) {
 	for _, contract := range c.contracts {
 		if until := state.Recognized(contract); until != aggregate.Never {
@@ -31,7 +33,7 @@ func (c *changes) warnings(state *aggregate.State) (all []string) {
 			all = append(all, f.String())
 		}
 	}
-	return all
+	return slices.Concat(all, c.versions.Older, c.versions.Weaker)
 }
 
 // warnAboutCollection returns a warning if new limits make the ledger collect effects sooner, or "".

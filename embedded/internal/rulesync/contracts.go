@@ -69,24 +69,41 @@ func loadContract(file string, registered Registry) (*operation.Contract, error)
 
 // LoadRetired reads the list of retired operation versions. It returns an error if a listed version
 // is neither registered nor in `contracts`, because otherwise a typo would silently leave the
-// intended version active.
+// intended version active. It omits such a version if a newer file exists, because the files may
+// come from a ledger with a longer history.
 func LoadRetired(h *home.Home, contracts []*operation.Contract, registered Registry) ([]home.Retired, error) {
 	all, err := h.Retired()
 	if err != nil {
 		return nil, err
 	}
+	all = withoutSkipped(all, contracts, registered)
 	return all, checkRetired(h, all, contracts, registered)
 }
 
 func checkRetired(h *home.Home, all []home.Retired, contracts []*operation.Contract, registered Registry) error {
 	var errs []error
 	for _, r := range all {
-		proposed := func(c *operation.Contract) bool { return c.Name == r.Operation && c.Version == r.Version }
-		if known := r.Version > 0 && registered(r.Operation, r.Version) != ""; !known && !slices.ContainsFunc(contracts, proposed) {
-			errs = append(errs, fmt.Errorf("%s: operation %s version %d is not registered", h.RetiredFile(), r.Operation, r.Version))
+		if !isKnown(r, contracts, registered) {
+			errs = append(errs, fmt.Errorf("%s: operation %s version %d is not registered, and has no file; correct or remove the entry", h.RetiredFile(), r.Operation, r.Version))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// withoutSkipped removes the retirements of unknown versions that are below a file's version.
+func withoutSkipped(all []home.Retired, contracts []*operation.Contract, registered Registry) []home.Retired {
+	newest := newestByName(contracts)
+	return slices.DeleteFunc(all, func(r home.Retired) bool {
+		file := newest[r.Operation]
+		return file != nil && 0 < r.Version && r.Version < file.Version && !isKnown(r, contracts, registered)
+	})
+}
+
+func isKnown(r home.Retired, contracts []*operation.Contract, registered Registry) bool {
+	if r.Version > 0 && registered(r.Operation, r.Version) != "" {
+		return true
+	}
+	return slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Name == r.Operation && c.Version == r.Version })
 }
 
 // CheckVersions returns an error if two contracts have the same name and version but different

@@ -101,6 +101,13 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 		// Without a base revision, a file that sets no limits proposes none.
 		p.withLimits = p.hasLimits || !sel.byRevision && !s.cfg.Home.IsFetched()
 	}
+	if sel.withOperations && len(errs) == 0 {
+		s.changes.versions = CompareVersions(p.contracts, p.retired, s.cfg.Ledger.State().Operations())
+		s.doubtful = nil
+		if len(s.changes.versions.Older) > 0 {
+			s.doubtful = slices.Clone(p.contracts)
+		}
+	}
 	return p, errors.Join(errs...)
 }
 

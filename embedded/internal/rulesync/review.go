@@ -287,7 +287,8 @@ func (r *Review) compareOperations() error {
 	if err != nil {
 		lines = append(lines, err.Error())
 	}
-	for _, v := range retired {
+	contracts, _ := loadContractFiles(files, registered) // the invalid files are listed above
+	for _, v := range withoutSkipped(retired, contracts, registered) {
 		if known := r.state.Operation(v.Operation, v.Version); known == nil || !known.Retired {
 			lines = append(lines, fmt.Sprintf("+ retire operation %s version %d", v.Operation, v.Version))
 			pending = append(pending, events.DigestOf(v))

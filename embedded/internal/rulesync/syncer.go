@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
@@ -92,6 +93,8 @@ type Syncer struct {
 	refusal  error           // the error in result.Refused, while that is set
 	changes  changes         // what the current load has recorded so far
 	withheld []string        // the files that the last full load skipped; see [home.Basis.Withheld]
+	// doubtful has the contracts of the last full load if one was older than the version in force.
+	doubtful []*operation.Contract
 
 	isAnnounced bool // [Syncer.Announce] has been called
 }
@@ -117,6 +120,7 @@ func (s *Syncer) Reload(ctx context.Context) error {
 	if s.changes.collection != "" {
 		s.result.Warnings = append(s.result.Warnings, s.changes.collection)
 	}
+	s.logVersionWarnings()
 	s.result.Reloads++
 	s.result.Refused = ""
 	if err != nil {
@@ -175,6 +179,7 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	}
 	s.changes = changes{}
 	err := s.loadAll(ctx, true)
+	s.logVersionWarnings()
 	unloadable := errors.Is(err, home.ErrTableTooLong) || errors.Is(err, events.ErrNewer)
 	isWatched := s.cfg.Watch && err != nil && s.hasPolicy() && !isUndecided(err) && !errors.Is(err, errNoConsumers)
 	if errors.Is(err, ErrOutdated) || (unloadable || isWatched) && s.cfg.Ledger.State().AccessRevision() > 0 {

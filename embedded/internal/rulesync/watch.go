@@ -84,6 +84,9 @@ func (s *Syncer) reportProblems() {
 			problems = append(problems, describeWithheld(file))
 		}
 	}
+	if s.doubtful != nil { // a retirement may since have put the file in force
+		problems = append(problems, CompareVersions(s.doubtful, nil, s.cfg.Ledger.State().Operations()).Older...)
+	}
 	s.cfg.ReportProblem(strings.Join(problems, "; "))
 }
 

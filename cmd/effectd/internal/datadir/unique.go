@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
@@ -49,7 +50,13 @@ func Versions(ctx context.Context, data string, contracts []*operation.Contract)
 	target := connect.Target{Data: data}
 	listed, err := listOperations(ctx, target)
 	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil || c.HasConditions() }) {
-		logged, err := readVersionsFromLog(ctx, target)
+		registered, err := readOperationsFromLog(ctx, target)
+		var logged []Version
+		for _, o := range registered {
+			v := VersionOf(o.Contract)
+			v.Active = !o.Retired
+			logged = append(logged, v)
+		}
 		if errors.Is(err, eventlog.ErrArchive) {
 			return logged, fmt.Errorf("could not compare business keys with all registered versions: %w", err)
 		}
@@ -80,9 +87,9 @@ func listOperations(ctx context.Context, target connect.Target) ([]wire.Operatio
 	return list.Items, err
 }
 
-// readVersionsFromLog returns the operation versions that are registered in the log. If reading the
+// readOperationsFromLog returns the operation versions that are registered in the log. If reading the
 // log fails, it returns the versions that it has read so far along with the error.
-func readVersionsFromLog(ctx context.Context, target connect.Target) (all []Version, err error) {
+func readOperationsFromLog(ctx context.Context, target connect.Target) (all []*aggregate.Operation, err error) {
 	log, closeLog, err := target.OpenLog(ctx)
 	if err != nil {
 		return nil, err
@@ -92,11 +99,13 @@ func readVersionsFromLog(ctx context.Context, target connect.Target) (all []Vers
 		for _, ev := range s.Events {
 			if d, ok := ev.Data.(events.OperationRegistered); ok {
 				if c, err := operation.CompileIn(s.V, "contract", []byte(d.Contract)); err == nil {
-					all = append(all, VersionOf(c))
+					all = append(all, &aggregate.Operation{Contract: c})
 				}
 			} else if d, ok := ev.Data.(events.OperationRetired); ok {
-				if i := slices.IndexFunc(all, func(v Version) bool { return v.Name == ev.Operation && v.Number == d.Version }); i >= 0 {
-					all[i].Active = false
+				for _, o := range all {
+					if o.Contract.Name == ev.Operation && o.Contract.Version == d.Version {
+						o.Retired = true
+					}
 				}
 			}
 		}

@@ -238,6 +238,11 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 	for _, w := range datadir.Warnings(contracts) {
 		all = append(all, newWarningDiagnosis("operations", w, ""))
 	}
+	if err == nil { // otherwise, the newest file may be missing from the contracts
+		for _, w := range datadir.VersionWarnings(ctx, h, contracts) {
+			all = append(all, newWarningDiagnosis("operations", w, ""))
+		}
+	}
 	ttlWarnings := datadir.PermitTTLWarnings(ctx, h, contracts)
 	for _, c := range contracts {
 		for _, w := range ttlWarnings[c.File] {

@@ -258,7 +258,7 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 		if _, _, err = c.read(e, h, h.PolicyFile()); err == nil {
 			var added []*operation.Contract
 			added, node.Warnings, err = datadir.CheckNewVersions(e.Ctx, h, contracts)
-			node.Warnings = append(node.Warnings, listCutoffWarnings(e, h, added)...)
+			node.Warnings = slices.Concat(node.Warnings, listCutoffWarnings(e, h, added), datadir.VersionWarnings(e.Ctx, h, contracts))
 		}
 	}
 	if err != nil {
