@@ -43,7 +43,8 @@ var initialRoles = []events.Role{events.RoleProducer, events.RoleApprover, event
 //
 // If Init crashes or fails partway, [Open] returns [ErrUnfinished], and calling Init again resumes
 // the work (invariant H2). Init returns [ErrExists] if the directory already contains a ledger or
-// files that would be overwritten. It uses the keys that are already in keys/.
+// files that would be overwritten. It uses the keys that are already in keys/, and keeps a policy if
+// [FindRemnant] finds nothing beside it.
 func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error) {
 	return Setup(dir, SetupOptions{InitOptions: o}, establish)
 }
@@ -104,7 +105,15 @@ func (h *Home) loadOrGenerateIdentity(o SetupOptions) error {
 	}
 	paths := h.storePaths()
 	if !o.Unattended {
-		paths = append(paths, h.ownUsersFile(), h.PolicyFile(), h.ConfigFile())
+		paths = append(paths, h.ownUsersFile(), h.ConfigFile())
+		remnant, err := FindRemnant(h.dir)
+		if err != nil {
+			return err
+		}
+		isClone := remnant == "" && o.Joins == ""
+		if !isClone {
+			paths = append(paths, h.PolicyFile())
+		}
 	}
 	for _, path := range paths {
 		if exists(path) {

@@ -38,7 +38,7 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 		return finalError{err}
 	}
 	setup := home.SetupOptions{InitOptions: newLedgerFiles(b.Data, home.ProfileService, b.server != nil), Config: b.Config, Unattended: true}
-	text, err := b.readFirstPolicy()
+	text, err := readFirstPolicy(b.home)
 	if err != nil {
 		return finalError{refuse(err)}
 	}
@@ -169,8 +169,7 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 
 // readFirstPolicy validates the configuration files, and returns the policy with which the ledger
 // begins. The default policy is never in force if the owner has supplied one.
-func (b *bootstrapAttempt) readFirstPolicy() (string, error) {
-	h := b.home
+func readFirstPolicy(h *home.Home) (string, error) {
 	contracts, err := rulesync.LoadContracts(h, func(events.OperationName, int64) events.Digest { return "" })
 	if err == nil {
 		_, err = h.Users()

@@ -55,18 +55,41 @@ type InitResult struct {
 // Init implements embedded.Init.
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 	opts := site.WithDefaults(site.Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger})
+	firstPolicy, err := choosePolicy(o.Data)
+	if err != nil {
+		return InitResult{}, err
+	}
 	h, err := home.Init(o.Data, newLedgerFiles(o.Data, o.Profile, o.NATSURL != ""), func(h *home.Home) (err error) {
 		if opts.NATSURL != "" && opts.NKeyFile == "" {
 			if opts.NKeyFile, err = h.LedgerKeyFile(); err != nil {
 				return err
 			}
 		}
-		return initLedger(ctx, opts, h, policy.Default)
+		return initLedger(ctx, opts, h, firstPolicy)
 	})
 	if err != nil {
 		return InitResult{}, err
 	}
 	return InitResult{LedgerID: string(h.LedgerID()), Data: h.Dir(), Keys: h.SeedFiles(), NKeyFile: opts.NKeyFile}, nil
+}
+
+// choosePolicy returns the owner's policy, if the directory has one, and otherwise the default.
+func choosePolicy(data string) (string, error) {
+	h, err := home.Inspect(data, "")
+	if err != nil {
+		return policy.Default, nil //nolint:nilerr // home.Init refuses the directory
+	}
+	if text, _ := home.ReadPolicy(h.PolicyFile()); string(text) == policy.Default {
+		return policy.Default, nil
+	}
+	if !site.PathExists(h.PolicyFile()) {
+		return policy.Default, nil
+	}
+	text, err := readFirstPolicy(h)
+	if err != nil {
+		return "", fmt.Errorf("no ledger was created, because %w", err)
+	}
+	return text, nil
 }
 
 // newLedgerFiles returns the first policy and settings of a ledger.

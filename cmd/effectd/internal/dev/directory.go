@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -58,6 +56,11 @@ func IsOwn(file string) bool {
 // Prepare creates a ledger, or finishes an interrupted creation, unless the directory has one.
 func Prepare(ctx context.Context, data string) (isNew bool, err error) {
 	h, err := home.Open(data, "")
+	if errors.Is(err, home.ErrNotLedger) {
+		if err := checkNoRemnant(data); err != nil {
+			return false, err
+		}
+	}
 	if errors.Is(err, home.ErrNotLedger) || errors.Is(err, home.ErrUnfinished) {
 		return true, create(ctx, data)
 	}
@@ -73,29 +76,29 @@ func Prepare(ctx context.Context, data string) (isNew bool, err error) {
 		return false, clierr.Hint(fmt.Errorf("the ledger in %s runs with --nats, --config or --watch, which dev does not support", data),
 			"start it as before, or select another directory with --data")
 	}
-	return false, ignoreInGit(data, "/token")
+	return false, ignoreInGit(data, "/token\n")
 }
 
 func create(ctx context.Context, data string) error {
 	if err := atomicfile.MkdirAll(data, 0o700); err != nil {
 		return err
 	}
-	if err := ignoreInGit(data, "*"); err != nil { // before there are any keys
+	if err := HideState(data); err != nil { // before there are any keys
 		return err
 	}
 	_, err := embedded.Init(ctx, embedded.InitOptions{Data: data, Profile: home.ProfileService})
 	return err
 }
 
-func ignoreInGit(data, pattern string) error {
-	file := filepath.Join(data, ".gitignore")
-	saved, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+// checkNoRemnant refuses the remains of a ledger, because a new one would run its keys again.
+func checkNoRemnant(data string) error {
+	remnant, err := home.FindRemnant(data)
+	if err != nil || remnant == "" {
 		return err
 	}
-	if patterns := strings.Fields(string(saved)); slices.Contains(patterns, "*") || slices.Contains(patterns, pattern) {
-		return nil
+	if err := home.Unlocked(data); err != nil { // another process is creating the ledger
+		return err
 	}
-	// The owner's lines come last, so that their exceptions still apply.
-	return atomicfile.Write(file, append([]byte(pattern+"\n"), saved...), 0o644)
+	return clierr.Hint(fmt.Errorf("%s has no ledger.json, but %s may belong to an earlier ledger", data, remnant),
+		"restore the missing files; for a new ledger, in which every key runs again, keep only .gitignore, policy.cedar, retired.yaml, operations and secrets")
 }

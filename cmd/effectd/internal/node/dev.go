@@ -43,10 +43,14 @@ func (c *DevCmd) Run(e *cli.Env) error {
 	if err := c.chooseDirectory(e); err != nil {
 		return err
 	}
+	isClone := dev.IsClone(c.Data)
 	isNew, err := dev.Prepare(e.Ctx, c.Data)
 	if err == nil {
 		if isNew && !c.Temporary {
 			e.Note("Created a new ledger in %s. It has no record of earlier calls, so every key runs again.", c.Data)
+		}
+		if isClone {
+			e.Note("It uses the rules in that directory. Budgets and approval thresholds are not among them; add yours with effectd task amend default")
 		}
 		err = c.serve(e)
 	}

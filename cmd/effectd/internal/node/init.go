@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
@@ -40,6 +41,12 @@ func (c *InitCmd) Run(e *cli.Env) error {
 	existing, err := embedded.FindExisting(e.Ctx, o)
 	if err != nil {
 		return err
+	}
+	isClone := dev.IsClone(c.Data)
+	if isClone {
+		if err := dev.HideState(c.Data); err != nil {
+			return err
+		}
 	}
 	var created embedded.InitResult
 	if existing != nil {
@@ -79,6 +86,11 @@ func (c *InitCmd) Run(e *cli.Env) error {
 		}
 		if existing != nil {
 			p.Line("The ledger already exists, so nothing was changed. Start the node: " + serve)
+			return
+		}
+		if isClone && example == "" {
+			p.Line("The ledger uses the rules in that directory. It has no tasks and no record of earlier calls, so every key runs again.")
+			p.Line("Start the node: " + serve)
 			return
 		}
 		if example == "" {

@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/wait"
@@ -138,6 +139,10 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		if err != nil && e.Ctx.Err() != nil {
 			log.Info("stopped cleanly during startup")
 			return nil
+		}
+		if errors.Is(err, home.ErrNotLedger) && dev.IsClone(c.Data) {
+			return clierr.Hint(err, "the directory has only rules, and a new ledger runs every key again; if the ledger exists elsewhere, "+
+				"pass its directory to --data, and this one to --config; see docs/start/production.md")
 		}
 		if errors.Is(err, syscall.EADDRINUSE) && strings.Contains(err.Error(), "HTTP API") {
 			return clierr.Hint(err, "another program or listener is already using that address; pass --api 127.0.0.1:0 to "+
