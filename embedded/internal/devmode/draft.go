@@ -45,8 +45,14 @@ adapter: {kind: caller}
 # The log, the policy and approvers see only the key and the exposed arguments.
 payload: protected
 exposes: [%s]
-# The caller's check may settle an unknown call.
-reconcile: {by_caller: true}
+# The caller's check may settle an unknown call. If the service always lists a call within a known
+# time, enable the two lines below. A check that returns NotFound after that time then runs it again.
+reconcile:
+  by_caller: true
+  # not_found_is_conclusive: true
+  # settling_window: 5m
+# If a decline is routine, this line keeps it from needing attention.
+# declines_expected: true
 # A call that has not reported after this time is unknown.
 %s
 # To charge each call to the task's budget, give a unit and a whole amount.
