@@ -59,12 +59,13 @@ jobs:
       - run: npm install --global npm@11
       - run: .ci/run ${{ matrix.thorough && '--thorough' || '' }} ${{ matrix.step }}
 
-  # The tests need Linux, so macOS runs the demos, which check every result that they report.
+  # The tests need Linux, so macOS runs the demos, which check every result that they report, and
+  # the start page with the release's wheel.
   # This job has not been run yet.
   macos:
-    name: demo on macOS
+    name: demos and start page on macOS
     runs-on: macos-15
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -72,3 +73,5 @@ jobs:
       - run: brew install go
       - run: go run ./cmd/effectd demo
       - run: go run ./cmd/effectd demo --agent
+      - run: /bin/bash cmd/effectd/release/build dist # the bash that comes with macOS
+      - run: .ci/start-page dist

@@ -37,6 +37,7 @@ import (
 //     another mark.
 //   - `python` installs the Python client into .venv without using the network, instead of running
 //     the block.
+//   - `clone` continues in a Git clone of the directory, instead of running the block.
 type docShellBlock struct{ mark, text string }
 
 var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
@@ -102,9 +103,16 @@ func TestDocumentedCommandsRun(t *testing.T) {
 			if strings.Contains(string(text), "\nnats-server ") || strings.Contains(string(text), "--listen 127.0.0.1:4222") {
 				text = bytes.ReplaceAll(text, []byte("4222"), []byte(strconv.Itoa(porttest.Free(t))))
 			}
+			if filepath.Base(file) == "production.md" {
+				text = []byte(localizeProductionPage(t, string(text)))
+			}
 			dir := t.TempDir()
 			var listeners []func()
 			for _, b := range parseShellBlocks(string(text)) {
+				if b.mark == "clone" {
+					dir = cloneProject(t, dir)
+					continue
+				}
 				if heard := b.run(t, dir); heard != nil {
 					listeners = append(listeners, heard)
 				}
@@ -378,7 +386,6 @@ func TestGuidesShowTestedPrograms(t *testing.T) {
 	for page, programs := range map[string][]string{
 		"engines.md":        append(recipes, docs+"engines/payment/payment.go", docs+"engines/dbos/workflow.go", docs+"engines/river/worker.go"),
 		"reference/once.md": {repoDir + "/embedded/once_example_test.go"},
-		"start/once.md":     {repoDir + "/embedded/once_example_test.go"},
 		"plain-nats.md":     {docs + "nats/follow/main.go", docs + "nats/follow.mjs", docs + "nats/feed.mjs"},
 	} {
 		shown := extractCodeBlocks(readDocPage(t, page), "(?:go|js|python)")

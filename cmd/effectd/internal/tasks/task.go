@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -146,8 +147,20 @@ func (c *taskGetCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task), MinPosition: c.MinPosition,
 			Resource: c.Resource, Principal: c.scope().Principal})
-		return showTask(e, &t, err)
+		if err := showTask(e, &t, err); err != nil {
+			return err
+		}
+		isOpenRoot := t.Parent == "" && t.Closed == nil
+		if isOpenRoot && !e.JSON && c.isProjectLedger() {
+			e.Printf("\nTo open a task with the same terms in another ledger, run:\n%s", formatOpenCommand(&t))
+		}
+		return nil
 	})
+}
+
+// isProjectLedger reports whether the command reads a ledger of `effectd dev`.
+func (c *taskGetCmd) isProjectLedger() bool {
+	return !c.Resolver().IsRemote() && dev.IsOwn(dev.TokenFile(c.Data))
 }
 
 // scope returns the resource and principal whose usage of the task's limits should be shown.
