@@ -130,12 +130,27 @@ func TestPythonWheelWithBinary(t *testing.T) {
 	runPython(t, filepath.Join(dir, ".venv/bin/python"), dir, "-m", "pytest", "-q", "--tb=short", "--basetemp", t.TempDir())
 }
 
-// once works in FastAPI handlers, in Celery workers that are killed, and on a recent version of Python.
+// once works with real HTTP libraries and SDKs, in FastAPI and Django, in Celery workers that are killed or
+// lose their node, and on a recent version of Python.
 func TestPythonOnceInApplications(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	runPytest(t, "apps", "tests/apps")
+	files, err := filepath.Glob(pythonClientDir + "/tests/apps/test_*.py")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %d test files (%v), want some", len(files), err)
+	}
+	for _, file := range files { // each has its own time limit
+		runPytest(t, "apps", "tests/apps/"+filepath.Base(file))
+	}
 	runPytest(t, "apps", "tests")
+}
+
+// Python's once of version 0.6.0 and the current one share their keys and results, on a node of either version.
+func TestPythonOnceSharesKeysWithRelease(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	runPython(t, findPythonInterpreter(t, "client"), pythonClientDir, "tests/released/share_keys.py",
+		filepath.Join(release6.extract(t), "events/client/python/src"), release6.build(t), effectdBinaryPath(t))
 }
 
 // checkClientGuidePayments verifies that the Go and Python programs in the client guide made each

@@ -1,6 +1,7 @@
 """`once` against a real node."""
 
 import multiprocessing
+import os
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -76,3 +77,14 @@ def test_processes_threads_and_loops_share_keys(dev, tmp_path, monkeypatch):
             child.join(PATIENCE)
             assert child.exitcode == 0
     assert sorted(log.read_text().split()) == list("0123456789")
+
+
+def test_node_for_unittest(binary, monkeypatch):
+    monkeypatch.setattr("effectd.testing._find_binary", lambda: binary)
+    monkeypatch.setenv("EFFECTD_DATA", "elsewhere")
+    before = dict(os.environ)
+    with effectd.testing.node() as node:
+        assert effectd.once("send", "k")(lambda: 1)() == 1
+        assert (node.data / "operations/send.yaml").exists()
+    assert dict(os.environ) == before
+    assert not node.data.exists()

@@ -22,6 +22,7 @@ from .._http import Endpoint, Misconfigured, Send
 
 MAX_IDLE = 32
 MAX_IDLE_TIME = 5.0  # seconds; a firewall may drop an older connection without notice
+_AGENT = {"User-Agent": "effectd-python"}  # some gateways reject a request without one
 
 
 class _Direct:
@@ -47,7 +48,7 @@ class _Direct:
             raise httpx.ConnectError(str(error)) from error
         try:
             self._http.sock.settimeout(timeout)
-            self._http.request("POST", urlsplit(url).path, content, headers)
+            self._http.request("POST", urlsplit(url).path, content, {**_AGENT, **headers})
             with self._http.getresponse() as response:
                 body = response.read()
         except (OSError, http.client.HTTPException) as error:
