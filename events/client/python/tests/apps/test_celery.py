@@ -62,8 +62,11 @@ def test_outage(worker, project, tmp_path, seconds):
     assert project.cli("list", "--state", "unknown", "--csv").splitlines()[1:] == []
 
 
-def test_kill(worker, tmp_path):
-    """The killed calls become unknown after the default timeout of a minute."""
+def test_kill(worker, project, tmp_path):
+    """The killed calls become unknown after the operation's timeout."""
+    assert celery_shop.refund.delay("parent").get(PATIENCE) == "re_parent"
+    with (project.data / "operations/refund.yaml").open("a") as operation:
+        operation.write("timeout: 10s\n")
     lost = celery_shop.refund.delay("before-refund")
     results = [("after-refund", celery_shop.refund.delay("after-refund"))]
     results += [("before-ack", celery_shop.cancel.delay("before-ack"))]
