@@ -53,11 +53,15 @@ type (
 	}
 	// RegisterOperation registers a contract version. Contract must have been compiled from
 	// Contract.Text.
-	RegisterOperation struct{ Contract *operation.Contract }
+	RegisterOperation struct {
+		Contract    *operation.Contract
+		Attribution events.Attribution
+	}
 	// RetireOperation stops a version from accepting new effects.
 	RetireOperation struct {
-		Name    events.OperationName
-		Version int64
+		Name        events.OperationName
+		Version     int64
+		Attribution events.Attribution
 	}
 	// ChangePolicy replaces the owner's policy. It is a no-op if the text is unchanged, unless
 	// [State.CanEnforceQuorums] is true.
@@ -70,12 +74,14 @@ type (
 		// command is refused if that revision or a higher one has been applied (see [ApplyConfig]).
 		// Zero disables the check.
 		ConfigRevision int64
+		Attribution    events.Attribution
 	}
 	// ChangeAccess replaces the user list. It is a no-op if the list is unchanged.
 	ChangeAccess struct {
 		Users          []events.User
 		Replaces       int64 // see [ChangePolicy.Replaces]
 		ConfigRevision int64 // see [ChangePolicy.ConfigRevision]
+		Attribution    events.Attribution
 	}
 	// ChangeKey records the rotation of one of the ledger's own keys.
 	ChangeKey struct{ events.KeyChanged }
@@ -88,8 +94,9 @@ type (
 	}
 	// RemovePasskey removes a passkey. It is a no-op if the user does not have the passkey.
 	RemovePasskey struct {
-		User events.Actor
-		ID   string
+		User        events.Actor
+		ID          string
+		Attribution events.Attribution
 	}
 	// ConfirmPlace records the owner's confirmation that a copied, moved or restored ledger may
 	// resume writing.
@@ -106,6 +113,7 @@ type (
 		Limits         events.Limits
 		Replaces       int64 // see [ChangePolicy.Replaces]
 		ConfigRevision int64 // see [ChangePolicy.ConfigRevision]
+		Attribution    events.Attribution
 	}
 	// Sweep processes the timeouts that are due at the current ledger time: it records expired
 	// effects, lost dispatchers and interrupted attempts. If Recheck is set, it also ends effects

@@ -83,6 +83,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.Archived:
 		s.head.Archived = d
 	case events.MarkForgotten: // only the node that it names acts on it
+	case events.NodeStopped, events.PayloadShredded: // only for investigators
 	case events.ClockConfirmed:
 		s.applyClockConfirmed(d, ev.Time, pos)
 	case events.AlreadySent:

@@ -52,7 +52,7 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(h.LimitsRevision, c.Replaces, "limits")); refusal != nil {
 		return refusal
 	}
-	t.emit(systemSubject, events.LimitsChanged{Limits: c.Limits, Revision: h.LimitsRevision + 1})
+	t.emit(systemSubject, events.LimitsChanged{Attribution: t.loggable(c.Attribution), Limits: c.Limits, Revision: h.LimitsRevision + 1})
 	return nil
 }
 
@@ -103,7 +103,7 @@ func (c RegisterOperation) decide(t *draft) *wire.Error {
 	}
 	about := systemSubject
 	about.operation = name
-	return t.emitRuleChange(about, "operation", events.OperationRegistered{Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
+	return t.emitRuleChange(about, "operation", events.OperationRegistered{Attribution: t.loggable(c.Attribution), Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
 }
 
 // decide retires a version of an operation. It emits a single event, regardless of how many effects
@@ -119,7 +119,7 @@ func (c RetireOperation) decide(t *draft) *wire.Error {
 	}
 	about := systemSubject
 	about.operation = c.Name
-	t.emit(about, events.OperationRetired{Version: c.Version})
+	t.emit(about, events.OperationRetired{Attribution: t.loggable(c.Attribution), Version: c.Version})
 	return nil
 }
 
@@ -152,7 +152,7 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(t.s.rules.revision, c.Replaces, "policy")); refusal != nil {
 		return refusal
 	}
-	return t.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
+	return t.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Attribution: t.loggable(c.Attribution), Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
 }
 
 // checkRevision refuses a change that is based on a superseded revision.
@@ -203,7 +203,7 @@ func (c ChangeAccess) decide(t *draft) *wire.Error {
 	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(t.s.rules.access.Revision, c.Replaces, "users")); refusal != nil {
 		return refusal
 	}
-	return t.emitRuleChange(systemSubject, "users", events.AccessChanged{Revision: t.s.rules.access.Revision + 1, Users: users})
+	return t.emitRuleChange(systemSubject, "users", events.AccessChanged{Attribution: t.loggable(c.Attribution), Revision: t.s.rules.access.Revision + 1, Users: users})
 }
 
 // checkUsers returns an error if the user list contains an invalid name, an unknown role or a

@@ -95,7 +95,7 @@ func (c RemovePasskey) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
-	t.emit(systemSubject, events.PasskeysChanged{User: c.User, Passkeys: left})
+	t.emit(systemSubject, events.PasskeysChanged{Attribution: t.loggable(c.Attribution), User: c.User, Passkeys: left})
 	return nil
 }
 

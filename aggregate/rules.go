@@ -91,7 +91,7 @@ func (s *State) contract(b *events.Binding) *Operation {
 
 func (r *rules) withUsers(d events.AccessChanged) *rules {
 	n := *r
-	n.access = d
+	n.access = events.AccessChanged{Revision: d.Revision, Users: d.Users}
 	n.users = make(map[events.Actor]events.User, len(d.Users))
 	for _, u := range d.Users {
 		n.users[events.ActorOf(u.Tenant, u.Principal)] = u

@@ -16,14 +16,16 @@ const MaxTokens = 100
 // AddToken registers a bearer token for the user whose identity is UserID. It is a no-op if the
 // token is already registered.
 type AddToken struct {
-	Token  events.Token
-	UserID string
+	Token       events.Token
+	UserID      string
+	Attribution events.Attribution
 }
 
 // RemoveToken revokes a bearer token. It is a no-op if the user does not have the token.
 type RemoveToken struct {
-	User events.Actor
-	ID   string
+	User        events.Actor
+	ID          string
+	Attribution events.Attribution
 }
 
 // Token returns the token with the given ID and reports whether it exists. The returned token may
@@ -92,7 +94,7 @@ func (c AddToken) decide(t *draft) *wire.Error {
 	if count >= MaxTokens {
 		return wire.FieldError(wire.InvalidRequest, "user", fmt.Sprintf("the user already has %d tokens; revoke one with effectd user remove-token", MaxTokens))
 	}
-	t.emit(systemSubject, events.TokenAdded{Token: c.Token})
+	t.emit(systemSubject, events.TokenAdded{Attribution: t.loggable(c.Attribution), Token: c.Token})
 	return nil
 }
 
@@ -101,7 +103,7 @@ func (c RemoveToken) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
-	t.emit(systemSubject, events.TokenRemoved{ID: c.ID, User: c.User})
+	t.emit(systemSubject, events.TokenRemoved{Attribution: t.loggable(c.Attribution), ID: c.ID, User: c.User})
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/peer"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/words"
@@ -39,6 +40,9 @@ import (
 // finalWriteTimeout limits how long a node spends signing its final head or writing its final
 // backup during shutdown.
 const finalWriteTimeout = 3 * time.Second
+
+// stopRecordTimeout limits how long a node waits for the log to record its stop.
+const stopRecordTimeout = time.Second
 
 // A Node is a running effectd node. It wires its components together, and starts and stops them in
 // order. Each component owns its own state.
@@ -83,6 +87,8 @@ type Node struct {
 	leadingDone chan struct{}      // closed when the leader's tasks have stopped
 	cancel      context.CancelFunc // stops the dispatcher and everything that follows the log
 	group       errgroup.Group
+	isStopping  atomic.Bool   // [Node.Stop] has been called
+	writesDone  chan struct{} // closed when the node has appended its last entry
 	done        chan struct{}
 	err         error // the error that stopped the node unexpectedly; valid once done is closed
 }
@@ -119,12 +125,15 @@ func (n *Node) run(ctx context.Context) error {
 	leading, resign := context.WithCancel(ctx)
 	n.stopLeading = resign
 	dispatching := make(chan struct{})
+	n.writesDone = make(chan struct{})
 	go func() {
 		<-ctx.Done()
 		<-n.leadingDone
 		<-dispatching // stop the dispatcher before the writer (invariant M6)
 		n.payloads.Responses().Close()
+		n.recordStop(ctx)
 		n.member.Stop()
+		close(n.writesDone)
 		n.err = n.group.Wait()
 		n.store.anchorLastEntry(ctx) // advance the anchor to the last entry (invariant M7)
 		if n.connections.Ledger.IsConnected() {
@@ -146,6 +155,29 @@ func (n *Node) run(ctx context.Context) error {
 		<-n.done
 	}
 	return err
+}
+
+// recordStop records a clean stop, if the log accepts it in time.
+func (n *Node) recordStop(ctx context.Context) {
+	if !n.isStopping.Load() || n.ledger.Distrusted() != "" || n.ledger.State().Format() < 7 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopRecordTimeout)
+	defer cancel()
+	if err := n.ledger.DoSystem(ctx, aggregate.RecordStop{Dispatcher: n.self}); err != nil {
+		n.logger.Info("the log may not record that this node stopped cleanly", "error", err)
+		return
+	}
+	_ = n.store.projection.AwaitPosition(ctx, n.ledger.State().Head().Last) // so that the final head covers it
+}
+
+// untilLastEntry returns a task that keeps running until the node has appended its last entry.
+func (n *Node) untilLastEntry(task func(context.Context)) func(context.Context) {
+	return func(ctx context.Context) {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+		go func() { <-n.writesDone; cancel() }()
+		task(ctx)
+	}
 }
 
 // beginServing starts serving requests. If the log is trusted, the node first becomes the leader or
@@ -194,7 +226,7 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places, lock := watchedPaths(n.dir, !n.connections.IsShared()), watchPaths(filepath.Join(n.dir.Home.Dir(), "lock"))
-	n.spawn(ctx, n.store.foldLog, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys,
+	n.spawn(ctx, n.untilLastEntry(n.store.foldLog), n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys,
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places, lock) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
@@ -206,7 +238,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 		_ = os.Remove(site.NeedsBackupFile(n.dir.Home)) // it causes no warning while there is a backup
 		n.backup.keyring = n.keyring
 		n.keyring.saveNewKeys(ctx, n.backup)
-		n.spawn(ctx, n.backup.run)
+		n.spawn(ctx, n.untilLastEntry(n.backup.run))
 	}
 }
 
@@ -285,6 +317,7 @@ func (n *Node) servePeers(ctx context.Context) {
 // stops accepting requests, stops the dispatcher, and finally stops the writer (invariant M6). Stop
 // returns once everything has been written to disk, or when ctx is canceled.
 func (n *Node) Stop(ctx context.Context) error {
+	n.isStopping.Store(true)
 	if n.backup != nil && n.backup.objects != nil && n.ledger.IsLeader() {
 		n.backup.objects.ledAtStop.Store(true)
 	}

@@ -219,7 +219,7 @@ func Types() []Data {
 		Corrected{}, Corroborated{}, EvidenceUnapplied{}, Retained{}, StepEnded{}, MarkForgotten{}, ConfigApplied{}, AccountPinned{},
 		AlreadySent{}, ClockConfirmed{},
 		Dismissed{}, DenialsDismissed{},
-		StepReopened{}, CallEnded{},
+		StepReopened{}, CallEnded{}, NodeStopped{}, PayloadShredded{},
 	}
 }
 
@@ -279,6 +279,8 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeDenialsDismissed:    newDataDecoder[DenialsDismissed](),
 	TypeCallEnded:           newDataDecoder[CallEnded](),
 	TypeStepReopened:        newDataDecoder[StepReopened](),
+	TypeNodeStopped:         newDataDecoder[NodeStopped](),
+	TypePayloadShredded:     newDataDecoder[PayloadShredded](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),
 	TypeAlreadySent:         newDataDecoder[AlreadySent](),
 	TypeClockConfirmed:      newDataDecoder[ClockConfirmed](),

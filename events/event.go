@@ -72,8 +72,10 @@ const (
 	TypeAlreadySent    Type = "already-sent"    // added in log format 5
 	TypeClockConfirmed Type = "clock-confirmed" // added in log format 5
 
-	TypeCallEnded    Type = "call-ended"    // added in log format 7
-	TypeStepReopened Type = "step-reopened" // added in log format 7
+	TypeCallEnded       Type = "call-ended"       // added in log format 7
+	TypeStepReopened    Type = "step-reopened"    // added in log format 7
+	TypeNodeStopped     Type = "node-stopped"     // added in log format 7
+	TypePayloadShredded Type = "payload-shredded" // added in log format 7
 )
 
 // Data is the type-specific part of an event.

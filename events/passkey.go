@@ -18,6 +18,7 @@ type Passkey struct {
 // PasskeysChanged records a change to a user's passkeys, and lists all of the passkeys that the
 // user has after the change. It was added in log format 2.
 type PasskeysChanged struct {
+	Attribution
 	Passkeys []Passkey `json:"passkeys"`
 	User     Actor     `json:"user"`
 }

@@ -68,6 +68,7 @@ type Limits struct {
 // after the change. It was added in log format 2. In format 1, the limits come from the most recent
 // [LedgerOpened] event.
 type LimitsChanged struct {
+	Attribution
 	Limits   Limits `json:"limits"`
 	Revision int64  `json:"revision"` // the initial limits are revision 1
 }
@@ -125,6 +126,7 @@ const (
 // OperationRegistered records a new contract version. The operation's name is in the event
 // envelope.
 type OperationRegistered struct {
+	Attribution
 	Contract string `json:"contract"` // the YAML text, as loaded
 	Digest   Digest `json:"digest"`
 	Version  int64  `json:"version"`
@@ -133,11 +135,13 @@ type OperationRegistered struct {
 // OperationRetired records that a version of an operation was retired, so it does not accept any
 // new effects.
 type OperationRetired struct {
+	Attribution
 	Version int64 `json:"version"`
 }
 
 // PolicyChanged records a change to the Cedar policy, and contains the full text of the new policy.
 type PolicyChanged struct {
+	Attribution
 	Policy       string `json:"policy"`
 	PolicySHA256 Digest `json:"policy_sha256"`
 	Revision     int64  `json:"revision"` // starts at 1
@@ -212,6 +216,7 @@ func (u User) ReadsLog() bool { return u.Log == nil || *u.Log }
 // AccessChanged records a change to the ledger's users. It contains the full user list after the
 // change, sorted by tenant and principal.
 type AccessChanged struct {
+	Attribution
 	Revision int64  `json:"revision"` // starts at 1
 	Users    []User `json:"users"`
 }

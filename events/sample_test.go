@@ -155,12 +155,16 @@ var sampleDataAfterFormat1 = []Data{
 	DenialsDismissed{Reason: "published again", Through: mustParseInstant("2026-03-13T09:26:53Z")},
 	StepReopened{By: "main/operator"},
 	CallEnded{Ending: EndingComplete},
+	NodeStopped{Node: "node-1", Writer: "01JZ8M5ZZZ0000000000000000"},
+	PayloadShredded{By: "main/operator", ResponsesOnly: true},
 }
 
 var (
 	sampleLimits = []TaskLimit{{Unit: "usd_cents", Max: 5000, Window: WindowDay}, {Unit: "usd_cents", Max: 500, Window: "24h", Per: PerResource, Over: OverApproval}}
 	sampleZone   = &Zone{Name: "Europe/Berlin", Offsets: []ZoneOffset{{From: mustParseInstant("2026-02-10T09:26:53Z"), Seconds: 3600}, {From: mustParseInstant("2026-03-29T01:00:00Z"), Seconds: 7200}}}
 )
+
+var sampleAttribution = Attribution{By: "ana@web-1", Reason: "leaked"}
 
 var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30", CredentialID: "Y3JlZGVudGlhbA", Signature: "c2ln"}
 
@@ -170,7 +174,15 @@ var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30
 var sampleDataWithNewerFields = map[string]Data{
 	"dispatched.process": Dispatched{Dispatcher: sampleDispatcher, NonceSHA256: digestString("nonce"), Receipt: sampleReceipt, DeadlineMS: 60_000,
 		Process: &Process{Host: "web-1", PID: 4242}},
-	"unknown.ending": Unknown{Reason: ReasonReported, Evidence: &sampleEvidence, Ending: EndingAbandoned},
+	"unknown.ending":                  Unknown{Reason: ReasonReported, Evidence: &sampleEvidence, Ending: EndingAbandoned},
+	"operation-registered.attributed": OperationRegistered{Attribution: sampleAttribution, Contract: "name: charge", Digest: DigestBytes(nil), Version: 2},
+	"operation-retired.attributed":    OperationRetired{Attribution: sampleAttribution, Version: 1},
+	"policy-changed.attributed":       PolicyChanged{Attribution: sampleAttribution, PolicySHA256: DigestBytes(nil), Revision: 2},
+	"access-changed.attributed":       AccessChanged{Attribution: sampleAttribution, Revision: 2},
+	"limits-changed.attributed":       LimitsChanged{Attribution: sampleAttribution, Revision: 2},
+	"passkeys-changed.attributed":     PasskeysChanged{Attribution: sampleAttribution, User: "main/approver"},
+	"token-added.attributed":          TokenAdded{Attribution: sampleAttribution, Token: Token{ID: TokenID(DigestBytes(nil)), SHA256: DigestBytes(nil), User: "main/producer"}},
+	"token-removed.attributed":        TokenRemoved{Attribution: sampleAttribution, ID: "0123456789abcdef", User: "main/producer"},
 	"step-ended.superseded": StepEnded{By: "main/producer", MaxCost: &Amounts{"usd_cents": 600}, PayloadSHA256: digestString("correction"),
 		Reason: ReasonSuperseded, RequestedAt: mustParseInstant("2026-03-14T09:26:53Z")},
 	"prepared.reissued": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, Context: Context{V: 1},

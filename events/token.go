@@ -17,11 +17,13 @@ func TokenID(sha256 Digest) string { return string(sha256[:min(len(sha256), 16)]
 // TokenAdded records a new token for a user. Applying the event also removes that user's expired
 // tokens. Added in log format 3.
 type TokenAdded struct {
+	Attribution
 	Token Token `json:"token"`
 }
 
 // TokenRemoved records that a token was revoked. It was added in log format 3.
 type TokenRemoved struct {
+	Attribution
 	ID   string `json:"id"`
 	User Actor  `json:"user"`
 }

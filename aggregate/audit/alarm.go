@@ -18,7 +18,7 @@ type warning struct {
 const maxFingerprints = 32
 
 // checkUnapplied checks that the event's effect exists or existed, and that the cause applies to it.
-// The log does not record the shredding of a payload.
+// The log need not have recorded the shredding of a payload.
 func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 	a.check(ruleAuthority, ev.Actor == events.SystemActor, Unauthorized, "unapplied evidence was recorded by an actor other than the ledger")
 	e := a.effects.get(string(ev.EffectID))

@@ -165,9 +165,14 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 	case events.LedgerOpened, events.LedgerRecovered, events.OperationRegistered, events.OperationRetired, events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.KeyChanged, events.PasskeysChanged,
 		events.TokenAdded, events.TokenRemoved, events.ConfigApplied, events.AccountPinned, events.ClockConfirmed:
 		a.ruleChanges = append(a.ruleChanges, ruleChange{a.at.Seq, events.CanonicalOf(ev)})
+		a.checkAttribution(d)
 		a.applyRuleChange(ev)
 	case events.MarkForgotten:
 		a.checkMarkForgotten(ev, d)
+	case events.NodeStopped:
+		a.checkNodeStopped(ev, d)
+	case events.PayloadShredded:
+		a.checkPayloadShredded(ev, d)
 	case events.AlreadySent:
 		a.checkAlreadySent(ev, d)
 	case events.Archived:

@@ -18,10 +18,17 @@ func describeFormat7Feature(data events.Data) string {
 	if feature := describeFormat7CallFeature(data); feature != "" {
 		return feature
 	}
-	if _, ok := data.(events.StepReopened); ok {
-		return "reopening a step"
+	if events.AttributionOf(data) != (events.Attribution{}) {
+		return "the author of a change"
 	}
-	return ""
+	switch data.(type) {
+	case events.StepReopened:
+		return "reopening a step"
+	case events.NodeStopped, events.PayloadShredded:
+		return "the event " + string(data.Type())
+	default:
+		return ""
+	}
 }
 
 // describeFormat7CallFeature is the part of [describeFormat7Feature] that concerns who performs an effect.

@@ -148,6 +148,10 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkStepFields(ev, e)
 		return e
 	}
+	if d, ok := ev.Data.(events.PayloadShredded); ok {
+		a.checkShreddedEffect(ev, e, d)
+		return e
+	}
 	// An operator can revoke or dismiss a step after its collection, when the ledger no longer has its task.
 	if isGivenUp := ev.Type == events.TypeStepEnded || ev.Type == events.TypeDismissed; isGivenUp && ev.TaskID == "" {
 		a.checkStepFields(ev, e)

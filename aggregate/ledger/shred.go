@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -10,8 +11,8 @@ import (
 )
 
 // shred overwrites an effect's stored responses and, if the effect is terminal, its protected
-// payload. The log does not change and can still be verified.
-func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
+// payload. The log can still be verified.
+func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (_ any, refusal *wire.Error) {
 	state := e.currentState(ctx).Reading()
 	if u, ok := state.User(c.Actor()); !ok || u.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "only an operator can shred payloads")
@@ -33,13 +34,20 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	case slices.ContainsFunc(attempts, func(a *aggregate.Effect) bool { return !a.State.Terminal() }):
 		return nil, wire.NewError(wire.IllegalTransition, "another attempt of this step has not finished, and may still need the payload")
 	}
-	found := false
+	found, record := false, aggregate.RecordShred{Caller: c}
 	for _, attempt := range attempts {
 		shredded, err := e.payloads.Shred(context.WithoutCancel(ctx), attempt, c.Actor(), r.Reason)
 		if err != nil {
-			return nil, wire.NewError(wire.LedgerUnavailable, "the payload cannot be shredded right now; retry later")
+			refusal = wire.NewError(wire.LedgerUnavailable, "the payload cannot be shredded right now; retry later")
+			break
 		}
-		found = found || shredded
+		found, record.Effects = found || shredded, append(record.Effects, attempt.ID)
+	}
+	if found {
+		e.recordShred(ctx, record)
+	}
+	if refusal != nil {
+		return nil, refusal
 	}
 	if !found && x.Prepared.PayloadRef == "" {
 		return nil, wire.NewError(wire.IllegalTransition,
@@ -50,4 +58,21 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	v := state.View(x, at)
 	v.Repeat = !found
 	return v, nil
+}
+
+// shredRecordWait is how long a reply is held back, so that the history usually shows the erasure.
+const shredRecordWait = 500 * time.Millisecond
+
+// recordShred records an erasure that has already happened. A log that is slow or unavailable does not
+// fail the request, and the node's own log still has the erasure.
+func (e *Endpoints) recordShred(ctx context.Context, c aggregate.RecordShred) {
+	recorded := make(chan struct{})
+	go func() {
+		defer close(recorded)
+		_, _ = e.ledger.Do(context.WithoutCancel(ctx), c.Actor(), c)
+	}()
+	select {
+	case <-recorded:
+	case <-time.After(shredRecordWait):
+	}
 }

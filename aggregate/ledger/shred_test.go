@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -24,6 +25,38 @@ type fullStore struct{ payloadStore }
 
 func (fullStore) Shred(context.Context, *aggregate.Effect, events.Actor, string) (bool, error) {
 	return true, nil
+}
+
+// stalled is a writer whose log accepts no entry until the channel is closed.
+type stalled struct {
+	*Ledger
+	resumed chan struct{}
+}
+
+func (s stalled) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
+	if _, isRecord := c.(aggregate.RecordShred); isRecord {
+		<-s.resumed
+	}
+	return s.Ledger.Do(ctx, who, c)
+}
+
+func TestShredDoesNotWaitForTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := rehearsal.New()
+		id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")).EffectID
+		w.Do(w.Abandon(id))
+		seq := w.State.Seq()
+		l := stalled{runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State)), make(chan struct{})}
+		e := NewEndpoints(l, nil, nil, fullStore{}, events.Dispatcher{})
+		if _, refusal := e.shred(t.Context(), rehearsal.Operator, wire.EffectReasonRequest{EffectID: id}); refusal != nil {
+			t.Errorf("shred: %v, want it to succeed", refusal)
+		}
+		close(l.resumed)
+		synctest.Wait()
+		if got := l.State().Seq(); got != seq+1 {
+			t.Errorf("the log ends at entry %d, want the erasure in entry %d", got, seq+1)
+		}
+	})
 }
 
 // A caller can learn from the projection that an effect has finished before the writer has

@@ -73,6 +73,11 @@ func (u Units) Event(ev *events.Event) string {
 		return "without an outcome"
 	case events.StepReopened:
 		return "key freed by " + string(d.By)
+	case events.PayloadShredded:
+		if d.ResponsesOnly {
+			return "responses erased by " + string(d.By)
+		}
+		return "payload and responses erased by " + string(d.By)
 	case events.Dismissed:
 		return joinNonEmpty(d.Cause, "given up by "+string(ev.Actor), d.Reason)
 	case events.Retained:
@@ -95,6 +100,8 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 			return "standby " + joinNonEmpty(d.Node, d.Program)
 		}
 		return "by " + joinNonEmpty(d.Node, d.Program)
+	case events.NodeStopped:
+		return d.Node + " stopped cleanly"
 	case events.LedgerRecovered:
 		return "from " + d.From + ", last good position " + d.LastGood.String()
 	case events.OperationRegistered:

@@ -43,6 +43,8 @@ type Basis struct {
 	Tokens []wire.TokenChange `json:"tokens,omitempty"`
 	// Requests lists the changes that commands are waiting for.
 	Requests []Request `json:"requests,omitempty"`
+	// Statements attribute edits that have not been loaded yet.
+	Statements []Statement `json:"statements,omitempty"`
 	// SharedUsers is the absolute path of users.yaml in the configuration directory that the node
 	// last started with. Commands that are given only the data directory find the file through it.
 	SharedUsers string `json:"shared_users,omitzero"`

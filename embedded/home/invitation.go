@@ -86,6 +86,7 @@ func (h *Home) invitationFile(secret string) string {
 type LostPasskey struct {
 	User events.Actor `json:"user"`
 	ID   string       `json:"credential_id"`
+	events.Attribution
 }
 
 // LosePasskey queues a lost passkey for removal. The node records the removal in the log as soon as

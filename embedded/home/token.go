@@ -11,10 +11,16 @@ import (
 // IssueToken generates a bearer token for u, and queues its digest for the node to add to the log.
 // The token itself is not stored. If expiresAt is 0, the token never expires.
 func (h *Home) IssueToken(u events.User, expiresAt events.Instant) (token string, t events.Token, err error) {
+	token, c := NewToken(u, expiresAt)
+	return token, c.Token, h.QueueToken(c)
+}
+
+// NewToken is like [Home.IssueToken], but leaves it to the caller to queue the change.
+func NewToken(u events.User, expiresAt events.Instant) (token string, c wire.TokenChange) {
 	token = wire.BearerToken(u.Tenant, u.Principal, rand.Text()+rand.Text())
 	sha := events.DigestBytes([]byte(token))
-	t = events.Token{ExpiresAt: expiresAt, ID: events.TokenID(sha), SHA256: sha, User: events.ActorOf(u.Tenant, u.Principal)}
-	return token, t, h.QueueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
+	t := events.Token{ExpiresAt: expiresAt, ID: events.TokenID(sha), SHA256: sha, User: events.ActorOf(u.Tenant, u.Principal)}
+	return token, wire.TokenChange{Token: t, UserID: u.Identity()}
 }
 
 // RevokeToken queues the revocation of a token, which the node later records in the log.

@@ -41,7 +41,8 @@ func UserOfToken(token string) (events.Tenant, events.Principal, bool) {
 // A TokenChange adds or revokes a bearer token. To revoke a token, only Token.ID and Token.User
 // need to be set.
 type TokenChange struct {
-	Token  events.Token `json:"token"`
-	UserID string       `json:"user_id,omitzero"` // identity of the token's owner
-	Remove bool         `json:"remove,omitzero"`
+	Token              events.Token `json:"token"`
+	UserID             string       `json:"user_id,omitzero"` // identity of the token's owner
+	Remove             bool         `json:"remove,omitzero"`
+	events.Attribution              // requires log format 7
 }

@@ -227,6 +227,9 @@ type ProposeRequest struct {
 	ConfigRevision int64         `json:"config_revision,omitzero"`
 	Config         *ConfigChange `json:"config,omitzero"`
 	Pin            *AccountPin   `json:"pin,omitzero"` // requires log format 4
+	// Stop and the attribution require log format 7.
+	Stop *events.Dispatcher `json:"stop,omitzero"`
+	events.Attribution
 }
 
 // A ConfigChange proposes to record a revision of the configuration directory as applied. The other
@@ -243,14 +246,14 @@ func (r *ProposeRequest) check() *Error {
 		return FieldError(InvalidRequest, "v", "this version of effectd does not support the request's version")
 	}
 	parts := 0
-	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil, r.Token != nil, r.Config != nil, r.Pin != nil} {
+	for _, named := range []bool{len(r.Users) > 0, r.Policy != "", r.Contract != "", r.Retire != "", r.Limits != nil, r.Passkey != nil, r.Token != nil, r.Config != nil, r.Pin != nil, r.Stop != nil} {
 		if named {
 			parts++
 		}
 	}
 	if parts != 1 {
 		return NewError(InvalidRequest, "exactly one of \"users\", \"policy\", \"contract\", \"retire\", \"limits\", "+
-			"\"passkey\", \"token\", \"config\" and \"pin\" must be set")
+			"\"passkey\", \"token\", \"config\", \"pin\" and \"stop\" must be set")
 	}
 	return CheckID("ledger_id", r.LedgerID)
 }

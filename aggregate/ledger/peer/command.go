@@ -47,27 +47,29 @@ func encodeProposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest
 	r := wire.ProposeRequest{V: events.Format, LedgerID: l}
 	switch c := c.(type) {
 	case aggregate.ChangeAccess:
-		r.Users, r.Replaces, r.ConfigRevision = c.Users, c.Replaces, c.ConfigRevision
+		r.Users, r.Replaces, r.ConfigRevision, r.Attribution = c.Users, c.Replaces, c.ConfigRevision, c.Attribution
 	case aggregate.ChangePolicy:
-		r.Policy, r.Replaces, r.ConfigRevision = c.Text, c.Replaces, c.ConfigRevision
+		r.Policy, r.Replaces, r.ConfigRevision, r.Attribution = c.Text, c.Replaces, c.ConfigRevision, c.Attribution
 	case aggregate.RegisterOperation:
-		r.Contract = c.Contract.Text
+		r.Contract, r.Attribution = c.Contract.Text, c.Attribution
 	case aggregate.ChangeLimits:
-		r.Limits, r.Replaces, r.ConfigRevision = &c.Limits, c.Replaces, c.ConfigRevision
+		r.Limits, r.Replaces, r.ConfigRevision, r.Attribution = &c.Limits, c.Replaces, c.ConfigRevision, c.Attribution
 	case aggregate.ApplyConfig:
 		r.Config = (*wire.ConfigChange)(&c)
 	case aggregate.AddPasskey:
 		r.Passkey = &wire.PasskeyChange{User: c.User, UserID: c.UserID, Add: &c.Passkey}
 	case aggregate.RemovePasskey:
-		r.Passkey = &wire.PasskeyChange{User: c.User, Remove: c.ID}
+		r.Passkey, r.Attribution = &wire.PasskeyChange{User: c.User, Remove: c.ID}, c.Attribution
 	case aggregate.PinAccount:
 		r.Pin = (*wire.AccountPin)(&c)
 	case aggregate.AddToken:
-		r.Token = &wire.TokenChange{Token: c.Token, UserID: c.UserID}
+		r.Token = &wire.TokenChange{Token: c.Token, UserID: c.UserID, Attribution: c.Attribution}
 	case aggregate.RemoveToken:
-		r.Token = &wire.TokenChange{Token: events.Token{ID: c.ID, User: c.User}, Remove: true}
+		r.Token = &wire.TokenChange{Token: events.Token{ID: c.ID, User: c.User}, Remove: true, Attribution: c.Attribution}
 	case aggregate.RetireOperation:
-		r.Retire, r.Version = c.Name, c.Version
+		r.Retire, r.Version, r.Attribution = c.Name, c.Version, c.Attribution
+	case aggregate.RecordStop:
+		r.Stop = &c.Dispatcher
 	default:
 		return r, false
 	}
@@ -77,29 +79,31 @@ func encodeProposal(l events.LedgerID, c aggregate.Command) (wire.ProposeRequest
 func commandFromProposal(r wire.ProposeRequest) (aggregate.Command, *wire.Error) {
 	switch {
 	case len(r.Users) > 0:
-		return aggregate.ChangeAccess{Users: r.Users, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision}, nil
+		return aggregate.ChangeAccess{Users: r.Users, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision, Attribution: r.Attribution}, nil
 	case r.Policy != "":
-		return aggregate.ChangePolicy{Text: r.Policy, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision}, nil
+		return aggregate.ChangePolicy{Text: r.Policy, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision, Attribution: r.Attribution}, nil
 	case r.Limits != nil:
-		return aggregate.ChangeLimits{Limits: *r.Limits, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision}, nil
+		return aggregate.ChangeLimits{Limits: *r.Limits, Replaces: r.Replaces, ConfigRevision: r.ConfigRevision, Attribution: r.Attribution}, nil
 	case r.Config != nil:
 		return aggregate.ApplyConfig(*r.Config), nil
 	case r.Passkey != nil && r.Passkey.Add != nil:
 		return aggregate.AddPasskey{User: r.Passkey.User, UserID: r.Passkey.UserID, Passkey: *r.Passkey.Add}, nil
 	case r.Passkey != nil:
-		return aggregate.RemovePasskey{User: r.Passkey.User, ID: r.Passkey.Remove}, nil
+		return aggregate.RemovePasskey{User: r.Passkey.User, ID: r.Passkey.Remove, Attribution: r.Attribution}, nil
+	case r.Stop != nil:
+		return aggregate.RecordStop{Dispatcher: *r.Stop}, nil
 	case r.Pin != nil:
 		return aggregate.PinAccount(*r.Pin), nil
 	case r.Token != nil && r.Token.Remove:
-		return aggregate.RemoveToken{User: r.Token.Token.User, ID: r.Token.Token.ID}, nil
+		return aggregate.RemoveToken{User: r.Token.Token.User, ID: r.Token.Token.ID, Attribution: r.Token.Attribution}, nil
 	case r.Token != nil:
-		return aggregate.AddToken{Token: r.Token.Token, UserID: r.Token.UserID}, nil
+		return aggregate.AddToken{Token: r.Token.Token, UserID: r.Token.UserID, Attribution: r.Token.Attribution}, nil
 	case r.Contract != "":
 		c, err := operation.Propose("contract", []byte(r.Contract))
 		if err != nil {
 			return nil, wire.FieldError(wire.InvalidRequest, "contract", err.Error())
 		}
-		return aggregate.RegisterOperation{Contract: c}, nil
+		return aggregate.RegisterOperation{Contract: c, Attribution: r.Attribution}, nil
 	}
-	return aggregate.RetireOperation{Name: r.Retire, Version: r.Version}, nil
+	return aggregate.RetireOperation{Name: r.Retire, Version: r.Version, Attribution: r.Attribution}, nil
 }

@@ -26,4 +26,6 @@
 //	    and S6.
 //	S9  Once a revision has been applied, files with a lower one change nothing, with or without
 //	    watching. A [Review] never edits the files of a revision.
+//	S10 A change is attributed to a command only if it has exactly the content that the command stated,
+//	    and only while that command runs or, if the node was stopped, at the next start.
 package rulesync

@@ -24,6 +24,9 @@ type proposal struct {
 	policy    []byte
 	limits    events.Limits
 	hasLimits bool // effectd.yaml sets at least one limit
+
+	limitsEdit home.Edit
+	stated     statements // set once the files are being loaded
 }
 
 // A selection specifies which of the configuration files a load reads.
@@ -93,7 +96,7 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 		add(err)
 		p.limits, p.hasLimits = proposedLimits(s.cfg.Home, s.cfg.Ledger.State().Head(), settings), settings.NamesLimits()
 		if err == nil {
-			s.result.Later = s.cfg.Settings.FromNextStart(settings)
+			s.result.Later, p.limitsEdit = s.cfg.Settings.FromNextStart(settings), home.LimitsEdit(settings)
 		}
 		if sel.byRevision {
 			p.revision = settings.Revision

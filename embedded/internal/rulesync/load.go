@@ -78,7 +78,10 @@ func (s *Syncer) catchUp(ctx context.Context) error {
 }
 
 // loadProposal submits the changes in validated files, and adds them to s.changes.
-func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) error {
+func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) (err error) {
+	if p.stated, err = s.readStatements(); err != nil {
+		return err
+	}
 	users, policy := files.users, files.policy
 	if err := errors.Join(users.checkBase(), policy.checkBase(), files.limits.checkBase()); err != nil {
 		return err
@@ -97,7 +100,6 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) er
 	logged := s.cfg.Ledger.State().Users()
 	if users.isChanged() && p.only.User != "" {
 		whole := users.table
-		var err error
 		if users.table, err = s.selectUser(logged, whole, p.only); err != nil {
 			return fmt.Errorf("%s: %w", users.file, err)
 		}
@@ -120,7 +122,7 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) er
 			s.cfg.Logger.Warn("this name has been reassigned to a new user, who does not inherit the previous user's tasks, "+
 				"runs or effects; if you meant to replace an existing user's key, use effectd user rotate", "user", name)
 		}
-		if err := s.submit(ctx, aggregate.ChangeAccess{Users: users.table, Replaces: users.revision, ConfigRevision: p.revision}); err != nil {
+		if err := s.loadUsers(ctx, p, users); err != nil {
 			return fmt.Errorf("%s: %w", users.file, err)
 		}
 		s.changes.kinds = append(s.changes.kinds, "users")
@@ -129,7 +131,8 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) er
 	// Enforcing ignored annotations can stop payments, for example until the approvers have been
 	// given their groups, so neither a start nor another command's reload does it.
 	if policy.isChanged() || files.reapply && !policy.isBehind() && s.cfg.Ledger.State().CanEnforceQuorums() {
-		if err := s.submit(ctx, aggregate.ChangePolicy{Text: string(p.policy), Replaces: policy.revision, ConfigRevision: p.revision}); err != nil {
+		c := aggregate.ChangePolicy{Text: string(p.policy), Replaces: policy.revision, ConfigRevision: p.revision, Attribution: p.stated.about(home.PolicyEdit(p.policy))}
+		if err := s.submit(ctx, c); err != nil {
 			return fmt.Errorf("%s: %w", policy.file, err)
 		}
 		_, _, revision := s.cfg.Ledger.State().Policy()
@@ -159,7 +162,7 @@ func (s *Syncer) loadLimits(ctx context.Context, p proposal, file source) error 
 	before, limits := s.cfg.Ledger.State().Head().Limits, p.limits
 	switch {
 	case s.cfg.Ledger.State().Format() >= 2:
-		if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision, ConfigRevision: p.revision}); err != nil {
+		if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision, ConfigRevision: p.revision, Attribution: p.stated.about(p.limitsEdit)}); err != nil {
 			return err
 		}
 	case s.cfg.Ledger.HasWriter():
@@ -185,7 +188,7 @@ func (s *Syncer) loadLimits(ctx context.Context, p proposal, file source) error 
 // outdated.
 func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
 	contracts, retired := s.pendingOperations(p)
-	if err := s.register(ctx, contracts); err != nil {
+	if err := s.register(ctx, contracts, p.stated); err != nil {
 		return err
 	}
 	for _, c := range contracts {
@@ -193,7 +196,7 @@ func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
 	}
 	s.changes.contracts = append(s.changes.contracts, contracts...)
 	for _, r := range retired {
-		if err := s.submit(ctx, aggregate.RetireOperation{Name: r.Operation, Version: r.Version}); err != nil {
+		if err := s.submit(ctx, aggregate.RetireOperation{Name: r.Operation, Version: r.Version, Attribution: p.stated.about(home.RetirementEdit(r))}); err != nil {
 			return fmt.Errorf("retire operation %s version %d: %w", r.Operation, r.Version, err)
 		}
 		s.changes.add("retirement of operation %s version %d", r.Operation, r.Version)
@@ -218,12 +221,13 @@ func (s *Syncer) pendingOperations(p proposal) ([]*operation.Contract, []home.Re
 const maxConcurrentRegistrations = 256
 
 // register registers contracts in no particular order.
-func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract) error {
+func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract, stated statements) error {
 	var all errgroup.Group
 	all.SetLimit(maxConcurrentRegistrations)
 	for _, c := range contracts {
 		all.Go(func() error {
-			if err := s.submit(ctx, aggregate.RegisterOperation{Contract: c}); err != nil {
+			by := stated.about(home.OperationEdit(c.File, []byte(c.Text)))
+			if err := s.submit(ctx, aggregate.RegisterOperation{Contract: c, Attribution: by}); err != nil {
 				return fmt.Errorf("operation %s version %d: %w", c.Name, c.Version, err)
 			}
 			return nil

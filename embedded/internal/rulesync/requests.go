@@ -87,9 +87,13 @@ func (s *Syncer) selectUser(logged, file []events.User, r home.Request) ([]event
 		return nil, fmt.Errorf("the log does not have %s with the key that this file had; undo that edit, or apply it first: effectd policy apply", r.User)
 	}
 	users := slices.Clone(logged)
-	u, row := &users[i], file[j]
-	u.ID, u.PublicKey, u.FormerKey, u.FormerUntil = row.ID, row.PublicKey, row.FormerKey, row.FormerUntil
+	users[i] = withKeysOf(users[i], file[j])
 	return users, nil
+}
+
+func withKeysOf(u, other events.User) events.User {
+	u.ID, u.PublicKey, u.FormerKey, u.FormerUntil = other.ID, other.PublicKey, other.FormerKey, other.FormerUntil
+	return u
 }
 
 // withOneUserFrom returns the logged users with only the named user added, changed or removed as in

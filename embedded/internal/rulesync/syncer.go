@@ -97,6 +97,7 @@ type Syncer struct {
 	doubtful []*operation.Contract
 
 	isAnnounced bool // [Syncer.Announce] has been called
+	isStarting  bool // the current load is that of [Syncer.LoadAtStart]
 }
 
 // New returns a Syncer. It does not load any files.
@@ -178,7 +179,9 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 		return err
 	}
 	s.changes = changes{}
+	s.isStarting = true
 	err := s.loadAll(ctx, true)
+	s.isStarting = false
 	s.logVersionWarnings()
 	unloadable := errors.Is(err, home.ErrTableTooLong) || errors.Is(err, events.ErrNewer)
 	isWatched := s.cfg.Watch && err != nil && s.hasPolicy() && !isUndecided(err) && !errors.Is(err, errNoConsumers)
@@ -193,7 +196,7 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.addTokens(ctx)
+	return errors.Join(s.cfg.Home.DiscardDeferredStatements(), s.addTokens(ctx))
 }
 
 // LoadLate is like [Syncer.LoadAtStart], but for a leader that is already serving requests. If the
@@ -240,7 +243,7 @@ func (s *Syncer) announceInitialLoad(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		s.recordRefusal(err)
+		s.recordRefusal(errors.Join(err, s.cfg.Home.DiscardDeferredStatements()))
 	}
 	s.reportProblems()
 	if err := s.cfg.Announce(s.result); err != nil {

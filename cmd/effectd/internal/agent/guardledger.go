@@ -9,8 +9,7 @@ import (
 
 func guardNode(e *cli.Env, dir string) local.Node {
 	return local.Node{Dir: dir, Env: e.Getenv, Warn: e.Note, Apply: func(h *home.Home, r home.Request) error {
-		_, err := nodectl.RequestChange(e, h, r)
-		return err
+		return nodectl.RequestAsSystemUser(e, h, r)
 	}}
 }
 

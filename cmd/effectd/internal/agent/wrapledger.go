@@ -132,8 +132,7 @@ func (l *agentLedger) applyFiles(operations []events.OperationName) error {
 		return err
 	}
 	retired = slices.DeleteFunc(retired, func(r home.Retired) bool { return !slices.Contains(operations, r.Operation) })
-	_, err = nodectl.RequestChange(l.e, l.home, home.Request{Policy: events.DigestBytes(text), Operations: operations, Retire: retired})
-	return err
+	return nodectl.RequestAsSystemUser(l.e, l.home, home.Request{Policy: events.DigestBytes(text), Operations: operations, Retire: retired})
 }
 
 // equipAgent gives the agent whichever of its user, token and task it lacks.

@@ -115,6 +115,7 @@ type operationRetireCmd struct {
 	policyFileFlags
 	Name    string `arg:"" help:"Name of the operation."`
 	Version int64  `arg:"" help:"Version to retire."`
+	attributionFlags
 	cli.YesFlag
 }
 
@@ -131,6 +132,12 @@ func (c *operationRetireCmd) Run(e *cli.Env) error {
 		return err
 	}
 	retired := home.Retired{Operation: events.OperationName(c.Name), Version: c.Version}
+	change, err := c.beginChange(e, h)
+	if err != nil {
+		return err
+	}
+	defer change.End()
+	change.State(home.RetirementEdit(retired))
 	undo, err := h.Retire(retired)
 	if err != nil {
 		return err
@@ -141,6 +148,9 @@ func (c *operationRetireCmd) Run(e *cli.Env) error {
 			err = errors.Join(err, undo())
 		}
 		return clierr.Hint(err, "list the registered operations: effectd operation list")
+	}
+	if !known {
+		change.Defer()
 	}
 	e.Show(struct {
 		home.Retired

@@ -83,6 +83,7 @@ type userRemovePasskeyCmd struct {
 	Name   string `arg:"" help:"Name of the user."`
 	ID     string `arg:"" optional:"" help:"Passkey ID, or a unique prefix of it. Put -- before an ID that begins with a hyphen. Omit the ID to list the user's passkeys."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant that the user belongs to (default: ${default})."`
+	attributionFlags
 	cli.YesFlag
 }
 
@@ -111,7 +112,11 @@ func (c *userRemovePasskeyCmd) Run(e *cli.Env) error {
 	}); err != nil {
 		return err
 	}
-	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID}); err != nil {
+	by, err := c.attribution(e, h)
+	if err != nil {
+		return err
+	}
+	if err := h.LosePasskey(home.LostPasskey{User: who, ID: found[0].ID, Attribution: by}); err != nil {
 		return err
 	}
 	if _, err = nodectl.RequestChange(e, h, home.Request{}); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // PayloadCmd groups the commands for protected payloads.
 type PayloadCmd struct {
-	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses. If the effect is terminal, also erase its protected payload. The log is not changed."`
+	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses. If the effect is terminal, also erase its protected payload. The log records who erased it."`
 }
 
 // payloadShredCmd permanently erases an effect's protected payload and stored responses. The name
@@ -19,7 +19,7 @@ type PayloadCmd struct {
 type payloadShredCmd struct {
 	cli.Target
 	cli.EffectRef
-	Reason string `placeholder:"TEXT" help:"Reason for erasing the data, written to the node's diagnostic log."`
+	Reason string `placeholder:"TEXT" help:"Reason for erasing the data, written only to the node's diagnostic log."`
 	cli.YesFlag
 }
 

@@ -211,6 +211,7 @@ func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Fa
 type policyApplyCmd struct {
 	policyFileFlags
 	Replace bool `help:"Apply the files even if they are based on an outdated revision. This overwrites the newer revision in the log."`
+	attributionFlags
 	cli.YesFlag
 }
 
@@ -232,6 +233,12 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 			return err
 		}
 	}
+	change, err := c.beginChange(e, h)
+	if err != nil {
+		return err
+	}
+	defer change.End()
+	change.State(nodectl.ListAllEdits(h, text)...)
 	if c.Replace && !before.Watch { // with --watch, only the revision decides
 		if nodeErr != nil {
 			return nodeErr
@@ -271,6 +278,8 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 		if node.IgnoredQuorums != "" {
 			return errors.New("the files were loaded, but " + node.IgnoredQuorums)
 		}
+	} else {
+		change.Defer()
 	}
 	warnings := append(datadir.Warnings(contracts), datadir.SettingsWarnings(h)...)
 	for _, w := range node.Warnings {

@@ -41,6 +41,7 @@ type userAddCmd struct {
 	Email      string   `placeholder:"ADDRESS" help:"Email address that identifies the user in single sign-on."`
 	Expires    string   `placeholder:"TIME|30d" help:"When the user and their key expire, as a time or a duration (default: never)."`
 	NoLog      bool     `help:"Prevent an auditor from reading the log and the feed. The auditor is limited to signed heads, proofs and effect histories, and cannot see payloads."`
+	attributionFlags
 
 	isAlone bool // load only this user, because another command is adding it
 }
@@ -58,11 +59,16 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 	e.WarnAboutMinutes("expires", c.Expires)
 	// `at` was validated above; if it is empty, the user never expires
 	expiresAt, _ := events.ParseInstant(at)
+	change, err := c.beginChange(e, h)
+	if err != nil {
+		return err
+	}
+	defer change.End()
 	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, Email: c.Email, NoLog: c.NoLog})
 	if err != nil {
 		return err
 	}
-	node, known, err := applyUser(e, h, home.Request{User: events.ActorOf(u.Tenant, u.Principal)}, !c.isAlone)
+	node, known, err := applyUser(e, h, change, home.Request{User: events.ActorOf(u.Tenant, u.Principal)}, !c.isAlone)
 	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.RemoveUser(u.Tenant, u.Principal))
 	}
@@ -145,6 +151,7 @@ type userRemoveCmd struct {
 	cli.DataDirFlag
 	Name   string `arg:"" help:"Name of the user."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	attributionFlags
 	cli.YesFlag
 }
 
@@ -175,6 +182,11 @@ func (c *userRemoveCmd) Run(e *cli.Env) error {
 	if err := c.confirmRemoval(e, h); err != nil {
 		return err
 	}
+	change, err := c.beginChange(e, h)
+	if err != nil {
+		return err
+	}
+	defer change.End()
 	removed, err := h.TakeOut(events.Tenant(c.Tenant), events.Principal(c.Name))
 	switch {
 	case errors.Is(err, home.ErrUnknownUser):
@@ -184,7 +196,7 @@ func (c *userRemoveCmd) Run(e *cli.Env) error {
 	case err != nil:
 		return err
 	}
-	node, known, err := applyUser(e, h, home.Request{User: who}, true)
+	node, known, err := applyUser(e, h, change, home.Request{User: who}, true)
 	if err != nil && isUserListOutdated(h, node) {
 		return newRollbackError(err, h.PutBack(removed))
 	}

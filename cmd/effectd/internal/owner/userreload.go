@@ -13,11 +13,12 @@ import (
 
 // applyUser makes the running node load a changed user. With `reload`, the node loads all of its
 // files, unless it applies them by revision. The boolean result is false if no node is running.
-func applyUser(e *cli.Env, h *home.Home, r home.Request, reload bool) (nodefile.Info, bool, error) {
+func applyUser(e *cli.Env, h *home.Home, change *nodectl.Change, r home.Request, reload bool) (nodefile.Info, bool, error) {
 	users, err := h.Users()
 	if err != nil {
 		return nodefile.Info{}, false, err
 	}
+	change.State(home.UserEdit(users, r))
 	node, _ := connect.Node(h) // the next call reports an error
 	if digest := events.DigestOf(users); reload && !node.Watch {
 		node, err = nodectl.Reload(e, h, func(r nodefile.Info) bool { return r.UsersSHA256 == digest })
@@ -26,6 +27,7 @@ func applyUser(e *cli.Env, h *home.Home, r home.Request, reload bool) (nodefile.
 		node.Loaded, node.Warnings = nil, nil // they describe an earlier reload
 	}
 	if errors.Is(err, connect.ErrNotRunning) {
+		change.Defer()
 		return nodefile.Info{}, false, nil
 	}
 	for _, w := range node.Warnings {

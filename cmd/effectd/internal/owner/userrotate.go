@@ -19,6 +19,7 @@ type userRotateCmd struct {
 	Tenant    string        `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 	Grace     time.Duration `placeholder:"24h" help:"How long the previous key stays valid (default: it is revoked immediately)."`
 	PublicKey string        `placeholder:"KEY" help:"Public key of a key pair generated elsewhere (default: generate a new key in keys/)."`
+	attributionFlags
 }
 
 // Run implements the command.
@@ -34,6 +35,11 @@ func (c *userRotateCmd) Run(e *cli.Env) error {
 	if c.Grace > 0 {
 		until = events.InstantOf(e.Now().Add(c.Grace))
 	}
+	change, err := c.beginChange(e, h)
+	if err != nil {
+		return err
+	}
+	defer change.End()
 	r, err := h.RotateUntil(events.Tenant(c.Tenant), events.Principal(c.Name), c.PublicKey, until)
 	if errors.Is(err, home.ErrUnknownUser) {
 		return clierr.Hint(err, "to list the users, run: effectd user list")
@@ -41,7 +47,7 @@ func (c *userRotateCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	node, known, err := applyUser(e, h, home.Request{User: events.ActorOf(r.User.Tenant, r.User.Principal), OnlyKey: true}, false)
+	node, known, err := applyUser(e, h, change, home.Request{User: events.ActorOf(r.User.Tenant, r.User.Principal), OnlyKey: true}, false)
 	switch {
 	case err != nil && isUserListOutdated(h, node):
 		return newRollbackError(err, r.Undo())

@@ -38,6 +38,7 @@ func (o *tokenOwnerArgs) open() (*home.Home, error) {
 type userTokenCmd struct {
 	tokenOwnerArgs
 	Expires string `placeholder:"30d|TIME" help:"When the token expires, as a duration or a time (default: never)."`
+	attributionFlags
 }
 
 // Run implements the command.
@@ -66,15 +67,19 @@ func (c *userTokenCmd) Run(e *cli.Env) error {
 				"its log format automatically at startup")
 		}
 	}
-	token, t, err := h.IssueToken(u, expiresAt)
-	if err != nil {
+	token, change := home.NewToken(u, expiresAt)
+	if change.Attribution, err = c.attribution(e, h); err != nil {
+		return err
+	}
+	t := change.Token
+	if err := h.QueueToken(change); err != nil {
 		return err
 	}
 	known, err := awaitTokenChange(e, h, t.ID, false)
 	// On failure, discard the token. It has not been shown to anyone, so it is harmless even if it
 	// was already recorded in the log.
 	if err != nil {
-		_, undone := h.DequeueToken(wire.TokenChange{Token: t, UserID: u.Identity()})
+		_, undone := h.DequeueToken(change)
 		return errors.Join(err, undone)
 	}
 	e.Show(struct {
@@ -135,6 +140,7 @@ func awaitTokenChange(e *cli.Env, h *home.Home, id string, remove bool) (known b
 type userRemoveTokenCmd struct {
 	tokenOwnerArgs
 	ID string `arg:"" optional:"" help:"ID of the token, or the token itself. Omit it to list the user's tokens."`
+	attributionFlags
 }
 
 // Run implements the command.
@@ -164,7 +170,11 @@ func (c *userRemoveTokenCmd) Run(e *cli.Env) error {
 			return clierr.Hint(fmt.Errorf("%s does not have a token with ID %s", who, id), "%s", listThem)
 		}
 	}
-	if err := h.RevokeToken(who, id); err != nil {
+	by, err := c.attribution(e, h)
+	if err != nil {
+		return err
+	}
+	if err := h.QueueToken(wire.TokenChange{Token: events.Token{ID: id, User: who}, Remove: true, Attribution: by}); err != nil {
 		return err
 	}
 	known, err := awaitTokenChange(e, h, id, true)
