@@ -312,11 +312,18 @@ export interface Executor {
   stop(): Promise<void>;
 }
 
+/**
+ * The same call may succeed later. `instanceof TryLater` is true for {@link Unreachable}, {@link NoAnswer},
+ * {@link InProgress} and {@link NeedsApproval}, for a temporary {@link Refusal}, and for an {@link OutcomeUnknown} that
+ * a later `check` can resolve.
+ */
+export class TryLater extends Error {}
+
 /** No node processed the request, so the call had no effect. */
-export class Unreachable extends Error {}
+export class Unreachable extends TryLater {}
 
 /** The reply was lost, so the effect may have happened. Retry with the same IDs. */
-export class NoAnswer extends Error {}
+export class NoAnswer extends TryLater {}
 
 /** The server rejected the user's key or token, or denied permission. */
 export class Denied extends Error {}
@@ -339,6 +346,8 @@ export class Refusal extends Error {
   readonly request?: WireError["request"];
   /** How the request differs from its step's. */
   readonly mismatch?: WireError["mismatch"];
+  /** How long to wait before an exceeded limit would allow the effect. */
+  readonly retryAfterMs?: number;
 }
 
 /** Thrown by an executor or inside `once` when it is certain that the job had no effect. */
@@ -357,12 +366,13 @@ export class Declined extends Error {
  * Runs `fn` at most once for a name and a key, across processes and restarts. A repeat returns the stored value.
  *
  * ```js
- * const id = await once("refund", orderId, { charge, amount }, async ({ idempotencyKey }) =>
+ * const id = await once("refund", refundId, { charge, amount }, async ({ idempotencyKey }) =>
  *   (await stripe.refunds.create({ charge, amount }, { idempotencyKey })).id);
  * ```
  *
- * An error from `fn` passes through, and leaves the outcome unknown unless it is {@link NothingDone},
- * {@link Declined} or listed in `nothingDone`. The value is stored if it is `undefined`, or plain JSON of at most 8 KiB.
+ * Returning is success, also if the value describes an error, like a `Response` with the status 500. The value is stored
+ * if it is `undefined`, or plain JSON of at most 8 KiB. An error from `fn` passes through, and leaves the outcome unknown
+ * unless it is {@link NothingDone}, {@link Declined}, or listed in `nothingDone` or `declined`.
  *
  * @param payload the arguments of the action, for policies, approvers and the comparison with an earlier call
  * @throws {AlreadyDone | InProgress | OutcomeUnknown | NeedsApproval | Mismatch} because of the state of the key
@@ -389,9 +399,17 @@ export interface OnceOptions<T> {
   /** Ends the call unless the function has started. A request that is on its way to the node is completed first. */
   signal?: AbortSignal;
   /** Looks for the action at the service if an earlier call left the outcome unknown. */
-  check?: (attempt: Attempt) => Found<T> | null | void | PromiseLike<Found<T> | null | void>;
-  /** The classes of errors that prove that nothing was done. Connection errors and timeouts never do. */
+  check?: (attempt: Attempt) => Found<T> | NotFound | null | void | PromiseLike<Found<T> | NotFound | null | void>;
+  /**
+   * The classes of errors that prove that nothing was done. A timeout, a lost connection, an unreadable response, 408, 409
+   * and a status outside 4xx never do.
+   */
   nothingDone?: readonly (abstract new (...args: any[]) => unknown)[];
+  /**
+   * The classes of final refusals, after which the idempotency key changes. Subclasses do not match. Neither do 401, 403,
+   * 429 and the errors that `nothingDone` excludes.
+   */
+  declined?: readonly (abstract new (...args: any[]) => unknown)[];
   /** If true, the value is neither stored nor returned, so a repeat never throws {@link AlreadyDone}. */
   discardResult?: boolean;
   /**
@@ -408,13 +426,26 @@ export class Found<T = void> {
   readonly value: T;
 }
 
-/** The action has been done, and has no stored value that this producer may read. */
+/**
+ * Returned by `check` if the service has no record of the action. If the operation declares that conclusive, the function
+ * runs again under the same idempotency key. `NotFound`, `NotFound()` and `new NotFound()` are the same value.
+ */
+export const NotFound: NotFound;
+export interface NotFound {
+  (): NotFound;
+  new (): NotFound;
+}
+
+/**
+ * The action has been done, and has no stored value that this producer may read. If an operator has listed the key as
+ * already sent, the error is also a {@link Refusal}.
+ */
 export class AlreadyDone extends Error {
   readonly effect: Effect;
 }
 
 /** The key is in use by another call, or its next attempt is delayed. Call again with the same key. */
-export class InProgress extends Error {
+export class InProgress extends TryLater {
   /** Absent inside the key's own call. */
   readonly effect?: Effect;
 }
@@ -425,7 +456,7 @@ export class OutcomeUnknown extends Error {
 }
 
 /** A person has yet to approve the action. Call again with the same key afterward. */
-export class NeedsApproval extends Error {
+export class NeedsApproval extends TryLater {
   readonly effect: Effect;
   readonly approvalUrl?: string;
 }

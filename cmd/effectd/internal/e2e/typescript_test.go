@@ -55,7 +55,7 @@ func copyTypeScriptClient(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	for _, file := range []string{"package.json", "prepare.js", "tsconfig.json", "index.d.ts", "wire.d.ts", "README.md"} {
+	for _, file := range []string{"package.json", "prepare.js", "tsconfig.json", "index.d.ts", "index.d.cts", "testing.d.ts", "testing.d.cts", "wire.d.ts", "README.md"} {
 		text, err := os.ReadFile(filepath.Join(typeScriptClientDir, file))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(client, file), text, 0o600)

@@ -1,3 +1,5 @@
-export { AlreadyDone, Declined, Denied, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, NothingDone, OutcomeUnknown, Refusal, Unreachable } from "./errors.js";
-export { Found, once } from "./once/once.js";
-export { open } from "./open.js";
+// The implementation is CommonJS, so that `import` and `require` share its state and its error classes.
+
+import client from "./index.cjs";
+
+export const { AlreadyDone, Declined, Denied, Found, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, NotFound, NothingDone, once, open, OutcomeUnknown, Refusal, TryLater, Unreachable } = client;

@@ -1,25 +1,13 @@
 import assert from "node:assert/strict";
-import { chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { chownSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { AlreadyDone, Declined, Found, InProgress, NothingDone, once, OutcomeUnknown } from "@effectd/client";
-import { captureWarnings, fakeNode } from "./fakenode.js";
-
-/** A node that grants each key until it is reported. `intercept` can answer in its place. */
-async function setUp(t, intercept = () => {}) {
-  const reports = {};
-  const node = await fakeNode(t, (request) => {
-    const answer = intercept(request);
-    if (answer) return answer;
-    const effect_id = request.key ?? request.effect_id;
-    if (request.outcome) reports[effect_id] = request;
-    const { outcome, result } = reports[effect_id] ?? {};
-    if (!outcome) return { reply: { effect_id, granted: true } };
-    return { reply: outcome === "unknown" ? { effect_id, state: "unknown", advice: "ask_operator" } : { effect_id, advice: "done", result } };
-  });
-  return { ...node, reports, warnings: captureWarnings(t), call: (key, fn, options) => once("pay", key, {}, fn, { connect: node.connect, ...options }) };
-}
+import { promisify } from "node:util";
+import { runInNewContext } from "node:vm";
+import { AlreadyDone, Declined, Found, InProgress, NotFound, NothingDone, once, OutcomeUnknown, TryLater } from "@effectd/client";
+import { fakeNode, setUp } from "./fakenode.js";
 
 const never = () => assert.fail("the function ran");
 const throwing = (error) => () => Promise.reject(error);
@@ -45,9 +33,10 @@ test("a bad argument is named before any request", async (t) => {
     ...[undefined, "", 1.5, NaN, 2 ** 53, true, [], ["a/b"], "a\n", "\ud800", "é".repeat(126), `order-${{}}`].map((key) => ["key", { key }]),
     ["key.1", { key: ["a", null] }],
     ...[undefined, null, [], "a"].map((payload) => ["payload", { payload }]),
-    ...[NaN, 2n ** 60n, new Map(), /a/, Promise.resolve(), new URLSearchParams("a=1"), never].map((a) => ["payload.a", { payload: { a } }]),
+    ...[NaN, 2 ** 60, new Map(), /a/, Promise.resolve(), new URLSearchParams("a=1"), never].map((a) => ["payload.a", { payload: { a } }]),
     ...[Promise.resolve(), function* () {}, generator, generator.bind(null)].map((fn) => ["fn", { fn }]),
-    ...[Error, TypeError, class APIConnectionError {}, never].map((type) => ["nothingDone", { nothingDone: [type] }]),
+    ...[Error, TypeError, class APIConnectionError {}, never].flatMap((type) => ["nothingDone", "declined"].map((option) => [option, { [option]: [type] }])),
+    ["declined", { declined: "CardError" }],
     ["wait", { wait: NaN }],
     ["timeout", { timeout: 1 }],
   ];
@@ -60,18 +49,18 @@ test("a bad argument is named before any request", async (t) => {
 
 test("the key is escaped, and the payload is copied", async (t) => {
   const { connect, asked } = await setUp(t);
-  const payload = { at: new Date(0), cents: 5n, note: undefined };
+  const payload = { at: new Date(0), cents: 5n, id: 2n ** 60n, note: undefined };
   const call = once("pay", ["a/b", "%2F", 7], payload, () => {}, { connect });
   payload.cents = 6n;
   await call;
-  assert.deepEqual([asked[0].key, asked[0].payload], ["a%2Fb/%252F/7", { at: "1970-01-01T00:00:00.000Z", cents: 5 }]);
+  assert.deepEqual([asked[0].key, asked[0].payload], ["a%2Fb/%252F/7", { at: "1970-01-01T00:00:00.000Z", cents: 5, id: "1152921504606846976" }]);
   await once("pay", ["5%"], {}, () => {}, { connect });
   assert.equal(asked[2].key, "5%");
 });
 
 test("a repeat returns an equal value", async (t) => {
   const { call, warnings } = await setUp(t);
-  for (const [key, value] of [undefined, null, false, 0, "", { a: [1.5] }, "a".repeat(8190)].entries()) {
+  for (const [key, value] of [undefined, null, false, 0, "", { a: [1.5] }, [-(2n ** 60n)], "a".repeat(8190)].entries()) {
     assert.equal(await call(key, () => value), value);
     assert.deepEqual(await call(key, never), value);
   }
@@ -82,7 +71,7 @@ test("a value that JSON would change is a success with a warning", async (t) => 
   const { call, warnings } = await setUp(t);
   const cycle = [];
   cycle.push(cycle);
-  for (const [key, value] of [{ at: new Date() }, 1n, new Map(), NaN, [undefined], cycle, "\ud800", "a".repeat(8191), { $undefined: true }].entries()) {
+  for (const [key, value] of [{ at: new Date() }, 1n, new Map(), NaN, [undefined], cycle, "\ud800", "a".repeat(8191), { $undefined: true }, { $bigint: "1".repeat(20) }].entries()) {
     assert.equal(await call(key, () => value), value);
     assert.equal(warnings.length, key + 1);
     await assert.rejects(call(key, never), AlreadyDone);
@@ -180,7 +169,7 @@ test("a stalled process does not use an expired grant", async (t) => {
 test("a check settles only with a finished Found", async (t) => {
   const { call, reports } = await setUp(t);
   await assert.rejects(call("k", throwing(new Error())));
-  for (const check of [() => [], throwing(new NothingDone()), () => new Found(Promise.resolve()), () => call("k", never)]) {
+  for (const check of [() => [], throwing(new NothingDone()), () => new Found(Promise.resolve()), () => new Found(NotFound), throwing(NotFound), () => call("k", never)]) {
     await assert.rejects(call("k", never, { check }), { name: "OutcomeUnknown", message: /check failed.*do not use another key/ });
   }
   assert.equal(reports.k.outcome, "unknown");
@@ -191,7 +180,7 @@ test("a lost node does not hide the value", async (t) => {
   hurry(t);
   assert.equal(await call("k", () => stop() ?? 7), 7);
   assert.match(warnings[0], /effectd settle k --outcome succeeded/);
-  await assert.rejects(call("k", never), { name: "Unreachable", message: /effectd dev/ });
+  await assert.rejects(call("k", never), (error) => error instanceof TryLater && !error.message.includes("effectd dev"));
 });
 
 test("a call follows its node to another port, but not to another ledger", async (t) => {
@@ -223,4 +212,140 @@ test("the search refuses another user's directory", async (t) => {
   if (process.getuid() === 0) chownSync("effectd-data", 1, 1);
   else t.mock.method(process, "getuid", () => 0);
   await assert.rejects(once("pay", "k", {}, never), { name: "Unreachable", message: /another user/ });
+});
+
+test("a cause from another realm counts", async (t) => {
+  const { call, reports } = await setUp(t);
+  class SdkError extends Error {}
+  const cause = runInNewContext("try { JSON.parse('{') } catch (error) { error }");
+  await assert.rejects(call("k", throwing(new SdkError("", { cause })), { nothingDone: [SdkError] }), SdkError);
+  assert.equal(reports.k.outcome, "unknown");
+  assert.match(reports.k.error, /SyntaxError/);
+});
+
+test("an error that hides earlier requests, or cannot be read, proves nothing", async (t) => {
+  const { call, reports } = await setUp(t);
+  class SdkError extends Error {}
+  const endless = () => ({ get cause() { return endless(); } });
+  const unreadable = { get status() { throw new Error("closed"); } };
+  const causes = [{ $metadata: { httpStatusCode: 400, attempts: 2 } }, { $metadata: { httpStatusCode: 500 } }, { code: 503 }, { status: "504" }, endless(), unreadable];
+  for (const [key, cause] of [{ $metadata: { httpStatusCode: 400, attempts: 1 } }, ...causes].entries()) {
+    await assert.rejects(call(key, throwing(new SdkError("", { cause })), { nothingDone: [SdkError] }), SdkError);
+    assert.equal(reports[key].outcome, key === 0 ? "no_effect" : "unknown", `cause ${key}`);
+  }
+});
+
+test("declined matches only the listed class, and then falls back on nothingDone", async (t) => {
+  const { call, reports } = await setUp(t);
+  class SdkError extends Error {}
+  class CardError extends SdkError {}
+  const limited = Object.assign(new CardError(), { status: 429 });
+  const cases = [
+    [new CardError(), { declined: [SdkError] }, "unknown"],
+    [new CardError(), { declined: [CardError], nothingDone: [SdkError] }, "failed"],
+    [limited, { declined: [CardError], nothingDone: [SdkError] }, "no_effect"],
+    [undefined, { declined: [CardError] }, "unknown"],
+  ];
+  for (const [key, [error, options, want]] of cases.entries()) {
+    await assert.rejects(call(key, throwing(error), options), (got) => got === error);
+    assert.equal(reports[key].outcome, want, `case ${key}`);
+  }
+});
+
+test("a call is abandoned if its work may go on", async (t) => {
+  const { call, reports } = await setUp(t);
+  const stop = new AbortController();
+  let release, pending, child;
+  t.after(() => child?.kill());
+  const blocked = new Promise((resolve) => (release = resolve));
+  const starts = {
+    raised: () => {},
+    finished: () => call(1, () => {}),
+    exited: () => promisify(execFile)("true"),
+    child: () => void (child = execFile("cat")),
+    aborted: () => stop.abort(),
+    running: () => void (pending = call(2, () => blocked)),
+    "nested lazy": () => call(3, () => [blocked]).catch(() => {}),
+  };
+  for (const [key, start] of Object.entries(starts)) {
+    await assert.rejects(call(key, () => Promise.resolve(start()).then(throwing(new RangeError())), { signal: key === "aborted" ? stop.signal : undefined }), RangeError);
+    assert.equal(reports[key].ending, ["raised", "finished", "exited"].includes(key) ? "complete" : "abandoned", key);
+  }
+  assert.equal(reports[3].ending, "abandoned");
+  release();
+  await pending;
+});
+
+test("NotFound counts in every form", async (t) => {
+  const { call, reports } = await setUp(t);
+  for (const [key, check] of [() => NotFound, () => NotFound(), () => new NotFound(), async () => NotFound].entries()) {
+    await assert.rejects(call(key, throwing(new RangeError())), RangeError);
+    await call(key, never, { check, discardResult: true });
+    assert.equal(reports[key].not_found_at, "now");
+  }
+});
+
+test("signs of life repeat while the function runs", async (t) => {
+  let signs = 0;
+  let release;
+  const { call } = await setUp(t, ({ key, outcome }) => {
+    if (key) return { reply: { effect_id: key, granted: true, alive_after_ms: 1 } };
+    if (outcome !== "running") return undefined;
+    if (++signs === 2) release(7);
+    return new Promise(() => {}); // the next sign must not wait for this one
+  });
+  assert.equal(await call("k", () => new Promise((resolve) => (release = resolve))), 7);
+});
+
+test("signs of life do not keep the process alive", async (t) => {
+  const { connect } = await setUp(t, ({ key }) => (key ? { reply: { effect_id: key, granted: true, alive_after_ms: 1 } } : new Promise(() => {})));
+  const program = `require("@effectd/client").once("pay", "k", {}, () => new Promise(() => setTimeout(() => {}, 50)), ${JSON.stringify({ connect })})`;
+  await promisify(execFile)(process.execPath, ["--eval", program], { cwd: new URL("..", import.meta.url), timeout: 25_000 });
+});
+
+test("a node that is expected gets 30 seconds", async (t) => {
+  const node = await setUp(t);
+  const { data, announce } = dataDirectory(t);
+  announce(node, "A");
+  await node.call("k", () => 7, { connect: { data } });
+  node.stop();
+  await assert.rejects(fetch(node.connect.url)); // the idle connections have closed
+  hurry(t);
+  const nats = { url: node.connect.url.replace("http", "nats"), user: "producer", seed: `SU${"A".repeat(56)}` };
+  for (const connect of [node.connect, { data }, nats]) {
+    const start = performance.now();
+    await assert.rejects(node.call("k", never, { connect }), (error) => error instanceof TryLater && !error.message.includes("effectd dev"));
+    assert.ok(performance.now() - start > 30_000, `gave up early on ${JSON.stringify(connect)}`);
+  }
+});
+
+test("fake timers do not stop a call", async (t) => {
+  const { call, asked } = await setUp(t, () => asked.length === 1 && { lose: true });
+  t.mock.timers.enable();
+  assert.equal(await call("k", () => 7), 7);
+});
+
+test("two named functions with one name cause a warning", async (t) => {
+  const { connect, warnings } = await setUp(t);
+  const sendMail = () => "mail";
+  const sendText = () => "text";
+  for (const fn of [sendMail, sendMail, sendText, sendText]) assert.equal(await once("notify", "k", {}, fn, { connect }), "mail");
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /sendMail and sendText/);
+});
+
+test("a test that discovers the project's ledger gets a warning", async (t) => {
+  const node = await setUp(t);
+  const { data, announce } = dataDirectory(t);
+  const project = dataDirectory(t).data;
+  const before = process.cwd();
+  t.after(() => process.chdir(before));
+  announce(node, "A");
+  symlinkSync(data, join(project, "effectd-data"));
+  process.chdir(project);
+  await once("pay", "named", {}, () => 7, { connect: { data } });
+  assert.deepEqual(node.warnings, []);
+  for (const key of [1, 2]) await once("pay", key, {}, () => 7);
+  assert.equal(node.warnings.length, 1);
+  assert.match(node.warnings[0], /@effectd\/client\/testing/);
 });

@@ -1,41 +1,76 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { AlreadyDone, Declined, Found, InProgress, Mismatch, NeedsApproval, NothingDone, once, OutcomeUnknown, Refusal } from "@effectd/client";
-import { captureWarnings, fakeNode } from "./fakenode.js";
+import { fileURLToPath } from "node:url";
+import { AlreadyDone, Declined, Found, InProgress, Mismatch, NeedsApproval, NotFound, NothingDone, once, OutcomeUnknown, Refusal, TryLater } from "@effectd/client";
+import { captureWarnings, fakeNode, setUp } from "./fakenode.js";
 
 // Runs the cases that all clients share. The README.md next to once.json describes the format.
-const { call, cases } = JSON.parse(readFileSync(process.env.EFFECTD_TEST_ONCE_CASES ?? new URL("../../testdata/cases/once.json", import.meta.url), "utf8"));
+const casesFile = process.env.EFFECTD_TEST_ONCE_CASES ?? fileURLToPath(new URL("../../testdata/cases/once.json", import.meta.url));
+const { call, cases } = JSON.parse(readFileSync(casesFile, "utf8"));
+const errorCases = JSON.parse(readFileSync(join(dirname(casesFile), "once_errors.json"), "utf8")).cases;
 
+const answers = { found: new Found("re_0"), conclusive: NotFound };
 const failures = { raises: new Error("boom"), nothing_done: new NothingDone("boom"), declined: new Declined("boom") };
 const kinds = { already_done: AlreadyDone, in_progress: InProgress, outcome_unknown: OutcomeUnknown, mismatch: Mismatch, needs_approval: NeedsApproval, refused: Refusal };
 
 for (const c of cases) {
   test(c.name, async (t) => {
-    const node = await fakeNode(t, () => c.ledger[node.asked.length - 1] ?? c.ledger.at(-1));
+    const asked = [];
+    const processes = [];
+    let sign, signed;
+    const hasSign = new Promise((resolve) => (signed = resolve));
+    const node = await fakeNode(t, (request, headers) => {
+      const isSign = request.outcome === "running";
+      if (isSign && sign) return sign;
+      if (request.verb === "effect.begin") processes.push(headers["effectd-process"]);
+      const answer = c.ledger[asked.push(request) - 1] ?? c.ledger.at(-1);
+      if (isSign) signed((sign = answer));
+      return answer;
+    });
     const warnings = captureWarnings(t);
     const got = { kind: "value", runs: 0, checks: 0 };
-    const fn = ({ idempotencyKey }) => {
+    const fn = async ({ idempotencyKey }) => {
       got.runs++;
       got.idempotency_key = idempotencyKey;
-      if (c.function) throw failures[c.function];
+      if (c.function === "slow") await hasSign;
+      else if (c.function) throw failures[c.function];
       return "re_1";
     };
     const check = () => {
       got.checks++;
-      return c.check === "found" ? new Found("re_0") : undefined;
+      return answers[c.check];
     };
     try {
       got.value = await once(call.operation, call.key, call.payload, fn, { connect: node.connect, task: call.task_id, wait: c.wait_ms, check: c.check && check });
     } catch (error) {
-      const kind = error === failures[c.function] ? "raised" : Object.keys(kinds).find((name) => error instanceof kinds[name]);
-      Object.assign(got, { kind: kind ?? error.stack, code: error.code, approval_url: error.approvalUrl });
+      const kind = error === failures[c.function] ? "raised" : kindOf(error);
+      Object.assign(got, { kind, code: error.code, approval_url: error.approvalUrl, try_later: error instanceof TryLater });
       got.message_has = error.message.includes(c.result.message_has) ? c.result.message_has : error.message;
     }
     got.warns = warnings.length > 0;
     assert.deepEqual(got, { ...got, runs: 0, checks: 0, warns: false, ...c.result });
-    checkRequests(c.ledger, node.asked);
+    checkRequests(c.ledger, asked);
+    for (const header of processes) assert.match(header, new RegExp(`^${process.pid}@[\\w.-]{1,253}$`));
   });
+}
+
+test("an error proves what the shared table says", async (t) => {
+  const node = await setUp(t);
+  class Listed extends Error {}
+  const build = (type, { cause, detail, errors, ...members }) =>
+    Object.assign(new type(), members, { cause: cause && build(Error, cause), detail: detail && build(Error, detail), errors: errors?.map((part) => build(Error, part)) });
+  for (const [key, c] of errorCases.entries()) {
+    const option = c.listed === "declined" ? "declined" : "nothingDone";
+    await assert.rejects(node.call(key, () => Promise.reject(build(Listed, c.error)), { [option]: [Listed] }), Listed);
+    assert.equal(node.reports[key].outcome, c.outcome, c.name);
+  }
+});
+
+function kindOf(error) {
+  if (error instanceof AlreadyDone && error instanceof Refusal) return "already_sent";
+  return Object.keys(kinds).find((name) => error instanceof kinds[name]) ?? error.stack;
 }
 
 function checkRequests(ledger, asked) {
@@ -51,6 +86,7 @@ function checkRequests(ledger, asked) {
     }
     const { error } = asked[i];
     if (finish.error) assert.ok(error.includes(finish.error), error);
-    assert.deepEqual(asked[i], { verb: "effect.finish", ...finish, ...(!finish.found && { claim }), ...(finish.error && { error }) });
+    const isCheck = finish.found || finish.not_found_at;
+    assert.deepEqual(asked[i], { verb: "effect.finish", ...finish, ...(!isCheck && { claim }), ...(finish.error && { error }) });
   }
 }

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { InvalidRequest, open } from "@effectd/client";
-import { encode } from "../lib/json.js";
-import { encodeRequest } from "../lib/request.js";
+import { encode } from "../lib/json.cjs";
+import { encodeRequest } from "../lib/request.cjs";
 
 const request = { task: "t", run: "r", step: "s", operation: "pay", payload: {} };
 

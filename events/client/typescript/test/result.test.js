@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { refusedBy } from "../lib/result.js";
+import { refusedBy } from "../lib/result.cjs";
 
 test("a denial never invites a new step", () => {
   const error = { code: "unknown_effect", message: "", request: { state: "denied", code: "task_closed" } };

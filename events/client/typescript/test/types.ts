@@ -1,5 +1,6 @@
 // Compile-time checks of the type declarations. This file is never run.
-import { Found, once, open, type Result } from "@effectd/client";
+import { Found, NotFound, once, open, type Result } from "@effectd/client";
+import { node } from "@effectd/client/testing";
 
 interface Payment {
   to: string;
@@ -46,5 +47,9 @@ export async function refund(payload: Payment): Promise<string> {
   // @ts-expect-error: a discarded value is not returned
   void ((await once("mail", 7, payload, () => "id", { discardResult: true })) satisfies string);
   await once("mail", 7, payload, async () => {}, { check: () => new Found(), nothingDone: [RangeError] });
+  await using _ledger = await node();
+  for (const answer of [NotFound, NotFound(), new NotFound()]) {
+    (await once("refund", 7, payload, () => "re_1", { declined: [RangeError], check: async () => (payload.cents ? new Found("re_0") : answer) })) satisfies string;
+  }
   return once("refund", [payload.to, 7], payload, async ({ idempotencyKey }) => idempotencyKey, { check: async () => (payload.cents ? new Found("re_0") : undefined) });
 }

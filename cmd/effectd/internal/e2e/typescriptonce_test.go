@@ -1,0 +1,70 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// typeScriptTestEnv returns the environment for tests that start a binary from the PATH.
+func typeScriptTestEnv(t *testing.T, binary string, more ...string) []string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.Symlink(binary, filepath.Join(dir, "effectd")); err != nil {
+		t.Fatal(err)
+	}
+	return append(more, "EFFECTD_TEST_IN_PATH=1", "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+}
+
+// installedInBin returns the absolute path of something that `.ci/tools` installs.
+func installedInBin(t *testing.T, name string) string {
+	t.Helper()
+	path, err := filepath.Abs(filepath.Join(repoDir, "bin", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	skipUnless(t, exists(path), "bin/"+name)
+	return path
+}
+
+// No error of a real HTTP library lets a function run again after the service may have acted, and
+// the package works in CommonJS and ESM bundles.
+func TestTypeScriptOnceWithRealLibraries(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	env := typeScriptTestEnv(t, effectdBinaryPath(t), "EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"))
+	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/sdks.test.js", "test/bundles.test.js")
+}
+
+// A check finishes the calls that timed out, and a function that outlives its timeout keeps its key.
+func TestTypeScriptOnceAfterTimeouts(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	env := typeScriptTestEnv(t, effectdBinaryPath(t), "EFFECTD_TEST_CALLS="+tiertest.Pick("20", "20", "200"))
+	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/production.test.js")
+}
+
+// A user's tests run under Jest and Vitest, with fake timers, and beside nock and msw.
+func TestTypeScriptOnceUnderTestRunners(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	env := typeScriptTestEnv(t, effectdBinaryPath(t),
+		"EFFECTD_TEST_MODULES="+installedInBin(t, "runners/node_modules"), "EFFECTD_TEST_NODE22="+installedInBin(t, "node22/bin/node"))
+	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/runners.test.js")
+}
+
+// This client and that of 0.6.0 find each other's keys, on a node of either version.
+func TestTypeScriptOnceSharesKeysWithRelease(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	client := setUpNodeJSProject(t)
+	released := filepath.Join(release6.extract(t), "events", "client", "typescript")
+	if err := os.Symlink(filepath.Join(filepath.Dir(client), "node_modules"), filepath.Join(released, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	for _, binary := range []string{effectdBinaryPath(t), release6.build(t)} {
+		runNodeJSTests(t, client, typeScriptTestEnv(t, binary, "EFFECTD_TEST_RELEASED="+released), "test/released.test.js")
+	}
+}

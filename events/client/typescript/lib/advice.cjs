@@ -1,0 +1,118 @@
+"use strict";
+
+// Puts the ledger's advice and verdict into words. Only the ledger decides whether a retry or a new step is safe.
+
+/** @typedef {import("../wire.js").Effect} Effect */
+/** @typedef {import("../index.js").Advice} Advice */
+
+const sameStep = "do not submit the action under another step";
+
+/** @type {Record<Advice, string>} */
+const meanings = {
+  check_first: "the action may have happened, so check what happened first; a corrected request needs a new step and a new approval",
+  ask_operator: `the action may have happened, or partly happened; ${sameStep} or perform it in any other way, and ask an operator to check the service's records`,
+  accepted: `the service has accepted the job, which can still fail; ${sameStep}`,
+  done: `the action has happened; ${sameStep}`,
+  wait: `the effect has no outcome yet; ask again later, and ${sameStep}`,
+  repeat: "the effect has not been sent; submit the same request under the same step again later",
+  retry: "the action did not happen; to try again, submit the same request under the same step with retry set (in the queue, retry_of)",
+  stop: `${sameStep}, and do not try another way`,
+  new_step: "the step has ended without performing the action; if you still need it, fix the cause and submit it as a new step",
+};
+
+/** @type {Record<string, string>} */
+const prerequisites = {
+  resume: "an operator has lifted the pause",
+  policy: "the policy allows the request",
+  room: "the task's budgets and limits have room",
+  task: "the request names another open task",
+  allow: "the owner has allowed the operation after the gap in the history",
+  correction: "the payload has been corrected",
+};
+
+/**
+ * Returns the ledger's advice, or `ask_operator` if this version does not define it. If the node is
+ * too old to give advice, it returns the most cautious advice that the state allows. That is never
+ * `new_step`, which only the ledger can prove to be safe.
+ *
+ * @param {Effect} effect
+ * @returns {Advice}
+ */
+function adviceOf(effect) {
+  const { advice, state, completion } = effect;
+  if (advice) return Object.hasOwn(meanings, advice) ? advice : "ask_operator";
+  if (effect.step_in_doubt || effect.contradicted?.length || effect.reason === "contradicted") return "ask_operator";
+  const { outcome } = completion ?? effect;
+  if (outcome === "succeeded") return effect.means === "accepted" && !completion ? "accepted" : "done";
+  if (state === "prepared" || state === "admitted" || state === "dispatched") return "wait";
+  if (state === "permitted") return "repeat";
+  if (effect.retryable) return "retry";
+  // A collected effect has neither an operation nor a cost.
+  const free = effect.operation && Object.entries(chargedOf(effect)).every(([unit, n]) => unit === "effects" || n === 0);
+  return state === "refused" || outcome === "no_effect" || (outcome === "failed" && free) ? "stop" : "ask_operator";
+}
+
+/**
+ * Returns the cost that is charged now. An older node reports only its parts.
+ *
+ * @param {Effect} effect
+ * @returns {import("../wire.js").Amounts}
+ */
+function chargedOf(effect) {
+  if (effect.advice) return effect.charged ?? {};
+  const total = new Map();
+  for (const part of [effect, effect.completion, ...(effect.contradicted ?? [])]) {
+    for (const [unit, n] of Object.entries(part?.cost ?? {})) total.set(unit, (total.get(unit) ?? 0) + n);
+  }
+  return Object.fromEntries(total);
+}
+
+/**
+ * Returns the advice for an effect, and words that also say why the reply may not describe the present.
+ *
+ * @param {Effect} effect
+ * @returns {import("../index.js").Advised}
+ */
+function advise(effect) {
+  const advice = adviceOf(effect);
+  const refused = effect.state === "refused";
+  let caveat = "";
+  if (effect.undone) {
+    caveat = "an operator has recorded that the action was undone; ";
+  } else if (effect.contradicted?.length) {
+    caveat = "later evidence contradicts the recorded result; ";
+  } else if (effect.repeat && (refused || advice === "stop" || advice === "new_step")) {
+    caveat = `this is the stored ${refused ? "refusal" : "result"} of the step, which a repeat returns even if the cause has gone; `;
+  }
+  if (effect.verdict?.superseded && effect.fate !== "superseded") caveat += "a correction has not been applied, so this is the state of the earlier request; ";
+  return { advice, ...(effect.fate && { fate: effect.fate }), next: caveat + describe(advice, effect) };
+}
+
+/**
+ * Returns a clause with the conditions of the producer's recommended remedy, or "".
+ *
+ * @param {Effect["verdict"]} verdict
+ */
+function describePrerequisites(verdict) {
+  const after = verdict?.remedies?.find(({ verb }) => verb === "effect.submit")?.after ?? [];
+  return after.length ? `, once ${after.map((name) => prerequisites[name] ?? name).join(" and ")}` : "";
+}
+
+/**
+ * @param {Advice} advice
+ * @param {Effect} effect
+ */
+function describe(advice, { effect_id, fate, verdict, replaceable, not_replaceable }) {
+  const superseded = "a correction has stopped this request, so do not submit its payload again";
+  if (fate === "superseded" && replaceable) return `${superseded}; to continue the step, submit the correction with replaces set to ${effect_id}`;
+  if (fate === "superseded") return `${superseded}; ${sameStep}`;
+  const once = describePrerequisites(verdict);
+  if (replaceable && advice === "new_step") return `if you still need the action, fix the cause and submit it under the same step with replaces set to ${effect_id}${once}`;
+  if (replaceable && advice === "retry") return `${meanings.retry}${once}; to correct the request instead, set replaces to ${effect_id}`;
+  if (not_replaceable && advice === "new_step") {
+    return `the effect cannot be replaced, because ${not_replaceable}; do not submit the action under another step until an operator has confirmed that no step has performed it`;
+  }
+  return not_replaceable ? `${meanings[advice]}; the effect cannot be replaced, because ${not_replaceable}` : meanings[advice];
+}
+
+module.exports = { advise, chargedOf, meanings };

@@ -1,0 +1,152 @@
+"use strict";
+
+// Runs a caller's function at most once for each key.
+//
+// Invariants:
+//
+//  O1  The function runs only after a grant for this call's own secret, and at most once.
+//  O2  Invalid arguments throw before any request. The payload is copied before the first await.
+//  O3  Every grant is reported. If the function has not started, the outcome is no_effect.
+//  O4  Once the function has started, the call ends as the function does. An abort or a failure to
+//      report never hides its value or its error. Only a lazy value is turned into an error.
+//  O5  An error proves that nothing was done only for the innermost call, and only if no nested
+//      call was performed or is still under way.
+//  O6  A value is stored only if it would come back equal. Neither it nor an error's text can cost
+//      the report its outcome.
+//  O7  A call runs `check` at most once. It then runs the function only if the node has accepted
+//      `NotFound`, and has granted a new attempt.
+//  O8  Without a call in progress, nothing keeps the process alive.
+
+const { AlreadyDone, asTryLater, InProgress, Refusal } = require("../errors.cjs");
+const { errorText } = require("../errortext.cjs");
+const { readArguments } = require("./arguments.cjs");
+const { Begin, isDone } = require("./begin.cjs");
+const { report, resultMember } = require("./finish.cjs");
+const { openLink } = require("./link.cjs");
+const { outcomeOf } = require("./outcome.cjs");
+const { Scope } = require("./scope.cjs");
+const { sendSigns } = require("./signs.cjs");
+const { resolveUnknown, unknownError } = require("./unknown.cjs");
+const { fromStored, isLazy } = require("./values.cjs");
+const { rememberFunction, warnOfSharedName } = require("./warnings.cjs");
+
+/** @typedef {import("../../wire.js").Effect} Effect */
+/** @typedef {ReturnType<typeof readArguments> & { link: import("./link.cjs").Link, scope: Scope }} Call */
+
+/**
+ * @param {string} name
+ * @param {import("../../index.js").Key} key
+ * @param {object} payload
+ * @param {(attempt: import("../../index.js").Attempt) => unknown} fn
+ * @param {import("../../index.js").OnceOptions<unknown>} [options]
+ */
+async function once(name, key, payload, fn, options = {}) {
+  const given = readArguments(name, key, payload, fn, options);
+  const scope = new Scope(given.label);
+  let link;
+  try {
+    if (scope.isRecursive) throw new InProgress(`${given.label} was called from inside its own call, so it cannot wait for the result`);
+    options.signal?.throwIfAborted();
+    link = openLink(options.connect);
+    return await run({ ...given, link, scope });
+  } catch (error) {
+    scope.markEscaped(error);
+    throw error;
+  } finally {
+    scope.end();
+    link?.release?.();
+  }
+}
+
+/**
+ * @param {Call} call
+ * @param {boolean} [hasChecked]
+ * @returns {Promise<unknown>}
+ */
+async function run(call, hasChecked = false) {
+  const begin = new Begin(call);
+  const effect = await begin.run();
+  if (effect.granted) return perform(call, effect, begin.elapsed);
+  if (isDone(effect)) return storedValue(call, effect);
+  const found = await resolveUnknown(call, effect, hasChecked);
+  if (!found) return run({ ...call, link: { ...call.link, isExpected: true } }, true);
+  return call.options.discardResult ? undefined : found.value;
+}
+
+/**
+ * @param {Call} call
+ * @param {Effect} effect
+ */
+function storedValue(call, effect) {
+  warnOfSharedName(call);
+  if (call.options.discardResult) return undefined;
+  if (effect.result !== undefined) return fromStored(effect.result);
+  const why = "Values expire after 30 days. Otherwise an operator or a webhook may have settled it, another producer may have run it, or the value could not be stored";
+  throw new AlreadyDone(`${call.label} has already been done (effect ${effect.effect_id}), so do not use another key, but no value is available. ${why}. If you need no value, set discardResult`, effect);
+}
+
+/**
+ * @param {Call} call
+ * @param {Effect} effect
+ * @param {number} elapsed an upper bound on the age of the claim, in milliseconds
+ */
+async function perform(call, effect, elapsed) {
+  try {
+    call.options.signal?.throwIfAborted();
+    if (hasExpired(effect, elapsed)) throw asTryLater(new Refusal({ code: "expired", message: `${call.label}: the operation's timeout passed before the function could start; call again with the same key` }));
+  } catch (error) {
+    await report(call, effect, "no_effect", { error: errorText(error) });
+    throw error;
+  }
+  let value;
+  call.scope.isPerformed = true;
+  rememberFunction(call);
+  const stopSigns = sendSigns(call, effect);
+  try {
+    value = await call.scope.run(call.fn, effect).finally(stopSigns);
+  } catch (error) {
+    const outcome = call.scope.canProveNothingDone(error) ? outcomeOf(error, call.options) : "unknown";
+    call.scope.isPerformed = outcome === "unknown";
+    call.scope.isAbandoned = call.scope.isPerformed && wasInterrupted(call);
+    await reportError(call, effect, outcome, error);
+    throw error;
+  }
+  if (isLazy(value)) {
+    const error = unknownError(call, effect, "the function returned an iterator, a function or promises, which it must run or await itself");
+    call.scope.isAbandoned = true;
+    await reportError(call, effect, "unknown", error);
+    throw error;
+  }
+  await report(call, effect, "succeeded", resultMember(call, value));
+  return call.options.discardResult ? undefined : value;
+}
+
+/** @param {Call} call */
+function wasInterrupted({ options, scope }) {
+  return Boolean(options.signal?.aborted) || scope.hasUnfinishedWork;
+}
+
+/**
+ * @param {Call} call
+ * @param {Effect} grant
+ * @param {"no_effect" | "failed" | "unknown"} outcome
+ * @param {unknown} error
+ */
+function reportError(call, grant, outcome, error) {
+  const needsEnding = outcome === "unknown" && grant.alive_after_ms; // an older node rejects the member
+  const ending = call.scope.isAbandoned ? "abandoned" : "complete";
+  return report(call, grant, outcome, { error: errorText(error), ...(needsEnding && { ending }) });
+}
+
+/**
+ * Both clocks must agree, because this machine's wall clock may be ahead of the node's.
+ *
+ * @param {Effect} effect
+ * @param {number} elapsed
+ */
+function hasExpired({ deadline = "", sent_at = "" }, elapsed) {
+  const end = Date.parse(deadline);
+  return Date.now() >= end && elapsed >= end - Date.parse(sent_at);
+}
+
+module.exports = { once };

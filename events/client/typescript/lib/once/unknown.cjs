@@ -1,0 +1,101 @@
+"use strict";
+
+// Resolves an attempt whose outcome is unknown, with the caller's `check`.
+
+const { asTryLater, InvalidRequest, OutcomeUnknown, TryLater } = require("../errors.cjs");
+const { errorText } = require("../errortext.cjs");
+const { Found, NotFound } = require("./answers.cjs");
+const { addReasons, describeRunning } = require("./begin.cjs");
+const { finish, resend, resultMember, settleCommand } = require("./finish.cjs");
+const { isLazy } = require("./values.cjs");
+
+/** @typedef {import("../../wire.js").Effect} Effect */
+/** @typedef {import("./once.cjs").Call} Call */
+
+/**
+ * Returns the value that `check` has found, or nothing if the node has accepted `NotFound` and the call should begin
+ * again. Otherwise it throws `OutcomeUnknown`.
+ *
+ * @param {Call} call
+ * @param {Effect} effect the reply that precedes the check
+ * @param {boolean} hasChecked
+ */
+async function resolveUnknown(call, effect, hasChecked) {
+  const { check, signal } = call.options;
+  if (effect.state !== "unknown") {
+    throw new OutcomeUnknown(`${call.label} ${addReasons("is in doubt, and may have been performed", effect)}; do not use another key. Ask an operator to look at: effectd get ${effect.effect_id}`, effect);
+  }
+  if (!check) throw unknownError(call, effect, "an earlier call did not prove its outcome");
+  if (hasChecked) throw asTryLater(new OutcomeUnknown(`${call.label} may have been performed by another call since the check; call again later with the same key`, effect));
+  signal?.throwIfAborted();
+  let answer;
+  try {
+    answer = checkAnswer(await call.scope.run(check, effect));
+  } catch (cause) {
+    const why = cause === NotFound ? "it must return NotFound, not throw it" : errorText(cause);
+    throw unknownError(call, effect, `check failed (${why})`, { cause });
+  }
+  if (!answer) throw unknownError(call, effect, "check returned nothing, which proves nothing");
+  if (!(answer instanceof Found)) return reportNotFound(call, effect);
+  try {
+    await finish(call, { effect_id: effect.effect_id, found: true, outcome: "succeeded" }, resultMember(call, answer.value));
+  } catch (cause) {
+    throw unconfirmedError(call, effect, "check found the action", cause);
+  }
+  return answer;
+}
+
+/** @param {unknown} answer */
+function checkAnswer(answer) {
+  if (!answer || answer === NotFound) return answer;
+  if (!(answer instanceof Found) || answer.value === NotFound) throw new InvalidRequest("check", "must return new Found(value), NotFound, or nothing");
+  if (isLazy(answer.value)) throw new InvalidRequest("check", "must await the value before it returns Found");
+  return answer;
+}
+
+/**
+ * @param {Call} call
+ * @param {Effect} effect
+ * @returns {Promise<undefined>}
+ */
+async function reportNotFound(call, effect) {
+  const { effect_id, check } = effect;
+  const why = "check returned NotFound, which does not count";
+  if (!check) throw unknownError(call, effect, `${why} because the node is older than 0.7.0`);
+  if (check.wait_ms) {
+    const next = `call again with the same key in ${Math.ceil(check.wait_ms / 1000)} s`;
+    throw asTryLater(new OutcomeUnknown(`${call.label} may have been performed: ${why} yet, because ${check.obstacle}; ${next}, and do not use another key`, effect));
+  }
+  if (check.obstacle) throw unknownError(call, effect, `${why} because ${check.obstacle}`);
+  try {
+    await resend(call, { effect_id, not_found_at: check.at, outcome: "no_effect" });
+  } catch (cause) {
+    throw unconfirmedError(call, effect, "check returned NotFound", cause);
+  }
+}
+
+/**
+ * @param {Call} call
+ * @param {Effect} effect
+ * @param {string} finding
+ * @param {unknown} cause
+ */
+function unconfirmedError(call, effect, finding, cause) {
+  const error = unknownError(call, effect, `${finding}, but the node did not confirm the report (${errorText(cause)})`, { cause });
+  return cause instanceof TryLater ? asTryLater(error) : error;
+}
+
+/**
+ * @param {Call} call
+ * @param {Effect} effect
+ * @param {string} why
+ * @param {ErrorOptions} [options]
+ */
+function unknownError(call, effect, why, options) {
+  const sentences = [`${call.label} may have been performed: ${why}; do not use another key`];
+  if (effect.may_be_running) sentences.push(describeRunning(effect));
+  sentences.push(`An operator can check the service's records, and then run: ${settleCommand(effect, "OUTCOME")}`);
+  return new OutcomeUnknown(sentences.join(". "), effect, options);
+}
+
+module.exports = { resolveUnknown, unknownError };

@@ -1,0 +1,1 @@
+require("./suite.cjs")(globalThis, jest, require("@effectd/client"), require("@effectd/client/testing"));
