@@ -72,6 +72,11 @@ describe("a temporary node", { skip, timeout: 100_000 }, () => {
     assert.notEqual(await once("charge", "c-1", { card: "b" }, ({ idempotencyKey }) => idempotencyKey), first);
   });
 
+  test("a mismatch explains values that look the same", async () => {
+    await once("pay", "p-1", { amount: "14" }, () => "paid");
+    await assert.rejects(once("pay", "p-1", { amount: "14.00" }, never), { name: "Mismatch", message: /compared as JSON/ });
+  });
+
   for (const way of ["HTTP", "NATS"]) {
     test(`a function that outlives its timeout keeps its key, over ${way}`, async (t) => {
       const connect = way === "NATS" ? { data: ledger.data, user: "producer" } : undefined;

@@ -10,7 +10,7 @@ const { Backoff, isUndecided, patience, replyTimeout } = require("./resend.cjs")
 /** @typedef {import("../../wire.js").Code} Code */
 
 /** How long to look for a node that is not configured and has never answered, in milliseconds. */
-const firstContact = 1000;
+const firstContact = 2000;
 
 const keysUsedUp = /used all \d+ idempotency keys/;
 const afterDeclines = "each decline uses one, so this key cannot run again, whatever the arguments. If customers may try more often, give each try its own ID, and use that as the key";
