@@ -59,7 +59,8 @@ type transport interface {
 // A call is a request in flight.
 type call struct {
 	subject    string
-	resendable bool // if true, a disconnect cancels the call so that the caller can resend it
+	process    string // the value of [wire.HeaderProcess], or ""
+	resendable bool   // if true, a disconnect cancels the call so that the caller can resend it
 	cancel     context.CancelCauseFunc
 }
 
@@ -232,6 +233,12 @@ func (c *Client) roundTrip(ctx context.Context, subject string, body []byte, pat
 // sendAndWait sends a request and waits for the reply until ctx is done.
 func (c *Client) sendAndWait(ctx context.Context, open *call, body []byte) (*nats.Msg, error) {
 	request := &nats.Msg{Subject: open.subject, Header: traceHeaders(ctx), Data: body}
+	if open.process != "" {
+		if request.Header == nil {
+			request.Header = nats.Header{}
+		}
+		request.Header.Set(wire.HeaderProcess, open.process)
+	}
 	if t, isHTTP := c.link.(*httpTransport); isHTTP {
 		return t.RequestMsgWithContext(ctx, request)
 	}

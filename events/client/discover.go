@@ -2,11 +2,13 @@ package client
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/effectd/effectd/events/nodefile"
@@ -20,42 +22,62 @@ const (
 // discovered holds the client that the calls of [Once] share unless they are given one.
 var discovered discovery
 
+// errLedgerReplaced ends the wait for a local node, because the call's ledger will not come back.
+var errLedgerReplaced = errors.New("has been replaced by another")
+
 // A discovery keeps one client for as long as it works and the environment is unchanged. A replaced
 // client is not closed, because running calls still need it. Its idle connections time out.
 type discovery struct {
-	mu     sync.Mutex
-	from   nodeEnvironment
+	mu   sync.Mutex
+	node *discoveredNode
+}
+
+// A discoveredNode is a client that was found through the environment.
+type discoveredNode struct {
 	client *Client
+	from   nodeEnvironment
+	// isExpected is set if the environment has a URL, or if the node has replied. A call then waits for it.
+	isExpected atomic.Bool
+	isStale    atomic.Bool // a call has given up, so the next one looks for the node again
+	hasWarned  atomic.Bool
 }
 
 // A nodeEnvironment holds the environment variables that select a node.
 type nodeEnvironment struct{ url, token, data string }
 
-func (d *discovery) get() (*Client, error) {
+// isImplicit reports whether only the working directory selects the ledger.
+func (env nodeEnvironment) isImplicit() bool { return env.url == "" && env.data == "" }
+
+// isTestBinary is like testing.Testing, without linking that package into every program.
+func isTestBinary() bool { return flag.Lookup("test.v") != nil }
+
+func (d *discovery) get() (*discoveredNode, error) {
 	env := nodeEnvironment{os.Getenv("EFFECTD_URL"), os.Getenv("EFFECTD_TOKEN"), os.Getenv("EFFECTD_DATA")}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.client != nil && d.from == env {
-		return d.client, nil
+	isKnown := d.node != nil && d.node.from == env
+	if isKnown && !d.node.isStale.Load() {
+		return d.node, nil
 	}
-	cfg, err := env.resolve()
-	if err != nil {
+	wasExpected := isKnown && d.node.isExpected.Load()
+	switch c, err := env.open(); {
+	case err == nil:
+		d.node = &discoveredNode{client: c, from: env}
+		d.node.isExpected.Store(wasExpected || env.url != "")
+	case env.url != "":
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	case !wasExpected:
 		return nil, fmt.Errorf("%w: %w; %s", ErrUnreachable, err, startNodeHint)
 	}
-	c, err := newHTTPAPIClient(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w; %s", ErrUnreachable, err, startNodeHint)
-	}
-	d.from, d.client = env, c
-	return c, nil
+	return d.node, nil
 }
 
-func (d *discovery) forget(c *Client) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.client == c {
-		d.client = nil
+func (env nodeEnvironment) open() (*Client, error) {
+	cfg, err := env.resolve()
+	if err != nil {
+		return nil, err
 	}
+	return newHTTPAPIClient(cfg)
 }
 
 // resolve returns a configuration that follows a local node to a new port, but never to another ledger
@@ -80,7 +102,7 @@ func (env nodeEnvironment) resolve() (Config, error) {
 	cfg.CurrentAPIURL = func() (string, error) {
 		url, current, err := locateLocalAPI(dir)
 		if err == nil && current != ledger {
-			return "", fmt.Errorf("the ledger in %s has been replaced by another", dir)
+			return "", fmt.Errorf("the ledger in %s %w", dir, errLedgerReplaced)
 		}
 		return url, err
 	}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -54,6 +55,52 @@ func TestDiscoveryStaysWithOneLedger(t *testing.T) {
 	if os.Chown(data, os.Getuid()+1, -1) == nil { // only root can give a directory away
 		if dir, err := (nodeEnvironment{}).findDataDir(); err == nil {
 			t.Errorf("found %s, want an error for another user's directory", dir)
+		}
+	}
+}
+
+// publishLocalNode makes the working directory a project whose node seems to run, and returns its data directory.
+func publishLocalNode(t *testing.T) string {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"EFFECTD_URL", "EFFECTD_DATA"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("EFFECTD_TOKEN", "effectd.main.producer."+strings.Repeat("A", 43))
+	t.Cleanup(func() { discovered.node = nil })
+	err := errors.Join(os.Mkdir(dataDirName, 0o700), nodefile.Write(dataDirName, nodefile.Info{APIURL: "http://node.invalid", PID: os.Getpid()}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dataDirName
+}
+
+func TestDiscoveryKeepsWaitingForANodeThatHasReplied(t *testing.T) {
+	data := publishLocalNode(t)
+	node, err := discovered.get()
+	if err := errors.Join(err, os.Remove(filepath.Join(data, nodefile.Name))); err != nil {
+		t.Fatal(err)
+	}
+	node.isStale.Store(true)
+	for _, hasReplied := range []bool{false, true} {
+		node.isExpected.Store(hasReplied)
+		if got, err := discovered.get(); (got == node) != hasReplied {
+			t.Errorf("node = %v, %v, want the stopped node only if it has replied (%v)", got, err, hasReplied)
+		}
+	}
+}
+
+func TestTestIsWarnedOfTheProjectsLedger(t *testing.T) {
+	data := publishLocalNode(t)
+	for variable, want := range map[string]int{"": 1, data: 0} {
+		t.Setenv("EFFECTD_DATA", variable)
+		var warnings strings.Builder
+		for range 2 {
+			if err := (&onceCall{logger: slog.New(slog.NewTextHandler(&warnings, nil))}).discover(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := strings.Count(warnings.String(), "project's own ledger"); got != want {
+			t.Errorf("EFFECTD_DATA=%s: warnings = %d, want %d", variable, got, want)
 		}
 	}
 }

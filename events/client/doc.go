@@ -57,5 +57,7 @@
 //	C7  Once tries to report every grant, however the function ends, and even if the context is
 //	    done or the result cannot be stored.
 //	C8  Once reports that nothing was done only if the function did not start, or if the function's
-//	    own error proves it and no nested call may have acted.
+//	    own error proves it, none of its causes contradicts it, and no nested call may have acted.
+//	C9  Once sends signs of life only while its function runs, and reports a complete ending only if
+//	    it knows of no work that goes on.
 package client

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -36,8 +35,11 @@ func WithTask(task string) OnceOption {
 func WithWait(d time.Duration) OnceOption { return func(o *onceCall) { o.wait = d } }
 
 // WithCheck makes [Once] call check if an earlier call has left the outcome unknown. If check finds
-// the action at the service, the effect is settled as succeeded, and Once returns the value. Finding
-// nothing proves nothing. The operation must have `reconcile: {by_caller: true}`.
+// the action at the service, the effect is settled as succeeded, and Once returns the value. The
+// operation must have `reconcile: {by_caller: true}`.
+//
+// Returning false proves nothing. If check returns [ErrNotFound] instead, and the operation also has
+// `not_found_is_conclusive` and a `settling_window` that has passed, Once calls its function again.
 func WithCheck[T any](check func(context.Context) (value T, found bool, err error)) OnceOption {
 	return func(o *onceCall) { o.check = check }
 }
@@ -57,9 +59,8 @@ type onceCall struct {
 	logger   *slog.Logger
 	snapshot *wire.Effect
 
-	isDiscovered bool         // the client was found through the environment
-	hasReply     bool         // a node has replied to this call
-	effect       *wire.Effect // the effect in the most recent reply
+	node   *discoveredNode // nil if the call was given its client
+	effect *wire.Effect    // the effect in the most recent reply
 }
 
 // Once calls do at most once for the operation `name` and the key, in all processes that share the
@@ -71,15 +72,16 @@ type onceCall struct {
 //
 // The function runs in the caller's goroutine. Its error, panic or [runtime.Goexit] passes through,
 // and leaves the outcome unknown. Only an error that wraps [ErrNothingDone] or [ErrDeclined] lets a
-// later call try again. The function must pass its context to [IdempotencyKey] and to nested calls.
+// later call try again, unless it also wraps a timeout, a lost connection or another sign that the
+// service may have acted. The function must pass its context to [IdempotencyKey] and to nested calls.
 //
 // If the function was not called, the error is a [*OnceError]. If the outcome cannot be reported
-// within ten seconds, Once logs a warning and still returns the function's result. A done context
+// within 30 seconds, Once logs a warning and still returns the function's result. A done context
 // does not shorten those seconds, because an unreported claim needs an operator.
 func Once[T any](ctx context.Context, name, key string, payload any, do func(context.Context) (T, error), options ...OnceOption) (T, error) {
 	var zero T
 	o := newOnceCall(name, key, options)
-	check, isSameType := o.check.(func(context.Context) (T, bool, error))
+	check, isSameType := o.check.(checkFunc[T])
 	switch t := reflect.TypeFor[T](); {
 	case do == nil:
 		return zero, o.newError(newArgumentError("do", "must not be nil"))
@@ -91,6 +93,12 @@ func Once[T any](ctx context.Context, name, key string, payload any, do func(con
 	if err := o.prepare(ctx, payload); err != nil {
 		return zero, o.newError(err)
 	}
+	return run(ctx, o, do, check)
+}
+
+// run begins a prepared call, and acts on the ledger's decision. check may be nil.
+func run[T any](ctx context.Context, o *onceCall, do func(context.Context) (T, error), check checkFunc[T]) (T, error) {
+	var zero T
 	if err := o.begin(ctx); err != nil {
 		return zero, o.newError(err)
 	}
@@ -100,10 +108,14 @@ func Once[T any](ctx context.Context, name, key string, payload any, do func(con
 	case isDone(e):
 		value, err := decodeResult[T](e.Result)
 		return value, o.newError(err)
-	case e.State == wire.StateUnknown && check != nil:
-		return settleByCheck(ctx, o, check)
+	case e.State != wire.StateUnknown, check == nil:
+		return zero, o.newError(newUnknownError(e))
 	}
-	return zero, o.newError(newUnknownError(o.effect))
+	value, isAbsent, err := settleByCheck(ctx, o, check)
+	if isAbsent {
+		return run(ctx, o, do, nil)
+	}
+	return value, o.newError(err)
 }
 
 func newOnceCall(name, key string, options []OnceOption) *onceCall {
@@ -126,7 +138,7 @@ func (o *onceCall) prepare(ctx context.Context, payload any) (err error) {
 	if refusal := cmp.Or(wire.CheckToken("name", r.Operation), wire.CheckID("key", r.Key), wire.CheckID("task", r.TaskID)); refusal != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, refusal)
 	}
-	if r.Payload, err = marshalExact("payload", payload); err != nil {
+	if r.Payload, err = marshalQuoting("payload", payload); err != nil {
 		return err
 	}
 	if string(r.Payload) == "null" {
@@ -142,32 +154,22 @@ func (o *onceCall) prepare(ctx context.Context, payload any) (err error) {
 	case scopeOf(ctx).isInside(r):
 		return fmt.Errorf("%w: the function has called itself with its own key", ErrInProgress)
 	case o.client == nil:
-		o.isDiscovered = true
-		o.client, err = discovered.get()
+		return o.discover()
 	}
-	return err
+	return nil
 }
 
-// settleByCheck looks for the action of an unknown effect, and settles the effect if it is found.
-func settleByCheck[T any](ctx context.Context, o *onceCall, check func(context.Context) (T, bool, error)) (T, error) {
-	var zero T
-	scope := newScope(ctx, o)
-	defer scope.hasEnded.Store(true)
-	value, found, err := check(scope.attach(ctx))
-	switch {
-	case err != nil:
-		return zero, o.newError(fmt.Errorf("%w; the check failed: %w", newUnknownError(o.effect), err))
-	case !found:
-		return zero, o.newError(newUnknownError(o.effect))
+// discover selects the client that the environment names.
+func (o *onceCall) discover() (err error) {
+	if o.node, err = discovered.get(); err != nil {
+		return err
 	}
-	err = o.finish(ctx, wire.FinishRequest{Found: true, Outcome: events.OutcomeSucceeded, Result: storableResult(o, value)})
-	if err == nil && !isDone(o.effect) {
-		err = errors.New("the ledger has conflicting evidence")
+	o.client = o.node.client
+	if o.node.from.isImplicit() && isTestBinary() && !o.node.hasWarned.Swap(true) {
+		o.warn("this test uses the project's own ledger, so the application will get the results that the test records; " +
+			"run effectd dev --temporary and set EFFECTD_URL and EFFECTD_TOKEN, or pass WithClient")
 	}
-	if err != nil {
-		return zero, o.newError(fmt.Errorf("%w; the check found the action, but could not settle the effect: %w", newUnknownError(o.effect), err))
-	}
-	return value, nil
+	return nil
 }
 
 func (o *onceCall) warn(format string, args ...any) {

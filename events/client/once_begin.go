@@ -33,22 +33,11 @@ func (o *onceCall) begin(ctx context.Context) error {
 			e = refusal.Effect
 		}
 		o.request.Replaces = seen.chooseReplacement(e, refusal)
-		switch {
-		case o.request.Replaces != "":
+		if o.request.Replaces != "" {
 			continue
-		case refusal != nil && refusal.Code == wire.BindingMismatch:
-			return newMismatchError(refusal)
-		case e != nil && e.StepInDoubt:
-			return nil
-		case refusal != nil:
-			refusal.Message = addReasons(refusal.Message, e)
-			return refusal
-		case e.Granted, isDone(e), isInDoubt(e):
-			return nil
-		case hasEnded(e):
-			return newEndedError(e)
-		case e.State == wire.StatePermitted && e.AdmitError != nil:
-			return &wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Shortfall: e.AdmitError.Shortfall, Effect: e}
+		}
+		if isFinal, err := judgeBegin(e, refusal); isFinal {
+			return err
 		}
 		if waiting.Err() == nil {
 			sleepWithJitter(waiting, pause)
@@ -60,6 +49,34 @@ func (o *onceCall) begin(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// judgeBegin reports whether a reply ends the wait, and with which error. Either argument may be nil.
+func judgeBegin(e *wire.Effect, refusal *wire.Error) (isFinal bool, _ error) {
+	switch {
+	case refusal != nil && refusal.Code == wire.BindingMismatch:
+		return true, newMismatchError(refusal)
+	case e == nil:
+		return true, refusal
+	case refusal == nil && e.Granted, refusal == nil && isDone(e):
+		return true, nil
+	case e.AlreadySent:
+		return true, newAlreadySentError(e, refusal)
+	case e.Alive:
+		return false, nil
+	case e.StepInDoubt:
+		return true, nil
+	case refusal != nil:
+		refusal.Message = addReasons(refusal.Message, e)
+		return true, refusal
+	case isInDoubt(e):
+		return true, nil
+	case hasEnded(e):
+		return true, newEndedError(e)
+	case e.State == wire.StatePermitted && e.AdmitError != nil:
+		return true, &wire.Error{Code: e.AdmitError.Code, Message: e.AdmitError.Message, Shortfall: e.AdmitError.Shortfall, Effect: e}
+	}
+	return false, nil
 }
 
 // A beginHistory holds the facts about a call's earlier replies that restrict its replacements.
@@ -80,8 +97,8 @@ func (h *beginHistory) chooseReplacement(e *wire.Effect, refusal *wire.Error) ev
 		}
 		h.replaced = refusal.Mismatch.LatestAttempt
 		return h.replaced
-	case e == nil:
-	case e.State == wire.StateDispatched:
+	case e == nil, e.AlreadySent:
+	case e.State == wire.StateDispatched, e.Alive:
 		h.unclaimed = ""
 	case !hasEnded(e):
 		h.unclaimed = e.EffectID

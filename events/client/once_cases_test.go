@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -34,7 +35,10 @@ type onceCase struct {
 		Status        int
 		Lose, Always  bool
 	}
-	Result onceCaseResult
+	Result struct {
+		onceCaseResult `json:",inline"`
+		TryLater       *bool
+	}
 }
 
 type onceCaseResult struct {
@@ -60,13 +64,17 @@ func TestOnceSharedCases(t *testing.T) {
 func (c onceCase) run(t *testing.T, call map[string]any) {
 	var got onceCaseResult
 	var warnings strings.Builder
-	options := []OnceOption{WithClient(c.newClient(t, call)), WithTask(call["task_id"].(string)), WithLogger(slog.New(slog.NewTextHandler(&warnings, nil)))}
+	hasSign := make(chan struct{})
+	options := []OnceOption{WithClient(c.newClient(t, call, hasSign)), WithTask(call["task_id"].(string)), WithLogger(slog.New(slog.NewTextHandler(&warnings, nil)))}
 	if c.WaitMS > 0 {
 		options = append(options, WithWait(time.Duration(c.WaitMS)*time.Millisecond))
 	}
 	if c.Check != "" {
 		options = append(options, WithCheck(func(context.Context) (string, bool, error) {
 			got.Checks++
+			if c.Check == "conclusive" {
+				return "", false, fmt.Errorf("look up the refund: %w", ErrNotFound)
+			}
 			return "re_0", c.Check == "found", nil
 		}))
 	}
@@ -75,6 +83,9 @@ func (c onceCase) run(t *testing.T, call map[string]any) {
 		got.Runs++
 		if raised != nil {
 			return "", raised
+		}
+		if c.Function == "slow" {
+			<-hasSign
 		}
 		got.IdempotencyKey = IdempotencyKey(ctx)
 		return "re_1", nil
@@ -93,19 +104,25 @@ func (c onceCase) run(t *testing.T, call map[string]any) {
 			got.Kind = kind
 		}
 	}
+	if errors.Is(err, ErrAlreadyDone) && errors.As(err, new(*wire.Error)) {
+		got.Kind = "already_sent"
+	}
+	if want := c.Result.TryLater; want != nil && errors.Is(err, ErrTryLater) != *want {
+		t.Errorf("%v matches ErrTryLater: %v, want %v", err, !*want, *want)
+	}
 	if strings.Contains(fmt.Sprint(err), c.Result.ApprovalURL) {
 		got.ApprovalURL = c.Result.ApprovalURL
 	}
 	if strings.Contains(fmt.Sprint(err), c.Result.MessageHas) {
 		got.MessageHas = c.Result.MessageHas
 	}
-	if got != c.Result {
-		t.Errorf("result = %+v (%v), want %+v", got, err, c.Result)
+	if want := c.Result.onceCaseResult; got != want {
+		t.Errorf("result = %+v (%v), want %+v", got, err, want)
 	}
 }
 
 // newClient returns a client whose ledger expects the case's requests, and gives its replies.
-func (c onceCase) newClient(t *testing.T, call map[string]any) *Client {
+func (c onceCase) newClient(t *testing.T, call map[string]any, hasSign chan<- struct{}) *Client {
 	requests, claim := 0, ""
 	t.Cleanup(func() {
 		if requests < len(c.Ledger) {
@@ -125,9 +142,12 @@ func (c onceCase) newClient(t *testing.T, call map[string]any) *Client {
 		if step.Begin != nil {
 			verb, want = wire.EffectBegin, maps.Clone(call)
 			maps.Copy(want, step.Begin)
+			if got := m.Header.Get(wire.HeaderProcess); !strings.HasPrefix(got, fmt.Sprint(os.Getpid(), "@")) {
+				t.Errorf("process = %q, want PID@HOST", got)
+			}
 		}
 		claim = cmp.Or(claim, fmt.Sprint(got["claim"]))
-		if want["found"] == nil {
+		if want["found"] == nil && want["not_found_at"] == nil {
 			want["claim"] = claim
 		}
 		if text, ok := want["error"].(string); ok && strings.Contains(fmt.Sprint(got["error"]), text) {
@@ -135,6 +155,9 @@ func (c onceCase) newClient(t *testing.T, call map[string]any) *Client {
 		}
 		if !strings.HasSuffix(m.Subject, string(verb)) || !reflect.DeepEqual(got, want) || !events.ValidDigest(claim) {
 			t.Errorf("request %d = %s %v, want %s %v", requests, m.Subject, got, verb, want)
+		}
+		if want["outcome"] == "running" {
+			close(hasSign)
 		}
 		switch {
 		case step.Lose:

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -21,6 +23,10 @@ var (
 	ErrMismatch = errors.New("the key was used with other arguments")
 	// ErrNeedsApproval means that the effect is waiting for an approver.
 	ErrNeedsApproval = errors.New("needs approval")
+	// ErrTryLater is matched in addition by every error for which the same call may succeed later:
+	// [ErrInProgress], [ErrNeedsApproval], [ErrUnreachable], a pause, a limit that frees up in time,
+	// and an [ErrOutcomeUnknown] whose check came too early.
+	ErrTryLater = errors.New("try again later with the same key")
 )
 
 // A OnceError explains why [Once] did not call its function.
@@ -30,12 +36,34 @@ type OnceError struct {
 	Effect *wire.Effect
 	// Err matches [ErrAlreadyDone], [ErrInProgress], [ErrOutcomeUnknown], [ErrMismatch],
 	// [ErrNeedsApproval], an error that [Client.Do] lists, or the context's error. Any other
-	// refusal is a [*wire.Error].
+	// refusal is a [*wire.Error]. A key that the owner has listed as already sent gives an error
+	// that is both a refusal and [ErrAlreadyDone].
 	Err error
 }
 
 func (e *OnceError) Error() string { return fmt.Sprintf("%s %q: %v", e.Name, e.Key, e.Err) }
 func (e *OnceError) Unwrap() error { return e.Err }
+
+// Is reports whether the target is [ErrTryLater], and the cause of e is temporary.
+func (e *OnceError) Is(target error) bool { return target == ErrTryLater && canSucceedLater(e.Err) }
+
+func canSucceedLater(err error) bool {
+	switch {
+	case errors.Is(err, ErrDenied), errors.Is(err, errClosed):
+		return false
+	case errors.Is(err, ErrInProgress), errors.Is(err, ErrNeedsApproval), errors.Is(err, ErrUnreachable):
+		return true
+	}
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	if !isRefusal {
+		return false
+	}
+	return isOverloadOrOutage(refusal.Code) || refusal.RetryAfterMS > 0
+}
+
+func isOverloadOrOutage(code wire.Code) bool {
+	return code.Status() == http.StatusServiceUnavailable || code.Status() == http.StatusTooManyRequests
+}
 
 // newError wraps err in a [OnceError], unless it is nil.
 func (o *onceCall) newError(err error) error {
@@ -50,25 +78,40 @@ func newArgumentError(parameter, message string) error {
 }
 
 func newUnknownError(e *wire.Effect) error {
-	command := "history " + e.EffectID
+	text, command := addReasons("the action may have happened", e), "get "+e.EffectID
+	if warning := e.RunningWarning(); warning != "" {
+		text += "; " + warning
+	}
 	if e.State == wire.StateUnknown {
 		command = "settle " + e.EffectID + " --outcome OUTCOME --source TEXT --reference TEXT"
 	}
-	return fmt.Errorf("%w: %s; do not use another key; ask an operator to check the service's records "+
-		"(effectd %s)", ErrOutcomeUnknown, addReasons("the action may have happened", e), command)
+	return fmt.Errorf("%w: %s; do not use another key; ask an operator to check the service's records (effectd %s)", ErrOutcomeUnknown, text, command)
+}
+
+// newAlreadySentError returns the error for a key that the owner has listed. refusal may be nil.
+func newAlreadySentError(e *wire.Effect, refusal *wire.Error) error {
+	code := wire.DuplicateEffect
+	if refusal != nil {
+		code = refusal.Code
+	}
+	return fmt.Errorf("%w, but no value is available: %w", ErrAlreadyDone, &wire.Error{Code: code, Effect: e,
+		Message: "the ledger's owner has recorded this key as already sent; the service's records have the outcome; do not use another key"})
 }
 
 // newWaitError returns the error for an effect that is still open when the wait ends.
 func newWaitError(e *wire.Effect) error {
-	const next = "try again later with the same key"
+	next := ErrTryLater.Error()
 	switch {
+	case e.State == wire.StateDispatched:
+		return fmt.Errorf("%w: another call has claimed effect %s, and has not reported its result; %s; without a result, the outcome is unknown after %s; %s",
+			ErrInProgress, e.EffectID, cmp.Or(e.RunningWarning(), "its function may still be running"), e.Deadline, next)
+	case e.Alive:
+		return fmt.Errorf("%w: an earlier call may still be responding (effect %s); %s; %s",
+			ErrInProgress, e.EffectID, cmp.Or(e.RunningWarning(), "its function may still be running"), next)
 	case e.State == wire.StatePrepared && e.ApprovalURL != "":
 		return fmt.Errorf("%w at %s (effectd approve %s); %s", ErrNeedsApproval, e.ApprovalURL, e.EffectID, next)
 	case e.State == wire.StatePrepared:
 		return fmt.Errorf("%w (effectd approve %s); %s", ErrNeedsApproval, e.EffectID, next)
-	case e.State == wire.StateDispatched:
-		return fmt.Errorf("%w: another call has claimed effect %s, and has not reported its result; without one, the outcome is unknown after %s; %s",
-			ErrInProgress, e.EffectID, e.Deadline, next)
 	case e.HeldUntil != 0:
 		return fmt.Errorf("%w: the next attempt is delayed until %s; %s", ErrInProgress, e.HeldUntil, next)
 	}
@@ -112,7 +155,11 @@ func newMismatchError(refusal *wire.Error) error {
 	case m.Replaceable:
 		refusal.Message, _, _ = strings.Cut(refusal.Message, "; effect ") // the rest explains the protocol
 	case slices.Contains([]wire.Advice{wire.AdviceStop, wire.AdviceNewStep, wire.AdviceRetry}, m.Advice):
-		next = "the key is stopped, and you must not use another for the same action"
+		next = "the key is stopped whatever the arguments, and you must not use another for the same action"
+	case slices.Contains(m.Members, "payload"):
+		next += "; arguments are compared as JSON, so a new field differs even if it is null or zero"
+	case slices.Contains(m.Members, "task_id"):
+		next = "pass the same task"
 	}
 	return fmt.Errorf("%w: %w; %s", ErrMismatch, refusal, next)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -15,7 +14,7 @@ import (
 
 const (
 	// outagePatience is how long [Once] resends a request. It covers a restart or a failover.
-	outagePatience = 10 * time.Second
+	outagePatience = 30 * time.Second
 	// absencePatience replaces outagePatience while there is no sign that a node exists.
 	absencePatience = time.Second
 )
@@ -40,7 +39,7 @@ func (o *onceCall) exchange(ctx context.Context, verb wire.Verb, request any) (*
 		case err == nil:
 			o.recordReply(e)
 			return nil, nil
-		case errors.Is(err, ErrDenied), errors.Is(err, errClosed), errors.Is(err, nats.ErrConnectionClosed):
+		case errors.Is(err, ErrDenied), errors.Is(err, errClosed), errors.Is(err, nats.ErrConnectionClosed), errors.Is(err, errLedgerReplaced):
 			return nil, o.giveUp(err, maybeProcessed || errors.Is(err, ErrNoAnswer))
 		case isRefusal:
 			o.recordReply(refusal.Effect)
@@ -58,7 +57,7 @@ func (o *onceCall) exchange(ctx context.Context, verb wire.Verb, request any) (*
 		case maybeProcessed:
 		case ctx.Err() != nil:
 			return nil, o.giveUp(fmt.Errorf("%w: %w", ctx.Err(), err), false)
-		case !o.hasReply && outagePatience-left > absencePatience:
+		case !o.expectsNode() && outagePatience-left > absencePatience:
 			return nil, o.giveUp(fmt.Errorf("%w; %s", err, startNodeHint), false)
 		}
 	}
@@ -70,13 +69,18 @@ func isTransient(verb wire.Verb, code wire.Code, maybeProcessed bool) bool {
 	case code == wire.CommitUnknown, code == wire.TokenInvalidated, code == wire.LedgerUnavailable, code == wire.RequestTimeout:
 		return true
 	case verb == wire.EffectFinish:
-		return code.Status() == http.StatusServiceUnavailable || code.Status() == http.StatusTooManyRequests
+		return isOverloadOrOutage(code)
 	}
 	return maybeProcessed && preLookupCodes[code]
 }
 
+// expectsNode reports whether there is a sign that the call's node exists.
+func (o *onceCall) expectsNode() bool { return o.node == nil || o.node.isExpected.Load() }
+
 func (o *onceCall) recordReply(e *wire.Effect) {
-	o.hasReply = true
+	if o.node != nil {
+		o.node.isExpected.Store(true)
+	}
 	if e == nil {
 		return
 	}
@@ -88,8 +92,8 @@ func (o *onceCall) recordReply(e *wire.Effect) {
 
 // giveUp classifies the last error of an exchange, and makes the next call look for the node again.
 func (o *onceCall) giveUp(err error, maybeProcessed bool) error {
-	if o.isDiscovered {
-		discovered.forget(o.client)
+	if o.node != nil {
+		o.node.isStale.Store(true)
 	}
 	switch {
 	case maybeProcessed:
@@ -114,13 +118,14 @@ func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte)
 	if c.link.IsClosed() {
 		return nil, errClosed
 	}
-	// A request that has waited for its slot still gets the full time for its reply.
+	open := &call{subject: wire.APISubject(c.tenant, c.principal, verb), resendable: true}
 	if verb == wire.EffectBegin {
-		ctx = context.WithoutCancel(ctx)
+		ctx = context.WithoutCancel(ctx) // a request that has waited for its slot still gets the full time for its reply
+		open.process = processName()
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyGrace)
 	defer cancel()
-	m, err := c.sendAndWait(ctx, &call{subject: wire.APISubject(c.tenant, c.principal, verb), resendable: true}, body)
+	m, err := c.sendAndWait(ctx, open, body)
 	if err != nil {
 		return nil, err
 	}

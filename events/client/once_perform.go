@@ -22,15 +22,22 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 		return value, o.newError(ctx.Err())
 	}
 	scope := newScope(ctx, o)
-	scope.countInParents(1)
-	r := wire.FinishRequest{Outcome: wire.FinishUnknown, Error: "the function panicked, or ended its goroutine"}
+	scope.countInParents(1, 1)
+	r := wire.FinishRequest{Outcome: wire.FinishUnknown, Ending: events.EndingAbandoned, Error: "the function panicked, or ended its goroutine"}
+	stopSigns := o.startSigns(ctx)
 	defer func() {
 		scope.hasEnded.Store(true)
+		stopSigns()
+		if r.Ending != events.EndingAbandoned {
+			scope.countInParents(0, -1)
+		}
 		o.report(ctx, r)
 	}()
 	value, err = do(scope.attach(ctx))
 	if err == nil && holdsLazy(reflect.ValueOf(value), map[[2]uintptr]bool{}) {
 		err = fmt.Errorf("%w: the function returned a %T, whose work may not have run yet", ErrOutcomeUnknown, value)
+		r.Error = err.Error()
+		return value, err
 	}
 	if err == nil {
 		r = wire.FinishRequest{Outcome: events.OutcomeSucceeded} // first, because a MarshalJSON method can panic
@@ -38,54 +45,53 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 		return value, nil
 	}
 	text := err.Error()
-	r.Error = strings.ToValidUTF8(text[:min(len(text), maxReportedError)], "?")
-	if !provesNothingDone(err) {
-		return value, err
+	r = wire.FinishRequest{Outcome: o.outcomeOf(err, scope), Error: strings.ToValidUTF8(text[:min(len(text), maxReportedError)], "?")}
+	if r.Outcome == wire.FinishUnknown {
+		r.Ending = endingOf(ctx, err, scope)
+	} else {
+		scope.countInParents(-1, 0)
 	}
-	if scope.nested.Load() > 0 {
-		o.warn("the outcome is unknown although the function reported that it did nothing, because a nested call may have acted")
-		return value, usedProofError{err}
+	if claimsNothingDone(err) {
+		err = usedProofError{err}
 	}
-	scope.countInParents(-1)
-	r.Outcome = events.OutcomeNoEffect
-	if errors.Is(err, ErrDeclined) {
-		r.Outcome = events.OutcomeFailed
-	}
-	return value, usedProofError{err}
+	return value, err
 }
 
-// A usedProofError wraps the error of one function, so that it proves nothing about enclosing calls.
-type usedProofError struct{ error }
-
-func (e usedProofError) Unwrap() error { return e.error }
-
-// multiWrapType is the type of the errors that [fmt.Errorf] returns for several %w verbs.
-var multiWrapType = reflect.TypeOf(fmt.Errorf("%w: %w", ErrNothingDone, ErrDeclined))
-
-// provesNothingDone is stricter than [errors.Is]. Joined errors can stem from separate actions, so each
-// of them needs its own proof. Only fmt.Errorf("%w: %w", ErrNothingDone, cause) describes one action.
-//
-//nolint:errorlint // the function walks the tree of errors itself
-func provesNothingDone(err error) bool {
-	isProof := func(err error) bool { return err == ErrNothingDone || err == ErrDeclined }
-	switch e := err.(type) {
-	case usedProofError, *OnceError:
-		return false
-	case interface{ Unwrap() []error }:
-		parts := e.Unwrap()
-		if reflect.TypeOf(err) == multiWrapType && slices.ContainsFunc(parts, isProof) {
-			return true
-		}
-		return len(parts) > 0 && !slices.ContainsFunc(parts, func(part error) bool { return !provesNothingDone(part) })
-	case interface{ Unwrap() error }:
-		return provesNothingDone(e.Unwrap())
+// outcomeOf returns the outcome that a function's error proves, and warns if its claim is overruled.
+func (o *onceCall) outcomeOf(err error, scope *onceScope) events.Outcome {
+	const overruled = "the outcome is unknown although the function reported that it did nothing, because "
+	if !claimsNothingDone(err) {
+		return wire.FinishUnknown
 	}
-	return isProof(err)
+	isDecline := errors.Is(err, ErrDeclined)
+	switch doubt := findDoubt(err, isDecline); {
+	case scope.nested.Load() > 0:
+		o.warn(overruled + "a nested call may have acted")
+	case doubt != "":
+		o.warn(overruled+"its error shows %s", doubt)
+	case isDecline:
+		return events.OutcomeFailed
+	default:
+		return events.OutcomeNoEffect
+	}
+	return wire.FinishUnknown
+}
+
+// endingOf tells whether the work of a function that has returned err may go on. A canceled function
+// often returns without waiting for its goroutines.
+func endingOf(ctx context.Context, err error, scope *onceScope) events.Ending {
+	if ctx.Err() != nil || errors.Is(err, context.Canceled) || scope.unfinished.Load() > 0 {
+		return events.EndingAbandoned
+	}
+	return events.EndingComplete
 }
 
 // report records the outcome of a granted call, and warns if that fails.
 func (o *onceCall) report(ctx context.Context, r wire.FinishRequest) {
 	r.Claim = o.request.Claim
+	if !acceptsSigns(o.effect) {
+		r.Ending = ""
+	}
 	id := o.effect.EffectID
 	switch err := o.finish(ctx, r); {
 	case err != nil && r.Outcome == wire.FinishUnknown:
@@ -103,7 +109,7 @@ func (o *onceCall) report(ctx context.Context, r wire.FinishRequest) {
 	}
 }
 
-// finish sends r for the call's effect. If its result or error text is refused, it sends the bare outcome.
+// finish sends r for the call's effect. If that is refused as invalid, it sends the bare outcome.
 func (o *onceCall) finish(ctx context.Context, r wire.FinishRequest) error {
 	r.EffectID = o.effect.EffectID
 	refusal, err := o.exchange(context.WithoutCancel(ctx), wire.EffectFinish, &r)
@@ -114,9 +120,9 @@ func (o *onceCall) finish(ctx context.Context, r wire.FinishRequest) error {
 		return refusal
 	case r.Result != nil:
 		o.warnOfDroppedResult(refusal)
-	case r.Error == "":
+	case r.Error == "" && r.Ending == "":
 		return refusal
 	}
-	r.Result, r.Error = nil, ""
+	r.Result, r.Error, r.Ending = nil, "", ""
 	return o.finish(ctx, r)
 }

@@ -14,6 +14,7 @@ type onceScope struct {
 	request        *wire.BeginRequest
 	idempotencyKey events.IdempotencyKey
 	nested         atomic.Int64 // nested calls, at any depth, that are running or may have acted
+	unfinished     atomic.Int64 // nested calls that are running, or were abandoned
 	hasEnded       atomic.Bool  // the context can outlive the function
 }
 
@@ -52,8 +53,9 @@ func (s *onceScope) isInside(r *wire.BeginRequest) bool {
 	return false
 }
 
-func (s *onceScope) countInParents(n int64) {
+func (s *onceScope) countInParents(nested, unfinished int64) {
 	for p := s.parent; p != nil; p = p.parent {
-		p.nested.Add(n)
+		p.nested.Add(nested)
+		p.unfinished.Add(unfinished)
 	}
 }

@@ -26,6 +26,8 @@ type grantingLedger struct {
 	t        *testing.T
 	begins   int
 	reports  map[events.EffectID]wire.FinishRequest
+	signs    int
+	mu       sync.Mutex // held while the ledger handles a request
 	warnings strings.Builder
 	isLost   func() bool // called for each request
 }
@@ -42,16 +44,21 @@ func withGrantingLedger(t *testing.T, name string, test func(*testing.T, *granti
 func (l *grantingLedger) use(o *onceCall) {
 	o.logger = slog.New(slog.NewTextHandler(&l.warnings, nil))
 	o.client = newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
+		l.mu.Lock()
+		defer l.mu.Unlock()
 		if l.isLost() {
 			return nil
 		}
 		if r, refusal := wire.Decode[wire.BeginRequest](m.Data); refusal == nil {
 			l.begins++
-			return newReplyMessages(fmt.Sprintf(`{"effect_id":%q,"state":"dispatched","granted":true}`, r.Key))
+			return newReplyMessages(fmt.Sprintf(`{"effect_id":%q,"state":"dispatched","granted":true,"alive_after_ms":30000}`, r.Key))
 		}
 		r, refusal := wire.Decode[wire.FinishRequest](m.Data)
 		if refusal != nil {
 			l.t.Errorf("request %s is invalid: %v", m.Data, refusal)
+		}
+		if r.Outcome == wire.FinishRunning {
+			l.signs++
 		}
 		l.reports[r.EffectID] = r
 		return newReplyMessages(`{"state":"settled"}`)
@@ -170,8 +177,8 @@ func TestOnceWithoutNode(t *testing.T) {
 		start := time.Now()
 		l.isLost = func() bool { return l.begins > 0 }
 		err := l.call(t.Context(), "k", returning(nil))
-		if err != nil || time.Since(start) != 10*time.Second || !strings.Contains(l.warnings.String(), "effectd settle k --outcome succeeded") {
-			t.Errorf("error = %v after %v with warning %q, want nil after 10s with the settle command", err, time.Since(start), &l.warnings)
+		if err != nil || time.Since(start) != outagePatience || !strings.Contains(l.warnings.String(), "effectd settle k --outcome succeeded") {
+			t.Errorf("error = %v after %v with warning %q, want nil after 30s with the settle command", err, time.Since(start), &l.warnings)
 		}
 	})
 	withGrantingLedger(t, "silent", func(t *testing.T, l *grantingLedger) {
@@ -180,12 +187,19 @@ func TestOnceWithoutNode(t *testing.T) {
 			t.Errorf("error = %v, want ErrNoAnswer", err)
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
-		_, err := Once(t.Context(), "mail", "k", nil, valueOf(1), WithClient(newFakeClient(2*time.Second, nil)))
-		if !errors.Is(err, ErrUnreachable) || errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "effectd dev") {
-			t.Errorf("error = %v, want ErrUnreachable that names effectd dev", err)
-		}
-	})
+	for isExpected, patience := range map[bool]time.Duration{false: absencePatience, true: outagePatience} {
+		synctest.Test(t, func(t *testing.T) {
+			start, node := time.Now(), &discoveredNode{client: newFakeClient(time.Hour, nil)}
+			node.isExpected.Store(isExpected)
+			_, err := Once(t.Context(), "mail", "k", nil, valueOf(1), func(o *onceCall) { o.node, o.client = node, node.client })
+			if !errors.Is(err, ErrTryLater) || errors.Is(err, ErrNoAnswer) || strings.Contains(err.Error(), "effectd dev") == isExpected {
+				t.Errorf("error = %v, want ErrTryLater, and effectd dev only if no node is expected", err)
+			}
+			if waited := time.Since(start); (waited - patience).Abs() > time.Second/2 {
+				t.Errorf("waited %v, want %v", waited, patience)
+			}
+		})
+	}
 }
 
 func valueOf[T any](v T) func(context.Context) (T, error) {
@@ -206,7 +220,8 @@ func TestOnceStoresOnlyFaithfulResults(t *testing.T) {
 	wantStored(t, "unexported field", receipt{note: "x"}, false)
 	wantStored(t, "int in an interface", receipt{Extra: map[string]any{"n": 1}}, false)
 	wantStored(t, "NaN", math.NaN(), false)
-	wantStored(t, "large integer", int64(1)<<60, false)
+	wantStored(t, "large integer", int64(1)<<60, true)
+	wantStored(t, "large integer in an interface", any(int64(1)<<60), false)
 }
 
 func wantStored[T any](t *testing.T, name string, value T, want bool) {
@@ -262,5 +277,76 @@ func TestOnceCollectionOfPendingWorkIsUnknown(t *testing.T) {
 func TestOnceUndefinedOfTypeScriptIsNoValue(t *testing.T) {
 	if value, err := decodeResult[struct{ ID string }](events.Raw(`{"$undefined":true}`)); !errors.Is(err, ErrAlreadyDone) {
 		t.Errorf("result = %v, %v, want ErrAlreadyDone", value, err)
+	}
+}
+
+func TestOnceQuotesLargeIntegers(t *testing.T) {
+	const want = `{"9007199254740993":["9007199254740992",9007199254740991,"-9223372036854775808"],"f":0.12345678901234568,"s":"x 9007199254740993"}`
+	got, err := marshalQuoting("payload", map[string]any{"9007199254740993": []int64{1 << 53, 1<<53 - 1, math.MinInt64}, "f": 0.12345678901234568, "s": "x 9007199254740993"})
+	if string(got) != want {
+		t.Errorf("payload = %s, %v, want %s", got, err, want)
+	}
+	if got, err := decodeResult[map[uint64]uint64](events.Raw(`{"9007199254740993":"18446744073709551615"}`)); got[1<<53+1] != math.MaxUint64 {
+		t.Errorf("result = %v, %v, want the exact integers", got, err)
+	}
+}
+
+// Invariant C9.
+func TestOnceSendsSignsOnlyWhileItRuns(t *testing.T) {
+	for runs, want := range map[time.Duration]int{29 * time.Second: 0, 90*time.Second + time.Millisecond: 61} {
+		withGrantingLedger(t, runs.String(), func(t *testing.T, l *grantingLedger) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			l.call(ctx, "k", func(context.Context) error { cancel(); time.Sleep(runs); return nil })
+			time.Sleep(time.Hour)
+			if l.signs != want {
+				t.Errorf("signs = %d, want %d", l.signs, want)
+			}
+			l.wantOutcome("k", "succeeded")
+		})
+	}
+}
+
+// Invariant C9.
+func TestOnceReportsHowItEnded(t *testing.T) {
+	type function = func(ctx context.Context, l *grantingLedger, cancel func()) error
+	nest := func(inner error) function {
+		return func(ctx context.Context, l *grantingLedger, _ func()) error {
+			l.call(ctx, "inner", returning(inner))
+			return io.EOF
+		}
+	}
+	for name, c := range map[string]struct {
+		do   function
+		want events.Ending
+	}{
+		"own timeout":           {func(context.Context, *grantingLedger, func()) error { return context.DeadlineExceeded }, events.EndingComplete},
+		"canceled":              {func(_ context.Context, _ *grantingLedger, cancel func()) error { cancel(); return io.EOF }, events.EndingAbandoned},
+		"nested call ended":     {nest(io.EOF), events.EndingComplete},
+		"nested call abandoned": {nest(context.Canceled), events.EndingAbandoned},
+		"nested call running": {func(ctx context.Context, l *grantingLedger, _ func()) error {
+			go l.call(ctx, "inner", func(context.Context) error { time.Sleep(time.Second); return nil })
+			synctest.Wait()
+			return io.EOF
+		}, events.EndingAbandoned},
+	} {
+		withGrantingLedger(t, name, func(t *testing.T, l *grantingLedger) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			l.call(ctx, "k", func(ctx context.Context) error { return c.do(ctx, l, cancel) })
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if got := l.reports["k"].Ending; got != c.want {
+				t.Errorf("ending = %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestOnceJoinedNotFoundIsNoProof(t *testing.T) {
+	for _, err := range []error{errors.Join(ErrNotFound, io.EOF), fmt.Errorf("%w: %w", ErrNotFound, io.EOF), nil} {
+		if isNotFound(err) {
+			t.Errorf("%v counts as not found, want a failed check", err)
+		}
 	}
 }

@@ -126,6 +126,11 @@ var losslessOptions = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportE
 // [ErrInvalid] that identifies the field.
 func marshalExact(field string, v any) (events.Raw, error) {
 	raw, err := json.Marshal(v, losslessOptions)
+	return canonicalizeField(field, raw, err)
+}
+
+// canonicalizeField completes [marshalExact], given the results of marshaling.
+func canonicalizeField(field string, raw []byte, err error) (events.Raw, error) {
 	if err == nil {
 		raw, err = events.Canonicalize(raw)
 	}

@@ -1,0 +1,162 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	stdjson "encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"syscall"
+)
+
+// This file decides what a function's error proves (invariant C8).
+
+// A usedProofError wraps the error of one function, so that it proves nothing about enclosing calls.
+type usedProofError struct{ error }
+
+func (e usedProofError) Unwrap() error { return e.error }
+
+// multiWrapType is the type of the errors that [fmt.Errorf] returns for several %w verbs.
+var multiWrapType = reflect.TypeOf(fmt.Errorf("%w: %w", ErrNothingDone, ErrDeclined))
+
+// claimsNothingDone is stricter than [errors.Is]. Joined errors can stem from separate actions, so each
+// of them needs its own proof. Only fmt.Errorf("%w: %w", ErrNothingDone, cause) describes one action.
+//
+//nolint:errorlint // the function walks the tree of errors itself
+func claimsNothingDone(err error) bool {
+	isProof := func(err error) bool { return err == ErrNothingDone || err == ErrDeclined }
+	switch e := err.(type) {
+	case usedProofError, *OnceError:
+		return false
+	case interface{ Unwrap() []error }:
+		parts := e.Unwrap()
+		if reflect.TypeOf(err) == multiWrapType && slices.ContainsFunc(parts, isProof) {
+			return true
+		}
+		return len(parts) > 0 && !slices.ContainsFunc(parts, func(part error) bool { return !claimsNothingDone(part) })
+	case interface{ Unwrap() error }:
+		return claimsNothingDone(e.Unwrap())
+	}
+	return isProof(err)
+}
+
+// findDoubt returns a phrase for the first cause of err that contradicts its claim, or "".
+//
+//nolint:errorlint // the function walks the tree of errors itself
+func findDoubt(err error, isDecline bool) string {
+	var causes []error
+	switch e := err.(type) {
+	case nil, *OnceError: // a nested function that did not run
+		return ""
+	case *url.Error, *net.OpError:
+		if precedesRequest(err) {
+			return ""
+		}
+		return "a request that got no response"
+	case interface{ Unwrap() []error }:
+		causes = e.Unwrap()
+	case interface{ Unwrap() error }:
+		causes = []error{e.Unwrap()}
+	}
+	doubt := describeDoubt(err, isDecline)
+	for i := 0; doubt == "" && i < len(causes); i++ {
+		doubt = findDoubt(causes[i], isDecline)
+	}
+	return doubt
+}
+
+// precedesRequest reports whether a network error occurred before anything could be sent.
+func precedesRequest(err error) bool {
+	if e, ok := errors.AsType[*net.OpError](err); ok {
+		return e.Op == "dial" || e.Op == "proxyconnect"
+	}
+	if e, ok := errors.AsType[*url.Error](err); ok && e.Op == "parse" {
+		return true
+	}
+	return errors.As(err, new(*tls.CertificateVerificationError))
+}
+
+var lostConnectionErrors = []error{io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE}
+
+// describeDoubt is [findDoubt] without the causes of err.
+//
+//nolint:errorlint // the caller unwraps
+func describeDoubt(err error, isDecline bool) string {
+	timeout, canTimeOut := err.(interface{ Timeout() bool })
+	_, isUnreadable := err.(*stdjson.SyntaxError)
+	switch {
+	case canTimeOut && timeout.Timeout():
+		return "a timeout"
+	case err == context.Canceled:
+		return "a cancellation"
+	case slices.Contains(lostConnectionErrors, err):
+		return "a lost connection"
+	case isUnreadable:
+		return "a response that cannot be read"
+	}
+	for _, name := range []string{"Code", "Type"} {
+		if f := fieldOf(err, name); f.Kind() == reflect.String && slices.Contains([]string{"approval_required", "idempotency_error"}, f.String()) {
+			return f.String()
+		}
+	}
+	if status := statusOf(err); status != 0 && !isRejection(status, isDecline) {
+		return fmt.Sprint("status ", status)
+	}
+	return ""
+}
+
+// isRejection reports whether an HTTP status shows that the service did not act. A decline must also be final.
+func isRejection(status int, isDecline bool) bool {
+	switch status {
+	case http.StatusRequestTimeout, http.StatusConflict:
+		return false
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests:
+		return !isDecline
+	}
+	return status/100 == 4
+}
+
+// statusOf returns the HTTP status in the error of a service's library, or 0. This package imports none
+// of those libraries, so it looks for the usual names.
+//
+//nolint:errorlint // the caller unwraps
+func statusOf(err error) int {
+	switch e := err.(type) {
+	case interface{ HTTPStatusCode() int }:
+		return e.HTTPStatusCode()
+	case interface{ StatusCode() int }:
+		return e.StatusCode()
+	}
+	for _, name := range []string{"HTTPStatusCode", "StatusCode", "Status"} {
+		if f := fieldOf(err, name); f.CanInt() && f.Int() >= 100 && f.Int() < 600 {
+			return int(f.Int())
+		}
+	}
+	if f := fieldOf(err, "Code"); f.CanInt() && f.Int() >= 400 && f.Int() < 600 { // a lower one may be an exit code
+		return int(f.Int())
+	}
+	if f := fieldOf(err, "Response"); f.IsValid() && f.CanInterface() {
+		if response, _ := f.Interface().(*http.Response); response != nil {
+			return response.StatusCode
+		}
+	}
+	return 0
+}
+
+// fieldOf returns the named field of a struct or a pointer to one, or the zero Value.
+func fieldOf(err error, name string) (field reflect.Value) {
+	v := reflect.Indirect(reflect.ValueOf(err))
+	if v.Kind() != reflect.Struct {
+		return field
+	}
+	if f, ok := v.Type().FieldByName(name); ok {
+		field, _ = v.FieldByIndexErr(f.Index) // a nil embedded pointer has no fields
+	}
+	return field
+}
