@@ -267,7 +267,7 @@ func sumHoldingsByPrincipal(s *aggregate.State, tenant events.Tenant) []wire.Hol
 // payloadGCInterval is the longest time between two scans for unneeded protected payloads.
 const payloadGCInterval = 10 * time.Minute
 
-// collectPayloads periodically deletes unneeded protected payloads until ctx is canceled.
+// collectPayloads periodically deletes unneeded protected payloads and exceptions until ctx is canceled.
 func (c *capacityMonitor) collectPayloads(ctx context.Context) {
 	every := min(payloadGCInterval, max(time.Second, time.Duration(c.config.PayloadKeep)/2))
 	tick := time.NewTicker(every)
@@ -277,6 +277,9 @@ func (c *capacityMonitor) collectPayloads(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+		if err := c.payloads.Responses().Tidy(ctx, c.readLatestState); err != nil && ctx.Err() == nil {
+			c.logger.Warn("cannot scan for the exceptions of settled calls", "error", err)
 		}
 		if !c.ledger.State().Protects("") {
 			continue

@@ -22,6 +22,7 @@
 //	S7  Storing a response never blocks the caller. A response that cannot be stored is dropped.
 //	S8  Once an effect has been shredded, none of the responses received before then can be
 //	    read, including a response that another node is still writing.
+//	S9  The exception of an unknown call does not expire while the call is unknown.
 //
 // A single X25519 key is used for both encryption and digests. Every node has a copy of this key in
 // a file.

@@ -97,7 +97,7 @@ func (r *Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome eve
 		if earlier != nil {
 			<-earlier
 		}
-		if err := r.write(ctx, responseSubject(e.Tenant, e.ID), kept, keep); err != nil {
+		if err := r.write(ctx, e, kept, keep, e.IsCall() && outcome == events.OutcomeUnknown); err != nil {
 			r.store.log.Warn("cannot store a response", "effect_id", e.ID, "error", err)
 		}
 		r.mu.Lock()
@@ -119,8 +119,8 @@ func (r *Responses) Close() {
 	r.writers.Wait()
 }
 
-// write appends a response to the subject, unless the subject's last message is a tombstone.
-func (r *Responses) write(ctx context.Context, subject string, kept storedResponse, keep time.Duration) error {
+// write appends a response to the effect's subject, unless the subject's last message is a tombstone.
+func (r *Responses) write(ctx context.Context, e *aggregate.Effect, kept storedResponse, keep time.Duration, isUnknownCall bool) error {
 	at, err := r.store.attach(ctx)
 	if err != nil {
 		return err
@@ -133,6 +133,13 @@ func (r *Responses) write(ctx context.Context, subject string, kept storedRespon
 	if err != nil {
 		return err
 	}
+	if isUnknownCall {
+		if err := r.mark(ctx, e, keep); err != nil {
+			return err
+		}
+		keep = 0 // no TTL
+	}
+	subject := responseSubject(e.Tenant, e.ID)
 	for last := uint64(0); ; {
 		err := r.publish(ctx, subject, ciphertext, jetstream.WithMsgTTL(keep), jetstream.WithExpectLastSequencePerSubject(last))
 		// the server returns this error if the expected last sequence number does not match
