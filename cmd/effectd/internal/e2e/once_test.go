@@ -62,7 +62,24 @@ func TestOnceCommand(t *testing.T) {
 	for _, command := range []string{"true --wait 5s", "true -h"} {
 		in.run(t, strings.Fields("once job e "+command)...).want(t, 2).wantStderr(t, "put -- before")
 	}
-	in.run(t, "once", "job", "e", "true", "--", "x").want(t, 2)
+	for command, text := range map[string]string{
+		"job -- sh send.sh": "may be unset", "job -- true": "may be unset", "-- sh -c true": "may be unset", "job -- sh -h": "may be unset",
+		"--task job e -- sh send.sh": "may be unset", "job e true -- x": "quote a key", "job e --": "command", "job e --wait=-1s -- true": "--wait",
+		"job e --declined 256 -- true": "--declined", "job e --declined 7 --nothing-done 6,7 -- true": "both list 7",
+	} {
+		in.run(t, strings.Fields("once "+command)...).want(t, 2).wantStderr(t, text)
+	}
+	for _, args := range [][]string{{"", "e", "--", "true"}, {"job", " ", "--", "true"}, {"job", "e", "--", ""}} {
+		in.run(t, append([]string{"once"}, args...)...).want(t, 2).wantStderr(t, "is empty")
+	}
+	in.run(t, "once", "job", "--", "-5", "true").want(t, 0)
+	in.run(t, "once", "--wait", "1s", "job", "dashes", "--", "true", "--", "-h").want(t, 0)
+	decline := func() string {
+		return in.run(t, "once", "job", "card", "--declined", "76", "--", "sh", "-c", echo+"; exit 76").want(t, 76).wantStderr(t, "declined", "use the same key").out
+	}
+	if first, second := decline(), decline(); first == second {
+		t.Errorf("output = %q after a decline, want a new idempotency key", second)
+	}
 	in.run(t, "once", "absent", "e", "--", "true").want(t, 1).wantStderr(t, "\nname: absent\nversion: 1\n")
 	in.run(t, "once", "job", "d", "--", "./hunter2").want(t, 127).wantStderr(t, "nothing was done")
 	once("d", "true").want(t, 0)

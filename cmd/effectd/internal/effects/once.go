@@ -27,20 +27,70 @@ type OnceCmd struct {
 	Key         string        `arg:"" help:"Name of this piece of work, such as 2026-12."`
 	Program     []string      `arg:"" name:"command" help:"The program and its arguments, after --."`
 	NothingDone []int         `placeholder:"CODE" help:"Exit code with which the program reports that it did nothing, so that it may run again. Any other failure is unknown."`
+	Declined    []int         `placeholder:"CODE" help:"Exit code with which the program reports a final refusal by the service. The next run gets a new idempotency key."`
 	Task        string        `short:"t" env:"EFFECTD_TASK" default:"default" placeholder:"TASK" help:"Task to charge (default: ${default})."`
 	Wait        time.Duration `default:"30s" placeholder:"DURATION" help:"How long to wait for an approval, or for a run elsewhere (default: ${default})."`
 }
 
-// BeforeReset refuses a command that does not follow "--", because the parser has taken its flags. kong
-// calls it before it acts on -h, which would exit with 0.
+// BeforeReset requires that "--" separates NAME and KEY from the command. The parser ignores its position,
+// so it would take the command's flags for its own, and the command's first word for a missing key. kong
+// calls BeforeReset before it acts on -h, which would exit with 0.
 func (*OnceCmd) BeforeReset(ctx *kong.Context) error {
-	separator := slices.Index(ctx.Args, "--")
+	var before int // the words that precede "--"
 	for _, p := range ctx.Path {
-		if p.Positional == nil || p.Positional.Name != "command" {
-			continue
+		switch {
+		case p.Positional == nil:
+		case p.Positional.Name == "command":
+			before += ctx.Value(p).Len()
+		default:
+			before++
 		}
-		if separator < 0 || ctx.Value(p).Len() > len(ctx.Args[separator+1:]) {
-			return clierr.Usage("put -- before the command, to separate its flags from those of effectd", "")
+	}
+	var after []string
+	if i := slices.Index(ctx.Args, "--"); i >= 0 {
+		after = ctx.Args[i+1:]
+	}
+	switch before -= len(after); {
+	case before > 2:
+		return clierr.Usage("put -- before the command, to separate its flags from those of effectd", "")
+	case before == 2, len(after) == 0:
+		return nil
+	case before == 1 && strings.HasPrefix(after[0], "-"): // such a key cannot precede "--", and no program has such a name
+		return nil
+	}
+	return clierr.Usage("NAME and KEY must both precede --; if one comes from a variable, that may be unset", "")
+}
+
+// Validate refuses bad arguments before anything is claimed. It is called by the kong parser.
+func (c *OnceCmd) Validate() error {
+	switch {
+	case len(c.Program) == 0: // the parser reports what is missing
+		return nil
+	case strings.TrimSpace(c.Name) == "":
+		return newEmptyArgumentError("name")
+	case strings.TrimSpace(c.Key) == "":
+		return newEmptyArgumentError("key")
+	case c.Program[0] == "":
+		return newEmptyArgumentError("command")
+	case c.Wait < 0:
+		return clierr.Usage("--wait must not be negative", "")
+	}
+	for _, code := range c.Declined {
+		if slices.Contains(c.NothingDone, code) {
+			return clierr.Usage(fmt.Sprintf("--nothing-done and --declined both list %d; list it only once", code), "")
+		}
+	}
+	return cmp.Or(checkExitCodes("--nothing-done", c.NothingDone), checkExitCodes("--declined", c.Declined))
+}
+
+func newEmptyArgumentError(name string) error {
+	return clierr.Usage("the "+name+" is empty; if it comes from a variable, that may be unset", "")
+}
+
+func checkExitCodes(flag string, codes []int) error {
+	for _, code := range codes {
+		if code < 1 || code > 255 {
+			return clierr.Usage(fmt.Sprintf("%s: %d is not the exit code of a failure; pass a code from 1 to 255", flag, code), "")
 		}
 	}
 	return nil
@@ -48,11 +98,6 @@ func (*OnceCmd) BeforeReset(ctx *kong.Context) error {
 
 // Run implements the command.
 func (c *OnceCmd) Run(e *cli.Env) (err error) {
-	for _, code := range c.NothingDone {
-		if code < 1 || code > 255 {
-			return clierr.Usage(fmt.Sprintf("--nothing-done: %d is not the exit code of a failure", code), "pass a code from 1 to 255")
-		}
-	}
 	if !e.HasDataFlag() && !c.Resolver().IsRemote() {
 		c.Data, err = dev.Discover(c.Data)
 		if err != nil {
@@ -65,7 +110,7 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 	}
 	defer l.Close()
 	e.Producer = l.User()
-	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Dir: e.Dir,
+	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Declined: c.Declined, Dir: e.Dir,
 		Enclosing: e.Getenv(once.EnclosingVariable), Environ: once.Environ(c.Resolver()), Stdin: e.In, Stdout: e.Out, Stderr: e.Err}
 	_, call.OwnsProcess = e.Process.(cli.OSProcess)
 	if out, ok := e.Out.(*cli.ErrorRecordingWriter); ok {
@@ -108,6 +153,28 @@ func (c *OnceCmd) noteFailure(e *cli.Env, failure error, x *wire.Effect) {
 	}
 }
 
+// describeSurvivor returns a clause that tells how to find the program of a run that has not reported its
+// end, or "". The stated process is that of effectd, which the program outlives if it is killed.
+func describeSurvivor(x *wire.Effect) string {
+	warning := x.RunningWarning()
+	if warning == "" {
+		return ""
+	}
+	return "; " + strings.Replace(warning, "its function", "an earlier run", 1) +
+		"; the program can outlive that process, and its environment has EFFECTD_IDEMPOTENCY_KEY=" + string(x.IdempotencyKey)
+}
+
+// explainMismatch advises the earlier command line only if that would help.
+func explainMismatch(err error, refusal *wire.Error) error {
+	switch m := cmp.Or(refusal.Mismatch, &wire.Mismatch{}); {
+	case !m.Replaceable && slices.Contains([]wire.Advice{wire.AdviceStop, wire.AdviceNewStep, wire.AdviceRetry}, m.Advice):
+		return clierr.Hint(err, "the key is stopped whatever the command line; for the next step, run: effectd get %s", m.LatestAttempt)
+	case slices.Equal(m.Members, []string{"task_id"}):
+		return clierr.Hint(err, "repeat the command with the same --task")
+	}
+	return clierr.Hint(err, "this key was used with another command line; repeat that one, and use another key only for other work")
+}
+
 // explainNotRun converts an error of [client.Once] to the command's output and exit code.
 func (c *OnceCmd) explainNotRun(e *cli.Env, err error, x *wire.Effect) error {
 	refusal, isRefusal := errors.AsType[*wire.Error](err)
@@ -116,16 +183,17 @@ func (c *OnceCmd) explainNotRun(e *cli.Env, err error, x *wire.Effect) error {
 	case isRefusal && errors.Is(err, client.ErrInvalid):
 		return clierr.Usage(refusal.Field+": "+refusal.Message, "effectd once --help")
 	case errors.Is(err, client.ErrMismatch):
-		return clierr.Hint(err, "this key was used with another command line; repeat that one, and use another key only for other work")
+		return explainMismatch(err, refusal)
+	case errors.Is(err, client.ErrAlreadyDone) && isRefusal:
+		return clierr.Hint(err, "the key counts as already done, so the program was not run")
 	case errors.Is(err, client.ErrNeedsApproval):
 		code, status = wire.PermitRequired, cli.ExitRefused
 	case errors.Is(err, client.ErrInProgress):
 		code, next = wire.WaitTimeout, cli.CallDeadlineHint(x)
 	case errors.Is(err, client.ErrOutcomeUnknown) && x.State == wire.StateUnknown:
-		err = fmt.Errorf("%s %q: %w: the action may have happened, so do not use another key", c.Name, c.Key, client.ErrOutcomeUnknown)
+		err = fmt.Errorf("%s %q: %w: the action may have happened, so do not use another key%s", c.Name, c.Key, client.ErrOutcomeUnknown, describeSurvivor(x))
 		next = cli.SettleCallHint(x)
-	case errors.Is(err, client.ErrOutcomeUnknown):
-		next = "for the next step, run: effectd get " + string(x.EffectID)
+	case errors.Is(err, client.ErrOutcomeUnknown): // the error has the next step
 	case isRefusal && refusal.Code == wire.UnknownOperation && !e.JSON:
 		for line := range strings.Lines("effectd: " + string(refusal.Code) + ": " + refusal.Message) { // includes the file to add
 			e.Note("%s", cli.Sanitize(strings.TrimSuffix(line, "\n")))

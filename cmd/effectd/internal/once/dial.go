@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -33,9 +34,12 @@ func Environ(t connect.Target) []string {
 	return append(os.Environ(), "EFFECTD_URL="+t.API.URL)
 }
 
-// Dial returns a producer's client that survives a restart of the node.
+// Dial returns a producer's client that survives a restart of the node. It fails if a local node is not
+// running, whereas the call waits for a remote one.
 func Dial(t connect.Target) (*client.Client, error) {
-	if !t.IsRemote() && t.As == "" {
+	const startNode = "start a node with effectd dev, or set EFFECTD_URL and EFFECTD_TOKEN"
+	isLocal := !t.IsRemote()
+	if isLocal && t.As == "" {
 		t.API = preferToken(t.Data, t.API)
 	}
 	who, err := t.Identity(events.RoleProducer)
@@ -45,11 +49,17 @@ func Dial(t connect.Target) (*client.Client, error) {
 			"select an existing ledger with --data or EFFECTD_DATA, or with EFFECTD_URL and EFFECTD_TOKEN; "+
 				"to create a new one, in which every key runs again, run: effectd dev")
 	case errors.Is(err, client.ErrUnreachable), errors.Is(err, connect.ErrNotRunning):
-		return nil, clierr.Hint(err, "start a node with effectd dev, or set EFFECTD_URL and EFFECTD_TOKEN")
+		return nil, clierr.Hint(err, startNode)
 	case err != nil:
 		return nil, err
 	}
-	return who.DialPersistently(func(error) {}) // the first request reports an absent node
+	isAbsent := isKilled(t.API)
+	l, err := who.DialPersistently(func(error) { isAbsent = true })
+	if err == nil && isLocal && isAbsent {
+		l.Close()
+		return nil, clierr.Hint(fmt.Errorf("%w: no node is running on %s", client.ErrUnreachable, t.Data), startNode)
+	}
+	return l, err
 }
 
 // preferToken selects the local node's HTTP API if there is a token, so that the command acts as the
@@ -63,4 +73,13 @@ func preferToken(dir string, api connect.API) connect.API {
 		api.URL, api.Data = connect.LocalAPIURL(node), dir
 	}
 	return api
+}
+
+// isKilled reports whether the local node that api selects has left its file behind.
+func isKilled(api connect.API) bool {
+	if api.Data == "" {
+		return false
+	}
+	node, err := nodefile.Read(api.Data)
+	return err == nil && errors.Is(syscall.Kill(node.PID, 0), syscall.ESRCH)
 }

@@ -7,6 +7,8 @@
 //	O3  A program did nothing only if it did not start, or if it exited with a listed code, left no
 //	    child running, and no nested `effectd once` has started a program.
 //	O4  After a signal, no exit code proves an outcome, because it may come from a signal handler.
+//	O5  After a signal, or with a child still running, the program counts as abandoned, so that no check
+//	    can rule out its action.
 package once
 
 import (
@@ -44,6 +46,7 @@ type Call struct {
 	Name, Key   string
 	Command     []string
 	NothingDone []int    // the exit codes with which the program reports that it did nothing
+	Declined    []int    // the exit codes with which it reports that the service has declined
 	Dir         string   // the working directory; if empty, that of this process
 	Enclosing   string   // the value of [EnclosingVariable]
 	Environ     []string // the program's environment
@@ -55,12 +58,20 @@ type Call struct {
 	Stdout, Stderr io.Writer
 }
 
-// An ExitError reports that the program did not succeed. It matches [client.ErrNothingDone] if the
-// program provably did nothing. Its text is sent to the ledger, and so omits the command line.
+// An ExitError reports that the program did not succeed. It matches [client.ErrNothingDone] or
+// [client.ErrDeclined] if the program provably did nothing. Its text is sent to the ledger, and so omits
+// the command line.
 type ExitError struct {
 	Code int
 	err  error
 }
+
+// An abandonedError describes a program whose work may go on (invariant O5). It matches
+// [context.Canceled], from which [client.Once] concludes that.
+type abandonedError string
+
+func (e abandonedError) Error() string      { return string(e) }
+func (abandonedError) Is(target error) bool { return target == context.Canceled }
 
 func (e *ExitError) Error() string { return e.err.Error() }
 func (e *ExitError) Unwrap() error { return e.err }
@@ -98,7 +109,7 @@ func (c *Call) Run(ctx context.Context, options ...client.OnceOption) (isGranted
 // execute starts the program, and waits until it has ended.
 func (c *Call) execute(idempotencyKey string, enclosing []frame, signals <-chan os.Signal) error {
 	own := frame{Name: c.Name, Key: c.Key}
-	if len(c.NothingDone) > 0 {
+	if len(c.NothingDone)+len(c.Declined) > 0 {
 		if err := own.createMarker(); err != nil {
 			return newStartError(err)
 		}
@@ -122,7 +133,7 @@ func (c *Call) execute(idempotencyKey string, enclosing []frame, signals <-chan 
 	defer family.close()
 	status, received, err := waitAndForward(family, signals)
 	if err != nil {
-		return &ExitError{1, fmt.Errorf("wait for the program: %w", err)}
+		return &ExitError{1, abandonedError("wait for the program: " + err.Error())}
 	}
 	return c.classify(ending{status: status, received: received, hasChildren: family.hasChildren(), hasMarker: own.hasMarker()})
 }
@@ -145,16 +156,30 @@ func (c *Call) classify(end ending) error {
 		text += fmt.Sprintf(", which proves nothing after a signal (%v)", end.received)
 	case code == 0:
 		return nil
-	case !slices.Contains(c.NothingDone, code):
+	case c.claimOf(code) == nil:
 	case !end.hasMarker:
 		text += ", but a nested call may have acted"
 	case !end.hasChildren:
-		return &ExitError{code, fmt.Errorf("%s: %w", text, client.ErrNothingDone)}
+		return &ExitError{code, fmt.Errorf("%s: %w", text, c.claimOf(code))}
 	}
 	if end.hasChildren {
 		text += "; some of its children are still running, and may yet act"
 	}
+	if end.hasChildren || end.status.Signaled() || end.received != 0 {
+		return &ExitError{code, abandonedError(text)}
+	}
 	return &ExitError{code, errors.New(text)}
+}
+
+// claimOf returns the error for which a listed exit code stands, or nil.
+func (c *Call) claimOf(code int) error {
+	switch {
+	case slices.Contains(c.Declined, code):
+		return client.ErrDeclined
+	case slices.Contains(c.NothingDone, code):
+		return client.ErrNothingDone
+	}
+	return nil
 }
 
 func newStartError(cause error) error {
@@ -162,5 +187,6 @@ func newStartError(cause error) error {
 	if errors.Is(cause, exec.ErrNotFound) || errors.Is(cause, os.ErrNotExist) {
 		code = exitNotFound
 	}
-	return &ExitError{code, fmt.Errorf("the program could not be started (%w): %w", cause, client.ErrNothingDone)}
+	// The cause is not wrapped, because one such as EAGAIN would pass for the timeout of a request.
+	return &ExitError{code, fmt.Errorf("the program could not be started (%s): %w", cause.Error(), client.ErrNothingDone)}
 }

@@ -1,6 +1,7 @@
 package once
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -38,6 +39,9 @@ func checkScript(t *testing.T, script string, code int, text string) {
 	got, ok := errors.AsType[*ExitError](err)
 	if !ok || got.Code != code || !strings.Contains(err.Error(), text) || errors.Is(err, client.ErrNothingDone) != (text == nothingDone) {
 		t.Errorf("%s: error = %v (%#[2]v), want code %d and %q", script, err, code, text)
+	}
+	if got, want := errors.Is(err, context.Canceled), text != nothingDone; got != want { // invariant O5
+		t.Errorf("%s: abandoned = %v, want %v", script, got, want)
 	}
 }
 

@@ -99,6 +99,9 @@ func toUsageError(err error) error {
 	if slices.ContainsFunc([]string{"-o", "--output", "--format"}, func(f string) bool { return strings.HasPrefix(what+",", "unknown flag "+f+",") }) {
 		next = "for JSON output, pass --json; for all flags, run: " + next
 	}
+	if strings.HasPrefix(what, "unexpected argument") && strings.HasPrefix(next, "effectd once ") {
+		what = "only NAME, KEY and flags may precede --; quote a key that has spaces, and put -- before the command"
+	}
 	if strings.HasPrefix(what, "--state must be one of") {
 		next = `an effect that awaits approval is "prepared"; to select by outcome, such as "succeeded", use --outcome`
 	}

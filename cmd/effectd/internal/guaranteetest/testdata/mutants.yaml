@@ -137,8 +137,8 @@ already sent key lapses for a retry:
 exit code counts after a signal:
   guarantee: "`effectd once` trusts no exit code"
   file: cmd/effectd/internal/once/once.go
-  old: "end.received != 0"
-  new: "end.received < 0"
+  old: "case end.received != 0"
+  new: "case end.received < 0"
   test: cmd/effectd/internal/once.TestExitCodeProvesNothingAfterSignal
 
 key is freed beside a running child:
