@@ -124,7 +124,7 @@ func (c Prepare) callMismatchError(s *State, attempts step, at events.Instant) *
 	message += "; effect " + string(latest.EffectID)
 	switch obstacle := s.latestReplaceObstacle(attempts, at); {
 	case obstacle != "":
-		message += " cannot be replaced, because " + obstacle
+		message += " cannot be replaced, because " + s.withGapRemedy(obstacle, e, at)
 	case c.NoRevert && !s.MaySee(c.Caller, e):
 		message += " is still open, and only its own producer can replace it"
 	case c.NoRevert && m.Superseded:
@@ -199,10 +199,10 @@ func (s *State) callObstacle(e *Effect, st *standing) string {
 		return "an operator has revoked it"
 	case st.reason == events.ReasonApprovalDenied:
 		return "an approver has denied it"
-	case s.precedesGap(e):
-		return olderThanGap
 	case s.isAlreadySent(e):
 		return "the ledger's owner has recorded its key as already sent"
+	case s.precedesGap(e):
+		return olderThanGap
 	case st.reason == events.ReasonDuplicate, st.overtaken:
 		return "another effect has requested the same business key"
 	}

@@ -49,6 +49,8 @@ func (s *State) numberingObstacle(e *Effect, attempts step) string {
 	switch name := AttemptName(next.FirstCausalID, next.Number); {
 	case next.Number > events.MaxAttemptNumber:
 		return fmt.Sprintf("its step has used all %d attempts", events.MaxAttemptNumber)
+	case next.KeyChanges+1 == events.MaxStepKeys && s.hasSpentKey(e, attempts) && e.IsCall():
+		return fmt.Sprintf("its step has used all %d idempotency keys, one for each attempt that was declined or undone", events.MaxStepKeys)
 	case next.KeyChanges+1 == events.MaxStepKeys && s.hasSpentKey(e, attempts):
 		return fmt.Sprintf("its step has used all %d idempotency keys", events.MaxStepKeys)
 	case len(name) > events.MaxID:
@@ -265,6 +267,6 @@ func (s *State) addReplacement(e *Effect, v *wire.Effect, attempts step, st *sta
 	why := s.replaceObstacle(e, attempts, st, at)
 	v.Replaceable = why == ""
 	if v.Advice == wire.AdviceNewStep || v.Advice == wire.AdviceRetry || s.callObstacle(e, st) != "" {
-		v.NotReplaceable = why
+		v.NotReplaceable = s.withGapRemedy(why, e, at)
 	}
 }

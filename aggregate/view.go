@@ -75,7 +75,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	v.RetriedBy, v.Dismissed = e.retriedBy(), e.Dismissed
 	s.addAdvice(e, v, at)
 	v.NotDone = s.ifStillWanted(s.notDoneOf(e, at)).view(at)
-	v.AlreadySent = e.AlreadySent
+	v.AlreadySent = e.AlreadySent || s.isListedCall(e, v)
 	v.AdmitError = e.admitErrorView(v.State)
 	if v.State == wire.StatePrepared {
 		v.BlockedBy = s.forecastRefusal(e, at)

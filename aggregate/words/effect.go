@@ -24,7 +24,9 @@ const WhileFailing = "the service may already have recovered, but this report re
 	"has passed since the last send; effectd attention shows the work that the node cannot finish"
 
 // State describes an effect's state, including the reason for that state.
-func State(x *wire.Effect) string { return describeLifecycleState(x) + describeLaterEvents(x) }
+func State(x *wire.Effect) string {
+	return joinNonEmpty(describeLifecycleState(x)+describeLaterEvents(x), x.DescribeRunning())
+}
 
 func describeLifecycleState(x *wire.Effect) string {
 	if text := describeOpenCall(x); text != "" {
@@ -79,6 +81,8 @@ func describeOpenCall(x *wire.Effect) string {
 		return "dispatched, no result from its producer yet"
 	case x.Unknown != nil && x.Unknown.Reason == events.ReasonReported:
 		return "unknown: its producer reported an error"
+	case HasEndedLate(x):
+		return "unknown: its producer reported an error after the deadline"
 	}
 	return ""
 }

@@ -27,6 +27,9 @@ func (u Units) Event(ev *events.Event) string {
 	case events.Admitted:
 		return "holds " + u.FormatCost(OwnLines(ev.TaskID, d.Reservation))
 	case events.Dispatched:
+		if d.Process != nil {
+			return "granted to process " + strconv.FormatInt(d.Process.PID, 10) + " on " + d.Process.Host + ", as stated by its producer"
+		}
 		return "claimed by " + d.Dispatcher.Node + ", to be sent once"
 	case events.Settled:
 		reason := string(d.Reason)

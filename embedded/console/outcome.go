@@ -30,7 +30,7 @@ func describeAttempt(x *wire.Effect) string {
 	case x.ByCaller && isAwaitingSend(x):
 		return "It is allowed, and can begin when its producer calls again."
 	case x.ByCaller && x.State == wire.StateDispatched:
-		return "Its producer has begun it, and has not reported a result yet."
+		return "Its producer has begun it, and has not reported a result yet. Its function " + x.DescribeRunning() + "."
 	}
 	switch x.State {
 	case wire.StatePrepared:

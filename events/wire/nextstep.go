@@ -141,7 +141,7 @@ func (e *Effect) describeAdvice() string {
 	const superseded = "a correction has stopped this request, so do not submit its payload again"
 	switch advice := e.AdviceOrFallback(); {
 	case e.ByCaller && e.LatestAttempt == "":
-		return e.describeCallAdvice()
+		return strings.TrimSuffix(e.describeCallAdvice()+"; "+e.RunningWarning(), "; ")
 	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep:
 		return "the step has a later attempt, whose request may differ; check effect " + string(e.LatestAttempt) + ", and " + noOtherStep
 	case e.Fate == FateSuperseded && e.Replaceable:
@@ -179,6 +179,8 @@ func (e *Effect) describeCallAdvice() string {
 	switch advice := e.AdviceOrFallback(); {
 	case advice == AdviceDone, advice == AdviceAccepted:
 		return "the action has been performed; " + noOtherKey
+	case e.AlreadySent:
+		return "the ledger's owner has recorded the key as already sent, so the action is not performed again; " + noOtherKey
 	case advice == AdviceAskOperator:
 		return "the action may have happened; " + noOtherKey + ", and ask an operator to check the service's records"
 	case advice == AdviceWait && e.State == StateDispatched:
@@ -187,7 +189,7 @@ func (e *Effect) describeCallAdvice() string {
 		return "the action has not begun, and begins only when its producer calls again with the same key"
 	case e.Replaceable:
 		return "if you still need the action, fix the cause and call again with the same key"
-	case e.NotReplaceable != "" && advice == AdviceStop:
+	case e.NotReplaceable != "" && advice == AdviceStop, e.NotReplaceable != "" && e.Verdict.Remedy(EffectRetry, true) != nil:
 		return "the key gets no further attempt, because " + e.NotReplaceable + "; " + noOtherKey
 	case e.NotReplaceable != "":
 		return "the key gets no further attempt, because " + e.NotReplaceable + "; " + noOtherKey + " until an operator has confirmed that the action was not performed"

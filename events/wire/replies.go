@@ -96,7 +96,7 @@ type Effect struct {
 	// Check is set in the reply to `effect.begin` for an unknown call. Versions before 0.7.0 omit it.
 	Check *CallCheck `json:"check,omitzero"`
 	// AlreadySent is true if the effect ended as a duplicate because the ledger's owner had recorded one
-	// of its keys as already sent.
+	// of its keys as already sent. It is also set for a call with such a key that is unknown or not done.
 	AlreadySent bool `json:"already_sent,omitzero"`
 	// Refusal explains why the policy or an approver refused the effect.
 	Refusal *events.Refusal `json:"refusal,omitzero"`

@@ -143,15 +143,21 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) string {
 	switch {
 	case a.rejection != "" && slices.Contains(r.After, wire.AfterRepair):
 		return a.rejection
+	case r.Verb == wire.EffectSettle && x.isCall():
+		return "look each up at the service, and record the outcome with effectd settle; " + words.ConfirmEnded
 	case r.Verb == wire.EffectSettle: // the ledger cannot ask the service
 		return "look each up at the service, and record the outcome with effectd settle"
 	}
-	text, named := describeRemedy(r, a.command(x, r)), []wire.Verb{r.Verb}
+	purpose := words.RemedyPurpose
+	if x.isCall() {
+		purpose = words.CallRemedyPurpose
+	}
+	text, named := strings.Replace(describeRemedy(r, a.command(x, r)), words.RemedyPurpose(r), purpose(r), 1), []wire.Verb{r.Verb}
 	for _, other := range x.Remedies {
 		if other.Who != events.RoleOperator || isClosing(other) || slices.Contains(named, other.Verb) || len(other.After) > 0 {
 			continue
 		}
-		text, named = text+", or "+words.RemedyPurpose(other)+": "+a.command(x, other), append(named, other.Verb)
+		text, named = text+", or "+purpose(other)+": "+a.command(x, other), append(named, other.Verb)
 	}
 	return text
 }

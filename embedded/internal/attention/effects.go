@@ -67,12 +67,36 @@ func (b *builder) describeDetail(g projector.ConcernGroup, samples []sample) str
 	switch g.Cause {
 	case causeSuperseded:
 		return b.describeOldRequests(g, samples)
+	case wire.AttentionUnknown:
+		return b.describeRunningCalls(samples)
 	case wire.AttentionRetrying:
 		return b.describeLatestFailure(g)
 	case wire.AttentionCause(wire.HeldByCredential):
 		return b.nameSecrets(samples)
 	}
 	return ""
+}
+
+func (x sample) isCall() bool { return x.effect != nil && x.effect.IsCall() }
+
+// maxRunningCalls limits the length of a message. The list has the process of each call.
+const maxRunningCalls = 3
+
+// describeRunningCalls names the stated processes of the samples that have not reported their end.
+func (b *builder) describeRunningCalls(samples []sample) string {
+	var all []string
+	for _, x := range samples {
+		if !x.isCall() {
+			continue
+		}
+		if running := b.state.View(x.effect, b.Now).DescribeRunning(); running != "" {
+			all = append(all, "call "+string(x.id)+" "+running)
+		}
+	}
+	if len(all) > maxRunningCalls {
+		all = append(all[:maxRunningCalls], "so may others, which effectd list --state unknown shows")
+	}
+	return joinClauses(all)
 }
 
 func (b *builder) describeExpiry(g projector.ConcernGroup) string {

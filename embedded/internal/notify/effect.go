@@ -122,8 +122,11 @@ func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, eve
 	case (event == events.TypePrepared || event == events.TypeApproved) && e.State == wire.StatePrepared:
 		return n.describeWaiting(s, e, what)
 	case event == events.TypeUnknown && e.State == wire.StateUnknown && !s.IsGuardedToolError(e):
-		return &Notice{On: home.NotifyUnknown, Title: "An effect may have happened",
-			Text: fmt.Sprintf("The outcome of %s is unknown, and its budget stays reserved until the effect is settled: %s", what, e.ID)}
+		text := fmt.Sprintf("The outcome of %s is unknown, and its budget stays reserved until the effect is settled: %s", what, e.ID)
+		if warning := s.View(e, n.Now()).RunningWarning(); warning != "" {
+			text += "; " + warning
+		}
+		return &Notice{On: home.NotifyUnknown, Title: "An effect may have happened", Text: text}
 	}
 	var notice *Notice
 	if why := describeUnsent(s, e, event); why != "" && n.isEnabled(home.NotifyUnsent) && n.hasSigner(s, e) {

@@ -1,14 +1,15 @@
 package cli
 
 import (
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // SettleCallHint tells how to record the outcome of an effect that its producer performed.
 func SettleCallHint(x *wire.Effect) string {
-	return "an operator can find out what happened, and record succeeded or no_effect: effectd settle " + display.ShellWord(string(x.EffectID)) +
-		" --outcome OUTCOME --source TEXT --reference TEXT"
+	return "an operator can find out what happened, and record succeeded or no_effect (" + words.ConfirmEnded + "): effectd settle " +
+		display.ShellWord(string(x.EffectID)) + " --outcome OUTCOME --source TEXT --reference TEXT"
 }
 
 // CallDeadlineHint returns "" unless the call is running.

@@ -31,8 +31,6 @@ func (e *Env) PrintEffectHints(x *wire.Effect) {
 	e.PrintRemedies(x)
 	switch {
 	case e.JSON, x.Outcome == events.OutcomeSucceeded, x.Evidence == nil:
-	case x.Evidence.Source == "caller":
-		e.Note("  → an operator can read the producer's error, if it reported one: effectd response %s", x.EffectID)
 	case !x.Guarded && x.Evidence.Status != 0:
 		e.Note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
 	}
@@ -55,6 +53,8 @@ func describeAdvice(x *wire.Effect) string {
 		text = describeLaterAttempt(x)
 	case x.ByCaller && x.State == wire.StateDispatched:
 		return x.Next() + "; " + CallDeadlineHint(x)
+	case x.ByCaller && x.AlreadySent:
+		return x.Next()
 	case x.Guarded && describeGuardedAdvice(x) != "":
 		text = describeGuardedAdvice(x)
 	case advice == wire.AdviceRepeat:
@@ -127,7 +127,7 @@ func describeEnd(x *wire.Effect) string {
 	var text string
 	switch advice := x.AdviceOrFallback(); {
 	case advice == wire.AdviceAskOperator && x.ByCaller:
-		return "the action may have happened, so do not use another key"
+		return strings.TrimSuffix("the action may have happened, so do not use another key; "+x.RunningWarning(), "; ")
 	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
 		return "the effect may have happened, so do not submit it as a new request"
 	case advice != wire.AdviceRetry && advice != wire.AdviceNewStep:
@@ -144,6 +144,9 @@ func describeEnd(x *wire.Effect) string {
 		return describeBareAdvice(x)
 	default:
 		text = "the attempt has ended without performing the action"
+	}
+	if x.NotReplaceable != "" && x.ByCaller {
+		return text + "; " + x.Next()
 	}
 	if x.NotReplaceable != "" && !x.Retryable {
 		text += "; its producer cannot replace it, because " + x.NotReplaceable + "; " + CheckBeforeNewStep

@@ -68,16 +68,13 @@ func DescribeListedRemedy(x *wire.Effect, r wire.Remedy) string {
 	return describeRemedy(x, r, "EFFECT", "--run-id RUN --step STEP")
 }
 
-// FreesKey describes what an operator's retry does for a call, which only its producer can perform.
-const FreesKey = "free its key, so that the next call with that key performs the action"
-
 func describeRemedy(x *wire.Effect, r wire.Remedy, effect, step string) string {
 	if r.Verb == wire.EffectSubmit {
 		return words.Remedy(r, step)
 	}
 	text := words.Remedy(r, effect)
-	if x.ByCaller && r.Verb == wire.EffectRetry {
-		return strings.Replace(text, words.RemedyPurpose(r), FreesKey, 1)
+	if x.ByCaller {
+		return strings.Replace(text, words.RemedyPurpose(r), words.CallRemedyPurpose(r), 1)
 	}
 	return text
 }
@@ -105,4 +102,7 @@ func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
 			"resubmit_same_key"
 	}
 	e.Note("  → %s", text)
+	if slices.ContainsFunc(effects, func(x wire.Effect) bool { return x.ByCaller }) {
+		e.Note("  → %s", words.ConfirmEnded)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -84,7 +85,7 @@ func TestHintNamesOnlyTheCommandsOfTheVerdict(t *testing.T) {
 		}
 	}
 	x.ByCaller, x.Verdict.Remedies = true, []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectRetry, Replace: true}}
-	if got, want := EffectHint(&x), FreesKey+": effectd retry E --replace"; !strings.Contains(got, want) {
+	if got, want := EffectHint(&x), words.FreesKey+": effectd retry E --replace"; !strings.Contains(got, want) {
 		t.Errorf("hint = %q, want it to contain %q", got, want)
 	}
 }

@@ -14,24 +14,35 @@ type Line struct {
 	Key       string               `json:"key"` // the step, unless a caller performs the effect
 	Status    string               `json:"status"`
 	EffectID  events.EffectID      `json:"effect_id"`
+	// Warning is set for an unknown call that may still be running.
+	Warning string `json:"warning,omitzero"`
 }
 
+// Processes has the stated process of each call that is underway, as far as [Processes.Lines] has seen it begin.
+type Processes map[events.EffectID]*events.Process
+
 // Lines returns at most one line for each effect in the entry.
-func Lines(entry *events.Stored) (lines []Line) {
+func (running Processes) Lines(entry *events.Stored) (lines []Line) {
 	for i := range entry.Events {
 		ev := &entry.Events[i]
 		status := statusAfter(ev)
 		if status != "" || ev.Type == events.TypePermitted {
 			lines = slices.DeleteFunc(lines, func(l Line) bool { return l.EffectID == ev.EffectID })
 		}
+		if d, isClaim := ev.Data.(events.Dispatched); isClaim && d.Process != nil {
+			running[ev.EffectID] = d.Process
+		}
 		if status == "" {
 			continue
 		}
-		key := string(ev.CausalID)
+		l := Line{Time: ev.Time, Operation: ev.Operation, Key: string(ev.CausalID), Status: status, EffectID: ev.EffectID}
 		if ev.RunID == wire.CallerRun(ev.Operation) {
-			key = wire.KeyOfStep(ev.CausalID)
+			d, isUnknown := ev.Data.(events.Unknown)
+			l.Key = wire.KeyOfStep(ev.CausalID)
+			l.Warning = (&wire.Effect{MayBeRunning: isUnknown && !d.SendEnded, Process: running[ev.EffectID]}).RunningWarning()
 		}
-		lines = append(lines, Line{Time: ev.Time, Operation: ev.Operation, Key: key, Status: status, EffectID: ev.EffectID})
+		delete(running, ev.EffectID)
+		lines = append(lines, l)
 	}
 	return lines
 }

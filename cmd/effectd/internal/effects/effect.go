@@ -2,6 +2,7 @@ package effects
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -41,6 +42,9 @@ func Print(p *cli.Page, x *wire.Effect, now time.Time) {
 	printRetryInfo(p, x)
 	if x.Principal != "" {
 		p.Field("requested by", string(events.ActorOf(x.Tenant, x.Principal)))
+	}
+	if x.Process != nil {
+		p.Field("process", fmt.Sprintf("%d on %s, as stated by its producer", x.Process.PID, x.Process.Host))
 	}
 	p.Field("with token", x.TokenID)
 	p.Field("on behalf of", x.Subject)
@@ -215,7 +219,7 @@ func printRecordedValues(p *cli.Page, e *events.Evidence) {
 func printProblems(p *cli.Page, x *wire.Effect, now time.Time) {
 	if x.Unknown != nil {
 		p.Field("unknown since", cli.FormatTime(x.Unknown.Since, now))
-		if x.Unknown.Evidence != nil {
+		if x.Unknown.Evidence != nil && !words.HasEndedLate(x) {
 			p.Field("last evidence", words.Evidence(x.Unknown.Evidence))
 		}
 	}

@@ -49,7 +49,12 @@ func (c *GetCmd) Run(e *cli.Env) error {
 			return c.showEarlierEffect(e, &x)
 		}
 		// Without --wait, a successful read exits with 0 unless the outcome is unknown.
-		err = showEffect(e, &x, err, c.Wait != wire.WaitNone || x.State == wire.StateUnknown)
+		isAwaited := c.Wait != wire.WaitNone || x.State == wire.StateUnknown
+		if err == nil && x.ByCaller {
+			showCall(e, l, &x)
+			return concludeEffect(e, &x, isAwaited)
+		}
+		err = showEffect(e, &x, err, isAwaited)
 		if slices.ContainsFunc(cli.Remedies(&x), func(r wire.Remedy) bool { return r.Retry }) { // the ledger does not record whether a request came from the queue
 			e.Note("  → with --queue, use --retry-of %s instead of --retry", cli.Sanitize(display.ShellWord(string(x.EffectID))))
 		}

@@ -2,6 +2,7 @@ package effects
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -18,9 +19,13 @@ func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time) {
 	p.Row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
 	for i := range items {
 		x := &items[i]
-		p.Row(string(x.EffectID), string(concernOf(x).Cause)+view.MarkEarlierAttempt(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
+		p.Row(string(x.EffectID), describeConcern(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
 			describeRequest(p, x), string(x.Advice), view.FormatAge(x.CreatedAt, now))
 	}
+}
+
+func describeConcern(x *wire.Effect) string {
+	return strings.TrimSuffix(string(concernOf(x).Cause)+view.MarkEarlierAttempt(x)+", "+x.DescribeRunning(), ", ")
 }
 
 // describeRequest formats the amount that x requested, and that of the correction that has stopped it.

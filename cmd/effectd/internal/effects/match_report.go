@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -84,7 +85,7 @@ func (c *MatchCmd) report(e *cli.Env, result *match.Result, settled int) error {
 		return nil
 	}
 	if !e.JSON {
-		c.printHints(e, summary.Counts)
+		c.printHints(e, summary.Counts, slices.ContainsFunc(result.Findings, isUnknownCall))
 	}
 	return cli.ExitRefused
 }
@@ -145,7 +146,9 @@ func printMatchSummary(p *cli.Page, s match.Summary) {
 	}
 }
 
-func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int) {
+func isUnknownCall(f match.Finding) bool { return f.Class == match.StillUnknown && f.Entries[0].IsCall }
+
+func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, hasUnknownCall bool) {
 	if counts[match.Resolvable] > 0 && !c.Settle {
 		e.Note("  → to record the resolvable effects as succeeded, add --settle")
 	}
@@ -155,6 +158,9 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int) {
 		}
 		e.Note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: effectd settle --from %s "+
 			"--outcome no_effect --source TEXT --reference TEXT", display.ShellWord(cmp.Or(c.WriteUnknown, "FILE")))
+	}
+	if hasUnknownCall {
+		e.Note("  → %s", words.ConfirmEnded)
 	}
 	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
 		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")

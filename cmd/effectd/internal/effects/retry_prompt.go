@@ -46,7 +46,7 @@ func (c *RetryCmd) printConsequences(p *cli.Page, open backlog) {
 func (c *RetryCmd) listCautions(s *backlogStep) (all []caution) {
 	r := c.remedyFor(s)
 	if s.isCall && r.Replace {
-		all = append(all, caution{"note", "nothing is sent for a call; the command will only " + cli.FreesKey})
+		all = append(all, caution{"note", "nothing is sent for a call; the command will only " + words.FreesKey})
 	}
 	if r.Version != 0 {
 		all = append(all, caution{"version", fmt.Sprintf("the new attempt takes version %d of %s, if that accepts its payload", r.Version, s.operation)})

@@ -187,6 +187,11 @@ func showEffect(e *cli.Env, x *wire.Effect, err error, awaited bool) error {
 		return explainDuplicate(e, err)
 	}
 	e.Show(x, func(p *cli.Page) { Print(p, x, e.Now()) })
+	return concludeEffect(e, x, awaited)
+}
+
+// concludeEffect is the part of [showEffect] that follows the effect.
+func concludeEffect(e *cli.Env, x *wire.Effect, awaited bool) error {
 	printAlarmHints(e, x)
 	e.PrintEffectHints(x)
 	if awaited {

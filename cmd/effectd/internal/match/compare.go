@@ -3,6 +3,7 @@ package match
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
@@ -202,6 +203,9 @@ func (r *Result) addMissing(g *group) {
 		r.noteExcluded(&f, g)
 		if e.Key == "" {
 			f.Detail = "the effect has no " + string(r.By) + ", so the statement was not searched for it"
+		}
+		if e.running != "" {
+			f.Detail = strings.TrimSuffix("the call "+e.running+"; "+f.Detail, "; ")
 		}
 		r.Findings = append(r.Findings, f)
 	}

@@ -34,6 +34,9 @@ type Entry struct {
 	Amount int64
 	At     events.Instant
 
+	IsCall bool // its producer performs it
+
+	running            string   // see [wire.Effect.DescribeRunning]
 	alias              string   // the whole business key, of which Key is the variable part
 	parts              []string // the values of Key, if they are searched separately
 	returned           int64    // the part of the payment that the ledger records as returned
@@ -56,7 +59,7 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit], isAlreadySent: x.AlreadySent}
 	e.restoredAt = o.lastRestore(e.At)
 	e.wasSent, e.canBeSent = x.SentAt != 0, x.LatestAttempt == "" && canBeSent(x)
-	e.stepKey = x.IdempotencyKey
+	e.stepKey, e.IsCall, e.running = x.IdempotencyKey, x.ByCaller, x.DescribeRunning()
 	if x.ReplacedBy != "" && e.standing == reversed {
 		hasFailed := x.FinalOutcome() == events.OutcomeFailed || x.FinalOutcome() == events.OutcomeNoEffect
 		isUnpaid := hasFailed && len(x.Contradicted) == 0 && !x.StepInDoubt

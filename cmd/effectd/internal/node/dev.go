@@ -100,9 +100,10 @@ func (c *DevCmd) serve(e *cli.Env) error {
 			queued.Note("%s", notice)
 		}
 	}
+	running := dev.Processes{}
 	o.OnEntry = func(entry *events.Stored) {
 		if isReady.Load() {
-			printEffectLines(&queued, entry)
+			printEffectLines(&queued, running.Lines(entry))
 		}
 	}
 	return node.runNode(e, o, bars, func(r embedded.Ready) {
@@ -133,12 +134,12 @@ func (c *DevCmd) printReady(e *cli.Env, r embedded.Ready) {
 	}
 }
 
-func printEffectLines(e *cli.Env, entry *events.Stored) {
-	for _, l := range dev.Lines(entry) {
+func printEffectLines(e *cli.Env, lines []dev.Line) {
+	for _, l := range lines {
 		if e.JSON {
 			e.PrintJSON(l)
 		} else {
-			e.Printf("%s  %s  %s %s  %s", display.Time(l.Time), l.EffectID, l.Operation, cli.Sanitize(l.Key), l.Status)
+			e.Printf("%s  %s  %s %s  %s", display.Time(l.Time), l.EffectID, l.Operation, cli.Sanitize(l.Key), strings.TrimSuffix(l.Status+"; "+l.Warning, "; "))
 		}
 	}
 }
