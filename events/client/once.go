@@ -138,7 +138,7 @@ func (o *onceCall) prepare(ctx context.Context, payload any) (err error) {
 	if refusal := cmp.Or(wire.CheckToken("name", r.Operation), wire.CheckID("key", r.Key), wire.CheckID("task", r.TaskID)); refusal != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, refusal)
 	}
-	if r.Payload, err = marshalQuoting("payload", payload); err != nil {
+	if r.Payload, err = marshalPayload(payload); err != nil {
 		return err
 	}
 	if string(r.Payload) == "null" {

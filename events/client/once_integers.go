@@ -2,8 +2,10 @@ package client
 
 import (
 	"bytes"
+	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -11,63 +13,50 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// The ledger's JSON has no integers beyond ±(2^53−1), so [Once] writes them as decimal strings.
+// The ledger's JSON has no integers beyond ±(2^53−1), so all libraries of `once` spell them in these ways.
+const (
+	integerInPayload = `"%s"`
+	integerInResult  = `{"$bigint":"%s"}`
+)
 
 const maxExactInteger = 1<<53 - 1
 
-var longInteger = regexp.MustCompile(`-?[1-9][0-9]{15,}`)
+var (
+	manyDigits    = regexp.MustCompile(`[0-9]{16}`)
+	storedInteger = regexp.MustCompile(`\{"\$bigint":"(-?[0-9]{16,})"\}`)
+)
 
-func isLargeInteger(text []byte) bool {
-	if len(text) == 0 || len(longInteger.Find(text)) != len(text) {
-		return false
-	}
-	n, _ := strconv.ParseInt(string(text), 10, 64) // saturates
-	return n > maxExactInteger || n < -maxExactInteger
-}
-
-// marshalQuoting is like [marshalExact], but converts large integers to strings.
-func marshalQuoting(field string, v any) (events.Raw, error) {
+func marshalPayload(v any) (events.Raw, error) {
 	raw, err := json.Marshal(v, losslessOptions)
-	raw = replaceScalars(raw, func(value []byte) []byte {
-		if isLargeInteger(value) {
-			return strconv.AppendQuote(nil, string(value))
-		}
-		return value
-	})
-	return canonicalizeField(field, raw, err)
+	return canonicalizeField("payload", spellLargeIntegers(raw, integerInPayload), err)
 }
 
-// unquoteLargeIntegers reverses the conversion of [marshalQuoting].
-func unquoteLargeIntegers(raw []byte) []byte {
-	return replaceScalars(raw, func(value []byte) []byte {
-		if digits := bytes.Trim(value, `"`); isLargeInteger(digits) {
-			return digits
-		}
-		return value
-	})
+func marshalResult(v any) (events.Raw, error) {
+	raw, err := json.Marshal(v, losslessOptions)
+	return canonicalizeField("result", spellLargeIntegers(raw, integerInResult), err)
 }
 
-// replaceScalars replaces the strings and numbers in JSON that has a long integer, but not the members' names.
-func replaceScalars(raw []byte, replace func([]byte) []byte) []byte {
-	if !longInteger.Match(raw) {
+// restoreLargeIntegers reverses the spelling in a stored result, which is canonical JSON.
+func restoreLargeIntegers(raw []byte) []byte { return storedInteger.ReplaceAll(raw, []byte("$1")) }
+
+func spellLargeIntegers(raw []byte, format string) (out []byte) {
+	if !manyDigits.Match(raw) {
 		return raw
 	}
-	var out []byte
 	copied := 0
 	for d := jsontext.NewDecoder(bytes.NewReader(raw)); ; {
-		if kind := d.PeekKind(); kind != '"' && kind != '0' {
-			if _, err := d.ReadToken(); err != nil {
-				return append(out, raw[copied:]...)
-			}
-			continue
-		}
-		value, err := d.ReadValue()
+		token, err := d.ReadToken()
 		if err != nil {
-			return raw
+			return append(out, raw[copied:]...)
 		}
-		if parent, n := d.StackIndex(d.StackDepth()); parent != '{' || n%2 == 0 {
+		if digits := token.String(); token.Kind() == '0' && isLargeInteger(digits) {
 			end := int(d.InputOffset())
-			out, copied = append(append(out, raw[copied:end-len(value)]...), replace(value)...), end
+			out, copied = fmt.Appendf(append(out, raw[copied:end-len(digits)]...), format, digits), end
 		}
 	}
+}
+
+func isLargeInteger(number string) bool {
+	n, _ := strconv.ParseUint(strings.TrimPrefix(number, "-"), 10, 64) // saturates
+	return n > maxExactInteger && !strings.ContainsAny(number, ".eE")
 }

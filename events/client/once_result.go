@@ -64,7 +64,7 @@ func (o *onceCall) warnOfDroppedResult(cause error) {
 }
 
 func encodeResult[T any](value T) (events.Raw, error) {
-	raw, err := marshalQuoting("result", &value)
+	raw, err := marshalResult(&value)
 	if err != nil {
 		return nil, err
 	}
@@ -88,12 +88,7 @@ func decodeResult[T any](raw events.Raw) (T, error) {
 		return zero, fmt.Errorf("%w, but no value is available; an operator or a webhook may have settled it, another producer may have run it, "+
 			"or the value was too large, or has expired after 30 days; if you need no value, return struct{}", ErrAlreadyDone)
 	}
-	err := json.Unmarshal(raw, &value, jsonv1.DefaultOptionsV1())
-	if err != nil {
-		value = zero
-		err = json.Unmarshal(unquoteLargeIntegers(raw), &value, jsonv1.DefaultOptionsV1())
-	}
-	if err != nil {
+	if err := json.Unmarshal(restoreLargeIntegers(raw), &value, jsonv1.DefaultOptionsV1()); err != nil {
 		return zero, fmt.Errorf("%w, but the stored result has another type: %w", ErrAlreadyDone, err)
 	}
 	return value, nil
@@ -108,8 +103,8 @@ func isEquivalent(a, b reflect.Value) bool {
 	case a.Type() != b.Type():
 		return false
 	case a.CanInterface() && hasOwnEncoding(a.Type()):
-		x, errX := marshalQuoting("result", a.Interface())
-		y, errY := marshalQuoting("result", b.Interface())
+		x, errX := marshalResult(a.Interface())
+		y, errY := marshalResult(b.Interface())
 		return errX == nil && errY == nil && bytes.Equal(x, y)
 	}
 	switch a.Kind() {

@@ -282,11 +282,11 @@ func TestOnceUndefinedOfTypeScriptIsNoValue(t *testing.T) {
 
 func TestOnceQuotesLargeIntegers(t *testing.T) {
 	const want = `{"9007199254740993":["9007199254740992",9007199254740991,"-9223372036854775808"],"f":0.12345678901234568,"s":"x 9007199254740993"}`
-	got, err := marshalQuoting("payload", map[string]any{"9007199254740993": []int64{1 << 53, 1<<53 - 1, math.MinInt64}, "f": 0.12345678901234568, "s": "x 9007199254740993"})
+	got, err := marshalPayload(map[string]any{"9007199254740993": []int64{1 << 53, 1<<53 - 1, math.MinInt64}, "f": 0.12345678901234568, "s": "x 9007199254740993"})
 	if string(got) != want {
 		t.Errorf("payload = %s, %v, want %s", got, err, want)
 	}
-	if got, err := decodeResult[map[uint64]uint64](events.Raw(`{"9007199254740993":"18446744073709551615"}`)); got[1<<53+1] != math.MaxUint64 {
+	if got, err := decodeResult[map[uint64]uint64](events.Raw(`{"9007199254740993":{"$bigint":"18446744073709551615"}}`)); got[1<<53+1] != math.MaxUint64 {
 		t.Errorf("result = %v, %v, want the exact integers", got, err)
 	}
 }
