@@ -42,6 +42,19 @@ func TestDraftCompilesWithAndWithoutItsCost(t *testing.T) {
 	}
 }
 
+func TestDraftCompilesWithItsCommentedSettings(t *testing.T) {
+	text := Draft("refund", events.Raw(`{}`))
+	for _, key := range []string{"not_found_is_conclusive: true", "settling_window: ", "declines_expected: true"} {
+		if !strings.Contains(text, "# "+key) {
+			t.Errorf("the file lacks the comment %q", key)
+		}
+		text = strings.Replace(text, "# "+key, key, 1)
+	}
+	if _, err := operation.Propose("", []byte(text)); err != nil {
+		t.Errorf("error = %v, want a valid file:\n%s", err, text)
+	}
+}
+
 // Invariant V3.
 func TestWithVersionKeepsAllOtherBytes(t *testing.T) {
 	for _, file := range []string{

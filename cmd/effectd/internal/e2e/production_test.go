@@ -201,3 +201,24 @@ func TestOlderAndWeakerOperationFilesAreReported(t *testing.T) {
 	node.signalAndWait(t, syscall.SIGTERM)
 	wantAll(node.errs.String(), older) // from the start
 }
+
+func TestStatusReportsARevertedFileOfAConfigurationDirectory(t *testing.T) {
+	t.Parallel()
+	dir, config := newLedgerDir(t), t.TempDir()
+	writeFileInDir(t, config, "policy.cedar", readFile(t, filepath.Join(dir, "policy.cedar")))
+	if err := os.Mkdir(filepath.Join(config, "operations"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	serve(t, dir, "--config", config)
+	for _, step := range []struct {
+		version    int
+		isReported bool
+	}{{2, false}, {1, true}, {3, false}} {
+		writeFileInDir(t, config, "operations/refund.yaml", refundFile(step.version, ""))
+		effectd(t, "policy", "apply", "--data", dir).want(t, 0)
+		status := effectd(t, "ledger", "status", "--json", "--data", dir).out
+		if got := strings.Contains(status, "stays in force"); got != step.isReported {
+			t.Errorf("version %d: reported = %v, want %v:\n%s", step.version, got, step.isReported, status)
+		}
+	}
+}
