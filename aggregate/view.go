@@ -124,7 +124,7 @@ func newPermitView(e *Effect, v *wire.Effect) *wire.Permit {
 // CollectedView returns the API representation of a garbage-collected effect.
 func (s *State) CollectedView(c *Causal) *wire.Effect {
 	v := &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID,
-		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last}
+		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last, Collected: true}
 	if c.Retry != nil {
 		v.RetryNumber = c.Retry.Number
 	}

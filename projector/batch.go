@@ -38,7 +38,7 @@ func (p *Projection) moveBacklogToBatch() (*aggregate.State, error) {
 		}
 		p.changed[k] = struct{}{}
 	}
-	err := writeEntries(p.batch, &pending, p.positions)
+	err := errors.Join(writeEntries(p.batch, &pending, p.positions), writeFieldRows(p.batch, state, pending.entries))
 	if err != nil {
 		p.monitor.markFailed(err)
 	}
@@ -61,7 +61,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 		p.droppedChanges++
 	}
 	err = errors.Join(err, p.positions.store(b), p.updateIndexes(b, from, to), p.writeCharges(db, b), p.writeChanges(db, b, from),
-		p.views.dicts.maybeAddDictionary(b, to, changed))
+		writeFieldProgress(b, to.Seq(), p.unindexed), p.views.dicts.maybeAddDictionary(b, to, changed))
 	if err == nil && !tables {
 		err = p.writeRecords(b, to, changed)
 	}

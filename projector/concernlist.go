@@ -2,6 +2,7 @@ package projector
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -180,18 +181,12 @@ func (x *concernList) credential(e *aggregate.Effect) events.Digest {
 }
 
 // listConcerns is [Queries.list] for the effects that need attention.
-func (q *Queries) listConcerns(f *filter, before events.EffectID, limit int) (any, *wire.Error) {
+func (q *Queries) listConcerns(ctx context.Context, f *filter, before events.EffectID, limit int) (any, *wire.Error) {
 	var out *page[*wire.Effect]
-	err := q.projection.withSnapshot(func(s snapshot) error {
-		f.subtree.load(s.state)
+	err := q.withFilter(ctx, f, func(s snapshot) error {
 		x := q.newConcernList(s, f)
-		out = newPage(s.state, f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) { return x.view(e.ID), e.Size })
-		out.renderCollected = func(id events.EffectID) (*wire.Effect, int64) {
-			if v := x.view(id); v != nil {
-				return v, int64(len(events.CanonicalOf(v)))
-			}
-			return nil, 0
-		}
+		out = newPage(s.state, f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) { return f.item(x.view(e.ID), e) })
+		out.renderCollected = func(id events.EffectID) (*wire.Effect, int64) { return f.item(x.view(id), nil) }
 		err := x.each(before, func(id events.EffectID, _ *wire.Effect) bool { return out.add(id) })
 		if isForRetry := f.unindexed.ForRetry || f.unindexed.ForReplace; err != nil || !isForRetry {
 			return err
@@ -201,6 +196,7 @@ func (q *Queries) listConcerns(f *filter, before events.EffectID, limit int) (an
 	if err != nil {
 		return nil, newUnavailableError(err)
 	}
+	out.MayOmit = f.omissions(out.state, out.isStopped)
 	return &out.List, nil
 }
 

@@ -56,6 +56,10 @@
 //	    task says otherwise. Lists and counts of such steps read no other step's rows.
 //	P14 An effect has a row in table ! if, and only if, it has ended without an alarm, and needs
 //	    attention now or will if nothing changes. The table is empty before log format 6.
+//	P15 The index of exposed fields has the values of every effect, except those that were created in
+//	    one recorded range of entries. [Projection.Run] indexes that range, and until then a search
+//	    reports that it is incomplete. A value that the caller may not read affects no part of a
+//	    reply. The index is not part of the digest.
 //
 // Entries are not synced individually, and Pebble's write-ahead log is disabled. A crash loses the
 // backlog and any unflushed data, which are then replayed from the log.
@@ -67,6 +71,8 @@
 // creation time.
 //
 //	V                                     → format version
+//	Vf tenant, value, name, effect        → operation, principal and version; a long value is hashed
+//	Vp                                    → the last applied entry, and the range that Vf lacks
 //	h l t r c e k m n s y, ID             → encoded record (aggregate.Kind); h has the position
 //	C tenant, effect → filter summary     by creation    ┐
 //	S tenant, state, effect               by state       │ live effects only;
@@ -91,6 +97,6 @@
 //	R tenant, hour, group                 → spending
 //	Z number                              → compression dictionary for records
 //
-// The rows in tables P, J, N, B, I, K, D, W, E, Q and R are kept for as long as the log is, even
+// The rows in tables Vf, P, J, N, B, I, K, D, W, E, Q and R are kept for as long as the log is, even
 // after their effects have been collected.
 package projector

@@ -27,6 +27,8 @@ type filter struct {
 	ownOnly      bool           // if true, the caller can see only its own effects
 	since, until events.Instant // creation time range [since, until); zero means unbounded
 	summaries    summaryDecoder
+	request      wire.ListRequest
+	fields       *fieldSearch // see [Queries.withFilter]
 }
 
 func (q *Queries) newListFilter(c aggregate.Caller, r wire.ListRequest) (filter, *wire.Error) {
@@ -36,7 +38,7 @@ func (q *Queries) newListFilter(c aggregate.Caller, r wire.ListRequest) (filter,
 // newFilterInZone is like [Queries.newListFilter], but a date means the start of that day in the zone.
 func (q *Queries) newFilterInZone(c aggregate.Caller, r wire.ListRequest, zone *time.Location) (filter, *wire.Error) {
 	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter,
-		search: aggregate.SearchFor(r.Search)}
+		search: aggregate.SearchFor(r.Search), request: r}
 	if f.selectsConcerns() && q.projection.State().Format() < 6 {
 		return f, wire.FieldError(wire.Unsupported, "attention", "requires log format 6; run effectd ledger upgrade")
 	}
@@ -135,6 +137,9 @@ func (f *filter) digest() []byte {
 	times = binary.BigEndian.AppendUint64(times, uint64(f.until))
 	if f.subtree != nil {
 		times = append(times, 1)
+	}
+	if comparesFields(&f.request) {
+		times = events.AppendCanonical(times, wire.ListRequest{Search: f.request.Search, SearchFields: f.request.SearchFields, Fields: f.request.Fields})
 	}
 	sum := events.DigestBytes(makeKey(tableByCreation, string(f.caller.Tenant), string(f.caller.Principal), string(f.state),
 		string(f.operation), string(f.task), string(times), string(events.CanonicalOf(&f.unindexed))+f.search.String()))

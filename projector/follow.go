@@ -121,6 +121,7 @@ func (p *Projection) Run(ctx context.Context, l log) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var storing sync.WaitGroup
 	storing.Go(func() { p.storeLoop(ctx, l) })
+	storing.Go(func() { p.indexLoop(ctx, l) })
 	defer storing.Wait()
 	defer cancel()
 	head := p.State().Head()

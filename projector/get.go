@@ -152,9 +152,8 @@ func (q *Queries) reconstructCollectedEffect(ctx context.Context, id events.Effe
 	if err != nil {
 		return nil, err
 	}
-	prepared, ok := ev.Data.(events.Prepared)
-	if !ok {
-		return nil, errEventMissing
+	if e := requestOf(ev); e != nil {
+		return e, nil
 	}
-	return &aggregate.Effect{ID: id, Tenant: ev.Tenant, Principal: prepared.Context.Principal, Prepared: &prepared}, nil
+	return nil, errEventMissing
 }

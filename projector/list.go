@@ -17,6 +17,8 @@ const (
 	maxPageBytes = 512 << 10
 	// maximum number of effects to scan before returning the page with a cursor
 	maxScannedPerPage = 10_000
+	// A collected effect counts as this many, because it is read from the log.
+	collectedScanCost = 100
 )
 
 // list handles `effect.list` requests. It returns the effects that the caller is allowed to see,
@@ -46,29 +48,31 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	}
 	f.ownOnly = user.Role == events.RoleProducer
 	if f.selectsConcerns() {
-		return q.listConcerns(&f, before, limit)
+		return q.listConcerns(ctx, &f, before, limit)
 	}
 	var out *page[*wire.Effect]
-	refusal = q.fillPage(&f, before, func(s *aggregate.State) pageBuilder {
+	refusal = q.fillPage(ctx, &f, before, func(s *aggregate.State) pageBuilder {
 		at := q.projection.now(s)
-		f.subtree.load(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) {
 			if f.excludesRecord(e) {
 				return nil, 0
 			}
 			v := s.ListedView(e, at)
-			if !f.matches(v) || !f.unindexed.Matches(v) || !f.search.Matches(v) || !s.MaySee(c, e) {
+			if !f.selects(v) || !s.MaySee(c, e) {
 				return nil, 0
 			}
-			return v, e.Size
+			return f.item(v, e)
 		})
-		if f.unindexed.SelectsNotDone() {
+		switch {
+		case f.unindexed.SelectsNotDone():
+			out.renderCollected = func(id events.EffectID) (*wire.Effect, int64) { return f.item(f.collectedMatch(s, id, at), nil) }
+		case startsFromFields(&r):
 			out.renderCollected = func(id events.EffectID) (*wire.Effect, int64) {
-				v := f.collectedMatch(s, id, at)
-				if v == nil {
-					return nil, 0
+				out.scanned += collectedScanCost
+				if v := f.fields.collectedView(id); v != nil && f.selects(v) {
+					return f.item(v, nil)
 				}
-				return v, int64(len(events.CanonicalOf(v)))
+				return nil, 0
 			}
 		}
 		return out
@@ -76,7 +80,21 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	if refusal != nil {
 		return nil, refusal
 	}
+	out.MayOmit = f.omissions(out.state, out.isStopped)
 	return &out.List, nil
+}
+
+// item adds the requested fields to a view that may be nil, and returns its size. e is nil if the effect
+// has been collected.
+func (f *filter) item(v *wire.Effect, e *aggregate.Effect) (*wire.Effect, int64) {
+	if v == nil {
+		return nil, 0
+	}
+	f.fields.show(v, f.request.ShowFields)
+	if e == nil {
+		return v, int64(len(events.CanonicalOf(v)))
+	}
+	return v, e.Size // which includes the fields
 }
 
 func resolvePageLimit(requested int64, fallback int) (int, *wire.Error) {
@@ -97,8 +115,8 @@ type pageBuilder interface {
 
 // fillPage creates a page builder by calling `begin`, and then feeds the builder candidate effects,
 // newest first, until the page is full.
-func (q *Queries) fillPage(f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
-	err := q.projection.withSnapshot(func(s snapshot) error {
+func (q *Queries) fillPage(ctx context.Context, f *filter, before events.EffectID, begin func(*aggregate.State) pageBuilder) *wire.Error {
+	err := q.withFilter(ctx, f, func(s snapshot) error {
 		page := begin(s.state)
 		excludes := func(id events.EffectID, summary []byte) (bool, error) {
 			if s.state.InMemory(id) {
@@ -110,17 +128,24 @@ func (q *Queries) fillPage(f *filter, before events.EffectID, begin func(*aggreg
 			excludes = newNotDoneScreen(s, f, q.projection.now(s.state)).excludes
 		}
 		var readErr error
-		err := scanNewestFirst(s.rows, f.spans(before), func(id events.EffectID, value []byte) bool {
+		visit := func(id events.EffectID, value []byte) bool {
 			out, err := excludes(id, value)
 			if readErr = err; out || err != nil {
 				return err == nil && page.skip(id)
 			}
 			return page.add(id)
-		})
+		}
+		if startsFromFields(&f.request) {
+			f.fields.each(f.span(nil, before), f.operation, func(id events.EffectID) bool { return visit(id, nil) })
+			return readErr
+		}
+		err := scanNewestFirst(s.rows, f.spans(before), visit)
 		return errors.Join(err, readErr)
 	})
 	if err != nil && q.projection.Fault() != nil { // the store has failed, so list from memory
 		s := q.projection.State()
+		f.fields = nil
+		f.subtree.load(s)
 		scanLiveNewestFirst(s, before, begin(s).add)
 		err = nil
 	}
@@ -142,6 +167,7 @@ type page[T comparable] struct {
 	// renderCollected is like render for a collected effect. If it is nil, those are not listed.
 	renderCollected func(events.EffectID) (item T, size int64)
 	scanned         int
+	isStopped       bool // the page has ended at the scan limit
 	bytes           int64
 	last            events.EffectID // the last effect that was fully processed
 }
@@ -154,7 +180,7 @@ func newPage[T comparable](s *aggregate.State, f *filter, limit int, show func(*
 // already been reached.
 func (p *page[T]) countScanned() bool {
 	if p.scanned++; p.scanned > maxScannedPerPage {
-		p.Cursor = p.filter.encodeCursor(p.last)
+		p.Cursor, p.isStopped = p.filter.encodeCursor(p.last), true
 		return false
 	}
 	return true

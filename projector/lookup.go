@@ -73,18 +73,23 @@ func (p *Projection) readRow(key []byte) (value []byte, err error) {
 
 // Positions returns the log positions of an effect's events, in order. It includes only positions
 // that are later than `after`.
-func (p *Projection) Positions(id events.EffectID, after events.Position) ([]events.Position, error) {
-	var out []events.Position
-	err := p.withSnapshot(func(s snapshot) error {
-		return scan(s.rows, positionPrefix(id), func(rest, value []byte) error {
-			all, err := decodePositions(rest, value)
-			for _, at := range all {
-				if after.Less(at) {
-					out = append(out, at)
-				}
+func (p *Projection) Positions(id events.EffectID, after events.Position) (out []events.Position, err error) {
+	err = p.withSnapshot(func(s snapshot) error {
+		out, err = readPositions(s.rows, id, after)
+		return err
+	})
+	return out, err
+}
+
+func readPositions(rows pebble.Reader, id events.EffectID, after events.Position) (out []events.Position, _ error) {
+	err := scan(rows, positionPrefix(id), func(rest, value []byte) error {
+		all, err := decodePositions(rest, value)
+		for _, at := range all {
+			if after.Less(at) {
+				out = append(out, at)
 			}
-			return err
-		})
+		}
+		return err
 	})
 	return out, err
 }

@@ -132,7 +132,8 @@ func (d *dictionaries) pack(value []byte, use func([]byte)) {
 	d.in, d.out = d.in+len(value), d.out+len(out)
 }
 
-// isDataRow reports whether a row is derived from the log, as opposed to storage metadata.
+// isDataRow reports whether a row follows from the log alone, unlike storage metadata and the index of
+// exposed fields, which may be incomplete.
 func isDataRow(key []byte) bool { return key[0] != tableDictionary && key[0] != tableFormat }
 
 func isPacked(key, value []byte) bool {

@@ -42,7 +42,7 @@ func (q *Queries) listPending(ctx context.Context, c aggregate.Caller, r wire.Pe
 	}
 	if r.EffectID != "" {
 		begin(q.projection.State()).add(r.EffectID)
-	} else if refusal := q.fillPage(&f, before, begin); refusal != nil {
+	} else if refusal := q.fillPage(ctx, &f, before, begin); refusal != nil {
 		return nil, refusal
 	}
 	reply := &wire.PendingList{Pending: make([]wire.Pending, len(out.Items)), Cursor: out.Cursor, Position: out.Position}

@@ -98,7 +98,10 @@ type Projection struct {
 	concernChanges uint64 // the same for the rows of the effects that need attention
 	// number of events that have been stored but not yet flushed to disk
 	unflushed int
-	unviewed  int // number of events stored since the latest view was published
+	// unindexed contains the entries that the index of exposed fields lacks.
+	unindexed     entryRange
+	storeReplaced chan struct{} // signals that `unindexed` may have grown
+	unviewed      int           // number of events stored since the latest view was published
 
 	reading sync.RWMutex // held while the store is in use; acquired before the `storing` mutex
 	db      *pebble.DB
@@ -119,10 +122,15 @@ func Open(dir string, opts Options) (*Projection, error) {
 	}
 	v := newViews()
 	state, trace, err := load(db, v, f, opts.Resident)
+	var unindexed entryRange
+	if err == nil {
+		unindexed, err = readUnindexed(db, state.Seq())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open projection: %w", errors.Join(err, v.close(), f.close(db)))
 	}
 	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, windowEffects: catchUpEffects, fewEffects: fewEffects, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
+		unindexed: unindexed, storeReplaced: make(chan struct{}, 1),
 		recent: newRecentChanges(state.Head()), batch: db.NewBatch(pebble.WithInitialSizeBytes(initialBatchBytes), pebble.WithMaxRetainedSizeBytes(2*storeThresholdBytes))}
 	p.dropped.init()
 	p.concerns.init()

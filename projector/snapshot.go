@@ -15,6 +15,7 @@ type snapshot struct {
 
 	droppedChanges uint64 // see [Projection.droppedChanges]
 	concernChanges uint64
+	isIndexed      bool // the index of exposed fields is complete
 }
 
 // withSnapshot calls f with a consistent snapshot of the state and the stored rows. The snapshot is
@@ -38,5 +39,6 @@ func (p *Projection) takeSnapshot(db *pebble.DB) (snapshot, error) {
 	if err := p.storeLocked(db); err != nil {
 		return snapshot{}, err
 	}
-	return snapshot{state: p.stored, rows: db.NewSnapshot(), droppedChanges: p.droppedChanges, concernChanges: p.concernChanges}, nil
+	return snapshot{state: p.stored, rows: db.NewSnapshot(), droppedChanges: p.droppedChanges, concernChanges: p.concernChanges,
+		isIndexed: p.unindexed.isEmpty()}, nil
 }

@@ -35,11 +35,11 @@ type storeConfig struct {
 }
 
 var (
-	// Records are written in key order, but digests, business keys and counters have random keys.
+	// Records are written in key order, but digests, exposed values, business keys and counters have random keys.
 	// The borders keep the two kinds in separate sstables. An sstable that mixed them would overlap
 	// every older sstable, so each compaction would rewrite the whole store.
 	projectionConfig = storeConfig{memTable: 8 << 20, cache: 24 << 20, openTables: 64,
-		borders: []byte{tableNameByEffect, tableIntent, tableName, tableOperation, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
+		borders: []byte{tableNameByEffect, tableIntent, tableName, tableOperation, tableFormat, tableFormat + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
 			byte(aggregate.KindBusinessKey), byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter), byte(aggregate.KindCounter) + 1}}
 	// A scratch store does not compress its files, because it is written as fast as the log can be
 	// read and its large rows are already compressed.

@@ -141,6 +141,7 @@ func (f *filter) isExcludedBySummary(rows pebble.Reader, id events.EffectID, val
 	if err != nil {
 		return false, err
 	}
+	is.EffectID = id
 	if f.needsRecord(is) {
 		return !f.matches(is), nil
 	}
@@ -156,5 +157,13 @@ func (f *filter) needsRecord(summary *wire.Effect) bool {
 
 // selects reports whether x passes all conditions. The caller's access still has to be checked.
 func (f *filter) selects(x *wire.Effect) bool {
-	return f.matches(x) && f.unindexed.Matches(x) && f.search.Matches(x) && (!f.ownOnly || x.Principal == f.caller.Principal)
+	switch {
+	case !f.matches(x), !f.unindexed.Matches(x):
+		return false
+	case f.ownOnly && x.Principal != f.caller.Principal:
+		return false
+	case f.request.HasFieldFilter() && !f.fields.hasRequired(x.EffectID):
+		return false
+	}
+	return f.search.Matches(x) || f.fields.hasSearched(x.EffectID)
 }

@@ -45,8 +45,10 @@ func (q *Queries) Survey(ctx context.Context, c aggregate.Caller, r wire.ListReq
 	}
 	f.ownOnly = user.Role == events.RoleProducer
 	failedReads := q.projection.currentFailedReadCount()
-	err := q.projection.withSnapshot(func(s snapshot) (err error) {
-		f.subtree.load(s.state)
+	err := q.withFilter(ctx, &f, func(s snapshot) (err error) {
+		if f.lacksIndex(user) {
+			return nil
+		}
 		x := &survey{snapshot: s, filter: &f, now: q.projection.now(s.state), visit: visit, open: ObservableOperations(s.state, user)}
 		if f.selectsConcerns() {
 			complete, err = x.surveyConcerns(q.newConcernList(s, &f))
@@ -54,6 +56,10 @@ func (q *Queries) Survey(ctx context.Context, c aggregate.Caller, r wire.ListReq
 		}
 		if f.unindexed.SelectsNotDone() {
 			complete, err = x.surveyNotDone()
+			return err
+		}
+		if startsFromFields(&r) {
+			complete, err = x.surveyFields()
 			return err
 		}
 		spans, err := x.chooseSpans()
@@ -91,6 +97,20 @@ func (x *survey) scan(spans []span, add func(events.EffectID, []byte) error) (co
 		return rowErr == nil && x.records <= maxSurveyedRecords
 	})
 	return x.records <= maxSurveyedRecords, errors.Join(err, rowErr)
+}
+
+// surveyFields is [Queries.Survey] for the effects that have some exposed values. It gives up at a
+// collected effect, which only a list reads from the log.
+func (x *survey) surveyFields() (complete bool, err error) {
+	candidates := 0
+	complete = true
+	x.filter.fields.each(x.filter.span(nil, ""), x.filter.operation, func(id events.EffectID) bool {
+		candidates++
+		complete = candidates <= maxSurveyedRecords && x.state.Effect(id) != nil
+		err = x.add(id, nil)
+		return complete && err == nil
+	})
+	return complete, err
 }
 
 // chooseSpans returns the cheapest key ranges that contain all matches, or nil if even those are too

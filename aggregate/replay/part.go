@@ -16,6 +16,11 @@ type Part struct {
 	Since     events.Instant // matches effects created at or after this time
 	Until     events.Instant // matches effects created before this time
 	Search    aggregate.Search
+	// Fields and ShowFields are as in [wire.ListRequest].
+	Fields     *wire.FieldFilter
+	ShowFields *[]string
+	// SearchValue also passes Search for an effect that has this value in an exposed field.
+	SearchValue string
 	wire.EffectFilter
 }
 
@@ -25,8 +30,52 @@ func (p Part) includesEffect(s *aggregate.State, e *aggregate.Effect) bool {
 }
 
 // matchesView reports whether an effect passes the conditions that [Part.includes] ignores.
-func (p Part) matchesView(v *wire.Effect) bool {
-	return (p.State == "" || p.State == v.State) && p.Matches(v) && p.Search.Matches(v)
+// e is nil if the effect has been collected.
+func (p Part) matchesView(s *aggregate.State, v *wire.Effect, e *aggregate.Effect) bool {
+	switch {
+	case p.State != "" && p.State != v.State, !p.Matches(v):
+		return false
+	case p.Fields != nil && !hasFields(s, e, *p.Fields):
+		return false
+	case p.Search.Matches(v):
+		return true
+	}
+	return p.SearchValue != "" && hasValue(s, e, wire.AnyField, p.SearchValue)
+}
+
+func hasFields(s *aggregate.State, e *aggregate.Effect, f wire.FieldFilter) bool {
+	for name, values := range f {
+		for _, value := range values {
+			if !hasValue(s, e, name, value) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func hasValue(s *aggregate.State, e *aggregate.Effect, wantedName, wanted string) bool {
+	if e == nil {
+		return false
+	}
+	for name, value := range s.FieldValues(e.Prepared) {
+		isNamed := wantedName == name || wantedName == wire.AnyField
+		if isNamed && value == wanted {
+			return true
+		}
+	}
+	return false
+}
+
+// missesCollected reports whether the filter cannot find a collected effect that it matched before. A
+// past state has no exposed fields of such an effect.
+func (p Part) missesCollected() bool {
+	r := wire.ListRequest{State: string(p.State), EffectFilter: p.EffectFilter}
+	usesFields := p.Fields != nil || p.ShowFields != nil || p.SearchValue != ""
+	if p.SelectsNotDone() {
+		return usesFields
+	}
+	return r.LosesCollected()
 }
 
 func (p Part) includes(s *aggregate.State, e *wire.Effect) bool {

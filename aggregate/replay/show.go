@@ -78,7 +78,10 @@ func (m Moment) filterEffects(part Part) []*wire.Effect {
 	var out []*wire.Effect
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
 		if part.includesEffect(m.State, e) {
-			if v := m.State.ListedView(e, m.Time); part.matchesView(v) {
+			if v := m.State.ListedView(e, m.Time); part.matchesView(m.State, v, e) {
+				if part.ShowFields != nil {
+					v.Fields = m.State.ShownFields(e.Prepared, *part.ShowFields)
+				}
 				out = append(out, v)
 			}
 		}
@@ -86,7 +89,7 @@ func (m Moment) filterEffects(part Part) []*wire.Effect {
 	})
 	if part.SelectsNotDone() {
 		m.State.EachCollectedNotDone(func(n *aggregate.NotDone) {
-			if v := m.State.CollectedNotDoneView(n, m.Time); v != nil && part.includes(m.State, v) && part.matchesView(v) {
+			if v := m.State.CollectedNotDoneView(n, m.Time); v != nil && part.includes(m.State, v) && part.matchesView(m.State, v, nil) {
 				out = append(out, v)
 			}
 		})
@@ -164,10 +167,18 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 	return m.Effect(id)
 }
 
+// Omissions returns the reasons why [Moment.List] may lack effects that once matched the filter.
+func (m Moment) Omissions(part Part) []wire.Omission {
+	if part.missesCollected() && m.State.HasCollected(part.Tenant, part.RunID) {
+		return []wire.Omission{wire.OmitsCollected}
+	}
+	return nil
+}
+
 // List returns a page of the effects that match the filter, newest first, starting after `cursor`.
 // A limit of 0 means no limit.
 func (m Moment) List(part Part, cursor events.EffectID, limit int) *wire.List[*wire.Effect] {
-	out := &wire.List[*wire.Effect]{Position: m.Position()}
+	out := &wire.List[*wire.Effect]{Position: m.Position(), MayOmit: m.Omissions(part)}
 	for _, x := range m.filterEffects(part) {
 		if cursor != "" && x.EffectID >= cursor {
 			continue

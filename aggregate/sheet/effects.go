@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
@@ -24,6 +26,8 @@ type Effects struct {
 	// NotDone adds the columns for a list of steps that are not done: why, and the amount requested in
 	// each unit.
 	NotDone bool
+	// Fields adds the column `field_NAME` for each of these exposed fields.
+	Fields []string
 
 	added []wire.Effect // see [Effects.Add]
 }
@@ -86,7 +90,7 @@ type effectRow struct {
 	cells       string // the cells that precede the amounts, already encoded as CSV
 	lastCells   string // the cells that follow them
 	notDone     string // the cells about a step that is not done
-	sending     string // the cells of sendingColumns
+	sending     string // the cells of sendingColumns, and of the exposed fields
 	spent, held events.Amounts
 	requested   events.Amounts // the maximum cost
 	units       []events.Unit  // the units that the effect uses, sorted
@@ -107,7 +111,7 @@ func (e Effects) newRow(x *wire.Effect) effectRow {
 	if x.Completion != nil {
 		completion = *x.Completion
 	}
-	row := effectRow{spent: words.Charged(x), requested: x.MaxCost, sending: encodeSending(x)}
+	row := effectRow{spent: words.Charged(x), requested: x.MaxCost, sending: encodeSending(x) + e.encodeFields(x)}
 	reason := x.Reason
 	if x.Unknown != nil {
 		reason = x.Unknown.Reason
@@ -179,6 +183,19 @@ func encodeSending(x *wire.Effect) string {
 	return string(f.bytes)
 }
 
+// encodeFields returns the cells of the exposed fields, each preceded by a comma.
+func (e Effects) encodeFields(x *wire.Effect) string {
+	f := csvWriter{inRow: true}
+	for _, name := range e.Fields {
+		if value := x.Fields[name]; jsontext.Value(value).Kind() == '0' {
+			f.addUnquoted(string(value)) // a negative number is not a formula
+		} else {
+			f.addText(wire.FieldText(value))
+		}
+	}
+	return string(f.bytes)
+}
+
 func formatTime(at events.Instant) string {
 	if at.IsZero() {
 		return ""
@@ -225,7 +242,7 @@ func (l *layout) fits(row effectRow) bool {
 
 func (e Effects) newHeader(l layout) *csvWriter {
 	f := &csvWriter{}
-	if l.hasNonASCII {
+	if l.hasNonASCII || !isASCII(strings.Join(e.Fields, "")) {
 		f.bytes = []byte(byteOrderMark)
 	}
 	f.addUnquoted(effectColumns...)
@@ -251,6 +268,9 @@ func (e Effects) newHeader(l layout) *csvWriter {
 		}
 	}
 	f.addUnquoted(sendingColumns...)
+	for _, name := range e.Fields {
+		f.addText("field_" + name)
+	}
 	f.endRow()
 	return f
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,7 @@ type ledgerPipeline struct {
 	limits    []events.TaskLimit // the task's limits
 	operator  *client.Client
 	producers []*client.Client
+	contract  string           // if set, replaces the operation file
 	settings  string           // additional lines of effectd.yaml
 	without   embedded.Options // features to disable; only NoFeed and NoMetrics are used
 }
@@ -67,7 +69,7 @@ func (lp *ledgerPipeline) open(ctx context.Context, data string) error {
 	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: data}); err != nil {
 		return err
 	}
-	operationFile, adapter := contract, dispatcher.Adapter(lp.service)
+	operationFile, adapter := cmp.Or(lp.contract, contract), dispatcher.Adapter(lp.service)
 	if lp.web != nil {
 		sender := dispatcher.NewHTTP(time.Now)
 		sender.RootCAs = lp.web.roots

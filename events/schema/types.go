@@ -23,6 +23,7 @@ var customSchemas = map[reflect.Type]object{
 		"pattern": `^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?Z$`},
 	reflect.TypeFor[events.Amounts](): {"type": "object", "propertyNames": object{"pattern": tokenPattern},
 		"additionalProperties": object{"type": "integer", "minimum": 0, "maximum": events.MaxAmount}},
+	reflect.TypeFor[wire.FieldFilter]():      {"type": []string{"object", "array", "string"}},
 	reflect.TypeFor[events.OperationName]():  {"type": "string", "pattern": tokenPattern},
 	reflect.TypeFor[events.IdempotencyKey](): {"type": "string", "pattern": `^ek_[0-9a-f]{64}$`},
 	reflect.TypeFor[events.ReceiptID]():      {"type": "string", "pattern": `^rc_[0-9a-f]{64}$`},

@@ -52,7 +52,10 @@ type declarations struct {
 
 // aliases maps each Go type that is emitted as a TypeScript type alias to the definition of that
 // alias.
-var aliases = map[reflect.Type]string{reflect.TypeFor[events.Amounts](): "Record<string, number>"}
+var aliases = map[reflect.Type]string{
+	reflect.TypeFor[events.Amounts]():   "Record<string, number>",
+	reflect.TypeFor[wire.FieldFilter](): "Record<string, string | number | boolean | (string | number | boolean)[]> | string[]",
+}
 
 // resolveTypeName returns the TypeScript name for t, and declares the type if necessary.
 func (d *declarations) resolveTypeName(t reflect.Type) string {

@@ -77,6 +77,11 @@ type Effect struct {
 	// ShortArguments has the names and values of a guarded call's short arguments, for display. It is set
 	// only in lists.
 	ShortArguments string `json:"short_arguments,omitzero"`
+	// Fields has those exposed fields that [ListRequest.ShowFields] names. It is set only in lists.
+	Fields map[string]events.Raw `json:"fields,omitempty"`
+	// Collected is set if the effect has been collected, so that most other members are absent. Versions
+	// before 0.7.0 omit it.
+	Collected bool `json:"collected,omitzero"`
 	// ByCaller is set if the effect's operation has the kind "caller", so that its producer performs it.
 	ByCaller bool `json:"by_caller,omitzero"`
 	// Granted is set in the reply to `effect.begin` if the request's secret has the claim.
@@ -372,6 +377,8 @@ type List[T any] struct {
 	Items    []T             `json:"items"`
 	Cursor   string          `json:"cursor,omitzero"`
 	Position events.Position `json:"position"`
+	// MayOmit has the reasons why a list of effects or denials may be incomplete. Versions before 0.7.0 omit it.
+	MayOmit []Omission `json:"may_omit,omitempty"`
 }
 
 // Decided is the result of approving or denying one effect in a batch. Error is set if the ledger

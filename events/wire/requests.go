@@ -129,12 +129,18 @@ type (
 		EffectFilter
 		// Search selects the effects whose resource, causal ID, run ID, provider reference or
 		// business key contains this string. The match is case-insensitive.
-		Search      string `json:"search,omitzero"`
-		Since       string `json:"since,omitzero"`
-		Until       string `json:"until,omitzero"`
-		Limit       int64  `json:"limit,omitzero"`
-		Cursor      string `json:"cursor,omitzero"`
-		MinPosition string `json:"min_position,omitzero"`
+		Search string `json:"search,omitzero"`
+		// SearchFields makes Search also select the effects that have exactly that value in an exposed field.
+		SearchFields bool `json:"search_fields,omitzero"`
+		// Fields selects effects by their exposed fields, and also finds collected effects. ShowFields names
+		// the fields to return in [Effect.Fields]. Both are pointers so that ListRequest remains comparable.
+		Fields      *FieldFilter `json:"fields,omitzero"`
+		ShowFields  *[]string    `json:"show_fields,omitzero"`
+		Since       string       `json:"since,omitzero"`
+		Until       string       `json:"until,omitzero"`
+		Limit       int64        `json:"limit,omitzero"`
+		Cursor      string       `json:"cursor,omitzero"`
+		MinPosition string       `json:"min_position,omitzero"`
 	}
 	// HistoryRequest reads the events of an effect, oldest first.
 	HistoryRequest struct {

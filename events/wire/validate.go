@@ -158,7 +158,7 @@ func (r *ListRequest) check() *Error {
 			return refusal
 		}
 	}
-	return firstError(r.EffectFilter.check(), CheckOptionalToken("operation", r.Operation), CheckOptionalID("task_id", r.TaskID), CheckOptionalTime("since", r.Since),
+	return firstError(r.EffectFilter.check(), r.Fields.check(), checkShownFields(r.ShowFields), CheckOptionalToken("operation", r.Operation), CheckOptionalID("task_id", r.TaskID), CheckOptionalTime("since", r.Since),
 		CheckOptionalTime("until", r.Until), CheckOptionalID("search", r.Search), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
 }
 

@@ -35,6 +35,9 @@ func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRe
 		return page, err
 	}
 	kept := stream.CachedInfo().State
+	if kept.Msgs < kept.LastSeq {
+		page.MayOmit = append(page.MayOmit, wire.OmitsDiscarded)
+	}
 	seq := kept.LastSeq
 	if before, err := strconv.ParseUint(r.Cursor, 10, 63); err == nil {
 		seq = min(seq, max(before, 1)-1)
@@ -43,7 +46,7 @@ func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRe
 	limit = cmp.Or(limit, defaultPageSize)
 	for scanned := 0; seq >= max(kept.FirstSeq, 1); seq-- {
 		if scanned++; scanned > maxScannedPerPage || int64(len(page.Items)) == limit {
-			page.Cursor = strconv.FormatUint(seq+1, 10)
+			page.Cursor, page.MayOmit = strconv.FormatUint(seq+1, 10), append(page.MayOmit, wire.OmitsUnscanned)
 			break
 		}
 		m, err := beside.AtLeader(ctx, d.js, wire.DenialStream, beside.Request{Seq: seq})

@@ -303,6 +303,8 @@ export interface Decided {
   guarded?: boolean;
   directory?: string;
   short_arguments?: string;
+  fields?: Record<string, unknown>;
+  collected?: boolean;
   by_caller?: boolean;
   granted?: boolean;
   deadline?: string;
@@ -419,6 +421,7 @@ export interface DenialList {
   items: Denial[];
   cursor?: string;
   position: string;
+  may_omit?: string[];
 }
 
 export interface DenialListRequest {
@@ -493,6 +496,8 @@ export interface Effect {
   guarded?: boolean;
   directory?: string;
   short_arguments?: string;
+  fields?: Record<string, unknown>;
+  collected?: boolean;
   by_caller?: boolean;
   granted?: boolean;
   deadline?: string;
@@ -570,6 +575,7 @@ export interface EffectList {
   items: Effect[];
   cursor?: string;
   position: string;
+  may_omit?: string[];
 }
 
 export interface EffectReasonRequest {
@@ -646,6 +652,8 @@ export interface FieldChange {
   other?: unknown;
 }
 
+export type FieldFilter = Record<string, string | number | boolean | (string | number | boolean)[]> | string[];
+
 export interface Finding {
   id: string;
   severity: string;
@@ -713,6 +721,7 @@ export interface HistoryItemList {
   items: HistoryItem[];
   cursor?: string;
   position: string;
+  may_omit?: string[];
 }
 
 export interface HistoryRequest {
@@ -837,6 +846,9 @@ export interface ListRequest {
   approved_by?: string;
   min_cost?: Amounts;
   search?: string;
+  search_fields?: boolean;
+  fields?: FieldFilter;
+  show_fields?: string[];
   since?: string;
   until?: string;
   limit?: number;
@@ -923,6 +935,7 @@ export interface OperationList {
   items: Operation[];
   cursor?: string;
   position: string;
+  may_omit?: string[];
 }
 
 export interface OperationListRequest {
@@ -1448,6 +1461,7 @@ export interface TaskList {
   items: Task[];
   cursor?: string;
   position: string;
+  may_omit?: string[];
 }
 
 export interface TaskListRequest {
