@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
@@ -20,16 +21,29 @@ type DenialsCmd struct {
 
 // Run implements the command.
 func (c *DenialsCmd) Run(e *cli.Env) error {
-	r := wire.DenialListRequest{Limit: c.Limit}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		return c.forEachPage(e, func(cursor string) (string, error) {
-			r.Cursor = cursor
-			list, err := l.Denials(ctx, r)
-			if err == nil {
-				e.Show(list, func(p *cli.Page) { PrintDenials(p, list.Items) })
+		var omissions []wire.Omission
+		err := c.forEachPage(e, func(cursor string) (string, error) {
+			list, err := readFullPage(cursor, c.Limit, func(cursor string, limit int64) (wire.List[wire.Denial], error) {
+				return l.Denials(ctx, wire.DenialListRequest{Cursor: cursor, Limit: limit})
+			})
+			if err != nil {
+				return "", err
 			}
-			return list.Cursor, err
+			omissions = mergeOmissions(omissions, list.MayOmit)
+			e.Show(list, func(p *cli.Page) {
+				if len(list.Items) == 0 && len(omissions) > 0 {
+					p.Line("no match among the denials that are still kept")
+					return
+				}
+				PrintDenials(p, list.Items)
+			})
+			return list.Cursor, nil
 		})
+		for _, o := range omissions {
+			e.Note("note: %s", cli.Sanitize(words.Omission(o)))
+		}
+		return err
 	})
 }
 

@@ -27,6 +27,9 @@ func Print(p *cli.Page, x *wire.Effect, now time.Time) {
 	}
 	p.Field("effect", string(x.EffectID))
 	p.Field("state", words.State(x))
+	if x.Collected {
+		p.Field("collected", p.AddConnectionFlags("only a summary remains; for the request and the evidence, run: effectd history "+string(x.EffectID)))
+	}
 	if x.Outcome == events.OutcomeNoEffect && x.Reason != events.ReasonClassified {
 		p.Field("reason", string(x.Reason))
 	}

@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -126,8 +128,17 @@ func (c *GetCmd) runAsOf(e *cli.Env) error {
 		x, refusal = snapshot.Find(c.Tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
 	}
 	if refusal != nil {
-		return refusal
+		return cmp.Or(e.ReportDamage(damage), explainMissingInPast(refusal, c.BuildGetRequest(), snapshot.Position()))
 	}
 	e.Show(x, func(p *cli.Page) { Print(p, x, snapshot.Time.Time()) })
 	return e.ReportDamage(damage)
+}
+
+// explainMissingInPast keeps a past state's refusal from reading as if the effect had never existed.
+func explainMissingInPast(refusal *wire.Error, r wire.GetRequest, at events.Position) error {
+	if r.IntentSHA256 != "" || r.IdempotencyKey != "" {
+		return clierr.Hint(refusal, "the state as of position %s lacks later effects, and the keys and digests of collected ones; "+
+			"omit --as-of, or use the effect's ID", at)
+	}
+	return clierr.Hint(refusal, "the state as of position %s lacks later effects; to search the present, omit --as-of", at)
 }

@@ -25,10 +25,11 @@ type ListCmd struct {
 	Subtasks  bool   `help:"Also show the effects of the subtasks of --task."`
 	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
 	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
-	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence. A guarded call is also found by its directory and short arguments."`
-	Outcome   string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect. A job that has completed has its final outcome."`
-	Reason    string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects."`
-	User      string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
+	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence. A guarded call is also found by its directory and short arguments. To search exposed fields, use --field."`
+	fieldFlags
+	Outcome string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect. A job that has completed has its final outcome."`
+	Reason  string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects."`
+	User    string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
 	// ApprovedBy is a pointer so that an empty value is rejected instead of selecting every effect.
 	ApprovedBy *string         `placeholder:"USER" help:"Show only effects that this user has approved."`
 	MinCost    cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"Show only effects that cost at least this amount, such as USD=1000. An effect that is not settled, and a step under --not-done, is compared by its maximum cost."`
@@ -74,9 +75,11 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		var unknown []wire.Effect
 		contradicted := false
 		gap := c.newExportGap(ctx, l, r)
-		isEmpty, err := c.print(e, func(cursor string) (listedPage, error) {
-			r.Cursor = cursor
-			list, err := l.List(ctx, r)
+		outcome, err := c.print(e, e.Now, func(cursor string) (wire.List[wire.Effect], error) {
+			list, err := readFullPage(cursor, c.Limit, func(cursor string, limit int64) (wire.List[wire.Effect], error) {
+				r.Cursor, r.Limit = cursor, limit
+				return l.List(ctx, r)
+			})
 			for _, x := range list.Items {
 				gap.subtract(&x)
 				contradicted = contradicted || x.ContradictionsOpen > 0
@@ -85,17 +88,18 @@ func (c *ListCmd) Run(e *cli.Env) error {
 					unknown = append(unknown, x)
 				}
 			}
-			return listedPage{list, list.Items, list.Cursor, e.Now()}, ExplainUnknownFilter(err)
+			return list, ExplainUnknownFilter(err)
 		})
 		if err != nil {
 			return err
 		}
-		if isEmpty {
+		c.noteOmissions(e, r, outcome)
+		if outcome.isEmpty {
 			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
 		}
 		noteOmittedSubtasks(e, l, r)
 		noteRequestsWithoutEffects(e, l, r)
-		gap.note(e)
+		gap.note(e, outcome)
 		if len(unknown) > 0 {
 			e.PrintUnknownListingHint(unknown...)
 		}
@@ -106,17 +110,12 @@ func (c *ListCmd) Run(e *cli.Env) error {
 	})
 }
 
-// A listedPage is one page of effects, from the node or from a past state.
-type listedPage struct {
-	reply   any // printed with --json
-	effects []wire.Effect
-	cursor  string
-	now     time.Time
-}
+// A pageReader reads one page of effects, from the node or from a past state.
+type pageReader func(cursor string) (wire.List[wire.Effect], error)
 
-// print prints the pages that the flags select, and reports whether the whole list is empty.
-func (c *ListCmd) print(e *cli.Env, read func(cursor string) (listedPage, error)) (isEmpty bool, _ error) {
-	isEmpty = c.Cursor == ""
+// print prints the pages that the flags select. Ages are relative to `now`.
+func (c *ListCmd) print(e *cli.Env, now func() time.Time, read pageReader) (listOutcome, error) {
+	outcome := listOutcome{isEmpty: c.Cursor == ""}
 	printTable, notes := view.PrintEffectTable, &stepsFooter{keyless: map[string]bool{}}
 	if c.selectsNotDone() || c.selectsAttention() {
 		printTable = printNotDoneTable
@@ -129,51 +128,56 @@ func (c *ListCmd) print(e *cli.Env, read func(cursor string) (listedPage, error)
 	if c.selectsAttention() {
 		printTable = printAttentionTable
 	}
-	each := func(use func(listedPage) error) error {
+	each := func(use func(*wire.List[wire.Effect]) error) error {
 		return c.forEachPage(e, func(cursor string) (string, error) {
 			list, err := read(cursor)
-			// A page ends after a number of effects were scanned, even if none of them matched.
-			for err == nil && len(list.effects) == 0 && list.cursor != "" && !e.JSON {
-				list, err = read(list.cursor)
+			if err != nil {
+				return "", err
 			}
-			if err == nil {
-				notes.add(list.effects)
-				err = use(list)
-			}
-			isEmpty = isEmpty && len(list.effects) == 0
-			return list.cursor, err
+			notes.add(list.Items)
+			outcome.add(&list)
+			return list.Cursor, use(&list)
 		})
 	}
-	if !c.CSV {
-		isFirst := true
-		err := each(func(list listedPage) error {
-			if len(list.effects) > 0 || isFirst || e.JSON {
-				e.Show(list.reply, func(p *cli.Page) { printTable(p, list.effects, list.now) })
-			}
-			isFirst = false
-			return nil
-		})
-		return isEmpty, err
+	if c.CSV {
+		err := c.export(e, each)
+		return outcome, err
 	}
+	isFirst := true
+	err := each(func(list *wire.List[wire.Effect]) error {
+		e.Show(list, func(p *cli.Page) {
+			if len(list.Items) > 0 {
+				printTable(p, list.Items, now(), c.ShowField...)
+			} else if isFirst {
+				p.Line(c.describeEmptyPage(list))
+			}
+		})
+		isFirst = false
+		return nil
+	})
+	return outcome, err
+}
+
+// export prints the pages that `each` yields as CSV.
+func (c *ListCmd) export(e *cli.Env, each func(use func(*wire.List[wire.Effect]) error) error) error {
 	// An export with missing currencies would look complete, so a failed lookup fails it. A past
 	// state must stay readable while the node or its settings are broken.
 	units, err := e.LoadUnits()
 	if err != nil && c.AsOf == "" {
-		return false, err
+		return err
 	}
-	export := sheet.Effects{Units: units, NotDone: c.selectsNotDone()}
+	export := sheet.Effects{Units: units, NotDone: c.selectsNotDone(), Fields: c.ShowField}
 	if c.Timezone != "" {
 		export.Zone, _ = cli.ParseZone(c.Timezone) // already validated
 	}
-	err = export.Write(e.Out, func(add func(*wire.Effect) error) error {
-		return each(func(list listedPage) (err error) {
-			for i := 0; i < len(list.effects) && err == nil; i++ {
-				err = add(&list.effects[i])
+	return export.Write(e.Out, func(add func(*wire.Effect) error) error {
+		return each(func(list *wire.List[wire.Effect]) (err error) {
+			for i := 0; i < len(list.Items) && err == nil; i++ {
+				err = add(&list.Items[i])
 			}
 			return err
 		})
 	})
-	return isEmpty, err
 }
 
 func (c *ListCmd) selectsNotDone() bool { return c.NotDone || c.Dropped }
@@ -187,6 +191,9 @@ func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
 			NotDone: c.NotDone, Dropped: c.Dropped, Attention: c.selectsAttention(), Cause: c.Cause}}
 	if r.Attention && c.AsOf != "" {
 		return r, clierr.Usage("--attention and --cause cannot be used with --as-of, because the log does not record every wait", "for a past state, use --not-done")
+	}
+	if err := c.addTo(&r); err != nil {
+		return r, err
 	}
 	if c.Token != nil {
 		r.TokenID = *c.Token
@@ -230,17 +237,18 @@ func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
 		return err
 	}
 	part := replay.Part{Tenant: c.Tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
-	part.Search = aggregate.SearchFor(r.Search)
+	part.Search, part.Fields, part.ShowFields = aggregate.SearchFor(r.Search), r.Fields, r.ShowFields
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
-	isEmpty, err := c.print(e, func(cursor string) (listedPage, error) {
+	outcome, err := c.print(e, snapshot.Time.Time, func(cursor string) (wire.List[wire.Effect], error) {
 		list := snapshot.List(part, events.EffectID(cursor), int(c.Limit))
-		return listedPage{list, cli.DerefAll(list.Items), list.Cursor, snapshot.Time.Time()}, nil
+		return wire.List[wire.Effect]{Items: cli.DerefAll(list.Items), Cursor: list.Cursor, Position: list.Position, MayOmit: list.MayOmit}, nil
 	})
 	if err != nil {
 		return err
 	}
-	if isEmpty {
+	c.noteOmissions(e, r, outcome)
+	if outcome.isEmpty {
 		explainEmptyList(e, r, c.Tenant(), factsAt(snapshot, c.Tenant(), r))
 	}
 	return e.ReportDamage(damage)

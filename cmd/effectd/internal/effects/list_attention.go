@@ -11,17 +11,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time) {
-	if len(items) == 0 {
-		p.Line("no effects")
-		return
-	}
+func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time, fields ...string) {
 	p.Row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
 	for i := range items {
 		x := &items[i]
 		p.Row(string(x.EffectID), describeConcern(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
 			describeRequest(p, x), string(x.Advice), view.FormatAge(x.CreatedAt, now))
 	}
+	view.AddFieldColumns(p, items, fields)
 }
 
 func describeConcern(x *wire.Effect) string {

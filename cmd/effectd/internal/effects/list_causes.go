@@ -22,10 +22,11 @@ type filterFacts struct {
 	operations    []wire.Operation
 	users         []events.User
 	isTaskMissing bool
+	fieldSupport
 }
 
 func (c *ListCmd) lookUpFacts(ctx context.Context, l *client.Client, r wire.ListRequest) (f filterFacts) {
-	if r.Operation != "" || r.MinCost != nil {
+	if r.Operation != "" || r.MinCost != nil || r.HasFieldFilter() {
 		f.operations = cli.ListOperations(ctx, l)
 	}
 	if r.TaskID != "" {
@@ -33,7 +34,7 @@ func (c *ListCmd) lookUpFacts(ctx context.Context, l *client.Client, r wire.List
 		var refusal *wire.Error
 		f.isTaskMissing = errors.As(err, &refusal) && refusal.Code == wire.UnknownTask
 	}
-	f.users = c.LocalUsers()
+	f.users, f.fieldSupport = c.LocalUsers(), probeFieldSupport(ctx, l)
 	return f
 }
 
@@ -77,6 +78,16 @@ func explainEmptyList(e *cli.Env, r wire.ListRequest, tenant events.Tenant, f fi
 				causes = append(causes, fmt.Sprintf("no effect that you may see has %s %s and matches the other filters", name[0], name[1]))
 			}
 		}
+	}
+	canUseFields := !f.isOldNode && !f.isForbidden
+	if len(causes) == 0 && canUseFields && r.HasFieldFilter() {
+		causes = append(causes, explainFields(*r.Fields, f.operations))
+	}
+	if r.Search != "" && canUseFields && !r.HasFieldFilter() {
+		causes = append(causes, suggestField(r.Search))
+	}
+	if f.isOldNode && r.LosesCollected() {
+		causes = append(causes, oldNodeNote)
 	}
 	for _, cause := range causes {
 		e.Note("note: %s", cli.Sanitize(cause))

@@ -3,6 +3,7 @@ package effects
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
@@ -24,8 +25,7 @@ type exportGap struct {
 
 // newExportGap returns the gap before any effect has been exported, or nil if there is no sign of one.
 func (c *ListCmd) newExportGap(ctx context.Context, l *client.Client, r wire.ListRequest) *exportGap {
-	isOpen := r.State != "" && !wire.State(r.State).Terminal()
-	if !c.CSV || isOpen || r.Contradicted || r.SelectsNotDone() { // collection removes nothing from these lists
+	if !c.CSV || !r.LosesCollected() || r.HasFieldFilter() { // collection removes nothing from these lists
 		return nil
 	}
 	if c.Cursor == "" && hasMatchingReport(r) {
@@ -43,7 +43,7 @@ func (c *ListCmd) newExportGap(ctx context.Context, l *client.Client, r wire.Lis
 // hasMatchingReport reports whether a report can select the same effects as r.
 func hasMatchingReport(r wire.ListRequest) bool {
 	return r == wire.ListRequest{Since: r.Since, Until: r.Until, TaskID: r.TaskID, Subtasks: r.Subtasks, Operation: r.Operation,
-		EffectFilter: wire.EffectFilter{Principal: r.Principal}, Limit: r.Limit, MinPosition: r.MinPosition}
+		EffectFilter: wire.EffectFilter{Principal: r.Principal}, Limit: r.Limit, MinPosition: r.MinPosition, ShowFields: r.ShowFields}
 }
 
 // reportedSpending returns the spending of the effects that r selects, including collected ones.
@@ -101,11 +101,11 @@ func (g *exportGap) subtract(x *wire.Effect) {
 	}
 }
 
-func (g *exportGap) note(e *cli.Env) {
+func (g *exportGap) note(e *cli.Env, o listOutcome) {
 	if g == nil {
 		return
 	}
-	if g.isUnmeasured {
+	if g.isUnmeasured && !slices.Contains(o.omissions, wire.OmitsCollected) {
 		e.Note("warning: the ledger may have collected old effects, and this file omits any that have been collected; effectd report includes their spending")
 		return
 	}

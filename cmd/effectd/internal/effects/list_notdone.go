@@ -14,11 +14,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func printNotDoneTable(p *cli.Page, items []wire.Effect, now time.Time) {
-	if len(items) == 0 {
-		p.Line("no effects")
-		return
-	}
+func printNotDoneTable(p *cli.Page, items []wire.Effect, now time.Time, fields ...string) {
 	p.Row("EFFECT", "REASON", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE", "NEXT")
 	var totals batchTotals
 	for i := range items {
@@ -27,6 +23,7 @@ func printNotDoneTable(p *cli.Page, items []wire.Effect, now time.Time) {
 			describeRequest(p, x), string(x.Advice), view.FormatAge(x.CreatedAt, now), abbreviateFirstRemedy(x))
 		totals.add(x.MaxCost, x.CreatedAt)
 	}
+	view.AddFieldColumns(p, items, fields)
 	p.Line("total: " + describeRequested(p, totals))
 }
 
@@ -124,12 +121,14 @@ func (n *stepsFooter) printHints(e *cli.Env) {
 	}
 }
 
-// ExplainUnknownFilter adds the next step to the refusal of a node that is too old to list the steps
-// that are not done.
+// ExplainUnknownFilter adds the next step to the refusal of a node that is too old for a filter.
 func ExplainUnknownFilter(err error) error {
 	var refusal *wire.Error
 	if errors.As(err, &refusal) && refusal.Code == wire.InvalidRequest && slices.Contains([]string{"not_done", "dropped"}, refusal.Field) {
 		return clierr.Hint(err, "the node is too old to list the steps that are not done; upgrade it to version 0.5.0 or later")
+	}
+	if isUnknownFieldMember(err) {
+		return clierr.Hint(err, "the node is too old for --field and --show-field; upgrade it to version 0.7.0 or later, or let an auditor add --as-of 0s")
 	}
 	return err
 }

@@ -1,6 +1,13 @@
 package effects
 
-import "github.com/effectd/effectd/cmd/effectd/internal/cli"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events/wire"
+)
 
 // pagingFlags holds the pagination flags.
 type pagingFlags struct {
@@ -24,4 +31,34 @@ func (pg *pagingFlags) forEachPage(e *cli.Env, showPage func(cursor string) (str
 		}
 		cursor = next
 	}
+}
+
+// readFullPage returns a page that has a cursor only if further items exist. A node ends its own pages
+// after it has scanned a number of records, however few of them matched.
+func readFullPage[T any](cursor string, limit int64, read func(cursor string, limit int64) (wire.List[T], error)) (wire.List[T], error) {
+	page, err := read(cursor, limit)
+	limit = cmp.Or(limit, view.DefaultPageRows)
+	for last := page; err == nil && page.Cursor != ""; {
+		room := limit - int64(len(page.Items))
+		if room <= 0 && !slices.Contains(last.MayOmit, wire.OmitsUnscanned) {
+			break
+		}
+		last, err = read(page.Cursor, max(room, 1))
+		if room <= 0 && len(last.Items) > 0 {
+			break
+		}
+		page.Items, page.Cursor, page.MayOmit = append(page.Items, last.Items...), last.Cursor, mergeOmissions(page.MayOmit, last.MayOmit)
+	}
+	page.MayOmit = mergeOmissions(nil, page.MayOmit)
+	return page, err
+}
+
+// mergeOmissions adds the reasons that still apply once the scan has continued.
+func mergeOmissions(all, more []wire.Omission) []wire.Omission {
+	for _, o := range more {
+		if o != wire.OmitsUnscanned && !slices.Contains(all, o) {
+			all = append(all, o)
+		}
+	}
+	return all
 }

@@ -34,6 +34,10 @@ func (c *PendingCmd) Run(e *cli.Env) error {
 		return c.forEachPage(e, func(cursor string) (string, error) {
 			r.Cursor = cursor
 			list, err := l.Pending(ctx, r)
+			for err == nil && len(list.Pending) == 0 && list.Cursor != "" { // the page has ended at the node's scan limit
+				r.Cursor = list.Cursor
+				list, err = l.Pending(ctx, r)
+			}
 			if err == nil {
 				e.Show(list, func(p *cli.Page) { PrintPending(p, list.Pending, e.Now()) })
 				if len(list.Pending) == 0 && cursor == "" && !e.JSON {

@@ -46,6 +46,7 @@ var WalkthroughExamples = []HelpExample{
 	{"Review an effect and sign it as Ann.", `effectd approve --as ann --run-id march --step rent`},
 	{"Refuse an effect, and tell its producer why.", `effectd deny --as ann --run-id march --step sofa --reason "not ordered"`},
 	{"Find the effects whose outcome is unknown.", `effectd list --state unknown`},
+	{"Export everything for one customer, with the invoice numbers.", `effectd list --field customer=cus_42 --csv --show-field invoice`},
 	{"Find the effects that need attention.", `effectd list --attention`},
 	{"Send the payments that expired during an outage.", `effectd retry --operation pay --cause expired`},
 	{"Request the declined payments again, once the account has funds.", `effectd retry --replace --operation pay --cause failed`},

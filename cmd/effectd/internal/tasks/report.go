@@ -97,7 +97,12 @@ func isEmptyRange(r wire.ReportRequest) bool {
 
 // printReportRows prints a report's rows. For a grouped report, it also prints the totals.
 func printReportRows(p *cli.Page, r *wire.Report, by []wire.Dimension) {
-	if len(r.Totals) == 0 {
+	switch {
+	case len(r.Totals) > 0:
+	case len(r.Restricted) > 0:
+		p.Line("the effects that you may see have no spending, but this report is incomplete")
+		return
+	default:
 		p.Line("nothing has been spent or reserved")
 		return
 	}

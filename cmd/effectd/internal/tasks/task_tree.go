@@ -44,6 +44,9 @@ func (c *taskTreeCmd) Run(e *cli.Env) error {
 		if !e.JSON {
 			e.PrintPage(func(p *cli.Page) { view.PrintTaskTree(p, all, e.Now()) })
 		}
+		if len(all) == 0 {
+			e.Note("note: a producer sees only the tasks that it holds or has opened; an operator sees all of the tenant's tasks")
+		}
 		return nil
 	})
 }
@@ -59,5 +62,8 @@ func (c *taskTreeCmd) runAsOf(e *cli.Env) error {
 		return refusal
 	}
 	e.Show(list, func(p *cli.Page) { view.PrintTaskTree(p, cli.DerefAll(list.Items), snapshot.Time.Time()) })
+	if len(list.Items) == 0 {
+		e.Note("note: this is the state as of position %s, which lacks later tasks", list.Position)
+	}
 	return e.ReportDamage(damage)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// PrintEffectTable shows a page of effects as a table.
-func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time) {
+// PrintEffectTable shows a page of effects as a table, with a column for each of the named exposed fields.
+func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time, fields ...string) {
 	if len(items) == 0 {
 		p.Line("no effects")
 		return
@@ -51,10 +51,25 @@ func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time) {
 		case x.Dismissed != nil:
 			state += ", dismissed"
 		}
+		if x.Collected {
+			state += ", collected"
+		}
 		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), p.Amounts(cost), FormatAge(x.CreatedAt, now), x.TokenID}
 		cells = append(cells[:beforeKey], x.BusinessKey)
 		cells = append(cells[:beforeCall], x.Directory, cli.TruncateTo(x.ShortArguments, 120))
 		p.Row(cells[:len(columns)]...)
+	}
+	AddFieldColumns(p, items, fields)
+}
+
+// AddFieldColumns extends the page's table, which must end with a heading and a row for each item.
+func AddFieldColumns(p *cli.Page, items []wire.Effect, names []string) {
+	rows := p.Rows[len(p.Rows)-len(items)-1:]
+	for _, name := range names {
+		rows[0] = append(rows[0], cli.Sanitize(strings.ToUpper(name)))
+		for i := range items {
+			rows[i+1] = append(rows[i+1], cli.Sanitize(cli.TruncateTo(wire.FieldText(items[i].Fields[name]), 120)))
+		}
 	}
 }
 

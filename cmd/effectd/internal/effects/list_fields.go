@@ -1,0 +1,71 @@
+package effects
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// fieldFlags holds the flags of list that concern exposed fields.
+type fieldFlags struct {
+	Field     []string `sep:"none" placeholder:"NAME=VALUE" help:"Show only effects whose exposed field has exactly this value, or is an array that contains it. The name * stands for any field. It also finds collected effects. Repeat the flag to require several values."`
+	ShowField []string `sep:"none" placeholder:"NAME" help:"Add a column with this exposed field, which is field_NAME with --csv, and a member of \"fields\" with --json. Repeatable."`
+}
+
+func (f *fieldFlags) addTo(r *wire.ListRequest) error {
+	for _, text := range slices.Concat(f.Field, f.ShowField) {
+		if !utf8.ValidString(text) {
+			return clierr.Usage(fmt.Sprintf("%q is not valid UTF-8", text), "exposed fields contain only UTF-8 text")
+		}
+	}
+	fields := wire.FieldFilter{}
+	for _, condition := range f.Field {
+		if err := fields.Add(condition); err != nil {
+			return clierr.Usage(fmt.Sprintf("--field %q: %v", condition, err), "for example, use --field invoice=1042, or --field '*=1042' for any field")
+		}
+		r.Fields = &fields
+	}
+	var names []string
+	for _, name := range f.ShowField {
+		if name == "" || name == wire.AnyField {
+			return clierr.Usage("--show-field takes the name of one field", "to see each operation's exposed fields, run: effectd operation list --json")
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+		r.ShowFields = &names
+	}
+	f.ShowField = names
+	return nil
+}
+
+// isUnknownFieldMember reports whether a node has refused a list because it predates exposed fields.
+func isUnknownFieldMember(err error) bool {
+	var refusal *wire.Error
+	return errors.As(err, &refusal) && refusal.Message == "unknown field" && slices.Contains([]string{"fields", "show_fields"}, refusal.Field)
+}
+
+// explainFields tells why the conditions of --field may have matched nothing.
+func explainFields(fields wire.FieldFilter, registered []wire.Operation) string {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		isExposed := slices.ContainsFunc(registered, func(o wire.Operation) bool { return slices.Contains(o.Exposes, name) })
+		switch {
+		case name == wire.AnyField:
+		case registered != nil && !isExposed:
+			return fmt.Sprintf("--field: no operation that you may see exposes a field %q; to search all exposed fields, use the name *", name)
+		case len(fields[name]) > 1:
+			return fmt.Sprintf("--field: an effect must have every value that is given for %q; search for one value at a time", name)
+		}
+	}
+	return "--field matches only a whole value, including its case, in the effects that you may see, and never the arguments of a guarded call"
+}
+
+func suggestField(search string) string {
+	return "--search does not look at exposed fields; to find this value in one, run: effectd list --field " + display.ShellWord(wire.AnyField+"="+search)
+}
