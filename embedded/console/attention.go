@@ -1,10 +1,12 @@
 package console
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -12,7 +14,8 @@ import (
 // have their evidence.
 type unfinishedWork struct {
 	Items      []attentionItem
-	Effects    []*wire.Effect // the newest, for a role that cannot read the items
+	Effects    []*wire.Effect // the newest, for a past state and for a role that cannot read the items
+	Unlisted   int            // the further effects of a past state
 	Restricted bool
 	Unread     *wire.Error
 }
@@ -33,7 +36,10 @@ func hasOwnCard(cause wire.AttentionCause) bool {
 }
 
 func (v *userRequest) loadUnfinishedWork() (w unfinishedWork) {
-	if v.past != nil || v.state().Format() < 6 {
+	if v.past != nil {
+		return v.pastUnfinishedWork()
+	}
+	if v.state().Format() < 6 {
 		return w
 	}
 	r := wire.ListRequest{EffectFilter: wire.EffectFilter{Attention: true}}
@@ -59,6 +65,38 @@ func (v *userRequest) loadUnfinishedWork() (w unfinishedWork) {
 		}
 		w.Items = append(w.Items, item)
 	}
+	return w
+}
+
+// pastUnfinishedWork returns the work that needed attention, as far as the log records that. Before log
+// format 6, it returns the steps that were not done.
+func (v *userRequest) pastUnfinishedWork() (w unfinishedWork) {
+	s, now := v.state(), v.now()
+	add := func(x *wire.Effect) {
+		if c := s.ConcernAt(x.EffectID, aggregate.Wait{}, now); c != nil {
+			x.Attention = &wire.Concern{Cause: c.Cause, Since: c.Step.Since}
+		} else if s.Format() < 6 && x.NotDone != nil {
+			x.Attention = &wire.Concern{Cause: wire.AttentionCause(x.NotDone.Reason), Since: x.UpdatedAt}
+		}
+		if x.Attention != nil && !hasOwnCard(x.Attention.Cause) {
+			w.Effects = append(w.Effects, x)
+		}
+	}
+	s.EachEffect(func(e *aggregate.Effect) bool {
+		mayNeedAttention := s.Format() < 6 || s.ConcernAt(e.ID, aggregate.Wait{}, now) != nil
+		if mayNeedAttention && v.canSee(e) {
+			add(s.View(e, now))
+		}
+		return true
+	})
+	s.EachCollectedNotDone(func(n *aggregate.NotDone) {
+		if x := s.CollectedNotDoneView(n, now); x != nil && x.Tenant == v.who.Tenant {
+			add(x)
+		}
+	})
+	slices.SortFunc(w.Effects, func(a, b *wire.Effect) int { return cmp.Compare(b.EffectID, a.EffectID) })
+	w.Unlisted = max(0, len(w.Effects)-effectsPerPage)
+	w.Effects = w.Effects[:len(w.Effects)-w.Unlisted]
 	return w
 }
 

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"html/template"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -19,19 +20,20 @@ const effectsPerPage = 50
 
 // effectsPage is one page of the effect list.
 type effectsPage struct {
-	Query        url.Values // the filter parameters that are set, as they were typed
-	Filter       wire.ListRequest
-	Zone         *time.Location
-	Operations   []events.OperationName
-	Units        []events.Unit
-	Task         events.TaskID        // the task whose name is the search text, if any
-	Operation    events.OperationName // the operation whose name is the search text, if any
-	NamedRun     events.RunID         // the run whose name is the search text, if any
-	Run          *runProgress         // set if the filter selects a run
-	IsCollecting bool                 // garbage collection is on
-	Refusal      *wire.Error
-	Warnings     []string // how a doubtful value of the filter was read
-	Causes       []string // the likely reasons for an empty list
+	Query      url.Values // the filter parameters that are set, as they were typed
+	Filter     wire.ListRequest
+	Zone       *time.Location
+	Operations []events.OperationName
+	Units      []events.Unit
+	Task       events.TaskID        // the task whose name is the search text, if any
+	Operation  events.OperationName // the operation whose name is the search text, if any
+	NamedRun   events.RunID         // the run whose name is the search text, if any
+	Run        *runProgress         // set if the filter selects a run
+	Omissions  []wire.Omission
+	Exact      string // URL of the effects that have the search text as an exposed value
+	Refusal    *wire.Error
+	Warnings   []string // how a doubtful value of the filter was read
+	Causes     []string // the likely reasons for an empty list
 
 	Items []*wire.Effect
 	// Count is the number of matches on all pages. If it is not known, IsCounted is false, and the
@@ -85,39 +87,56 @@ func (e effectsPage) InZone(at events.Instant) template.HTML {
 // serveEffectList serves the page that lists effects.
 func (v *userRequest) serveEffectList() {
 	q := v.r.URL.Query()
-	body := effectsPage{Query: url.Values{}, Operations: v.operationNames(), Units: v.unitsOfOperations()}
-	for _, name := range filterParams {
-		if text := q.Get(name); text != "" && (name != "min_unit" || q.Get("min_cost") != "") {
-			body.Query.Set(name, text)
+	if r, _ := v.parseFilter(q); v.past == nil {
+		if id := v.findEffect(cmp.Or(r.Search, r.Resource)); id != "" {
+			v.redirect("/effects/" + url.PathEscape(string(id)))
+			return
 		}
 	}
-	body.Filter, body.Refusal = v.parseFilter(q)
-	if id := v.findEffect(cmp.Or(body.Filter.Search, body.Filter.Resource)); id != "" && v.past == nil {
-		v.redirect("/effects/" + url.PathEscape(string(id)))
-		return
-	}
+	body := v.loadEffectList(q)
+	search := body.Filter.Search
 	if body.Refusal == nil {
-		body.Zone, _ = parseZone(q) // parseFilter has checked it
-		body.Refusal, body.Warnings = v.loadEffectPage(&body, q), warnAboutMinutes(q)
+		v.addExactMatches(&body, q)
 	}
-	if body.Refusal == nil && len(body.Items) == 0 {
-		body.Causes = v.explainEmptyList(body.Filter)
-	}
-	if t := v.state().Task(v.who.Tenant, events.TaskID(body.Filter.Search)); t != nil && v.canSeeTask(t) && v.canUseVerb(wire.TaskGet) {
+	if t := v.state().Task(v.who.Tenant, events.TaskID(search)); t != nil && v.canSeeTask(t) && v.canUseVerb(wire.TaskGet) {
 		body.Task = t.ID
 	}
-	if name := events.OperationName(body.Filter.Search); slices.Contains(body.Operations, name) {
+	if name := events.OperationName(search); slices.Contains(body.Operations, name) {
 		body.Operation = name
 	}
-	if name := events.RunID(body.Filter.Search); slices.ContainsFunc(body.Items, func(x *wire.Effect) bool { return x.RunID == name }) {
+	if name := events.RunID(search); slices.ContainsFunc(body.Items, func(x *wire.Effect) bool { return x.RunID == name }) {
 		body.NamedRun = name
 	}
 	if body.Refusal == nil && body.Filter.RunID != "" {
 		body.Run = v.loadRunProgress(body.Filter.RunID)
 	}
-	limits := v.state().Head().Limits
-	body.IsCollecting = limits.EffectRecords > 0 || limits.LiveBytes > 0
-	v.showPage("effects", page{Title: "Effects", Here: "/effects", Live: body.First == "" && body.Filter.Search == "", Body: body})
+	v.showPage("effects", page{Title: "Effects", Here: "/effects", Live: body.First == "" && search == "", Body: body})
+}
+
+// loadEffectList returns the page of effects that q selects.
+func (v *userRequest) loadEffectList(q url.Values) effectsPage {
+	p := effectsPage{Query: url.Values{}, Operations: v.operationNames(), Units: v.unitsOfOperations()}
+	for _, name := range filterParams {
+		if text := q.Get(name); text != "" {
+			p.Query.Set(name, text)
+		}
+	}
+	if !p.Query.Has("min_cost") {
+		p.Query.Del("min_unit")
+	}
+	if conditions := slices.DeleteFunc(slices.Clone(q["field"]), func(text string) bool { return text == "" }); len(conditions) > 0 {
+		p.Query["field"] = conditions
+	}
+	if p.Filter, p.Refusal = v.parseFilter(q); p.Refusal != nil {
+		return p
+	}
+	p.Zone, _ = parseZone(q) // parseFilter has checked it
+	p.Refusal, p.Warnings = v.loadEffectPage(&p, maps.Clone(q)), warnAboutMinutes(q)
+	if p.Refusal == nil && len(p.Items) == 0 {
+		p.Causes = v.explainEmptyList(p.Filter)
+	}
+	v.addMatchedFields(&p)
+	return p
 }
 
 // loadEffectPage fills p with one page of the matching effects, and with their number.
@@ -151,15 +170,20 @@ func (v *userRequest) loadEffectPage(p *effectsPage, q url.Values) *wire.Error {
 				q.Set("after", first[effectsPerPage-1].String())
 				p.Next = "/effects?" + q.Encode()
 			}
+			p.Omissions = v.omissions(p.Filter)
 			return v.loadRanked(p, first)
 		}
 	}
 	r := p.Filter
 	r.Cursor = strings.ToValidUTF8(cursor, "?")
+	if r.HasFieldFilter() { // the state lacks the fields of a collected effect
+		r.ShowFields = &[]string{wire.AnyField}
+	}
 	list, refusal := v.search(r)
 	if refusal != nil {
 		return refusal
 	}
+	p.Omissions = list.MayOmit
 	if p.Items = list.Items; cursor+list.Cursor == "" && o.isDefault() {
 		p.Count, p.IsCounted = len(p.Items), true
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // filterParams are the parameters that select the effects of a list, an export or a bulk action.
-var filterParams = []string{"state", "outcome", "operation", "search", "contradicted", "not_done", "attention", "cause", "task", "resource", "run", "principal", "subject",
+var filterParams = []string{"state", "outcome", "operation", "search", "field", "contradicted", "not_done", "attention", "cause", "task", "resource", "run", "principal", "subject",
 	"approved_by", "min_cost", "min_unit", "token_id", "reason", "since", "until", "timezone"}
 
 // parseFilter reads the list filter from a query string or form. The times in the result are
@@ -22,7 +22,7 @@ var filterParams = []string{"state", "outcome", "operation", "search", "contradi
 func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) {
 	get := func(name string) string { return strings.TrimSpace(strings.ToValidUTF8(q.Get(name), "\ufffd")) }
 	r := wire.ListRequest{State: get("state"), Operation: events.OperationName(get("operation")), TaskID: events.TaskID(get("task")),
-		Subtasks: get("task") != "", Search: get("search"),
+		Subtasks: get("task") != "", Search: get("search"), SearchFields: get("search") != "", Fields: parseFieldFilter(q["field"]),
 		EffectFilter: wire.EffectFilter{RunID: events.RunID(get("run")), Resource: get("resource"), Outcome: events.Outcome(get("outcome")),
 			Reason: events.Reason(get("reason")), Principal: events.Principal(get("principal")), Subject: get("subject"),
 			TokenID: get("token_id"), Contradicted: get("contradicted") != "", NotDone: get("not_done") != "", Dropped: get("not_done") == "dropped",
@@ -66,7 +66,7 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 
 // filterLabels maps the members of a list request to the labels of the form's text fields.
 var filterLabels = map[string]string{"since": "Requested since", "until": "Requested before", "approved_by": "Approved by", "principal": "Requested by",
-	"subject": "On behalf of", "task_id": "Task", "run_id": "Run", "token_id": "Token ID"}
+	"subject": "On behalf of", "task_id": "Task", "run_id": "Run", "fields": "Exposed field", "token_id": "Token ID"}
 
 // warnAboutMinutes tells how a bound such as 6m was read, because its author may have meant months.
 func warnAboutMinutes(q url.Values) (warnings []string) {
@@ -102,6 +102,9 @@ func (v *userRequest) explainEmptyList(r wire.ListRequest) (causes []string) {
 	}
 	if len(causes) == 0 && r.Resource != "" {
 		causes = append(causes, "“Exact resource” matches only a whole resource. To match a part of one, use the search field.")
+	}
+	if r.HasFieldFilter() || r.SearchFields {
+		causes = append(causes, "An exposed field matches only by its whole value, including its case.")
 	}
 	return causes
 }

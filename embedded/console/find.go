@@ -31,11 +31,11 @@ func (v *userRequest) findEffect(text string) events.EffectID {
 // maxSearchPages limits the cost of a search. Each page scans 10,000 effects.
 const maxSearchPages = 10
 
-// search is like [userRequest.listEffects], except that when r contains search text, it keeps
-// reading further pages if it has found only a few matches. This is because the effect that the
-// user is looking for is often an old one.
+// search is like [userRequest.listEffects], except that it reads further pages if it has found only a
+// few matches. This is because the effect that the user is looking for is often an old one.
 func (v *userRequest) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wire.Error) {
 	var found []*wire.Effect
+	hasUnread := false
 	for n := 1; ; n++ {
 		r.Limit = int64(effectsPerPage - len(found))
 		list, refusal := v.listEffects(r)
@@ -43,7 +43,11 @@ func (v *userRequest) search(r wire.ListRequest) (*wire.List[*wire.Effect], *wir
 			return nil, refusal
 		}
 		found, r.Cursor = append(found, list.Items...), list.Cursor
-		if r.Search == "" || r.Cursor == "" || len(found) == effectsPerPage || n == maxSearchPages {
+		if hasUnread && !slices.Contains(list.MayOmit, wire.OmitsUnreadable) {
+			list.MayOmit = append(list.MayOmit, wire.OmitsUnreadable)
+		}
+		hasUnread = slices.Contains(list.MayOmit, wire.OmitsUnreadable)
+		if r.Cursor == "" || len(found) == effectsPerPage || n == maxSearchPages {
 			list.Items = found
 			return list, nil
 		}

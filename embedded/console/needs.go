@@ -14,6 +14,7 @@ import (
 // attentionPage lists everything that needs human attention.
 type attentionPage struct {
 	Health       Health
+	Caveat       string // what the page cannot show
 	Contradicted effectGroup
 	Unapplied    effectGroup // effects with evidence that could not be applied
 	Unread       *wire.Error // set if Unapplied is incomplete
@@ -77,6 +78,19 @@ func (v *userRequest) lapsedCandidates() (all []*wire.Effect) {
 	return all
 }
 
+// attentionCaveat tells what the page cannot show, or returns "" if it is complete for the user's role.
+func (v *userRequest) attentionCaveat() string {
+	switch {
+	case v.past != nil:
+		return "The log does not record the node’s health, failing services, denied or queued requests, or why an effect waited, so a past state lacks them."
+	case v.state().Format() < 6:
+		return "Unfinished steps are reported only from log format 6. Until the upgrade, choose “Not done” on the Effects page."
+	case !v.isApprover() && v.isRestricted():
+		return "The policy does not let you observe every effect, and this page has only those that you may see."
+	}
+	return ""
+}
+
 // serveAttentionPage serves the "Needs you" page.
 func (v *userRequest) serveAttentionPage() {
 	body := &attentionPage{Held: &effectGroup{}, Pauses: v.visiblePauses(), Waiting: v.loadInbox(nil, maxSummaryItems)}
@@ -86,12 +100,13 @@ func (v *userRequest) serveAttentionPage() {
 	if body.Health.Dropped != nil {
 		body.Lapsed = v.lapsedApprovals()
 	}
+	body.Caveat = v.attentionCaveat()
 	body.Unfinished = v.loadUnfinishedWork()
 	body.Contradicted = v.contradictedEffects("")
 	body.Unapplied, body.Unread = v.unappliedEffects()
 	body.Incidents, body.Unknown = v.collectIncidents(v.failingOperations())
 	v.forEachOpenEffect(wire.StatePermitted, func(x *wire.Effect) {
-		isReported := v.past == nil && v.state().Format() >= 6 && v.state().ConcernAt(x.EffectID, aggregate.Wait{}, v.now()) != nil
+		isReported := v.state().Format() >= 6 && v.state().ConcernAt(x.EffectID, aggregate.Wait{}, v.now()) != nil
 		if x.AdmitError != nil && x.Dismissed == nil && !isReported {
 			body.Unadmitted.add(x)
 		}

@@ -64,8 +64,12 @@ func (v *userRequest) listEffects(r wire.ListRequest) (*wire.List[*wire.Effect],
 func (v *userRequest) pastPart(r wire.ListRequest) replay.Part {
 	since, _ := events.ParseTime(r.Since) // zero if the request has no such bound
 	until, _ := events.ParseTime(r.Until)
-	return replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter,
-		Search: aggregate.SearchFor(r.Search), Since: v.clock().LedgerTime(since), Until: v.clock().LedgerTime(until)}
+	part := replay.Part{Tenant: v.who.Tenant, Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter,
+		Search: aggregate.SearchFor(r.Search), Since: v.clock().LedgerTime(since), Until: v.clock().LedgerTime(until), Fields: r.Fields}
+	if r.SearchFields {
+		part.SearchValue = r.Search
+	}
+	return part
 }
 
 // surveyEffects calls visit for every effect that matches r, and reports whether it could examine
