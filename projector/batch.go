@@ -38,7 +38,8 @@ func (p *Projection) moveBacklogToBatch() (*aggregate.State, error) {
 		}
 		p.changed[k] = struct{}{}
 	}
-	err := errors.Join(writeEntries(p.batch, &pending, p.positions), writeFieldRows(p.batch, state, pending.entries))
+	err := errors.Join(writeEntries(p.batch, &pending, p.positions), writeFieldRows(p.batch, state, pending.entries),
+		writeTopicRows(p.batch, pending.entries))
 	if err != nil {
 		p.monitor.markFailed(err)
 	}

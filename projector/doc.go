@@ -72,7 +72,8 @@
 //
 //	V                                     → format version
 //	Vf tenant, value, name, effect        → operation, principal and version; a long value is hashed
-//	Vp                                    → the last applied entry, and the range that Vf lacks
+//	Vt topic, position                    → nothing; the events that are not routine
+//	Vp                                    → the last applied entry, and the range that Vf and Vt lack
 //	h l t r c e k m n s y, ID             → encoded record (aggregate.Kind); h has the position
 //	C tenant, effect → filter summary     by creation    ┐
 //	S tenant, state, effect               by state       │ live effects only;
@@ -97,6 +98,6 @@
 //	R tenant, hour, group                 → spending
 //	Z number                              → compression dictionary for records
 //
-// The rows in tables Vf, P, J, N, B, I, K, D, W, E, Q and R are kept for as long as the log is, even
+// The rows in tables Vf, Vt, P, J, N, B, I, K, D, W, E, Q and R are kept for as long as the log is, even
 // after their effects have been collected.
 package projector

@@ -62,6 +62,14 @@ type entryRange struct{ after, last uint64 }
 
 func (r entryRange) isEmpty() bool { return r.last <= r.after }
 
+// newest returns the range's last entry, or 0 if it is empty.
+func (r entryRange) newest() uint64 {
+	if r.isEmpty() {
+		return 0
+	}
+	return r.last
+}
+
 // writeFieldProgress records that the index has every entry up to seq, except those of `unindexed`.
 func writeFieldProgress(b *pebble.Batch, seq uint64, unindexed entryRange) error {
 	var value []byte
@@ -153,7 +161,7 @@ func (p *Projection) indexOldEntries(ctx context.Context, l reader, step entryRa
 		if len(entries) == 0 {
 			return fmt.Errorf("%w: the server has not returned entry %d", eventlog.ErrUnavailable, done+1)
 		}
-		if err := writeFieldRows(&rows, p.State(), entries); err != nil {
+		if err := errors.Join(writeFieldRows(&rows, p.State(), entries), writeTopicRows(&rows, entries)); err != nil {
 			return err
 		}
 		done += uint64(len(entries))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -29,7 +30,7 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	if refusal != nil {
 		return nil, refusal
 	}
-	positions, err := q.projection.Positions(r.EffectID, after)
+	positions, err := q.projection.Positions(r.EffectID, events.Position{})
 	if err != nil {
 		return nil, newUnavailableError(err)
 	}
@@ -37,15 +38,28 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 	reader, _ := state.User(c.Actor())
 	out := &wire.History{Position: v.Position}
 	size := 0
+	var own []replay.Record // the events that the explanation needs, which may be on other pages
+	isWaiting, isFull := true, false
 	for _, at := range positions {
 		// Stop at the first event that was applied after v was computed, because the reply must be
 		// consistent with v's position (invariant P4).
 		if v.Position.Less(at) {
 			break
 		}
-		ev, n, refusal := q.readTrustedEvent(ctx, at)
+		isOnPage := after.Less(at) && !isFull
+		if !isOnPage && !isWaiting {
+			continue
+		}
+		record, n, refusal := q.readTrustedRecord(ctx, at)
 		if refusal != nil {
 			return nil, refusal
+		}
+		ev := record.Event
+		if isWaiting {
+			own, isWaiting = append(own, *record), !replay.EndsWait(ev)
+		}
+		if !isOnPage {
+			continue
 		}
 		var redacted bool
 		if reader.ReadsLog() {
@@ -54,12 +68,25 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 			ev, redacted = redactPayload(ev)
 		}
 		if size += n; size > maxPageBytes && len(out.Items) > 0 {
-			out.Cursor = out.Items[len(out.Items)-1].Position.String()
-			break
+			out.Cursor, isFull = out.Items[len(out.Items)-1].Position.String(), true
+			continue
 		}
 		out.Items = append(out.Items, wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev), Redacted: redacted})
 	}
+	q.explainer.Explain(state, q.Lookup(ctx), own, out.Items)
+	if reader.Role == events.RoleProducer {
+		hidePausers(out.Items)
+	}
 	return out, nil
+}
+
+// hidePausers leaves what the view of a paused effect shows, because a producer may not see every pause.
+func hidePausers(items []wire.HistoryItem) {
+	for _, item := range items {
+		for i := range item.Waits {
+			item.Waits[i].By = ""
+		}
+	}
 }
 
 // redactToExposedFields redacts an event's unprotected payload if the policy allows the caller to
@@ -112,8 +139,8 @@ func parseHistoryCursor(cursor string) (events.Position, *wire.Error) {
 	return at, nil
 }
 
-// readEvent reads one event from the log, and returns the event and its encoded size.
-func (q *Queries) readEvent(ctx context.Context, at events.Position) (*events.Event, int, error) {
+// readRecord reads one event from the log, and returns the event and its encoded size.
+func (q *Queries) readRecord(ctx context.Context, at events.Position) (*replay.Record, int, error) {
 	e, err := eventlog.Seen(ctx, q.log, at.Seq)
 	if err != nil {
 		return nil, 0, err
@@ -121,12 +148,13 @@ func (q *Queries) readEvent(ctx context.Context, at events.Position) (*events.Ev
 	if at.Index >= len(e.Events) {
 		return nil, 0, errEventMissing
 	}
-	return &e.Events[at.Index], e.Sizes[at.Index], nil
+	r := replay.RecordOf(&e, at.Index)
+	return &r, e.Sizes[at.Index], nil
 }
 
-// readTrustedEvent is like [Queries.readEvent], but also reports a damaged log to the node.
-func (q *Queries) readTrustedEvent(ctx context.Context, at events.Position) (*events.Event, int, *wire.Error) {
-	ev, size, err := q.readEvent(ctx, at)
+// readTrustedRecord is like [Queries.readRecord], but also reports a damaged log to the node.
+func (q *Queries) readTrustedRecord(ctx context.Context, at events.Position) (*replay.Record, int, *wire.Error) {
+	r, size, err := q.readRecord(ctx, at)
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		q.node.Distrust(err.Error())
 		return nil, 0, wire.NewError(wire.LedgerUntrusted, err.Error())
@@ -134,5 +162,14 @@ func (q *Queries) readTrustedEvent(ctx context.Context, at events.Position) (*ev
 	if err != nil {
 		return nil, 0, newUnavailableError(err)
 	}
-	return ev, size, nil
+	return r, size, nil
+}
+
+// readEvent is like [Queries.readRecord], but returns only the event.
+func (q *Queries) readEvent(ctx context.Context, at events.Position) (*events.Event, int, error) {
+	r, size, err := q.readRecord(ctx, at)
+	if err != nil {
+		return nil, 0, err
+	}
+	return r.Event, size, nil
 }

@@ -67,5 +67,5 @@ func (f *filter) lacksIndex(reader events.User) bool {
 	if f.fields == nil {
 		return usesFields(&f.request) && reader.ReadsLog()
 	}
-	return comparesFields(&f.request) && !f.fields.isIndexed
+	return comparesFields(&f.request) && f.fields.lastUnindexed > 0
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -43,6 +44,7 @@ type Queries struct {
 	projection *Projection
 	log        reader
 	node       node
+	explainer  replay.Explainer
 }
 
 // NewQueries returns the read handlers for a projection. They read event histories from l.

@@ -15,7 +15,7 @@ type snapshot struct {
 
 	droppedChanges uint64 // see [Projection.droppedChanges]
 	concernChanges uint64
-	isIndexed      bool // the index of exposed fields is complete
+	lastUnindexed  uint64 // the newest entry that the indexes of fields and topics lack, or 0
 }
 
 // withSnapshot calls f with a consistent snapshot of the state and the stored rows. The snapshot is
@@ -40,5 +40,5 @@ func (p *Projection) takeSnapshot(db *pebble.DB) (snapshot, error) {
 		return snapshot{}, err
 	}
 	return snapshot{state: p.stored, rows: db.NewSnapshot(), droppedChanges: p.droppedChanges, concernChanges: p.concernChanges,
-		isIndexed: p.unindexed.isEmpty()}, nil
+		lastUnindexed: p.unindexed.newest()}, nil
 }

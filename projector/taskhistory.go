@@ -58,10 +58,11 @@ func (q *Queries) TaskHistory(ctx context.Context, c aggregate.Caller, id events
 	}
 	all := make([]*events.Event, len(positions))
 	for i, at := range positions {
-		var refusal *wire.Error
-		if all[i], _, refusal = q.readTrustedEvent(ctx, at); refusal != nil {
+		record, _, refusal := q.readTrustedRecord(ctx, at)
+		if refusal != nil {
 			return nil, refusal
 		}
+		all[i] = record.Event
 	}
 	return all, nil
 }

@@ -2,6 +2,8 @@ package replay
 
 import (
 	"reflect"
+	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -19,6 +21,11 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 	if was.Policy != is.Policy {
 		d.Policy = &wire.Change[events.PolicyChanged]{Was: &was.Policy, Is: &is.Policy}
 	}
+	if was.Limits != is.Limits {
+		d.Limits = &wire.Change[events.Limits]{Was: &was.Limits, Is: &is.Limits}
+	}
+	d.Tokens = diffLists(from.listTokens(part), to.listTokens(part), func(t *events.Token) string { return t.ID }, nil)
+	d.Events = to.listUncompared(from.Position(), part)
 	d.Users = diffLists(was.Users, is.Users, func(u *events.User) string { return string(events.ActorOf(u.Tenant, u.Principal)) }, nil)
 	d.Operations = diffLists(was.Operations, is.Operations, func(o *wire.Operation) events.Digest { return o.Digest }, nil)
 	d.Tasks = diffLists(was.Tasks, is.Tasks, func(t *wire.TenantTask) [2]string { return [2]string{string(t.Tenant), string(t.TaskID)} },
@@ -34,6 +41,57 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 		}
 	}
 	return d, nil
+}
+
+func (m Moment) listTokens(part Part) []events.Token {
+	return slices.DeleteFunc(m.State.Tokens(), func(t events.Token) bool { return !part.includesUser(t.User) })
+}
+
+func (p Part) includesUser(user events.Actor) bool {
+	return p.Tenant == "" || strings.HasPrefix(string(user), string(p.Tenant)+"/")
+}
+
+// isUncompared reports whether a comparison of two states would miss an event's result. That is assumed
+// for a new type of event, unless it belongs to a live effect.
+func isUncompared(ev *events.Event) bool {
+	switch ev.Data.(type) {
+	case events.PolicyChanged, events.AccessChanged, events.LimitsChanged, events.OperationRegistered, events.OperationRetired,
+		events.TokenAdded, events.TokenRemoved, events.TaskOpened, events.TaskAmended, events.TaskClosed, events.RunCancelled,
+		events.RunFinished, events.Collected:
+		return false
+	case events.PayloadShredded:
+		return true
+	default: // an event of a collected effect has no task
+		return ev.EffectID == "" || ev.TaskID == ""
+	}
+}
+
+// A recordList is an immutable list, newest first. The empty list is nil.
+type recordList struct {
+	Record
+	older *recordList
+}
+
+func (m Moment) listUncompared(after events.Position, part Part) (items []wire.HistoryItem) {
+	for l := m.uncompared; l != nil && after.Less(l.Position); l = l.older {
+		if part.includesEvent(m, l.Event) {
+			items = append(items, wire.HistoryItem{Position: l.Position, Event: events.CanonicalOf(l.Event)})
+		}
+	}
+	slices.Reverse(items)
+	return items
+}
+
+// includesEvent reports whether an event concerns the part. The ledger's own events concern every part.
+func (p Part) includesEvent(m Moment, ev *events.Event) bool {
+	switch d := ev.Data.(type) {
+	case events.PasskeysChanged:
+		return p.includesUser(d.User)
+	case events.AccountPinned:
+		return p.includesUser(d.User)
+	default:
+		return ev.Tenant == events.SystemTenant || p.includes(m.State, &wire.Effect{Tenant: ev.Tenant, EffectID: ev.EffectID, TaskID: ev.TaskID})
+	}
 }
 
 // clearVolatileFields clears the fields that can change even when the effect itself has not

@@ -13,6 +13,8 @@ type Moment struct {
 	// Time is the ledger time of this snapshot. If the [Point] was specified as a time, this field
 	// holds that time. Otherwise, it holds the time of the last entry that was folded.
 	Time events.Instant
+
+	uncompared *recordList
 }
 
 // Position returns the position of the last event folded.
@@ -25,6 +27,8 @@ type Fold struct {
 	points    []Point
 	moments   []Moment // one per point; State is nil until the point is reached
 	remaining int
+	// uncompared has the folded events for which [isUncompared] is true.
+	uncompared *recordList
 	// Relieve, if not nil, is called after every entry to evict finished records from the state and
 	// clear the state's set of touched records. If Relieve is nil, all records stay in memory.
 	Relieve func(*aggregate.State) error
@@ -73,6 +77,9 @@ func (f *Fold) Entry(e *events.Stored) error {
 		}
 		f.time = e.Time
 		f.state.ApplyEvent(e, n)
+		if isUncompared(&e.Events[n]) {
+			f.uncompared = &recordList{RecordOf(e, n).detach(), f.uncompared}
+		}
 		if f.onEvent != nil {
 			f.onEvent(f.state, &e.Events[n])
 		}
@@ -105,7 +112,7 @@ type BeyondError struct{ text string }
 func (b *BeyondError) Error() string { return b.text }
 
 func (f *Fold) captureMoment(i int) {
-	m := Moment{State: f.state.Branch(), Time: f.time}
+	m := Moment{State: f.state.Branch(), Time: f.time, uncompared: f.uncompared}
 	if p := f.points[i]; p.kind == pointAtTime {
 		m.Time = p.at
 	}

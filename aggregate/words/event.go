@@ -19,7 +19,8 @@ func (u Units) Event(ev *events.Event) string {
 		return string(ev.Operation) + " → " + d.Binding.Resource + u.describeMaxCost(d.Binding.MaxCost) + describeRequiredGuarantees(d.Require) + describeRetry(d.Binding.Retry) +
 			describeToken(d.Context.Auth)
 	case events.Permitted:
-		return describeAuthorization(d.Permit.Authorization) + describeDuplicate(d.Permit.Authorization.Lifts.OrZero())
+		return describeAuthorization(d.Permit.Authorization) + describeDuplicate(d.Permit.Authorization.Lifts.OrZero()) +
+			u.describeLiftedLimits(d.Permit.Authorization.Lifts.OrZero())
 	case events.Approved:
 		return "by " + string(ev.Actor) + "; more approvals are needed"
 	case events.Refused:
@@ -116,7 +117,7 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 	case events.ConfigApplied:
 		return "revision " + Number(d.Revision)
 	case events.KeyChanged:
-		return joinNonEmpty("for "+string(d.Key), d.PublicKey)
+		return joinNonEmpty("for "+string(d.Key), d.PublicKey, labeled("which replaces", d.Former))
 	case events.PolicyChanged:
 		return "revision " + Number(d.Revision)
 	case events.AccessChanged:
@@ -138,7 +139,7 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 	case events.Archived:
 		return "entries " + Number(int64(d.First)) + " to " + Number(int64(d.Last))
 	case events.TokenAdded:
-		return joinNonEmpty(string(d.Token.User), d.Token.ID)
+		return joinNonEmpty(string(d.Token.User), d.Token.ID, labeled("expires", formatInstant(d.Token.ExpiresAt)))
 	case events.TokenRemoved:
 		return joinNonEmpty(string(d.User), d.ID)
 	case events.TaskOpened:
@@ -253,12 +254,12 @@ func describeRequiredGuarantees(all []events.Guarantee) string {
 
 func describeAuthorization(a events.Authorization) string {
 	if a.Kind == events.AuthorizationPolicy {
-		return "by policy revision " + Number(a.PolicyRevision)
+		return "by " + describeRules(a)
 	}
 	if n := len(a.Approvals); n > 0 {
-		return "by " + string(a.Approver) + ", after " + Count(n, "other approval", "other approvals")
+		return "by " + string(a.Approver) + ", after " + Count(n, "other approval", "other approvals") + ", under " + describeRules(a)
 	}
-	return "by " + string(a.Approver)
+	return "by " + string(a.Approver) + ", under " + describeRules(a)
 }
 
 // OwnLines returns the amounts that a reservation holds in the given task, excluding the amounts

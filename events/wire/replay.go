@@ -67,12 +67,17 @@ type Difference struct {
 	To         Instance                      `json:"to"`
 	Damage     *Damage                       `json:"damage,omitzero"`
 	Policy     *Change[events.PolicyChanged] `json:"policy,omitzero"`
+	Limits     *Change[events.Limits]        `json:"limits,omitzero"`
 	Users      []Change[events.User]         `json:"users"`
+	Tokens     []Change[events.Token]        `json:"tokens,omitempty"`
 	Operations []Change[Operation]           `json:"operations"`
 	Tasks      []Change[TenantTask]          `json:"tasks"`
 	Pauses     []Change[Pause]               `json:"pauses,omitempty"`
 	Runs       []Change[TenantRun]           `json:"runs"`
 	Effects    []Change[Effect]              `json:"effects"` // newest first
+	// Events lists the events between the positions whose results no other member shows, such as starts
+	// and rotations of the ledger's keys, oldest first.
+	Events []HistoryItem `json:"events,omitempty"`
 }
 
 // A Verdict is the decision that a policy makes about an effect at the time that the effect is

@@ -403,6 +403,12 @@ type HistoryItem struct {
 	// read the log. In that case, the digest of Event does not match the digest of the event in the
 	// log.
 	Redacted bool `json:"redacted,omitzero"`
+	// Policy explains a `prepared` event that needed an approval, an approval under a later revision,
+	// and a denial by the policy. Waits explains the time after an `admitted` event. Unexplained is
+	// set if the node could not determine them. Versions before 0.7.0 omit all three.
+	Policy      *Ruling `json:"policy,omitzero"`
+	Waits       []Wait  `json:"waits,omitempty"`
+	Unexplained bool    `json:"unexplained,omitzero"`
 }
 
 // History lists the events of one effect, oldest first.

@@ -44,6 +44,12 @@ export interface ApprovalRequest {
   reason?: string;
 }
 
+export interface ApprovalRule {
+  policy: string;
+  approvals: number;
+  group?: string;
+}
+
 export interface Archive {
   enabled: boolean;
   dir?: string;
@@ -715,6 +721,9 @@ export interface HistoryItem {
   position: string;
   event: unknown;
   redacted?: boolean;
+  policy?: Ruling;
+  waits?: Wait[];
+  unexplained?: boolean;
 }
 
 export interface HistoryItemList {
@@ -1245,6 +1254,12 @@ export interface RetryRequest {
 
 export type Role = "producer" | "approver" | "operator" | "auditor" | "executor";
 
+export interface Ruling {
+  revision: number;
+  decision: string;
+  approval_required_by?: ApprovalRule[];
+}
+
 export interface Run {
   run_id: string;
   principal: string;
@@ -1525,6 +1540,15 @@ export interface UsageReply {
   collectable: Collectable[];
   payloads: Payloads;
   position: string;
+}
+
+export interface Wait {
+  cause: string;
+  since: string;
+  until?: string;
+  scope?: PauseScope;
+  reason?: string;
+  by?: string;
 }
 
 export interface WebAuthn {
