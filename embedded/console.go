@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -102,7 +103,8 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 		names = append(names, strings.ToLower(cert.Current.Load().Name))
 	}
 	config := console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.Config.Console.URL,
-		Units: n.dir.Config.DisplayUnits(), Logger: n.logger, SessionFile: filepath.Join(n.dir.Home.Dir(), "sessions.json")}
+		Units: n.dir.Config.DisplayUnits(), Logger: n.logger, SessionFile: filepath.Join(n.dir.Home.Dir(), "sessions.json"),
+		Lookup: func(ctx context.Context) replay.Lookup { return n.queries.Lookup(ctx) }}
 	if err := n.configureSSO(&config); err != nil {
 		return err
 	}

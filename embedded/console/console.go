@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/sso"
@@ -67,6 +68,10 @@ type Config struct {
 	SessionFile string        // where sessions survive a restart; if empty, they do not
 	Provider    *sso.Provider // nil if single sign-on is disabled
 	LocalToken  string        // see [LocalLink]
+
+	// Lookup finds the log's events that are not routine. Without it, the Log page searches for them, and
+	// the policy's page lists no revisions.
+	Lookup func(context.Context) replay.Lookup
 }
 
 // A Console serves the web console's pages. It is safe for concurrent use.
@@ -80,6 +85,7 @@ type Console struct {
 	provider   *sso.Provider
 	attempts   attemptStore
 	localToken string
+	lookup     func(context.Context) replay.Lookup // may be nil
 	history    *history
 	followers  liveTracker
 	inboxes    inboxTabs
@@ -101,7 +107,7 @@ func New(c Config) (*Console, error) {
 		c.Now = time.Now
 	}
 	s := &Console{node: c.Node, hosts: c.Hosts, public: c.Public, units: c.Units, logger: c.Logger,
-		sessions: newSessionStore(c.Now, c.SessionFile, c.Logger), provider: c.Provider, localToken: c.LocalToken}
+		sessions: newSessionStore(c.Now, c.SessionFile, c.Logger), provider: c.Provider, localToken: c.LocalToken, lookup: c.Lookup}
 	if c.Public != "" {
 		s.hosts = append(slices.Clone(c.Hosts), originHostname(c.Public))
 	}
@@ -159,6 +165,7 @@ func New(c Config) (*Console, error) {
 		"GET /dismiss":                 (*userRequest).handleBacklog,
 		"POST /dismiss":                (*userRequest).handleBacklog,
 		"POST /act":                    (*userRequest).handleAction,
+		"POST /times":                  (*userRequest).chooseTimes,
 		"POST /switch":                 (*userRequest).switchUser,
 		"POST /sign-out":               (*userRequest).signOut,
 	} {

@@ -23,6 +23,7 @@ type effectPage struct {
 	Request        *events.Prepared      // nil if the effect's events cannot be read
 	Allowed        *events.Authorization // nil until the effect is permitted
 	AllowedAt      events.Instant
+	Demand         *wire.Ruling // the latest ruling that demanded an approval
 	RefusedBy      events.Actor // the user who denied, revoked or withdrew the effect
 	IsHistoryOpen  bool
 	Redacted       bool            // the user may not see payloads
@@ -37,15 +38,16 @@ type effectPage struct {
 
 // A timelineStep is one event in the timeline.
 type timelineStep struct {
-	At    events.Position
-	Time  events.Instant
-	After time.Duration // time since the previous step
-	First bool
-	Title string
-	Kind  string // selects the color; same values as badge.Kind
-	Words string
-	By    string
-	Raw   events.Raw
+	At      events.Position
+	Time    events.Instant
+	After   time.Duration // time since the previous step
+	First   bool
+	Title   string
+	Kind    string // selects the color; same values as badge.Kind
+	Words   string
+	By      string
+	Raw     events.Raw
+	Remarks []string // see [words.Explanation]
 }
 
 // serveEffect serves the details page for a single effect.
@@ -153,6 +155,9 @@ func (v *userRequest) loadTimeline(p *effectPage) *wire.Error {
 			if err != nil {
 				return wire.NewError(wire.Unsupported, err.Error())
 			}
+			if v.past != nil { // the node has added what happened later
+				item.Waits = slices.DeleteFunc(item.Waits, func(w wire.Wait) bool { return max(w.Since, w.Until) > v.past.Time() })
+			}
 			p.Redacted = p.Redacted || item.Redacted
 			p.addTimelineStep(v.units, item, &ev)
 		}
@@ -164,9 +169,12 @@ func (v *userRequest) loadTimeline(p *effectPage) *wire.Error {
 
 func (p *effectPage) addTimelineStep(units words.Units, item wire.HistoryItem, ev *events.Event) {
 	s := timelineStep{At: item.Position, Time: ev.Time, First: len(p.Steps) == 0, Title: cmp.Or(eventTitles[ev.Type], strings.ReplaceAll(string(ev.Type), "-", " ")),
-		Words: describeEvent(units, ev), By: actorLabel(ev.Actor), Raw: item.Event}
+		Words: describeEvent(units, ev), By: actorLabel(ev.Actor), Raw: item.Event, Remarks: words.Explanation(item)}
 	if !s.First {
 		s.After = ev.Time.Sub(p.Steps[len(p.Steps)-1].Time)
+	}
+	if item.Policy != nil && item.Policy.Decision == policy.ActionRequestApproval {
+		p.Demand = item.Policy
 	}
 	switch d := ev.Data.(type) {
 	case events.Prepared:

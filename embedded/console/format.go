@@ -68,6 +68,7 @@ var templateFuncs = template.FuncMap{
 	"options":         describeOptions,
 	"keyName":         nameKey,
 	"capital":         capitalize,
+	"hasUserID":       hasUserID,
 }
 
 // timeFuncs returns the template functions that show a ledger time on the wall clock.

@@ -259,6 +259,9 @@ func (p *page) Ago(at events.Instant) template.HTML {
 		return ""
 	}
 	at = p.clock().WallTime(at)
+	if p.HasAbsoluteTimes() {
+		return timeElement(at, at.Time().Format("2006-01-02 15:04:05 UTC"))
+	}
 	d := p.clock().WallTime(p.now()).Sub(at)
 	text := words.ApproxDuration(d) + " ago"
 	switch {

@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
@@ -19,6 +20,10 @@ type policyPage struct {
 	Err      error // error from parsing or testing the candidate policy
 	Found    *wire.Retrial
 	Changes  []decisionChange
+
+	Revisions        []replay.Item // newest first
+	Older            int64         // the newest revision that is not listed, or 0
+	IsHistoryMissing bool
 }
 
 // A decisionChange counts the effects for which a candidate policy would change the decision from
@@ -57,7 +62,20 @@ func (v *userRequest) servePolicy() {
 			return
 		}
 	}
+	v.loadPolicyRevisions(&body)
 	v.showPage("policy", page{Title: "Policy", Here: "/policy", Body: body})
+}
+
+const revisionsPerPage = 10
+
+// loadPolicyRevisions lists the revisions up to the one in the "revision" parameter.
+func (v *userRequest) loadPolicyRevisions(p *policyPage) {
+	newest, err := strconv.ParseInt(v.r.URL.Query().Get("revision"), 10, 64)
+	if err != nil || newest < 1 || newest > p.Revision {
+		newest = p.Revision
+	}
+	p.Revisions, err = v.newLogReader(replay.Filter{}).Policies(newest, revisionsPerPage)
+	p.Older, p.IsHistoryMissing = max(0, newest-revisionsPerPage), err != nil
 }
 
 // testCandidatePolicy re-evaluates the logged effects against the candidate policy in p. It returns
