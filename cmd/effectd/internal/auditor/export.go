@@ -1,12 +1,10 @@
 package auditor
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"os"
 	"slices"
-	"sort"
 
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
@@ -167,29 +165,10 @@ func (c *ExportCmd) startSeq(e *cli.Env, entries *logsource.Entries) (uint64, er
 	if entries.Log == nil || c.From == "" {
 		return c.from.Entry(), nil
 	}
-	return findFirstEntryAtOrAfter(e.Ctx, entries.Log, c.from)
-}
-
-// findFirstEntryAtOrAfter returns the sequence number of the first entry at or after the given log
-// position or time.
-func findFirstEntryAtOrAfter(ctx context.Context, log eventlog.Log, at replay.Point) (uint64, error) {
-	if at.Entry() > 0 {
-		return at.Entry(), nil
-	}
-	last, err := log.Last(ctx)
+	last, err := entries.Log.Last(e.Ctx)
 	if err != nil {
 		return 0, err
 	}
-	found := sort.Search(int(last), func(i int) bool {
-		if err != nil {
-			return true
-		}
-		var s []events.Stored
-		s, err = log.Read(ctx, uint64(i)+1, 1)
-		if err == nil && len(s) == 0 {
-			err = eventlog.ErrUnavailable
-		}
-		return err != nil || at.Compare(&s[0]) >= 0
-	})
-	return uint64(found) + 1, err
+	start, err := e.NewScan("export").Reading(entries.Log).Start(c.from, last)
+	return start.Seq, err
 }

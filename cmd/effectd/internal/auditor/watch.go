@@ -1,22 +1,17 @@
 package auditor
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/duration"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // WatchCmd follows the log and prints matching events. It reads the log instead of the feed for
@@ -24,32 +19,41 @@ import (
 // unavailable, and reading the log also verifies its hash chain.
 type WatchCmd struct {
 	cli.Target
-	Operation string   `short:"o" placeholder:"NAME" help:"Filter by operation."`
-	Type      []string `placeholder:"TYPE" help:"Filter by event type, such as settled or unknown."`
-	Effect    string   `placeholder:"ID" help:"Filter by effect."`
-	Task      string   `short:"t" placeholder:"ID" help:"Filter by task."`
-	Tenant    string   `placeholder:"NAME" help:"Filter by tenant."`
-	From      string   `placeholder:"SEQ|TIME|1h" help:"Where to start: an entry number (the first entry is 1), a time, or a duration such as 1h for one hour ago (default: show only new events)."`
-	Count     int      `short:"n" placeholder:"N" help:"Exit after this many events."`
+	cli.EventFilterFlags
+	Effect     string `placeholder:"ID" help:"Filter by effect."`
+	From       string `placeholder:"SEQ.N|TIME|1h" help:"Where to start: a log position (the first entry is 1), a time, or a duration such as 1h for one hour ago (default: the time in --since, or else only new events)."`
+	CursorFile string `placeholder:"FILE" type:"path" help:"Store the position in this file, and continue after it at the next start. A line may repeat, but none is lost. Without the file, start at --from or at entry 1."`
+	Count      int    `short:"n" placeholder:"N" help:"Exit after this many events."`
 }
 
 // Run implements the command.
 func (c *WatchCmd) Run(e *cli.Env) error {
-	for _, t := range c.Type {
-		if !slices.ContainsFunc(events.Types(), func(d events.Data) bool { return string(d.Type()) == t }) {
-			return clierr.Usage("--type: unknown event type "+t, "effectd schema --list")
-		}
-	}
-	point, err := cli.ParseReplayPoint("--from", c.From, e.Now())
+	filter, err := c.ParseFilter(e)
 	if err != nil {
 		return err
+	}
+	filter.Effect = events.EffectID(c.Effect)
+	point, err := c.parseStart(e, filter)
+	if err != nil {
+		return err
+	}
+	stored, err := readCursor(c.CursorFile)
+	if err != nil {
+		return err
+	}
+	if _, err := duration.Parse(c.Since); err == nil && stored != nil {
+		filter.Since = 0 // it has chosen the first start, and would now skip the events of a long outage
 	}
 	log, closeLog, err := c.Resolver().OpenLiveLog(e.Ctx)
 	if err != nil {
 		return err
 	}
 	defer closeLog()
-	from, err := c.findStartSeq(e, log, point)
+	reader := &replay.Reader{Filter: filter, Read: e.NewScan("watch").Reading(log), Diffs: c.Changes}
+	if !e.JSON || c.Changes {
+		reader.Units = e.Units()
+	}
+	start, stored, err := c.findStart(e, log, reader.Read, point, stored)
 	if err != nil {
 		return err
 	}
@@ -60,48 +64,79 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 			return nil
 		})
 	}
+	ctx, stop := context.WithCancel(e.Ctx)
+	defer stop()
+	saver, err := startCursorSaver(e, c.CursorFile, stored, stop)
+	if err != nil {
+		return err
+	}
+	err = c.follow(ctx, e, log, reader, start, stored, saver)
+	if errors.Is(err, logsource.ErrStop) || ctx.Err() != nil {
+		err = nil
+	}
+	return errors.Join(err, saver.close())
+}
+
+// parseStart returns the point at which to start without a stored cursor.
+func (c *WatchCmd) parseStart(e *cli.Env, filter replay.Filter) (replay.Point, error) {
+	switch {
+	case c.From != "":
+		return cli.ParseReplayPoint("--from", c.From, e.Now())
+	case filter.Since != 0:
+		return replay.AsOf(filter.Since), nil
+	case c.CursorFile != "", filter.Until != 0:
+		return replay.Behind(1), nil
+	}
+	return replay.Point{}, nil
+}
+
+// findStart returns the first position to print, and the cursor that precedes it, if one is needed.
+func (c *WatchCmd) findStart(e *cli.Env, log eventlog.Log, read replay.ReadFunc, point replay.Point, stored *cursor) (events.Position, *cursor, error) {
+	last, err := log.Last(e.Ctx)
+	if err != nil {
+		return events.Position{}, nil, err
+	}
+	if stored != nil {
+		return events.Position{Seq: stored.Position.Seq, Index: stored.Position.Index + 1}, stored, stored.check(e.Ctx, log, last, c.CursorFile)
+	}
+	start, err := read.Start(point, last)
+	// A duration would select a later start after a crash, so a time is stored as a cursor at once.
+	needsCursor := c.CursorFile != "" && point.Entry() == 0 && start.Seq > 1
+	if err != nil || !needsCursor {
+		return start, nil, err
+	}
+	before, err := eventlog.Seen(e.Ctx, log, start.Seq-1)
+	return start, cursorAt(&before, len(before.Events)-1), err
+}
+
+// follow prints the events from a position on. It advances the cursor only over events that have been
+// written or that the filter excludes.
+func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, reader *replay.Reader, start events.Position, stored *cursor, saver *cursorSaver) error {
 	left := c.Count
-	err = log.Tail(e.Ctx, from, "", func(s events.Stored) error {
-		for i := range s.Events {
-			if !c.matches(&s.Events[i]) {
+	from := start.Seq
+	if stored != nil { // the log may have been replaced since the cursor was checked
+		from = stored.Position.Seq
+	}
+	return log.Tail(ctx, from, "", func(s events.Stored) error {
+		if stored != nil && s.Seq == from && s.SHA256 != stored.SHA256 {
+			return newRewrittenError(stored, c.CursorFile)
+		}
+		if until := reader.Filter.Until; until != 0 && s.Time >= until {
+			return logsource.ErrStop
+		}
+		for _, item := range reader.Select(&s) {
+			if item.Position.Less(start) {
 				continue
 			}
-			printEvent(e, events.Position{Seq: s.Seq, Index: i}, &s.Events[i])
-			if left--; left == 0 || e.IsOutputBroken() {
+			if view.PrintEvent(e, item); e.IsOutputBroken() {
+				return logsource.ErrStop
+			}
+			saver.advance(cursorAt(&s, item.Position.Index))
+			if left--; left == 0 {
 				return logsource.ErrStop
 			}
 		}
+		saver.advance(cursorAt(&s, len(s.Events)-1))
 		return nil
 	})
-	if errors.Is(err, logsource.ErrStop) || e.Ctx.Err() != nil {
-		return nil
-	}
-	return err
-}
-
-func (c *WatchCmd) findStartSeq(e *cli.Env, log eventlog.Log, from replay.Point) (uint64, error) {
-	if c.From != "" {
-		return findFirstEntryAtOrAfter(e.Ctx, log, from)
-	}
-	last, err := log.Last(e.Ctx)
-	return last + 1, err
-}
-
-func (c *WatchCmd) matches(ev *events.Event) bool {
-	is := func(want, have string) bool { return want == "" || want == have }
-	return is(c.Operation, string(ev.Operation)) && is(c.Effect, string(ev.EffectID)) && is(c.Task, string(ev.TaskID)) &&
-		is(c.Tenant, string(ev.Tenant)) && (len(c.Type) == 0 || slices.Contains(c.Type, string(ev.Type)))
-}
-
-func printEvent(e *cli.Env, at events.Position, ev *events.Event) {
-	if e.JSON {
-		e.PrintJSON(wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev)})
-		return
-	}
-	about := string(ev.EffectID)
-	if about == "" {
-		about = cmp.Or(string(ev.TaskID), string(ev.RunID))
-	}
-	text := fmt.Sprintf("%s  %-8s  %-20s  %-26s", display.Time(ev.Time), at, ev.Type, about)
-	e.Printf("%s", strings.TrimRight(cli.Sanitize(text+"  "+e.Units().Event(ev)), " "))
 }

@@ -35,6 +35,11 @@ func (s *LogSourceFlags) LoadStates(e *Env, points ...replay.Point) ([]replay.Mo
 
 // FoldLog reads the log into fold, and returns the resulting states and any damage that it found.
 func (s *LogSourceFlags) FoldLog(e *Env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
+	return s.FoldLogWith(e, fold, func(*events.Stored) {})
+}
+
+// FoldLogWith is like [LogSourceFlags.FoldLog], and also passes each entry to `visit`.
+func (s *LogSourceFlags) FoldLogWith(e *Env, fold *replay.Fold, visit func(*events.Stored)) ([]replay.Moment, *eventlog.Distrust, error) {
 	if !s.IsOwner { // a restore must fit on a machine that is sized for the node
 		RaiseMemoryLimitForReplay()
 	}
@@ -49,6 +54,7 @@ func (s *LogSourceFlags) FoldLog(e *Env, fold *replay.Fold) ([]replay.Moment, *e
 		return errors.Join(err, scratch.Close())
 	})
 	err := s.Read(e, "replay", func(stored *events.Stored) (bool, error) {
+		visit(stored)
 		err := fold.Entry(stored)
 		var beyond *replay.BeyondError
 		if err != nil && scratchErr == nil && !errors.As(err, &beyond) {

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"sync"
 
@@ -75,6 +76,22 @@ type ErrorRecordingWriter struct {
 func (e *Env) IsOutputBroken() bool {
 	s, ok := e.Out.(*ErrorRecordingWriter)
 	return ok && s.err != nil
+}
+
+// SyncOutput writes standard output to the disk if it is a regular file. It may be called during a write.
+func (e *Env) SyncOutput() error {
+	out := e.Out
+	if s, ok := out.(*ErrorRecordingWriter); ok {
+		out = s.W
+	}
+	file, isFile := out.(*os.File)
+	if !isFile {
+		return nil
+	}
+	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	return file.Sync()
 }
 
 func (s *ErrorRecordingWriter) Write(p []byte) (int, error) {

@@ -102,6 +102,10 @@ func (i Identity) Sign(text string) (policy.Signed, error) {
 	return policy.Sign(seed, text)
 }
 
+// HowToReadLog is the hint for a user who is not allowed to read the log.
+const HowToReadLog = "run this command as an auditor who has access to the log: --as auditor; if you have no such key, the " +
+	"ledger's owner can create one with: effectd user add NAME --role auditor"
+
 // pollInterval is how often a reader polls the log for new entries if it is not allowed to create
 // JetStream consumers.
 const pollInterval = 200 * time.Millisecond
@@ -114,7 +118,7 @@ func (i Identity) OpenLog(ctx context.Context, stream string) (eventlog.Log, fun
 func (i Identity) openLog(ctx context.Context, stream string, newArchive func(*client.Client) eventlog.Archive) (eventlog.Log, func(), error) {
 	if i.API.URL != "" {
 		return nil, nil, clierr.Usage("this command reads the log, which is not available through the HTTP API", "connect through the data directory (--data "+
-			"DIR) or through NATS (--nats URL --nkey FILE)")
+			"DIR) or through NATS (--nats URL --nkey FILE), as an auditor; the ledger's owner can create one with: effectd user add NAME --role auditor")
 	}
 	c, err := i.Dial()
 	if err != nil {
@@ -141,7 +145,7 @@ func (i Identity) openLog(ctx context.Context, stream string, newArchive func(*c
 		c.Close()
 		if errors.Is(context.Cause(attaching), client.ErrDenied) {
 			return nil, nil, clierr.Hint(fmt.Errorf("%s is not allowed to read the log: %w", events.ActorOf(i.Tenant, i.Principal), client.ErrDenied),
-				"run this command as an auditor who has access to the log: --as %s", events.RoleAuditor)
+				"%s", HowToReadLog)
 		}
 		return nil, nil, fmt.Errorf("open the log as %s: %w", events.ActorOf(i.Tenant, i.Principal), err)
 	}

@@ -4,27 +4,52 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// HistoryCmd shows an effect's events and the time elapsed between them.
+// HistoryCmd shows an effect's events and the time elapsed between them, or the ledger's events that
+// match a filter.
 type HistoryCmd struct {
 	cli.Target
-	cli.EffectRef
+	optionalEffectRef
+	cli.EventFilterFlags
+	CSV bool `name:"csv" help:"Print the ledger's events as CSV."`
+
+	stopped *replay.Moment // the state of a stopped node whose log is intact
 }
+
+// Validate checks that either an effect or a filter is given. It is called by kong.
+func (c *HistoryCmd) Validate() error {
+	hasEffect := c.EffectRef != cli.EffectRef{}
+	switch {
+	case hasEffect && c.isOfLedger():
+		return clierr.Usage("an effect cannot be combined with filters or --csv", "omit the effect to see the ledger's history")
+	case hasEffect:
+		return c.EffectRef.Validate()
+	case !c.isOfLedger():
+		return clierr.Usage("specify an effect ID, or both --run-id and --step, or a filter for the ledger's history",
+			"for example: effectd history --since 1h --changes")
+	}
+	return nil
+}
+
+func (c *HistoryCmd) isOfLedger() bool { return c.CSV || c.HasFilter() }
 
 // Run implements the command.
 func (c *HistoryCmd) Run(e *cli.Env) error {
+	if c.isOfLedger() {
+		return c.printLedger(e)
+	}
 	err := c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		attempts, err := c.ResolveAll(ctx, l)
 		if err != nil {
@@ -62,90 +87,30 @@ func printHistory(e *cli.Env, pages []wire.History) error {
 		return err
 	}
 	e.PrintPage(func(p *cli.Page) { PrintTimeline(p, steps) })
+	if isApprovalUnexplained(steps) {
+		e.Note("note: the node has not named the rules that demanded the approval, which requires version 0.7.0")
+	}
 	return nil
 }
 
-// runOffline reads the history from the log of a stopped node.
-func (c *HistoryCmd) runOffline(e *cli.Env) error {
-	effect := c.BuildGetRequest().EffectID
-	if effect == "" {
-		var err error
-		if effect, err = c.findUnambiguousID(e); err != nil {
-			return err
+// isApprovalUnexplained reports whether a timeline has an approval, but nothing that demanded one.
+func isApprovalUnexplained(steps []TimelineEvent) bool {
+	isApproved := false
+	for _, s := range steps {
+		d, _ := s.Event.Data.(events.Permitted)
+		if len(s.Remarks) > 0 || d.Permit.Authorization.Lifts != nil {
+			return false
 		}
+		isApproved = isApproved || d.Permit.Authorization.Kind == events.AuthorizationApproval
 	}
-	attempts, items := []events.EffectID{effect}, map[events.EffectID][]wire.HistoryItem{}
-	var at events.Position
-	err := (&cli.LogSourceFlags{Target: c.Target}).Read(e, "history", func(s *events.Stored) (bool, error) {
-		for i := range s.Events {
-			ev := &s.Events[i]
-			at = events.Position{Seq: s.Seq, Index: i}
-			if p, ok := ev.Data.(events.Prepared); ok && c.Effect == "" && p.Binding.Retry != nil && p.Binding.Retry.FirstEffectID == effect {
-				attempts = append(attempts, ev.EffectID)
-			}
-			for _, id := range attempts {
-				if id != "" && slices.Contains(ev.Effects(), id) {
-					items[id] = append(items[id], wire.HistoryItem{Position: at, Event: events.CanonicalOf(ev)})
-				}
-			}
-		}
-		return true, nil
-	})
-	var damage *eventlog.Distrust
-	if err != nil && !errors.As(err, &damage) {
-		return err
-	}
-	if len(items) == 0 && damage == nil {
-		return wire.NoSuchEffect()
-	}
-	if err := c.printAttempts(e, attempts, func(id events.EffectID) ([]wire.History, error) {
-		return []wire.History{{Items: items[id], Position: at}}, nil
-	}); err != nil {
-		return err
-	}
-	return e.ReportDamage(damage)
-}
-
-// findUnambiguousID is like [cli.GetUnambiguous] for a stopped node.
-func (c *HistoryCmd) findUnambiguousID(e *cli.Env) (events.EffectID, error) {
-	r := c.BuildGetRequest()
-	if rival, ok := cli.RivalKeyRequest(r); ok {
-		switch id, err := c.findEffectID(e, rival); {
-		case err != nil:
-			return "", err
-		case id != "":
-			return "", cli.NewAmbiguousStepError(r, id)
-		}
-	}
-	return c.findEffectID(e, r)
-}
-
-// findEffectID scans the log for the first event that matches the effect reference, and returns
-// that event's effect ID.
-func (c *HistoryCmd) findEffectID(e *cli.Env, r wire.GetRequest) (id events.EffectID, err error) {
-	err = (&cli.LogSourceFlags{Target: c.Target}).Read(e, "find", func(s *events.Stored) (bool, error) {
-		for i := range s.Events {
-			ev := &s.Events[i]
-			p, prepared := ev.Data.(events.Prepared)
-			if r.IntentSHA256 != "" && ev.IntentSHA256 == r.IntentSHA256 || prepared && r.IdempotencyKey != "" && operation.KeyIn(r.IdempotencyKey, p.Binding.IdempotencyKey) ||
-				prepared && r.RunID != "" && ev.Tenant == c.Tenant() && ev.RunID == r.RunID && ev.CausalID == r.CausalID {
-				id = ev.EffectID
-				return false, nil
-			}
-		}
-		return true, nil
-	})
-	var damage *eventlog.Distrust
-	if err != nil && !errors.As(err, &damage) {
-		return "", err
-	}
-	return id, nil // the caller reports any damage to the log
+	return isApproved
 }
 
 // A TimelineEvent pairs an event with its log position.
 type TimelineEvent struct {
-	At    events.Position
-	Event events.Event
+	At      events.Position
+	Event   events.Event
+	Remarks []string // see [words.Explanation]
 }
 
 func decodeHistory(pages []wire.History) ([]TimelineEvent, error) {
@@ -156,7 +121,7 @@ func decodeHistory(pages []wire.History) ([]TimelineEvent, error) {
 			if err != nil {
 				return nil, fmt.Errorf("event at %s: %w", item.Position, err)
 			}
-			steps = append(steps, TimelineEvent{item.Position, ev})
+			steps = append(steps, TimelineEvent{item.Position, ev, words.Explanation(item)})
 		}
 	}
 	return steps, nil
@@ -170,13 +135,9 @@ func PrintTimeline(p *cli.Page, steps []TimelineEvent) {
 		if i > 0 {
 			after = "+" + words.Duration(s.Event.Time.Sub(steps[i-1].Event.Time))
 		}
-		p.Row(display.Time(s.Event.Time), after, string(s.Event.Type), p.Event(&s.Event), describeActor(s.Event.Actor), s.At.String())
+		p.Row(display.Time(s.Event.Time), after, string(s.Event.Type), p.Event(&s.Event), view.DescribeActor(s.Event.Actor), s.At.String())
+		for _, remark := range s.Remarks {
+			p.Row("", "", "", remark)
+		}
 	}
-}
-
-func describeActor(a events.Actor) string {
-	if a == events.SystemActor {
-		return "the ledger"
-	}
-	return string(a)
 }

@@ -22,11 +22,10 @@ func (c *HistoryCmd) lookUpPresent(e *cli.Env, id events.EffectID) *wire.Effect 
 		}
 		return &x
 	}
-	end, damage, err := (&cli.LogSourceFlags{Target: c.Target}).LoadStateFromFlag(e, "", "")
-	if err != nil || damage != nil {
+	if c.stopped == nil {
 		return nil
 	}
-	x, _ := end.Find(c.Tenant(), r)
+	x, _ := c.stopped.Find(c.Tenant(), r)
 	return x
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -28,15 +29,18 @@ import (
 
 // PolicyCmd groups the subcommands that manage the policy.
 type PolicyCmd struct {
-	Show  policyShowCmd  `cmd:"" help:"Show the active policy, as recorded in the log."`
+	Show  policyShowCmd  `cmd:"" help:"Show the active policy, or an earlier one, as recorded in the log."`
 	Check policyCheckCmd `cmd:"" users:"owner" help:"Validate a policy file against the operations. Does not require a running node."`
 	Test  policyTestCmd  `cmd:"" users:"owner" help:"Evaluate a policy on example requests, and compare the results with the expected decisions."`
 	Apply policyApplyCmd `cmd:"" users:"owner" help:"Reload policy.cedar, operations, users and limits in the running node."`
 	Fetch policyFetchCmd `cmd:"" users:"owner" help:"Copy the users, policy and operations from the log to the local files."`
 }
 
-// policyShowCmd shows the policy that is currently recorded in the log.
-type policyShowCmd struct{ cli.Target }
+// policyShowCmd shows the policy that the log has recorded, now or at an earlier point.
+type policyShowCmd struct {
+	cli.Target
+	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Show the policy that was in force at a log position, at a time, or a duration such as 1h ago."`
+}
 
 // LoggedPolicy is a policy as recorded in the log by a policy-changed event.
 type LoggedPolicy struct {
@@ -47,12 +51,16 @@ type LoggedPolicy struct {
 
 // Run implements the command.
 func (c *policyShowCmd) Run(e *cli.Env) error {
+	point, err := cli.ParseReplayPoint("--as-of", c.AsOf, e.Now())
+	if err != nil {
+		return err
+	}
 	log, closeLog, err := c.Resolver().OpenLog(e.Ctx)
 	if err != nil {
 		return err
 	}
 	defer closeLog()
-	found, err := latestPolicy(e.Ctx, log)
+	found, err := findPolicyAt(e, log, point)
 	if err != nil {
 		return err
 	}
@@ -61,6 +69,7 @@ func (c *policyShowCmd) Run(e *cli.Env) error {
 		p.Field("sha256", string(found.PolicySHA256))
 		p.Field("position", found.Position.String())
 		p.Field("since", display.Time(found.Time))
+		p.Field("author", words.Attribution(found.Attribution))
 		p.Line("")
 		for line := range strings.Lines(found.Policy) {
 			p.Line(strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
@@ -72,11 +81,28 @@ func (c *policyShowCmd) Run(e *cli.Env) error {
 // reverseBatchSize is the number of entries to read at a time when searching the log backward.
 const reverseBatchSize = 256
 
-// latestPolicy returns the newest policy in the log.
-func latestPolicy(ctx context.Context, log eventlog.Log) (*LoggedPolicy, error) {
-	found, err := findLatest(ctx, log, extractPolicy)
+// findPolicyAt returns the policy that was in force at a point.
+func findPolicyAt(e *cli.Env, log eventlog.Log, point replay.Point) (*LoggedPolicy, error) {
+	last, err := log.Last(e.Ctx)
+	if err != nil {
+		return nil, err
+	}
+	reader := replay.Reader{Filter: replay.Filter{Types: []events.Type{events.TypePolicyChanged}}, Read: e.NewScan("policy show").Reading(log)}
+	end, err := reader.Read.Resolve(point, last)
+	if err != nil {
+		return nil, err
+	}
+	var found *LoggedPolicy
+	err = reader.Backward(1, end.Seq, func(s *events.Stored) bool {
+		for _, item := range reader.Select(s) {
+			if d, ok := item.Event.Data.(events.PolicyChanged); ok && !end.Less(item.Position) {
+				found = &LoggedPolicy{d, item.Position, item.Event.Time}
+			}
+		}
+		return found == nil
+	})
 	if err == nil && found == nil {
-		err = errors.New("the log does not contain a policy")
+		err = errors.New("the log has no policy up to " + point.String())
 	}
 	return found, err
 }
@@ -106,15 +132,6 @@ func findLatest[T any](ctx context.Context, log eventlog.Log, extract func(*even
 		last = first - 1
 	}
 	return found, err
-}
-
-func extractPolicy(s *events.Stored) (found *LoggedPolicy) {
-	for i := range s.Events {
-		if d, ok := s.Events[i].Data.(events.PolicyChanged); ok {
-			found = &LoggedPolicy{d, events.Position{Seq: s.Seq, Index: i}, s.Events[i].Time}
-		}
-	}
-	return found
 }
 
 // policyFileFlags holds the flags that locate the configuration directory and its policy.

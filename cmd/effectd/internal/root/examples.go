@@ -42,6 +42,7 @@ var WalkthroughExamples = []HelpExample{
 		`effectd submit --from invoices.csv -t bills -o pay --run-id suppliers --step-column invoice --money amount=USD --dry-run`},
 	{"Show an effect by its run and step. An effect ID works too.", `effectd get --run-id r1 --step hello`},
 	{"See what happened to an effect, and when.", `effectd history --run-id r1 --step hello`},
+	{"See what was not routine in the last day, such as a new policy.", `effectd history --since 1d --changes`},
 	{"See what is waiting for Ann's approval.", `effectd pending --as ann`},
 	{"Review an effect and sign it as Ann.", `effectd approve --as ann --run-id march --step rent`},
 	{"Refuse an effect, and tell its producer why.", `effectd deny --as ann --run-id march --step sofa --reason "not ordered"`},
