@@ -13,7 +13,8 @@ import (
 
 // This file maintains the index of effects by producer and last change (invariant P12).
 
-// A change is an event of an effect. Collection is not a change.
+// A change is an event of an effect. Collection and shredding are not changes, and leave the effect's
+// position as it is.
 type change struct {
 	effect events.EffectID
 	at     events.Position
@@ -30,7 +31,8 @@ type ownedChange struct {
 func appendChanges(to []ownedChange, s *aggregate.State, e *events.Stored) []ownedChange {
 	for i := range e.Events {
 		ev := &e.Events[i]
-		if ev.EffectID == "" || i+1 < len(e.Events) && e.Events[i+1].EffectID == ev.EffectID {
+		isOvertaken := i+1 < len(e.Events) && changedEffect(&e.Events[i+1]) == ev.EffectID
+		if changedEffect(ev) == "" || isOvertaken {
 			continue
 		}
 		producer := aggregate.Caller{Tenant: ev.Tenant}
@@ -44,6 +46,14 @@ func appendChanges(to []ownedChange, s *aggregate.State, e *events.Stored) []own
 		to = append(to, ownedChange{producer, change{ev.EffectID, events.Position{Seq: e.Seq, Index: i}, e.Time}})
 	}
 	return to
+}
+
+// changedEffect returns the effect that an event changes, or "".
+func changedEffect(ev *events.Event) events.EffectID {
+	if ev.Type == events.TypePayloadShredded {
+		return ""
+	}
+	return ev.EffectID
 }
 
 func changePrefix(c aggregate.Caller) []byte {

@@ -313,7 +313,7 @@ func (w *world) maintain() {
 	}
 	w.mustCommand(pick[aggregate.Command](w,
 		aggregate.ReadBarrier{},
-		aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: "standby", Incarnation: head.Nodes["standby"].Incarnation}},
+		aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: rehearsal.Node, Incarnation: head.Nodes[rehearsal.Node].Incarnation}},
 		aggregate.ForgetMark{Mark: events.MarkForgotten{Mark: "backup", Node: rehearsal.Node}},
 		aggregate.Sweep{Limit: 4, Recheck: true},
 		aggregate.EnterStandby{Node: "standby", Incarnation: incarnation(1000 + w.nextMoment()), Program: "worldsim"},
