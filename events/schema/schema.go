@@ -55,8 +55,9 @@ func schemaObjects() map[string]object {
 		oneOf = append(oneOf, eventSchema(d))
 		add("event."+string(d.Type()), eventSchema(d))
 	}
-	entry := generateStrictSchema(reflect.TypeFor[events.Entry]())
-	entry["properties"].(object)["events"] = object{"type": "array", "minItems": 1, "items": object{"oneOf": oneOf}}
+	entry := describedSchema(reflect.TypeFor[events.Entry]())
+	list := entry["properties"].(object)["events"].(object)
+	list["minItems"], list["items"] = 1, object{"oneOf": oneOf}
 	add("entry", entry)
 	replyTypes := maps.Clone(otherReplyTypes)
 	for _, verb := range wire.Verbs() {
@@ -78,9 +79,12 @@ func schemaObjects() map[string]object {
 }
 
 func eventSchema(d events.Data) object {
-	s := generateStrictSchema(reflect.TypeFor[events.Event]())
+	s, data := describedSchema(reflect.TypeFor[events.Event]()), reflect.TypeOf(d)
+	s["description"] = descriptions()[member{data.Name(), wholeStruct}]
 	properties := s["properties"].(object)
-	properties["type"] = object{"const": d.Type()}
-	properties["data"] = generateStrictSchema(reflect.TypeOf(d))
+	properties["type"].(object)["const"] = d.Type()
+	maps.Copy(properties["data"].(object), describedSchema(data))
 	return s
 }
+
+func describedSchema(t reflect.Type) object { return describe(generateStrictSchema(t), t) }
