@@ -1,6 +1,7 @@
 package auditor
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -24,6 +25,8 @@ type ExportCmd struct {
 	Until  string `placeholder:"SEQ|TIME|1h" help:"Where to stop: an entry number, a time, or a duration (for example, 1h means one hour ago)."`
 	Tenant string `placeholder:"NAME" help:"Export only entries that contain an event for this tenant. Entries are always written in full."`
 	Effect string `placeholder:"ID" help:"Export this effect's passport instead of the log. A passport contains the effect's events and proof that they are in the log."`
+	RunID  string `name:"run-id" placeholder:"ID" help:"Export a passport for each attempt of a step in this run. Use with --step, and with --out for the directory."`
+	Step   string `aliases:"causal-id" placeholder:"ID" help:"Name of that step within its run."`
 
 	from, until replay.Point
 }
@@ -40,8 +43,8 @@ type exportResult struct {
 
 // Run implements the command.
 func (c *ExportCmd) Run(e *cli.Env) error {
-	if c.Effect != "" {
-		return c.exportPassport(e)
+	if cmp.Or(c.Effect, c.RunID, c.Step) != "" {
+		return c.exportPassports(e)
 	}
 	var err error
 	if c.from, err = cli.ParseReplayPoint("--from", c.From, e.Now()); err != nil {

@@ -1,7 +1,12 @@
 package auditor
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -13,28 +18,75 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// exportPassport writes a passport, which contains all of one effect's events and no data from
-// other effects.
-func (c *ExportCmd) exportPassport(e *cli.Env) error {
-	if c.Backup != "" || c.Export != "" || c.From != "" || c.Until != "" || c.Tenant != "" {
-		return clierr.Usage("--effect cannot be used with --backup, --export, --from, --until or --tenant", "effectd export --effect ID -o FILE")
+// exportPassports writes the passport of an effect, or of each attempt of a step. A passport contains all of
+// one effect's events and no data from other effects.
+func (c *ExportCmd) exportPassports(e *cli.Env) error {
+	if cmp.Or(c.Backup, c.Export, c.From, c.Until, c.Tenant) != "" {
+		return clierr.Usage("--effect, --run-id and --step cannot be used with --backup, --export, --from, --until or --tenant", "effectd export --effect ID -o FILE")
+	}
+	if err := cli.ValidateEffectRef(c.Effect, c.RunID, c.Step); err != nil {
+		return err
+	}
+	if c.Effect == "" && c.Out == "" {
+		return clierr.Usage("a step has one passport for each attempt, so --out must name a directory", "effectd export --run-id RUN --step STEP --out DIR")
 	}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		p, err := view.FetchPassport(ctx, l, wire.InclusionRequest{EffectID: events.EffectID(c.Effect)})
+		if c.Effect == "" {
+			return c.exportStep(ctx, e, l)
+		}
+		return c.exportEffect(ctx, e, l)
+	})
+}
+
+func (c *ExportCmd) exportEffect(ctx context.Context, e *cli.Env, l *client.Client) error {
+	id := events.EffectID(c.Effect)
+	p, err := view.FetchPassport(ctx, l, wire.InclusionRequest{EffectID: id})
+	if err != nil {
+		return err
+	}
+	if x, err := l.Get(ctx, wire.GetRequest{EffectID: id}); err == nil && x.LatestAttempt != "" {
+		step := x.CausalID
+		if x.RetryNumber > 0 {
+			step = step[:strings.LastIndex(string(step), "#")]
+		}
+		e.Note("note: this step has a later attempt, %s, which the passport does not cover; to export every attempt, run: effectd export --run-id %s --step %s --out DIR",
+			x.LatestAttempt, display.ShellWord(string(x.RunID)), display.ShellWord(string(step)))
+	}
+	if c.Out == "" {
+		e.Printf("%s", events.CanonicalOf(p)) // the same bytes that --out would write to a file
+		return nil
+	}
+	if err := view.WritePassport(c.Out, p); err != nil {
+		return err
+	}
+	e.Show(exportResult{File: c.Out, Events: len(p.Events)}, func(out *cli.Page) {
+		out.Line(words.Count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify the file with effectd verify --passport " + display.ShellWord(c.Out) + " --key KEY; to print the ledger's public key, run: " + out.AddConnectionFlags("effectd keys"))
+	})
+	return nil
+}
+
+// exportStep writes the files NUMBER-EFFECT.json, oldest attempt first.
+func (c *ExportCmd) exportStep(ctx context.Context, e *cli.Env, l *client.Client) error {
+	attempts, err := (&cli.EffectRef{RunID: c.RunID, CausalID: c.Step}).ResolveAll(ctx, l)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(c.Out, 0o700); err != nil {
+		return fmt.Errorf("--out: %w", err)
+	}
+	for i, id := range attempts {
+		p, err := view.FetchPassport(ctx, l, wire.InclusionRequest{EffectID: id})
 		if err != nil {
 			return err
 		}
-		if c.Out == "" {
-			e.Printf("%s", events.CanonicalOf(p)) // the same bytes that --out would write to a file
-			return nil
-		}
-		if err := view.WritePassport(c.Out, p); err != nil {
+		file := filepath.Join(c.Out, fmt.Sprintf("%03d-%s.json", i+1, id))
+		if err := view.WritePassport(file, p); err != nil {
 			return err
 		}
-		done := exportResult{File: c.Out, Events: len(p.Events)}
-		e.Show(done, func(out *cli.Page) {
-			out.Line(words.Count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify the file with effectd verify --passport " + display.ShellWord(c.Out) + " --key KEY; to print the ledger's public key, run: " + out.AddConnectionFlags("effectd keys"))
+		e.Show(exportResult{File: file, Events: len(p.Events)}, func(out *cli.Page) {
+			out.Line(words.Count(len(p.Events), "event", "events") + " written to " + file + ".")
 		})
-		return nil
-	})
+	}
+	e.Note("Anyone can verify each file with effectd verify --passport FILE --key KEY; to print the ledger's public key, run: effectd keys")
+	return nil
 }

@@ -38,6 +38,7 @@ func printPassportReport(out *cli.Page, p *wire.Passport, r *audit.Report) {
 	if p.Proof.Complete {
 		out.Line(fmt.Sprintf("Effect %s: the ledger signed %s, up to position %s. Verifying budgets and policy decisions requires "+
 			"the whole log.", p.Proof.EffectID, words.Count(r.Events, "event", "events"), last.Position))
+		out.Line("A passport covers one attempt. It does not show whether the step has another attempt, or what became of that.")
 		return
 	}
 	out.Line(fmt.Sprintf("Effect %s was admitted at position %s, and the proof is signed by the ledger.", p.Proof.EffectID, last.Position))
