@@ -126,7 +126,9 @@ func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 	if !t.paced {
 		return d.intake.Err() == nil
 	}
-	d.scheduler.markReachable(t)
+	if ended := d.scheduler.markReachable(t); ended != "" {
+		d.cfg.Logger.Info("a hold has ended", "operation", t.operation, "held_by", ended)
+	}
 	if delay := d.scheduler.reserve(t, stageClaim); delay > 0 {
 		wait.For(d.intake, delay)
 	}
@@ -149,11 +151,17 @@ func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t dispatchTask, d
 	}
 }
 
+func (d *Dispatcher) delaySends(name events.OperationName, id serviceID, delay time.Duration) {
+	if d.scheduler.delaySends(name, id, delay) {
+		d.cfg.Logger.Info("the service has asked for a delay; its admitted effects are waiting", "operation", name, "until", events.InstantOf(d.cfg.Now().Add(delay)).String())
+	}
+}
+
 // applyBackoff delays subsequent sends of a paced operation if the result of this send calls for a
 // backoff.
 func (d *Dispatcher) applyBackoff(t dispatchTask, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
-		d.scheduler.delaySends(t.operation, t.serviceID, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
+		d.delaySends(t.operation, t.serviceID, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)

@@ -229,24 +229,29 @@ func (sch *scheduler) markUnreachable(t dispatchTask, cause string) (first bool)
 }
 
 // markReachable records that a running effect has reached its service, and clears the backoff for
-// the effect's route.
-func (sch *scheduler) markReachable(t dispatchTask) {
+// the effect's route. It returns what had blocked the route, if anything.
+func (sch *scheduler) markReachable(t dispatchTask) (ended wire.HeldBy) {
 	sch.update(t, func(e *taskEntry) {
 		if n := e.lane; n.backoff > 0 {
+			ended = n.heldBy
 			n.until, n.backoff, n.heldBy, n.cause = time.Time{}, 0, "", ""
 		}
 	})
+	return ended
 }
 
 // delaySends prevents all paced requests to a service from being sent for at least the given delay.
-func (sch *scheduler) delaySends(name events.OperationName, id serviceID, delay time.Duration) {
+// It reports whether that begins a delay, or extends one by at least a second.
+func (sch *scheduler) delaySends(name events.OperationName, id serviceID, delay time.Duration) (isNew bool) {
 	if delay <= 0 {
-		return
+		return false
 	}
 	sch.updateQueue(name, func(q *operationQueue) {
-		s := q.serviceOf(id)
-		s.retryAfter = maxTime(s.retryAfter, sch.now().Add(delay))
+		s, now := q.serviceOf(id), sch.now()
+		isNew = !now.Before(s.retryAfter) || now.Add(delay).Sub(s.retryAfter) >= time.Second
+		s.retryAfter = maxTime(s.retryAfter, now.Add(delay))
 	})
+	return isNew
 }
 
 // isDelayed reports whether a running effect is blocked by [scheduler.delaySends].

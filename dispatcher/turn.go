@@ -84,7 +84,7 @@ func (d *Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract) {
 // resubmission has asked. It does nothing unless the operation is paced.
 func (d *Dispatcher) Delay(c *operation.Contract, delay time.Duration) {
 	if _, isPaced := d.turnPacing(c); isPaced {
-		d.scheduler.delaySends(c.Name, serviceIDOf(d.ledger.State(), c.Version), delay)
+		d.delaySends(c.Name, serviceIDOf(d.ledger.State(), c.Version), delay)
 	}
 }
 

@@ -115,6 +115,8 @@ type auxStats struct {
 	limits []monitor.Limit
 	behind uint64        // events that are not in the feed yet
 	late   time.Duration // how long the oldest unpublished event has been waiting
+
+	consumers []monitor.AuditConsumer
 }
 
 // auxInterval is how often the auxiliary streams are measured.
@@ -155,7 +157,7 @@ func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStre
 	defer cancel()
 	b := &auxStats{}
 	if before := c.aux.Load(); before != nil {
-		b.behind, b.late = before.behind, before.late
+		b.behind, b.late, b.consumers = before.behind, before.late, before.consumers
 	}
 	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil {
 		i := s.CachedInfo()
@@ -175,6 +177,7 @@ func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStre
 	if err == nil || errors.Is(err, jetstream.ErrStreamNotFound) {
 		b.behind, b.late = max(end, last)-last, backlog.observe(last, end, time.Now())
 	}
+	b.consumers = measureAuditConsumers(ctx, js, c.projection.State().Users(), b.consumers)
 	return b
 }
 

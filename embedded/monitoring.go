@@ -47,8 +47,9 @@ type projectedLog struct {
 	monitor *monitor.Monitor // nil if metrics are off
 	logger  *slog.Logger
 	// opened is the time at which the node opened its store. Older entries are being replayed.
-	opened  events.Instant
-	onEntry func(*events.Stored) // may be nil
+	opened   events.Instant
+	onEntry  func(*events.Stored) // may be nil
+	logHolds func()               // logs the holds that the entries so far have begun or ended
 }
 
 // Tail implements [eventlog.Log].
@@ -60,6 +61,7 @@ func (p projectedLog) Tail(ctx context.Context, from uint64, prev events.Digest,
 		}
 		if err == nil && e.Time >= p.opened {
 			p.logAlarms(&e)
+			p.logHolds()
 			if p.onEntry != nil {
 				p.onEntry(&e)
 			}
@@ -177,7 +179,7 @@ func (n *Node) healthSnapshot() monitor.View {
 		v.LogBytes = size.used
 	}
 	if b := n.capacity.aux.Load(); b != nil {
-		v.Feed.Behind, v.FeedLate = b.behind, b.late
+		v.Feed.Behind, v.FeedLate, v.AuditConsumers = b.behind, b.late, b.consumers
 	}
 	if n.backup != nil {
 		if f := n.backup.failure.Load(); f != nil {

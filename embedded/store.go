@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/holdreason"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -142,7 +143,8 @@ func (s *store) lastSeq(d time.Duration) (uint64, error) {
 
 // foldLog keeps the projection up to date with the log.
 func (s *store) foldLog(ctx context.Context) {
-	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor, s.logger, s.opened, s.onEntry})
+	holds := holdreason.Journal{Logger: s.logger}
+	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor, s.logger, s.opened, s.onEntry, func() { holds.Observe(s.projection.State()) }})
 	if ctx.Err() == nil {
 		s.ledger.Fail(err)
 	}

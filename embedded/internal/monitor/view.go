@@ -36,6 +36,8 @@ type View struct {
 	Limits       []Limit
 	Problems     []Problem
 	TaskRefusals []TaskRefusal // the recent ones of every node
+	// AuditConsumers has the auditors' consumers of the feed and the log.
+	AuditConsumers []AuditConsumer
 	// Backlog is the reader's admitted effects that are waiting to be sent. It is set only for a
 	// status, because a standby has to ask the leader for it.
 	Backlog     []wire.Held
@@ -113,6 +115,7 @@ var (
 	descReady                = newDesc("ready", "1 if this node is ready, as reported by /readyz.")
 	descFeedBehindEvents     = newDesc("feed_behind_events", "Number of events that have not been published to the feed yet.")
 	descFeedBehindSeconds    = newDesc("feed_behind_seconds", "How long the oldest unpublished event has been waiting; 0 if the feed is up to date.")
+	descAuditConsumerLag     = newDesc("audit_consumer_lag", "Largest number of unacknowledged messages among the auditors' consumers that are in use.", "stream")
 	descBackupFailingSeconds = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
 	descFailingSends      = newDesc("failing_sends", "Number of consecutive sends that did not receive a response expected by the contract.", "operation")
@@ -123,7 +126,7 @@ var (
 	descLedgerInfo = newDesc("ledger_info", "Always 1. The ledger label identifies the ledger that this node belongs to.", "ledger")
 	descProblem    = newDesc("problem", "1 while a health check on this node is failing. To see the cause, run effectd ledger status.", "check", "level")
 	descriptions   = []*prometheus.Desc{descEffects, descOldestUnknownAge, descContradictions, descStepsDropped, descAttention, descApprovalsWaiting, descOldestApprovalAge, descOldestAdmittedAge, descBudget, descTaskLimit, descTasksExpiring, descTasksRefusing, descLimit, descLogBytes, descLogSilentSeconds, descTrusted,
-		descClockTrusted, descDispatching, descSendsHeld, descLeader, descReady, descFeedBehindEvents, descFeedBehindSeconds, descBackupFailingSeconds, descFailingSends, descHeldEffects, descPaused, descCertificateExpiry, descProblem, descLedgerInfo}
+		descClockTrusted, descDispatching, descSendsHeld, descLeader, descReady, descFeedBehindEvents, descFeedBehindSeconds, descAuditConsumerLag, descBackupFailingSeconds, descFailingSends, descHeldEffects, descPaused, descCertificateExpiry, descProblem, descLedgerInfo}
 )
 
 // Describe implements [prometheus.Collector].
@@ -198,6 +201,9 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	gauge(descLogSilentSeconds, v.LogSilent.Seconds())
 	gauge(descFeedBehindEvents, float64(v.Feed.Behind))
 	gauge(descFeedBehindSeconds, v.FeedLate.Seconds())
+	for stream, lag := range v.largestConsumerLags() {
+		gauge(descAuditConsumerLag, float64(lag), stream)
+	}
 	gauge(descBackupFailingSeconds, v.BackupLate.Seconds())
 	for name, n := range v.countHeldEffects() {
 		gauge(descHeldEffects, float64(n), string(name))

@@ -1,0 +1,38 @@
+package monitor_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/embedded/internal/monitor"
+)
+
+func TestAuditConsumerCountsWhatItSkipped(t *testing.T) {
+	type sample struct{ first, delivered, deliveries uint64 }
+	for name, c := range map[string]struct {
+		samples []sample
+		want    uint64
+	}{
+		"keeps up":                    {[]sample{{1, 10, 10}, {15, 30, 30}}, 0},
+		"gets redeliveries":           {[]sample{{1, 10, 10}, {5, 30, 47}}, 0},
+		"is never used":               {[]sample{{1, 0, 0}, {500, 0, 0}}, 0},
+		"begins after a drop":         {[]sample{{400, 0, 0}, {500, 510, 11}}, 0},
+		"stays behind":                {[]sample{{1, 10, 10}, {101, 10, 10}, {201, 10, 10}}, 190},
+		"was behind at the start":     {[]sample{{101, 10, 10}}, 90},
+		"reads on":                    {[]sample{{1, 10, 10}, {101, 10, 10}, {101, 150, 60}}, 90},
+		"skips between two samples":   {[]sample{{1, 10, 10}, {101, 150, 60}}, 90},
+		"begins and skips in between": {[]sample{{1, 0, 0}, {101, 150, 60}}, 90},
+	} {
+		var consumer monitor.AuditConsumer
+		now := time.Unix(1e9, 0)
+		for _, s := range c.samples {
+			consumer = consumer.With(monitor.ConsumerSample{Created: now, First: s.first, Delivered: s.delivered, Deliveries: s.deliveries}, now)
+		}
+		if consumer.Lost != c.want {
+			t.Errorf("a consumer that %s has lost %d events, want %d", name, consumer.Lost, c.want)
+		}
+		if later := consumer.With(consumer.ConsumerSample, now.Add(25*time.Hour)); later.Lost != 0 {
+			t.Errorf("a day later, a consumer that %s has lost %d events, want the loss to be forgotten", name, later.Lost)
+		}
+	}
+}
