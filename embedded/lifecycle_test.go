@@ -150,8 +150,9 @@ func TestStopAdvancesAnchorToLastEntry(t *testing.T) {
 	r.stop()
 	entries := r.readStoredLog()
 	last := entries[len(entries)-1]
-	if u, ok := last.Events[0].Data.(events.Unknown); !ok || u.Reason != events.ReasonShutdown {
-		t.Fatalf("effect %s: the last entry does not record the shutdown: %s", e.EffectID, last.Body)
+	result := entries[len(entries)-2]
+	if u, ok := result.Events[0].Data.(events.Unknown); !ok || u.Reason != events.ReasonShutdown || last.Events[0].Type != events.TypeNodeStopped {
+		t.Fatalf("the log ends with %s and %s, want the shutdown of effect %s and then the stop", result.Body, last.Body, e.EffectID)
 	}
 	a, err := anchor.Open(vfs.Default, r.openHome().AnchorDir())
 	if err != nil {
