@@ -93,7 +93,7 @@ func TestStatusWarnsOfConsumerThatLosesEvents(t *testing.T) {
 		t.Helper()
 		eventually(t, "the status says that the consumer "+text, func() bool { return strings.Contains(b.do("ledger", "status").out, text) })
 	}
-	fill(19)
+	fill(20)
 	awaitWarning("about to lose events")
 	fill(6)
 	awaitWarning("has lost at least")

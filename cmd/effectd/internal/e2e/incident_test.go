@@ -47,7 +47,7 @@ func TestIncidentIsAnsweredByOneCommandEach(t *testing.T) {
 	}
 	wantPaid("one invoice", func(x transfer) bool { return x.Invoice == "inv-2" }, "--field", "invoice=inv-2")
 	wantPaid("what the token paid", func(x transfer) bool { return x.Customer == "cus_666" }, "--token", in.tokenID)
-	wantAnswer("why it was allowed", in.must("history", in.approved), "policy revision 2", "large-needs-two (2 approvals)", "main/approver", "main/ben", "may-ask")
+	wantAnswer("why it was allowed", in.must("history", in.approved), "policy revision 3", "large-needs-two (2 approvals)", "main/approver", "main/ben", "may-ask")
 
 	changes := in.must("history", "--changes")
 	wantAnswer("what changed", changes, "+ main/omar", "- forbid", "> 9000", "+ forbid", "> 4000", "- budget USD 1,000.00", "+ budget USD 2,000.00")
