@@ -55,7 +55,7 @@ func TestDaysBeginInChosenZone(t *testing.T) {
 		if got := sumSpentCents(t, b.mustGetPage("/spend.csv"+spend)); got != cents {
 			t.Errorf("%s: the report has %d cents, want the %d of the effects", zone, got, cents)
 		}
-		page = b.mustGetPage("/spend" + spend)
+		_, page, _ = strings.Cut(b.mustGetPage("/spend"+spend), "<main")
 		w.assertText(page, `class="totals"`, "%s spent", formatUSD(cents))
 		if links := strings.Count(page, `href="/spend?`) + strings.Count(page, `href="/effects?since`) + strings.Count(page, `.csv?`); links != strings.Count(page, "timezone=") {
 			t.Errorf("%s: want the zone in each of the page's %d links:\n%s", zone, links, page)
