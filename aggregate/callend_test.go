@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -187,6 +188,26 @@ func TestCheckIsConclusiveOnlyWithAllThreeSettingsInFormat7(t *testing.T) {
 			t.Errorf("%s in format %d: conclusive = %v with the error %v, want %v, or else an error", c.settings, c.format, got, err, c.want)
 		}
 	}
+}
+
+func TestApprovedCallAboveAThresholdNeedsNoFurtherRoom(t *testing.T) {
+	w := newCallFixture(t)
+	soft := events.TaskLimit{Unit: "usd_cents", Max: 5, Window: "24h", Over: events.OverApproval}
+	task := w.OpenTask(rehearsal.Operator, "soft", "", events.Amounts{"usd_cents": 900}, rehearsal.Producer)
+	task.Request.Limits = []events.TaskLimit{soft}
+	w.mustDo(task)
+	id := w.begin(callRequest{secret: "a", task: "soft"}, false)
+	offered, err := policy.ParseStatement(w.State.Pending(rehearsal.Approver, w.State.Effect(id), w.At).Statement)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.mustDo(aggregate.Approve{Caller: rehearsal.Approver, EffectID: id,
+		Signed: w.Signed(rehearsal.Approver, id, "approve", func(s map[string]any) { s["lifts"] = offered.Lifts })})
+	remedies := w.State.View(w.State.Effect(id), w.At).Verdict.Remedies
+	if i := slices.IndexFunc(remedies, func(r wire.Remedy) bool { return r.Verb == wire.EffectBegin }); i < 0 || len(remedies[i].After) > 0 {
+		t.Errorf("remedies = %+v, want another call without any prerequisite", remedies)
+	}
+	w.begin(callRequest{secret: "a", task: "soft"}, true)
 }
 
 func TestTaskCanRequireThatTheNodeSends(t *testing.T) {

@@ -279,7 +279,10 @@ func (s *State) lacksRoomFor(e *Effect, at events.Instant) bool {
 	if _, refusal := (&draft{s: s}).reserve(e, chain); refusal != nil {
 		return true
 	}
-	return len(s.findLimitViolations(e, chain, at)) > 0
+	return slices.ContainsFunc(s.findLimitViolations(e, chain, at), func(x limitViolation) bool {
+		isLifted := e.State == wire.StatePermitted && e.liftedControls().HasLimit(x.TaskID, x.TaskLimit)
+		return !isLifted
+	})
 }
 
 // producerRemedies are the requests with which the producer continues the step.
