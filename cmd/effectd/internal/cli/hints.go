@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -146,6 +147,8 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	if next == clierr.SpecifyDirectory && !e.HasDataFlag() {
 		if dir := e.findStateLedger(); dir != "" {
 			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + display.ShellWord(dir) + "; for another ledger, " + next
+		} else if dev.IsClone(DefaultDataDir) { // its ledger may be elsewhere, and a second one would run every key again
+			next = DefaultDataDir + " has only rules; " + next + ", or start a ledger for development: effectd dev"
 		} else {
 			next += "; to create a new ledger, run: effectd init"
 		}
