@@ -244,6 +244,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 		last = "1"
 	}
 	forged.Events[0].ID = id[:25] + events.EventID(last)
+	forged.Events[0].Data = events.NodeStopped{Node: "never-started", Writer: forged.Writer}
 	effectd(t, "recover", "--data", torn, "--export", writeTempFile(t, "log", all+string(events.Seal(forged.Entry).Body)+"\n")).want(t, 4).wantStderr(t, fmt.Sprint("entry ", forged.Seq))
 
 	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeTempFile(t, "log", older)).want(t, 0))
