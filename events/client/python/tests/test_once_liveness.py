@@ -134,6 +134,39 @@ def test_ending(plain, stack, function, want):
     assert (plain.outcomes, plain.endings) == ({"k": "unknown"}, {"k": want})
 
 
+@pytest.mark.parametrize("error", [effectd.NothingDone, effectd.Declined, KeyError])
+def test_error_proves_nothing_while_a_child_runs(plain, stack, error):
+    @plain.once(nothing_done=KeyError)
+    def function():
+        stack.enter_context(subprocess.Popen(["cat"], stdin=subprocess.PIPE))
+        raise error
+
+    with pytest.raises(error):
+        function()
+    assert (plain.outcomes, plain.endings) == ({"k": "unknown"}, {"k": "abandoned"})
+
+
+def test_decline_proves_nothing_while_a_nested_call_begins(plain):
+    @plain.once("inner")
+    async def inner():
+        pass
+
+    @plain.once("outer")
+    async def outer():
+        tasks.append(asyncio.create_task(inner()))
+        await asyncio.sleep(0)
+        raise effectd.Declined
+
+    async def main():
+        with pytest.raises(effectd.Declined):
+            await outer()
+        await tasks[0]
+
+    tasks = []
+    asyncio.run(main())
+    assert plain.outcomes == {"outer": "unknown", "inner": "succeeded"}
+
+
 def test_canceled_wait_leaves_its_thread(plain, stack):
     @plain.once()
     async def function():

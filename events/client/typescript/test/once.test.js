@@ -276,6 +276,14 @@ test("a call is abandoned if its work may go on", async (t) => {
   await pending;
 });
 
+test("a decline proves nothing while a child runs", async (t) => {
+  const { call, reports } = await setUp(t);
+  let child;
+  t.after(() => child?.kill());
+  await assert.rejects(call("k", () => Promise.resolve(void (child = execFile("cat"))).then(throwing(new Declined()))), Declined);
+  assert.deepEqual([reports.k.outcome, reports.k.ending], ["unknown", "abandoned"]);
+});
+
 test("NotFound counts in every form", async (t) => {
   const { call, reports } = await setUp(t);
   for (const [key, check] of [() => NotFound, () => NotFound(), () => new NotFound(), async () => NotFound].entries()) {

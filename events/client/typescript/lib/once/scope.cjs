@@ -71,7 +71,7 @@ class Scope {
 
   /** @param {unknown} error */
   canProveNothingDone(error) {
-    return this.#nested === 0 && !this.#escaped.has(error);
+    return this.#nested === 0 && !this.hasUnfinishedWork && !this.#escaped.has(error);
   }
 
   /** @param {unknown} error */

@@ -35,7 +35,7 @@ from .claim import (
     is_granted,
     is_transient,
 )
-from .ending import may_go_on
+from .ending import has_running_work, was_interrupted
 from .evidence import Evidence
 from .function import Function
 from .misuse import warn_in_test
@@ -162,11 +162,13 @@ class Call:
             return
         with suppress(Exception):  # an error that cannot be examined proves nothing (invariant O3)
             evidence = Evidence(error, self._earlier_error)
+            if has_running_work(evidence, self.scope, self._function.run.__module__):
+                return  # that work can still act, whatever the error says
             outcome = self._function.rules.judge(error, evidence)
             if outcome != "unknown" and self.scope.can_trust(error):
                 self._outcome = {"outcome": outcome}
                 self.scope.mark_nothing_done()
-            elif not may_go_on(evidence, self.scope, self._function.run.__module__):
+            elif not was_interrupted(evidence):
                 self._outcome["ending"] = "complete"
 
     def record_error(self, error: BaseException) -> None:

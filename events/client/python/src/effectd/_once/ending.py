@@ -20,10 +20,16 @@ from .evidence import Evidence, frames_of, is_cancellation, package_of
 from .scope import Scope
 
 
-def may_go_on(evidence: Evidence, scope: Scope, module: str) -> bool:
-    """Report whether work may outlive the function, which is defined in `module`."""
+def has_running_work(evidence: Evidence, scope: Scope, module: str) -> bool:
+    """Report whether the function, which is defined in `module`, has left something running."""
     if scope.has_unfinished_call or _has_task(scope) or _has_child(scope.created_at):
         return True
+    frames = [frame for link in evidence.links for frame in frames_of(link)]
+    return any(_holds_work(f) for f in frames if f.f_globals.get("__name__") == module)
+
+
+def was_interrupted(evidence: Evidence) -> bool:
+    """Report whether the function stopped waiting for work that may go on unseen."""
     # Only a canceled request is known to stop. A canceled wait leaves its thread running.
     cancellations = [link for link in evidence.links if is_cancellation(link)]
     if cancellations and not any(map(_has_stopped_request, cancellations)):
@@ -31,8 +37,6 @@ def may_go_on(evidence: Evidence, scope: Scope, module: str) -> bool:
     for link in evidence.links:
         frames = frames_of(link)
         if _is_abandoned_wait(link) or any(_handles_signal(*pair) for pair in pairwise(frames)):
-            return True
-        if any(_holds_work(f) for f in frames if f.f_globals.get("__name__") == module):
             return True
     return False
 
