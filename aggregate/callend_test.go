@@ -70,6 +70,30 @@ func TestStaleSearchDoesNotContradictASuccess(t *testing.T) {
 	}
 }
 
+func TestSlowCheckFindsAnActionAfterTheNextAttempt(t *testing.T) {
+	for _, c := range []struct {
+		second           events.Outcome
+		advice           wire.Advice
+		isRefused, waits bool
+	}{
+		{events.OutcomeSucceeded, wire.AdviceDone, false, false},
+		{events.OutcomeUnknown, wire.AdviceAskOperator, true, true},
+		{events.OutcomeNoEffect, wire.AdviceAskOperator, true, false},
+	} {
+		w := newSearchFixture(t)
+		first := w.raise(events.EndingComplete)
+		w.Tick(searchWindow)
+		w.mustDo(notFound(rehearsal.Producer, first, w.At))
+		second := w.perform(callRequest{secret: "b", task: "long", replaces: first}, c.second)
+		refusal := w.Do(finishCall(first, "", events.OutcomeSucceeded)).Refusal
+		if waits := refusal != nil && refusal.RetryAfterMS > 0; (refusal != nil) != c.isRefused || waits != c.waits {
+			t.Errorf("after %q, refusal = %+v, want one: %v, with a delay: %v", c.second, refusal, c.isRefused, c.waits)
+		}
+		w.wantAdvice(second, c.advice)
+		w.begin(callRequest{secret: "c", task: "long", replaces: second}, false)
+	}
+}
+
 // Invariant A31.
 func TestFindingNothingNeedsEveryCondition(t *testing.T) {
 	type search = aggregate.FinishCall

@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"maps"
+	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -129,7 +130,10 @@ func (c FinishCall) recordFound(t *draft, e *Effect, r Result) *wire.Error {
 		return nil
 	case e.finalOutcome() == events.OutcomeSucceeded:
 		return nil
-	case e.Unknown != nil && !t.s.hasLaterClaim(e):
+	case e.Unknown == nil:
+	case t.s.hasLaterClaim(e):
+		return t.answerStaleFinding(e)
+	default:
 		// The key was freed while the producer looked, and its next call would repeat the action.
 		t.recordContradiction(e, c.Actor(), r)
 		return wire.FieldError(wire.IllegalTransition, "found", "the effect has been settled with another outcome, so the step is now in doubt; "+
@@ -143,13 +147,28 @@ func (e *Effect) isDeclinedCall() bool {
 	return e.IsCall() && e.Settled.Outcome == events.OutcomeFailed && e.Settled.Evidence.Source == sourceCaller
 }
 
-// hasLaterClaim reports whether an attempt after e has been claimed.
+// answerStaleFinding answers a producer who may have found the action of an attempt after e.
+func (t *draft) answerStaleFinding(e *Effect) *wire.Error {
+	attempts := t.s.step(e.causalRecord())
+	latest := t.s.Effect(attempts.latest().EffectID)
+	isSameRequest := latest != nil && latest.Prepared.Binding.PayloadSHA256 == e.Prepared.Binding.PayloadSHA256
+	if isSameRequest && t.s.stepAdvice(attempts, t.in.At) == wire.AdviceDone {
+		return nil
+	}
+	refusal := wire.FieldError(wire.IllegalTransition, "found", "the key has had another attempt since the search began; nothing was recorded")
+	refusal.RetryAfterMS = time.Second.Milliseconds()
+	return refusal
+}
+
+// hasLaterClaim reports whether an attempt after e has been claimed. Since log format 7, one that provably did
+// nothing does not count, because it cannot explain an action that was found.
 func (s *State) hasLaterClaim(e *Effect) (found bool) {
 	for _, c := range s.step(e.causalRecord()) {
 		attempt := s.Effect(c.EffectID)
 		switch {
 		case c.EffectID == e.ID:
 			found = false
+		case s.Format() >= 7 && attempt != nil && attempt.hasEnded() && attempt.provablyDidNothing():
 		case c.Claimed, attempt != nil && attempt.Claim != nil:
 			found = true
 		}

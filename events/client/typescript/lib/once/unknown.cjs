@@ -81,8 +81,9 @@ async function reportNotFound(call, effect) {
  * @param {unknown} cause
  */
 function unconfirmedError(call, effect, finding, cause) {
-  const error = unknownError(call, effect, `${finding}, but the node did not confirm the report (${errorText(cause)})`, { cause });
-  return cause instanceof TryLater ? asTryLater(error) : error;
+  const why = `${finding}, but the node did not confirm the report (${errorText(cause)})`;
+  if (!(cause instanceof TryLater)) return unknownError(call, effect, why, { cause });
+  return asTryLater(new OutcomeUnknown(`${call.label} may have been performed: ${why}; call again later with the same key`, effect, { cause }));
 }
 
 /**
