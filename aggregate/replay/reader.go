@@ -26,6 +26,7 @@ type Reader struct {
 	gaps      []events.LedgerRecovered
 	taskless  int  // events whose task could not be found
 	anonymous int  // changes that the filter's actor may have made
+	shared    int  // changes that concern every tenant, and that the filter's tenant excludes
 	isOld     bool // an entry's format records fewer changes
 }
 
@@ -72,9 +73,18 @@ func (r *Reader) Select(e *events.Stored) (items []Item) {
 	for i := range e.Events {
 		if ev := &e.Events[i]; r.Filter.matches(ev) && r.matchesActor(ev) && r.matchesTask(ev) {
 			items = append(items, r.describe(RecordOf(e, i)))
+		} else if r.Filter.Tenant != "" && r.isSharedChange(ev) {
+			r.shared++
 		}
 	}
 	return items
+}
+
+// isSharedChange reports whether only the filter's tenant excludes a change of the whole ledger.
+func (r *Reader) isSharedChange(ev *events.Event) bool {
+	f := r.Filter
+	f.Tenant = events.SystemTenant
+	return isOwnersChange(ev) && f.Task == "" && f.matches(ev) && f.matchesActor(ev)
 }
 
 // Backward calls `use` with the entries from last down to first, until it returns false. It may skip
@@ -202,6 +212,9 @@ func (r *Reader) Caveats() (all []string) {
 	if r.anonymous > 0 {
 		all = append(all, "the log does not record who made "+words.Count(r.anonymous, "change", "changes")+" to rules, users, tokens or keys, "+
 			"so a filter by actor omits them")
+	}
+	if r.shared > 0 {
+		all = append(all, "a filter by tenant omits "+words.Count(r.shared, "change", "changes")+" to rules, users, tokens or keys, which belong to the whole ledger")
 	}
 	if r.isOld && r.Filter.Changes {
 		all = append(all, "entries before log format 7 do not record stops, shredded payloads, or who changed the rules")

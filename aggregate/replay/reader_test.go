@@ -215,6 +215,20 @@ func TestPeriodWithinAGapSaysSo(t *testing.T) {
 	}
 }
 
+func TestFilterByTenantSaysThatItOmitsTheRules(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		types []events.Type
+		want  int
+	}{{nil, 1}, {[]events.Type{events.TypeTaskOpened}, 0}} {
+		r := &replay.Reader{Filter: replay.Filter{Tenant: "main", Types: c.types}}
+		(&countingLog{entries: rehearsal.New().Entries}).selectAll(t, r)
+		if got := r.Caveats(); len(got) != c.want {
+			t.Errorf("caveats for the types %v = %q, want %d", c.types, got, c.want)
+		}
+	}
+}
+
 func TestStartTellsOnlyWhatTheLogProvesAboutThePreviousStop(t *testing.T) {
 	t.Parallel()
 	stop := func(w *rehearsal.World) { w.Do(aggregate.RecordStop{Dispatcher: w.Dispatcher()}) }

@@ -124,11 +124,11 @@ func (v *userRequest) parseLogFilter(q url.Values, types []events.Type) (replay.
 			continue
 		}
 		exact, err := absoluteTime(next.Get(end.name), v.clock().WallTime(v.now()), zone)
-		if err == nil {
-			*end.at, err = events.ParseTime(exact)
-		}
 		if err != nil {
 			return f, nil, wire.FieldError(wire.InvalidRequest, end.label, err.Error())
+		}
+		if *end.at, err = events.ParseTime(exact); err != nil {
+			return f, nil, wire.FieldError(wire.InvalidRequest, end.label, "must be a date such as 2026-01-01, a time such as 2026-01-01T08:00, or a duration such as 1h")
 		}
 		*end.at = v.clock().LedgerTime(*end.at)
 		next.Set(end.name, exact)

@@ -89,6 +89,9 @@ func (c *VerifyCmd) Run(e *cli.Env) error {
 			view.PrintVerdict(p, c.verdict.Verdict)
 		}
 	})
+	if c.Key != "" && c.Head == "" && c.Archive == "" {
+		e.Note("warning: --key was not used, so nothing shows that this log is that ledger's; add --head with a signed head")
+	}
 	if c.verdictErr != nil {
 		_, _ = fmt.Fprintf(e.Err, "warning: a node may not be able to start in this directory: %s\n", cli.Sanitize(c.verdictErr.Error()))
 	}

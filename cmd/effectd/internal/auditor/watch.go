@@ -37,6 +37,11 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
+	unlock, err := lockCursor(c.CursorFile)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	stored, err := readCursor(c.CursorFile)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/go-json-experiment/json"
 
@@ -30,6 +31,26 @@ func cursorAt(s *events.Stored, index int) *cursor {
 }
 
 const howToRestart = "move the file away, and choose with --from where to start again"
+
+// lockCursor refuses a second reader of one cursor, because each would skip the lines that the other has
+// written. The lock has a file of its own, because the cursor is replaced at each write.
+func lockCursor(file string) (unlock func(), err error) {
+	if file == "" {
+		return func() {}, nil
+	}
+	f, err := os.OpenFile(file+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("--cursor-file: %w", err)
+	}
+	if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
+		return func() { _, _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close() }, nil
+	}
+	_ = f.Close() // nothing was written
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, clierr.Hint(fmt.Errorf("--cursor-file: another effectd watch is using %s", file), "give each reader its own file")
+	}
+	return nil, fmt.Errorf("--cursor-file: lock %s: %w", f.Name(), err)
+}
 
 // readCursor returns nil if there is no file. A damaged file is an error, because any guess could skip
 // events.

@@ -175,6 +175,11 @@ func TestWatchContinuesAfterItsCursor(t *testing.T) {
 		}
 	}
 
+	var second cmdResult
+	meanwhile := writerFunc(func(p []byte) (int, error) { second = watch("-n", "1"); return len(p), nil })
+	(invocation{}).execute(t.Context(), nil, meanwhile, io.Discard, []string{"watch", "--json", "--cursor-file", file, "-n", "1", "--data", b.dir})
+	second.want(t, 1).wantStderr(t, "another effectd watch")
+
 	intact, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -213,3 +218,7 @@ func TestLongHistoryShowsProgress(t *testing.T) {
 		Now: func() time.Time { now = now.Add(time.Minute); return now }})
 	cmdResult{err: errs.String()}.wantStderr(t, "history: read 1 of ")
 }
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }

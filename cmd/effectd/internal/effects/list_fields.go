@@ -63,7 +63,7 @@ func explainFields(fields wire.FieldFilter, registered []wire.Operation) string 
 			return fmt.Sprintf("--field: an effect must have every value that is given for %q; search for one value at a time", name)
 		}
 	}
-	return "--field matches only a whole value, including its case, in the effects that you may see, and never the arguments of a guarded call"
+	return "--field matches only a whole value, including its case, in the effects that you may see, and never the arguments of a guarded call; a request that was refused outright has no effect to find"
 }
 
 func suggestField(search string) string {
