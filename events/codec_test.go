@@ -270,6 +270,15 @@ func fillWithRandomValue(t *rapid.T, v reflect.Value) {
 		for i := range v.NumField() {
 			fillWithRandomValue(t, v.Field(i))
 		}
+	case reflect.Map:
+		if rapid.Bool().Draw(t, "nil") {
+			return
+		}
+		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		fillWithRandomValue(t, key)
+		fillWithRandomValue(t, value)
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(key, value)
 	default:
 		t.Fatalf("no generator for %s", v.Type())
 	}

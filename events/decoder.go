@@ -62,7 +62,9 @@ func makeDecoder(t reflect.Type, within codecBuildContext) decoder {
 	case amountsType:
 		return decodeAmounts
 	case reflect.TypeFor[References]():
-		return newReferencesDecoder(makeDecoder(t.Elem(), within))
+		return newMapDecoder[Reference](makeDecoder(t.Elem(), within))
+	case reflect.TypeFor[map[string]Raw]():
+		return newMapDecoder[Raw](decodeRaw)
 	}
 	within, known := within.enter(t)
 	if !known {
@@ -263,8 +265,8 @@ func decodeAmounts(r *reader, p unsafe.Pointer) bool {
 	}
 }
 
-// newReferencesDecoder returns the decoder for [References]. It uses elem to decode each value.
-func newReferencesDecoder(elem decoder) decoder {
+// newMapDecoder returns the decoder for a map from strings to V. It uses elem to decode each value.
+func newMapDecoder[V any](elem decoder) decoder {
 	if elem == nil {
 		return nil
 	}
@@ -272,8 +274,8 @@ func newReferencesDecoder(elem decoder) decoder {
 		if !r.skip('{') {
 			return false
 		}
-		references := References{}
-		*(*References)(p) = references
+		members := map[string]V{}
+		*(*map[string]V)(p) = members
 		if r.skip('}') {
 			return true
 		}
@@ -283,11 +285,12 @@ func newReferencesDecoder(elem decoder) decoder {
 				return false
 			}
 			member := r.intern(text)
-			var value Reference
-			if !elem(r, unsafe.Pointer(&value)) || len(references) > 0 && compareNames(last, member) >= 0 {
+			var value V
+			isOutOfOrder := len(members) > 0 && compareNames(last, member) >= 0
+			if isOutOfOrder || !elem(r, unsafe.Pointer(&value)) {
 				return false
 			}
-			references[member], last = value, member
+			members[member], last = value, member
 			if !r.skip(',') {
 				return r.skip('}')
 			}
