@@ -329,7 +329,12 @@ func TestAuditDetectsForgedRetriesByTheLedgerInFormat7(t *testing.T) {
 			for n := range 89 {
 				id = p.replace(id, strings.Repeat("b", n+1))
 			}
-			last, l := p.throttleAttempt(id), p.relabel(7)
+			p.Restart()
+			last, l := p.throttleAttempt(id), p.tamper()
+			upgrade := editNthEvent(l, "", 1, func(_ *event, opened *events.LedgerOpened) { opened.Format = 7 })
+			for i := int(upgrade.Seq) - 1; i < len(l.log); i++ {
+				l.log[i].V = 7
+			}
 			return l, position(findEvent[events.Prepared](l, last, 0))
 		}},
 	})

@@ -123,7 +123,7 @@ func (n *subscriber) describeEffect(s *aggregate.State, e *aggregate.Effect, eve
 		return n.describeWaiting(s, e, what)
 	case event == events.TypeUnknown && e.State == wire.StateUnknown && !s.IsGuardedToolError(e):
 		text := fmt.Sprintf("The outcome of %s is unknown, and its budget stays reserved until the effect is settled: %s", what, e.ID)
-		if warning := s.View(e, n.Now()).RunningWarning(); warning != "" {
+		if warning := s.View(e, e.UpdatedAt).RunningWarning(); warning != "" {
 			text += "; " + warning
 		}
 		return &Notice{On: home.NotifyUnknown, Title: "An effect may have happened", Text: text}

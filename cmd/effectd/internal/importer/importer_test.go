@@ -67,7 +67,7 @@ func TestToolTextCannotChangeFileStructure(t *testing.T) {
 		if !events.ValidToken(candidate.Name) || candidate.Name[0] == '-' || c.MCP.Tool != s || c.Description != s || !slices.Equal(c.Exposes, []string{s}) {
 			t.Errorf("%q changed:\n%s", s, c.Text)
 		}
-		if c.ReadOnly || len(c.Guarantees()) > 0 || !c.ReturnResponse || c.MCP.SchemaSHA256 == "" {
+		if c.ReadOnly || promisesAnything(c) || !c.ReturnResponse || c.MCP.SchemaSHA256 == "" {
 			t.Errorf("%q: the file promises %v", s, c.Guarantees())
 		}
 		if c.Validate(mustParsePayload(t, string(marshalJSON(object{s: s})))) != nil || c.Validate(mustParsePayload(t, string(marshalJSON(object{s: s, "hidden": s})))) == nil {
@@ -192,7 +192,7 @@ func TestImportOpenAPIEndpoints(t *testing.T) {
 		if !strings.Contains(c.Text, "\nexpires: ") || c.KeepTrying == isOverwrite {
 			t.Errorf("%s: want expires, and keep_trying unless the method is PUT or PATCH:\n%s", candidate.Source, c.Text)
 		}
-		if c.Validate(mustParsePayload(t, `{"id":"a","X-Shop":"s","total":0}`)) == nil || len(c.Guarantees()) > 0 {
+		if c.Validate(mustParsePayload(t, `{"id":"a","X-Shop":"s","total":0}`)) == nil || promisesAnything(c) {
 			t.Errorf("%s accepts or promises too much:\n%s", candidate.Source, c.Text)
 		}
 	}
@@ -334,4 +334,9 @@ x:
 			}
 		}
 	}
+}
+
+// promisesAnything reports whether a contract has a guarantee that depends on the service.
+func promisesAnything(c *operation.Contract) bool {
+	return !slices.Equal(c.Guarantees(), []events.Guarantee{events.GuaranteeSentByNode})
 }
