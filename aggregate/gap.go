@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -31,6 +32,16 @@ type Gap struct {
 	OtherKeys bool `json:"other_keys,omitzero"`
 	// Before is the previous gap, which still applies.
 	Before *Gap `json:"before,omitzero"`
+}
+
+// HasGapDuring reports whether history is missing from a period of ledger time. An `until` of zero is no end.
+func (s *State) HasGapDuring(since, until events.Instant) bool {
+	for g := s.head.Gap; g != nil; g = g.Before {
+		if g.From < cmp.Or(until, Never) && since < cmp.Or(g.Since, Never) {
+			return true
+		}
+	}
+	return false
 }
 
 // decide records the location from which the ledger resumes writing.

@@ -65,6 +65,7 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 		return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read everything that may need attention; run effectd ledger status, and retry the request")
 	}
 	reply := report.Reply()
+	reply.MayOmit = n.omissionsOfLog()
 	if outage = cmp.Or(outage, n.queue.outage.Load()); outage != nil {
 		reply.Items = append(reply.Items, outage.item())
 	}

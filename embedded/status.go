@@ -63,6 +63,25 @@ func (n *Node) Standing() projector.Standing {
 	return s
 }
 
+// omissionsOfLog returns the reason why any answer from this node's log may be incomplete, if there is one.
+func (n *Node) omissionsOfLog() []wire.Omission {
+	if n.ledger.Distrusted() == "" {
+		return nil
+	}
+	return []wire.Omission{wire.OmitsUntrusted}
+}
+
+// withOmissionsOfLog wraps the handler of `effect.list`.
+func (n *Node) withOmissionsOfLog(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := next(ctx, r)
+		if list, isList := reply.(*wire.List[*wire.Effect]); isList {
+			list.MayOmit = append(list.MayOmit, n.omissionsOfLog()...)
+		}
+		return reply, refusal
+	}
+}
+
 // sharedStanding provides the part of a node's standing that is the same for every user.
 type sharedStanding struct{ *Node }
 

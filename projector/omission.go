@@ -19,6 +19,9 @@ func ListOmissions(s *aggregate.State, who events.User, r wire.ListRequest) (all
 	if missesCollected(&r) && s.HasCollected(who.Tenant, run) {
 		all = append(all, wire.OmitsCollected)
 	}
+	if mayBeInGap(s, &r) {
+		all = append(all, wire.OmitsGap)
+	}
 	if isRestricted(s, who, r.Operation) {
 		all = append(all, wire.OmitsRestricted)
 	}
@@ -34,6 +37,17 @@ func missesCollected(r *wire.ListRequest) bool {
 		return r.Reason != "" || r.ApprovedBy != "" || r.Search != ""
 	}
 	return r.LosesCollected()
+}
+
+// mayBeInGap reports whether r asks for finished effects from a time whose history is missing.
+func mayBeInGap(s *aggregate.State, r *wire.ListRequest) bool {
+	ledgerTime := func(text string) events.Instant {
+		if at, err := events.ParseTime(text); err == nil {
+			return s.Head().Clock.LedgerTime(at)
+		}
+		return 0
+	}
+	return r.LosesCollected() && s.HasGapDuring(ledgerTime(r.Since), ledgerTime(r.Until))
 }
 
 // isRestricted reports whether the policy may hide an effect of an operation, or of any if `only` is

@@ -26,7 +26,7 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	case state.Unread() != nil:
 		return nil, newUnreadableRecordError()
 	case x == nil || x.Tenant != c.Tenant:
-		return nil, wire.NoSuchEffect()
+		return nil, wire.FieldError(wire.UnknownEffect, "effect_id", "no such effect; the node itself erases the protected payload of a collected one")
 	case x.Prepared.PayloadRef == "":
 		attempts = append(attempts, x)
 	case !x.State.Terminal():

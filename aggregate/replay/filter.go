@@ -43,6 +43,11 @@ func (f *Filter) matchesActor(ev *events.Event) bool {
 	return f.Actor == "" || slices.Contains([]string{name, string(ev.Actor), stated, statedUser}, f.Actor)
 }
 
+// needsFormat7 reports whether the filter asks for anything that earlier log formats do not record.
+func (f *Filter) needsFormat7() bool {
+	return f.Changes || f.Actor != "" || slices.Contains(f.Types, events.TypeNodeStopped) || slices.Contains(f.Types, events.TypePayloadShredded)
+}
+
 // isChange reports whether an event is not routine. A new type of event is a change unless it belongs to
 // an effect.
 func isChange(ev *events.Event) bool {

@@ -216,7 +216,7 @@ func (r *Reader) Caveats() (all []string) {
 	if r.shared > 0 {
 		all = append(all, "a filter by tenant omits "+words.Count(r.shared, "change", "changes")+" to rules, users, tokens or keys, which belong to the whole ledger")
 	}
-	if r.isOld && r.Filter.Changes {
+	if r.isOld && r.Filter.needsFormat7() {
 		all = append(all, "entries before log format 7 do not record stops, shredded payloads, or who changed the rules")
 	}
 	return all

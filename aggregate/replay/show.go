@@ -168,11 +168,14 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 }
 
 // Omissions returns the reasons why [Moment.List] may lack effects that once matched the filter.
-func (m Moment) Omissions(part Part) []wire.Omission {
+func (m Moment) Omissions(part Part) (all []wire.Omission) {
 	if part.missesCollected() && m.State.HasCollected(part.Tenant, part.RunID) {
-		return []wire.Omission{wire.OmitsCollected}
+		all = append(all, wire.OmitsCollected)
 	}
-	return nil
+	if part.missesCollected() && m.State.HasGapDuring(0, 0) {
+		all = append(all, wire.OmitsGap)
+	}
+	return all
 }
 
 // List returns a page of the effects that match the filter, newest first, starting after `cursor`.

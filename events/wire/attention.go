@@ -34,8 +34,10 @@ const (
 type Attention struct {
 	Items []AttentionItem `json:"items"`
 	// Restricted is set if more work needs attention, which the policy hides from the caller.
-	Restricted bool            `json:"restricted,omitzero"`
-	Position   events.Position `json:"position"`
+	Restricted bool `json:"restricted,omitzero"`
+	// MayOmit has the other reasons why Items may be incomplete. Versions before 0.7.0 omit it.
+	MayOmit  []Omission      `json:"may_omit,omitempty"`
+	Position events.Position `json:"position"`
 }
 
 // An AttentionItem is the work of one operation that needs attention for one cause.

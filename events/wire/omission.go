@@ -16,6 +16,10 @@ const (
 	OmitsUnindexed Omission = "unindexed"
 	// OmitsUnreadable means that the log entry of a collected effect could not be read.
 	OmitsUnreadable Omission = "unreadable"
+	// OmitsGap means that part of the ledger's history was lost, at a time that the list covers.
+	OmitsGap Omission = "gap"
+	// OmitsUntrusted means that the node does not trust its log, which may lack its newest entries.
+	OmitsUntrusted Omission = "untrusted"
 	// OmitsUnscanned means that the scan stopped before the end, so the cursor may lead to no further item.
 	OmitsUnscanned Omission = "unscanned"
 	// OmitsDiscarded means that old denials have been discarded to make room for new ones.

@@ -84,6 +84,7 @@ export type AttemptResult = "conclusive" | "inconclusive" | "superseded";
 export interface Attention {
   items: AttentionItem[];
   restricted?: boolean;
+  may_omit?: string[];
   position: string;
 }
 

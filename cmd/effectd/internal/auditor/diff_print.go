@@ -41,6 +41,8 @@ func printDifference(p *cli.Page, d *wire.Difference, end *aggregate.State, part
 	printOtherEvents(p, d.Events)
 	changes := len(d.Users) + len(d.Tokens) + len(d.Operations) + len(d.Tasks) + len(d.Effects) + len(d.Pauses) + len(d.Events) + len(ended)
 	switch {
+	case end.HasGapDuring(d.From.Time, d.To.Time):
+		p.Line("Part of the ledger's history between these points was lost, so changes may be missing.")
 	case changes > 0, d.Policy != nil, d.Limits != nil:
 	case d.Damage != nil:
 		p.Line("No change was found in the readable part of the log.")

@@ -3,6 +3,8 @@ package auditor
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -69,13 +71,27 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 			return nil
 		})
 	}
+	if c.CursorFile != "" && e.IsOutputPipe() {
+		e.Note("warning: lines in the pipe are lost if its reader exits; to lose none, append to a file")
+	}
+	end, err := findEnd(e, log, reader)
+	if err != nil {
+		return err
+	}
 	ctx, stop := context.WithCancel(e.Ctx)
 	defer stop()
 	saver, err := startCursorSaver(e, c.CursorFile, stored, stop)
 	if err != nil {
 		return err
 	}
-	err = c.follow(ctx, e, log, reader, start, stored, saver)
+	if start.Seq <= end {
+		err = c.follow(ctx, e, log, reader, period{start, end}, stored, saver)
+	}
+	if filter.Until != 0 {
+		for _, caveat := range reader.Caveats() {
+			e.Note("note: %s", caveat)
+		}
+	}
 	if errors.Is(err, logsource.ErrStop) || ctx.Err() != nil {
 		err = nil
 	}
@@ -114,10 +130,29 @@ func (c *WatchCmd) findStart(e *cli.Env, log eventlog.Log, read replay.ReadFunc,
 	return start, cursorAt(&before, len(before.Events)-1), err
 }
 
-// follow prints the events from a position on. It advances the cursor only over events that have been
+// findEnd returns the last entry to print, which has no limit unless --until has passed.
+func findEnd(e *cli.Env, log eventlog.Log, reader *replay.Reader) (uint64, error) {
+	if until := reader.Filter.Until; until == 0 || until > events.InstantOf(e.Now()) {
+		return math.MaxUint64, nil
+	}
+	newest, err := log.Last(e.Ctx)
+	if err != nil {
+		return 0, err
+	}
+	_, end, err := reader.Range(newest)
+	return end, err
+}
+
+// A period is the first position and the last entry that are printed.
+type period struct {
+	start events.Position
+	end   uint64
+}
+
+// follow prints the events of a period. It advances the cursor only over events that have been
 // written or that the filter excludes.
-func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, reader *replay.Reader, start events.Position, stored *cursor, saver *cursorSaver) error {
-	left := c.Count
+func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, reader *replay.Reader, p period, stored *cursor, saver *cursorSaver) error {
+	left, start := c.Count, p.start
 	from := start.Seq
 	if stored != nil { // the log may have been replaced since the cursor was checked
 		from = stored.Position.Seq
@@ -128,6 +163,9 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, rea
 		}
 		if until := reader.Filter.Until; until != 0 && s.Time >= until {
 			return logsource.ErrStop
+		}
+		if reader.Filter.Until == 0 && slices.ContainsFunc(s.Events, recordsGap) {
+			e.Note("note: entry %d records a gap in the ledger's history, so earlier events may be missing", s.Seq)
 		}
 		for _, item := range reader.Select(&s) {
 			if item.Position.Less(start) {
@@ -142,6 +180,14 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, rea
 			}
 		}
 		saver.advance(cursorAt(&s, len(s.Events)-1))
+		if s.Seq == p.end {
+			return logsource.ErrStop
+		}
 		return nil
 	})
+}
+
+func recordsGap(ev events.Event) bool {
+	d, _ := ev.Data.(events.LedgerRecovered)
+	return d.HistoryMissing
 }

@@ -80,18 +80,30 @@ func (e *Env) IsOutputBroken() bool {
 
 // SyncOutput writes standard output to the disk if it is a regular file. It may be called during a write.
 func (e *Env) SyncOutput() error {
-	out := e.Out
-	if s, ok := out.(*ErrorRecordingWriter); ok {
-		out = s.W
-	}
-	file, isFile := out.(*os.File)
-	if !isFile {
+	file := e.outputFile()
+	if file == nil {
 		return nil
 	}
 	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
 		return err
 	}
 	return file.Sync()
+}
+
+// IsOutputPipe reports whether standard output is a pipe.
+func (e *Env) IsOutputPipe() bool {
+	info, err := e.outputFile().Stat() // fails for nil
+	return err == nil && info.Mode()&os.ModeNamedPipe != 0
+}
+
+// outputFile returns standard output, or nil if that is not a file.
+func (e *Env) outputFile() *os.File {
+	out := e.Out
+	if s, ok := out.(*ErrorRecordingWriter); ok {
+		out = s.W
+	}
+	file, _ := out.(*os.File)
+	return file
 }
 
 func (s *ErrorRecordingWriter) Write(p []byte) (int, error) {

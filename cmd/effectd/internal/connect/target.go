@@ -53,12 +53,25 @@ func (t Target) splitUser() (tenant events.Tenant, name string) {
 
 // Tenant returns the user's tenant, or the default tenant if none was specified.
 func (t Target) Tenant() events.Tenant {
-	tenant, _ := t.splitUser()
+	tenant, name := t.splitUser()
 	if t.API.URL != "" {
 		who, _ := t.resolveTokenIdentity() // any error is reported later, when the command connects
 		tenant = cmp.Or(who.Tenant, tenant)
 	}
+	if tenant == "" && name != "" && !t.IsRemote() {
+		tenant = t.localTenantOf(name)
+	}
 	return cmp.Or(tenant, home.DefaultTenant)
+}
+
+// localTenantOf returns the tenant of a user in the data directory, or "".
+func (t Target) localTenantOf(name string) events.Tenant {
+	h, err := home.Open(t.Data, "")
+	if err != nil {
+		return ""
+	}
+	u, _ := findUser(h, name, "")
+	return u.Tenant
 }
 
 // Identity returns the identity to connect with. If the target does not specify a user, Identity

@@ -209,6 +209,19 @@ func TestWatchContinuesAfterItsCursor(t *testing.T) {
 	b.do("watch", "--cursor-file", filepath.Join(file+".missing", "cursor")).want(t, 1).wantStderr(t, "--cursor-file")
 }
 
+func TestPastViewUsesTheTenantOfItsUser(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
+	do("user", "add", "eve", "--tenant", "eu", "--role", "operator").want(t, 0)
+	do("user", "add", "aud", "--tenant", "eu", "--role", "auditor").want(t, 0)
+	do("user", "add", "till", "--tenant", "eu", "--role", "producer").want(t, 0)
+	serve(t, dir)
+	do("task", "open", "sales", "--holder", "till", "--budget", "effects=7", "--as", "eve").want(t, 0)
+	do("task", "get", "sales", "--as-of", "0s", "--as", "aud").want(t, 0).wantStdout(t, "eu/till")
+	do("watch", "--since", "1h", "--until", "0s", "--type", "task-opened", "--as", "aud").want(t, 0).wantStdout(t, "sales")
+}
+
 func TestLongHistoryShowsProgress(t *testing.T) {
 	t.Parallel()
 	dir := newLedgerDir(t)

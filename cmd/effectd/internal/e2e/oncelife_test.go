@@ -114,6 +114,9 @@ func TestOwedCallRunsAfterARestore(t *testing.T) {
 	do("ledger", "confirm-place", "--allow", "job", "--already-sent", filepath.Join(original, "sent")).want(t, 0)
 	serve(t, data)
 
+	do("list", "--search", "begun").wantStderr(t, "history was lost")
+	do("diff", "1").wantStdout(t, "was lost")
+	do("list", "--until", "1h").wantStdout(t, "no effects")
 	for _, key := range []string{"paid in the gap", "begun in the gap"} {
 		once(data, key).want(t, 1).wantStderr(t, "already done", "already sent")
 		do("get", "--run-id", "once:job", "--step", key).wantStderr(t, "already sent")

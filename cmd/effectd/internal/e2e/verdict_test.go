@@ -126,6 +126,11 @@ func checkLedgerStates(t *testing.T, program string) {
 					s.verifyCode = 0
 				}
 				v := l.wantAgreement(cause, s.verifyCode)
+				if name == "volume rolled back" && i == 0 {
+					for _, view := range [][]string{{"list"}, {"attention"}, {"history", "--changes"}} {
+						effectd(t, append(view, "--data", l.dir)...).wantStderr(t, "does not trust its log")
+					}
+				}
 				if (v.Remedy == "") != s.hasNoRemedy {
 					t.Fatalf("remedy = %q, want a remedy: %v", v.Remedy, !s.hasNoRemedy)
 				}

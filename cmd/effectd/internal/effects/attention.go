@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
@@ -33,6 +34,9 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 		if a.Restricted {
 			e.Note("warning: work that the policy does not let you observe needs attention")
 		}
+		for _, o := range a.MayOmit {
+			e.Note("warning: %s", cli.Sanitize(words.Omission(o)))
+		}
 		if len(a.Items) > 0 {
 			return cli.ExitRefused
 		}
@@ -43,6 +47,8 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 func printAttention(p *cli.Page, a wire.Attention, now time.Time) {
 	switch {
 	case len(a.Items) > 0:
+	case len(a.MayOmit) > 0:
+		p.Line("no item was found, but the answer may be incomplete")
 	case a.Restricted:
 		p.Line("nothing that you may see needs attention")
 	default:

@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"context"
 	"errors"
 	"strings"
 
@@ -11,7 +12,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // printLedger prints the log's events that match the filter, oldest first.
@@ -65,7 +68,21 @@ func (c *HistoryCmd) printLedger(e *cli.Env) error {
 	for _, caveat := range reader.Caveats() {
 		e.Note("note: %s", caveat)
 	}
+	c.noteWhatTheNodeKnows(e)
 	return e.ReportDamage(damage)
+}
+
+// noteWhatTheNodeKnows adds the notes that need a running node, and omits them if there is none.
+func (c *HistoryCmd) noteWhatTheNodeKnows(e *cli.Env) {
+	_ = c.Call(e, events.RoleAuditor, func(ctx context.Context, l *client.Client) error {
+		if c.Operation != "" {
+			e.NoteUnknownOperation(l, c.Operation)
+		}
+		if status, err := l.Status(ctx); err == nil && !status.Trusted {
+			e.Note("note: %s", words.Omission(wire.OmitsUntrusted))
+		}
+		return nil
+	})
 }
 
 // An eventPrinter prints events as a table, as JSON lines or as CSV.
