@@ -73,15 +73,27 @@ func (c *HistoryCmd) findUnambiguousID(e *cli.Env) (events.EffectID, error) {
 	return c.findEffectID(e, r)
 }
 
+// isNamedBy reports whether an event belongs to the effect with the request's intent, key or step.
+func isNamedBy(r wire.GetRequest, tenant events.Tenant, ev *events.Event) bool {
+	p, isPrepared := ev.Data.(events.Prepared)
+	switch {
+	case r.IntentSHA256 != "" && ev.IntentSHA256 == r.IntentSHA256:
+		return true
+	case !isPrepared:
+		return false
+	case r.IdempotencyKey != "" && operation.KeyIn(r.IdempotencyKey, p.Binding.IdempotencyKey):
+		return true
+	}
+	return r.RunID != "" && ev.Tenant == tenant && ev.RunID == r.RunID && ev.CausalID == r.CausalID
+}
+
 // findEffectID scans the log for the first event that matches the effect reference, and returns
 // that event's effect ID.
 func (c *HistoryCmd) findEffectID(e *cli.Env, r wire.GetRequest) (id events.EffectID, err error) {
+	tenant := c.Tenant()
 	err = (&cli.LogSourceFlags{Target: c.Target}).Read(e, "find", func(s *events.Stored) (bool, error) {
 		for i := range s.Events {
-			ev := &s.Events[i]
-			p, prepared := ev.Data.(events.Prepared)
-			if r.IntentSHA256 != "" && ev.IntentSHA256 == r.IntentSHA256 || prepared && r.IdempotencyKey != "" && operation.KeyIn(r.IdempotencyKey, p.Binding.IdempotencyKey) ||
-				prepared && r.RunID != "" && ev.Tenant == c.Tenant() && ev.RunID == r.RunID && ev.CausalID == r.CausalID {
+			if ev := &s.Events[i]; isNamedBy(r, tenant, ev) {
 				id = ev.EffectID
 				return false, nil
 			}

@@ -1092,6 +1092,13 @@ living function is replaced:
   new: "return now.Sub(e.signs.newest(key)) < 0"
   test: aggregate/ledger.TestResumedFunctionBlocksTheNextAttempt
 
+search ignores the policy:
+  guarantee: A search finds, counts and hints at only
+  file: projector/fieldsearch.go
+  old: "return coverage == policy.CoversAll"
+  new: "return true"
+  test: projector.TestHiddenValuesLeaveNoTraceInReply
+
 revoked call runs after collection:
   guarantee: A collected call runs again only
   file: aggregate/collectedcall.go
