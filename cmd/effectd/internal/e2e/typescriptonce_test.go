@@ -32,7 +32,7 @@ func installedInBin(t *testing.T, name string) string {
 // No error of a real HTTP library lets a function run again after the service may have acted, and
 // the package works in CommonJS and ESM bundles.
 func TestTypeScriptOnceWithRealLibraries(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	env := typeScriptTestEnv(t, effectdBinaryPath(t), "EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"))
 	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/sdks.test.js", "test/bundles.test.js")
