@@ -109,7 +109,6 @@ class Call:
         self._claim.may_have_won = True
         if self._report_by:
             return Unreachable("the call has ended")
-        self.scope.mark_begun()
         reply = self._node.send("effect.begin", self._claim.body, REQUEST_TIME)
         if isinstance(reply, dict) and is_granted(reply):
             self._pulse.start(reply)  # here, because the event loop may be blocked already
@@ -121,8 +120,6 @@ class Call:
         if not isinstance(action, dict):
             return action
         self._effect = action
-        if not self.is_granted:
-            self.scope.mark_finished()
         self.scope.idempotency_key = action.get("idempotency_key", "")
         return None
 
@@ -218,6 +215,7 @@ class Call:
 
     def load_value(self) -> Any:
         """Return the value of the earlier call that performed the action, or raise."""
+        self.scope.mark_finished()
         if not is_done(self._effect):
             raise self.unknown(can_pass=self.can_check)  # this call has used up its check
         if self._result_type.is_none:
@@ -262,6 +260,7 @@ class Call:
         if reply.get("advice") == "ask_operator":
             self._effect = reply
             raise self.unknown("check found it, but the ledger has conflicting evidence")
+        self.scope.mark_finished()
         return finding
 
     def _settle_not_found(self) -> None:

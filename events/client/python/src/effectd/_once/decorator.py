@@ -87,6 +87,7 @@ def once(
 
 def _run(call: Call) -> Any:
     try:
+        call.scope.mark_begun()
         _begin(call)
         if call.can_check:
             if found := call.settle(_check(call)):
@@ -106,6 +107,7 @@ def _run(call: Call) -> Any:
 
 async def _run_async(call: Call) -> Any:
     try:
+        call.scope.mark_begun()  # before the first await, at which an outer call can end
         await _begin_async(call)
         if call.can_check:
             finding = await _check_async(call)
