@@ -1,8 +1,6 @@
 package embedded_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -187,18 +185,13 @@ func TestCompressionTakesEffectAtStartup(t *testing.T) {
 		return err == nil && first.Size() < 384<<10
 	})
 	r.restart()
-	all := readAll(t, r.attachLog())
-	foldAndCheck(t, all)
 	r.stop()
+	all := r.readStoredLog()
+	foldAndCheck(t, all)
 	if err := os.RemoveAll(filepath.Join(r.dir, "nats")); err != nil {
 		t.Fatal(err)
 	}
-	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: r.opts, From: "export", Entries: func(_ context.Context, use func(events.Stored) error) (err error) {
-		for _, e := range all {
-			err = errors.Join(err, use(e))
-		}
-		return err
-	}})
+	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: r.opts, From: "export", Entries: newEntryIterator(all)})
 	if err != nil {
 		t.Fatal(err)
 	}

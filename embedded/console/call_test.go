@@ -13,7 +13,9 @@ import (
 
 func TestPagesOfAnAbandonedCallNameItsProcess(t *testing.T) {
 	t.Parallel()
-	w := newFixture(t, func(w *fixture) { w.writeFile("operations/own.yaml", "{name: own, version: 1, adapter: {kind: caller}}") })
+	w := newFixture(t, func(w *fixture) {
+		w.writeFile("operations/own.yaml", "{name: own, version: 1, adapter: {kind: caller}}")
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var x wire.Effect

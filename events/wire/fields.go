@@ -65,7 +65,7 @@ func (f *FieldFilter) UnmarshalJSON(text []byte) error {
 	for name, values := range members {
 		(*f)[name] = nil
 		for _, value := range elementsOf(values) {
-			(*f)[name] = append((*f)[name], FieldText(events.Raw(value)))
+			(*f)[name] = append((*f)[name], FieldText(value))
 		}
 	}
 	return nil
@@ -73,7 +73,7 @@ func (f *FieldFilter) UnmarshalJSON(text []byte) error {
 
 func (f FieldFilter) addEncoded(condition jsontext.Value) error {
 	if condition.Kind() == '"' {
-		return f.Add(FieldText(events.Raw(condition)))
+		return f.Add(FieldText(condition))
 	}
 	var pair struct {
 		Name  string         `json:"name"`
@@ -82,7 +82,7 @@ func (f FieldFilter) addEncoded(condition jsontext.Value) error {
 	if json.Unmarshal(condition, &pair, json.RejectUnknownMembers(true)) != nil || pair.Value == nil {
 		return errFieldCondition
 	}
-	f[pair.Name] = append(f[pair.Name], FieldText(events.Raw(pair.Value)))
+	f[pair.Name] = append(f[pair.Name], FieldText(pair.Value))
 	return nil
 }
 
