@@ -34,7 +34,7 @@ type Gap struct {
 	Before *Gap `json:"before,omitzero"`
 }
 
-// HasGapDuring reports whether history is missing from a period of ledger time. An `until` of zero is no end.
+// HasGapDuring reports whether history is missing from a period of ledger time. A zero `until` has no limit.
 func (s *State) HasGapDuring(since, until events.Instant) bool {
 	for g := s.head.Gap; g != nil; g = g.Before {
 		if g.From < cmp.Or(until, Never) && since < cmp.Or(g.Since, Never) {

@@ -19,7 +19,7 @@ import (
 const (
 	// aliveFor is how long a function counts as alive after a sign, and how long a new leader listens for one.
 	aliveFor = 5 * wire.AliveInterval
-	// rememberedFor is how long after a sign the node listens anew before it frees the key, because the
+	// rememberedFor is how long after a sign the node listens again before it frees the key, because the
 	// silence may be that of its own connection.
 	rememberedFor = time.Minute
 	// listenInterval is how often a waiting settlement looks for a new sign.

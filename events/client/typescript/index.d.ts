@@ -370,7 +370,7 @@ export class Declined extends Error {
  *   (await stripe.refunds.create({ charge, amount }, { idempotencyKey })).id);
  * ```
  *
- * Returning is success, also if the value describes an error, like a `Response` with the status 500. The value is stored
+ * Returning is success, even if the value describes an error, like a `Response` with the status 500. The value is stored
  * if it is `undefined`, or plain JSON of at most 8 KiB. An error from `fn` passes through, and leaves the outcome unknown
  * unless it is {@link NothingDone}, {@link Declined}, or listed in `nothingDone` or `declined`.
  *
