@@ -76,7 +76,7 @@ func (g *guard) sendResult(c *call, r reply) {
 func (g *guard) cancelResult(key idKey, reason string) {
 	answered := g.answered[key]
 	// opencode sends this after every call, including those whose result it has used.
-	isRoutine := g.client == "opencode" && strings.HasPrefix(reason, "AbortError")
+	isRoutine := g.client.name == "opencode" && strings.HasPrefix(reason, "AbortError")
 	if answered != nil && !isRoutine {
 		answered.isCanceled = true
 		_ = g.Ledger.MarkUndelivered(answered.call, answered.effect) // while marks fail, no write is sent

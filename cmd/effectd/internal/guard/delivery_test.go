@@ -33,7 +33,7 @@ func TestLostResultIsNotRepeatedUnasked(t *testing.T) {
 		"reused ID":           {nothing, func(w *world) { w.call(1, "look", ""); w.cancel(1) }, false},
 		"slow":                {endHold, nothing, true},
 		"slow and fetched":    {endHold, func(w *world) { w.call(2, "put", "a") }, false},
-		"routine cancellation": {func(w *world) { w.initialize("opencode") }, func(w *world) {
+		"routine cancellation": {func(w *world) { w.initialize("opencode", "1.19.5") }, func(w *world) {
 			w.client(`{"method":"notifications/cancelled","params":{"requestId":1,"reason":"AbortError: The operation was aborted."}}`)
 		}, false},
 	} {

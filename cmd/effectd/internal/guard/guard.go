@@ -79,7 +79,7 @@ type guard struct {
 	accepted  map[sameCall]time.Time // when the server answered a call with a task
 	prepared  <-chan struct{}        // of the newest write
 
-	client      string // its name
+	client      clientInfo
 	answered    map[idKey]*answeredCall
 	results     []recentResult // oldest first
 	resultBytes int

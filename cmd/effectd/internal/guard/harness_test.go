@@ -267,8 +267,8 @@ func (w *world) Undelivered(_ context.Context, call wire.GuardedCall) (found []w
 	return found, nil
 }
 
-func (w *world) initialize(client string) {
-	w.client(`{"id":0,"method":"initialize","params":{"clientInfo":{"name":"` + client + `"}}}`)
+func (w *world) initialize(client, version string) {
+	w.client(`{"id":0,"method":"initialize","params":{"clientInfo":{"name":"` + client + `","version":"` + version + `"}}}`)
 	w.respond(w.wantServer(client), `"result":{}`)
 	w.wantClient(`"instructions":"Tools that`)
 }

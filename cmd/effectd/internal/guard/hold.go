@@ -1,17 +1,17 @@
 package guard
 
 import (
-	"slices"
 	"strconv"
 	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
+	"golang.org/x/mod/semver"
 )
 
 const (
 	// DefaultHold is shorter than the minute after which most clients give up.
 	DefaultHold = 50 * time.Second
-	// LongHold is the default hold of a write that needs approval, in one of the patientClients.
+	// LongHold is the default hold of a write that needs approval, in a patient client.
 	LongHold = 280 * time.Second
 	// ledgerGrace extends a shorter hold while the ledger starts, so that there is a link to return.
 	ledgerGrace = 15 * time.Second
@@ -19,8 +19,14 @@ const (
 	progressInterval = 5 * time.Second
 )
 
-// patientClients wait for a tool call for five minutes or more, unless their user has changed that.
-var patientClients = []string{"claude-code", "codex-mcp-client", "gemini-cli-mcp-client"}
+// isPatient reports whether the client waits for a tool call for five minutes or more, unless its user
+// has changed that.
+func (c clientInfo) isPatient() bool {
+	if c.name == "codex-mcp-client" { // earlier versions wait for one or two minutes
+		return semver.Compare("v"+c.version, "v0.141.0") >= 0
+	}
+	return c.name == "claude-code" || c.name == "gemini-cli-mcp-client"
+}
 
 func (g *guard) holdTime() time.Duration {
 	if g.Hold == nil || *g.Hold == 0 {
@@ -34,7 +40,7 @@ func (w *write) endHold(c *call) {
 	g := w.g
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	hasLongHold := g.Hold == nil && w.directions != "" && slices.Contains(patientClients, g.client)
+	hasLongHold := g.Hold == nil && w.directions != "" && g.client.isPatient()
 	switch waited := time.Since(c.arrived); {
 	case w.stage == stagePreparing && waited+g.holdTime() < ledgerGrace:
 		c.hold.Reset(g.holdTime())

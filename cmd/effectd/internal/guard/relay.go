@@ -28,7 +28,7 @@ func (g *guard) handleClientLine(line []byte) {
 			err = fmt.Errorf("the ID %.80s is in use", m.id)
 		} else if m.isRequest() {
 			delete(g.answered, keyOf(m.id))
-			g.observeClientName(m)
+			g.observeClientInfo(m)
 		}
 	}
 	switch first := messages[0]; {

@@ -263,9 +263,17 @@ func TestRepeatQuotesTheResult(t *testing.T) {
 }
 
 func TestHeldCallReportsProgressWhileItsClientWaits(t *testing.T) {
-	for client, hold := range map[string]time.Duration{"opencode": DefaultHold, "claude-code": LongHold} {
+	for client, hold := range map[clientInfo]time.Duration{
+		{"opencode", "1.19.5"}:          DefaultHold,
+		{"claude-code", "2.1.358"}:      LongHold,
+		{"codex-mcp-client", ""}:        DefaultHold,
+		{"codex-mcp-client", "0.99.0"}:  DefaultHold,
+		{"codex-mcp-client", "0.140.0"}: DefaultHold,
+		{"codex-mcp-client", "0.141.0"}: LongHold,
+		{"codex-mcp-client", "1.0.0"}:   LongHold,
+	} {
 		inWorld(t, func(w *world) {
-			w.initialize(client)
+			w.initialize(client.name, client.version)
 			w.client(callLine(1, "pay", "a", `,"_meta":{"progressToken":0}`))
 			w.wantClient(`"progressToken":0,"progress":0.000001,"message":"effectd: waiting for approval: link-a"`)
 			w.pass(progressInterval)
