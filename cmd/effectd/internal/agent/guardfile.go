@@ -54,6 +54,11 @@ func (c *GuardCmd) editFiles(e *cli.Env) error {
 		run.printFailures(cli.NewPage(e.Err))
 		return clierr.Usage(err.Error()+"; nothing was changed", guardHelp)
 	}
+	if !c.Undo {
+		if o.Layers, err = c.readLayers(e, files, run); err != nil {
+			return err
+		}
+	}
 	for _, file := range files {
 		r := &guardReport{File: file.Path}
 		if c.Undo {
@@ -118,6 +123,25 @@ func readClientFiles(e *cli.Env, run *guardRun) (files []*clientconfig.File, err
 		}
 	}
 	return files, nil
+}
+
+// readLayers reads the files that clients load together with the given ones. With --all, it records
+// their unguarded servers in run.
+func (c *GuardCmd) readLayers(e *cli.Env, files []*clientconfig.File, run *guardRun) (clientconfig.Layers, error) {
+	dir, err := filepath.Abs(e.ResolvePath("."))
+	if err != nil {
+		return clientconfig.Layers{}, err
+	}
+	if !c.All {
+		return clientconfig.ReadLayers(files, []string{dir, filepath.Dir(files[0].Path)}, e.Getenv), nil
+	}
+	layers := clientconfig.ReadLayers(files, []string{dir}, e.Getenv)
+	for _, file := range layers.ListUnedited(dir) {
+		if names := entries.ListUnguarded(file); len(names) > 0 {
+			run.Others = append(run.Others, otherFile{file.Path, names})
+		}
+	}
+	return layers, nil
 }
 
 func (c *GuardCmd) undoFile(file *clientconfig.File, r *guardReport) error {
@@ -193,6 +217,9 @@ func (c *GuardCmd) chooseEntryOptions(e *cli.Env, file *clientconfig.File, o ent
 	}
 	if file.IsOnWindowsDrive(e.Getenv) {
 		r.Warnings = append(r.Warnings, "only a client inside WSL can start these entries; if a client on Windows reads this file, use --undo")
+	}
+	for _, path := range o.Layers.ListUnreadable(file) {
+		r.Warnings = append(r.Warnings, "the client merges these entries with "+path+", which cannot be read; repair it, and run this command again")
 	}
 	if c.Hold != nil {
 		o.Hold = c.Hold.String()

@@ -14,6 +14,7 @@ import (
 type guardRun struct {
 	Files    []*guardReport `json:"files"`
 	Failures []guardFailure `json:"failures,omitempty"`
+	Others   []otherFile    `json:"others,omitempty"`
 
 	isAll bool // otherwise there is one file, and no failure
 	only  []string
@@ -23,6 +24,12 @@ type guardRun struct {
 type guardFailure struct {
 	File  string `json:"file"`
 	Error string `json:"error"`
+}
+
+// An otherFile is a file that a client may load, and that --all does not change.
+type otherFile struct {
+	File    string   `json:"file"`
+	Servers []string `json:"servers"` // those without a guard
 }
 
 // A guardReport is the JSON output for a file.
@@ -88,7 +95,7 @@ func (run *guardRun) report(e *cli.Env, isComplete bool, printText func(*cli.Pag
 	case !run.isAll && run.Files[0].Configuration != "":
 		_, _ = e.Out.Write([]byte(run.Files[0].Configuration)) // recorded by the ErrorRecordingWriter
 		printText(cli.NewPage(e.Err))
-	case len(run.Files)+len(run.Failures) == 0:
+	case len(run.Files)+len(run.Failures)+len(run.Others) == 0:
 		p := cli.NewPage(e.Out)
 		p.Line("No MCP server was found in the files of Claude Code, Claude Desktop, Codex, Cursor, Gemini CLI, opencode or VS Code.")
 		p.Line("Add one to your client, run this command in the project's folder, or name a file instead of --all.")
@@ -134,6 +141,9 @@ func (run *guardRun) reportGuard(e *cli.Env) error {
 			run.printSteps(p)
 		} else {
 			p.Line("No server was guarded, so nothing was changed.")
+		}
+		for _, other := range run.Others {
+			left = append(left, "  "+strings.Join(other.Servers, ", ")+" in "+other.File+": a client may load this too, but --all does not change it; guard it separately")
 		}
 		if len(left) > 0 {
 			p.Line("")

@@ -114,11 +114,7 @@ func (f *File) parseJSON() error {
 		switch nameOf(m) {
 		case "mcp":
 			for _, inner := range membersOf(m.Value) {
-				if isOpencodeEntry(inner.Value) {
-					f.addEntry(inner, "mcp", "")
-				} else { // VS Code's settings.json
-					f.addSection(inner, "")
-				}
+				f.addMCPMember(inner)
 			}
 		case "projects": // Claude Code's .claude.json
 			for _, project := range membersOf(m.Value) {
@@ -128,6 +124,30 @@ func (f *File) parseJSON() error {
 	}
 	slices.SortFunc(f.Entries, func(a, b *Entry) int { return a.start - b.start })
 	return nil
+}
+
+// addMCPMember adds the entries in a member of "mcp". Both opencode and VS Code's settings.json can
+// have "servers" there, so the form of each entry decides.
+func (f *File) addMCPMember(m hujson.ObjectMember) {
+	if isOpencodeEntry(m.Value) {
+		f.addEntry(m, "mcp", "")
+		return
+	}
+	if nameOf(m) != "servers" {
+		f.addSection(m, "")
+		return
+	}
+	for _, server := range membersOf(m.Value) {
+		d := draftOf(server.Value.Value)
+		hasOneWordCommand := d.Scalar("command") != ""
+		switch {
+		case slices.Equal(d.Names(), []string{"enabled"}): // opencode switches another file's server
+		case isOpencodeEntry(server.Value) && !hasOneWordCommand:
+			f.addEntry(server, "mcp", "")
+		default:
+			f.addEntry(server, "servers", "")
+		}
+	}
 }
 
 func isOpencodeEntry(v hujson.Value) bool {

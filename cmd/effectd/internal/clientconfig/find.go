@@ -7,10 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 )
 
-var projectFiles = []string{".mcp.json", ".codex/config.toml", ".gemini/settings.json", "opencode.json", "opencode.jsonc",
+const codexProjectFile = ".codex/config.toml"
+
+var projectFiles = []string{".mcp.json", codexProjectFile, ".gemini/settings.json", "opencode.json", "opencode.jsonc",
 	".opencode/opencode.json", ".opencode/opencode.jsonc", ".cursor/mcp.json", ".vscode/mcp.json"}
 
 // Find returns the paths of the user's files, and of those of the project that contains the absolute
@@ -21,10 +24,11 @@ func Find(dir string, getenv func(string) string) (found []string) {
 		for _, name := range projectFiles {
 			paths = append(paths, filepath.Join(dir, name))
 		}
+		paths = append(paths, listCodexRoles(filepath.Join(dir, codexProjectFile))...)
 	}
 	seen := map[string]bool{}
 	for _, path := range paths {
-		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		if isMissing(path) {
 			continue
 		}
 		if target := followLinks(path); !seen[target] {
@@ -32,6 +36,11 @@ func Find(dir string, getenv func(string) string) (found []string) {
 		}
 	}
 	return found
+}
+
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
 // ReadFound is like [Read] for a path from [Find]. It refuses a named pipe, which may never have a writer.
@@ -49,13 +58,21 @@ func followLinks(path string) string {
 
 // listProjectDirs returns dir and, inside a Git repository, its parents up to the repository's root.
 func listProjectDirs(dir, home string) (dirs []string) {
-	for at := dir; at != filepath.Dir(at) && !isSameDirectory(at, home); at = filepath.Dir(at) {
-		dirs = append(dirs, at)
+	root := cmp.Or(findRepositoryRoot(dir, home), dir)
+	for ; dir != root; dir = filepath.Dir(dir) {
+		dirs = append(dirs, dir)
+	}
+	return append(dirs, root)
+}
+
+// findRepositoryRoot returns the root of the Git repository around dir, or "". The home directory is none.
+func findRepositoryRoot(dir, home string) string {
+	for at := dir; at != filepath.Dir(at) && !isSameFile(at, home); at = filepath.Dir(at) {
 		if _, err := os.Lstat(filepath.Join(at, ".git")); err == nil {
-			return dirs
+			return at
 		}
 	}
-	return []string{dir}
+	return ""
 }
 
 // listUserFiles returns the paths at which the clients look for the user's own servers.
@@ -70,7 +87,10 @@ func listUserFiles(getenv func(string) string) (paths []string) {
 	home := getenv("HOME")
 	config := cmp.Or(getenv("XDG_CONFIG_HOME"), below(home, ".config"))
 	add(cmp.Or(getenv("CLAUDE_CONFIG_DIR"), home), ".claude.json")
-	add(cmp.Or(getenv("CODEX_HOME"), below(home, ".codex")), "config.toml")
+	codex := findCodexFile(getenv)
+	for _, path := range slices.Concat([]string{codex}, listCodexProfiles(codex), listCodexRoles(codex)) {
+		add(path, "")
+	}
 	add(cmp.Or(getenv("GEMINI_CLI_HOME"), home), ".gemini/settings.json")
 	add(config, "opencode/config.json")
 	for _, dir := range []string{below(config, "opencode"), below(home, ".opencode"), getenv("OPENCODE_CONFIG_DIR")} {
@@ -104,6 +124,17 @@ func (f *File) IsShared(getenv func(string) string) bool {
 	first := f.Entries[0]
 	isUsers := first.Project != "" || filepath.Dir(f.Path) == filepath.Join(getenv("HOME"), ".gemini") || slices.Contains(listUserFiles(getenv), f.Path)
 	return !isUsers && first.newExpander(getenv).workspace != ""
+}
+
+// CheckLoaded returns an error for an entry that is in a file of opencode, but has another client's form.
+func (e *Entry) CheckLoaded(getenv func(string) string) error {
+	path := e.file.Path
+	hasName := slices.Contains([]string{"opencode.json", "opencode.jsonc"}, filepath.Base(path)) || strings.HasSuffix(path, "/opencode/config.json")
+	isOpencodes := hasName || isSameFile(path, getenv("OPENCODE_CONFIG"))
+	if isOpencodes && e.Dialect != Opencode {
+		return errors.New(`opencode does not load it, because it is not a "local" entry with a list as its "command", or a "remote" one, under "mcp"`)
+	}
+	return nil
 }
 
 func (f *File) isGemini() bool { return filepath.Base(filepath.Dir(f.Path)) == ".gemini" }

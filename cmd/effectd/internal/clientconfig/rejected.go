@@ -31,6 +31,10 @@ type clientSettings struct {
 // be read. Such a server must not be started: its entry may come from an untrusted repository.
 // Cursor and VS Code keep this choice in a private database, which is not read.
 func (e *Entry) CheckAccepted(getenv func(string) string) error {
+	own := findCodexFile(getenv)
+	if e.Dialect == Codex && e.file.IsShared(getenv) && readCodexSettings(own).distrusts(e.file.Path) {
+		return fmt.Errorf("its project is untrusted in %s", own)
+	}
 	if e.Dialect != Common { // the entry itself has "enabled"
 		return nil
 	}
@@ -98,14 +102,14 @@ func (s clientSettings) findRejection(e *Entry, project string) string {
 		}
 	}
 	for dir, own := range s.Projects {
-		if list := own.findRejection(e, project); list != "" && isSameDirectory(dir, project) {
+		if list := own.findRejection(e, project); list != "" && isSameFile(dir, project) {
 			return list
 		}
 	}
 	return ""
 }
 
-func isSameDirectory(a, b string) bool {
+func isSameFile(a, b string) bool {
 	first, firstErr := os.Stat(a)
 	second, secondErr := os.Stat(b)
 	return firstErr == nil && secondErr == nil && os.SameFile(first, second)

@@ -74,6 +74,7 @@ func TestGuardAllFindsEachFileAndSkipsTheUnreadable(t *testing.T) {
 	if r.code != 1 || !strings.Contains(r.err, "config.toml is not valid TOML: line 3") || strings.Contains(r.err, ".json") || strings.Contains(r.err, "hunter2") {
 		t.Errorf("exit code %d and %q, want 1 and only the invalid file, with its line and without its text", r.code, r.err)
 	}
+	r.wantStdout(t, "s in "+filepath.Join(home, ".mcp.json")+": a client may load this too", "shop/.codex/config.toml, which cannot be read")
 	user.run(t, "guard", ".mcp.json").wantStderr(t, "--all", "claude/.claude.json")
 
 	for name := range files {

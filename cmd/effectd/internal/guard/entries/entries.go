@@ -7,9 +7,11 @@
 //	E2  No server is started. A remote server is contacted only with the user's consent, and its entry
 //	    changes only if the connection has worked.
 //	E3  Variables stay unexpanded, and no header's value or URL query moves into a command line.
+//	E4  An entry is not guarded if its client merges its command line, URL or headers with another file's.
 package entries
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -31,7 +33,8 @@ type Options struct {
 	DistrustHints bool
 	Only          []string
 	// Scope has the entries of all files in this run, to which the choices and Only may refer.
-	Scope []*clientconfig.Entry
+	Scope  []*clientconfig.Entry
+	Layers clientconfig.Layers // around those files
 
 	Program    string // the absolute path of effectd
 	IsPortable bool   // entries name the program as "effectd"
@@ -66,9 +69,15 @@ func Guard(f *clientconfig.File, o Options) ([]byte, []Report) {
 		if e.IsForWindows(o.Getenv) {
 			return o.refuseWindows(d)
 		}
+		if err := e.CheckLoaded(o.Getenv); err != nil {
+			return withUndoHint(err, d)
+		}
 		if isGuarded(d) {
 			o.applyChoices(e, d)
 			return nil
+		}
+		if layer, ok := o.findDefinition(e); ok {
+			return fmt.Errorf("it has only settings for the server in %s; guard that file", layer.Path)
 		}
 		if isAdjustment {
 			return errors.New("the choices concern only other servers; to guard it, name it in --only")
@@ -87,6 +96,13 @@ func Guard(f *clientconfig.File, o Options) ([]byte, []Report) {
 		}
 		return nil
 	})
+}
+
+func withUndoHint(err error, d clientconfig.Draft) error {
+	if isGuarded(d) {
+		return fmt.Errorf("%w; use --undo, and guard the file again", err)
+	}
+	return err
 }
 
 func (o *Options) refuseWindows(d clientconfig.Draft) error {
@@ -118,6 +134,9 @@ func DataDir(f *clientconfig.File, getenv func(string) string) (string, error) {
 
 func (o *Options) edit(f *clientconfig.File, change func(*clientconfig.Entry, clientconfig.Draft) error) (text []byte, reports []Report) {
 	text = f.Edit(func(e *clientconfig.Entry, d clientconfig.Draft) bool {
+		if layer, ok := o.findDefinition(e); ok && layer.IsEdited { // that file reports the server
+			return false
+		}
 		r, before := Report{Name: e.Name, Project: e.Project}, d.Text()
 		if !isSelected(e, o.Only) {
 			r.Reason = "--only does not name it"
@@ -147,8 +166,10 @@ func (o *Options) findWarnings(e *clientconfig.Entry, d clientconfig.Draft) (war
 	if !isGuarded(d) {
 		return nil
 	}
+	drafts := o.withLayers(e, d)
 	for _, name := range []string{"EFFECTD_DATA", "XDG_STATE_HOME", "HOME"} {
-		if d.Child(e.Dialect.EnvMember()).Has(name) && !filepath.IsAbs(valueOf(d, "--data")) {
+		setsName := func(d clientconfig.Draft) bool { return d.Child(e.Dialect.EnvMember()).Has(name) }
+		if slices.ContainsFunc(drafts, setsName) && !filepath.IsAbs(valueOf(d, "--data")) {
 			warnings = append(warnings, `its "`+e.Dialect.EnvMember()+`" sets `+name+", so its guard may use another ledger; give the entry an absolute --data")
 		}
 	}
@@ -156,9 +177,11 @@ func (o *Options) findWarnings(e *clientconfig.Entry, d clientconfig.Draft) (war
 		warnings = append(warnings, "it runs "+program+", which rejects --ask if it is 0.5.0; upgrade that program, or use --undo and guard the entry again")
 	}
 	if valueOf(d, "--hold") == "" {
-		warnings = append(warnings, findShortTimeouts(e, d)...)
+		for _, d := range drafts {
+			warnings = append(warnings, findShortTimeouts(e, d)...)
+		}
 	}
-	return append(warnings, o.findOverruled(e, d)...)
+	return slices.Concat(slices.Compact(warnings), o.findOverruled(e, d), o.findLayerWarnings(e, d))
 }
 
 // findShortTimeouts returns a warning for each timeout that can end before the default hold.
@@ -169,8 +192,9 @@ func findShortTimeouts(e *clientconfig.Entry, d clientconfig.Draft) (warnings []
 		hold = guard.DefaultHold
 	}
 	enough := hold.Truncate(time.Minute) + time.Minute
+	timeout := cmp.Or(d.Scalar("timeout"), d.Child("timeout").Scalar("execution"))
 	// A smaller number is in seconds, for another client.
-	if ms, _ := strconv.ParseInt(d.Scalar("timeout"), 10, 64); ms >= 5000 && ms <= hold.Milliseconds() {
+	if ms, _ := strconv.ParseInt(timeout, 10, 64); ms >= 5000 && ms <= hold.Milliseconds() {
 		warnings = append(warnings, fmt.Sprintf(format, "timeout", enough.Milliseconds()))
 	}
 	if s, _ := strconv.ParseFloat(d.Scalar("tool_timeout_sec"), 64); s > 0 && s <= hold.Seconds() {
@@ -184,6 +208,9 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 	if err := guard.CheckName(e.Name); err != nil {
 		return fmt.Errorf("its name %w; rename it", err)
 	}
+	if err := o.checkLayers(e); err != nil {
+		return err
+	}
 	prefix := append([]string{o.programFor(e, d), "guard"}, flagWords("--name", e.Name)...)
 	words, isRemote := d.Command(), slices.ContainsFunc(urlMembers, d.Has)
 	switch {
@@ -191,6 +218,8 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 		return errors.New("it has two members of the same name")
 	case isRemote == d.Has("command"):
 		return errors.New(`it must have either a "command" or a "url"`)
+	case slices.ContainsFunc(o.withLayers(e, d), runsElsewhere):
+		return errors.New("the client runs it in another environment, from which guard may not reach the ledger")
 	case isRemote:
 		return o.guardRemote(e, d, prefix)
 	case words == nil && e.Dialect == clientconfig.Opencode:
@@ -208,6 +237,10 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 	}
 	d.Prepend(append(prefix, "--"))
 	return nil
+}
+
+func runsElsewhere(d clientconfig.Draft) bool {
+	return cmp.Or(d.Scalar("environment_id"), d.Scalar("experimental_environment"), "local") != "local"
 }
 
 func hasDuplicates(names []string) bool {
@@ -228,9 +261,11 @@ func includesArguments(command string) bool {
 // programFor returns effectd's path if the client might not find it by name. Clients search the
 // entry's own PATH, if it sets one.
 func (o *Options) programFor(e *clientconfig.Entry, d clientconfig.Draft) string {
-	path := d.Child(e.Dialect.EnvMember()).Scalar("PATH")
-	isFound := path == "" || strings.Contains(path, "PATH") || slices.Contains(filepath.SplitList(path), filepath.Dir(o.Program))
-	if o.IsPortable && isFound {
+	hidesProgram := func(d clientconfig.Draft) bool {
+		path := d.Child(e.Dialect.EnvMember()).Scalar("PATH")
+		return path != "" && !strings.Contains(path, "PATH") && !slices.Contains(filepath.SplitList(path), filepath.Dir(o.Program))
+	}
+	if o.IsPortable && !slices.ContainsFunc(o.withLayers(e, d), hidesProgram) {
 		return "effectd"
 	}
 	return o.Program
