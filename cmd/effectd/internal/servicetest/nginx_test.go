@@ -17,7 +17,7 @@ import (
 
 // startNginx starts nginx in dir as a single process. The `block` argument is inserted into the
 // `http` block of the nginx configuration.
-func startNginx(t *testing.T, dir, address, block string) (stop func()) {
+func startNginx(t testing.TB, dir, address, block string) (stop func()) {
 	config := writeFile(t, dir, "nginx.conf", `daemon off; master_process off; pid nginx.pid; events {}
 		http {
 			access_log off; client_body_temp_path body; proxy_temp_path proxy;

@@ -24,7 +24,7 @@ const waitTimeout = 3 * time.Minute
 
 // installedPath returns the absolute path of a file under bin/services. It skips the test if the
 // file does not exist.
-func installedPath(t *testing.T, name string) string {
+func installedPath(t testing.TB, name string) string {
 	t.Helper()
 	path := must(filepath.Abs(filepath.Join("../../../../bin/services", name)))(t)
 	if _, err := os.Stat(path); err != nil {
@@ -34,29 +34,29 @@ func installedPath(t *testing.T, name string) string {
 }
 
 // must returns a function that fails the test if err is set, and returns v otherwise.
-func must[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
+func must[T any](v T, err error) func(testing.TB) T {
+	return func(t testing.TB) T {
 		t.Helper()
 		check(t, err)
 		return v
 	}
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func writeFile(t *testing.T, dir, name, text string) string {
+func writeFile(t testing.TB, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
 	check(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
-func eventually(t *testing.T, what string, done func() bool) {
+func eventually(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -95,7 +95,7 @@ func newServerCommand(dir, program string, args ...string) *exec.Cmd {
 
 // startServer runs a server until the test ends, and blocks until `ready` returns true. If the test
 // fails, the tail of the server's output is logged.
-func startServer(t *testing.T, cmd *exec.Cmd, ready func() bool) (stop func()) {
+func startServer(t testing.TB, cmd *exec.Cmd, ready func() bool) (stop func()) {
 	t.Helper()
 	var output bytes.Buffer
 	cmd.Stderr = &output
