@@ -42,5 +42,5 @@ func CheckCorrection(x *wire.Effect, r wire.CorrectRequest) (isRepeat bool, refu
 	if IsSameCost(f.Before, f.After) && x.ContradictionsOpen == 0 && !mayHoldKey && !hasNewJob && i == len(x.Corrections)-1 {
 		return true, nil
 	}
-	return false, wire.NewError(wire.RevisionMismatch, fmt.Sprintf("this is already recorded as correction %d, and the effect has changed since", i+1))
+	return false, wire.NewError(wire.RevisionMismatch, fmt.Sprintf("this is already recorded as cost correction %d, and the effect has changed since", i+1))
 }

@@ -94,7 +94,7 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	case outcome == events.OutcomeSucceeded:
 		f.Key = "stays held"
 	case outcome == events.OutcomePartial || !IsFree(f.After) || slices.ContainsFunc(x.Contradicted, events.Contradicted.PutsInDoubt):
-		f.Key = "stays held until a correction releases it"
+		f.Key = "stays held until a cost correction releases it"
 	default:
 		f.Key = keyReleased
 	}

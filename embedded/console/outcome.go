@@ -54,7 +54,7 @@ func describeAttempt(x *wire.Effect) string {
 	case wire.StateSettled:
 	}
 	if x.Undone {
-		return "It was undone, according to an operator's correction."
+		return "It was undone, according to an operator."
 	}
 	text := "It " + outcomePhrases[x.Outcome]
 	switch {

@@ -178,7 +178,7 @@ func TestCorrectionFinishesLateJob(t *testing.T) {
 	page = o.review(x, "correct", "cost.usd_cents", "11")
 	w.assertText(page, "", "above the effect's maximum")
 	o.confirm(x, "correct", page)
-	w.assertText(o.review(x, "correct", release...), "", "already recorded as correction 1")
+	w.assertText(o.review(x, "correct", release...), "", "already recorded as cost correction 1")
 	w.assertSpent(1100)
 }
 

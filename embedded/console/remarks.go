@@ -40,7 +40,7 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 			text += ", who released the " + nameKey(x)
 		}
 		if n > 1 {
-			text += ", after " + words.Count(n-1, "earlier correction", "earlier corrections")
+			text += ", after " + words.Count(n-1, "earlier cost correction", "earlier cost corrections")
 		}
 		add(false, text)
 	}

@@ -16,12 +16,12 @@ func (c *Client) RetryEffect(ctx context.Context, r wire.RetryRequest) (wire.Eff
 	return Call[wire.RetryRequest, wire.Effect](ctx, c, wire.EffectRetry, r)
 }
 
-// Dismiss gives up an effect that needs attention.
+// Dismiss stops reporting an effect that needs attention. Its step can still be continued.
 func (c *Client) Dismiss(ctx context.Context, r wire.DismissRequest) (wire.Effect, error) {
 	return Call[wire.DismissRequest, wire.Effect](ctx, c, wire.EffectDismiss, r)
 }
 
-// DismissDenials gives up denied queued requests.
+// DismissDenials stops reporting denied queued requests.
 func (c *Client) DismissDenials(ctx context.Context, r wire.DenialDismissRequest) (wire.DenialDismissReply, error) {
 	return Call[wire.DenialDismissRequest, wire.DenialDismissReply](ctx, c, wire.DenialDismiss, r)
 }

@@ -95,7 +95,7 @@ func (r *RetryRequest) check() *Error {
 	return firstError(CheckID("effect_id", r.EffectID), CheckOptionalID("task_id", r.TaskID), CheckPosition("unchanged_since", r.UnchangedSince))
 }
 
-// A DismissRequest gives up an effect that needs attention.
+// A DismissRequest stops reporting an effect that needs attention.
 type DismissRequest struct {
 	EffectID events.EffectID `json:"effect_id"`
 	Reason   string          `json:"reason"`
@@ -107,7 +107,7 @@ func (r *DismissRequest) check() *Error {
 	return firstError(CheckID("effect_id", r.EffectID), checkDismissalReason(r.Reason), CheckPosition("unchanged_since", r.UnchangedSince))
 }
 
-// A DenialDismissRequest gives up the denied requests of one [AttentionItem], and no newer ones.
+// A DenialDismissRequest stops reporting the denied requests of one [AttentionItem], and no newer ones.
 type DenialDismissRequest struct {
 	Operation events.OperationName `json:"operation,omitzero"`
 	Through   events.Instant       `json:"through"`
@@ -129,7 +129,7 @@ type DenialDismissReply struct {
 
 func checkDismissalReason(reason string) *Error {
 	if strings.TrimSpace(reason) == "" {
-		return FieldError(InvalidRequest, "reason", "is required; explain why the work is given up")
+		return FieldError(InvalidRequest, "reason", "is required; explain why the work is dismissed")
 	}
 	return nil
 }

@@ -25,7 +25,8 @@ var meaningByAdvice = map[Advice]string{
 	AdviceRepeat:   "the effect has not been sent; submit the same request under the same step again later",
 	AdviceRetry:    "the action did not happen; to try again, submit the same request under the same step with retry set (in the queue, retry_of)",
 	AdviceStop:     noOtherStep + ", and do not try another way",
-	AdviceNewStep:  "the step has ended without performing the action; if you still need it, fix the cause and submit it as a new step",
+	AdviceNewStep: "the action did not happen, or was undone; if you still need it, fix the cause, and keep the step if the effect is " +
+		"replaceable; otherwise submit it as a new step, but only after an operator has confirmed that no step has performed it",
 }
 
 var meaningByPrerequisite = map[Prerequisite]string{

@@ -163,7 +163,7 @@ type Effect struct {
 	NotDone *NotDone `json:"not_done,omitzero"`
 	// Attention is set in a list of the effects that need attention.
 	Attention *Concern `json:"attention,omitzero"`
-	// Dismissed is set if an operator has given up the effect.
+	// Dismissed is set if an operator has dismissed the effect.
 	Dismissed *Dismissal `json:"dismissed,omitzero"`
 	// RetriedBy is the operator who requested this attempt, or the ledger. It is absent if the producer did.
 	RetriedBy events.Actor `json:"retried_by,omitzero"`

@@ -111,7 +111,7 @@ const (
 	wasPerformed = "was already paid or performed"
 	wasAccepted  = "was already accepted by the service"
 	mayBeDone    = "may have been paid or performed"
-	wasTakenBack = "was taken back by an operator's correction"
+	wasTakenBack = "was taken back by an operator"
 	wasNotDone   = "was not paid or performed"
 )
 

@@ -34,7 +34,7 @@ func printLaterEvidence(p *cli.Page, x *wire.Effect, now time.Time) {
 		} else if c.ReleaseKey && x.Undone {
 			text += ", key released"
 		}
-		p.Field("correction "+strconv.Itoa(c.Number), text+"; "+words.Evidence(&c.Evidence)+", "+cli.FormatTime(c.At, now))
+		p.Field("cost correction "+strconv.Itoa(c.Number), text+"; "+words.Evidence(&c.Evidence)+", "+cli.FormatTime(c.At, now))
 	}
 	if x.LateJob {
 		p.Field("job", "reported after the settlement, and has no result yet")

@@ -55,7 +55,7 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 		return err
 	}
 	if status.Format < 4 {
-		return clierr.Hint(wire.NewError(wire.Unsupported, "corrections require log format 4"), "once every node is running this "+
+		return clierr.Hint(wire.NewError(wire.Unsupported, "cost corrections require log format 4"), "once every node is running this "+
 			"version, run effectd ledger upgrade")
 	}
 	operator := events.ActorOf(who.Tenant, who.Principal)

@@ -23,7 +23,7 @@ type RevokeCmd struct {
 	cli.Target
 	optionalEffectRef
 	Reason    string `placeholder:"TEXT" help:"Reason for revoking the effect, recorded in the log."`
-	Dropped   bool   `help:"Give up every dropped step, so that none can be retried. --operation, --task and --run-id narrow the selection."`
+	Dropped   bool   `help:"Close every dropped step permanently. --operation, --task and --run-id narrow the selection."`
 	Operation string `short:"o" placeholder:"NAME" help:"Revoke only the steps of this operation. Requires --dropped."`
 	Task      string `short:"t" placeholder:"ID" help:"Revoke only the steps of this task, without its subtasks. Requires --dropped."`
 	cli.YesFlag

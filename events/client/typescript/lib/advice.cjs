@@ -17,7 +17,7 @@ const meanings = {
   repeat: "the effect has not been sent; submit the same request under the same step again later",
   retry: "the action did not happen; to try again, submit the same request under the same step with retry set (in the queue, retry_of)",
   stop: `${sameStep}, and do not try another way`,
-  new_step: "the step has ended without performing the action; if you still need it, fix the cause and submit it as a new step",
+  new_step: "the action did not happen, or was undone; if you still need it, fix the cause, and keep the step if the effect is replaceable; otherwise submit it as a new step, but only after an operator has confirmed that no step has performed it",
 };
 
 /** @type {Record<string, string>} */

@@ -29,8 +29,9 @@ MEANINGS: dict[Advice, str] = {
     "retry": "the action did not happen; to try again, submit the same request under the same step "
     "with retry set (in the queue, retry_of)",
     "stop": f"{_SAME_STEP}, and do not try another way",
-    "new_step": "the step has ended without performing the action; if you still need it, fix the "
-    "cause and submit it as a new step",
+    "new_step": "the action did not happen, or was undone; if you still need it, fix the cause, "
+    "and keep the step if the effect is replaceable; otherwise submit it as a new step, but only "
+    "after an operator has confirmed that no step has performed it",
 }
 
 _PREREQUISITES = {
