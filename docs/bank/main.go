@@ -1,4 +1,4 @@
-// Bank is the payment service of the tutorial. It does not detect duplicates, and it
+// Bank is the payment service of "Describe a service". It does not detect duplicates, and it
 // loses the response to every charge of the account "bob".
 package main
 

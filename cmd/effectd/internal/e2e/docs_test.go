@@ -130,6 +130,7 @@ func TestGeneratedTablesAreCurrent(t *testing.T) {
 	tables.addErrors(t)
 	tables.addSettings(t)
 	tables.addAlerts(t)
+	tables.addRemedies(t)
 	for _, path := range listDocPages(t) {
 		page := readFile(t, path)
 		current := generatedRegionPattern.ReplaceAllStringFunc(page, func(region string) string {

@@ -46,7 +46,7 @@ var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^
 // where another page's commands left off.
 var continuesMarkPattern = regexp.MustCompile(`(?m)^<!-- test: continues (\S+) -->$`)
 
-// tutorialServiceAddr is the address of the tutorial's HTTP service. Tests use a free port instead.
+// tutorialServiceAddr is the address of the guides' HTTP services. Tests use a free port instead.
 const tutorialServiceAddr = "127.0.0.1:8099"
 
 // runExampleBank starts that service. It works only in a checkout, so tests build the program instead.
