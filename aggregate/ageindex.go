@@ -46,13 +46,31 @@ func ageIndexKey(s wire.State, at events.Instant, id events.EffectID) string {
 }
 
 // Longest calls f for each effect that is in the given non-terminal state, starting with the effect
-// that has been in that state the longest. It stops when f returns false.
+// that has been in that state the longest. It stops when f returns false. For admitted effects, it reads
+// the records of an evicted backlog, which [State.EachCohort] avoids.
 func (s *State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) {
 	s.EnteredSince(in, 0, f)
 }
 
 // EnteredSince is like [State.Longest], but skips the effects that entered the state before `from`.
 func (s *State) EnteredSince(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
+	if in != wire.StateAdmitted || s.EvictedBacklog() == 0 {
+		s.longestInMemory(in, from, f)
+		return
+	}
+	for _, id := range s.mergeIndex(s.since, waitingByAge, ageIndexKey(in, from, ""), ageIndexKey(in, Never, "")) {
+		if e := s.Effect(id); e == nil || !f(e, e.stateEnteredAt()) {
+			return
+		}
+	}
+}
+
+// AdmittedInMemorySince is like [State.EnteredSince] for the admitted effects that are not evicted.
+func (s *State) AdmittedInMemorySince(from events.Instant, f func(e *Effect, since events.Instant) bool) {
+	s.longestInMemory(wire.StateAdmitted, from, f)
+}
+
+func (s *State) longestInMemory(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
 	prefix := string(in) + "\x00"
 	s.since.Ascend(ageIndexKey(in, from, ""), func(key string, id events.EffectID) bool {
 		if !strings.HasPrefix(key, prefix) {

@@ -316,31 +316,6 @@ func (s *State) EndedConcern(id events.EffectID) *Concern {
 	return nil
 }
 
-// EachOpenConcern calls f for the concerns at the given time that [State.EndedConcern] leaves out. Their
-// effects are in memory. waitOf is called for the admitted effects, in the order of their admission.
-func (s *State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
-	visit := func(id events.EffectID, wait Wait) bool {
-		if c := s.ConcernAt(id, wait, at); c != nil {
-			f(c)
-		}
-		return true
-	}
-	for _, state := range wire.States() {
-		s.Longest(state, func(e *Effect, _ events.Instant) bool {
-			if state == wire.StateAdmitted {
-				return visit(e.ID, waitOf(e))
-			}
-			return visit(e.ID, Wait{})
-		})
-	}
-	s.EachContradicted(func(e *Effect) bool { return visit(e.ID, Wait{}) })
-	s.EachUnapplied(func(u *Unapplied) bool {
-		e := s.Effect(u.EffectID)
-		isVisited := e.holdsReservation() || e.OpenContradictions() > 0
-		return isVisited || visit(u.EffectID, Wait{})
-	})
-}
-
 // IsTakenOver reports whether another step has performed the action of a step that is not done, is
 // performing it, or was denied. Unlike in [State.IsSuperseded], a step that came to nothing does not count.
 func (s *State) IsTakenOver(c *Concern) bool {

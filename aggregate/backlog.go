@@ -17,7 +17,11 @@ func (s *State) updateBacklogCount(before, after *Effect) {
 	if wasOpen {
 		e, change = before, -1
 	}
-	key := string(e.Actor())
+	s.addBacklogCount(e.Actor(), change)
+}
+
+func (s *State) addBacklogCount(principal events.Actor, change int64) {
+	key := string(principal)
 	if count, _ := s.backlog.Get(key); count+change == 0 {
 		s.backlog.Delete(key)
 	} else {

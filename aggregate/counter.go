@@ -223,20 +223,47 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 	if len(added) == 0 || task.Accounts[UnitEffects].Reserved == 0 {
 		return
 	}
-	for _, state := range []wire.State{wire.StateAdmitted, wire.StateDispatched, wire.StateUnknown} {
-		s.Longest(state, func(e *Effect, _ events.Instant) bool {
-			inTask := func(l events.ReservationLine) bool { return l.TaskID == task.ID }
-			if e.Tenant != task.Tenant || !slices.ContainsFunc(e.reservation(), inTask) {
-				return true
-			}
-			for i := range added {
-				if held := e.heldAmount(added[i].Unit); held > 0 {
-					s.updateCounter(counterKey(task, &added[i], e.limitScope()), func(c *counter) { c.Held += held })
-				}
-			}
-			return true
-		})
+	hold := func(l *Limit, of LimitScope, amount int64) {
+		if amount > 0 {
+			s.updateCounter(counterKey(task, l, of), func(c *counter) { c.Held += amount })
+		}
 	}
+	visit := func(e *Effect, _ events.Instant) bool {
+		inTask := func(l events.ReservationLine) bool { return l.TaskID == task.ID }
+		if e.Tenant == task.Tenant && slices.ContainsFunc(e.reservation(), inTask) {
+			for i := range added {
+				hold(&added[i], e.limitScope(), e.heldAmount(added[i].Unit))
+			}
+		}
+		return true
+	}
+	s.Longest(wire.StateDispatched, visit)
+	s.Longest(wire.StateUnknown, visit)
+	isPerResource := slices.ContainsFunc(added, func(l Limit) bool { return l.Per == events.PerResource })
+	s.EachCohort(func(c Cohort) bool {
+		own := s.Task(c.Effect.Tenant, c.Effect.TaskID())
+		switch {
+		case c.IsSingle():
+			visit(c.Effect, 0)
+		case own == nil || own.Tenant != task.Tenant || !s.Under(own, task.ID):
+		case isPerResource:
+			for e := range s.Members(c) {
+				visit(e, 0)
+			}
+		default:
+			for i := range added {
+				hold(&added[i], c.Effect.limitScope(), c.maxAmount(added[i].Unit))
+			}
+		}
+		return true
+	})
+}
+
+func (c Cohort) maxAmount(u events.Unit) int64 {
+	if u == UnitEffects {
+		return c.Count
+	}
+	return c.MaxCost[u]
 }
 
 // checkCounters verifies the counters of every limit that is currently in force. Each counter's

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -203,7 +204,7 @@ func (t *draft) savepoint() (rollBack func()) {
 // emitEffectEvent emits an event for an effect and returns the effect's new record.
 func (t *draft) emitEffectEvent(e *Effect, actor events.Actor, data events.Data) *Effect {
 	t.emit(eventEnvelope{actor: actor, effect: e}, data)
-	return t.s.Effect(e.ID)
+	return cmp.Or(t.s.Effect(e.ID), e) // if it cannot be read, the decision is discarded
 }
 
 // requireUser returns the caller's entry in the user list. It returns an error if the caller is

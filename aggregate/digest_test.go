@@ -18,7 +18,7 @@ func TestBatchedDigestMatchesSequentialDigest(t *testing.T) {
 	}
 	var lines []byte
 	w.State.EachRecord(func(k aggregate.Key, value []byte) {
-		if k.Kind != aggregate.KindTotal && k.Kind != aggregate.KindTally {
+		if k.Kind != aggregate.KindTotal && k.Kind != aggregate.KindTally && k.Kind != aggregate.KindCohort {
 			lines = fmt.Appendf(lines, "%c%s\x00%s", k.Kind, k.ID, events.DigestBytes(value))
 		}
 	})

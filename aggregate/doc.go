@@ -103,4 +103,6 @@
 //	A34 A revoked step gets no further attempt and no resubmission, whichever attempt was named.
 //	    (Since log format 7.)
 //	A35 No remedy in a verdict is refused because of its step's state.
+//	A36 Evicting a waiting effect changes no decision and no digest. The cohorts count exactly the admitted
+//	    effects that may be evicted, and a record that cannot be read never passes for absent.
 package aggregate

@@ -17,13 +17,17 @@ type DroppedSteps struct {
 // EachLapsedDropped calls f for every step that is dropped at the given time because its effect has
 // expired before admission, although the log has not recorded that yet.
 func (s *State) EachLapsedDropped(at events.Instant, f func(*NotDone)) {
-	for _, id := range s.findDueEffects(at, s.due.Len()) {
+	s.due.Scan(func(key string, id events.EffectID) bool { // only admitted effects can be evicted
+		if decodeIndexKeyTime(key) > at {
+			return false
+		}
 		if e := s.Effect(id); e.isBeforeAdmission() {
 			if n := s.ifStillWanted(s.notDoneOf(e, at)); n != nil && n.IsDropped(at) {
 				f(n)
 			}
 		}
-	}
+		return true
+	})
 }
 
 // Add adds a step to the total.

@@ -411,9 +411,16 @@ func (s *State) replaceEffect(old, e *Effect, size int) {
 	s.touch(KindEffect, string(e.ID))
 }
 
-// reindex updates the derived indexes for a changed effect. before is nil for a new effect, and
+// reindex updates the derived indexes and counts for a changed effect. before is nil for a new effect, and
 // after is nil for a collected effect.
 func (s *State) reindex(before, after *Effect) {
+	s.index(before, after)
+	s.count(before, after)
+	s.updateCohorts(before, after)
+}
+
+// index updates the indexes of the effects in memory. A record is also nil while it is evicted.
+func (s *State) index(before, after *Effect) {
 	moveIndexEntry(s.due, before, before.sweepDueTime(), after, after.sweepDueTime())
 	moveIndexEntry(s.horizons, before, s.retentionHorizon(before), after, s.retentionHorizon(after))
 	moveIndexEntry(s.auto, before, s.nextAutoAttemptTime(before), after, s.nextAutoAttemptTime(after))
@@ -429,6 +436,22 @@ func (s *State) reindex(before, after *Effect) {
 	}
 	s.updateAgeIndex(before, after)
 	s.updateWaitingIndex(before, after)
+	if s.isGrouped(before) {
+		s.members.Delete(memberKey(before))
+	}
+	if s.isGrouped(after) {
+		s.members.Set(memberKey(after), after.ID)
+	}
+}
+
+// count updates the counts, which include the evicted effects.
+func (s *State) count(before, after *Effect) {
+	if before != nil && before.State == wire.StateAdmitted {
+		s.admitted--
+	}
+	if after != nil && after.State == wire.StateAdmitted {
+		s.admitted++
+	}
 	s.reservedSpace += after.reservedSpace() - before.reservedSpace()
 	if before.holdsReservation() {
 		s.holding--

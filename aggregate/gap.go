@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 	"time"
@@ -134,12 +135,19 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 	if s.head.Gap == nil {
 		return nil
 	}
-	s.due.Scan(func(_ string, id events.EffectID) bool { // every open effect has a due time
-		if s.mayHaveBeenSentByCopy(s.Effect(id)) {
+	// Every open effect has a due time. The gap stays on record, so a later backlog is not read.
+	byDue := iter.Seq2[string, events.EffectID](s.due.Scan)
+	if slices.ContainsFunc(s.BacklogGroups(), func(g BacklogGroup) bool { return s.mayHaveBeenSentByCopy(g.Effect) }) {
+		byDue = s.mergeIndex(s.due, waitingByDue, "", afterAllKeys)
+	}
+	for _, id := range byDue {
+		if e := s.Effect(id); e != nil && s.mayHaveBeenSentByCopy(e) {
 			out = append(out, id)
 		}
-		return len(out) < limit
-	})
+		if len(out) >= limit {
+			break
+		}
+	}
 	return out
 }
 
@@ -154,6 +162,9 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 func (c LoseTrack) decide(t *draft) *wire.Error {
 	for _, id := range t.s.Astray(c.Limit) {
 		e := t.s.Effect(id)
+		if e == nil { // it cannot be read, so the decision is discarded
+			return nil
+		}
 		unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
 			Detail: "the effect may have been sent, because it was still open when a gap in the ledger's history began"}}
 		if e.Admission == nil {

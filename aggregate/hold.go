@@ -240,14 +240,16 @@ func (s *State) splitHolds() {
 			inherit(name, newest.Contract.Version)
 		}
 	}
-	for _, state := range []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted, wire.StateDispatched} {
-		s.Longest(state, func(e *Effect, _ events.Instant) bool {
-			if _, hasFailed := shared[e.Operation()]; hasFailed {
-				inherit(e.Operation(), e.Prepared.Binding.OperationVersion)
-			}
-			return true
-		})
+	visit := func(e *Effect, _ events.Instant) bool {
+		if _, hasFailed := shared[e.Operation()]; hasFailed {
+			inherit(e.Operation(), e.Prepared.Binding.OperationVersion)
+		}
+		return true
 	}
+	for _, state := range []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateDispatched} {
+		s.Longest(state, visit)
+	}
+	s.EachCohort(func(c Cohort) bool { return visit(c.Effect, 0) })
 	for _, h := range shared {
 		if probe := s.Effect(h.Probe); probe != nil {
 			split[s.holdKeyOf(probe)] = h

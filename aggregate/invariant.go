@@ -30,11 +30,16 @@ func (s *State) Check() []error {
 			errs = append(errs, fmt.Errorf("effect %s is not recorded under its business key", e.ID))
 		}
 		counted.updateTotals(nil, e)
-		counted.updateAgeIndex(nil, e)
+		if s.InMemory(e.ID) {
+			counted.updateAgeIndex(nil, e)
+		}
 		return true
 	})
 	if !reflect.DeepEqual(s.totals.Values(), counted.totals.Values()) || s.records != counted.records || !slices.Equal(s.since.Keys(), counted.since.Keys()) {
 		errs = append(errs, errors.New("the stored totals do not match the totals computed from the effects"))
+	}
+	if !s.checkCohorts() {
+		errs = append(errs, errors.New("the stored counts of waiting effects do not match the effects"))
 	}
 	s.EachTask(func(t *Task) bool {
 		for u, got := range t.Accounts {

@@ -115,8 +115,13 @@ func (s *State) delayRefusal(e *Effect, at events.Instant) *wire.Error {
 
 // hasDelayedAttempt reports whether resuming an operation would end a delay.
 func (s *State) hasDelayedAttempt(tenant events.Tenant, o events.OperationName, at events.Instant) (found bool) {
-	s.Longest(wire.StateAdmitted, func(e *Effect, _ events.Instant) bool {
-		found = e.Tenant == tenant && e.Operation() == o && at < s.NotBefore(e)
+	s.EachCohort(func(c Cohort) bool {
+		if c.Effect.Tenant != tenant || c.Effect.Operation() != o || at >= s.NotBefore(c.latest()) {
+			return true
+		}
+		for e := range s.Members(c) { // the bound may be that of an effect that has left
+			found = found || at < s.NotBefore(e)
+		}
 		return !found
 	})
 	return found

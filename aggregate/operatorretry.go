@@ -262,19 +262,26 @@ func (t *draft) findOverseenEffect(user events.User, id events.EffectID, action 
 // attention yet: those whose admission was refused, and the admitted ones whose secrets have changed.
 func (s *State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
 	visit := func(e *Effect, _ events.Instant) bool {
-		if s.retryObstacle(e, credential(e), at) != "" || s.HasLapsed(e, at) || e.Dismissed != nil || s.isExempt(e, at) {
-			return true
+		if c := s.StuckConcern(e, credential(e), at); c != nil {
+			f(c)
 		}
-		c := &Concern{Cause: wire.AttentionCause(events.ReasonCredentialChanged), From: at, Step: summarizeStep(e)}
-		c.Step.Since = e.UpdatedAt
-		if e.State == wire.StatePermitted {
-			c.Cause = s.attentionCause(e, Wait{}, at)
-		}
-		f(c)
 		return true
 	}
 	s.Longest(wire.StatePermitted, visit)
 	s.Longest(wire.StateAdmitted, visit)
+}
+
+// StuckConcern is [State.EachStuckEffect] for one permitted or admitted effect. It returns nil if e is not stuck.
+func (s *State) StuckConcern(e *Effect, credential events.Digest, at events.Instant) *Concern {
+	if s.retryObstacle(e, credential, at) != "" || s.HasLapsed(e, at) || e.Dismissed != nil || s.isExempt(e, at) {
+		return nil
+	}
+	c := &Concern{Cause: wire.AttentionCause(events.ReasonCredentialChanged), From: at, Step: summarizeStep(e)}
+	c.Step.Since = e.UpdatedAt
+	if e.State == wire.StatePermitted {
+		c.Cause = s.attentionCause(e, Wait{}, at)
+	}
+	return c
 }
 
 // Work is what two steps without a business key share if one probably repeats the other.

@@ -189,9 +189,9 @@ func (s *State) PausedBacklog(tenant events.Tenant) (all []wire.Held) {
 		return nil
 	}
 	counts := map[events.OperationName]int64{}
-	s.Longest(wire.StateAdmitted, func(e *Effect, _ events.Instant) bool {
-		if e.Tenant == tenant && s.PauseOf(e) != nil {
-			counts[e.Operation()]++
+	s.EachCohort(func(c Cohort) bool {
+		if e := c.Effect; e.Tenant == tenant && s.PauseOf(e) != nil {
+			counts[e.Operation()] += c.Count
 		}
 		return true
 	})

@@ -55,8 +55,8 @@ func (s *State) trackUnpaused(p *wire.Pause, at events.Instant) {
 	if s.Format() < 6 || p == nil {
 		return
 	}
-	s.Longest(wire.StateAdmitted, func(e *Effect, _ events.Instant) bool {
-		if name := string(e.Operation()); s.head.Unpaused[name] != at && s.PauseOf(e) == p {
+	s.EachCohort(func(c Cohort) bool {
+		if name := string(c.Effect.Operation()); s.head.Unpaused[name] != at && s.PauseOf(c.Effect) == p {
 			s.head.Unpaused = withEntry(s.head.Unpaused, name, at)
 		}
 		return true
@@ -70,7 +70,7 @@ func (s *State) trackProgress(was, e *Effect, at events.Instant) {
 	if s.Format() < 6 || isDamaged || was.State != wire.StateDispatched || e.isSettledAsRetryable() {
 		return
 	}
-	if !s.hasAdmittedEffects() {
+	if s.admitted == 0 {
 		s.head.Progress, s.head.Unpaused = nil, nil
 		return
 	}
@@ -88,12 +88,4 @@ func (s *State) trackProgress(was, e *Effect, at events.Instant) {
 	p.SendMS = (15*p.SendMS + took.Milliseconds()) / 16
 	p.At, p.ByRoute = at, withEntry(p.ByRoute, e.routeKey(), at)
 	s.head.Progress = withEntry(s.head.Progress, string(e.Operation()), p)
-}
-
-func (s *State) hasAdmittedEffects() (found bool) {
-	s.Longest(wire.StateAdmitted, func(*Effect, events.Instant) bool {
-		found = true
-		return false
-	})
-	return found
 }

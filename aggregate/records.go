@@ -40,14 +40,19 @@ const (
 	KindUnapplied Kind = 'u'
 	// KindNotDone is the kind of the [NotDone] record of a collected effect.
 	KindNotDone Kind = 'n'
+	// KindCohort is the kind of record that counts waiting effects. Two states of the same log can divide
+	// their effects differently among these records.
+	KindCohort Kind = 'w'
 )
 
 // These are the kinds of index rows. Index rows are used to find records that are not in memory.
 const (
 	// KindName rows map a run ID and a causal ID to an effect ID.
 	KindName Kind = 'N'
-	// KindOpen rows list the effects that have not finished.
-	KindOpen Kind = 'A'
+	// KindOpen rows list the unfinished effects that stay in memory, and KindWaiting rows list the others in
+	// several orders.
+	KindOpen    Kind = 'A'
+	KindWaiting Kind = '#'
 	// KindHorizon rows list finished effects, ordered by the time when they can be collected.
 	KindHorizon Kind = 'H'
 	// KindOpenTask rows list the tasks that have not been closed, ordered by expiry time.
@@ -66,9 +71,12 @@ func Kinds() []Kind {
 
 // Records of the resident kinds are always in memory.
 var (
-	residentKinds  = []Kind{KindHead, KindRules, KindTotal, KindUnapplied}
+	residentKinds  = []Kind{KindHead, KindRules, KindTotal, KindUnapplied, KindCohort}
 	evictableKinds = []Kind{KindTally, KindTask, KindCounter, KindRun, KindCausal, KindEffect, KindBusinessKey, KindNotDone}
 )
+
+// isCount reports whether records of this kind only count other records. They are part of no digest.
+func (k Kind) isCount() bool { return k == KindTotal || k == KindTally || k == KindCohort }
 
 // Key identifies one record of the state.
 type Key struct {
@@ -150,6 +158,9 @@ func (s *State) UseRecord(k Key, use func([]byte)) bool {
 	case KindUnapplied:
 		u, _ := s.unapplied.Get(k.ID)
 		return withEncodedRecord(u, use)
+	case KindCohort:
+		c, _ := s.cohorts.Get(k.ID)
+		return withEncodedRecord(c, use)
 	case KindTally:
 		return withEncodedRecord(findRecord(s, s.tallies, k.Kind, k.ID), use)
 	default: // Any other kind is an index row, not a record.
@@ -172,9 +183,12 @@ func (s *State) Leads(k Key) (all []Key) {
 		if e == nil {
 			return nil
 		}
-		if at := s.retentionHorizon(e); at != 0 {
+		switch at := s.retentionHorizon(e); {
+		case at != 0:
 			all = append(all, Key{KindHorizon, dueKey(at, e.ID)})
-		} else {
+		case s.isGrouped(e):
+			all = waitingRows(e)
+		default:
 			all = append(all, Key{KindOpen, k.ID})
 		}
 		if ref := e.Prepared.PayloadRef; ref != "" {
@@ -239,6 +253,11 @@ func (s *State) Load(k Key, value []byte) error {
 		})
 	case KindUnapplied:
 		err = loadRecord(value, func(u *Unapplied) { s.unapplied.Set(k.ID, u) })
+	case KindCohort:
+		err = loadRecord(value, func(c *cohortRecord) {
+			s.cohorts.Set(k.ID, c)
+			s.grouped += int(c.Count)
+		})
 	case KindTally:
 		err = loadRecord(value, func(t *Tally) { s.tallies.Set(k.ID, t) })
 	default:
@@ -250,10 +269,19 @@ func (s *State) Load(k Key, value []byte) error {
 	return nil
 }
 
+// loadEffect adds an effect that the state does not count yet.
 func (s *State) loadEffect(e *Effect) {
+	s.keepInMemory(e)
+	s.count(nil, e)
+	if s.members.Len() > s.grouped { // the records were stored without cohorts, by version 0.6.0 or earlier
+		s.joinCohort(e)
+	}
+}
+
+func (s *State) keepInMemory(e *Effect) {
 	s.effects.Set(string(e.ID), e)
 	s.causal.Set(e.causalKey(), e.causalRecord())
-	s.reindex(nil, e)
+	s.index(nil, e)
 }
 
 func (s *State) loadRules(value []byte) error {
@@ -314,6 +342,7 @@ func (s *State) eachRecord(f func(Key, []byte)) {
 	visit(Key{Kind: KindRules})
 	s.totals.Scan(func(id string, _ *Total) bool { visit(Key{KindTotal, id}); return true })
 	s.unapplied.Scan(func(id string, _ *Unapplied) bool { visit(Key{KindUnapplied, id}); return true })
+	s.cohorts.Scan(func(id string, _ *cohortRecord) bool { visit(Key{KindCohort, id}); return true })
 	visitRecords(s, s.tallies, KindTally, visit, f)
 	visitRecords(s, s.tasks, KindTask, visit, f)
 	visitRecords(s, s.counters, KindCounter, visit, f)
@@ -343,7 +372,7 @@ func visitRecords[T any](s *State, held sortedMap[*T], kind Kind, visit func(Key
 	}
 }
 
-// Digest returns the SHA-256 of all records in loading order, excluding totals, tallies and
+// Digest returns the SHA-256 of all records in loading order, excluding totals, tallies, cohorts and
 // failed sends ([Head.Failing]). Equal states have equal digests in every version. The records are
 // hashed in parallel.
 func (s *State) Digest() events.Digest {
@@ -367,7 +396,7 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 	wanted := true
 	s.eachRecord(func(k Key, b []byte) {
 		switch {
-		case !wanted, k.Kind == KindTotal, k.Kind == KindTally:
+		case !wanted, k.Kind.isCount():
 			return
 		case k.Kind == KindHead:
 			head := s.head

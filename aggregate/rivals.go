@@ -139,7 +139,11 @@ func (s *State) rivalsUnder(key string, e *Effect, q question, at events.Instant
 }
 
 func (s *State) holderKind(h keyHolder) rivalKind {
-	if holder, _ := s.effects.Get(string(h.EffectID)); holder.holdsReservation() { // such an effect is never evicted
+	holder, held := s.effects.Get(string(h.EffectID))
+	if !held && s.EvictedBacklog() > 0 {
+		holder = s.Effect(h.EffectID)
+	}
+	if holder.holdsReservation() {
 		return rivalOpen
 	}
 	return rivalDone

@@ -34,7 +34,7 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 
 // hasUnclaimedEffects reports whether a run has an admitted effect that has not been claimed yet.
 func (s *State) hasUnclaimedEffects(tenant events.Tenant, run events.RunID, at events.Instant) bool {
-	return slices.ContainsFunc(s.countEffectsByOutcome(tenant, run, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
+	return slices.ContainsFunc(s.countEffectsByOutcome(tenant, run, 1, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
 }
 
 // decide records the run's final outcome, which cannot be changed later. Since log format 3, the
@@ -86,7 +86,7 @@ func (t *draft) lookupCallerRun(c Caller, id events.RunID) (*Run, *wire.Error) {
 // outcome.
 func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	run := runSummary{ends: map[events.Outcome]int64{}}
-	for _, e := range t.s.countEffectsByOutcome(c.Tenant, c.RunID, t.in.At) {
+	for _, e := range t.s.countEffectsByOutcome(c.Tenant, c.RunID, 1, t.in.At) {
 		run.add(e)
 	}
 	against := func(code wire.Code, message string) *wire.Error { return wire.FieldError(code, "outcome", message) }
@@ -139,8 +139,8 @@ func (r *runSummary) add(e Ending) {
 
 // countEffectsByOutcome counts a run's effects by state and outcome at the given ledger time. An
 // effect that has lapsed, for example by expiring, is counted as refused even if the log has not
-// recorded the refusal yet.
-func (s *State) countEffectsByOutcome(tenant events.Tenant, run events.RunID, at events.Instant) []Ending {
+// recorded the refusal yet. At most `mostEvicted` of the evicted admitted effects are counted.
+func (s *State) countEffectsByOutcome(tenant events.Tenant, run events.RunID, mostEvicted int64, at events.Instant) []Ending {
 	var all Tally
 	if t := findRecord(s, s.tallies, KindTally, runKey(tenant, run)); t != nil {
 		all.Endings = slices.Clone(t.Endings)
@@ -159,5 +159,8 @@ func (s *State) countEffectsByOutcome(tenant events.Tenant, run events.RunID, at
 		}
 		return true
 	})
+	if n := s.countEvictedInRun(tenant, run, mostEvicted); n > 0 {
+		all.addEffects(Ending{State: wire.StateAdmitted}, n)
+	}
 	return all.Endings
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// argumentsMember begins the digest of the arguments in the payload of a guarded call.
+const argumentsMember = `"arguments_sha256":"`
+
 // openSameCalls returns up to maxEarlierCalls other open effects that have the tool and arguments of
 // the guarded call e, and entered their state no earlier than a day before `at`. The most advanced
 // come first. It returns nil if e is not a guarded call.
@@ -22,10 +25,10 @@ func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.Effe
 	member := sync.OnceValue(func() []byte {
 		call := guardedCallOf(e) // an empty digest matches no guard's call
 		// The payload is canonical, and a quote inside its arguments is escaped.
-		return []byte(`"arguments_sha256":"` + call.ArgumentsSHA256 + `"`)
+		return []byte(argumentsMember + call.ArgumentsSHA256 + `"`)
 	})
 	for _, state := range slices.Backward(wire.States()) {
-		s.Longest(state, func(x *Effect, since events.Instant) bool {
+		s.longestInMemory(state, 0, func(x *Effect, since events.Instant) bool {
 			if len(found) == maxEarlierCalls {
 				return false
 			}

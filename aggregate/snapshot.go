@@ -23,6 +23,17 @@ type Snapshot interface {
 	Rows(kind Kind, from string, most int) ([]Row, error)
 }
 
+// A boundedSnapshot can end a scan at a given ID, instead of searching for the row after it.
+type boundedSnapshot interface {
+	RowsBetween(kind Kind, from, to string, most int) ([]Row, error)
+}
+
+// A repairableSnapshot can be told that its contents make no sense, so that it is rebuilt.
+type repairableSnapshot interface {
+	// ReportDamage returns the error that the failed read is to report.
+	ReportDamage(error) error
+}
+
 // A Row is either a stored record or an index entry. For an index entry, Value is empty.
 type Row struct {
 	ID    string
@@ -32,9 +43,10 @@ type Row struct {
 // Resident is the number of finished records that a state keeps in memory before eviction starts.
 const Resident = 4096
 
-// Evict frees memory by dropping the finished records that the given snapshot also contains. From
-// then on, the state reads those records from the snapshot, so eviction never changes the result of
-// a read. The snapshot must belong to the same log as the state.
+// Evict frees memory by dropping the finished records that the given snapshot also contains, and the
+// waiting effects too if there are more than `limit`. From then on, the state reads those records
+// from the snapshot, so eviction never changes the result of a read.
+// The snapshot must belong to the same log as the state.
 //
 // Unless `limit` is zero, Evict does nothing until the state has grown by more than that many
 // records since the last eviction, or has more than that many finished effects.
@@ -49,7 +61,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 		if before, _ := s.snapshot.At(); seq < before {
 			return
 		}
-		s.snapshot = to
+		s.useSnapshot(to)
 	}
 	hasGrown := s.countResidentRecords()-s.floor > limit
 	// A backlog that drains adds no records. Only a newer snapshot can have more of its results.
@@ -64,7 +76,10 @@ func (s *State) Evict(to Snapshot, limit int) {
 			s.addTombstone(c.EffectID, c.State, events.Position{Seq: c.changed})
 		}
 	}
-	s.snapshot = to
+	s.useSnapshot(to)
+	if s.grouped > limit {
+		s.evictWaiting(seq)
+	}
 	for _, e := range selectRecords(s.effects, func(e *Effect) bool { return e.isFinished() && max(e.Position.Seq, e.MarkedIn) <= seq }) {
 		if e.Prepared != nil {
 			s.causal.Delete(e.causalKey())
@@ -142,7 +157,7 @@ func (s *State) loadForUpdate(id events.EffectID) *Effect {
 	}
 	e := s.Effect(id)
 	if e != nil {
-		s.loadEffect(e)
+		s.keepInMemory(e)
 	}
 	return e
 }
@@ -212,10 +227,18 @@ func decodeRecord[T any](s *State, value []byte) *T {
 	}
 	v := new(T)
 	if err := events.ReadCanonical(value, v); err != nil {
-		s.readErr.set(err)
+		s.reportDamage(err)
 		return nil
 	}
 	return v
+}
+
+// reportDamage fails the state's reads because of the snapshot's contents.
+func (s *State) reportDamage(err error) {
+	if r, ok := s.snapshot.(repairableSnapshot); ok {
+		err = r.ReportDamage(err)
+	}
+	s.readErr.set(err)
 }
 
 const rowsPerPage = 256
@@ -223,15 +246,29 @@ const rowsPerPage = 256
 // scanRows returns an iterator over the snapshot's rows of the given kind, starting at the given
 // ID.
 func (s *State) scanRows(kind Kind, from string) iter.Seq[Row] {
+	return s.scanRowsBetween(kind, from, "")
+}
+
+// readPage returns the next rows, which can include some beyond `to`.
+func (s *State) readPage(kind Kind, from, to string) ([]Row, error) {
+	if b, ok := s.snapshot.(boundedSnapshot); ok && to != "" {
+		return b.RowsBetween(kind, from, to, rowsPerPage)
+	}
+	return s.snapshot.Rows(kind, from, rowsPerPage)
+}
+
+// scanRowsBetween is like [State.scanRows], but ends before the ID `to`, unless that is empty.
+func (s *State) scanRowsBetween(kind Kind, from, to string) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
 		for more := s.snapshot != nil; more; {
-			rows, err := s.snapshot.Rows(kind, from, rowsPerPage)
+			rows, err := s.readPage(kind, from, to)
 			if err != nil {
 				s.readErr.set(err)
 				return
 			}
 			for _, r := range rows {
-				if !yield(r) {
+				isBeyond := to != "" && r.ID >= to
+				if isBeyond || !yield(r) {
 					return
 				}
 				from = r.ID + "\x00"
@@ -333,7 +370,7 @@ func (s *State) EachSealed(refs map[string]bool, f func(*Effect)) {
 }
 
 // Restore creates a state from a snapshot. If the snapshot has more than limit records, only the
-// unfinished records are loaded into memory.
+// unfinished records are loaded into memory, and the waiting effects only if there are at most limit.
 func Restore(from Snapshot, limit int) (*State, error) {
 	s := New()
 	for _, kind := range residentKinds {
@@ -351,8 +388,9 @@ func Restore(from Snapshot, limit int) (*State, error) {
 		}
 		return s, nil
 	}
-	s.snapshot = from
-	open := int64(0)
+	s.useSnapshot(from)
+	s.countEvictedCohorts()
+	open := int64(s.grouped)
 	for r := range s.scanRows(KindOpen, "") {
 		if e := decodeRecord[Effect](s, s.readSnapshot(Key{KindEffect, r.ID})); e != nil {
 			s.loadEffect(e)
@@ -372,6 +410,7 @@ func Restore(from Snapshot, limit int) (*State, error) {
 			s.tasks.Set(id, t)
 		}
 	}
+	s.LoadBacklog(limit)
 	s.floor = s.countResidentRecords()
 	return s, s.Unread()
 }

@@ -119,12 +119,15 @@ func TestUnreadableRecordIsNotTreatedAsMissing(t *testing.T) {
 func TestRestoreDetectsMissingOpenEffect(t *testing.T) {
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "1")))
+	mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "2")))
 	stored := map[aggregate.Key]string{}
 	storeRecords(w.State, recordKeys(w.State), stored)
-	from := newMemSnapshot(w.State, stored)
-	from.keys = slices.DeleteFunc(from.keys, func(k aggregate.Key) bool { return k.Kind == aggregate.KindOpen })
-	if _, err := aggregate.Restore(from, 0); err == nil {
-		t.Error("Restore succeeded although an open effect is missing")
+	for _, kind := range []aggregate.Kind{aggregate.KindOpen, aggregate.KindWaiting, aggregate.KindCohort} {
+		from := newMemSnapshot(w.State, stored)
+		from.keys = slices.DeleteFunc(from.keys, func(k aggregate.Key) bool { return k.Kind == kind })
+		if _, err := aggregate.Restore(from, 1); err == nil {
+			t.Errorf("Restore succeeded although the rows of kind %c are missing", kind)
+		}
 	}
 }
 

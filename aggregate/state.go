@@ -9,8 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// State is the live state of the ledger as of a particular log entry (see [State.Seq]). Finished
-// records may be evicted to a [Snapshot], but this is transparent to callers.
+// State is the live state of the ledger as of a particular log entry (see [State.Seq]). Finished and
+// waiting records may be evicted to a [Snapshot], but this is transparent to callers.
 //
 // Multiple goroutines can safely read or branch a State as long as none of them modifies it. Use
 // [State.Branch] to get a copy that can be modified.
@@ -41,20 +41,26 @@ type State struct {
 	counters      sortedMap[*counter]
 	unapplied     sortedMap[*Unapplied]
 	notDone       sortedMap[*NotDone] // only for collected effects
-	records       int64               // number of effect records
-	holding       int                 // number of effects that hold a reservation
-	reservedSpace int64               // bytes reserved for future events
-	resultSpace   int64               // bytes reserved for the results of unsettled effects
-	touched       map[Key]struct{}    // records changed since the state was branched
+	cohorts       sortedMap[*cohortRecord]
+	members       sortedMap[events.EffectID] // the effects of the cohorts that are in memory; see [memberKey]
+	grouped       int                        // number of effects in the cohorts
+	admitted      int                        // number of admitted effects
+	records       int64                      // number of effect records
+	holding       int                        // number of effects that hold a reservation
+	reservedSpace int64                      // bytes reserved for future events
+	resultSpace   int64                      // bytes reserved for the results of unsettled effects
+	touched       map[Key]struct{}           // records changed since the state was branched
 
 	// branchMu is held while the B-trees are copied, because copying a tree also writes to the
 	// original. All derived states share the lock, because [State.Reading] shares the trees.
 	branchMu *sync.Mutex
 
-	snapshot Snapshot // source of evicted records; nil if all are in memory
-	readErr  *readFailure
-	floor    int    // number of records left in memory by the last eviction
-	evicted  uint64 // the snapshot's sequence number at the last eviction
+	snapshot  Snapshot // source of evicted records; nil if all are in memory
+	decoded   *effectCache
+	decodedAt uint64 // the sequence number of the snapshot that `decoded` belongs to
+	readErr   *readFailure
+	floor     int    // number of records left in memory by the last eviction
+	evicted   uint64 // the snapshot's sequence number at the last eviction
 }
 
 // Head contains the ledger's identity and settings, and the state's position in the log.
@@ -212,6 +218,8 @@ func New() *State {
 		alarms:    newSortedMap[events.EffectID](),
 		unapplied: newSortedMap[*Unapplied](),
 		notDone:   newSortedMap[*NotDone](),
+		cohorts:   newSortedMap[*cohortRecord](),
+		members:   newSortedMap[events.EffectID](),
 		touched:   map[Key]struct{}{},
 		readErr:   new(readFailure),
 
@@ -232,7 +240,8 @@ func (s *State) Branch() *State {
 		causal                                   btree.Map[string, *Causal]
 		runs                                     btree.Map[string, *Run]
 		due, horizons, auto, open, alarms, since btree.Map[string, events.EffectID]
-		waiting                                  btree.Map[string, events.EffectID]
+		waiting, members                         btree.Map[string, events.EffectID]
+		cohorts                                  btree.Map[string, *cohortRecord]
 		prepared, backlog                        btree.Map[string, int64]
 		totals                                   btree.Map[string, *Total]
 		tallies                                  btree.Map[string, *Tally]
@@ -260,6 +269,8 @@ func (s *State) Branch() *State {
 	b.counters = copyTree(&to.counters, s.counters)
 	b.unapplied = copyTree(&to.unapplied, s.unapplied)
 	b.notDone = copyTree(&to.notDone, s.notDone)
+	b.cohorts = copyTree(&to.cohorts, s.cohorts)
+	b.members = copyTree(&to.members, s.members)
 	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
 	return &b
 }
@@ -284,7 +295,10 @@ func (s *State) Seq() uint64 { return s.head.Seq }
 
 // Effect returns the record of an effect, or nil. The record is shared and must not be modified.
 func (s *State) Effect(id events.EffectID) *Effect {
-	e := findRecord(s, s.effects, KindEffect, string(id))
+	e, held := s.effects.Get(string(id))
+	if !held {
+		e = s.readEffect(id)
+	}
 	if e == nil || e.Prepared == nil { // a tombstone for a collected effect
 		return nil
 	}
@@ -377,7 +391,7 @@ func (s *State) ResultSpace() int64 { return s.resultSpace }
 
 // Open returns the number of effects that are still waiting to be claimed or have a reconciliation
 // attempt in progress.
-func (s *State) Open() int { return s.open.Len() }
+func (s *State) Open() int { return s.open.Len() + s.EvictedBacklog() }
 
 // EffectCount returns the number of live effect records.
 func (s *State) EffectCount() int { return int(s.records) }

@@ -9,8 +9,15 @@ import (
 
 // NextDue returns the earliest time at which a sweep is due, or zero if none is.
 func (s *State) NextDue() events.Instant {
-	return earliestTimeInIndex(s.due)
+	for key := range s.mergeIndex(s.due, waitingByDue, "", afterAllKeys) {
+		return decodeIndexKeyTime(key)
+	}
+	return 0
 }
+
+// IsSweepDue reports whether a sweep is due at the given time. Unlike [State.NextDue], it does not read the
+// snapshot before a waiting effect can expire.
+func (s *State) IsSweepDue(at events.Instant) bool { return len(s.findDueEffects(at, 1)) > 0 }
 
 // earliestTimeInIndex returns the earliest instant in a time index, or zero if the index is empty.
 func earliestTimeInIndex(index sortedMap[events.EffectID]) events.Instant {
@@ -30,7 +37,7 @@ func decodeIndexKeyTime(k string) events.Instant {
 // known to have exited.
 func (s *State) Orphans() []events.EffectID {
 	var out []events.EffectID
-	s.due.Scan(func(_ string, id events.EffectID) bool {
+	s.due.Scan(func(_ string, id events.EffectID) bool { // no evicted effect has been claimed
 		if s.isOrphaned(s.Effect(id)) {
 			out = append(out, id)
 		}
@@ -61,20 +68,26 @@ const recheckScanFactor = 8
 func (c Sweep) decide(t *draft) *wire.Error {
 	left := c.Limit
 	for _, id := range t.s.findDueEffects(t.in.At, left) {
-		t.expire(t.s.Effect(id))
+		e := t.s.Effect(id)
+		if e == nil { // it cannot be read, so the decision is discarded
+			return nil
+		}
+		t.expire(e)
 		left--
 	}
 	if !c.Recheck {
 		return nil
 	}
 	checks := recheckScanFactor * c.Limit
-	treeOf(t.s.open).Copy().Ascend(string(c.From), func(_ string, id events.EffectID) bool {
-		if left <= 0 || checks <= 0 {
+	for i, id := range t.s.revocableFrom(c.From, checks+1) {
+		if left <= 0 || i >= checks {
 			t.d.Next = id
-			return false
+			break
 		}
-		checks--
 		e := t.s.Effect(id)
+		if e == nil {
+			break
+		}
 		if e.Running() != nil {
 			if why := t.s.Revoked(e, t.in.At); why != "" {
 				t.interruptAttempt(e, why)
@@ -84,22 +97,19 @@ func (c Sweep) decide(t *draft) *wire.Error {
 			t.terminateEffect(e, events.SystemActor, reason)
 			left--
 		}
-		return true
-	})
+	}
 	return nil
 }
 
 // findDueEffects returns at most limit effects that are due at the given time.
 func (s *State) findDueEffects(at events.Instant, limit int) []events.EffectID {
 	var out []events.EffectID
-	end := dueKey(at, "\xff")
-	s.due.Scan(func(k string, id events.EffectID) bool {
-		if k > end || len(out) >= limit {
-			return false
+	for _, id := range s.mergeIndex(s.due, waitingByDue, "", dueKey(at, "\xff")) {
+		if len(out) >= limit {
+			break
 		}
 		out = append(out, id)
-		return true
-	})
+	}
 	return out
 }
 

@@ -26,7 +26,7 @@ func (s *State) Trace(before Trace) (Trace, []Key) {
 	defer sketchPool.Put(buf)
 	all := append((*buf)[:0], before[:]...)
 	for _, k := range touched {
-		if k.Kind == KindTotal || k.Kind == KindTally { // derived from the other records
+		if k.Kind.isCount() {
 			continue
 		}
 		all = s.appendTraceRecord(append(all, byte(k.Kind)).appendString(k.ID), k)

@@ -180,7 +180,7 @@ func (s *State) RunView(r *Run, at events.Instant) *wire.Run {
 	if r.Cancelled {
 		v.Outcome = events.RunOutcomeCancelled // a cancelled run cannot have any other outcome
 	}
-	for _, e := range s.countEffectsByOutcome(r.Tenant, r.ID, at) {
+	for _, e := range s.countEffectsByOutcome(r.Tenant, r.ID, int64(s.grouped), at) {
 		v.Effects[e.State] += e.Effects
 		v.Outcomes = addCount(v.Outcomes, e.Outcome, e.Effects)
 		v.Completions = addCount(v.Completions, e.Completion, e.Effects)

@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -11,46 +12,61 @@ import (
 // attempt to send it is due. The boolean result is false unless the effect has been admitted and is
 // still waiting. Effects of paced operations are queued only on the leader.
 func (d *Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
-	held, ok := d.scheduler.waitReason(id)
 	state := d.ledger.State()
-	held.Until = state.Head().Clock.LedgerTime(held.Until)
+	return d.heldBy(state, state.Effect(id))
+}
+
+// HeldCohort is like [Dispatcher.HeldBy] for a cohort of s. The reason of the oldest effect stands for all.
+func (d *Dispatcher) HeldCohort(s *aggregate.State, c aggregate.Cohort) (wire.Held, bool) {
+	held, ok := d.heldBy(s, c.Effect)
+	held.Effects = c.Count
+	return held, ok
+}
+
+func (d *Dispatcher) heldBy(state *aggregate.State, e *aggregate.Effect) (wire.Held, bool) {
 	// Expired, revoked and paused effects stay in the queue until they reach the front.
-	e := state.Effect(id)
-	if !ok || !isClaimable(state, e) {
-		return held, false
+	if !isClaimable(state, e) {
+		return wire.Held{}, false
 	}
+	held, ok := d.scheduler.waitReason(d.newDelayedTask(state, e))
+	held.Until = state.Head().Clock.LedgerTime(held.Until)
 	if held.HeldBy == wire.HeldByFailing {
 		held.Detail, held.OlderVersion = state.HoldDetail(e), state.IsHeldInOlderVersion(e)
 	}
-	return held, true
+	return held, ok
 }
 
 // Backlog counts the admitted effects that are waiting in this process, grouped by operation and
 // reason.
 func (d *Dispatcher) Backlog() []wire.Held {
 	var groups []wire.Held
-	for _, id := range d.scheduler.effectIDs() {
-		if held, ok := d.HeldBy(id); ok {
+	state := d.ledger.State()
+	state.EachCohort(func(c aggregate.Cohort) bool {
+		if held, ok := d.HeldCohort(state, c); ok {
 			groups = wire.AddHeld(groups, held)
 		}
-	}
+		return true
+	})
 	return groups
 }
 
-func (sch *scheduler) effectIDs() []events.EffectID {
-	sch.mu.Lock()
-	defer sch.mu.Unlock()
-	ids := make([]events.EffectID, 0, len(sch.known))
-	for id := range sch.known {
-		ids = append(ids, id)
+// entryOf returns a task's entry, or nil if it is not queued. For a stand-in or an effect in a range, it returns
+// the entry that the task would have. The caller must hold sch.mu.
+func (sch *scheduler) entryOf(t dispatchTask) *taskEntry {
+	if e := sch.known[t.id]; e != nil {
+		return e
 	}
-	return ids
+	q := sch.queueOf(t.operation)
+	if n := q.findLane(t.route); n != nil && (t.id == "" || n.covers(t)) {
+		return &taskEntry{dispatchTask: t, queue: q, lane: n}
+	}
+	return nil
 }
 
-func (sch *scheduler) waitReason(id events.EffectID) (wire.Held, bool) {
+func (sch *scheduler) waitReason(t dispatchTask) (wire.Held, bool) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	e := sch.known[id]
+	e := sch.entryOf(t)
 	if e == nil {
 		return wire.Held{}, false
 	}

@@ -58,29 +58,58 @@ type resourceQueue struct {
 	resource string
 	failedAt time.Time
 	waiting  fairQueue
-	size     int
+	size     int // number of entries
 }
 
-// sortOutFailed moves effects until the first of n.waiting has a resource without a recent failure.
-func (n *lane) sortOutFailed(f *failedResources, now time.Time) {
+// sortOutFailed moves effects until the first of n.waiting has a resource without a recent failure, or is a range
+// that has to be read to tell.
+func (sch *scheduler) sortOutFailed(n *lane, now time.Time) {
+	f := &n.service.failures
 	for len(n.behind) > 0 && !f.isRecent(n.behind[0].failedAt, now) {
 		n.bringForward(0)
 	}
 	for n.waitsForService && !n.waiting.isEmpty() {
 		e := n.waiting.peek()
 		failedAt, hasFailed := f.at[e.resource]
-		if !hasFailed || !f.isRecent(failedAt, now) {
+		isMixed := e.rest != nil && !e.rest.key.hasResource
+		if isMixed || !hasFailed || !f.isRecent(failedAt, now) {
 			return
 		}
-		i := n.indexBehind(e.resource)
-		if i < 0 {
-			i, _ = slices.BinarySearchFunc(n.behind, failedAt, func(q *resourceQueue, at time.Time) int { return q.failedAt.Compare(at) })
-			n.behind = slices.Insert(n.behind, i, &resourceQueue{resource: e.resource, failedAt: failedAt})
-		}
 		n.waiting.pop()
-		n.behind[i].waiting.push(e)
-		n.behind[i].size++
+		sch.putBehind(n, e, failedAt)
 	}
+}
+
+func (sch *scheduler) putBehind(n *lane, e *taskEntry, failedAt time.Time) {
+	if e.rest == nil {
+		created, isCovered := sch.putInRange(e.queue, n, e.dispatchTask, rangeKey{e.group, true, e.resource})
+		if isCovered {
+			sch.forget(e)
+			e = created
+		}
+	}
+	if e == nil {
+		return
+	}
+	i := n.indexBehind(e.resource)
+	if i < 0 {
+		i, _ = slices.BinarySearchFunc(n.behind, failedAt, func(q *resourceQueue, at time.Time) int { return q.failedAt.Compare(at) })
+		n.behind = slices.Insert(n.behind, i, &resourceQueue{resource: e.resource, failedAt: failedAt})
+	}
+	n.behind[i].waiting.push(e)
+	n.behind[i].size++
+}
+
+// countBehind estimates the number of effects in n.behind[i].
+func (n *lane) countBehind(i int) int {
+	q := n.behind[i]
+	count := q.size
+	for key, r := range n.ranges {
+		if key.hasResource && key.resource == q.resource {
+			count += r.rest.size - 1
+		}
+	}
+	return count
 }
 
 func (n *lane) indexBehind(resource string) int {
@@ -120,7 +149,7 @@ func (sch *scheduler) markAnswered(t dispatchTask) {
 	for _, n := range e.queue.lanes {
 		switch i := n.indexBehind(t.resource); {
 		case i < 0, n.service != s:
-		case n.behind[i].size > maxBroughtForward:
+		case n.countBehind(i) > maxBroughtForward:
 			return
 		default:
 			n.bringForward(i)

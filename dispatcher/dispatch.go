@@ -32,8 +32,12 @@ const (
 // dispatch processes one admitted effect. It verifies the effect, claims it, sends it and reports
 // the result.
 func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
-	state := d.ledger.State()
+	state := d.ledger.State().Reading()
 	e := state.Effect(t.id)
+	if err := state.Unread(); err != nil {
+		d.reportUnread(err)
+		return actionRetry
+	}
 	if e == nil || e.Admission == nil || e.State.Terminal() {
 		return actionDone
 	}

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,6 +133,7 @@ type Dispatcher struct {
 func New(cfg Config, l ledgerClient, anchor anchorWriter, sp *spool.Spool) *Dispatcher {
 	d := &Dispatcher{cfg: cfg.withDefaults(), ledger: l, anchor: anchor, spool: sp}
 	d.scheduler = newScheduler(d.cfg.Now, d.pacingOf, d.startDispatch)
+	d.scheduler.readRange = d.readRange
 	return d
 }
 
@@ -164,51 +163,6 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	return err
 }
 
-// enqueueAdmittedEffects queues every admitted effect in the ledger's current state. This ensures
-// that those effects are sent even if the log consumer does not deliver their entries again.
-func (d *Dispatcher) enqueueAdmittedEffects() {
-	d.afterLeadersTurn(func() { d.LookAfter(math.MaxInt64) })
-}
-
-// LookAfter queues the effects that were admitted before the given time and have not been claimed
-// yet. A new leader calls it for the effects that it left to its predecessor.
-func (d *Dispatcher) LookAfter(before events.Instant) {
-	if !d.active.Load() {
-		return
-	}
-	state := d.ledger.State()
-	var unclaimed []*aggregate.Effect
-	state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
-		if e.UpdatedAt < before && !d.scheduler.hasUndelayed(e.ID) {
-			unclaimed = append(unclaimed, e)
-		}
-		return true
-	})
-	d.enqueue(state, unclaimed...)
-}
-
-// enqueueDelivered queues the effects of a delivered entry. If one is paced, the leader also queues the
-// paced effects admitted since `from`, which it would overtake if it has just taken over. The
-// result is the next `from`.
-func (d *Dispatcher) enqueueDelivered(s *aggregate.State, effects []*aggregate.Effect, from events.Instant) events.Instant {
-	if !d.cfg.Last() {
-		d.helpWith(s, effects)
-		return 0
-	}
-	isWaitingPaced := func(e *aggregate.Effect) bool { return isClaimable(s, e) && isPaced(s, e) }
-	if slices.ContainsFunc(effects, isWaitingPaced) {
-		s.EnteredSince(wire.StateAdmitted, from, func(e *aggregate.Effect, since events.Instant) bool {
-			from = since
-			if !d.scheduler.has(e.ID) && isPaced(s, e) {
-				effects = append(effects, e)
-			}
-			return true
-		})
-	}
-	d.enqueue(s, effects...)
-	return from
-}
-
 // consumeDeliveries queues the effects that are admitted in each delivered log entry, and then
 // acknowledges the entry.
 func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.Deliveries) error {
@@ -228,9 +182,10 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 			if resumes {
 				d.enqueueAdmittedEffects()
 			}
-			state := d.ledger.State()
+			state := d.ledger.State().Reading()
 			d.delivered.raise(entry.Seq)
 			queuedUntil = d.enqueueDelivered(state, lookUpEffects(state, admitted), queuedUntil)
+			d.enqueueUnread(state)
 		}
 		if err := entry.Ack(); err != nil {
 			d.cfg.Logger.Debug("cannot acknowledge an entry; it will be redelivered", "seq", entry.Seq, "error", err)
@@ -238,11 +193,13 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 	}
 }
 
-// findWork returns the effects that an entry admits, and whether it lifts a pause.
+// findWork returns the effects that an entry admits, and whether it lifts a pause. It includes the effects that
+// may have left their group, because no range covers them any more.
 func findWork(entry []events.Event) (admitted []events.EffectID, resumes bool) {
 	for i := range entry {
 		switch ev := &entry[i]; ev.Type {
-		case events.TypeAdmitted:
+		case events.TypeAdmitted, events.TypeStepEnded, events.TypeDismissed, events.TypeEvidenceUnapplied, events.TypeSpooled,
+			events.TypeContradicted:
 			admitted = append(admitted, ev.EffectID)
 		case events.TypeResumed:
 			resumes = true
@@ -313,23 +270,6 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 	return false
 }
 
-// newDispatchTask returns the [dispatchTask] that the scheduler uses to queue an admitted effect.
-func newDispatchTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
-	b, who := &e.Prepared.Binding, &e.Prepared.Context
-	t := dispatchTask{id: e.ID, operation: b.Operation, tenant: who.Tenant, principal: who.Principal, slots: 1}
-	t.route.version, t.resource, t.admission = b.OperationVersion, b.Resource, e.Admission.Position
-	if e.Permit != nil {
-		t.route.credential = e.Permit.CredentialSHA256
-	}
-	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
-		t.slots, t.paced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
-		if o.Contract.Kind == operation.KindNATS {
-			t.route.tenant = who.Tenant
-		}
-	}
-	return t
-}
-
 // startDispatch starts dispatching an effect that has been assigned a slot.
 func (d *Dispatcher) startDispatch(t dispatchTask) {
 	d.sends.Add(1)
@@ -341,13 +281,17 @@ func (d *Dispatcher) startDispatch(t dispatchTask) {
 				result = d.dispatch(d.sendCtx, t)
 			}
 		}
+		isWaiting, err := d.isWaiting(t)
+		if err != nil {
+			result = actionRetry
+		}
 		switch result {
 		case actionDone:
 			d.nonces.forget(t.id)
-			d.scheduler.done(t)
+			d.scheduler.remove(t, isWaiting)
 		case actionPause:
 			d.nonces.forget(t.id)
-			d.scheduler.done(t)
+			d.scheduler.remove(t, isWaiting)
 			d.enqueueIfResumed(t.id)
 		case actionRetry:
 			d.scheduler.requeue(t, d.cfg.Retry)
@@ -355,6 +299,15 @@ func (d *Dispatcher) startDispatch(t dispatchTask) {
 			d.scheduler.requeue(t, 0)
 		}
 	})
+}
+
+// isWaiting reports whether an effect is still admitted, as far as this node knows.
+func (d *Dispatcher) isWaiting(t dispatchTask) (bool, error) {
+	s := d.ledger.State().Reading()
+	if e := s.Effect(t.id); e != nil {
+		return e.State == wire.StateAdmitted, nil
+	}
+	return s.Seq() < t.admission.Seq, s.Unread()
 }
 
 // drain waits for sends in flight, and cancels them when the shutdown budget expires.

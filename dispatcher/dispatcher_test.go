@@ -143,6 +143,17 @@ func TestStoppedDispatcherDoesNotClaimEffects(t *testing.T) {
 	b.awaitSettled(second)
 }
 
+func (sch *scheduler) countQueued() (n int) {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	for _, q := range sch.queues {
+		for _, l := range q.lanes {
+			n += len(l.ranges)
+		}
+	}
+	return n + len(sch.known)
+}
+
 func (sch *scheduler) isStopped() bool {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()

@@ -47,4 +47,6 @@
 //	    until one succeeds, and stops for a while after any other result.
 //	D18 From log format 7, a version's hold, its failed resources and the delays that its responses
 //	    request do not apply to other versions. Versions share only the rate and the slots.
+//	D19 A lane holds a bounded number of effects, and ranges for the rest, which changes no order. An
+//	    effect whose record cannot be read stays queued, and is never taken for done.
 package dispatcher

@@ -40,6 +40,20 @@ func (q *fairQueue) pop() {
 	q.tenants.advance(len(principals.turns) > 0)
 }
 
+// discard is like pop, but the entry does not use up its producer's turn.
+func (q *fairQueue) discard() {
+	principals := q.tenants.first()
+	entries := principals.first()
+	(*entries)[0] = nil
+	*entries = (*entries)[1:]
+	if len(*entries) == 0 {
+		principals.advance(false)
+	}
+	if len(principals.turns) == 0 {
+		q.tenants.advance(false)
+	}
+}
+
 // A roundRobin is a map whose keys are served in rotation.
 type roundRobin[K comparable, V any] struct {
 	turns  []K

@@ -97,6 +97,7 @@ func (h *harness) startDispatcher() (d *Dispatcher, stop func() error) {
 		h.Fatal(err)
 	}
 	d = New(h.cfg, h.client, h, h.spool)
+	d.scheduler.limits = rangeLimits{loaded: 8, page: 4, reads: 2} // so that a test's backlog is a large one
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx, &trackedDeliveries{Deliveries: deliveries, processed: &h.processed}) }()

@@ -18,10 +18,14 @@ type lane struct {
 	behind  []*resourceQueue // the resource that failed longest ago comes first
 	delayed []*taskEntry     // sorted by notBefore
 	running int
-	until   time.Time     // no effect starts before this time
-	backoff time.Duration // zero unless the route is blocked
-	heldBy  wire.HeldBy   // what blocks the route
-	cause   string        // the details of that
+	// ranges has the current ranges, each of which is also in one of the three queues.
+	ranges    map[rangeKey]*taskEntry
+	loaded    int           // number of effects that have an entry
+	readAfter time.Time     // no range is read before this time
+	until     time.Time     // no effect starts before this time
+	backoff   time.Duration // zero unless the route is blocked
+	heldBy    wire.HeldBy   // what blocks the route
+	cause     string        // the details of that
 }
 
 func (n *lane) isIdle() bool {
@@ -30,7 +34,8 @@ func (n *lane) isIdle() bool {
 
 // push adds an effect, which waits apart from the others until its own delay has passed.
 func (n *lane) push(e *taskEntry) {
-	if e.notBefore.IsZero() {
+	if e.notBefore.IsZero() || e.queue.isResumed(e) {
+		e.notBefore = time.Time{}
 		n.waiting.push(e)
 		return
 	}
@@ -38,19 +43,27 @@ func (n *lane) push(e *taskEntry) {
 	n.delayed = slices.Insert(n.delayed, i, e)
 }
 
-// endDelay lets the i-th delayed effect take its turn.
-func (n *lane) endDelay(i int) {
-	e := n.delayed[i]
-	n.delayed, e.notBefore = slices.Delete(n.delayed, i, i+1), time.Time{}
-	n.waiting.push(e)
+// endDelays lets the selected delayed effects take their turn.
+func (n *lane) endDelays(isSelected func(*taskEntry) bool) {
+	n.delayed = slices.DeleteFunc(n.delayed, func(e *taskEntry) bool {
+		if !isSelected(e) {
+			return false
+		}
+		e.notBefore = time.Time{}
+		n.waiting.push(e)
+		return true
+	})
 }
 
-// peek returns the effect whose turn is next, or nil.
-func (n *lane) peek(now time.Time) *taskEntry {
-	for len(n.delayed) > 0 && !n.delayed[0].notBefore.After(now) {
-		n.endDelay(0)
+func (n *lane) endPassedDelays(now time.Time) {
+	hasPassed := func(e *taskEntry) bool { return !e.notBefore.After(now) }
+	if len(n.delayed) > 0 && hasPassed(n.delayed[0]) {
+		n.endDelays(hasPassed)
 	}
-	n.sortOutFailed(&n.service.failures, now)
+}
+
+// peek returns the effect or range whose turn is next, or nil.
+func (n *lane) peek() *taskEntry {
 	switch {
 	case !n.waiting.isEmpty():
 		return n.waiting.peek()
@@ -58,6 +71,28 @@ func (n *lane) peek(now time.Time) *taskEntry {
 		return n.behind[0].waiting.peek()
 	}
 	return nil
+}
+
+// replaceFront replaces the range that [lane.peek] has returned by later entries of the same producer, who keeps
+// the turn.
+func (n *lane) replaceFront(entries []*taskEntry) {
+	if !n.waiting.isEmpty() {
+		for _, e := range entries {
+			n.push(e)
+		}
+		n.waiting.discard()
+		return
+	}
+	first := n.behind[0]
+	for _, e := range entries {
+		e.notBefore = time.Time{} // a later effect of the group has already had its turn
+		first.waiting.push(e)
+	}
+	first.waiting.discard()
+	first.size += len(entries) - 1
+	if first.size == 0 {
+		n.behind = slices.Delete(n.behind, 0, 1)
+	}
 }
 
 // pop removes the effect that [lane.peek] has returned.

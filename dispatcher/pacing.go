@@ -8,13 +8,12 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
-	"github.com/effectd/effectd/events/wire"
 )
 
 const (
 	// The delay between the leader's scans for paced effects is pacedScanInterval, plus
-	// pacedScanDelayPerEffect for each admitted effect. The scans therefore become less frequent as
-	// the backlog grows, which limits their cost.
+	// pacedScanDelayPerEffect for each group, and each admitted effect without one. The scans therefore
+	// become less frequent as their cost grows.
 	pacedScanInterval       = 50 * time.Millisecond
 	pacedScanDelayPerEffect = 20 * time.Microsecond
 )
@@ -59,19 +58,22 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 		}
 		state := d.ledger.State()
 		scanned, delay = state.Seq(), pacedScanInterval
-		d.scheduler.reassign()
+		d.scheduler.reassign(d.ledgerTime(d.cfg.Now()))
 		writes := map[string][]*aggregate.Effect{}
 		var unqueued []*aggregate.Effect
-		state.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
+		state.EachUngrouped(func(e *aggregate.Effect) {
 			if server := serverWrittenBy(state, e); server != "" {
 				writes[server] = append(writes[server], e)
 			} else if !d.scheduler.hasUndelayed(e.ID) && isPaced(state, e) {
 				unqueued = append(unqueued, e)
 			}
 			delay += pacedScanDelayPerEffect
-			return true
 		})
-		d.enqueue(state, unqueued...)
+		groups := d.groupTasks(state, func(e *aggregate.Effect) bool {
+			delay += pacedScanDelayPerEffect
+			return isPaced(state, e)
+		})
+		d.scheduler.addAll(groups, d.effectTasks(state, unqueued))
 		if d.enqueueNextWrites(state, writes) {
 			scanned = 0
 		}

@@ -272,8 +272,8 @@ func TestEffectExpiresWhileServiceIsUnreachable(t *testing.T) {
 				t.Errorf("effect %s is %s: %+v", id, p.effect(id).State, s)
 			}
 		}
-		if queued := d.scheduler.effectIDs(); len(queued) > 0 {
-			t.Errorf("%d effects are still queued", len(queued))
+		if queued := d.scheduler.countQueued(); queued > 0 {
+			t.Errorf("%d effects are still queued", queued)
 		}
 	})
 }

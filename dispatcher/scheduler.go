@@ -25,9 +25,12 @@ type scheduler struct {
 	// start is called for each effect that is assigned a slot, and must not block. It is called
 	// with the lock held, so that no effect starts after [scheduler.stop].
 	start func(dispatchTask)
+	// readRange is called with the lock held. It is needed only for tasks that have a group.
+	readRange rangeReader
+	limits    rangeLimits
 
 	mu       sync.Mutex
-	known    map[events.EffectID]*taskEntry // all effects that are waiting or running
+	known    map[events.EffectID]*taskEntry // the effects that are running, or waiting outside a range
 	queues   map[events.OperationName]*operationQueue
 	arrivals uint64
 	stopped  bool // if true, no more effects are started
@@ -35,17 +38,19 @@ type scheduler struct {
 
 // A dispatchTask is one effect to dispatch, with the settings of its operation version.
 type dispatchTask struct {
-	id        events.EffectID
-	operation events.OperationName
-	tenant    events.Tenant
-	principal events.Principal
-	route     route
-	slots     int
-	resource  string
-	admission events.Position
-	notBefore time.Time // zero unless the effect waits for its own delay
-	isResumed bool      // an operator has ended its delay
-	isHelping bool      // the current attempt began on a standby
+	id           events.EffectID
+	group        string // see [aggregate.BacklogGroup]; empty if the effect has none
+	operation    events.OperationName
+	tenant       events.Tenant
+	principal    events.Principal
+	route        route
+	slots        int
+	resource     string
+	admission    events.Position
+	notBefore    time.Time       // zero unless the effect waits for its own delay
+	delayedUntil events.Instant  // the end of that delay on the ledger's clock
+	resumedIn    events.Position // not zero if an operator has ended its delay
+	isHelping    bool            // the current attempt began on a standby
 	// The scheduler copies these from the lane's [pacing] when it assigns a slot.
 	paced           bool
 	interval        time.Duration
@@ -68,6 +73,7 @@ type taskEntry struct {
 	queue   *operationQueue
 	lane    *lane
 	arrival uint64
+	rest    *backlogRange // set if the entry is a range
 	running bool
 	// the queue's minimum time between sends, as of when the effect was assigned a slot
 	spacing time.Duration
@@ -87,6 +93,9 @@ type operationQueue struct {
 	turns       []*turn     // waiting queries and resubmissions
 	// turnWasLast makes effects and turns alternate, so that neither can starve the other.
 	turnWasLast bool
+	// covered has, for each group, the admission through which its effects have been queued.
+	covered map[string]events.Position
+	resumed map[events.Tenant]events.Position // see [operationQueue.applyResume]
 }
 
 // interval returns the minimum time between sends of rate-limited effects. The lanes differ only if
@@ -102,51 +111,100 @@ func (q *operationQueue) interval() (interval time.Duration) {
 }
 
 func newScheduler(now func() time.Time, pacingOf func(events.OperationName, int64) pacing, start func(dispatchTask)) *scheduler {
-	return &scheduler{now: now, pacingOf: pacingOf, start: start, known: map[events.EffectID]*taskEntry{}, queues: map[events.OperationName]*operationQueue{}}
+	return &scheduler{now: now, pacingOf: pacingOf, start: start, limits: defaultRangeLimits,
+		known: map[events.EffectID]*taskEntry{}, queues: map[events.OperationName]*operationQueue{}}
 }
 
-// add queues the effects that are not waiting or running yet. None starts before all are queued.
-func (sch *scheduler) add(tasks ...dispatchTask) {
+// add queues the effects that are not waiting or running yet.
+func (sch *scheduler) add(tasks ...dispatchTask) { sch.addAll(nil, tasks) }
+
+// addAll is like add, and also queues whole groups. No effect starts before all are queued.
+func (sch *scheduler) addAll(groups []groupTask, tasks []dispatchTask) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
 	changed := map[*operationQueue]bool{}
+	for _, g := range groups {
+		q := sch.queueOf(g.operation)
+		q.applyResume(g.dispatchTask)
+		sch.addGroup(q, g)
+		changed[q] = true
+	}
 	for _, t := range tasks {
-		switch e := sch.known[t.id]; {
-		case e == nil:
-			changed[sch.insert(t)] = true
-		case t.notBefore.IsZero() && !e.notBefore.IsZero(): // the operation was resumed
-			e.lane.endDelay(slices.Index(e.lane.delayed, e))
-			changed[e.queue] = true
-		default:
-			continue
+		q := sch.queueOf(t.operation)
+		q.applyResume(t)
+		if sch.known[t.id] == nil {
+			sch.insert(q, t)
 		}
-		if t.isResumed { // the response that delayed it has also delayed its operation
-			sch.queues[t.operation].endDelays()
-		}
+		changed[q] = true
 	}
 	for q := range changed {
 		sch.assignFreeSlots(q)
 	}
 }
 
-// insert queues a new effect, and returns its queue. The caller must hold sch.mu.
-func (sch *scheduler) insert(t dispatchTask) *operationQueue {
-	l := sch.queueOf(t.operation)
-	i := slices.IndexFunc(l.lanes, func(n *lane) bool { return n.route == t.route })
-	if i < 0 {
-		i, l.lanes = len(l.lanes), append(l.lanes, &lane{route: t.route})
+// insert queues a new effect. The caller must hold sch.mu.
+func (sch *scheduler) insert(q *operationQueue, t dispatchTask) {
+	n := q.laneOf(t.route)
+	created, isCovered := sch.putInRange(q, n, t, rangeKey{group: t.group})
+	if created != nil {
+		n.push(created)
 	}
-	sch.arrivals++
-	e := &taskEntry{dispatchTask: t, queue: l, lane: l.lanes[i], arrival: sch.arrivals}
-	sch.known[t.id] = e
-	e.lane.push(e)
-	return l
+	if !isCovered {
+		n.push(sch.newEntry(q, n, t))
+	}
 }
+
+// newEntry returns the entry of an effect. The caller must put it into a queue.
+func (sch *scheduler) newEntry(q *operationQueue, n *lane, t dispatchTask) *taskEntry {
+	sch.arrivals++
+	e := &taskEntry{dispatchTask: t, queue: q, lane: n, arrival: sch.arrivals}
+	sch.known[t.id] = e
+	n.loaded++
+	return e
+}
+
+// forget undoes newEntry.
+func (sch *scheduler) forget(e *taskEntry) {
+	delete(sch.known, e.id)
+	e.lane.loaded--
+}
+
+// findLane returns the lane of a route, or nil.
+func (q *operationQueue) findLane(r route) *lane {
+	if i := slices.IndexFunc(q.lanes, func(n *lane) bool { return n.route == r }); i >= 0 {
+		return q.lanes[i]
+	}
+	return nil
+}
+
+func (q *operationQueue) laneOf(r route) *lane {
+	n := q.findLane(r)
+	if n == nil {
+		n = &lane{route: r, ranges: map[rangeKey]*taskEntry{}}
+		q.lanes = append(q.lanes, n)
+	}
+	return n
+}
+
+// applyResume ends the delays of a tenant's attempts, if t is the first to show that an operator has resumed them.
+func (q *operationQueue) applyResume(t dispatchTask) {
+	if !q.resumed[t.tenant].Less(t.resumedIn) {
+		return
+	}
+	q.resumed[t.tenant] = t.resumedIn
+	for _, n := range q.lanes {
+		n.endDelays(q.isResumed)
+	}
+	q.endDelays() // the response that delayed an attempt has also delayed its operation
+}
+
+func (q *operationQueue) isResumed(e *taskEntry) bool { return e.admission.Less(q.resumed[e.tenant]) }
 
 // queueOf returns an operation's queue. The caller must hold sch.mu.
 func (sch *scheduler) queueOf(name events.OperationName) *operationQueue {
 	if sch.queues[name] == nil {
-		sch.queues[name] = &operationQueue{name: name, services: map[serviceID]*service{}}
+		sch.queues[name] = &operationQueue{name: name, services: map[serviceID]*service{},
+			covered: map[string]events.Position{}, resumed: map[events.Tenant]events.Position{}}
 	}
 	return sch.queues[name]
 }
@@ -160,11 +218,15 @@ func (sch *scheduler) updateQueue(name events.OperationName, change func(*operat
 	sch.assignFreeSlots(q)
 }
 
-// reassign assigns the free slots of every operation, whose pacing may have changed.
-func (sch *scheduler) reassign() {
+// reassign assigns the free slots of every operation, whose pacing may have changed. It also ends the delays that
+// have passed by the ledger's clock, which can be ahead of the scheduler's.
+func (sch *scheduler) reassign(at events.Instant) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
 	for _, q := range sch.queues {
+		for _, n := range q.lanes {
+			n.endDelays(func(e *taskEntry) bool { return e.delayedUntil <= at })
+		}
 		sch.assignFreeSlots(q)
 	}
 }
@@ -177,14 +239,14 @@ func (sch *scheduler) refreshPacing(q *operationQueue) {
 	}
 }
 
-// done frees an effect's slot and removes the effect from the scheduler. It is called when this
-// process has finished with the effect.
-func (sch *scheduler) done(t dispatchTask) {
+// remove frees an effect's slot and removes the effect from the scheduler. It is called when this
+// process has finished with the effect. If the effect is still waiting, the next scan queues it again.
+func (sch *scheduler) remove(t dispatchTask, isWaiting bool) {
 	sch.update(t, func(e *taskEntry) {
 		e.release()
-		delete(sch.known, t.id)
-		if e.lane.isIdle() {
-			e.queue.lanes = slices.DeleteFunc(e.queue.lanes, func(n *lane) bool { return n == e.lane })
+		sch.forget(e)
+		if isWaiting {
+			clear(e.queue.covered)
 		}
 	})
 }
@@ -324,7 +386,7 @@ func (sch *scheduler) next(l *operationQueue) (first *taskEntry) {
 			now = sch.now()
 			n.service.failures.observe(n.hold, now)
 		}
-		e := n.peek(now)
+		e := sch.peek(l, n, now)
 		if len(n.delayed) > 0 {
 			sch.scheduleWakeup(l, now, n.delayed[0].notBefore)
 		}
@@ -336,6 +398,7 @@ func (sch *scheduler) next(l *operationQueue) (first *taskEntry) {
 			first = e
 		}
 	}
+	l.lanes = slices.DeleteFunc(l.lanes, (*lane).isIdle)
 	return first
 }
 

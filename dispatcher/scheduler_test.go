@@ -34,13 +34,13 @@ func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 		}
 	}
 	want("1", "2", "quick")
-	w.done(slow("2"))
+	w.remove(slow("2"), false)
 	want("1", "2", "quick", "3")
-	w.done(slow("1"))
-	w.done(quick)
+	w.remove(slow("1"), false)
+	w.remove(quick, false)
 	want("1", "2", "quick", "3", "4")
 	w.add(slow("2")) // a finished effect can be queued again
-	w.done(slow("3"))
+	w.remove(slow("3"), false)
 	want("1", "2", "quick", "3", "4", "2")
 }
 
@@ -52,7 +52,7 @@ func TestStoppedSchedulerStartsNothing(t *testing.T) {
 	w.add(first)
 	w.add(dispatchTask{id: "2", operation: "o", slots: 1})
 	w.stop()
-	w.done(first)
+	w.remove(first, false)
 	w.add(dispatchTask{id: "3", operation: "other", slots: 1})
 	if len(*started) != 1 {
 		t.Fatalf("started %v after the stop", *started)
@@ -70,7 +70,7 @@ func TestTenantsAreScheduledRoundRobin(t *testing.T) {
 		add(id)
 	}
 	for i := range 7 {
-		w.done(dispatchTask{id: (*started)[i]})
+		w.remove(dispatchTask{id: (*started)[i]}, false)
 	}
 	if want := []events.EffectID{"Ax0", "Ax1", "Bx1", "Ay1", "Bx2", "Az1", "Ax2"}; !slices.Equal(*started, want) {
 		t.Errorf("started %v, want %v", *started, want)

@@ -51,7 +51,7 @@ func (d *Dispatcher) helpWith(s *aggregate.State, effects []*aggregate.Effect) {
 	}
 	if len(ids) > 0 {
 		d.afterLeadersTurn(func() {
-			state := d.ledger.State()
+			state := d.ledger.State().Reading()
 			d.enqueue(state, lookUpEffects(state, ids)...)
 		})
 	}

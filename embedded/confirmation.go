@@ -82,12 +82,14 @@ func noteGapOfCopy(h *home.Home, head aggregate.Head) error {
 
 // markAstray marks the effects that were open at a confirmed gap as unknown.
 func markAstray(ctx context.Context, l *ledger.Ledger) error {
-	for len(l.State().Astray(1)) > 0 {
+	for {
+		if s := l.State().Reading(); len(s.Astray(1)) == 0 {
+			return s.Unread()
+		}
 		if err := leadership.AsError(l.Do(ctx, events.SystemActor, aggregate.LoseTrack{Limit: markUnknownBatchSize})); err != nil {
 			return err
 		}
 	}
-	return nil
 }
 
 func recordSentKeys(ctx context.Context, l *ledger.Ledger, lists []home.SentKeys) error {

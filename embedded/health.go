@@ -84,7 +84,7 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	if err := n.store.projection.Fault(); err != nil {
 		all = append(all, monitor.Problem{Check: "projection",
 			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +
-				"unavailable and requests about finished effects may fail: " + err.Error()})
+				"unavailable, requests about finished or waiting effects may fail, and a large backlog is not sent: " + err.Error()})
 	}
 	if n.backup != nil && v.Distrusted == "" {
 		if age := n.backup.lateBy(); age > 0 {

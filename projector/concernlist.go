@@ -25,35 +25,82 @@ func (f *filter) selectsConcerns() bool { return f.unindexed.Attention || f.unin
 // A concernList is one list or survey of the effects that need attention.
 type concernList struct {
 	snapshot
-	filter      *filter
-	now         events.Instant
-	node        sendingNode // may be nil
-	open        map[events.EffectID]*aggregate.Concern
-	waits       map[events.EffectID]aggregate.Wait // of the admitted effects
-	credentials map[events.Digest]events.Digest    // by contract
+	filter *filter
+	now    events.Instant
+	node   sendingNode // may be nil
+	waitOf func(*aggregate.Effect) aggregate.Wait
+	open   map[events.EffectID]*aggregate.Concern // of the effects in memory
+	// hasEvicted is set if an evicted effect may match. The candidates then include the tenant's admitted effects.
+	hasEvicted  bool
+	credentials map[events.Digest]events.Digest // by contract
 }
 
 func (q *Queries) newConcernList(s snapshot, f *filter) *concernList {
 	x := &concernList{snapshot: s, filter: f, now: q.projection.now(s.state), open: map[events.EffectID]*aggregate.Concern{},
-		waits: map[events.EffectID]aggregate.Wait{}, credentials: map[events.Digest]events.Digest{}}
+		credentials: map[events.Digest]events.Digest{}}
 	var waits waitSource
 	if n, isSending := q.node.(sendingNode); isSending {
 		x.node, waits = n, n.Waits
 	}
-	add := func(c *aggregate.Concern) {
-		if x.mayMatch(c.Cause, c.Step) {
-			x.open[c.Step.EffectID] = c
+	x.waitOf = askOnce(waits, s.state, x.now)
+	s.state.EachOpenConcernByCohort(x.now, x.waitOf, x.addOpen, func(c aggregate.CohortConcern) {
+		cause := c.Concern.Cause
+		if !c.IsUniform {
+			cause = f.unindexed.Cause
 		}
-	}
-	waitOf := askOnce(waits, s.state, x.now)
-	s.state.EachOpenConcern(x.now, func(e *aggregate.Effect) aggregate.Wait {
-		x.waits[e.ID] = waitOf(e)
-		return x.waits[e.ID]
-	}, add)
+		x.hasEvicted = x.hasEvicted || x.mayMatch(cause, c.Concern.Step)
+	})
 	if f.unindexed.ForRetry {
-		s.state.EachStuckEffect(x.now, x.credential, add)
+		x.addStuck()
 	}
 	return x
+}
+
+// addOpen adds a concern, which may be nil.
+func (x *concernList) addOpen(c *aggregate.Concern) {
+	if c != nil && x.mayMatch(c.Cause, c.Step) {
+		x.open[c.Step.EffectID] = c
+	}
+}
+
+// addStuck adds the effects of [aggregate.State.EachStuckEffect].
+func (x *concernList) addStuck() {
+	s := x.state
+	s.Longest(wire.StatePermitted, func(e *aggregate.Effect, _ events.Instant) bool {
+		x.addOpen(s.StuckConcern(e, "", x.now))
+		return true
+	})
+	s.EachCohort(func(c aggregate.Cohort) bool {
+		e, current := c.Effect, x.credential(c.Effect)
+		switch bound := e.Permit.CredentialSHA256; {
+		case c.IsSingle():
+			x.addOpen(s.StuckConcern(e, current, x.now))
+		case bound != "" && current != "" && bound != current:
+			like := &aggregate.NotDone{Tenant: e.Tenant, Operation: e.Operation()}
+			x.hasEvicted = x.hasEvicted || x.mayMatch(wire.AttentionCause(events.ReasonCredentialChanged), like)
+		}
+		return true
+	})
+}
+
+// concernOf returns the concern about a candidate, or nil.
+func (x *concernList) concernOf(id events.EffectID) *aggregate.Concern {
+	if c := x.open[id]; c != nil {
+		return c
+	}
+	e := x.state.Effect(id)
+	if e == nil || e.State != wire.StateAdmitted {
+		return x.state.EndedConcern(id)
+	}
+	if x.filter.unindexed.ForRetry {
+		if c := x.state.StuckConcern(e, x.credential(e), x.now); c != nil && x.mayMatch(c.Cause, c.Step) {
+			return c
+		}
+	}
+	if c := x.state.ConcernAt(id, x.waitOf(e), x.now); c != nil && x.mayMatch(c.Cause, c.Step) {
+		return c
+	}
+	return nil
 }
 
 func (x *concernList) mayMatch(cause wire.AttentionCause, n *aggregate.NotDone) bool {
@@ -72,8 +119,18 @@ func (x *concernList) each(before events.EffectID, f func(id events.EffectID, su
 		}
 	}
 	var rowErr error
-	err := scanNewestFirst(x.rows, []span{x.filter.span(concernPrefix(x.filter.caller.Tenant), before)}, func(id events.EffectID, value []byte) bool {
+	spans := []span{x.filter.span(concernPrefix(x.filter.caller.Tenant), before)}
+	if x.hasEvicted {
+		spans = append(spans, x.filter.span(statePrefix(x.filter.caller.Tenant, wire.StateAdmitted), before))
+	}
+	err := scanNewestFirst(x.rows, spans, func(id events.EffectID, value []byte) bool {
 		visitOpenAfter(id)
+		if isAdmitted := len(value) == 0; isAdmitted {
+			if wantsMore && x.open[id] == nil {
+				wantsMore = f(id, nil)
+			}
+			return wantsMore
+		}
 		summary, isCandidate, err := x.screen(decoder, id, value)
 		if wantsMore && isCandidate {
 			wantsMore = f(id, summary)
@@ -113,10 +170,7 @@ func (x *concernList) screen(d *notDoneDecoder, id events.EffectID, value []byte
 
 // view returns a candidate with its concern, or nil if it does not match or the caller may not see it.
 func (x *concernList) view(id events.EffectID) (v *wire.Effect) {
-	s, c := x.state, x.open[id]
-	if c == nil {
-		c = s.EndedConcern(id)
-	}
+	s, c := x.state, x.concernOf(id)
 	switch e := s.Effect(id); {
 	case c == nil:
 	case e == nil:
@@ -146,7 +200,7 @@ func (x *concernList) conditions(e *aggregate.Effect) aggregate.Conditions {
 	if e == nil || e.State != wire.StateAdmitted {
 		return aggregate.Conditions{}
 	}
-	return aggregate.Conditions{Wait: new(x.waits[e.ID]), Credential: x.credential(e)}
+	return aggregate.Conditions{Wait: new(x.waitOf(e)), Credential: x.credential(e)}
 }
 
 func (x *concernList) collectedView(n aggregate.NotDone) *wire.Effect {

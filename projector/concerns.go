@@ -61,12 +61,9 @@ func (p *Projection) Concerns(ctx context.Context, c *aggregate.Caller,
 		g.Waits = map[events.EffectID]aggregate.Wait{}
 		x.groups = append(x.groups, g)
 	}
-	var wait aggregate.Wait // of the latest admitted effect, whose concern comes next
-	waitOf := askOnce(waits, s, now)
-	s.EachOpenConcern(now, func(e *aggregate.Effect) aggregate.Wait {
-		wait = waitOf(e)
-		return wait
-	}, func(c *aggregate.Concern) { x.addOpen(c, wait, now) })
+	x.waitOf = askOnce(waits, s, now)
+	s.EachOpenConcernByCohort(now, x.waitOf, func(c *aggregate.Concern) { x.addOpen(c, now) },
+		func(c aggregate.CohortConcern) { x.addCohort(c, now) })
 	return x.groups, s, errors.Join(err, s.Unread())
 }
 
@@ -115,7 +112,9 @@ func (p *Projection) endedConcerns(ctx context.Context, reader aggregate.Caller)
 // A concernCounter is one count of the effects that need attention.
 type concernCounter struct {
 	stepAccess
-	groups []ConcernGroup // sorted by tenant, operation and cause
+	groups  []ConcernGroup // sorted by tenant, operation and cause
+	waitOf  func(*aggregate.Effect) aggregate.Wait
+	evicted int64 // number of evicted records that were read
 }
 
 // addRows counts the ended effects, and returns the time at which the count changes without an event.
@@ -143,8 +142,8 @@ func (x *concernCounter) addRows(now events.Instant) (until events.Instant, err 
 	return until, err
 }
 
-func (x *concernCounter) addOpen(c *aggregate.Concern, wait aggregate.Wait, now events.Instant) {
-	x.records = 0 // these records are in memory
+func (x *concernCounter) addOpen(c *aggregate.Concern, now events.Instant) {
+	x.records = 0 // these records are in memory, or have a limit of their own
 	e := x.state.Effect(c.Step.EffectID)
 	if e == nil {
 		c.Step.Version = leastVisibleVersion(x.state, x.reader, *c.Step)
@@ -154,7 +153,7 @@ func (x *concernCounter) addOpen(c *aggregate.Concern, wait aggregate.Wait, now 
 		return
 	}
 	if e.State == wire.StateAdmitted {
-		g.Waits[e.ID] = wait
+		g.Waits[e.ID] = x.waitOf(e)
 	}
 	switch {
 	case x.state.HasLapsed(e, now):
@@ -163,6 +162,55 @@ func (x *concernCounter) addOpen(c *aggregate.Concern, wait aggregate.Wait, now 
 		}
 	case e.Claim == nil && !e.State.Terminal() && e.State != wire.StateUnknown:
 		g.ExpiresAt = min(cmp.Or(g.ExpiresAt, aggregate.Never), e.ExpiresAt())
+	}
+}
+
+// maxEvictedReads is how many evicted records one count reads to divide cohorts exactly.
+const maxEvictedReads = 4096
+
+// addCohort counts a cohort as a whole if that gives the same result as its records. After maxEvictedReads, it does
+// so anyway, with the cause of the cohort's oldest effect.
+func (x *concernCounter) addCohort(c aggregate.CohortConcern, now events.Instant) {
+	n, coverage := c.Concern.Step, policy.CoversAll
+	if x.reader != (aggregate.Caller{}) {
+		if n.Tenant != x.reader.Tenant {
+			return
+		}
+		coverage = x.coverageOf(n)
+	}
+	firstExpiry, _ := c.Cohort.ExpiryRange()
+	i, hasSamples := x.findGroup(ConcernGroup{Tenant: n.Tenant, Operation: n.Operation, Cause: c.Concern.Cause})
+	// A cohort's earliest times may be those of effects that have left it.
+	keepsTimes := hasSamples && x.groups[i].Since <= n.Since && cmp.Or(x.groups[i].ExpiresAt, aggregate.Never) <= firstExpiry
+	mayRead := x.evicted < maxEvictedReads
+	switch {
+	case coverage == policy.CoversNone, coverage == policy.CoversSome && !mayRead:
+		x.group(ConcernGroup{Tenant: n.Tenant})
+	case coverage == policy.CoversAll && hasSamples && !mayRead, coverage == policy.CoversAll && keepsTimes && c.IsUniform:
+		g := &x.groups[i]
+		g.addTotals(n, c.Cohort.Count)
+		g.ExpiresAt = min(cmp.Or(g.ExpiresAt, aggregate.Never), firstExpiry)
+	default:
+		x.evicted += c.Cohort.Count
+		for e := range x.state.Members(c.Cohort) {
+			if own := x.state.ConcernAt(e.ID, x.waitOf(e), now); own != nil {
+				x.addOpen(own, now)
+			}
+		}
+	}
+}
+
+// addTotals counts effects whose amounts add up to those of n.
+func (g *ConcernGroup) addTotals(n *aggregate.NotDone, count int64) {
+	g.Count, g.Since = g.Count+count, min(g.Since, n.Since)
+	for u, amount := range n.Requested {
+		g.Amounts[u] = min(g.Amounts[u]+amount, events.MaxAmount)
+	}
+	for u, amount := range n.Corrected {
+		g.Corrected[u] = min(g.Corrected[u]+amount, events.MaxAmount)
+	}
+	if len(n.Corrected) == 0 {
+		g.Uncosted += count
 	}
 }
 
@@ -192,16 +240,7 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 		return nil
 	}
 	g := x.group(ConcernGroup{Tenant: n.Tenant, Operation: n.Operation, Cause: cause, Since: n.Since})
-	g.Count, g.Since = g.Count+1, min(g.Since, n.Since)
-	for u, amount := range n.Requested {
-		g.Amounts[u] = min(g.Amounts[u]+amount, events.MaxAmount)
-	}
-	for u, amount := range n.Corrected {
-		g.Corrected[u] = min(g.Corrected[u]+amount, events.MaxAmount)
-	}
-	if len(n.Corrected) == 0 {
-		g.Uncosted++
-	}
+	g.addTotals(n, 1)
 	limit := maxConcernSamples
 	if cause == causeSuperseded {
 		limit = maxSupersededSamples
@@ -214,10 +253,14 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 	return g
 }
 
-func (x *concernCounter) group(empty ConcernGroup) *ConcernGroup {
-	i, found := slices.BinarySearchFunc(x.groups, empty, func(a, b ConcernGroup) int {
+func (x *concernCounter) findGroup(like ConcernGroup) (i int, found bool) {
+	return slices.BinarySearchFunc(x.groups, like, func(a, b ConcernGroup) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))
 	})
+}
+
+func (x *concernCounter) group(empty ConcernGroup) *ConcernGroup {
+	i, found := x.findGroup(empty)
 	if !found {
 		empty.Amounts, empty.Corrected, empty.Waits = events.Amounts{}, events.Amounts{}, map[events.EffectID]aggregate.Wait{}
 		x.groups = slices.Insert(x.groups, i, empty)

@@ -74,7 +74,8 @@
 //	Vf tenant, value, name, effect        → operation, principal and version; a long value is hashed
 //	Vt topic, position                    → nothing; the events that are not routine
 //	Vp                                    → the last applied entry, and the range that Vf and Vt lack
-//	h l t r c e k m n s y, ID             → encoded record (aggregate.Kind); h has the position
+//	# order, key, effect                  waiting effects in five orders (aggregate.KindWaiting); no value
+//	h l t r c e k m n s w y, ID           → encoded record (aggregate.Kind); h has the position
 //	C tenant, effect → filter summary     by creation    ┐
 //	S tenant, state, effect               by state       │ live effects only;
 //	O tenant, operation, effect           by operation   │ no value

@@ -35,9 +35,7 @@ func (p *Projection) refreshDropped(reader aggregate.Caller) error {
 		s.state = s.state.Reading()
 		now, basis := p.now(s.state), countBasis{s.droppedChanges, s.state.Head().Retractions}
 		// Between an effect's expiry and the sweep that records it, only the state shows the step.
-		due := s.state.NextDue()
-		isSweepDue := due != 0 && due <= now
-		if old := p.dropped.get(reader); old.isValid(basis, now) && !isSweepDue {
+		if old := p.dropped.get(reader); old.isValid(basis, now) && !s.state.IsSweepDue(now) {
 			return nil
 		}
 		x := &droppedCounter{stepAccess: newStepAccess(s, reader), decoder: newNotDoneDecoder(s.state),

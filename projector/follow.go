@@ -69,6 +69,8 @@ func (p *Projection) evictReplayed() {
 	defer p.applying.Unlock()
 	if v := p.latest.Load(); v != nil && p.base.Evicted() && p.stored.Seq() == p.base.Seq() {
 		p.base.Evict(v, 0)
+		p.base.LoadBacklog(p.opts.Resident)
+		p.base = p.base.Branch() // a record that could not be read stays evicted
 		p.stored = p.base.Branch()
 		p.state.Store(p.stored)
 	}

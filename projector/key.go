@@ -11,13 +11,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Format versions of the key space and row encoding. A store with a different version is rebuilt.
-const (
-	storeFormatVersion = "14"
-	// for a [Scratch] store, which contains only records and their indexes
-	scratchFormatVersion = "8"
-)
-
 // Table prefixes for rows other than state records.
 const (
 	tableFormat         byte = 'V'
@@ -179,6 +172,7 @@ var tableNames = map[byte]string{
 	byte(aggregate.KindReference):   "effects by provider reference",
 	byte(aggregate.KindBusinessKey): "business key", byte(aggregate.KindCounter): "limit counter",
 	byte(aggregate.KindUnapplied): "unapplied evidence",
+	byte(aggregate.KindWaiting):   "waiting effects",
 	byte(aggregate.KindNotDone):   "collected step that is not done",
 	tableConcern:                  "ended effects that need attention",
 	tableNotDone:                  "steps that are not done", tableDropped: "dropped steps", tableDependent: "records of steps that are not done",
@@ -205,6 +199,8 @@ func newRowDifference(key []byte, how string) RowDifference {
 		if at, err := parsePositionKey(rest); err == nil {
 			d.ID = tenant + " " + name + " " + at.String()
 		}
+	case byte(aggregate.KindWaiting):
+		d.ID = strconv.QuoteToASCII(string(rest))
 	case tableDropped:
 		d.ID = string(rest[min(8, len(rest)):])
 	case tableDependent:

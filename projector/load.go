@@ -12,7 +12,7 @@ import (
 // load reads the state from a store, or initializes the store if it is empty.
 //
 // If the store is small, load reads every row and verifies that the records and indexes agree
-// (invariant P6). If the store is large, load reads only the non-terminal records, and Pebble
+// (invariant P6). If the store is large, load reads only the records that stay in memory, and Pebble
 // verifies the remaining rows when they are first read.
 func load(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*aggregate.State, aggregate.Trace, error) {
 	var trace aggregate.Trace
@@ -31,7 +31,7 @@ func load(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*aggre
 	case state != nil:
 		return state, trace, nil
 	}
-	return aggregate.New(), trace, db.Set(formatVersionKey(), []byte(storeFormatVersion), pebble.NoSync)
+	return aggregate.New(), trace, db.Set(formatVersionKey(), []byte(projectionFormat.current), pebble.NoSync)
 }
 
 // loadState reads the state from the store. It returns a nil state if the store is empty.
@@ -40,21 +40,15 @@ func loadState(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*
 	if err != nil || empty {
 		return nil, err
 	}
-	found, err := get(db, formatVersionKey())
-	if err == nil {
-		err = v.dicts.open(db)
-	}
-	switch {
-	case errors.Is(err, pebble.ErrNotFound):
-		return nil, errors.New("the store is missing its format version")
-	case err != nil:
+	if err := projectionFormat.open(db, v, f); err != nil {
 		return nil, err
-	case string(found) != storeFormatVersion:
-		return nil, errors.New("the store was created by another version of effectd")
 	}
 	state, err := aggregate.Restore(v.openView(db, f, 0, ""), resident)
 	if err == nil && state.Seq() == 0 && state.Any() {
 		err = errors.New("the store contains data but is missing the sequence number of the last applied log entry")
+	}
+	if err == nil && len(state.Touched()) > 0 { // the state has had to count them
+		err = errors.New("some counts of waiting effects are missing from the store")
 	}
 	return state, err
 }
@@ -117,7 +111,7 @@ func checkSecondaryRows(db pebble.Reader, s *aggregate.State) error {
 			want[lead] = true
 		}
 	})
-	for _, kind := range []aggregate.Kind{aggregate.KindOpen, aggregate.KindHorizon, aggregate.KindOpenTask, aggregate.KindSealed, aggregate.KindReference} {
+	for _, kind := range []aggregate.Kind{aggregate.KindOpen, aggregate.KindWaiting, aggregate.KindHorizon, aggregate.KindOpenTask, aggregate.KindSealed, aggregate.KindReference} {
 		err := scan(db, []byte{byte(kind)}, func(id, _ []byte) error {
 			k := aggregate.Key{Kind: kind, ID: string(id)}
 			if !want[k] {

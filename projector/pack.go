@@ -132,9 +132,11 @@ func (d *dictionaries) pack(value []byte, use func([]byte)) {
 	d.in, d.out = d.in+len(value), d.out+len(out)
 }
 
-// isDataRow reports whether a row follows from the log alone, unlike storage metadata and the index of
-// exposed fields, which may be incomplete.
-func isDataRow(key []byte) bool { return key[0] != tableDictionary && key[0] != tableFormat }
+// isDataRow reports whether a row follows from the log alone, unlike storage metadata, the index of
+// exposed fields, which may be incomplete, and the cohorts, which a migration divides differently.
+func isDataRow(key []byte) bool {
+	return key[0] != tableDictionary && key[0] != tableFormat && key[0] != byte(aggregate.KindCohort)
+}
 
 func isPacked(key, value []byte) bool {
 	return (key[0] >= 'a' || key[0] == tableUser) && len(value) > 0 && value[0] == compressedMarker

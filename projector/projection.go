@@ -22,7 +22,7 @@ var (
 	ErrRebuild = errors.New("the projection must be rebuilt")
 	// ErrInUse is returned when another process or projection has the directory open.
 	ErrInUse = errors.New("the projection's directory is already in use")
-	// ErrUnread is returned when a terminal record cannot be read from the store. The record may
+	// ErrUnread is returned when an evicted record cannot be read from the store. The record may
 	// exist, so callers must not treat this error as "not found".
 	ErrUnread = errors.New("a stored record is temporarily unreadable")
 	// ErrClosed is returned after the projection has been closed.
@@ -40,7 +40,7 @@ type Options struct {
 	// Given an entry's digest, it returns the state after that entry, including the set of records
 	// that the entry touched. It returns nil if that state is not available.
 	Folded func(events.Digest) *aggregate.State
-	// Resident is the number of terminal records to keep in memory (default [aggregate.Resident]).
+	// Resident is the number of finished or waiting records to keep in memory (default [aggregate.Resident]).
 	Resident int
 }
 

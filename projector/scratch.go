@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 )
 
-// Scratch stores terminal records on disk during a full replay of the log, so that memory use does
+// Scratch stores finished and waiting records on disk during a full replay of the log, so that memory use does
 // not grow with the log. Its temporary directory is created lazily and removed by Close. A Scratch
 // must be used from a single goroutine, except that Close may be called from any goroutine.
 type Scratch struct {
@@ -39,7 +39,7 @@ func NewScratch(in func() (Directory, error)) *Scratch { return &Scratch{newScra
 // memory. It must be called before [Scratch.Relieve].
 func (s *Scratch) LimitRecords(n int) { s.store.LimitRecords(n) }
 
-// Relieve evicts terminal records from the state to the scratch store, from which the state reads
+// Relieve evicts finished and waiting records from the state to the scratch store, from which the state reads
 // them on demand. Call Relieve after applying each entry. It also clears the state's set of touched
 // records.
 func (s *Scratch) Relieve(state *aggregate.State) error { return s.store.Relieve(state) }

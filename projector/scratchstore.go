@@ -223,7 +223,7 @@ func (s *scratchStore) Leave(state *aggregate.State) error {
 	if err := s.open(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.commitPuts(), s.writeChangedRecords(state, s.dirty), s.db.Set(formatVersionKey(), []byte(scratchFormatVersion), pebble.NoSync), s.monitor.runGuarded(s.db.Flush)); err != nil {
+	if err := errors.Join(s.commitPuts(), s.writeChangedRecords(state, s.dirty), s.db.Set(formatVersionKey(), []byte(scratchFormat.current), pebble.NoSync), s.monitor.runGuarded(s.db.Flush)); err != nil {
 		return err
 	}
 	s.closed = true
@@ -237,12 +237,9 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	if err := s.open(); err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
-	found, err := get(s.db, formatVersionKey())
-	if err == nil && string(found) != scratchFormatVersion {
-		err = fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
-	}
-	if err == nil {
-		err = s.views.dicts.open(s.db)
+	err := scratchFormat.open(s.db, s.views, s.monitor)
+	if errors.Is(err, errOtherFormat) {
+		err = fmt.Errorf("%w: %w", ErrRebuild, err)
 	}
 	var state *aggregate.State
 	if err == nil {

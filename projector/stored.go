@@ -78,11 +78,16 @@ func (s *Stored) open(dir string) error {
 		return err
 	}
 	found, err := get(db, formatVersionKey())
-	if errors.Is(err, pebble.ErrNotFound) || err == nil && string(found) != storeFormatVersion {
-		return fmt.Errorf("%w: the store was created by another version of effectd", ErrRebuild)
-	}
-	if err != nil {
+	switch {
+	case err != nil && !errors.Is(err, pebble.ErrNotFound):
 		return err
+	case string(found) == projectionFormat.withoutCohorts:
+		v := newViews()
+		if err := errors.Join(projectionFormat.open(db, v, copyOf(s).monitor), v.close()); err != nil {
+			return err
+		}
+	case string(found) != projectionFormat.current:
+		return fmt.Errorf("%w: %w", ErrRebuild, errOtherFormat)
 	}
 	// The last row scanned has the highest sequence number.
 	return scan(db, []byte{tableTrace}, func(rest, _ []byte) error {

@@ -87,6 +87,11 @@ type survey struct {
 	open    map[events.OperationName]bool // the operations whose effects the caller may all see
 	summed  bool                          // the scanned index contains the summaries
 	records int                           // number of terminal records read so far
+	waiting int // number of evicted open records read so far
+}
+
+func (x *survey) isWithinLimits() bool {
+	return x.records <= maxSurveyedRecords && x.waiting <= maxSurveyedLookups
 }
 
 // scan calls add for each row, unless that reads too many records.
@@ -94,9 +99,9 @@ func (x *survey) scan(spans []span, add func(events.EffectID, []byte) error) (co
 	var rowErr error
 	err := scanNewestFirst(x.rows, spans, func(id events.EffectID, value []byte) bool {
 		rowErr = add(id, value)
-		return rowErr == nil && x.records <= maxSurveyedRecords
+		return rowErr == nil && x.isWithinLimits()
 	})
-	return x.records <= maxSurveyedRecords, errors.Join(err, rowErr)
+	return x.isWithinLimits(), errors.Join(err, rowErr)
 }
 
 // surveyFields is [Queries.Survey] for the effects that have some exposed values. It gives up at a
@@ -168,6 +173,9 @@ func (x *survey) add(id events.EffectID, summary []byte) (err error) {
 		x.records++
 	}
 	if v == nil {
+		if !x.state.InMemory(id) {
+			x.waiting++
+		}
 		if e := x.state.Effect(id); e != nil && !f.excludesRecord(e) {
 			v = x.state.ListedView(e, x.now)
 		}

@@ -33,7 +33,7 @@ const (
 // write the head record.
 func (p *Projection) ingestAsSSTables(db *pebble.DB, rows *pebble.Batch, state *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	// Write the format row again, because in a new store it may not be durable yet.
-	if err := rows.Set(formatVersionKey(), []byte(storeFormatVersion), nil); err != nil {
+	if err := rows.Set(formatVersionKey(), []byte(projectionFormat.current), nil); err != nil {
 		return err
 	}
 	records := make(chan error, 1)

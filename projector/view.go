@@ -165,9 +165,20 @@ func checkNameTarget(rows pebble.Reader, name, effect string) error {
 }
 
 // Rows implements [aggregate.Snapshot].
-func (v *view) Rows(kind aggregate.Kind, from string, limit int) (out []aggregate.Row, err error) {
+func (v *view) Rows(kind aggregate.Kind, from string, limit int) ([]aggregate.Row, error) {
+	return v.RowsBetween(kind, from, "", limit)
+}
+
+// ReportDamage has the store rebuilt, because a state has found a record missing or malformed.
+func (v *view) ReportDamage(err error) error {
+	v.monitor.recordReadFailure(err)
+	return v.recordReadError(err)
+}
+
+// RowsBetween is like [view.Rows], but ends before the ID `to`, unless that is empty.
+func (v *view) RowsBetween(kind aggregate.Kind, from, to string, limit int) (out []aggregate.Row, err error) {
 	err = v.read(func(rows pebble.Reader) error {
-		it, err := rows.NewIter(&pebble.IterOptions{LowerBound: append([]byte{byte(kind)}, from...), UpperBound: prefixEnd([]byte{byte(kind)})})
+		it, err := rows.NewIter(span{prefix: []byte{byte(kind)}, from: from, to: to}.iterOptions())
 		if err != nil {
 			return err
 		}

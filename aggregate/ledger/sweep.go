@@ -19,32 +19,37 @@ const sweepLimit = 32
 func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	rechecked := int64(-1) // -1 forces one recheck of the effects' authorization at startup
+	r := &recheck{sampled: -1, searched: -1} // the effects are rechecked once at startup
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
-		for l.sweepOnce(ctx, &rechecked) {
+		for l.sweepOnce(ctx, r) {
 		}
+		l.searchBacklog(ctx, r, every/searchShare)
 		for l.collectOnce(ctx) {
 		}
 		if every < wait.IdleInterval {
-			wait.WhileIdle(ctx, l.Adopted, func() bool { return !l.needsSweepSoon(rechecked) })
+			wait.WhileIdle(ctx, l.Adopted, func() bool { return !l.needsSweepSoon(r) })
 		}
 	}
 }
 
 // needsSweepSoon reports whether a sweep or a collection is due within [wait.IdleInterval].
-func (l *Ledger) needsSweepSoon(rechecked int64) bool {
+func (l *Ledger) needsSweepSoon(r *recheck) bool {
 	state := l.State()
 	now, _ := l.Now()
-	isSoon := func(due events.Instant) bool { return due != 0 && due <= now.Add(wait.IdleInterval) }
-	if isSoon(state.NextDue()) || rechecked != state.Head().Retractions {
+	soon := now.Add(wait.IdleInterval)
+	if r.searched != state.Head().Retractions || isSweepDue(state, soon) {
 		return true
 	}
-	return state.Crowded() && isSoon(state.NextCollectable())
+	if !state.Crowded() {
+		return false
+	}
+	next := state.NextCollectable()
+	return next != 0 && next <= soon
 }
 
 // collectOnce garbage-collects one batch of records if the state is near its capacity. It reports
@@ -63,25 +68,25 @@ func (l *Ledger) collectOnce(ctx context.Context) bool {
 }
 
 // sweepOnce runs one sweep, and reports whether more work is already due.
-func (l *Ledger) sweepOnce(ctx context.Context, rechecked *int64) bool {
-	state := l.State()
+func (l *Ledger) sweepOnce(ctx context.Context, r *recheck) bool {
 	now, trusted := l.Now()
-	due := state.NextDue()
-	retractions := state.Head().Retractions
-	overdue := due != 0 && due <= now
-	if !trusted || l.Distrusted() != "" || !overdue && *rechecked == retractions {
+	if !trusted || l.Distrusted() != "" {
 		return false
 	}
-	next := events.EffectID("")
-	for {
-		o, err := l.Do(ctx, events.SystemActor, aggregate.Sweep{Limit: sweepLimit, Recheck: *rechecked != retractions, From: next})
-		if err != nil {
+	if retractions := l.State().Head().Retractions; r.sampled != retractions {
+		if !l.startRecheck(ctx, r, retractions) {
 			return false
 		}
-		if next = o.Next; next == "" {
-			break
+	} else if isSweepDue(l.State(), now) {
+		if _, err := l.Do(ctx, events.SystemActor, aggregate.Sweep{Limit: sweepLimit}); err != nil {
+			return false
 		}
 	}
-	*rechecked = retractions
-	return l.State().NextDue() != 0 && l.State().NextDue() <= now
+	return l.State().Reading().IsSweepDue(now)
+}
+
+// isSweepDue is also true if that cannot be read, because a command makes the writer use the newest snapshot.
+func isSweepDue(s *aggregate.State, at events.Instant) bool {
+	s = s.Reading()
+	return s.IsSweepDue(at) || s.Unread() != nil
 }

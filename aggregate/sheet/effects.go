@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
@@ -187,7 +185,7 @@ func encodeSending(x *wire.Effect) string {
 func (e Effects) encodeFields(x *wire.Effect) string {
 	f := csvWriter{inRow: true}
 	for _, name := range e.Fields {
-		if value := x.Fields[name]; jsontext.Value(value).Kind() == '0' {
+		if value := x.Fields[name]; value.Kind() == '0' {
 			f.addUnquoted(string(value)) // a negative number is not a formula
 		} else {
 			f.addText(wire.FieldText(value))

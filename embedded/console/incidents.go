@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -156,9 +155,7 @@ func (v *userRequest) loadStoredResponse(id events.EffectID) *wire.Response {
 // become available. It ignores effects that are only waiting because of a concurrency or rate
 // limit, since such waits are normal and do not need attention.
 func (v *userRequest) stalledOperations() (all []wire.Held) {
-	admitted := false
-	v.state().Longest(wire.StateAdmitted, func(*aggregate.Effect, events.Instant) bool { admitted = true; return false })
-	if !admitted || v.past != nil {
+	if v.state().AdmittedCount() == 0 || v.past != nil {
 		return nil
 	}
 	status, refusal := call[*wire.Status](v, wire.LedgerStatus, wire.EmptyRequest{})

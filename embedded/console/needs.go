@@ -112,10 +112,8 @@ func (v *userRequest) serveAttentionPage() {
 		}
 	})
 	if len(body.Pauses) > 0 {
-		v.forEachOpenEffect(wire.StateAdmitted, func(x *wire.Effect) {
-			if x.HeldBy == wire.HeldByPause && x.Permit.Kind == events.AuthorizationApproval {
-				body.Held.add(x)
-			}
+		v.addAdmitted(body.Held, func(e *aggregate.Effect) bool {
+			return e.Permit.Authorization.Kind == events.AuthorizationApproval && v.state().PauseOf(e) != nil
 		})
 	}
 	low := v.lowBudgets()

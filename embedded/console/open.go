@@ -10,8 +10,8 @@ import (
 )
 
 // forEachOpenEffect calls f for each effect in the given non-terminal state that the user is
-// allowed to see, starting with the one that has waited longest. Non-terminal effects are always
-// kept in memory, so totals computed from them are complete (invariant C10).
+// allowed to see, starting with the one that has waited longest. It visits all of them, so totals
+// computed from them are complete (invariant C10). For admitted effects, use [userRequest.addAdmitted].
 func (v *userRequest) forEachOpenEffect(in wire.State, f func(*wire.Effect)) {
 	s, now := v.state(), v.now()
 	v.forEachOpenRecord(s, now, in, func(e *aggregate.Effect) { f(s.View(e, now)) })
@@ -27,6 +27,30 @@ func (v *userRequest) forEachOpenRecord(s *aggregate.State, now events.Instant, 
 		}
 		if e.Tenant == v.who.Tenant && (observable[e.Operation()] || v.canSee(e)) && !s.HasLapsed(e, now) {
 			f(e)
+		}
+		return true
+	})
+}
+
+// addAdmitted adds the admitted effects that the user may see and that match to g, oldest first. isMatch is also
+// called with the stand-in of a cohort, whose records are read only if they are listed or the policy needs them.
+func (v *userRequest) addAdmitted(g *effectGroup, isMatch func(*aggregate.Effect) bool) {
+	s, now := v.state(), v.now()
+	observable := projector.ObservableOperations(s, v.user)
+	s.EachCohort(func(c aggregate.Cohort) bool {
+		if c.Effect.Tenant != v.who.Tenant || !isMatch(c.Effect) {
+			return true
+		}
+		isVisible := observable[c.Effect.Operation()]
+		if isVisible && len(g.Items) == maxSummaryItems {
+			g.Count, g.Total = g.Count+int(c.Count), addAmounts(g.Total, c.MaxCost)
+			g.Total[aggregate.UnitEffects] += c.Count // as in a reservation
+			return true
+		}
+		for e := range s.Members(c) {
+			if isVisible || v.canSee(e) {
+				g.add(s.View(e, now))
+			}
 		}
 		return true
 	})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -98,23 +99,19 @@ func (v *userRequest) servePauseConfirmation() {
 		if body.Pause != nil || body.IsEndingHold {
 			title = "Resume"
 		}
-		v.forEachOpenEffect(wire.StateAdmitted, func(x *wire.Effect) {
-			if v.scopeIncludesEffect(body.Scope, x) {
-				body.Waiting.add(x)
-			}
-		})
+		v.addAdmitted(&body.Waiting, func(e *aggregate.Effect) bool { return v.scopeIncludesEffect(body.Scope, e) })
 	}
 	v.showPage("pause", page{Title: title, Here: "/operations", Body: body})
 }
 
 // scopeIncludesEffect reports whether scope s includes effect x, which must belong to the user's
 // tenant.
-func (v *userRequest) scopeIncludesEffect(s wire.PauseScope, x *wire.Effect) bool {
+func (v *userRequest) scopeIncludesEffect(s wire.PauseScope, x *aggregate.Effect) bool {
 	if s.TaskID != "" {
-		t := v.state().Task(x.Tenant, x.TaskID)
+		t := v.state().Task(x.Tenant, x.TaskID())
 		return t != nil && v.state().Under(t, s.TaskID)
 	}
-	return (s.Operation == "" || s.Operation == x.Operation) && (s.Principal == "" || s.Principal == x.Principal)
+	return (s.Operation == "" || s.Operation == x.Operation()) && (s.Principal == "" || s.Principal == x.Principal)
 }
 
 // pauseChoices returns the scopes that the user can choose from. Tasks are not included, because a

@@ -46,6 +46,7 @@ type heldEffectsReply struct {
 type Annotator struct {
 	Dispatcher interface {
 		HeldBy(events.EffectID) (wire.Held, bool)
+		HeldCohort(*aggregate.State, aggregate.Cohort) (wire.Held, bool)
 	}
 	State     func() *aggregate.State
 	HasWriter func() bool
@@ -110,9 +111,9 @@ func (h *Annotator) addReasons(ctx context.Context, views []*wire.Effect) {
 // and reason.
 func (h *Annotator) Backlog(ctx context.Context, r monitor.Reader) (all []wire.Held) {
 	isQueued := false
-	eachAdmitted(h.State(), r, func(e *aggregate.Effect, isPaused bool) {
+	eachAdmitted(h.State(), r, func(c aggregate.Cohort, isPaused bool) {
 		if isPaused {
-			all = wire.AddHeld(all, wire.Held{Operation: e.Operation(), HeldBy: wire.HeldByPause, Effects: 1})
+			all = wire.AddHeld(all, wire.Held{Operation: c.Effect.Operation(), HeldBy: wire.HeldByPause, Effects: c.Count})
 		}
 		isQueued = isQueued || !isPaused
 	})
@@ -122,10 +123,10 @@ func (h *Annotator) Backlog(ctx context.Context, r monitor.Reader) (all []wire.H
 	return append(all, h.lookUpReasons(ctx, heldEffectsQuery{Backlog: r.Caller() == nil, BacklogOf: r.Caller()}).Backlog...)
 }
 
-func eachAdmitted(s *aggregate.State, r monitor.Reader, f func(e *aggregate.Effect, isPaused bool)) {
-	s.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
-		if r.MayCount(s, e) {
-			f(e, s.PauseOf(e) != nil)
+func eachAdmitted(s *aggregate.State, r monitor.Reader, f func(c aggregate.Cohort, isPaused bool)) {
+	s.EachCohort(func(c aggregate.Cohort) bool {
+		if r.MayCount(s, c.Effect) {
+			f(c, s.PauseOf(c.Effect) != nil)
 		}
 		return true
 	})
@@ -163,8 +164,8 @@ func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 		if request.BacklogOf != nil {
 			r = monitor.ReaderOf(s, *request.BacklogOf)
 		}
-		eachAdmitted(s, r, func(e *aggregate.Effect, _ bool) {
-			if held, ok := h.Dispatcher.HeldBy(e.ID); ok {
+		eachAdmitted(s, r, func(c aggregate.Cohort, _ bool) {
+			if held, ok := h.Dispatcher.HeldCohort(s, c); ok {
 				reply.Backlog = wire.AddHeld(reply.Backlog, held)
 			}
 		})

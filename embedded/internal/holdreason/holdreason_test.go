@@ -27,6 +27,10 @@ func (w fakeBacklogDispatcher) HeldBy(id events.EffectID) (wire.Held, bool) {
 	return h, ok
 }
 
+func (w fakeBacklogDispatcher) HeldCohort(_ *aggregate.State, c aggregate.Cohort) (wire.Held, bool) {
+	return w.HeldBy(c.Effect.ID)
+}
+
 // When effects are waiting in the leader's dispatcher, a standby can also report why they are
 // waiting. It does so without modifying the effect views, which are shared between requests.
 func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {

@@ -26,14 +26,14 @@ func routeOf(e *aggregate.Effect) route {
 // Waits returns what holds each admitted effect of s. The times and the forecast follow from the log, so
 // they are the same on every node and after a restart. The work is done at the first admitted effect.
 func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
-	load := sync.OnceValues(func() (map[route]aggregate.Wait, map[events.EffectID]bool) {
+	load := sync.OnceValues(func() (map[route]aggregate.Wait, func(*aggregate.Effect) bool) {
 		return h.routeWaits(ctx, s, now), monitor.LateEffects(s, now)
 	})
 	return func(e *aggregate.Effect) aggregate.Wait {
 		if e == nil || e.State != wire.StateAdmitted || e.IsCall() || s.PauseOf(e) != nil {
 			return aggregate.Wait{}
 		}
-		routes, late := load()
+		routes, isLate := load()
 		w, from := routes[routeOf(e)], s.SendableFrom(e)
 		isMoving := w.HeldBy == wire.HeldByRate || w.HeldBy == wire.HeldByConcurrency
 		isBrief := now.Sub(w.Since) < aggregate.AttentionGrace
@@ -44,25 +44,28 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 		case isBrief && w.HeldBy == wire.HeldByRetryAfter: // throttling must not rename another trouble
 			w.HeldBy = ""
 		}
-		w.WillExpire = late[e.ID]
+		w.WillExpire = isLate(e)
 		return w
 	}
 }
 
 // routeWaits asks the dispatcher about the effect of each route that has been sendable the longest.
 func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now events.Instant) map[route]aggregate.Wait {
-	oldest := map[route]*aggregate.Effect{}
-	eachAdmitted(s, monitor.Owner(), func(e *aggregate.Effect, isPaused bool) {
+	cohorts := map[route]aggregate.Cohort{}
+	eachAdmitted(s, monitor.Owner(), func(c aggregate.Cohort, isPaused bool) {
 		if isPaused {
 			return
 		}
-		if r := routeOf(e); oldest[r] == nil || s.SendableFrom(e) < s.SendableFrom(oldest[r]) {
-			oldest[r] = e
+		r := routeOf(c.Effect)
+		if other, isKnown := cohorts[r]; !isKnown || s.SendableFrom(c.Effect) < s.SendableFrom(other.Effect) {
+			cohorts[r] = c
 		}
 	})
 	var query heldEffectsQuery
-	for _, e := range oldest {
-		query.Effects = append(query.Effects, e.ID)
+	oldest := map[route]*aggregate.Effect{}
+	for r, c := range cohorts {
+		oldest[r] = s.FirstMember(c)
+		query.Effects = append(query.Effects, oldest[r].ID)
 	}
 	reasons, inFlight := h.lookUpReasons(ctx, query).Effects, monitor.CountInFlight(s)
 	waits := map[route]aggregate.Wait{}

@@ -26,6 +26,10 @@ type backlog struct {
 
 func (b *backlog) HeldBy(events.EffectID) (wire.Held, bool) { return wire.Held{HeldBy: b.heldBy}, true }
 
+func (b *backlog) HeldCohort(_ *aggregate.State, c aggregate.Cohort) (wire.Held, bool) {
+	return wire.Held{HeldBy: b.heldBy, Effects: c.Count}, true
+}
+
 func newBacklog(t *testing.T, effects int, settings string) *backlog {
 	b := &backlog{T: t, World: rehearsal.New()}
 	b.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: note

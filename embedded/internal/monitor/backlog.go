@@ -15,13 +15,14 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 	backlogs := collectBacklogs(v.State, r, v.Now)
 	for _, name := range slices.Sorted(maps.Keys(backlogs)) {
 		b := backlogs[name]
-		late, effects, tenant := 0, 0, b.queues[0][0].Tenant
-		b.forecast(v.Now, func(e *aggregate.Effect, isLate bool) {
-			effects++
+		var late, effects int64
+		tenant := b.queues[0][0].Effect.Tenant
+		b.forecast(v.Now, func(c aggregate.Cohort, isLate bool) {
+			effects += c.Count
 			if isLate {
-				late++
+				late += c.Count
 			}
-			if e.Tenant != tenant {
+			if c.Effect.Tenant != tenant {
 				tenant = ""
 			}
 		})

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -20,7 +21,7 @@ type backlog struct {
 	// The time from one send to the next that the concurrency allows, and the one that is expected.
 	byConcurrency, interval time.Duration
 	// queues has each sender's effects, in the order of their admission.
-	queues  [][]*aggregate.Effect
+	queues  [][]aggregate.Cohort
 	queueOf map[sender]int
 }
 
@@ -30,9 +31,9 @@ type sender struct {
 	version int64 // 0 if the order spans the versions
 }
 
-// add appends an effect. The settings of the most recently admitted effect stand for all.
-func (b *backlog) add(e *aggregate.Effect, c *operation.Contract, p aggregate.Pacing) {
-	who := sender{aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}, c.Version}
+// add appends a cohort. The settings of the most recently admitted one stand for all.
+func (b *backlog) add(effects aggregate.Cohort, c *operation.Contract, p aggregate.Pacing) {
+	who := sender{aggregate.Caller{Tenant: effects.Effect.Tenant, Principal: effects.Effect.Principal}, c.Version}
 	if p.WaitsForService {
 		who.version = 0
 	}
@@ -41,7 +42,7 @@ func (b *backlog) add(e *aggregate.Effect, c *operation.Contract, p aggregate.Pa
 		i = len(b.queues)
 		b.queueOf[who], b.queues = i, append(b.queues, nil)
 	}
-	b.queues[i] = append(b.queues[i], e)
+	b.queues[i] = append(b.queues[i], effects)
 	b.rate, b.concurrency = p.Rate, max(1, c.Concurrency)
 }
 
@@ -60,28 +61,55 @@ func (b *backlog) setPace(s *aggregate.State, name events.OperationName, inFligh
 	}
 }
 
-// forecast calls f for each effect, and says whether it would expire if the sends went on from now.
-func (b *backlog) forecast(now events.Instant, f func(e *aggregate.Effect, isLate bool)) {
+// A progress is how far the forecast has come in one sender's queue.
+type progress struct {
+	queue  []aggregate.Cohort
+	turns  int64 // how many effects of the first cohort have had their turn
+	isLate bool  // whether that cohort expires
+}
+
+// forecast calls f for each cohort, and says whether it would expire if the sends went on from now. The effect
+// in the middle of a cohort stands for all.
+func (b *backlog) forecast(now events.Instant, f func(c aggregate.Cohort, isLate bool)) {
+	senders := make([]*progress, len(b.queues))
+	for i, queue := range b.queues {
+		senders[i] = &progress{queue: queue}
+	}
 	var elapsed time.Duration
-	isEmpty := func(queue []*aggregate.Effect) bool { return len(queue) == 0 }
-	for queues := slices.Clone(b.queues); len(queues) > 0; queues = slices.DeleteFunc(queues, isEmpty) {
-		for i, queue := range queues {
-			isLate := queue[0].ExpiresAt() <= now.Add(elapsed)
-			if !isLate {
+	isDone := func(p *progress) bool { return len(p.queue) == 0 }
+	for ; len(senders) > 0; senders = slices.DeleteFunc(senders, isDone) {
+		rounds := int64(math.MaxInt64) // until a sender reaches its next cohort
+		for _, p := range senders {
+			rounds = min(rounds, p.queue[0].Count-p.turns)
+		}
+		began := elapsed
+		for _, p := range senders {
+			if c := p.queue[0]; p.turns == 0 {
+				first, last := c.ExpiryRange()
+				toMiddle := time.Duration((c.Count-1)/2*int64(len(senders))) * b.interval
+				p.isLate = first.Add(last.Sub(first)/2) <= now.Add(elapsed+toMiddle)
+				f(c, p.isLate)
+			}
+			if !p.isLate {
 				elapsed += b.interval
 			}
-			f(queue[0], isLate)
-			queues[i] = queue[1:]
+			p.turns += rounds
+			if p.turns == p.queue[0].Count {
+				p.queue, p.turns = p.queue[1:], 0
+			}
 		}
+		elapsed += (elapsed - began) * time.Duration(rounds-1)
 	}
 }
 
 // collectBacklogs groups the reader's admitted effects. It omits calls, and those that are paused or delayed.
 func collectBacklogs(s *aggregate.State, r Reader, now events.Instant) map[events.OperationName]*backlog {
 	all := map[events.OperationName]*backlog{}
-	s.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
+	s.EachCohort(func(c aggregate.Cohort) bool {
+		e := c.Effect
+		_, lastExpiry := c.ExpiryRange()
 		op := s.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
-		if op == nil || e.IsCall() || e.ExpiresAt() <= now || now < s.NotBefore(e) || s.PauseOf(e) != nil || !r.MayCount(s, e) {
+		if op == nil || e.IsCall() || lastExpiry <= now || now < s.NotBefore(e) || s.PauseOf(e) != nil || !r.MayCount(s, e) {
 			return true
 		}
 		if s.IsHeldInOlderVersion(e) { // it takes no turns from the newer version
@@ -90,7 +118,7 @@ func collectBacklogs(s *aggregate.State, r Reader, now events.Instant) map[event
 		if all[e.Operation()] == nil {
 			all[e.Operation()] = &backlog{queueOf: map[sender]int{}}
 		}
-		all[e.Operation()].add(e, op.Contract, s.PacingOf(op.Contract))
+		all[e.Operation()].add(c, op.Contract, s.PacingOf(op.Contract))
 		return true
 	})
 	inFlight := CountInFlight(s)
@@ -110,15 +138,22 @@ func CountInFlight(s *aggregate.State) map[events.OperationName]int64 {
 	return counts
 }
 
-// LateEffects returns the admitted effects whose turn comes after their expiry, at the observed pace.
-func LateEffects(s *aggregate.State, now events.Instant) map[events.EffectID]bool {
-	late := map[events.EffectID]bool{}
+// LateEffects returns a function that reports whether the turn of an admitted effect, or of a cohort's stand-in,
+// comes after its expiry at the observed pace.
+func LateEffects(s *aggregate.State, now events.Instant) func(*aggregate.Effect) bool {
+	late := map[string]bool{}
 	for _, b := range collectBacklogs(s, Owner(), now) {
-		b.forecast(now, func(e *aggregate.Effect, isLate bool) {
+		b.forecast(now, func(c aggregate.Cohort, isLate bool) {
 			if isLate {
-				late[e.ID] = true
+				late[c.Key()] = true
 			}
 		})
 	}
-	return late
+	return func(e *aggregate.Effect) bool {
+		if len(late) == 0 {
+			return false
+		}
+		single, shared := s.CohortKeys(e)
+		return late[single] || late[shared]
+	}
 }

@@ -23,14 +23,14 @@ func holdFinding(r Reader, held wire.Held) Finding {
 }
 
 // countHeldEffects counts each operation's admitted effects that a hold applies to.
-func (v *View) countHeldEffects() map[events.OperationName]int {
+func (v *View) countHeldEffects() map[events.OperationName]int64 {
 	if len(v.State.Head().Holds) == 0 {
 		return nil
 	}
-	counts := map[events.OperationName]int{}
-	v.State.Longest(wire.StateAdmitted, func(e *aggregate.Effect, _ events.Instant) bool {
-		if v.State.IsHeld(e) {
-			counts[e.Operation()]++
+	counts := map[events.OperationName]int64{}
+	v.State.EachCohort(func(c aggregate.Cohort) bool {
+		if v.State.IsHeld(c.Effect) {
+			counts[c.Effect.Operation()] += c.Count
 		}
 		return true
 	})

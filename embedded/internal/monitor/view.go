@@ -226,16 +226,33 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 // that an operator has acknowledged, and admitted effects that are paused or delayed. A backlog that is
 // moving does not age.
 func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant events.Tenant) {
-	nextByRate := v.State.Head().NextByRate
+	if in == wire.StateAdmitted {
+		return v.oldestAdmittedAge(r)
+	}
 	v.State.Longest(in, func(e *aggregate.Effect, since events.Instant) bool {
-		if v.Now.Sub(since) <= age { // every later effect is newer still
-			return false
+		if v.isExcused(e) || !r.MayCount(v.State, e) {
+			return true
 		}
-		if in == wire.StateAdmitted {
-			since = max(since, nextByRate[e.Operation()], v.State.SendableFrom(e), v.State.RouteMovedAt(e))
-		}
-		if waited := v.Now.Sub(since); waited > age && !v.isExcused(e) && r.MayCount(v.State, e) {
+		if waited := v.Now.Sub(since); waited > 0 {
 			age, tenant = waited, e.Tenant
+		}
+		return false
+	})
+	return age, tenant
+}
+
+func (v *View) oldestAdmittedAge(r Reader) (age time.Duration, tenant events.Tenant) {
+	s := v.State
+	nextByRate := s.Head().NextByRate
+	ageOf := func(e *aggregate.Effect) time.Duration {
+		return v.Now.Sub(max(nextByRate[e.Operation()], s.SendableFrom(e), s.RouteMovedAt(e)))
+	}
+	s.EachCohort(func(c aggregate.Cohort) bool {
+		if ageOf(c.Effect) <= age || v.isExcused(c.Effect) || !r.MayCount(s, c.Effect) {
+			return true
+		}
+		if waited := ageOf(s.FirstMember(c)); waited > age { // the cohort's oldest effects may have left
+			age, tenant = waited, c.Effect.Tenant
 		}
 		return true
 	})

@@ -1,0 +1,61 @@
+package aggregate
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
+
+// This file finds the work for a [Sweep] with Recheck, so that the writer does not have to read a backlog in which
+// nothing has changed.
+
+// revocableFrom returns the first `most` effects from the given ID on that a change to the rules can end.
+func (s *State) revocableFrom(from events.EffectID, most int) (ids []events.EffectID) {
+	for _, id := range s.mergeIndex(s.open, waitingByID, string(from), afterAllKeys) {
+		ids = append(ids, id)
+		if len(ids) >= most {
+			break
+		}
+	}
+	return ids
+}
+
+// NeedsRecheck reports whether a recheck would end an effect or its running attempt.
+func (s *State) NeedsRecheck(id events.EffectID, at events.Instant) bool {
+	switch e := s.Effect(id); {
+	case !e.isRevocable():
+		return false
+	case e.Running() != nil:
+		return s.Revoked(e, at) != ""
+	default:
+		return s.endReason(e, at) != ""
+	}
+}
+
+// RecheckSamples returns, in order, the revocable effects in memory and the oldest effect of each group. Most
+// changes to the rules that end an evicted effect end its whole group.
+func (s *State) RecheckSamples() []events.EffectID {
+	ids := s.open.Values()
+	for _, g := range s.BacklogGroups() {
+		for item := range s.BacklogItems(g.ID, events.Position{}, g.Last) {
+			ids = append(ids, item.EffectID)
+			break
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// NextToRecheck examines up to `most` revocable effects from the given ID on. It returns the first for which
+// [State.NeedsRecheck] is true, or else the one at which to continue. That is "" at the end.
+func (s *State) NextToRecheck(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
+	for i, id := range s.revocableFrom(from, most+1) {
+		if i == most {
+			return id, false
+		}
+		if s.NeedsRecheck(id, at) {
+			return id, true
+		}
+	}
+	return "", false
+}

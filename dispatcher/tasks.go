@@ -1,0 +1,205 @@
+package dispatcher
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file turns the ledger's admitted effects into the scheduler's tasks.
+
+// enqueueAdmittedEffects queues every admitted effect in the ledger's current state. This ensures
+// that those effects are sent even if the log consumer does not deliver their entries again.
+func (d *Dispatcher) enqueueAdmittedEffects() {
+	d.afterLeadersTurn(func() { d.LookAfter(math.MaxInt64) })
+}
+
+// LookAfter queues the effects that were admitted before the given time and have not been claimed
+// yet, and the later ones of their groups. A new leader calls it for the effects that it left to its predecessor.
+func (d *Dispatcher) LookAfter(before events.Instant) {
+	if !d.active.Load() {
+		return
+	}
+	state := d.ledger.State()
+	isSelected := func(e *aggregate.Effect) bool { return e.UpdatedAt < before }
+	groups := d.groupTasks(state, isSelected)
+	for i := range groups {
+		groups[i].rewinds = before == math.MaxInt64
+	}
+	var ungrouped []*aggregate.Effect
+	state.EachUngrouped(func(e *aggregate.Effect) {
+		if isSelected(e) && !d.scheduler.hasUndelayed(e.ID) {
+			ungrouped = append(ungrouped, e)
+		}
+	})
+	d.scheduler.addAll(groups, d.effectTasks(state, ungrouped))
+}
+
+// enqueueDelivered queues the effects of a delivered entry. If one is paced, the leader also queues the
+// paced effects admitted since `from`, which it would overtake if it has just taken over. The
+// result is the next `from`.
+func (d *Dispatcher) enqueueDelivered(s *aggregate.State, effects []*aggregate.Effect, from events.Instant) events.Instant {
+	if !d.cfg.Last() {
+		d.helpWith(s, effects)
+		return 0
+	}
+	var groups []groupTask
+	isWaitingPaced := func(e *aggregate.Effect) bool { return isClaimable(s, e) && isPaced(s, e) }
+	if slices.ContainsFunc(effects, isWaitingPaced) {
+		if from == 0 {
+			groups = d.groupTasks(s, isWaitingPaced)
+		}
+		s.AdmittedInMemorySince(from, func(e *aggregate.Effect, since events.Instant) bool {
+			from = since
+			if !d.scheduler.has(e.ID) && isPaced(s, e) {
+				effects = append(effects, e)
+			}
+			return true
+		})
+	}
+	d.scheduler.addAll(groups, d.effectTasks(s, effects))
+	return from
+}
+
+// enqueue queues those of the effects that this process may send. s must be the caller's own view of a state, so
+// that it shows whether one of the effects could not be read.
+func (d *Dispatcher) enqueue(s *aggregate.State, effects ...*aggregate.Effect) {
+	d.scheduler.add(d.effectTasks(s, effects)...)
+	d.enqueueUnread(s)
+}
+
+// enqueueUnread queues the effects that could not be read from s. They are evicted, so their groups cover them.
+func (d *Dispatcher) enqueueUnread(s *aggregate.State) {
+	if s.Unread() != nil {
+		d.enqueueAdmittedEffects()
+	}
+}
+
+func isClaimable(s *aggregate.State, e *aggregate.Effect) bool {
+	return e != nil && e.State == wire.StateAdmitted && !e.IsCall() && s.PauseOf(e) == nil
+}
+
+// mayQueue reports whether e is admitted, not paused, and for this process to send. The writes of wrapped servers
+// are left to [Dispatcher.enqueueNextWrites].
+func (d *Dispatcher) mayQueue(s *aggregate.State, e *aggregate.Effect) bool {
+	if !isClaimable(s, e) || serverWrittenBy(s, e) != "" {
+		return false
+	}
+	return d.cfg.Last() || canHelpWith(s, e)
+}
+
+// effectTasks returns the tasks of the effects that may be queued. It leaves delayed attempts to the leader.
+func (d *Dispatcher) effectTasks(s *aggregate.State, effects []*aggregate.Effect) (tasks []dispatchTask) {
+	for _, e := range effects {
+		if !d.mayQueue(s, e) {
+			continue
+		}
+		if t := d.newDelayedTask(s, e); t.notBefore.IsZero() || d.cfg.Last() {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
+}
+
+// groupTasks returns the tasks of the selected groups that may be queued.
+func (d *Dispatcher) groupTasks(s *aggregate.State, isSelected func(standIn *aggregate.Effect) bool) (tasks []groupTask) {
+	exists := map[string]bool{}
+	for _, g := range s.BacklogGroups() {
+		exists[g.ID] = true
+		if isSelected(g.Effect) && d.mayQueue(s, g.Effect) {
+			tasks = append(tasks, groupTask{dispatchTask: d.newDelayedTask(s, g.Effect), last: g.Last})
+		}
+	}
+	d.scheduler.forgetOtherGroups(exists)
+	return tasks
+}
+
+// newDispatchTask returns the [dispatchTask] that the scheduler uses to queue an admitted effect.
+func newDispatchTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
+	b := &e.Prepared.Binding
+	t := dispatchTask{id: e.ID, group: s.BacklogGroupOf(e), operation: b.Operation, tenant: e.Tenant, principal: e.Principal, slots: 1}
+	t.route.version, t.resource, t.admission = b.OperationVersion, b.Resource, e.Admission.Position
+	if e.Permit != nil {
+		t.route.credential = e.Permit.CredentialSHA256
+	}
+	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
+		t.slots, t.paced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
+		if o.Contract.Kind == operation.KindNATS {
+			t.route.tenant = e.Tenant
+		}
+	}
+	return t
+}
+
+// newDelayedTask is like newDispatchTask, and adds the attempt's own delay.
+func (d *Dispatcher) newDelayedTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
+	t := newDispatchTask(s, e)
+	d.setDelay(&t, s, e)
+	return t
+}
+
+func (d *Dispatcher) setDelay(t *dispatchTask, s *aggregate.State, e *aggregate.Effect) {
+	t.notBefore, t.delayedUntil, t.resumedIn = time.Time{}, s.NotBefore(e), events.Position{}
+	if r := e.Prepared.Binding.Retry; r != nil && r.DelayMS > 0 && t.delayedUntil == 0 {
+		t.resumedIn = s.Head().Resumed[string(e.Tenant)+"/"+string(e.Operation())]
+	}
+	if delay := d.remainingDelay(s, e); delay > 0 {
+		t.notBefore = d.cfg.Now().Add(delay)
+	}
+}
+
+// remainingDelay returns how long the ledger's own attempt must still wait (invariant D14).
+func (d *Dispatcher) remainingDelay(s *aggregate.State, e *aggregate.Effect) time.Duration {
+	if until := s.NotBefore(e); until != 0 {
+		return until.Sub(d.ledgerTime(d.cfg.Now()))
+	}
+	return 0
+}
+
+var errStateBehind = errors.New("this node has not applied the admission yet")
+
+// readRange implements [rangeReader]. It reads only the first record, which stands for the group.
+func (d *Dispatcher) readRange(group string, first, last events.Position, f func(dispatchTask) bool) error {
+	s := d.ledger.State().Reading()
+	if s.Seq() < last.Seq {
+		return errStateBehind
+	}
+	var like aggregate.Effect
+	var t dispatchTask
+	for item := range s.BacklogItems(group, first, last) {
+		if like.ID == "" {
+			e := s.Effect(item.EffectID)
+			if e == nil {
+				break
+			}
+			if !d.mayQueue(s, e) {
+				return errNotSendable
+			}
+			like, t = *e, newDispatchTask(s, e)
+		}
+		t.id, t.resource, t.admission = item.EffectID, item.Resource, item.Admission
+		like.CreatedAt, like.PreparedIn = item.CreatedAt, item.Admission
+		d.setDelay(&t, s, &like)
+		if !f(t) {
+			break
+		}
+	}
+	if err := s.Unread(); err != nil {
+		d.sends.Go(func() { d.reportUnread(err) })
+		return err
+	}
+	return nil
+}
+
+// reportUnread logs a failed read of a waiting effect. It then submits a command, because only that makes an idle
+// writer use the store once it has been repaired.
+func (d *Dispatcher) reportUnread(err error) {
+	d.cfg.Logger.Warn("cannot read the record of a waiting effect; leaving the effect unclaimed and retrying later", "error", err)
+	_, _ = d.ledger.Do(d.intake, events.SystemActor, aggregate.ReadBarrier{}) // after a failure, so does the next read
+}
