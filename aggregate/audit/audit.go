@@ -41,12 +41,13 @@ type Audit struct {
 func New() *Audit {
 	store := new(spillStore)
 	a := &Audit{state: aggregate.New(), head: newHead(), rules: newRules(), books: taskAccounts{}, store: store,
-		runs: newRecordCache(store, "run ", (*run).isIdle), effects: newRecordCache(store, "effect ", (*effectRecord).isFinished)}
+		runs: newRecordCache(store, "run ", (*run).isIdle), effects: newRecordCache(store, "effect ", (*effectRecord).isIdle)}
 	a.keys = newRecordCache(store, "key ", func(*keyRecord) bool { return true })
 	a.usages = newRecordCache(store, "usage ", func(*usage) bool { return true })
 	a.warnings = newRecordCache(store, "warning ", func(*warning) bool { return true })
 	a.freeCalls = newRecordCache(store, "call ", func(*effectRecord) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
+	a.effects.isPending, a.effects.pending = (*effectRecord).isWaiting, map[string]struct{}{}
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {
 		a.report.Rules[i].Name = ruleNames[i]
@@ -71,6 +72,7 @@ func (a *Audit) Report() Report {
 	if r.State = a.state; r.Before == 0 {
 		r.Digest = a.state.Digest()
 	}
+	r.Open += int64(len(a.effects.pending))
 	for _, l := range a.effects.inMemory {
 		if l.Admitted && l.Stage != stageSettled {
 			r.Open++

@@ -24,7 +24,7 @@
 //	U3  The first finding is at the first event that the rules could not have
 //	    produced. Later findings may be consequences of it.
 //	U4  A rule that checked nothing has Checked == 0, and its verdict is not "ok".
-//	U5  With a [Store], only records that can still change stay in memory, and the
+//	U5  With a [Store], finished and waiting effects do not stay in memory, and the
 //	    report is the same as without one.
 //	U6  If a log differs from a signed head in any way up to that head, there is a
 //	    finding, even if the hash chain was recomputed.

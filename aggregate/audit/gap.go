@@ -11,9 +11,7 @@ import (
 // effects, so it does not matter that some of them may have been evicted from memory.
 func (a *Audit) markEffectsOpenAtGap() {
 	a.head.Gaps++
-	for _, e := range a.effects.inMemory {
-		e.Astray = e.Astray || e.Stage < stageUnknown
-	}
+	a.eachOpenEffect(func(e *effectRecord) { e.Astray = e.Astray || e.Stage < stageUnknown })
 }
 
 func (a *Audit) precedesGap(e *effectRecord) bool { return e.Gaps != a.head.Gaps }

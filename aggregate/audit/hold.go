@@ -61,17 +61,17 @@ func (a *Audit) splitHolds() {
 			a.head.Holds[a.holdName(newest.Name, newest.Version)] = h
 		}
 	}
-	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
+	a.eachOpenEffect(func(e *effectRecord) {
 		h, hasFailed := old[string(e.Prepared.Binding.Operation)]
 		if !hasFailed || e.Stage > stageDispatched {
-			continue
+			return
 		}
 		name := a.holdNameOf(e)
 		if h.Probe != e.ID {
 			h.Probe = a.head.Holds[name].Probe
 		}
 		a.head.Holds[name] = h
-	}
+	})
 }
 
 // holdThreshold returns the `hold_after` of the operation's newest unretired version or, if that

@@ -117,13 +117,13 @@ func (a *Audit) setLimits(key taskKey, t *task, terms []events.TaskLimit) {
 	if c := t.Accounts[aggregate.UnitEffects]; len(added) == 0 || c == nil || c.Reserved == 0 {
 		return
 	}
-	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
+	a.eachOpenEffect(func(e *effectRecord) {
 		for _, l := range added {
 			if !e.isFinished() && e.Settled == nil && e.Tenant == key.tenant && !a.countsAsSent(e) {
 				a.getOrCreateUsage(l.usageName(e)).Held += reservedAmount(e.Lines, key.id, l.Terms.Unit)
 			}
 		}
-	}
+	})
 }
 
 // setZone checks and replaces the time zone of a task. It uses the UTC offsets recorded in the log,

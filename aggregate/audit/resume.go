@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json"
@@ -15,18 +17,19 @@ import (
 
 // savedAuditVersion is the format version of a saved audit. Increment the version whenever the
 // checks or the saved data change, so that logs are verified again from the beginning.
-const savedAuditVersion = 15
+const savedAuditVersion = 16
 
 // savedAudit contains the part of an audit's progress that is not kept in the [Store].
 type savedAudit struct {
-	V      int                      `json:"v"`
-	Report Report                   `json:"report"`
-	Head   head                     `json:"head"`
-	Tree   checkpoint.Frontier      `json:"tree"`
-	Rules  []ruleChange             `json:"rules"`
-	Tasks  map[string]*task         `json:"tasks"`
-	Lives  map[string]*effectRecord `json:"lives"`
-	Runs   map[string]*run          `json:"runs"`
+	V       int                      `json:"v"`
+	Report  Report                   `json:"report"`
+	Head    head                     `json:"head"`
+	Tree    checkpoint.Frontier      `json:"tree"`
+	Rules   []ruleChange             `json:"rules"`
+	Tasks   map[string]*task         `json:"tasks"`
+	Lives   map[string]*effectRecord `json:"lives"`
+	Runs    map[string]*run          `json:"runs"`
+	Waiting []string                 `json:"waiting"` // the admitted effects in the store
 }
 
 // ruleChange is an event that changed the rules.
@@ -48,6 +51,7 @@ func (a *Audit) Save() ([]byte, error) {
 	a.store.resident = 0
 	a.evictRecords()
 	s := savedAudit{V: savedAuditVersion, Report: a.report, Head: a.head, Tree: a.want.tree, Rules: a.ruleChanges, Tasks: map[string]*task{}, Lives: a.effects.inMemory, Runs: a.runs.inMemory}
+	s.Waiting = slices.Sorted(maps.Keys(a.effects.pending))
 	for k, t := range a.books {
 		s.Tasks[string(k.tenant)+"\x00"+string(k.id)] = t
 	}
@@ -92,6 +96,9 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	// Discard the saved result of the signed-head check, because it applied to a different head.
 	a.report.Rules[ruleHead] = Rule{Name: ruleNames[ruleHead]}
 	a.effects.resume(s.Lives)
+	for _, id := range s.Waiting {
+		a.effects.pending[id] = struct{}{}
+	}
 	a.runs.resume(s.Runs)
 	// The other records are saved only in the store.
 	a.keys.resume(nil)

@@ -61,7 +61,11 @@ type recordCache[T any] struct {
 	compact  func(*T)
 	restore  func(*T) error
 	inMemory map[string]*T
-	idle     []string // candidates for eviction
+	// pending has the names of the records for which isPending is true, and which are only in the store.
+	// Both are nil if no such list is needed.
+	isPending func(*T) bool
+	pending   map[string]struct{}
+	idle      []string // candidates for eviction
 	// last is the greatest key that has been evicted. A greater key cannot be in the store, so the
 	// lookup can be skipped. That is the usual case for new effects, because effect IDs increase
 	// monotonically. The shortcut does not apply if an earlier audit has already written to the
@@ -84,13 +88,31 @@ func (r *recordCache[T]) resume(held map[string]*T) {
 	}
 }
 
-func (r *recordCache[T]) set(name string, v *T) { r.inMemory[name] = v }
+func (r *recordCache[T]) set(name string, v *T) {
+	r.inMemory[name] = v
+	delete(r.pending, name)
+}
 
 // get returns a record from memory or the store, or nil if there is none. The caller may modify the
 // record until the current entry has been checked.
 func (r *recordCache[T]) get(name string) *T {
 	if v, ok := r.inMemory[name]; ok || !r.store.isUsable() || name > r.last && !r.resumed {
 		return v
+	}
+	v := r.load(name)
+	if v == nil {
+		return nil
+	}
+	r.inMemory[name] = v
+	delete(r.pending, name)
+	r.idle = append(r.idle, name)
+	return v
+}
+
+// load returns a copy of a stored record, or nil.
+func (r *recordCache[T]) load(name string) *T {
+	if !r.store.isUsable() {
+		return nil
 	}
 	value, err := r.store.Get(r.kind + name)
 	v := new(T)
@@ -102,14 +124,17 @@ func (r *recordCache[T]) get(name string) *T {
 	if r.store.err = err; err != nil || value == nil {
 		return nil
 	}
-	r.inMemory[name] = v
-	r.idle = append(r.idle, name)
 	return v
+}
+
+func (r *recordCache[T]) save(name string, v *T) {
+	events.UseCanonical(v, func(value []byte) { r.store.err = r.store.Put(r.kind+name, value) })
 }
 
 // drop deletes a record.
 func (r *recordCache[T]) drop(name string) {
 	delete(r.inMemory, name)
+	delete(r.pending, name)
 	if r.store.isUsable() {
 		r.store.err = r.store.Put(r.kind+name, nil)
 	}
@@ -137,8 +162,11 @@ func (r *recordCache[T]) evict() {
 		if r.compact != nil {
 			r.compact(v)
 		}
-		events.UseCanonical(v, func(value []byte) { r.store.err = r.store.Put(r.kind+name, value) })
+		r.save(name, v)
 		delete(r.inMemory, name)
+		if r.isPending != nil && r.isPending(v) {
+			r.pending[name] = struct{}{}
+		}
 		r.last = max(r.last, name)
 	}
 	r.idle = r.idle[:0]

@@ -28,7 +28,7 @@ func (a *Audit) countToolError(e *effectRecord) {
 
 // countEarlierToolErrors runs at the upgrade to log format 6.
 func (a *Audit) countEarlierToolErrors() {
-	for _, e := range a.effects.inMemory { // unsettled effects are never evicted
+	for _, e := range a.effects.inMemory { // unknown effects are never evicted
 		if e.IsToolError && e.Stage == stageUnknown {
 			a.countToolError(e)
 		}
