@@ -60,6 +60,9 @@
 //	    one recorded range of entries. [Projection.Run] indexes that range, and until then a search
 //	    reports that it is incomplete. A value that the caller may not read affects no part of a
 //	    reply. The index is not part of the digest.
+//	P16 A checkpoint is a copy of the store after some entry, made of hard links. It is used only if
+//	    the log has that entry, and is removed together with the projection. The files that only
+//	    checkpoints keep are pruned to the size of the store, and to nothing if the disk is nearly full.
 //
 // Entries are not synced individually, and Pebble's write-ahead log is disabled. A crash loses the
 // backlog and any unflushed data, which are then replayed from the log.

@@ -124,6 +124,7 @@ func (p *Projection) Run(ctx context.Context, l log) error {
 	var storing sync.WaitGroup
 	storing.Go(func() { p.storeLoop(ctx, l) })
 	storing.Go(func() { p.indexLoop(ctx, l) })
+	storing.Go(func() { p.checkpointLoop(ctx, checkpointEvents) })
 	defer storing.Wait()
 	defer cancel()
 	head := p.State().Head()

@@ -24,24 +24,31 @@ func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
 // or "" if there is none. It also accepts the key in the format in which it was sent to
 // the service.
 func (p *Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found events.EffectID, err error) {
-	if found, err = p.lookupEffectID(idempotencyKey(k)); found != "" || err != nil {
-		return found, err
-	}
 	err = p.withSnapshot(func(s snapshot) error {
-		for _, head := range operation.KeyHeads(string(k)) {
-			prefix := idempotencyPrefix(head)
-			if err := scan(s.rows, prefix, func(rest, id []byte) error {
-				if operation.KeyIn(string(k), head+events.IdempotencyKey(rest)) {
-					found = events.EffectID(id)
-				}
-				return nil
-			}); err != nil {
-				return err
-			}
+		all, err := findByIdempotencyKey(s.rows, k)
+		if len(all) > 0 {
+			found = all[len(all)-1]
 		}
-		return nil
+		return err
 	})
 	return found, err
+}
+
+// findByIdempotencyKey returns the first attempts whose keys are k, or are sent as k.
+func findByIdempotencyKey(rows pebble.Reader, k events.IdempotencyKey) (all []events.EffectID, _ error) {
+	id, err := getOptional(rows, idempotencyKey(k))
+	if id != nil {
+		return []events.EffectID{events.EffectID(id)}, nil
+	}
+	for _, head := range operation.KeyHeads(string(k)) {
+		err = errors.Join(err, scan(rows, idempotencyPrefix(head), func(rest, id []byte) error {
+			if operation.KeyIn(string(k), head+events.IdempotencyKey(rest)) {
+				all = append(all, events.EffectID(id))
+			}
+			return nil
+		}))
+	}
+	return all, err
 }
 
 func (p *Projection) lookupEffectID(key []byte) (events.EffectID, error) {

@@ -66,7 +66,7 @@ func CloneScratch(to, from string) error {
 		err = os.MkdirAll(to, 0o700)
 	}
 	for _, f := range files {
-		if err != nil || f.Name() == "LOCK" {
+		if err != nil || f.Name() == "LOCK" || f.IsDir() {
 			continue
 		}
 		was, is := filepath.Join(from, f.Name()), filepath.Join(to, f.Name())

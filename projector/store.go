@@ -32,6 +32,7 @@ type storeConfig struct {
 	// sstable never contains keys from both sides of a border.
 	borders      []byte
 	uncompressed bool // disables file compression
+	isReadOnly   bool
 }
 
 var (
@@ -45,6 +46,8 @@ var (
 	// read and its large rows are already compressed.
 	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, openTables: 512, uncompressed: true,
 		borders: []byte{byte(aggregate.KindHorizon), tableName, tableUser, tableUser + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
+	// A checkpoint is only read.
+	checkpointConfig = storeConfig{memTable: 1 << 20, cache: 16 << 20, openTables: 64, isReadOnly: true}
 	// The borders keep the Merkle tree's hashes in their own sstables.
 	rowsConfig = storeConfig{memTable: 1 << 20, cache: 3 << 20, openTables: 8, borders: []byte{'h', 'h' + 1}}
 )
@@ -113,8 +116,11 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 		L0StopWritesThreshold: 64,
 		// Limit the amount of data that is rewritten when newly added digests are compacted.
 		LBaseMaxBytes: 16 << 20,
-		Logger:        f,
-		EventListener: &pebble.EventListener{BackgroundError: f.onBackgroundError, DataCorruption: f.onCorruption},
+		// Every checkpoint copies the manifest.
+		MaxManifestFileSize: 2 << 20,
+		ReadOnly:            size.isReadOnly,
+		Logger:              f,
+		EventListener:       &pebble.EventListener{BackgroundError: f.onBackgroundError, DataCorruption: f.onCorruption},
 	}
 	if size.uncompressed {
 		o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })

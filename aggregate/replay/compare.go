@@ -1,10 +1,12 @@
 package replay
 
 import (
+	"bytes"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -12,11 +14,21 @@ import (
 // Compare returns the changes between two snapshots of the ledger, filtered by `part`. If the
 // filter specifies an effect or a task, that effect or task must exist in the later snapshot.
 func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
-	is, refusal := to.Show(part)
+	d, refusal := CompareWithoutDigests(from, to, part)
+	if refusal == nil {
+		d.From.Digest, d.To.Digest = from.State.Digest(), to.State.Digest()
+	}
+	return d, refusal
+}
+
+// CompareWithoutDigests is like [Compare], but leaves out the digests of the states, which read every record.
+func CompareWithoutDigests(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
+	sel := selectChangeable(from, to, part)
+	is, refusal := to.show(part, sel)
 	if refusal != nil {
 		return nil, refusal
 	}
-	was := from.buildReplay(part)
+	was := from.buildReplay(part, sel)
 	d := &wire.Difference{From: newInstance(was), To: newInstance(is)}
 	if was.Policy != is.Policy {
 		d.Policy = &wire.Change[events.PolicyChanged]{Was: &was.Policy, Is: &is.Policy}
@@ -35,12 +47,25 @@ func Compare(from, to Moment, part Part) (*wire.Difference, *wire.Error) {
 		func(r *wire.TenantRun) { r.Position = events.Position{} })
 	d.Effects = diffLists(derefAll(was.Effects), derefAll(is.Effects), func(x *wire.Effect) events.EffectID { return x.EffectID },
 		clearVolatileFields)
+	d.Effects = slices.DeleteFunc(d.Effects, func(c wire.Change[wire.Effect]) bool { return isUntouchedSuccess(from, to, c) })
 	for i := range d.Effects {
 		if c := &d.Effects[i]; c.Is == nil { // the effect was garbage-collected
 			c.Is, _ = to.Named(c.Was.Tenant, c.Was.RunID, c.Was.CausalID)
 		}
 	}
 	return d, nil
+}
+
+// isUntouchedSuccess reports whether c concerns a plain success that no event has changed. Leaving those out
+// lets a comparison skip most of a large ledger.
+func isUntouchedSuccess(from, to Moment, c wire.Change[wire.Effect]) bool {
+	if c.Was == nil || c.Is == nil || c.Was.FinalOutcome() != events.OutcomeSucceeded {
+		return false
+	}
+	k := aggregate.Key{Kind: aggregate.KindEffect, ID: string(c.Was.EffectID)}
+	was, _ := from.State.Record(k)
+	is, _ := to.State.Record(k)
+	return bytes.Equal(was, is) && reflect.DeepEqual(c.Was.Unapplied, c.Is.Unapplied) && isPlainSuccess(from.State.Effect(c.Was.EffectID))
 }
 
 func (m Moment) listTokens(part Part) []events.Token {
@@ -106,7 +131,7 @@ func clearVolatileFields(x *wire.Effect) {
 }
 
 func newInstance(r *wire.Replay) wire.Instance {
-	return wire.Instance{Position: r.Position, Time: r.Time, Digest: r.Digest}
+	return wire.Instance{Position: r.Position, Time: r.Time}
 }
 
 // diffLists returns the differences between two lists. Added and changed items come first, in the

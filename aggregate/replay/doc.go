@@ -16,4 +16,6 @@
 //	R2  No effect is ever executed. The package is pure and does not use adapters.
 //	R3  A point inside an entry includes the events up to and including that point. A
 //	    point beyond the log is an error, and is never treated as the end of the log.
+//	R4  A fold from an intact [Checkpoint] gives the same answers as one from the first
+//	    entry. Its indexes select candidates, and the state decides which of them match.
 package replay

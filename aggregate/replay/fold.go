@@ -15,12 +15,13 @@ type Moment struct {
 	Time events.Instant
 
 	uncompared *recordList
+	origin     *origin // nil if the fold started at the first entry
 }
 
 // Position returns the position of the last event folded.
 func (m Moment) Position() events.Position { return m.State.Head().Last }
 
-// Fold replays a log from the first entry and captures the state at each requested [Point].
+// Fold replays a log from the first entry or a [Checkpoint], and captures the state at each requested [Point].
 type Fold struct {
 	state     *aggregate.State
 	time      events.Instant // time of the last folded event
@@ -29,6 +30,7 @@ type Fold struct {
 	remaining int
 	// uncompared has the folded events for which [isUncompared] is true.
 	uncompared *recordList
+	origin     *origin
 	// Relieve, if not nil, is called after every entry to evict finished records from the state and
 	// clear the state's set of touched records. If Relieve is nil, all records stay in memory.
 	Relieve func(*aggregate.State) error
@@ -67,7 +69,7 @@ func (f *Fold) Entry(e *events.Stored) error {
 			}
 		}
 		if f.Done() {
-			return nil
+			return f.state.Unread()
 		}
 		if n == len(e.Events) {
 			if err := f.checkPointsInRange(e); err != nil {
@@ -77,6 +79,7 @@ func (f *Fold) Entry(e *events.Stored) error {
 		}
 		f.time = e.Time
 		f.state.ApplyEvent(e, n)
+		f.origin.addStep(f.state, &e.Events[n])
 		if isUncompared(&e.Events[n]) {
 			f.uncompared = &recordList{RecordOf(e, n).detach(), f.uncompared}
 		}
@@ -87,6 +90,7 @@ func (f *Fold) Entry(e *events.Stored) error {
 }
 
 func (f *Fold) finishEntry() error {
+	f.origin.addChanges(f.state)
 	if f.Relieve != nil {
 		if err := f.Relieve(f.state); err != nil {
 			return err
@@ -112,7 +116,8 @@ type BeyondError struct{ text string }
 func (b *BeyondError) Error() string { return b.text }
 
 func (f *Fold) captureMoment(i int) {
-	m := Moment{State: f.state.Branch(), Time: f.time, uncompared: f.uncompared}
+	f.origin.addChanges(f.state)
+	m := Moment{State: f.state.Branch(), Time: f.time, uncompared: f.uncompared, origin: f.origin}
 	if p := f.points[i]; p.kind == pointAtTime {
 		m.Time = p.at
 	}

@@ -1,12 +1,15 @@
 package home
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
 
+	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -41,8 +44,18 @@ func NewScratch() (*Scratch, error) {
 
 // ScratchStore returns a temporary store that is backed by a [Scratch] directory. The store holds
 // the records that are evicted from memory while the whole log is being folded.
-func ScratchStore() *projector.Scratch {
-	return projector.NewScratch(func() (projector.Directory, error) { return NewScratch() })
+func ScratchStore() *projector.Scratch { return projector.NewScratch(newScratchDirectory) }
+
+func newScratchDirectory() (projector.Directory, error) { return NewScratch() }
+
+// logReader is the method of a log that checking a checkpoint needs.
+type logReader interface {
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
+}
+
+// OpenCheckpoint calls [projector.OpenCheckpoint] for the node's projection, with a [Scratch] directory.
+func (h *Home) OpenCheckpoint(ctx context.Context, log logReader, points ...replay.Point) (replay.Checkpoint, *projector.Scratch, error) {
+	return projector.OpenCheckpoint(ctx, h.ProjectionDir(), log, newScratchDirectory, points...)
 }
 
 // Dir returns the directory that the process may write to.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
@@ -144,7 +143,7 @@ func readProjection(d *site.Directory) (_ *aggregate.State, release func()) {
 		return aggregate.New(), func() {}
 	}
 	var p *projector.Projection
-	if err = os.CopyFS(scratch.Dir(), os.DirFS(d.Home.ProjectionDir())); err == nil {
+	if err = projector.CloneScratch(scratch.Dir(), d.Home.ProjectionDir()); err == nil {
 		p, err = OpenProjection(scratch.Dir(), d.Home.LedgerID(), projector.Options{Logger: d.Options.Logger})
 	}
 	if err != nil {

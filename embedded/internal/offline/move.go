@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/projector"
 )
 
 // MoveResult describes a completed [Move].
@@ -163,7 +164,8 @@ func (n *offlineNode) copyToStagingDir(next, dir string) error {
 	if err := os.RemoveAll(next); err != nil {
 		return err
 	}
-	if err := copyTree(next, n.dir.Home.Dir(), "lock", nodefile.Name, "place.json"); err != nil {
+	checkpoints := filepath.Join(filepath.Base(n.dir.Home.ProjectionDir()), projector.CheckpointDir)
+	if err := copyTree(next, n.dir.Home.Dir(), "lock", nodefile.Name, "place.json", checkpoints); err != nil {
 		return err
 	}
 	h, err := home.Open(next, "")
@@ -205,7 +207,11 @@ func copyTree(to, from string, without ...string) error {
 			return err
 		}
 		name, err := filepath.Rel(from, path)
-		if err != nil || slices.Contains(without, name) {
+		isOmitted := slices.Contains(without, name)
+		if isOmitted && d.IsDir() {
+			return fs.SkipDir
+		}
+		if err != nil || isOmitted {
 			return err
 		}
 		info, err := d.Info()
