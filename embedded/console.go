@@ -102,7 +102,7 @@ func (n *Node) serveConsole(s *web.Server, insecure bool) error {
 	if cert := n.certificate(); cert != nil {
 		names = append(names, strings.ToLower(cert.Current.Load().Name))
 	}
-	config := console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.Config.Console.URL,
+	config := console.Config{Node: consoleNode{n}, Hosts: names, Public: n.dir.Config.Console.URL, Home: n.dir.Home,
 		Units: n.dir.Config.DisplayUnits(), Logger: n.logger, SessionFile: filepath.Join(n.dir.Home.Dir(), "sessions.json"),
 		Lookup: func(ctx context.Context) replay.Lookup { return n.queries.Lookup(ctx) }}
 	if err := n.configureSSO(&config); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/sso"
 	"github.com/effectd/effectd/events"
@@ -72,6 +73,8 @@ type Config struct {
 	// Lookup finds the log's events that are not routine. Without it, the Log page searches for them, and
 	// the policy's page lists no revisions.
 	Lookup func(context.Context) replay.Lookup
+	// Home has the node's checkpoints. Without it, a past state is replayed from the first entry.
+	Home *home.Home
 }
 
 // A Console serves the web console's pages. It is safe for concurrent use.
@@ -112,7 +115,7 @@ func New(c Config) (*Console, error) {
 		s.hosts = append(slices.Clone(c.Hosts), originHostname(c.Public))
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.history = &history{node: c.Node, now: c.Now, ctx: s.ctx}
+	s.history = &history{node: c.Node, home: c.Home, logger: c.Logger, now: c.Now, ctx: s.ctx}
 	var err error
 	if s.pages, err = newPageSet(c.Units, func() *aggregate.State { return c.Node.State() }); err != nil {
 		return nil, err

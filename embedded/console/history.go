@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -22,16 +23,18 @@ import (
 // A pastState is the ledger state at a past position or time. The state is computed by folding the
 // log in the background.
 type pastState struct {
-	at       string // the position or time, as it appears in URLs
-	point    replay.Point
-	trial    *replay.Trial // set when testing a candidate policy against the whole log
-	folded   atomic.Uint64 // number of entries folded so far
-	ready    chan struct{}
-	then     replay.Moment // valid once ready is closed, if err is nil
-	found    *wire.Retrial // result of the trial
-	shown    atomic.Bool   // the trial's result has been displayed
-	err      error
-	lastUsed atomic.Int64 // time of the last request, in Unix nanoseconds
+	at    string // the position or time, as it appears in URLs
+	point replay.Point
+	// isFromLog keeps the replay from starting at a checkpoint.
+	isFromLog bool
+	trial     *replay.Trial // set when testing a candidate policy against the whole log
+	folded    atomic.Uint64 // number of entries folded so far
+	ready     chan struct{}
+	then      replay.Moment // valid once ready is closed, if err is nil
+	found     *wire.Retrial // result of the trial
+	shown     atomic.Bool   // the trial's result has been displayed
+	err       error
+	lastUsed  atomic.Int64 // time of the last request, in Unix nanoseconds
 }
 
 // Progress returns the percentage of the log that has been folded.
@@ -47,6 +50,9 @@ func (m *pastState) Time() events.Instant { return m.then.Time }
 
 // Position returns the position of the last folded event.
 func (m *pastState) Position() events.Position { return m.then.Position() }
+
+// Start returns the position of the checkpoint at which the replay started, or zero.
+func (m *pastState) Start() events.Position { return m.then.Start() }
 
 // Limits on the cache of past states. Each one is a complete ledger state with its own
 // temporary store.
@@ -65,6 +71,8 @@ const (
 // CPU usage.
 type history struct {
 	node    Node
+	home    *home.Home // has the node's checkpoints; may be nil
+	logger  *slog.Logger
 	now     func() time.Time
 	ctx     context.Context
 	folding sync.Mutex
@@ -119,15 +127,52 @@ func (h *history) replayLog(m *pastState) {
 			time.AfterFunc(provisionalTTL, func() { h.evict(m) })
 		}
 	}()
-	fold := replay.New(m.point)
-	if m.trial != nil {
-		fold = m.trial.Fold
+	m.err = h.foldFromCheckpoint(m)
+	_, isBeyond := errors.AsType[*replay.BeyondError](m.err)
+	if m.err != nil && !isBeyond && !errors.Is(m.err, errEvicted) {
+		fold := replay.New(m.point)
+		if m.trial != nil {
+			fold = m.trial.Fold
+		}
+		h.attachScratchStore(m, fold, home.ScratchStore())
+		m.err = h.foldEntries(m, fold, 1)
 	}
-	h.attachScratchStore(m, fold)
-	for next := uint64(1); !fold.Done(); {
+	if m.err != nil {
+		return
+	}
+	if m.trial != nil {
+		m.found = m.trial.Result(m.then)
+	}
+	time.AfterFunc(pastStateIdleTimeout, func() { h.evictWhenIdle(m) })
+}
+
+var errNoCheckpoint = errors.New("no checkpoint can be used")
+
+func (h *history) foldFromCheckpoint(m *pastState) error {
+	if h.home == nil || m.isFromLog || m.trial != nil {
+		return errNoCheckpoint
+	}
+	start, scratch, err := h.home.OpenCheckpoint(h.ctx, h.node, m.point)
+	if err != nil {
+		h.logUnusableCheckpoint(err)
+	}
+	if start == nil {
+		return errNoCheckpoint
+	}
+	fold := replay.NewFrom(start, m.point)
+	h.attachScratchStore(m, fold, scratch)
+	return h.foldEntries(m, fold, start.State().Seq()+1)
+}
+
+func (h *history) logUnusableCheckpoint(cause error) {
+	h.logger.Warn("replaying the whole log for a past state, because a checkpoint cannot be used", "error", cause)
+}
+
+// foldEntries passes the entries from `first` on to the fold, and sets m.then.
+func (h *history) foldEntries(m *pastState, fold *replay.Fold, first uint64) error {
+	for next := first; !fold.Done(); {
 		if !h.isCached(m) {
-			m.err = errEvicted
-			return
+			return errEvicted
 		}
 		began := time.Now()
 		entries, err := h.node.Read(h.ctx, next, 0)
@@ -138,33 +183,38 @@ func (h *history) replayLog(m *pastState) {
 			next = entries[i].Seq + 1
 		}
 		if err != nil {
-			m.err = err
-			return
+			return err
 		}
 		if len(entries) == 0 {
 			break
 		}
 		m.folded.Store(next - 1)
-		if next > 10_000 { // on a long log, leave CPU time for the ledger
+		if next-first > 10_000 { // in a long replay, leave CPU time for the ledger
 			time.Sleep(time.Since(began))
 		}
 	}
 	moments, err := fold.Moments()
-	if err != nil {
-		m.err = err
-		return
+	if err == nil {
+		m.then = moments[0]
 	}
-	m.then = moments[0]
-	if m.trial != nil {
-		m.found = m.trial.Result(m.then)
+	return err
+}
+
+// discardUnreadable drops a past state whose records cannot be read. If it came from a checkpoint, a replay of
+// the whole log takes its place, and discardUnreadable returns true.
+func (h *history) discardUnreadable(m *pastState, cause error) (isReplaced bool) {
+	h.evict(m)
+	if m.Start().IsZero() {
+		return false
 	}
-	time.AfterFunc(pastStateIdleTimeout, func() { h.evictWhenIdle(m) })
+	h.logUnusableCheckpoint(cause)
+	h.getOrCreatePastState(m.at, func(next *pastState) { next.point, next.isFromLog = m.point, true })
+	return true
 }
 
 // attachScratchStore configures `fold` to evict terminal records to a scratch store. The store is
 // closed when m is garbage-collected.
-func (h *history) attachScratchStore(m *pastState, fold *replay.Fold) {
-	scratch := home.ScratchStore()
+func (h *history) attachScratchStore(m *pastState, fold *replay.Fold, scratch *projector.Scratch) {
 	fold.Relieve = scratch.Relieve
 	stop := context.AfterFunc(h.ctx, func() { _ = scratch.Close() })
 	runtime.AddCleanup(m, func(s *projector.Scratch) {

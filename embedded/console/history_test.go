@@ -15,9 +15,11 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/aggregate/replay"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
+	"github.com/effectd/effectd/projector"
 )
 
 // fakeNode is a [Node] that serves the state and log of a [rehearsal.World].
@@ -82,6 +84,54 @@ func TestPastPageFailsOnUnreadableStore(t *testing.T) {
 	}
 	if answer := get(); answer.Code != http.StatusOK || !strings.Contains(answer.Body.String(), string(id)) {
 		t.Errorf("opened again: %d %s", answer.Code, answer.Body)
+	}
+}
+
+// A past page names its checkpoint, and is replayed from the first entry once that turns out to be unreadable.
+func TestPastPageStartsFromCheckpoint(t *testing.T) {
+	t.Parallel()
+	w := rehearsal.New()
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"a"}`, "run", "1")).EffectID
+	h, err := home.Init(t.TempDir(), home.InitOptions{Policy: "x", Now: time.Now()}, func(*home.Home) error { return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := projector.Open(h.ProjectionDir(), projector.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(p.ApplyMany(t.Context(), w.Entries), p.Checkpoint(), p.Close()); err != nil {
+		t.Fatal(err)
+	}
+	note := "checkpoint at " + w.State.Head().Last.String()
+	w.Do(w.Claim(id))
+	w.Do(w.Report(id, events.OutcomeSucceeded, nil))
+	s, err := New(Config{Node: fakeNode{World: w}, Home: h, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	user, _ := w.State.User(rehearsal.Auditor.Actor())
+	secret, _ := s.sessions.startSession(s.newGrant(user), "")
+	get := func() string {
+		r := httptest.NewRequest(http.MethodGet, "http://localhost/effects?at="+w.State.Head().Last.String(), nil)
+		r.AddCookie(&http.Cookie{Name: "effectd", Value: secret})
+		answer := httptest.NewRecorder()
+		s.ServeHTTP(answer, r)
+		<-s.history.cache[0].ready
+		return answer.Body.String()
+	}
+	get() // starts the replay
+	if page := get(); !strings.Contains(page, string(id)) || !strings.Contains(page, note) {
+		t.Fatalf("page = %s, want %s and %q", page, id, note)
+	}
+	then := s.history.cache[0].then.State
+	then.Evict(brokenStore{of: then.Head()}, 0)
+	if page := get(); !strings.Contains(page, "Reading the log") {
+		t.Errorf("page with an unreadable checkpoint = %s, want the replay's progress", page)
+	}
+	if page := get(); !strings.Contains(page, string(id)) || strings.Contains(page, note) {
+		t.Errorf("page after the replay = %s, want %s and no checkpoint", page, id)
 	}
 }
 

@@ -82,8 +82,11 @@ func (c *Console) render(w http.ResponseWriter, status int, name string, p *page
 		// If a record of the past state could not be read, the page may be missing data without any
 		// sign of it, so show an error instead.
 		if err := then.then.State.Unread(); err != nil {
-			p.history.evict(then)
 			p.past = nil
+			if p.history.discardUnreadable(then, err) {
+				c.render(w, http.StatusOK, "replaying", &page{Title: "Reading the log", userRequest: p.userRequest, Body: 0})
+				return
+			}
 			p.renderRefusal(wire.NewError(wire.LedgerUnavailable, "cannot show the ledger as it was at that point, because the node's temporary store is unreadable ("+err.Error()+"); reload the page to replay the log from the beginning"))
 			return
 		}

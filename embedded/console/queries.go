@@ -57,7 +57,11 @@ func (v *userRequest) listEffects(r wire.ListRequest) (*wire.List[*wire.Effect],
 	if v.past == nil {
 		return call[*wire.List[*wire.Effect]](v, wire.EffectList, r)
 	}
-	return v.past.then.List(v.pastPart(r), events.EffectID(r.Cursor), int(cmp.Or(r.Limit, effectsPerPage))), nil
+	list := v.past.then.List(v.pastPart(r), events.EffectID(r.Cursor), int(cmp.Or(r.Limit, effectsPerPage)))
+	if err := v.past.then.State.Unread(); err != nil { // an export does not pass through [Console.render]
+		return nil, wire.NewError(wire.LedgerUnavailable, "cannot read a record of the past state: "+err.Error())
+	}
+	return list, nil
 }
 
 // pastPart converts a valid list request to the filter of a past state.

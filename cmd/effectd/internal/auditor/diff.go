@@ -5,6 +5,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // DiffCmd shows what changed between two points in the log. With --projection, it instead shows how
@@ -14,6 +15,7 @@ type DiffCmd struct {
 	From string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time, or a duration (for example, 1h means one hour ago)."`
 	To   string `arg:"" optional:"" help:"Point to compare to (default: the end of the log)."`
 	scopeFlags
+	cli.FromLogFlag
 	Projection bool `help:"Compare the data directory's projection with one rebuilt from the log, instead of comparing two points in the log."`
 }
 
@@ -48,18 +50,26 @@ func (c *DiffCmd) Run(e *cli.Env) error {
 			return err
 		}
 	}
-	m, damage, err := c.LoadStates(e, points[:]...)
+	past, err := c.LoadPast(e, &c.LogSourceFlags, points[:]...)
 	if err != nil {
 		return err
 	}
-	if m[1].Position().Less(m[0].Position()) {
-		return clierr.Usage(m[1].Position().String()+" is before "+m[0].Position().String(), "specify the earlier point first")
+	if from, to := past.Moments[0].Position(), past.Then().Position(); to.Less(from) {
+		return clierr.Usage(to.String()+" is before "+from.String(), "specify the earlier point first")
 	}
-	d, refusal := replay.Compare(m[0], m[1], c.replayScope())
+	compare := replay.CompareWithoutDigests
+	if e.JSON {
+		compare = replay.Compare
+	}
+	var d *wire.Difference
+	var refusal *wire.Error
+	if err := past.Ask(func() { d, refusal = compare(past.Moments[0], past.Then(), c.replayScope()) }); err != nil {
+		return err
+	}
 	if refusal != nil {
 		return refusal
 	}
-	d.Damage = toWireDamage(damage)
-	e.Show(d, func(p *cli.Page) { printDifference(p, d, m[1].State, c.replayScope()) })
-	return e.ReportDamage(damage)
+	d.Damage = toWireDamage(past.Damage)
+	e.Show(d, func(p *cli.Page) { printDifference(p, d, past.Then().State, c.replayScope()) })
+	return e.ReportDamage(past.Damage)
 }

@@ -8,23 +8,12 @@ import (
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 )
-
-// AsOfFlag holds the --as-of flag, which makes a read command show a past state by replaying the
-// log up to a given point. The flag requires an auditor's key, and it exposes the data of all
-// tenants.
-type AsOfFlag struct {
-	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Replay the log to show a past state. Specify a log position, a time, or a duration such as 1h for one hour ago."`
-}
-
-// LoadState returns the ledger state at the log position or time given by --as-of.
-func (a *AsOfFlag) LoadState(e *Env, t Target) (replay.Moment, *eventlog.Distrust, error) {
-	return (&LogSourceFlags{Target: t}).LoadStateFromFlag(e, "--as-of", a.AsOf)
-}
 
 // LoadStates returns the ledger state at each of the given log positions or times. If the log is
 // damaged before one of those points, LoadStates returns the last readable state instead, along
@@ -40,6 +29,15 @@ func (s *LogSourceFlags) FoldLog(e *Env, fold *replay.Fold) ([]replay.Moment, *e
 
 // FoldLogWith is like [LogSourceFlags.FoldLog], and also passes each entry to `visit`.
 func (s *LogSourceFlags) FoldLogWith(e *Env, fold *replay.Fold, visit func(*events.Stored)) ([]replay.Moment, *eventlog.Distrust, error) {
+	log, err := s.openAsAuditor(e)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer log.Close()
+	return s.foldWholeLog(e, log, fold, visit)
+}
+
+func (s *LogSourceFlags) foldWholeLog(e *Env, log *logsource.Entries, fold *replay.Fold, visit func(*events.Stored)) ([]replay.Moment, *eventlog.Distrust, error) {
 	if !s.IsOwner { // a restore must fit on a machine that is sized for the node
 		RaiseMemoryLimitForReplay()
 	}
@@ -53,7 +51,7 @@ func (s *LogSourceFlags) FoldLogWith(e *Env, fold *replay.Fold, visit func(*even
 		err := firstReadError(fold.Cut())
 		return errors.Join(err, scratch.Close())
 	})
-	err := s.Read(e, "replay", func(stored *events.Stored) (bool, error) {
+	err := readEntries(e, log, "replay", 1, func(stored *events.Stored) (bool, error) {
 		visit(stored)
 		err := fold.Entry(stored)
 		var beyond *replay.BeyondError
@@ -62,6 +60,11 @@ func (s *LogSourceFlags) FoldLogWith(e *Env, fold *replay.Fold, visit func(*even
 		}
 		return !fold.Done(), err
 	})
+	return finishFold(fold, err)
+}
+
+// finishFold returns the states of a fold whose reading of the log has ended with err.
+func finishFold(fold *replay.Fold, err error) ([]replay.Moment, *eventlog.Distrust, error) {
 	var damage *eventlog.Distrust
 	if errors.As(err, &damage) {
 		return fold.Cut(), damage, nil

@@ -34,17 +34,28 @@ func (s *LogSourceFlags) Open(e *Env) (*logsource.Entries, error) {
 // Read calls `use` for each log entry in order, and stops early if `use` returns false. It displays
 // a progress bar while it is reading.
 func (s *LogSourceFlags) Read(e *Env, what string, use func(*events.Stored) (more bool, err error)) error {
-	log, err := s.Open(e)
-	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && (s.As != "" || s.NKey != "" || s.Server.Creds != "") {
-		return clierr.Hint(err, "reading the log requires the %s role; pass --as %s", events.RoleAuditor, events.RoleAuditor)
-	}
+	log, err := s.openAsAuditor(e)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
+	return readEntries(e, log, what, 1, use)
+}
+
+// openAsAuditor is like [LogSourceFlags.Open], and names the required role if the flags name a user.
+func (s *LogSourceFlags) openAsAuditor(e *Env) (*logsource.Entries, error) {
+	log, err := s.Open(e)
+	namesUser := s.As != "" || s.NKey != "" || s.Server.Creds != ""
+	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && namesUser {
+		return nil, clierr.Hint(err, "reading the log requires the %s role; pass --as %s", events.RoleAuditor, events.RoleAuditor)
+	}
+	return log, err
+}
+
+func readEntries(e *Env, log *logsource.Entries, what string, from uint64, use func(*events.Stored) (more bool, err error)) error {
 	bars := NewProgress(e.Err)
 	defer bars.Close()
-	return log.Each(e.Ctx, 1, func(done, total uint64) { bars.UpdateBar(what, done, total) }, func(stored events.Stored) error {
+	return log.Each(e.Ctx, from, func(done, total uint64) { bars.UpdateBar(what, done, total) }, func(stored events.Stored) error {
 		more, err := use(&stored)
 		if err == nil && !more {
 			return logsource.ErrStop

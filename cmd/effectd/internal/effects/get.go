@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -114,24 +115,36 @@ func describeNewestRequest(x *wire.Effect) string {
 
 // runAsOf shows the effect as of an earlier log position or time.
 func (c *GetCmd) runAsOf(e *cli.Env) error {
-	snapshot, damage, err := c.LoadState(e, c.Target)
+	past, err := c.LoadState(e, c.Target)
 	if err != nil {
 		return err
 	}
+	var x *wire.Effect
+	var notFound error
+	if err := past.Ask(func() { x, notFound = c.findInPast(e, past.Then()) }); err != nil {
+		return err
+	}
+	if notFound != nil {
+		return cmp.Or(e.ReportDamage(past.Damage), notFound)
+	}
+	e.Show(x, func(p *cli.Page) { Print(p, x, past.Then().Time.Time()) })
+	return e.ReportDamage(past.Damage)
+}
+
+func (c *GetCmd) findInPast(e *cli.Env, then replay.Moment) (*wire.Effect, error) {
 	if rival, ok := cli.RivalKeyRequest(c.BuildGetRequest()); ok {
-		if x, refusal := snapshot.Find(c.Tenant(), rival); refusal == nil && x.ByCaller {
-			return cli.NewAmbiguousStepError(c.BuildGetRequest(), x.EffectID)
+		if x, refusal := then.Find(c.Tenant(), rival); refusal == nil && x.ByCaller {
+			return nil, cli.NewAmbiguousStepError(c.BuildGetRequest(), x.EffectID)
 		}
 	}
-	x, refusal := snapshot.Find(c.Tenant(), c.BuildGetRequest())
+	x, refusal := then.Find(c.Tenant(), c.BuildGetRequest())
 	if refusal == nil && c.showsLatest(e, x) {
-		x, refusal = snapshot.Find(c.Tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
+		x, refusal = then.Find(c.Tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
 	}
 	if refusal != nil {
-		return cmp.Or(e.ReportDamage(damage), explainMissingInPast(refusal, c.BuildGetRequest(), snapshot.Position()))
+		return nil, explainMissingInPast(refusal, c.BuildGetRequest(), then.Position())
 	}
-	e.Show(x, func(p *cli.Page) { Print(p, x, snapshot.Time.Time()) })
-	return e.ReportDamage(damage)
+	return x, nil
 }
 
 // explainMissingInPast keeps a past state's refusal from reading as if the effect had never existed.

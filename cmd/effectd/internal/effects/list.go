@@ -232,7 +232,7 @@ func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
 
 // runAsOf lists the effects as of an earlier log position or time.
 func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
-	snapshot, damage, err := c.LoadState(e, c.Target)
+	past, err := c.LoadState(e, c.Target)
 	if err != nil {
 		return err
 	}
@@ -240,16 +240,17 @@ func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
 	part.Search, part.Fields, part.ShowFields = aggregate.SearchFor(r.Search), r.Fields, r.ShowFields
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
-	outcome, err := c.print(e, snapshot.Time.Time, func(cursor string) (wire.List[wire.Effect], error) {
-		list := snapshot.List(part, events.EffectID(cursor), int(c.Limit))
-		return wire.List[wire.Effect]{Items: cli.DerefAll(list.Items), Cursor: list.Cursor, Position: list.Position, MayOmit: list.MayOmit}, nil
+	outcome, err := c.print(e, past.Then().Time.Time, func(cursor string) (wire.List[wire.Effect], error) {
+		var list *wire.List[*wire.Effect]
+		err := past.Ask(func() { list = past.Then().List(part, events.EffectID(cursor), int(c.Limit)) })
+		return wire.List[wire.Effect]{Items: cli.DerefAll(list.Items), Cursor: list.Cursor, Position: list.Position, MayOmit: list.MayOmit}, err
 	})
 	if err != nil {
 		return err
 	}
 	c.noteOmissions(e, r, outcome)
 	if outcome.isEmpty {
-		explainEmptyList(e, r, c.Tenant(), factsAt(snapshot, c.Tenant(), r))
+		explainEmptyList(e, r, c.Tenant(), factsAt(past.Then(), c.Tenant(), r))
 	}
-	return e.ReportDamage(damage)
+	return e.ReportDamage(past.Damage)
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/projector"
 )
 
 // PolicyCmd groups the subcommands that manage the policy.
@@ -40,6 +41,7 @@ type PolicyCmd struct {
 type policyShowCmd struct {
 	cli.Target
 	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Show the policy that was in force at a log position, at a time, or a duration such as 1h ago."`
+	cli.FromLogFlag
 }
 
 // LoggedPolicy is a policy as recorded in the log by a policy-changed event.
@@ -60,7 +62,14 @@ func (c *policyShowCmd) Run(e *cli.Env) error {
 		return err
 	}
 	defer closeLog()
-	found, err := findPolicyAt(e, log, point)
+	var start replay.Checkpoint
+	if c.AsOf != "" {
+		var scratch *projector.Scratch
+		if start, scratch = c.OpenCheckpoint(e, &cli.LogSourceFlags{Target: c.Target}, log, point); start != nil {
+			e.AddCleanup(scratch.Close)
+		}
+	}
+	found, err := findPolicyAt(e, log, start, point)
 	if err != nil {
 		return err
 	}
@@ -81,8 +90,9 @@ func (c *policyShowCmd) Run(e *cli.Env) error {
 // reverseBatchSize is the number of entries to read at a time when searching the log backward.
 const reverseBatchSize = 256
 
-// findPolicyAt returns the policy that was in force at a point.
-func findPolicyAt(e *cli.Env, log eventlog.Log, point replay.Point) (*LoggedPolicy, error) {
+// findPolicyAt returns the policy that was in force at a point. A checkpoint before that point, which may be
+// nil, saves searching the entries that precede it.
+func findPolicyAt(e *cli.Env, log eventlog.Log, start replay.Checkpoint, point replay.Point) (*LoggedPolicy, error) {
 	last, err := log.Last(e.Ctx)
 	if err != nil {
 		return nil, err
@@ -93,14 +103,26 @@ func findPolicyAt(e *cli.Env, log eventlog.Log, point replay.Point) (*LoggedPoli
 		return nil, err
 	}
 	var found *LoggedPolicy
-	err = reader.Backward(1, end.Seq, func(s *events.Stored) bool {
+	examine := func(s *events.Stored) bool {
 		for _, item := range reader.Select(s) {
 			if d, ok := item.Event.Data.(events.PolicyChanged); ok && !end.Less(item.Position) {
 				found = &LoggedPolicy{d, item.Position, item.Event.Time}
 			}
 		}
 		return found == nil
-	})
+	}
+	unsearched := end.Seq
+	if start != nil {
+		err = reader.Backward(start.State().Seq()+1, unsearched, examine)
+		unsearched = start.State().Seq()
+		if at := replay.LastPolicy(start); err == nil && found == nil && !at.IsZero() {
+			cli.NoteCheckpoint(e, start)
+			unsearched = at.Seq
+		}
+	}
+	if err == nil && found == nil {
+		err = reader.Backward(1, unsearched, examine)
+	}
 	if err == nil && found == nil {
 		err = errors.New("the log has no policy up to " + point.String())
 	}

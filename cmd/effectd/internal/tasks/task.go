@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
@@ -170,17 +171,27 @@ func (c *taskGetCmd) scope() aggregate.LimitScope {
 
 // runAsOf shows the task as of an earlier log position or time.
 func (c *taskGetCmd) runAsOf(e *cli.Env) error {
-	snapshot, damage, err := c.LoadState(e, c.Target)
+	past, err := c.LoadState(e, c.Target)
 	if err != nil {
 		return err
 	}
-	task := snapshot.State.Task(c.Tenant(), events.TaskID(c.Task))
-	if task == nil {
+	var v *wire.Task
+	if err := past.Ask(func() { v = c.findInPast(past.Then()) }); err != nil {
+		return err
+	}
+	if v == nil {
 		return wire.NoSuchTask("task_id")
 	}
-	v := snapshot.State.TaskViewAt(task, snapshot.Time, c.scope())
-	e.Show(v, func(p *cli.Page) { Print(p, v, snapshot.Time.Time()) })
-	return e.ReportDamage(damage)
+	e.Show(v, func(p *cli.Page) { Print(p, v, past.Then().Time.Time()) })
+	return e.ReportDamage(past.Damage)
+}
+
+func (c *taskGetCmd) findInPast(then replay.Moment) *wire.Task {
+	task := then.State.Task(c.Tenant(), events.TaskID(c.Task))
+	if task == nil {
+		return nil
+	}
+	return then.State.TaskViewAt(task, then.Time, c.scope())
 }
 
 func showTask(e *cli.Env, t *wire.Task, err error) error {

@@ -53,17 +53,21 @@ func (c *taskTreeCmd) Run(e *cli.Env) error {
 
 // runAsOf draws the task tree as of an earlier log position or time.
 func (c *taskTreeCmd) runAsOf(e *cli.Env) error {
-	snapshot, damage, err := c.LoadState(e, c.Target)
+	past, err := c.LoadState(e, c.Target)
 	if err != nil {
 		return err
 	}
-	list, refusal := snapshot.Tasks(c.Tenant(), events.TaskID(c.Task))
+	var list *wire.List[*wire.Task]
+	var refusal *wire.Error
+	if err := past.Ask(func() { list, refusal = past.Then().Tasks(c.Tenant(), events.TaskID(c.Task)) }); err != nil {
+		return err
+	}
 	if refusal != nil {
 		return refusal
 	}
-	e.Show(list, func(p *cli.Page) { view.PrintTaskTree(p, cli.DerefAll(list.Items), snapshot.Time.Time()) })
+	e.Show(list, func(p *cli.Page) { view.PrintTaskTree(p, cli.DerefAll(list.Items), past.Then().Time.Time()) })
 	if len(list.Items) == 0 {
 		e.Note("note: this is the state as of position %s, which lacks later tasks", list.Position)
 	}
-	return e.ReportDamage(damage)
+	return e.ReportDamage(past.Damage)
 }
