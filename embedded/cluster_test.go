@@ -55,7 +55,8 @@ var stockServerBinary = sync.OnceValues(func() (string, error) {
 
 // newCluster starts a cluster of three servers, and configures them to accept the keys of the
 // partially initialized ledger in h. EFFECTD_BENCH_ROUND_TRIP adds a delay between the servers.
-func newCluster(t testing.TB, h *home.Home) *cluster {
+// A server without an entry in stores gets a temporary directory.
+func newCluster(t testing.TB, h *home.Home, stores [3]string) *cluster {
 	t.Helper()
 	c := &cluster{TB: t}
 	roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("EFFECTD_BENCH_ROUND_TRIP"), "0"))
@@ -79,7 +80,7 @@ func newCluster(t testing.TB, h *home.Home) *cluster {
 				routes = append(routes, fmt.Sprintf("nats-route://%s", c.proxies[i][j].address()))
 			}
 		}
-		text, err := h.ServerConfig(c.keyFile, t.TempDir())
+		text, err := h.ServerConfig(c.keyFile, cmp.Or(stores[i], t.TempDir()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -233,6 +234,12 @@ func (c *cluster) stepDown(js jetstream.JetStream) {
 // newClusterFixture creates a ledger whose log has three replicas on a new cluster.
 func newClusterFixture(t testing.TB, s *fakePaymentService, edits ...string) (*fixture, *cluster) {
 	t.Helper()
+	return newClusterFixtureInDirs(t, [3]string{}, s, edits...)
+}
+
+// newClusterFixtureInDirs is like newClusterFixture, with a store directory for each server.
+func newClusterFixtureInDirs(t testing.TB, stores [3]string, s *fakePaymentService, edits ...string) (*fixture, *cluster) {
+	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	begin := embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: newTestLogger()}
 	if _, err := embedded.Init(t.Context(), begin); !errors.Is(err, embedded.ErrServer) {
@@ -242,7 +249,7 @@ func newClusterFixture(t testing.TB, s *fakePaymentService, edits ...string) (*f
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := newCluster(t, h)
+	c := newCluster(t, h, stores)
 	begin.NATSURL, begin.NKeyFile = c.urls(0), c.keyFile
 	eventually(t, "init succeeds on the cluster", func() bool {
 		_, err = embedded.Init(t.Context(), begin)

@@ -196,20 +196,30 @@ func (h *history) runUser(ctx context.Context, who int, producer, operator *clie
 }
 
 // Two nodes share a ledger that is stored on three servers. While users keep sending requests, the
-// servers and nodes are killed, frozen and partitioned in turn. The test checks that all commands,
-// and all reads that specify a log position, are linearizable. It also checks that no effect is
-// sent twice and that no budget is leaked (specification sections 2, 7, 8, 10, 19).
+// servers and nodes are killed, frozen and partitioned in turn. In the soak tier, single servers also
+// lose power. The test checks that all commands, and all reads that specify a log position, are
+// linearizable. It also checks that no effect is sent twice and that no budget is leaked
+// (specification sections 2, 7, 8, 10, 19).
 func TestClusterIsLinearizable(t *testing.T) {
 	tiertest.System(t)
 	s := newService(t)
-	r, c := newClusterFixture(t, s)
+	isSoak := tiertest.Pick(false, false, true)
+	var disks [3]*loopDisk
+	var stores [3]string
+	if isSoak {
+		for i := range disks {
+			disks[i] = newLoopDisk(t)
+			stores[i] = disks[i].store()
+		}
+	}
+	r, c := newClusterFixtureInDirs(t, stores, s)
 	serving := []string{"--nats", c.urls(0), "--nkey", c.keyFile}
 	nodes := []*process{r.serve(serving...)}
 	awaitLeader(t, c.connectJetStream(1).Conn(), r.openHome().LedgerID())
 	operator := dial(t, c.urls(2), r.dir, "operator")
 	c.awaitRouting(r)
 	// Open the tasks first. Beside a standby, a leader that has stalled replies with commit_unknown.
-	const tasks = 240
+	tasks := tiertest.Pick(240, 240, 480)
 	for i := range tasks {
 		open := newTaskOpenRequest(events.TaskID(fmt.Sprintf("task-%d", i)), 1_000_000)
 		open.Budgets["effects"] = budgetedEffects
@@ -239,6 +249,12 @@ func TestClusterIsLinearizable(t *testing.T) {
 		if err := p.Signal(syscall.SIGCONT); err != nil {
 			t.Error(err)
 		}
+	}
+	powerCuts := 0
+	cutPower := func(i int) {
+		c.kill(i)
+		t.Logf("server %d has lost power, and unsynced changes to %d of its files", i, disks[i].cutPower())
+		powerCuts++
 	}
 	faults := []struct {
 		name string
@@ -270,9 +286,25 @@ func TestClusterIsLinearizable(t *testing.T) {
 			c.start((i + 1) % 3)
 			c.start((i + 2) % 3)
 		}},
+		{"the log's leader loses power", func() { i := c.leader(js); cutPower(i); waitForProgress(); c.start(i) }},
+		{"another server loses power", func() { i := (c.leader(js) + 1) % 3; cutPower(i); waitForProgress(); c.start(i) }},
+		// Two intact replicas would hide a loss. Here, the server that has lost power forms a quorum with
+		// one that lacks the latest entries, so these survive only if it had synced them.
+		{"the only reachable copy loses power", func() {
+			leader := c.leader(js)
+			current, behind := (leader+1)%3, (leader+2)%3
+			c.kill(behind)
+			waitForProgress()
+			c.kill(leader)
+			cutPower(current)
+			c.start(behind)
+			c.start(current)
+			waitForProgress()
+			c.start(leader)
+		}},
 	}
 	// In the shorter test tiers, run just one NATS server failover and one node failover.
-	if tiertest.Pick(true, true, false) {
+	if !isSoak {
 		faults = append(faults[:2], faults[6])
 	}
 	ctx, stop := context.WithCancel(t.Context())
@@ -303,10 +335,13 @@ func TestClusterIsLinearizable(t *testing.T) {
 	}
 	stop()
 	group.Wait()
+	if isSoak && powerCuts == 0 {
+		t.Error("power cuts = 0, want at least one")
+	}
 	if refusal := h.unexpected.Load(); refusal != nil {
 		t.Errorf("a valid request was refused: %v", refusal)
 	}
-	if turn.Load() >= tasks {
+	if int(turn.Load()) >= tasks {
 		t.Logf("%d turns over %d tasks", turn.Load(), tasks)
 	}
 	for _, part := range budgetModel.Partition(pruneHistory(h.all)) {

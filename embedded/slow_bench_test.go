@@ -38,7 +38,7 @@ func BenchmarkSlowNetwork(b *testing.B) {
 			must(b, err)
 			b.Setenv("EFFECTD_BENCH_ROUND_TRIP", roundTrip.String())
 			l := newProgramLedger(b)
-			servers := newCluster(b, l.begin())
+			servers := newCluster(b, l.begin(), [3]string{})
 			leader, _ := l.serveTwoNodes(servers.url(0), servers.url(1))
 			time.Sleep(settleTime)
 			url := servers.url(0)
