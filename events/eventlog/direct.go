@@ -1,6 +1,7 @@
 package eventlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,11 +16,15 @@ import (
 const (
 	maxFetchMessages = 512
 	maxFetchBytes    = 2 << 20 // enough for more than two entries of the maximum size
+
+	// NATS gives each direct get to a random replica, and keeps choosing a frozen server until its route
+	// times out. An unanswered request is therefore sent up to this many times within one AckWait.
+	maxReplicaRequests = 8
 )
 
 var errGetTimeout = errors.New("direct get: timed out")
 
-// fetch reads a batch of messages with a single direct get request, starting at the given sequence
+// fetch reads a batch of messages with a direct get, starting at the given sequence
 // number. The server silently skips messages that it cannot read, so the caller must check the
 // sequence numbers.
 //
@@ -30,21 +35,22 @@ var errGetTimeout = errors.New("direct get: timed out")
 // requests can return messages that have not been committed.
 func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, error) {
 	limit = min(limit, maxFetchMessages)
-	replies := make(chan *nats.Msg, limit+1)
-	inbox := s.nc.NewInbox()
-	sub, err := s.nc.ChanSubscribe(inbox, replies)
-	if err != nil {
-		return nil, s.wrapConnectionError(err)
+	maxRequests := 1
+	if s.initial.Replicas > 1 {
+		maxRequests = maxReplicaRequests
 	}
-	defer sub.Unsubscribe() //nolint:errcheck // fails only on a closed connection
+	get := &directGet{stream: s, replies: make(chan *nats.Msg, maxRequests*(limit+1)),
+		request: fmt.Appendf(nil, `{"seq":%d,"batch":%d,"max_bytes":%d}`, from, limit, maxFetchBytes)}
+	defer get.close()
 	down := s.nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	defer s.nc.RemoveStatusListener(down)
-	request := fmt.Appendf(nil, `{"seq":%d,"batch":%d,"max_bytes":%d}`, from, limit, maxFetchBytes)
-	if err := s.nc.PublishRequest(s.api+"DIRECT.GET."+s.cfg.streamName(), inbox, request); err != nil {
-		return nil, s.wrapConnectionError(err)
+	if err := get.send(); err != nil {
+		return nil, err
 	}
 	var msgs []message
-	timer := time.NewTimer(s.cfg.AckWait)
+	var first *nats.Subscription // of the request that was answered first
+	patience := s.cfg.AckWait / time.Duration(maxRequests)
+	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	for {
 		select {
@@ -53,14 +59,52 @@ func (s *Stream) fetch(ctx context.Context, from uint64, limit int) ([]message, 
 		case <-down:
 			return nil, s.wrapConnectionError(nats.ErrDisconnected)
 		case <-timer.C:
-			return nil, s.wrapConnectionError(errGetTimeout)
-		case reply := <-replies:
+			if first != nil || len(get.inboxes) == maxRequests {
+				return nil, s.wrapConnectionError(errGetTimeout)
+			}
+			if err := get.send(); err != nil {
+				return nil, err
+			}
+			timer.Reset(patience)
+		case reply := <-get.replies:
+			first = cmp.Or(first, reply.Sub)
+			if reply.Sub != first {
+				continue
+			}
 			more, err := s.handleDirectGetReply(ctx, &msgs, reply)
 			if err != nil || !more {
 				return msgs, err
 			}
 			timer.Reset(s.cfg.AckWait)
 		}
+	}
+}
+
+// A directGet is a request that may be sent several times. Each copy has its own inbox, so that the
+// batches of two replicas are never mixed.
+type directGet struct {
+	stream  *Stream
+	request []byte
+	replies chan *nats.Msg
+	inboxes []*nats.Subscription
+}
+
+func (g *directGet) send() error {
+	s := g.stream
+	inbox, err := s.nc.ChanSubscribe(s.nc.NewInbox(), g.replies)
+	if err != nil {
+		return s.wrapConnectionError(err)
+	}
+	g.inboxes = append(g.inboxes, inbox)
+	if err := s.nc.PublishRequest(s.api+"DIRECT.GET."+s.cfg.streamName(), inbox.Subject, g.request); err != nil {
+		return s.wrapConnectionError(err)
+	}
+	return nil
+}
+
+func (g *directGet) close() {
+	for _, inbox := range g.inboxes {
+		_ = inbox.Unsubscribe() // fails only on a closed connection
 	}
 }
 
