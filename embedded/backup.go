@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -21,6 +22,16 @@ import (
 
 // backupScrubInterval is how often the files of a backup are checked even if they seem unmodified.
 const backupScrubInterval = 24 * time.Hour
+
+var errPayloadsUnread = errors.New("cannot read the stream " + wire.PayloadStream)
+
+// wrapPayloadReadError names the stream in an error, which may be nil.
+func wrapPayloadReadError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", errPayloadsUnread, err)
+}
 
 // A backup maintains a copy, in another directory, of everything that cannot be rebuilt from the
 // ledger's keys and configuration files: the log, the sealed payloads and the queued requests.
@@ -161,10 +172,10 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			return nil
 		}
-		if err == nil {
-			err = b.checkPayloadFile(file, stream.CachedInfo().State)
-		}
 		if err != nil {
+			return wrapPayloadReadError(err)
+		}
+		if err := b.checkPayloadFile(file, stream.CachedInfo().State); err != nil {
 			return err
 		}
 		b.payloadStamp = newFileStamp(file)
@@ -172,7 +183,7 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 	for newest := events.InstantOf(time.Now()); ; {
 		fresh, err := site.ReadStreamMessages(ctx, b.js, wire.PayloadStream, b.payloadSeq+1)
 		if err != nil || len(fresh) == 0 {
-			return err
+			return wrapPayloadReadError(err)
 		}
 		if b.payloadEnd, err = archive.AppendMessages(file, b.payloadEnd, fresh); err != nil {
 			return err

@@ -160,7 +160,7 @@ func (o *objectBackup) PayloadState(ctx context.Context) (*backupstore.StreamSta
 		return nil, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, wrapPayloadReadError(err)
 	}
 	info := stream.CachedInfo()
 	return &backupstore.StreamState{Created: events.InstantOf(info.Created), Count: info.State.Msgs, Last: info.State.LastSeq}, nil
@@ -169,11 +169,11 @@ func (o *objectBackup) PayloadState(ctx context.Context) (*backupstore.StreamSta
 func (o *objectBackup) PayloadSubjects(ctx context.Context, use func(subject string)) error {
 	stream, err := o.backup.js.Stream(ctx, wire.PayloadStream)
 	if err != nil {
-		return err
+		return wrapPayloadReadError(err)
 	}
 	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(wire.PayloadPrefix+">"))
 	if err != nil {
-		return err
+		return wrapPayloadReadError(err)
 	}
 	for subject := range info.State.Subjects {
 		use(subject)
@@ -182,7 +182,8 @@ func (o *objectBackup) PayloadSubjects(ctx context.Context, use func(subject str
 }
 
 func (o *objectBackup) Payloads(ctx context.Context, from uint64) ([]archive.Message, error) {
-	return site.ReadStreamMessages(ctx, o.backup.js, wire.PayloadStream, from)
+	payloads, err := site.ReadStreamMessages(ctx, o.backup.js, wire.PayloadStream, from)
+	return payloads, wrapPayloadReadError(err)
 }
 
 func (o *objectBackup) Unfinished(subjects map[string]bool) (map[string]bool, error) {

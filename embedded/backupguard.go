@@ -3,13 +3,16 @@ package embedded
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
@@ -91,4 +94,21 @@ func (b *backup) lateBy() time.Duration {
 		return age
 	}
 	return 0
+}
+
+// describeDelay explains why the backup is late. It blames the location only if that has failed.
+func (b *backup) describeDelay() string {
+	failure := b.failure.Load()
+	if failure == nil {
+		return "an update has not finished, so either that location or a NATS server is slow or does not respond"
+	}
+	var fileErr *fs.PathError
+	cause := "the last update failed: " + failure.err.Error()
+	switch err := failure.err; {
+	case errors.Is(err, backupstore.ErrUnreachable), errors.As(err, &fileErr):
+		return cause + "; check that the backup is reachable and has free space"
+	case errors.Is(err, eventlog.ErrUnavailable), errors.Is(err, errPayloadsUnread):
+		return cause + "; check the NATS servers"
+	}
+	return cause
 }

@@ -89,7 +89,7 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	if n.backup != nil && v.Distrusted == "" {
 		if age := n.backup.lateBy(); age > 0 {
 			all = append(all, monitor.Problem{Check: "backup", Message: "the backup in " + n.backup.dir + " is late: it was last up to date at least " +
-				age.Truncate(time.Second).String() + " ago; check that it is reachable and has free space"})
+				age.Truncate(time.Second).String() + " ago; " + n.backup.describeDelay()})
 		}
 	}
 	if !v.ExplainsAppends() && n.ledger.HasWriter() {
