@@ -145,7 +145,8 @@ func (n *subscriber) findingCondition(v *monitor.View, f monitor.Finding) condit
 	case f.Notice != nil:
 		notice.Title, notice.Text, notice.Operation = f.Notice.Title, f.Notice.Text, f.Notice.Operation
 	case f.Local, f.Name() == "task_refuses" && !n.Details: // the message can have an error's text, or an amount (invariant N3)
-		notice.Text = fmt.Sprintf("Node %s reports the %s %q. To see the cause, run \"effectd ledger status\".", n.Node, level, f.Name())
+		notice.Title = cmp.Or(findingTitles[f.Name()], notice.Title)
+		notice.Text = fmt.Sprintf("%s. Node %s reports this as the %s %q. To see the cause, run \"effectd ledger status\".", notice.Title, n.Node, level, f.Name())
 	}
 	return condition{notice: notice, key: fmt.Sprintf("%s %s %s %s", level, f.Name(), f.Tenant, notice.Operation), after: pollInterval, every: attentionInterval}
 }
