@@ -116,7 +116,7 @@ func (k *keeper) findMisplaced(ctx context.Context, log *jetstream.StreamInfo) (
 		case leaderOf(s) == k.server.Name:
 			k.placed[s.Config.Name] = s.Created
 		case k.placed[s.Config.Name].Equal(s.Created):
-		case s.Cluster.Desired != nil: // an operator is moving or scaling the stream
+		case isBeingMoved(s):
 		case hasReplica(s, k.server.Name, canLead):
 			misplaced = append(misplaced, s)
 		}
@@ -157,6 +157,12 @@ func leaderOf(s *jetstream.StreamInfo) string {
 		return ""
 	}
 	return s.Cluster.Leader
+}
+
+// isBeingMoved reports whether an operator is moving or scaling the stream. Servers before 2.15 have no
+// desired state, and instead list both the old and the new replicas.
+func isBeingMoved(s *jetstream.StreamInfo) bool {
+	return s.Cluster.Desired != nil || 1+len(s.Cluster.Replicas) > s.Config.Replicas
 }
 
 func hasReplica(s *jetstream.StreamInfo, server string, matches func(*jetstream.PeerInfo) bool) bool {

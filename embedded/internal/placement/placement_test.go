@@ -22,6 +22,8 @@ type fakeCluster struct {
 	created         int64
 	lag             uint64
 	isDamaged       bool
+	isMoving        bool // as a server before 2.15 shows it
+	desired         *jetstream.DesiredClusterInfo
 	refusal         error
 	moves           int
 }
@@ -38,13 +40,16 @@ func (c *fakeCluster) Info(_ context.Context, stream string) (*jetstream.StreamI
 	if stream != wire.LogStream {
 		return nil, jetstream.ErrStreamNotFound
 	}
-	cluster := &jetstream.ClusterInfo{Leader: c.leader}
+	cluster := &jetstream.ClusterInfo{Leader: c.leader, Desired: c.desired}
 	for _, name := range []string{"a", "b", "c"} {
 		if name != c.leader {
 			cluster.Replicas = append(cluster.Replicas, &jetstream.PeerInfo{Name: name, Offline: name == c.offline, Lag: c.lag})
 		}
 	}
-	return &jetstream.StreamInfo{Config: jetstream.StreamConfig{Name: stream}, Created: time.Unix(c.created, 0), Cluster: cluster}, nil
+	if c.isMoving {
+		cluster.Replicas = append(cluster.Replicas, &jetstream.PeerInfo{Name: "new"})
+	}
+	return &jetstream.StreamInfo{Config: jetstream.StreamConfig{Name: stream, Replicas: 3}, Created: time.Unix(c.created, 0), Cluster: cluster}, nil
 }
 
 func (c *fakeCluster) Move(_ context.Context, _, server string) error {
@@ -76,7 +81,9 @@ func TestLeaderIsMovedOnlyForAReason(t *testing.T) {
 		}{
 			{"the replica is damaged", func() { c.isDamaged = true }, "b", 0},
 			{"it is catching up", func() { c.isDamaged, c.lag = false, 10_000 }, "b", 0},
-			{"it has caught up", func() { c.lag = 1 }, "a", 1},
+			{"an operator moves the stream", func() { c.lag, c.desired = 1, &jetstream.DesiredClusterInfo{} }, "b", 0},
+			{"an older server moves the stream", func() { c.desired, c.isMoving = nil, true }, "b", 0},
+			{"the move has ended", func() { c.isMoving = false }, "a", 1},
 			{"an operator moves the leader", func() { c.leader = "c" }, "c", 0},
 			{"the operator moves it again", func() { c.leader = "b" }, "b", 0},
 			{"that server is lost", func() { c.leader, c.offline = "c", "b" }, "a", 1},
