@@ -25,7 +25,7 @@
 //	S2  After Remove returns nil, the record is never returned again.
 //	S3  A record is returned only if it is canonically encoded and both its name and its
 //	    checksum match its contents. Anything else in the directory is reported by name,
-//	    counted and left untouched.
+//	    counted and left untouched. Hidden files and lost+found are ignored.
 //	S4  A reserved slot can store a record of up to [MaxRecord] bytes without allocating a
 //	    block, directory entry or file descriptor. The combined size of all slots and files
 //	    never exceeds the size limit.

@@ -92,6 +92,9 @@ func Open(fs vfs.FS, dir string, maxBytes int64) (*Spool, error) {
 			}
 			continue
 		}
+		if strings.HasPrefix(name, ".") || name == "lost+found" { // from a file manager or the file system
+			continue
+		}
 		record, size, _ := s.readFile(name)
 		s.index[name] = indexEntry{checksum: record.Checksum, slot: separateFile, bytes: roundToBlocks(size), durable: true}
 		s.used += roundToBlocks(size)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -47,7 +48,7 @@ func (h *Home) SeedFiles() (files []string) {
 	for _, dir := range []string{h.KeysDir(), h.localKeysDir()} {
 		entries, _ := os.ReadDir(dir) // either directory may be missing
 		for _, e := range entries {
-			if filepath.Ext(e.Name()) == keySuffix {
+			if filepath.Ext(e.Name()) == keySuffix && !strings.HasPrefix(e.Name(), ".") { // macOS adds ._NAME
 				files = append(files, filepath.Join(dir, e.Name()))
 			}
 		}

@@ -30,11 +30,20 @@ func (l backupLocation) checkVacant(ctx context.Context, own events.LedgerID) er
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(names, func(name string) bool { return name != "" && name != "lost+found" && !strings.HasPrefix(name, ".") })
+	i := slices.IndexFunc(names, func(name string) bool { return name != "" && !isIncidental(name) })
 	if i >= 0 {
 		return fmt.Errorf("%s contains %s, but no complete backup; a new ledger needs an empty location", l, names[i])
 	}
 	return l.checkClaims(ctx, own)
+}
+
+// isIncidental reports whether a file manager, a volume mount or the file system may have created a file.
+func isIncidental(name string) bool { return name == "lost+found" || strings.HasPrefix(name, ".") }
+
+// hasOwnersFiles reports whether a directory exists, and has a file that is not incidental.
+func hasOwnersFiles(dir string) bool {
+	files, _ := os.ReadDir(dir)
+	return slices.ContainsFunc(files, func(f os.DirEntry) bool { return !isIncidental(f.Name()) })
 }
 
 // claim writes a ledger's claim, and then looks for others. Of two ledgers that claim at the same

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -142,7 +141,7 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 		begun = s.ledger
 	}
 	if h.HasOwnConfigDir() { // its effectd.yaml may name the backup
-		if files, _ := os.ReadDir(h.ConfigDir()); len(files) == 0 {
+		if !hasOwnersFiles(h.ConfigDir()) {
 			return fmt.Errorf("the configuration directory %s is missing or empty; mount it, or add an effectd.yaml", h.ConfigDir())
 		}
 	}

@@ -160,14 +160,14 @@ func openExistingBackup(ctx context.Context, location string) (backupstore.Store
 // missing, and the owner has supplied the keys instead.
 func readKeyring(ctx context.Context, opts site.Options, store backupstore.Store, location string) (*keyring.Keyring, error) {
 	keys := filepath.Join(opts.Data, "keys")
-	supplied, _ := os.ReadDir(keys)
+	isSupplied := hasOwnersFiles(keys)
 	// A mounted directory may have nothing but the credentials for NATS.
 	if site.PrivateOf(&opts).IsUnattended && !site.PathExists(filepath.Join(keys, "heads.key")) {
-		supplied = nil
+		isSupplied = false
 	}
 	text, err := store.Keyring(ctx)
 	switch absent := errors.Is(err, backupstore.ErrAbsent); {
-	case len(supplied) > 0 && (absent || opts.RootKeys.Current == ""):
+	case isSupplied && (absent || opts.RootKeys.Current == ""):
 		return nil, nil
 	case absent:
 		if remedy := describeKeyringCopies(ctx, store); remedy != "" {

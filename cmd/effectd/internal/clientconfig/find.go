@@ -104,7 +104,9 @@ func listUserFiles(getenv func(string) string) (paths []string) {
 			add(user, "mcp.json", "settings.json")
 			profiles, _ := os.ReadDir(below(user, "profiles")) // most users have none
 			for _, profile := range profiles {
-				add(user, filepath.Join("profiles", profile.Name(), "mcp.json"))
+				if !profile.Type().IsRegular() {
+					add(user, filepath.Join("profiles", profile.Name(), "mcp.json"))
+				}
 			}
 		}
 	}

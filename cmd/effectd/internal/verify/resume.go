@@ -58,6 +58,10 @@ func OpenResumeDir(dir, program string) (*ResumeDir, error) {
 // returns "" if there is no such file.
 func findUnexpectedFile(dir string) string {
 	files, _ := os.ReadDir(dir)
+	// A file manager or the file system adds these, and they are never deleted.
+	files = slices.DeleteFunc(files, func(f os.DirEntry) bool {
+		return f.Name() == ".DS_Store" || f.Name() == "lost+found" || strings.HasPrefix(f.Name(), "._")
+	})
 	ours := slices.ContainsFunc(files, func(f os.DirEntry) bool { return f.Name() == lockName })
 	for _, f := range files {
 		known := f.Name() == lockName || f.Name() == workDirName || strings.HasPrefix(f.Name(), entryPrefix)
