@@ -170,7 +170,13 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 // reads the log directly from the data directory. The caller must call the returned function to
 // close the log.
 func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
+	if h, isLedgerKey := t.hasLedgerKey(); isLedgerKey && t.IsOwner {
+		return Server{URL: t.NATS, NKey: t.NKey, Settings: t.Settings}.OpenLog(ctx, h)
+	}
 	log, closeLog, err := t.OpenLiveLog(ctx)
+	if errors.Is(err, ErrNotRunning) && t.wasRestoredToServer() {
+		return t.openLogWithoutKey(ctx, err)
+	}
 	if errors.Is(err, ErrNotRunning) {
 		return embedded.OpenLog(ctx, embedded.Options{Data: t.Data, Logger: slog.New(slog.DiscardHandler)})
 	}
@@ -178,6 +184,42 @@ func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
 		return t.openLogWithoutKey(ctx, err)
 	}
 	return log, closeLog, err
+}
+
+// hasLedgerKey reports whether the target names an external server, and the key with which the ledger
+// of the data directory connects to it.
+func (t Target) hasLedgerKey() (*home.Home, bool) {
+	if t.NATS == "" || t.As != "" {
+		return nil, false
+	}
+	h, err := home.Open(t.Data, "")
+	if err == nil {
+		h, err = home.Open(t.Data, h.LoadedConfigDir())
+	}
+	if err != nil {
+		return nil, false
+	}
+	given, err := home.PublicKeyOf(cmp.Or(t.NKey, t.Settings.Creds))
+	if err != nil {
+		return nil, false
+	}
+	if own, _ := home.PublicKeyOf(LedgerKeyFile(h)); given == own {
+		return h, true
+	}
+	// A restore can have used a key from outside the directory. Its user list is that of the log.
+	users, err := h.Users()
+	isUserKey := slices.ContainsFunc(users, func(u events.User) bool { return u.PublicKey == given })
+	return h, err == nil && !isUserKey && t.wasRestoredToServer()
+}
+
+// wasRestoredToServer reports whether the data directory remembers the server to which its log was restored.
+func (t Target) wasRestoredToServer() bool {
+	h, err := home.Open(t.Data, "")
+	if err != nil || !h.Elsewhere() {
+		return false
+	}
+	restored, err := h.Restoration()
+	return err == nil && restored != nil && restored.Server != ""
 }
 
 // lacksUserList reports whether the target is the data directory of a joined node without a list.

@@ -82,7 +82,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 		return err
 	}
 	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, clock: now.State.Head().Clock, rules: c.Rules}
-	r.command = "effectd ledger confirm-place --data " + display.ShellWord(h.Dir())
+	r.command = "effectd ledger confirm-place --data " + display.ShellWord(h.Dir()) + c.formatConnectionFlags()
 	r.Policy, _, _ = now.State.Policy()
 	now.State.EachTask(func(t *aggregate.Task) bool {
 		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
@@ -101,6 +101,15 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 	r.KeysPending = h.HasUnloggedKeys()
 	e.Show(&r, func(p *cli.Page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
 	return err
+}
+
+// formatConnectionFlags returns the flags with which a further command reads the log as this one does.
+func (c *ledgerConfirmPlaceCmd) formatConnectionFlags() string {
+	flags := c.Server.FormatFlags(c.NATS, c.NKey)
+	if c.As != "" {
+		flags += " --as " + display.ShellWord(c.As)
+	}
+	return flags
 }
 
 // setKeyOptions applies --already-sent and --not-sent.

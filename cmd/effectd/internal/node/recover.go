@@ -204,6 +204,18 @@ func (c *RecoverCmd) openSource(e *cli.Env) (*logsource.Entries, string, error) 
 	return copied, from, err
 }
 
+// formatNodeFlags returns the flags with which another command finds the same files and servers.
+func (c *RecoverCmd) formatNodeFlags(data string) string {
+	flags := " --data " + display.ShellWord(data)
+	if c.Config != "" {
+		flags += " --config " + display.ShellWord(c.Config)
+	}
+	if c.Anchor != "" {
+		flags += " --anchor " + display.ShellWord(c.Anchor)
+	}
+	return flags + c.FormatFlags(c.NATS, c.NKey)
+}
+
 func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 	p.Field("ledger", r.LedgerID)
 	p.Field("last good", r.LastGood.String())
@@ -232,16 +244,13 @@ func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 		p.Line("Denied " + words.Count(r.DeniedRequests, "queued request", "queued requests") + " that may already have been decided, because the copy of the " +
 			"queue was older than the log (see effectd denials). If an action is still needed, publish its request again with the same run and step.")
 	}
-	next := "effectd serve --data " + display.ShellWord(r.Data)
-	if by.NATS != "" {
-		next += by.FormatFlags(by.NATS, by.NKey)
-	}
+	next := "effectd serve" + by.formatNodeFlags(r.Data)
 	if r.Unread != "" {
 		p.Line("The log has not been compared with every mark, so the node will wait: " + r.Unread)
 	}
 	if r.Awaits != "" {
 		p.Line("No node will write until the log has been compared with the anchors of these nodes: " + r.Awaits + ". On each of them, run: effectd recover" + by.FormatFlags(by.NATS, by.NKey))
-		p.Line("If one of them is permanently lost, run this instead: effectd recover --data " + display.ShellWord(r.Data) + by.FormatFlags(by.NATS, by.NKey) + " --accept-loss")
+		p.Line("If one of them is permanently lost, run this instead: effectd recover" + by.formatNodeFlags(r.Data) + " --accept-loss")
 		return
 	}
 	confirm := "effectd ledger confirm-place --data " + display.ShellWord(r.Data)

@@ -107,8 +107,12 @@ func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
 		p.Line("Warning: " + r.Damage + ". Everything else was restored.")
 	}
 	data := " --data " + display.ShellWord(r.Data)
+	if c.NATS != "" && c.Creds == "" {
+		c.NKey = r.NKeyFile
+	}
+	confirm := "effectd ledger confirm-place" + data + c.FormatFlags(c.NATS, c.NKey)
 	p.Line("The ledger was restored. It may be missing effects that were sent after the last backup.")
-	p.Line("If this is a drill, skip the steps below, and review the ledger: effectd ledger confirm-place" + data + " --show")
+	p.Line("If this is a drill, skip the steps below, and review the ledger: " + confirm + " --show")
 	p.Line("To replace the original, make sure that it cannot start again. The remaining steps are:")
 	number := 0
 	step := func(text string) { number++; p.Line(strconv.Itoa(number) + ". " + text) }
@@ -146,24 +150,11 @@ func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
 		p.Line("   " + rotate(users[0]))
 	}
 	if len(keyless) > 0 && c.NATS != "" {
-		step("If you replaced a key, reload the NATS servers with the output of: effectd nats-config" + data)
+		step("If you replaced a key, reload the NATS servers. Add the flags that you used before, such as --store, to: effectd nats-config" + data)
 	}
-	serve := "effectd serve" + data
-	if c.Config != "" {
-		serve += " --config " + display.ShellWord(c.Config)
-	}
-	if c.Anchor != "" {
-		serve += " --anchor " + display.ShellWord(c.Anchor)
-	}
-	if c.NATS != "" {
-		if c.Creds == "" {
-			c.NKey = r.NKeyFile
-		}
-		serve += c.FormatFlags(c.NATS, c.NKey)
-	}
-	step("Review the ledger, and enable writes: effectd ledger confirm-place" + data + " --take-backup")
+	step("Review the ledger, and enable writes: " + confirm + " --take-backup")
 	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
-	step("Start the node, with the root key in its environment: " + serve)
+	step("Start the node, with the root key in its environment: effectd serve" + c.formatNodeFlags(r.Data))
 	step("Resolve the unknown effects before the producers resume: effectd reconcile" + data + " --all")
 	p.Line(takeBackupWarning)
 }
