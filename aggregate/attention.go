@@ -125,7 +125,7 @@ func (s *State) isDecided(e *Effect, at events.Instant) bool {
 		return !s.isTakenBack(e, attempts) // the alarm is reported instead, until an operator closes it
 	}
 	if !e.provablyDidNothing() {
-		return false
+		return s.hasExpectedJobFailure(e)
 	}
 	return e.StepEnded != nil || s.isExpected(e) || s.isRunCancelled(e.Tenant, e.Prepared.Context.RunID)
 }
@@ -165,6 +165,17 @@ func (s *State) isExpected(e *Effect) bool {
 		rule = e.Completion.Evidence.Rule
 	}
 	return s.contract(&e.Prepared.Binding).Contract.RuleIsExpected(rule)
+}
+
+// hasExpectedJobFailure reports whether e's job failed by a rule that expects the failure and states its
+// cost. The rule has that meaning only in a contract that was registered in log format 7 or later.
+func (s *State) hasExpectedJobFailure(e *Effect) bool {
+	end := e.Completion
+	if end == nil || end.Outcome != events.OutcomeFailed || end.CostInvalid {
+		return false
+	}
+	c := s.contract(&e.Prepared.Binding).Contract
+	return c.Format >= 7 && c.RuleIsExpected(end.Evidence.Rule) && len(c.StatedUnits(end.Evidence.Rule)) > 0
 }
 
 func (s *State) isRunCancelled(tenant events.Tenant, id events.RunID) bool {

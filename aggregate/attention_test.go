@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -241,4 +242,51 @@ func TestDuplicateNeedsAttentionOnceItsOriginalMovesOn(t *testing.T) {
 	w.wantCause(duplicate, aggregate.Wait{}, "duplicate_effect")
 	w.pay(billRefusesDuplicates)
 	w.wantCause(duplicate, aggregate.Wait{}, "")
+}
+
+func TestJobFailureIsExpectedOnlyAtAStatedCost(t *testing.T) {
+	for name, c := range map[string]struct {
+		format int
+		rule   string
+		want   bool
+	}{
+		"expected at a cost": {7, `expected: true, cost: {usd_cents: "5"}`, false},
+		"without a cost":     {7, `expected: true`, true},
+		"not expected":       {7, `cost: {usd_cents: "5"}`, true},
+		"an older contract":  {6, `expected: true, cost: {usd_cents: "5"}`, true},
+	} {
+		w := newBillFixtureInFormat(t, c.format)
+		text := strings.Replace(rehearsal.Bill(billHasNoKey).Text, "  rules:\n", "  rules:\n    - {when: response.status == 200, outcome: failed, "+c.rule+"}\n", 1)
+		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+		id := w.mustDo(w.Claim(w.mustDo(w.billCommand(rehearsal.Producer, 0, 5))))
+		accepted := w.Report(id, events.OutcomeSucceeded, nil)
+		accepted.Result.Means = events.MeansAccepted
+		w.mustDo(accepted)
+		w.mustDo(w.Start(rehearsal.Operator, id, events.MethodQuery))
+		end := w.End(id, events.OutcomeFailed, false)
+		end.Result.Evidence.Rule = "reconcile.rules[0]"
+		if strings.Contains(c.rule, "cost") {
+			end.Result.Cost = usdCents(5)
+			end.Result.Evidence.Named = events.CanonicalOf(map[string]events.Amounts{"cost": end.Result.Cost})
+		}
+		w.mustDo(end)
+		if c.format < 7 {
+			w.upgradeLog()
+		}
+		if got := w.State.ConcernAt(id, aggregate.Wait{}, w.At.Add(time.Hour)) != nil; got != c.want || w.State.Effect(id).Completion == nil {
+			t.Errorf("%s: needs attention = %v, want %v after a completion", name, got, c.want)
+		}
+	}
+}
+
+func TestQueryIsAdvisedOnlyIfItCanFindTheEffect(t *testing.T) {
+	for variable, want := range map[string]wire.Verb{"idempotency_key": wire.EffectReconcile, "provider_ref": wire.EffectSettle} {
+		w := newBillFixture(t)
+		text := strings.NewReplacer("${idempotency_key}", "${"+variable+"}", "  resubmit_same_key: true\n", "").Replace(rehearsal.Bill(billHasNoKey).Text)
+		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+		id := w.lose(w.mustDo(w.billCommand(rehearsal.Producer, 0, 5)))
+		if got := w.State.Verdict(id, aggregate.Conditions{}, w.At).Remedies[0].Verb; got != want {
+			t.Errorf("with a query by %s, the remedy is %s, want %s", variable, got, want)
+		}
+	}
 }

@@ -56,7 +56,8 @@ func (r *review) evidenceRemedies() (all []wire.Remedy) {
 	reconcile := func(m events.Method) wire.Remedy {
 		return wire.Remedy{Who: events.RoleOperator, Verb: wire.EffectReconcile, Method: m}
 	}
-	if r.contract().Supports()["query"] && e.Running() == nil && e.countedAttempts() < MaxAttempts {
+	isNameless := e.ProviderRef() == "" && r.contract().QueryNeedsProviderRef()
+	if r.contract().Supports()["query"] && !isNameless && e.Running() == nil && e.countedAttempts() < MaxAttempts {
 		all = append(all, reconcile(events.MethodQuery))
 	}
 	if r.s.isResubmittable(e, r.at) {

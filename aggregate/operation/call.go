@@ -62,7 +62,17 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 // ErrNameless is returned when a reconciliation query relies solely on `provider_ref` to identify
 // the effect, but the service has never returned a provider reference for that effect.
 var ErrNameless = errors.New("the query identifies the effect only by provider_ref, but the service has not returned one for this effect; " +
-	"change the query to use idempotency_key")
+	"look the effect up in the service's records")
+
+// QueryNeedsProviderRef reports whether the contract has a query that identifies an effect only by its
+// provider reference. Such a query cannot find an effect whose response was lost.
+func (c *Contract) QueryNeedsProviderRef() bool {
+	if c.Reconcile == nil || c.Reconcile.query == nil {
+		return false
+	}
+	q := c.Reconcile.query
+	return q.readsPath("provider_ref") && !q.readsPath("idempotency_key") && !q.readsPath("effect_id")
+}
 
 // HTTPQuery builds the query that reconciles an unknown effect.
 func (c *Contract) HTTPQuery(in Input) (Call, error) {
