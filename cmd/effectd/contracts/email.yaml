@@ -44,9 +44,10 @@ outcomes:
     retry: true
   # The service checks the API key before it acts, and the step can be retried with a valid one. [assumed]
   - when: >-
-      response.status == 401 && !response.text.lowerAscii().contains("idempoten")
-      && (!response.text.matches('"(code|name)"')
-      || response.json.name in ["unauthorized", "invalid_api_key", "missing_api_key", "api_key_expired"])
+      response.status in [400, 401, 403] && !response.text.lowerAscii().contains("idempoten")
+      && (response.status == 401 && !response.text.matches('"(code|name)"')
+      || response.text.contains('"name"')
+      && response.json.name in ["unauthorized", "invalid_api_key", "missing_api_key", "api_key_expired"])
     outcome: no_effect
     retry: true
   # The service validates a request before it acts. [assumed] An idempotency error means that an
@@ -54,7 +55,6 @@ outcomes:
   - when: >-
       response.status in [400, 403, 404, 422] && !response.text.lowerAscii().contains("idempoten")
       && (!response.text.contains('":')
-      || response.json.name in ["validation_error", "missing_required_field", "invalid_from_address", "invalid_api_key",
-      "not_found"])
+      || response.json.name in ["validation_error", "missing_required_field", "invalid_from_address", "not_found"])
     outcome: no_effect
 reconcile: {resubmit_same_key: true}

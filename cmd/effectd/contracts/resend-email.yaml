@@ -55,15 +55,22 @@ outcomes:
       || response.json.name in ["missing_api_key", "invalid_api_key", "restricted_api_key", "validation_error"])
     outcome: no_effect
     retry: true
-  # Resend rejected the parameters, the API key, the domain or the URL. [codes] [sdk] A body without JSON
+  # Resend also rejects an API key with 400 if it is malformed, and with 403 if it is inactive. [codes]
+  - when: >-
+      response.status in [400, 403] && response.text.contains('"name"')
+      && (response.json.name in ["missing_api_key", "invalid_api_key", "restricted_api_key", "suspended_api_key"]
+      || response.json.name == "validation_error" && response.text.matches('"message": *"API key is invalid'))
+    outcome: no_effect
+    retry: true
+    result: '{"name": response.json.name}'
+  # Resend rejected the parameters, the domain or the URL. [codes] [sdk] A body without JSON
   # members, such as a gateway's page, has no code.
   - when: >-
       response.status in [400, 403, 404, 405, 422]
       && (!response.text.contains('":')
-      || response.json.name in ["validation_error", "invalid_idempotency_key", "invalid_api_key", "restricted_api_key",
-      "suspended_api_key", "invalid_access", "invalid_permission", "not_found", "method_not_allowed",
-      "invalid_attachment", "invalid_from_address", "invalid_parameter", "invalid_region", "missing_required_field",
-      "missing_required_parameter"])
+      || response.json.name in ["validation_error", "invalid_idempotency_key", "invalid_access", "invalid_permission",
+      "not_found", "method_not_allowed", "invalid_attachment", "invalid_from_address", "invalid_parameter",
+      "invalid_region", "missing_required_field", "missing_required_parameter"])
     outcome: no_effect
 reconcile:
   # An email can only be looked up by its Resend ID. [api] If the response was lost, use resubmit_same_key.
@@ -77,10 +84,19 @@ reconcile:
         && response.json.last_event in ["delivered", "opened", "clicked", "complained"]
       outcome: succeeded
       means: completed
+    # The recipient does not accept the email. [events] [guide 262] It stays charged, and needs no attention.
+    # Remove "expected" here and in the webhook if somebody must act on each bounce.
+    - when: >-
+        response.status == 200 && response.json.id == provider_ref
+        && response.json.last_event in ["bounced", "suppressed"]
+      outcome: failed
+      cost: {emails: "1"}
+      expected: true
+      result: '{"last_event": response.json.last_event}'
     # Resend has stopped trying to deliver the email. [events] [guide 262]
     - when: >-
         response.status == 200 && response.json.id == provider_ref
-        && response.json.last_event in ["bounced", "failed", "canceled", "suppressed"]
+        && response.json.last_event in ["failed", "canceled"]
       outcome: failed
       result: '{"last_event": response.json.last_event}'
     - when: response.status == 200 && response.json.id == provider_ref
@@ -95,8 +111,15 @@ webhook:
   provider_ref: request.json.data.email_id
   rules:
     - {when: 'request.json.type == "email.delivered"', outcome: succeeded, means: completed}
+    # The recipient does not accept the email. [events] [guide 262]
+    - when: request.json.type in ["email.bounced", "email.suppressed"]
+      outcome: failed
+      final: true
+      cost: {emails: "1"}
+      expected: true
+      result: '{"last_event": request.json.type.substring(6)}'
     # Resend has stopped trying to deliver the email. [events] [guide 262]
-    - when: request.json.type in ["email.bounced", "email.failed", "email.suppressed"]
+    - when: request.json.type == "email.failed"
       outcome: failed
       final: true
       result: '{"last_event": request.json.type.substring(6)}'

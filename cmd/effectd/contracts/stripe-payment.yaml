@@ -100,10 +100,11 @@ outcomes:
     retry: true
   # Stripe rejected the API key, and the step can be retried with a valid one. [statuses]
   - when: >-
-      response.status == 401 && response.json.error.type == "invalid_request_error"
+      response.status in [400, 401, 403] && response.json.error.type == "invalid_request_error"
       && !has(response.json.error.payment_intent)
-      && response.json.error.?code.orValue(null) in [null, "api_key_expired", "platform_api_key_expired",
-      "secret_key_required"]
+      && (response.status == 401 && response.json.error.?code.orValue(null) in [null]
+      || response.json.error.?code.orValue(null) in ["api_key_expired", "platform_api_key_expired",
+      "secret_key_required"])
     outcome: no_effect
     retry: true
   # The request failed without creating a PaymentIntent. [statuses] idempotency_error is excluded
@@ -116,9 +117,8 @@ outcomes:
       && response.json.error.?code.orValue(null) in [null, "account_invalid", "amount_too_large", "amount_too_small",
       "livemode_mismatch", "more_permissions_required", "parameter_invalid_empty", "parameter_invalid_integer",
       "parameter_invalid_string_blank", "parameter_invalid_string_empty", "parameter_missing", "parameter_unknown",
-      "parameters_exclusive", "resource_missing", "secret_key_required", "testmode_charges_only",
-      "tls_version_unsupported", "api_key_expired", "platform_api_key_expired", "balance_insufficient",
-      "charge_invalid_parameter", "invalid_charge_amount", "payment_intent_unexpected_state",
+      "parameters_exclusive", "resource_missing", "testmode_charges_only", "tls_version_unsupported",
+      "balance_insufficient", "charge_invalid_parameter", "invalid_charge_amount", "payment_intent_unexpected_state",
       "charge_exceeds_source_limit", "charge_exceeds_transaction_limit", "missing",
       "payment_intent_incompatible_payment_method", "payment_intent_invalid_parameter",
       "payment_method_currency_mismatch", "payment_method_invalid_parameter", "payment_method_unactivated",

@@ -71,9 +71,10 @@ outcomes:
     retry: true
   # Stripe rejected the API key, and the step can be retried with a valid one. [statuses]
   - when: >-
-      response.status == 401 && response.json.error.type == "invalid_request_error"
-      && response.json.error.?code.orValue(null) in [null, "api_key_expired", "platform_api_key_expired",
-      "secret_key_required"]
+      response.status in [400, 401, 403] && response.json.error.type == "invalid_request_error"
+      && (response.status == 401 && response.json.error.?code.orValue(null) in [null]
+      || response.json.error.?code.orValue(null) in ["api_key_expired", "platform_api_key_expired",
+      "secret_key_required"])
     outcome: no_effect
     retry: true
   # The request failed, for example because too little is left to refund. [api] [statuses]
@@ -85,9 +86,9 @@ outcomes:
       && response.json.error.?code.orValue(null) in [null, "account_invalid", "amount_too_large", "amount_too_small",
       "livemode_mismatch", "more_permissions_required", "parameter_invalid_empty", "parameter_invalid_integer",
       "parameter_invalid_string_blank", "parameter_invalid_string_empty", "parameter_missing", "parameter_unknown",
-      "parameters_exclusive", "resource_missing", "secret_key_required", "testmode_charges_only",
-      "tls_version_unsupported", "api_key_expired", "platform_api_key_expired", "balance_insufficient",
-      "charge_invalid_parameter", "invalid_charge_amount", "payment_intent_unexpected_state", "charge_already_refunded",
+      "parameters_exclusive", "resource_missing", "testmode_charges_only", "tls_version_unsupported",
+      "balance_insufficient", "charge_invalid_parameter", "invalid_charge_amount", "payment_intent_unexpected_state",
+      "charge_already_refunded",
       "charge_disputed", "charge_not_refundable", "insufficient_funds", "refund_disputed_payment"]
     outcome: no_effect
   # This is the page with which nginx refuses a request instead of passing it on. [nginx]

@@ -5,6 +5,7 @@
 # Sources:
 # [api]    https://github.com/twilio/twilio-oai at d50069b, spec/json/twilio_api_v2010.json
 # [errors] https://www.twilio.com/docs/api/errors
+# [fees]   https://support.twilio.com/hc/en-us/articles/223181728
 name: twilio-sms
 version: 1
 description: Send a text message.
@@ -49,17 +50,23 @@ outcomes:
     outcome: no_effect
     retry: true
   # Twilio rejected the credentials, and the step can be retried with valid ones. [errors]
-  - when: response.status == 401 && response.json.code in [10001, 20003, 20005, 20008, 70051]
+  - when: response.status in [400, 401, 403] && response.json.code in [10001, 20003, 20005, 20008, 70051]
     outcome: no_effect
     retry: true
+    result: '{"code": response.json.code}'
+  # The recipient has opted out, or the number cannot receive text messages. [errors] This needs no attention.
+  # Remove "expected" here and in the query's rule if somebody must act on each such message.
+  - when: response.status == 400 && response.json.code in [21610, 21614, 21635]
+    outcome: no_effect
+    expected: true
     result: '{"code": response.json.code}'
   # Twilio could not complete the request, because it is invalid or not authorized. The codes reject the
   # account, the sender, the recipient or the text. [errors]
   - when: >-
-      response.status in [400, 403, 404] && response.json.code in [400, 403, 404, 10001, 10002, 20001, 20003, 20005,
-      20008, 20403, 20404, 21211, 21212, 21265, 21266, 21267, 21268, 21401, 21408, 21470, 21471, 21472, 21601, 21602,
-      21603, 21604, 21606, 21607, 21608, 21610, 21611, 21612, 21614, 21616, 21617, 21618, 21619, 21635, 21657, 21659,
-      21660, 21661, 21662, 21663, 21701, 21703, 21704, 21705]
+      response.status in [400, 403, 404] && response.json.code in [400, 403, 404, 10002, 20001, 20403, 20404, 21211,
+      21212, 21265, 21266, 21267, 21268, 21401, 21408, 21470, 21471, 21472, 21601, 21602, 21603, 21604, 21606, 21607,
+      21608, 21611, 21612, 21616, 21617, 21618, 21619, 21657, 21659, 21660, 21661, 21662, 21663, 21701, 21703, 21704,
+      21705]
     outcome: no_effect
     result: '{"code": response.json.code}'
 reconcile:
@@ -70,6 +77,15 @@ reconcile:
     - when: response.status == 200 && response.json.sid == provider_ref && response.json.status in ["delivered", "read"]
       outcome: succeeded
       means: completed
+    # The recipient has opted out, or the phone is unreachable, blocked, unknown or a landline. [errors] The
+    # message stays charged, as Twilio bills an undelivered one. [fees]
+    - when: >-
+        response.status == 200 && response.json.sid == provider_ref && response.json.status in ["failed", "undelivered"]
+        && response.json.?error_code.orValue(null) in [21610, 30003, 30004, 30005, 30006]
+      outcome: failed
+      cost: {messages: "1"}
+      expected: true
+      result: '{"code": response.json.error_code}'
     # Twilio could not send or deliver the message, or it was canceled. [api message_enum_status]
     - when: response.status == 200 && response.json.sid == provider_ref && response.json.status in ["failed", "undelivered", "canceled"]
       outcome: failed

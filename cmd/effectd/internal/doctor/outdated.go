@@ -44,6 +44,8 @@ var outdatedExamples = []struct {
 	{"paypal-payout", []string{"/v1/payments/payouts", "[400, 403, 422] && has(response.json.name) && !response.text"}, acceptsAnyCode},
 	{"twilio-sms", []string{"/Messages.json", "404] && has(response.json.code) outcome: no_effect"}, acceptsAnyCode},
 	{"resend-email", []string{"last_event", `422]", outcome: no_effect}`}, acceptsAnyCode},
+	{"resend-email", []string{"last_event", `"invalid_idempotency_key", "invalid_api_key", "restricted_api_key", "suspended_api_key",`},
+		"does not retry an email if Resend rejects the API key with 400 or 403"},
 	{"github-merge", []string{"x-ratelimit-reset", `422] && !response.json.message.lowerAscii().contains("already") outcome: no_effect`}, acceptsAnyCode},
 	{"x402-settle", []string{`403 && !response.text.matches("transaction|errorReason") outcome: no_effect`}, acceptsAnyCode},
 	{"card-payment", []string{"payload.customer", `404] && !response.text.lowerAscii().contains("idempoten") outcome: no_effect`}, acceptsAnyCode},

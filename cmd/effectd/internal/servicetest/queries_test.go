@@ -104,7 +104,7 @@ func TestBundledQueriesIgnoreUnrelatedRecords(t *testing.T) {
 		{contract: "twilio-sms", ref: "SM1", pages: pages{newPageResponse(200, `{"sid": "SM1", "status": "undelivered"}`)}, want: "failed"},
 		{contract: "twilio-sms", ref: "SM1", pages: pages{newPageResponse(200, `{"sid": "SM2", "status": "delivered"}`)}, want: "nothing"},
 		{contract: "resend-email", ref: "e1", pages: pages{newPageResponse(200, `{"id": "e1", "last_event": "delivered"}`)}, want: "completed"},
-		{contract: "resend-email", ref: "e1", pages: pages{newPageResponse(200, `{"id": "e1", "last_event": "bounced"}`)}, want: "failed"},
+		{contract: "resend-email", ref: "e1", pages: pages{newPageResponse(200, `{"id": "e1", "last_event": "bounced"}`)}, want: "failed map[emails:1]"},
 		{contract: "resend-email", ref: "e1", pages: pages{newPageResponse(200, `{"id": "e1", "last_event": "queued"}`)}, want: "accepted"},
 
 		{contract: "github-merge", pages: pages{newPageResponse(200, `{"merged": false, "merge_commit_sha": "test", "body": "{key}"}`)}, want: "not found"},

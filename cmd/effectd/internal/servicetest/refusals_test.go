@@ -3,6 +3,8 @@ package servicetest
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -155,5 +157,77 @@ func TestStripeDeclineRecordsPaymentIntent(t *testing.T) {
 		"payment_intent": {"id": "pi_7", "status": "requires_payment_method"}}}`), in)
 	if v.Outcome != events.OutcomeFailed || v.ProviderRef != "pi_7" {
 		t.Errorf("outcome = %q with reference %q, want failed with pi_7", v.Outcome, v.ProviderRef)
+	}
+}
+
+// Services differ in the status with which they reject a key. A code that is retried with 401 must
+// not end the step with another status.
+func TestRejectedKeyIsRetriedWithEveryStatus(t *testing.T) {
+	t.Parallel()
+	shapes := []string{`{"name": "CODE"}`, `{"code": CODE}`, `{"error": {"type": "invalid_request_error", "code": "CODE"}}`,
+		`{"errorType": "CODE"}`, `{"error": "CODE"}`, `<Error><Code>CODE</Code></Error>`}
+	word, rejections := regexp.MustCompile(`\w+`), 0
+	for _, file := range must(filepath.Glob("../../contracts/*.yaml"))(t) {
+		name := strings.TrimSuffix(filepath.Base(file), ".yaml")
+		contract, in := loadSampleContract(t, name)
+		classify := func(status int64, shape, code string) operation.Verdict {
+			v, _ := contract.Classify(newPageResponse(status, strings.Replace(shape, "CODE", code, 1)), in)
+			return v
+		}
+		codes := slices.Compact(slices.Sorted(slices.Values(word.FindAllString(contract.Text, -1))))
+		for _, shape := range shapes {
+			if classify(401, shape, "99999").Retry { // the contract finds no code in this shape
+				continue
+			}
+			for _, code := range codes {
+				// Resend also has this code for a wrong parameter.
+				if code == "validation_error" || !classify(401, shape, code).Retry {
+					continue
+				}
+				rejections++
+				for _, status := range []int64{400, 403} {
+					if v := classify(status, shape, code); v.Outcome != "" && !v.Retry {
+						t.Errorf("%s: %d with %s ends the step by %s, want a retry as with 401", name, status, code, v.Rule)
+					}
+				}
+			}
+		}
+	}
+	if rejections < 30 {
+		t.Errorf("found %d codes for a rejected key, want at least 30", rejections)
+	}
+}
+
+func TestOnlyTheRecipientsRefusalsAreExpected(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		contract, source, body string
+		want                   bool
+	}{
+		{"twilio-sms", "send", `{"code": 21610}`, true},
+		{"twilio-sms", "send", `{"code": 21606}`, false},
+		{"twilio-sms", "query", `{"sid": "x", "status": "undelivered", "error_code": 30003}`, true},
+		{"twilio-sms", "query", `{"sid": "x", "status": "undelivered", "error_code": 30007}`, false},
+		{"twilio-sms", "query", `{"sid": "x", "status": "failed", "error_code": null}`, false},
+		{"resend-email", "query", `{"id": "x", "last_event": "bounced"}`, true},
+		{"resend-email", "query", `{"id": "x", "last_event": "failed"}`, false},
+		{"resend-email", "webhook", `{"type": "email.suppressed"}`, true},
+		{"resend-email", "webhook", `{"type": "email.failed"}`, false},
+	} {
+		contract, in := loadSampleContract(t, c.contract)
+		in.ProviderRef = "x"
+		var v operation.Verdict
+		switch c.source {
+		case "send":
+			v, _ = contract.Classify(newPageResponse(400, c.body), in)
+		case "query":
+			v = must(contract.RunQuery(in, func(operation.Call) (operation.Response, error) { return newPageResponse(200, c.body), nil }))(t).Verdict
+		case "webhook":
+			v, _ = contract.ClassifyWebhook(operation.NewWebhookRequest(nil, []byte(c.body)), in)
+		}
+		isQuiet := contract.RuleIsExpected(v.Rule) && (v.Outcome == events.OutcomeNoEffect || len(v.Cost) > 0)
+		if v.Outcome == "" || isQuiet != c.want {
+			t.Errorf("%s: %s proves %q, and is expected = %v, want an outcome and %v", c.contract, c.body, v.Outcome, isQuiet, c.want)
+		}
 	}
 }
