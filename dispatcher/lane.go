@@ -75,9 +75,12 @@ func (n *lane) peek() *taskEntry {
 
 // replaceFront replaces the range that [lane.peek] has returned by later entries of the same producer, who keeps
 // the turn.
-func (n *lane) replaceFront(entries []*taskEntry) {
+func (n *lane) replaceFront(entries []*taskEntry, now time.Time) {
 	if !n.waiting.isEmpty() {
 		for _, e := range entries {
+			if !e.notBefore.After(now) {
+				e.notBefore = time.Time{}
+			}
 			n.push(e)
 		}
 		n.waiting.discard()

@@ -144,28 +144,26 @@ func (sch *scheduler) peek(q *operationQueue, n *lane, now time.Time) *taskEntry
 			sch.scheduleWakeup(q, at, maxTime(at, n.readAfter))
 			return nil
 		}
-		sch.readFront(n, e)
+		sch.readFront(n, e, now)
 	}
 }
 
 // readFront replaces the range at the front of a lane by its first effects, and a range for the rest.
-func (sch *scheduler) readFront(n *lane, r *taskEntry) {
+func (sch *scheduler) readFront(n *lane, r *taskEntry, now time.Time) {
 	q, rest := r.queue, *r.rest
 	if n.ranges[rest.key] != r {
-		n.replaceFront(nil)
+		n.replaceFront(nil, now)
 		return
 	}
 	// Many ranges share the lane's limit. One with a resource also skips effects, so its reads are counted instead.
 	wanted, unread := min(max(sch.limits.loaded/len(n.ranges), 1), sch.limits.page), sch.limits.page
 	var found []dispatchTask
-	var last dispatchTask
-	hasMore := false
+	var next *dispatchTask
 	err := sch.readRange(rest.key.group, r.admission, rest.last, func(t dispatchTask) bool {
 		if len(found) == wanted || unread == 0 {
-			hasMore = true
+			next = &t
 			return false
 		}
-		last = t
 		unread--
 		isSelected := !rest.key.hasResource || t.resource == rest.key.resource
 		if isSelected && sch.known[t.id] == nil {
@@ -184,10 +182,10 @@ func (sch *scheduler) readFront(n *lane, r *taskEntry) {
 	for _, t := range found {
 		entries = append(entries, sch.newEntry(q, n, t))
 	}
-	if hasMore {
-		last.admission, last.resource = after(last.admission), r.resource
+	if next != nil {
+		next.resource = r.resource
 		rest.size = max(1, rest.size-len(found))
-		entries = append(entries, sch.newRange(q, n, last, rest))
+		entries = append(entries, sch.newRange(q, n, *next, rest))
 	}
-	n.replaceFront(entries)
+	n.replaceFront(entries, now)
 }

@@ -222,6 +222,8 @@ func TestStandbyTakesOverWhenLeaderStops(t *testing.T) {
 	url := x.server.ClientURL()
 	producer, operator := dial(t, url, first.dir, "producer"), dial(t, url, first.dir, "operator")
 	before := retryAcrossFailover(t, newSubmitCall(producer, "before"))
+	// A node that stops before it has heard about its claim leaves the effect unknown.
+	wantSettled(t, awaitOutcome(t, operator, before.EffectID), events.OutcomeSucceeded)
 	name, log := second.node.Name(), x.attachLog(first.openHome().LedgerID())
 
 	first.stop()
@@ -234,10 +236,7 @@ func TestStandbyTakesOverWhenLeaderStops(t *testing.T) {
 	if got := findLastLeader(readAll(t, log)); got != name {
 		t.Fatalf("%s writes, want %s", got, name)
 	}
-	// The first effect may have been delivered to the stopped node.
-	for _, e := range []wire.Effect{before, after} {
-		wantSettled(t, awaitOutcome(t, operator, e.EffectID), events.OutcomeSucceeded)
-	}
+	wantSettled(t, awaitOutcome(t, operator, after.EffectID), events.OutcomeSucceeded)
 
 	awaitLeader(t, x.connect().Conn(), first.openHome().LedgerID())
 	first.start()
