@@ -32,6 +32,18 @@ func (s *State) NeedsRecheck(id events.EffectID, at events.Instant) bool {
 	}
 }
 
+// HasOutlivedTask reports whether an effect still waits although its task has expired. That takes an amendment
+// which brought the expiry forward, so neither the effect's due time nor an event announces it.
+func (s *State) HasOutlivedTask(at events.Instant) (found bool) {
+	s.cohorts.Scan(func(_ string, c *cohortRecord) bool {
+		if at < c.Latest.ExpiresAt {
+			found = s.taskEndReason(s.taskWithAncestors(c.Tenant, c.TaskID), at) == events.ReasonExpired
+		}
+		return !found
+	})
+	return found
+}
+
 // RecheckSamples returns, in order, the revocable effects in memory and the oldest effect of each group. Most
 // changes to the rules that end an evicted effect end its whole group.
 func (s *State) RecheckSamples() []events.EffectID {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 )
 
 // This file records the end of the effects that a change to the rules has stopped. None of them can be claimed in
@@ -26,6 +27,19 @@ type recheck struct {
 	// would starve the newest effects.
 	searching int64
 	next      events.EffectID
+	// tasksDue is when [recheck.noticeExpiredTasks] looks again.
+	tasksDue events.Instant
+}
+
+// noticeExpiredTasks asks for a recheck if a task has expired before its waiting effects.
+func (r *recheck) noticeExpiredTasks(s *aggregate.State, now events.Instant) {
+	if now < r.tasksDue {
+		return
+	}
+	r.tasksDue = now.Add(wait.IdleInterval)
+	if s.Reading().HasOutlivedTask(now) {
+		r.sampled, r.searched = -1, -1
+	}
 }
 
 // startRecheck reacts to a change of the rules, and reports whether it succeeded.

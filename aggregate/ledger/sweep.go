@@ -41,6 +41,7 @@ func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 func (l *Ledger) needsSweepSoon(r *recheck) bool {
 	state := l.State()
 	now, _ := l.Now()
+	r.noticeExpiredTasks(state, now)
 	soon := now.Add(wait.IdleInterval)
 	if r.searched != state.Head().Retractions || isSweepDue(state, soon) {
 		return true
@@ -73,6 +74,7 @@ func (l *Ledger) sweepOnce(ctx context.Context, r *recheck) bool {
 	if !trusted || l.Distrusted() != "" {
 		return false
 	}
+	r.noticeExpiredTasks(l.State(), now)
 	if retractions := l.State().Head().Retractions; r.sampled != retractions {
 		if !l.startRecheck(ctx, r, retractions) {
 			return false
