@@ -1,0 +1,171 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	run     = "outbox"
+	timeout = 5 * time.Second // of a request to the ledger
+)
+
+type relay struct {
+	ledger  *client.Client
+	recheck time.Duration
+}
+
+type row struct {
+	Step, Status, Reason, EffectID string
+	Entry                          uint64
+	Request                        []byte
+}
+
+// runRound reads one page of changes, and advances up to 100 rows by one status.
+func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error) {
+	// The timeout releases the lock of a relay that hangs or has lost its network. A synchronous commit
+	// also flushes the orders that were committed asynchronously (invariant O3).
+	if _, err := tx.Exec(ctx, `set local idle_in_transaction_session_timeout = '30s'; set local synchronous_commit = on`); err != nil {
+		return false, err
+	}
+	var cursor string
+	if err := tx.QueryRow(ctx, `select cursor from outbox_cursor for update`).Scan(&cursor); err != nil {
+		return false, err
+	}
+	reading, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	page, err := client.Call[wire.ChangesRequest, wire.Changes](reading, r.ledger, wire.EffectChanges,
+		wire.ChangesRequest{After: cursor, Limit: 100, TimeoutMS: 1})
+	if err != nil {
+		return false, fmt.Errorf("read the changes after outbox_cursor: %w", err)
+	}
+	if _, err := tx.Exec(ctx, `update outbox_cursor set cursor = $1 where cursor <> $1`, page.Cursor); err != nil {
+		return false, err
+	}
+	if page.Incomplete || cursor == "" { // invariant O5
+		_, err := tx.Exec(ctx, `
+			update outbox set status = 'ask_operator', reason = 'the ledger may have lost this step'
+			where status not in ('new', 'conflict', 'done', 'ask_operator');
+			update outbox set due = now(), entry = 0 where status <> 'conflict' and (due > now() or entry > 0)`)
+		return false, err
+	}
+
+	// An item describes one attempt, which is named STEP or STEP#2, so look up the whole step.
+	var changed []string
+	for _, e := range page.Items {
+		if step, _, _ := strings.Cut(string(e.CausalID), "#"); e.RunID == run {
+			changed = append(changed, step)
+		}
+	}
+	if _, err := tx.Exec(ctx, `update outbox set due = '-infinity' where step = any($1) and status <> 'conflict'`, changed); err != nil {
+		return false, err
+	}
+	selected, _ := tx.Query(ctx, `
+		select step, status, reason, effect_id, entry, json_build_object('run_id', $1::text, 'causal_id', step,
+			'task_id', task, 'operation', operation, 'payload', payload)::text
+		from outbox where due <= now() order by due limit 100 for update skip locked`, run)
+	rows, err := pgx.CollectRows(selected, pgx.RowToAddrOfStructByPos[row])
+	if err != nil {
+		return false, err
+	}
+	for _, o := range rows {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		if o.Status == "sending" {
+			err = r.publish(ctx, o)
+		} else {
+			err = r.lookUp(ctx, o, page.Position.Seq)
+		}
+		if err == nil {
+			err = r.save(ctx, tx, o)
+		}
+		cancel()
+		if err != nil {
+			return false, fmt.Errorf("step %s: %w", o.Step, err)
+		}
+	}
+	return len(rows) > 0 || len(page.Items) > 0, nil
+}
+
+// publish puts the row's request in the queue. A second copy is harmless (invariant O2).
+func (r relay) publish(ctx context.Context, o *row) error {
+	// The ledger cannot report the denial of a request whose step it cannot read, so check that here.
+	request, refusal := wire.Decode[wire.SubmitRequest](o.Request)
+	if refusal != nil {
+		o.Status, o.Reason = "denied", refusal.Error()
+		return nil
+	}
+	switch _, err := r.ledger.Queue(ctx, request); {
+	case err == nil:
+		o.Status, o.Reason = "queued", ""
+	case !errors.As(err, &refusal):
+		return err
+	case refusal.Code == wire.RecordTooLarge:
+		o.Status, o.Reason = "denied", refusal.Error()
+	default: // the queue is full
+		o.Reason = refusal.Error()
+	}
+	return nil
+}
+
+// lookUp updates the row from a state of the ledger that includes the given entry.
+func (r relay) lookUp(ctx context.Context, o *row, entry uint64) error {
+	at := events.Position{Seq: max(entry, o.Entry)}.String() // another node of a cluster may lag
+	e, err := r.ledger.Get(ctx, wire.GetRequest{RunID: run, CausalID: events.CausalID(o.Step), MinPosition: at})
+	if err == nil && e.LatestAttempt != "" {
+		e, err = r.ledger.Get(ctx, wire.GetRequest{EffectID: e.LatestAttempt, MinPosition: at})
+	}
+	var request *wire.RequestStatus
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.UnknownEffect {
+		request = refusal.Request
+	} else if err != nil {
+		return err
+	}
+	switch isKnown := e.EffectID != "" || request != nil; {
+	case o.Status == "new" && isKnown: // invariant O3
+		o.Status, o.Reason = "conflict", "an earlier request has used this step"
+	case e.EffectID != "":
+		o.Status, o.Reason, o.EffectID, o.Entry = string(e.Advice), describe(e), string(e.EffectID), e.Position.Seq
+	case !isKnown && (o.Status == "new" || o.Status == "queued"):
+		o.Status = "sending"
+	case !isKnown, o.Status == "done": // keep a result that the ledger no longer has
+	case request.State == wire.RequestQueued: // keep "ask_operator", because "queued" can be published again
+	case request.Advice != "": // the step may have taken effect in spite of the denial
+		o.Status, o.Reason = string(request.Advice), request.Refusal().Message
+	default:
+		o.Status, o.Reason = "denied", wire.FieldError(request.Code, request.Field, request.Message).Error()
+	}
+	return nil
+}
+
+func describe(e wire.Effect) string {
+	switch {
+	case e.Outcome != "":
+		return string(e.Outcome) + ": " + string(e.Reason)
+	case e.Reason == "" && e.AdmitError != nil:
+		return string(e.AdmitError.Code) + ": " + e.AdmitError.Message
+	}
+	return cmp.Or(string(e.Reason), string(e.State))
+}
+
+// save stores the row, and schedules it. A denial is not among the changes, and neither is advice
+// that depends on the time or on another step, so every row that is not done is looked up again.
+func (r relay) save(ctx context.Context, tx pgx.Tx, o *row) error {
+	_, err := tx.Exec(ctx, `
+		update outbox set status = $2, reason = $3, effect_id = $4, entry = $5, due = case
+			when $2 in ('done', 'conflict') then 'infinity'
+			when $2 = 'sending' and status <> 'sending' then due
+			when $2 in ('sending', 'queued') then now() + interval '1 second'
+			else now() + $6::interval end
+		where step = $1`, o.Step, o.Status, o.Reason, o.EffectID, o.Entry, r.recheck)
+	return err
+}
