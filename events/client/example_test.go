@@ -6,7 +6,9 @@ import (
 	"log"
 	"time"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Charge is the payload of the operation "charge".
@@ -64,6 +66,63 @@ func ExampleClient_Step() {
 	}
 	fmt.Println(result)
 	// Output: refused: unknown_effect: effect_id: no such effect
+}
+
+// A step names one request. A repeat returns the same effect, and another amount is refused.
+func ExampleClient_Do() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c, err := client.Open(ctx, client.Config{Data: "effectd-data", User: "producer"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	for _, cents := range []int64{4200, 4200, 9900} {
+		result, err := c.Do(ctx, client.Request{
+			Task: "march", Run: "invoices", Step: "pay-INV-117",
+			Operation: "charge", Payload: Charge{Account: "acme", Amount: cents},
+		})
+		if err != nil {
+			log.Fatal(err)
+		}
+		switch r := result.(type) {
+		case client.Settled:
+			fmt.Println(r.Advice, "repeat:", r.Repeat)
+		case client.Refused:
+			fmt.Println(r.Code)
+		default:
+			fmt.Println(r)
+		}
+	}
+	// Output:
+	// done repeat: false
+	// done repeat: true
+	// binding_mismatch
+}
+
+// Queue returns as soon as the request is stored. Any process of the same user can wait for the result.
+func ExampleClient_Queue() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c, err := client.Open(ctx, client.Config{Data: "effectd-data", User: "producer"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	request := wire.PrepareRequest{TaskID: "march", Operation: "charge", Payload: events.Raw(`{"account":"bert","amount":1400}`)}
+	request.RunID, request.CausalID = new(events.RunID("orders")), new(events.CausalID("charge-1042"))
+	if _, err := c.Queue(ctx, wire.SubmitRequest{PrepareRequest: request}); err != nil {
+		log.Fatal(err) // it is safe to queue the same request again
+	}
+
+	result, err := c.Wait(ctx, "orders", "charge-1042")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(result.Snapshot().Advice)
+	// Output: done
 }
 
 // An executor performs each effect that the ledger sends to it.
