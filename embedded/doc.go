@@ -1,5 +1,30 @@
-// Package embedded runs an effectd node. It wires together the log, the writer, the projection, the
-// dispatcher and the reconciler. The NATS server can be either embedded in the process or external.
+// Package embedded runs an effectd node inside a Go program. To use a node that runs elsewhere, you
+// need only [github.com/effectd/effectd/events/client].
+//
+// # Run a node
+//
+// Create the ledger with [Init] once, at installation. Keep its directory on a durable disk, because
+// a new ledger has no record of earlier effects, and would repeat them.
+//
+//	_, err := embedded.Init(ctx, embedded.InitOptions{Data: "effectd-data"})
+//
+// Put your operation files in effectd-data/operations. Whenever the program starts, call [Start],
+// and connect a client to the same directory:
+//
+//	node, err := embedded.Start(ctx, embedded.Options{Data: "effectd-data", Listen: "127.0.0.1:0"})
+//	if err != nil {
+//		return err
+//	}
+//	defer node.Stop(context.WithoutCancel(ctx))
+//	c, err := client.Open(ctx, client.Config{Data: "effectd-data", User: "producer"})
+//
+// Open a task as the user "operator" before you submit effects. The examples are complete programs:
+// in the first, the node calls a service, and in the second, it protects a function.
+//
+// # Components
+//
+// A node wires together the log, the writer, the projection, the dispatcher and the reconciler. The
+// NATS server can be either embedded in the process or external.
 //
 //	requests ── quota, user, trace, denials, takeover ──▶ commands ──▶ local writer or the leader's
 //	    └──▶ reads ◀── store: log, anchor, projection ◀────────────────────────────────┘

@@ -1,4 +1,5 @@
-// Package ledger implements the log's single writer and the endpoints that send it commands.
+// Package ledger, which only effectd should import, implements the log's single writer and the
+// endpoints that send it commands.
 //
 // The writer decides commands in batches, and appends each batch to the log as one entry:
 //

@@ -1,5 +1,6 @@
-// Package prooftest verifies the failure tables in docs/reference/adapters.md. Every event must
-// have a test, and its row must state the outcome that the test observes.
+// Package prooftest, which only effectd should import, verifies the failure tables in
+// docs/reference/adapters.md. Every event must have a test, and its row must state the outcome that
+// the test observes.
 package prooftest
 
 import (

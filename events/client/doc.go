@@ -1,5 +1,30 @@
 // Package client is the Go client for effectd. Use it to submit effects, such as payments,
-// deletions and other irreversible actions, to a ledger.
+// deletions and other irreversible actions, to a ledger, which performs each at most once.
+//
+// # Run a function once
+//
+// Start a node with `effectd dev`, and pass the dangerous call to [Once], with a key from your own
+// records. A later call with the same name, key and payload returns the stored value:
+//
+//	id, err := client.Once(ctx, "refund", "order-7", map[string]int{"cents": 1400},
+//		func(ctx context.Context) (string, error) {
+//			return refundOrder(ctx, "order-7", 1400)
+//		})
+//
+// If the program crashes inside the function, the outcome is unknown. A later call then returns a
+// [*OnceError] without calling the function, until an operator has settled the outcome.
+//
+// # Let effectd make the call
+//
+// Describe the call in an operation file, start the node, and open a task with a budget:
+//
+//	effectd init
+//	cp charge.yaml effectd-data/operations/
+//	effectd serve    # in a second terminal
+//	effectd task open march --budget usd_cents=500000 --holder main/producer --expires 1h
+//
+// Then connect with [Open], and submit the request with [Client.Do]. Derive its run and step from
+// your own records, because a retry under new names can pay twice:
 //
 //	c, err := client.Open(ctx, client.Config{Data: "effectd-data", User: "producer"})
 //	result, err := c.Do(ctx, client.Request{
@@ -18,7 +43,8 @@
 // [Client.Serve] runs an executor, which performs effects on behalf of the ledger. Both methods
 // require a client that was created with [Open].
 //
-// [Once] protects a function of your own instead, and needs no client.
+// To submit without waiting, call [Client.Queue], and read the result from [Client.Wait] or
+// [Client.Changes].
 //
 // # Low-level methods
 //

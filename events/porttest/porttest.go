@@ -1,4 +1,5 @@
-// Package porttest reserves ports for tests that restart their servers.
+// Package porttest, which only effectd should import, reserves ports for tests that restart their
+// servers.
 package porttest
 
 import (

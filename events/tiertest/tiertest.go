@@ -1,4 +1,5 @@
-// Package tiertest assigns tests to the tiers that are described in CONTRIBUTING.md.
+// Package tiertest, which only effectd should import, assigns tests to the tiers that are described
+// in CONTRIBUTING.md.
 //
 // A build tag selects the tier, and each tier also runs the tests of the tiers listed before it:
 //
