@@ -101,6 +101,7 @@ func (c RefuseForRoom) decide(t *draft) *wire.Error {
 			return c.Why
 		}
 	case Prepare:
+		c.Why = t.s.ExplainUndecided(of, c.Why, t.in.At)
 		known := t.s.Causal(of.Tenant, *of.Request.RunID, *of.Request.CausalID)
 		if known != nil && known.Principal == of.Principal && known.Retry == nil {
 			if attempts := t.s.step(known); of.matches(t.s, attempts) {

@@ -189,6 +189,31 @@ func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) 
 	return &explained
 }
 
+// ExplainUndecided adds to the refusal of a direct correction, which was refused without being decided, that
+// it has not stopped the old request. It returns any other refusal unchanged.
+func (s *State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Instant) *wire.Error {
+	if c.Replaces == "" || c.Queued != 0 {
+		return refusal
+	}
+	known := s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
+	if known == nil || known.Retry != nil {
+		return refusal
+	}
+	e := s.stoppableAttempt(c, s.step(known))
+	if e == nil || e.isStopped() {
+		return refusal
+	}
+	explained := *refusal
+	explained.Message += "; effect " + string(e.ID) + " was not replaced"
+	if e.isBeforeClaim() && !s.HasLapsed(e, at) {
+		explained.NotReplaced = e.ID
+		explained.Message += ", and can still be sent unless you withdraw it"
+	} else {
+		explained.Message += ", and its request was not stopped"
+	}
+	return &explained
+}
+
 // stopRequest records that c has stopped the step's latest attempt e, unless it has already done so.
 func (t *draft) stopRequest(c Prepare, e *Effect) {
 	if c.hasStopped(e) {

@@ -56,6 +56,19 @@ func TestCorrectionActsOnTheLatestAttempt(t *testing.T) {
 	w.wantUnchanged(w.queued(invoiceRequest(5, third)), wire.BindingMismatch, "names an earlier attempt")
 }
 
+func TestCorrectionWithoutRoomSaysThatTheOldRequestStands(t *testing.T) {
+	w := newKeepTryingFixture(t)
+	old := w.mustDo(invoiceRequest(9, ""))
+	full := wire.NewError(wire.CapacityExhausted, "the log is full")
+	got := w.Do(aggregate.RefuseForRoom{Of: invoiceRequest(6, old), Why: full}).Refusal
+	if got.Code != wire.CapacityExhausted || got.NotReplaced != old || !strings.Contains(got.Message, "can still be sent") {
+		t.Errorf("refusal = %+v, want it to say that %s can still be sent", got, old)
+	}
+	if got := w.Do(aggregate.RefuseForRoom{Of: invoiceRequest(6, ""), Why: full}).Refusal; got.Message != "the log is full" {
+		t.Errorf("the refusal of another request is %q, want it unchanged", got.Message)
+	}
+}
+
 // Invariant A32.
 func TestCorrectionStopsAnAttemptInFlight(t *testing.T) {
 	w := newKeepTryingFixture(t)

@@ -39,7 +39,10 @@ func (c *capacityMonitor) collectLimitUsage() []monitor.Limit {
 			Usage: fmt.Sprintf("%d MiB of disk space is free, and disk_reserve is %d MiB", free>>20, c.config.DiskReserve>>20)})
 	}
 	if size := c.logSize.Load(); size != nil {
-		all = append(all, withReserve(newLimit("log_bytes", size.used+ledger.Kept(state), size.capacity, refused), logBytesPerEffect))
+		kept := ledger.Kept(state)
+		l := newLimit("log_bytes", size.used+kept, size.capacity, refused)
+		l.Usage += fmt.Sprintf(" (%d of them are reserved until the open effects end)", kept)
+		all = append(all, withReserve(l, logBytesPerEffect))
 	}
 	if c.spool != nil {
 		spool := newLimit("spool_bytes", c.spool.Bytes(), int64(c.config.SpoolBytes), "this node cannot send effects")

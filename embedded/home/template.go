@@ -20,8 +20,8 @@ func ServiceSettings(free int64) string {
 // ConfigTemplate is the effectd.yaml file that `effectd init` writes. It lists every key with its
 // default value, commented out.
 const ConfigTemplate = `# effectd configuration. Every key is optional; the commented-out values are the defaults.
-# Changes to limits and permit_ttl take effect when you run effectd policy apply, except that
-# increasing log_bytes requires a restart. All other changes also require a restart.
+# Changes to limits and permit_ttl take effect when you run effectd policy apply.
+# All other changes require a restart.
 # The format version of this file. If it is newer than effectd supports, unknown keys are ignored.
 # format: 1
 # With effectd serve --watch, the files are applied whenever you raise this number.
