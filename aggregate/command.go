@@ -124,6 +124,9 @@ type (
 		Recheck bool
 		// From is the effect at which a recheck resumes; see [Decision.Next].
 		From events.EffectID
+		// RunID, if it is set, limits a recheck to the evicted effects of that run of Tenant.
+		Tenant events.Tenant
+		RunID  events.RunID
 	}
 	// Collect removes terminal records from the live state once their retention period has ended.
 	// It removes at most Limit records, and never more than [MaxCollected]. If Caller is zero, the

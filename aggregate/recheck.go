@@ -20,6 +20,21 @@ func (s *State) revocableFrom(from events.EffectID, most int) (ids []events.Effe
 	return ids
 }
 
+// selectEffects returns the first `most` effects that the sweep rechecks.
+func (c Sweep) selectEffects(s *State, most int) (ids []events.EffectID) {
+	if c.RunID == "" {
+		return s.revocableFrom(c.From, most)
+	}
+	prefix := causalKey(c.Tenant, c.RunID, "")
+	for _, id := range s.scanEvicted(waitingByRun, prefix+string(c.From), prefix+afterAllKeys) {
+		ids = append(ids, id)
+		if len(ids) >= most {
+			break
+		}
+	}
+	return ids
+}
+
 // NeedsRecheck reports whether a recheck would end an effect or its running attempt.
 func (s *State) NeedsRecheck(id events.EffectID, at events.Instant) bool {
 	switch e := s.Effect(id); {

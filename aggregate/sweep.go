@@ -79,7 +79,7 @@ func (c Sweep) decide(t *draft) *wire.Error {
 		return nil
 	}
 	checks := recheckScanFactor * c.Limit
-	for i, id := range t.s.revocableFrom(c.From, checks+1) {
+	for i, id := range c.selectEffects(t.s, checks+1) {
 		if left <= 0 || i >= checks {
 			t.d.Next = id
 			break

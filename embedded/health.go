@@ -86,6 +86,10 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +
 				"unavailable, requests about finished or waiting effects may fail, and a large backlog is not sent: " + err.Error()})
 	}
+	if l := n.ledger.Writer(); l != nil && l.IsApplyingPolicy() {
+		all = append(all, monitor.Problem{Check: "policy", Warning: true, Message: "the waiting effects are still being checked against " +
+			"the new policy; those that it does not allow are not sent, but some may not have ended yet"})
+	}
 	if n.backup != nil && v.Distrusted == "" {
 		if age := n.backup.lateBy(); age > 0 {
 			all = append(all, monitor.Problem{Check: "backup", Message: "the backup in " + n.backup.dir + " is late: it was last up to date at least " +

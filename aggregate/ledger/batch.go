@@ -75,6 +75,9 @@ func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 
 // decideOne evaluates one command on the batch's branch, and adds its events to the batch.
 func (l *Ledger) decideOne(t *batch, command aggregate.Command) Outcome {
+	if refusal := l.checkPolicyIsApplied(command, t.branch); refusal != nil {
+		return Outcome{At: t.at, Decision: aggregate.Decision{Refusal: refusal}}
+	}
 	if full := l.checkCapacity(t, command); full != nil {
 		command = aggregate.RefuseForRoom{Of: command, Why: full}
 	}
@@ -90,6 +93,8 @@ func (l *Ledger) decideOne(t *batch, command aggregate.Command) Outcome {
 	// limit, so keeping them would let the buffer grow without bound.
 	if len(o.Events) == 0 {
 		*t.buffer = (*t.buffer)[:used]
+	} else {
+		l.noteRetraction(command, t.branch)
 	}
 	o.Encoded = nil // the next batch reuses the buffer
 	return o

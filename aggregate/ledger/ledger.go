@@ -83,6 +83,11 @@ type Ledger struct {
 	// number of commands from principals that are waiting for a decision
 	pendingCount  atomic.Int64
 	appendStarted atomic.Pointer[Reading] // start time of the append in flight; nil if none
+
+	canceledRuns chan aggregate.CancelRun // for the sweeper
+	// uncheckedPolicy is the value of [aggregate.Head.Retractions] after this writer's latest change of the policy. It is
+	// zero once every effect has been checked against that.
+	uncheckedPolicy atomic.Int64
 }
 
 // Asking returns the number of commands from principals that are waiting for a decision.
@@ -92,6 +97,7 @@ func (l *Ledger) Asking() int64 { return l.pendingCount.Load() }
 // log's entries in order. If the log has newer entries, [Ledger.Run] applies them.
 func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 	l := &Ledger{cfg: cfg.withDefaults(), log: log, queue: newQueue(), clock: newClock(cfg.Read, state.Head().Time, state.Head().Clock.Offset())}
+	l.canceledRuns = make(chan aggregate.CancelRun, maxCanceledRuns)
 	l.state.Store(state)
 	return l
 }

@@ -7,24 +7,27 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // This file records the end of the effects that a change to the rules has stopped. None of them can be claimed in
-// the meantime, so only the release of their budgets depends on how soon that happens.
+// the meantime, but they keep their budgets and business keys.
 
 const (
-	// The search of an evicted backlog takes one part in searchShare of the time.
+	// The search of an evicted backlog takes one part in searchShare of the time, except after a change of the policy.
 	searchShare = 10
 	// searchStep is how many effects the search examines between two looks at the clock.
 	searchStep = 64
+	// maxCanceledRuns is how many canceled runs can wait for the sweeper. The search finds the effects of further ones.
+	maxCanceledRuns = 1024
 )
 
 // A recheck is the progress of the sweeper. Its numbers are values of [aggregate.Head.Retractions].
 type recheck struct {
 	sampled  int64 // the effects in memory and the oldest of each group have been checked
 	searched int64 // all effects have been checked
-	// A search that began at the value `searching` continues at `next`. It is not restarted by a later change, which
-	// would starve the newest effects.
+	// A search that began at the value `searching` continues at `next`. Only a change of the policy restarts it, because
+	// frequent restarts would starve the newest effects.
 	searching int64
 	next      events.EffectID
 	// tasksDue is when [recheck.noticeExpiredTasks] looks again.
@@ -42,20 +45,65 @@ func (r *recheck) noticeExpiredTasks(s *aggregate.State, now events.Instant) {
 	}
 }
 
+// noteRetraction tells the sweeper about a command that has just changed the state s.
+func (l *Ledger) noteRetraction(c aggregate.Command, s *aggregate.State) {
+	switch c := c.(type) {
+	case aggregate.ChangePolicy:
+		l.uncheckedPolicy.Store(s.Head().Retractions)
+	case aggregate.CancelRun:
+		select {
+		case l.canceledRuns <- c:
+		default:
+		}
+	default:
+	}
+}
+
+// IsApplyingPolicy reports whether an evicted backlog may still have effects that the latest policy ends.
+func (l *Ledger) IsApplyingPolicy() bool { return l.isApplyingPolicy(l.State()) }
+
+func (l *Ledger) isApplyingPolicy(s *aggregate.State) bool {
+	changedAt := l.uncheckedPolicy.Load()
+	return changedAt != 0 && changedAt <= s.Head().Retractions && s.EvictedBacklog() > 0
+}
+
+// checkPolicyIsApplied refuses another policy, which could spare effects that the owner expects to have ended.
+func (l *Ledger) checkPolicyIsApplied(c aggregate.Command, s *aggregate.State) *wire.Error {
+	change, isChange := c.(aggregate.ChangePolicy)
+	if !isChange || !l.isApplyingPolicy(s) {
+		return nil
+	}
+	if _, digest, _ := s.Policy(); digest == events.DigestBytes([]byte(change.Text)) {
+		return nil
+	}
+	return wire.NewError(wire.IllegalTransition, "the policy was not changed, because the waiting effects are still being checked "+
+		"against the current one; apply it again once effectd ledger status no longer warns of that; to stop sending meanwhile, run effectd pause")
+}
+
 // startRecheck reacts to a change of the rules, and reports whether it succeeded.
 func (l *Ledger) startRecheck(ctx context.Context, r *recheck, retractions int64) bool {
+	var canceled []aggregate.CancelRun
+	for range len(l.canceledRuns) {
+		canceled = append(canceled, <-l.canceledRuns)
+	}
 	state := l.State().Reading()
 	if state.EvictedBacklog() == 0 {
-		if _, err := l.sweepFrom(ctx, "", 0); err != nil {
+		if _, err := l.sweepFrom(ctx, aggregate.Sweep{}, 0); err != nil {
 			return false
 		}
 		*r = recheck{sampled: retractions, searched: retractions}
 		return true
 	}
-	// If a sample cannot be read, the search finds its group later.
-	for _, id := range state.RecheckSamples() {
+	// If a sample or a run cannot be read, the search finds its effects later.
+	samples := state.RecheckSamples()
+	for _, c := range canceled {
+		if _, err := l.sweepFrom(ctx, aggregate.Sweep{Tenant: c.Tenant, RunID: c.RunID}, 0); err != nil {
+			return false
+		}
+	}
+	for _, id := range samples {
 		if now, _ := l.Now(); l.State().Reading().NeedsRecheck(id, now) {
-			if _, err := l.sweepFrom(ctx, id, sweepLimit); err != nil {
+			if _, err := l.sweepFrom(ctx, aggregate.Sweep{From: id}, sweepLimit); err != nil {
 				return false
 			}
 		}
@@ -64,24 +112,37 @@ func (l *Ledger) startRecheck(ctx context.Context, r *recheck, retractions int64
 	return true
 }
 
-// sweepFrom rechecks the effects from the given ID on, for as long as each sweep has at least minEvents events. It
+// sweepFrom rechecks the effects that c selects, for as long as each sweep has at least minEvents events. It
 // returns the effect at which it stopped, or "" at the end.
-func (l *Ledger) sweepFrom(ctx context.Context, from events.EffectID, minEvents int) (events.EffectID, error) {
+func (l *Ledger) sweepFrom(ctx context.Context, c aggregate.Sweep, minEvents int) (events.EffectID, error) {
+	c.Limit, c.Recheck = sweepLimit, true
 	for {
-		o, err := l.Do(ctx, events.SystemActor, aggregate.Sweep{Limit: sweepLimit, Recheck: true, From: from})
+		o, err := l.Do(ctx, events.SystemActor, c)
 		if err != nil {
-			return from, err
+			return c.From, err
 		}
-		from = o.Next
-		if from == "" || len(o.Events) < minEvents {
-			return from, nil
+		c.From = o.Next
+		if c.From == "" || len(o.Events) < minEvents {
+			return c.From, nil
 		}
 	}
 }
 
-// searchBacklog continues the search for stopped effects for about the given time. It reads them outside the
-// writer, which it involves only when it has found one.
-func (l *Ledger) searchBacklog(ctx context.Context, r *recheck, budget time.Duration) {
+// searchBacklog continues the search for stopped effects, for its share of the given interval. It reads them
+// outside the writer, which it involves only when it has found one.
+func (l *Ledger) searchBacklog(ctx context.Context, r *recheck, interval time.Duration) {
+	budget, changedAt := interval/searchShare, l.uncheckedPolicy.Load()
+	if r.searched < changedAt && changedAt != 0 && changedAt <= r.sampled {
+		budget = interval
+		if r.searching < changedAt {
+			r.next = ""
+		}
+	}
+	defer func() {
+		if changedAt <= r.searched {
+			l.uncheckedPolicy.CompareAndSwap(changedAt, 0)
+		}
+	}()
 	for began := time.Now(); r.searched != r.sampled && time.Since(began) <= budget; {
 		now, trusted := l.Now()
 		if !trusted || l.Distrusted() != "" {
@@ -99,7 +160,7 @@ func (l *Ledger) searchBacklog(ctx context.Context, r *recheck, budget time.Dura
 		}
 		if isFound {
 			var err error
-			if next, err = l.sweepFrom(ctx, next, sweepLimit); err != nil {
+			if next, err = l.sweepFrom(ctx, aggregate.Sweep{From: next}, sweepLimit); err != nil {
 				return
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // The sweeper ends exactly the evicted effects that have been stopped or have expired, wherever they are in their group.
@@ -50,4 +51,64 @@ func TestSweeperEndsEvictedEffects(t *testing.T) {
 			}
 		})
 	}
+}
+
+// runWithEvictedBacklog starts a writer with 300 evicted effects. Every hundredth has the run and the account "rare".
+func runWithEvictedBacklog(t *testing.T) *Ledger {
+	w := rehearsal.New()
+	for i := range 300 {
+		run := events.RunID("common")
+		if i%100 == 99 {
+			run = "rare"
+		}
+		w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"`+string(run)+`"}`, run, events.CausalID(strconv.Itoa(i))))
+	}
+	evicted, err := aggregate.Restore(rehearsal.NewSnapshot(w.State), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return runWriter(t, newWriterWithFrozenClock(w.At, newMemoryLog(t, w), evicted))
+}
+
+func TestCanceledRunEndsWithoutASearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := runWithEvictedBacklog(t)
+		if _, err := l.Do(t.Context(), rehearsal.Producer.Actor(), aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "rare"}); err != nil {
+			t.Fatal(err)
+		}
+		l.sweepOnce(t.Context(), new(recheck))
+		if got := l.State().AdmittedCount(); got != 297 {
+			t.Errorf("%d effects still wait, want 297", got)
+		}
+	})
+}
+
+func TestPolicyStaysUntilTheBacklogIsChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := runWithEvictedBacklog(t)
+		change := func(text string) *wire.Error {
+			o, err := l.Do(t.Context(), events.SystemActor, aggregate.ChangePolicy{Text: text})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return o.Refusal
+		}
+		stricter := rehearsal.Policy + `forbid (principal, action, resource) when { context.payload has account && context.payload.account == "rare" };`
+		for range 2 {
+			if refusal := change(stricter); refusal != nil {
+				t.Fatal(refusal)
+			}
+		}
+		if refusal := change(rehearsal.Policy); refusal == nil || !l.IsApplyingPolicy() {
+			t.Fatal("the earlier policy was accepted before the search, want a refusal")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := l.Sweep(ctx, time.Second/4); err != nil {
+			t.Fatal(err)
+		}
+		if refusal, waiting := change(rehearsal.Policy), l.State().AdmittedCount(); refusal != nil || waiting != 297 {
+			t.Errorf("after the search, the refusal is %v and %d effects wait, want none and 297", refusal, waiting)
+		}
+	})
 }

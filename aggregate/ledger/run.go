@@ -28,11 +28,15 @@ func (e *Endpoints) doAndReplyWithRun(ctx context.Context, c aggregate.Caller, c
 	if refusal != nil {
 		return nil, refusal
 	}
-	r := o.State.Run(c.Tenant, o.RunID)
+	state := o.State.Reading()
+	r := state.Run(c.Tenant, o.RunID)
 	if r == nil {
 		return nil, newUnreadableOutcomeError()
 	}
-	v := o.State.RunView(r, o.At)
+	v := state.RunView(r, o.At)
+	if state.Unread() != nil {
+		return nil, newUnreadableOutcomeError()
+	}
 	v.Repeat = o.Repeat
 	return v, nil
 }

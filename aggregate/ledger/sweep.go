@@ -28,7 +28,7 @@ func (l *Ledger) Sweep(ctx context.Context, every time.Duration) error {
 		}
 		for l.sweepOnce(ctx, r) {
 		}
-		l.searchBacklog(ctx, r, every/searchShare)
+		l.searchBacklog(ctx, r, every)
 		for l.collectOnce(ctx) {
 		}
 		if every < wait.IdleInterval {
@@ -75,7 +75,7 @@ func (l *Ledger) sweepOnce(ctx context.Context, r *recheck) bool {
 		return false
 	}
 	r.noticeExpiredTasks(l.State(), now)
-	if retractions := l.State().Head().Retractions; r.sampled != retractions {
+	if retractions := l.State().Head().Retractions; r.sampled != retractions || len(l.canceledRuns) > 0 {
 		if !l.startRecheck(ctx, r, retractions) {
 			return false
 		}

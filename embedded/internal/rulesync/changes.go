@@ -16,6 +16,7 @@ type changes struct {
 	contracts  []*operation.Contract // the versions that were registered
 	versions   VersionComparison
 	collection string // see [warnAboutCollection]
+	hasPolicy  bool
 }
 
 func (c *changes) add(format string, args ...any) {

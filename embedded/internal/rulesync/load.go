@@ -137,6 +137,7 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) (e
 		}
 		_, _, revision := s.cfg.Ledger.State().Policy()
 		s.changes.add("policy revision %d", revision)
+		s.changes.hasPolicy = true
 	}
 	if err := s.saveBaseRevisions(files); err != nil {
 		return err

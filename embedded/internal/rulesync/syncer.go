@@ -121,6 +121,10 @@ func (s *Syncer) Reload(ctx context.Context) error {
 	if s.changes.collection != "" {
 		s.result.Warnings = append(s.result.Warnings, s.changes.collection)
 	}
+	if s.changes.hasPolicy && s.cfg.Ledger.State().EvictedBacklog() > 0 {
+		s.result.Warnings = append(s.result.Warnings, "the waiting effects that the policy does not allow are not sent, but they "+
+			"have all ended only when effectd ledger status no longer warns that they are being checked")
+	}
 	s.logVersionWarnings()
 	s.result.Reloads++
 	s.result.Refused = ""

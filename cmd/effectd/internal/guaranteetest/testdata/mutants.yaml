@@ -109,8 +109,8 @@ payload of a retry is tidied:
 sleeping sweep ignores deadlines:
   guarantee: An idle node records an expiry when it is due
   file: aggregate/ledger/sweep.go
-  old: "if isSoon(state.NextDue()) || rechecked"
-  new: "if rechecked"
+  old: " || isSweepDue(state, soon) {"
+  new: " || soon == 0 {"
   test: aggregate/ledger.TestSleepingSweepMeetsDeadline
 
 already sent key is requested:
