@@ -87,7 +87,7 @@ type survey struct {
 	open    map[events.OperationName]bool // the operations whose effects the caller may all see
 	summed  bool                          // the scanned index contains the summaries
 	records int                           // number of terminal records read so far
-	waiting int // number of evicted open records read so far
+	waiting int                           // number of evicted open records read so far
 }
 
 func (x *survey) isWithinLimits() bool {

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -143,9 +144,11 @@ func (l *Ledger) searchBacklog(ctx context.Context, r *recheck, interval time.Du
 			l.uncheckedPolicy.CompareAndSwap(changedAt, 0)
 		}
 	}()
-	for began := time.Now(); r.searched != r.sampled && time.Since(began) <= budget; {
+	var began events.Instant
+	for r.searched != r.sampled {
 		now, trusted := l.Now()
-		if !trusted || l.Distrusted() != "" {
+		began = cmp.Or(began, now)
+		if !trusted || l.Distrusted() != "" || now.Sub(began) > budget {
 			return
 		}
 		if r.next == "" {

@@ -102,7 +102,7 @@ func (r relay) publish(ctx context.Context, o *row) error {
 	request, refusal := wire.Decode[wire.SubmitRequest](o.Request)
 	if refusal != nil {
 		o.Status, o.Reason = "denied", refusal.Error()
-		return nil
+		return nil //nolint:nilerr // the row has the refusal
 	}
 	switch _, err := r.ledger.Queue(ctx, request); {
 	case err == nil:

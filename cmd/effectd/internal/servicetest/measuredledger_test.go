@@ -312,17 +312,16 @@ func (l *measuredLedger) diskUsage() map[string]int64 {
 	for part, dir := range map[string]string{"log": filepath.Join(streams, wire.LogStream), "feed": filepath.Join(streams, wire.FeedStream),
 		"projection": filepath.Join(l.dataDir(0), "projection"), "all": l.dir} {
 		must(os.Stat(dir))(l)
-		isCounted := map[uint64]bool{} // checkpoints are hard links
+		sizes := map[uint64]int64{} // by inode, because checkpoints are hard links
 		filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
-			if err != nil || !info.Mode().IsRegular() { // a compaction can remove a file meanwhile
-				return nil
-			}
-			if inode := info.Sys().(*syscall.Stat_t).Ino; !isCounted[inode] {
-				isCounted[inode] = true
-				usage[part] += info.Size()
+			if err == nil && info.Mode().IsRegular() { // a compaction can remove a file meanwhile
+				sizes[info.Sys().(*syscall.Stat_t).Ino] = info.Size()
 			}
 			return nil
 		})
+		for _, size := range sizes {
+			usage[part] += size
+		}
 	}
 	return usage
 }

@@ -99,7 +99,7 @@ func TestOutboxRowsFollowTheLedger(t *testing.T) {
 	r.kill()
 	unblock()
 	s.await(12, "sending")
-	r = s.startRelay("second", "-recheck", "200ms")
+	s.startRelay("second", "-recheck", "200ms")
 	s.await(12, "done")
 
 	// Closing a task changes the advice without a change of the effect.
