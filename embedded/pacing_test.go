@@ -65,7 +65,7 @@ func (r *fixture) awaitHeldEffects(by wire.HeldBy, n int) {
 // payments per second. If the operation declares a higher rate than the service allows, the node
 // slows down in response to the Retry-After header.
 func TestPaymentsRespectServiceRateLimit(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	for rate, payments := range map[string]int{"5/s": 100, "50/s": tiertest.Pick(0, 30, 100)} {
 		t.Run(rate, func(t *testing.T) {

@@ -223,7 +223,7 @@ func (f *testDeployment) awaitRejoin(i int, since uint64) {
 // The only effects that may end up unknown or unsent are those that were in flight during a fault
 // (specification sections 8, 18, 19).
 func TestRollingRestarts(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	s := newService(t)
 	f := newTestDeployment(t, s, "timeout: 60s", "timeout: "+sendTimeout.String())
 	producer, operator := dial(t, f.urls(2), f.rigs[0].dir, "producer"), dial(t, f.urls(2), f.rigs[0].dir, "operator")

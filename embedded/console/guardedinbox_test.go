@@ -36,7 +36,7 @@ type guardedDesk struct {
 // A person approves an agent's writes in one tab. With EFFECTD_PICTURES=DIR, the test saves screenshots,
 // of which guard-approval.png belongs in docs/images.
 func TestGuardedCallsInBrowser(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	server, _ := filepath.Abs("../../bin/services/mcp/node_modules/.bin/mcp-server-filesystem")
 	if _, err := os.Stat(server); err != nil {
 		t.Skip("needs the MCP servers: .ci/services installs them")

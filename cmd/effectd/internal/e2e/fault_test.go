@@ -247,7 +247,7 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 // that copy. Copies that are still in use, and directories that effectd did not create, are left
 // alone.
 func TestStoreCopyLeftByKilledCommandIsRemoved(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	dir, tmp := newLedgerDir(t), t.TempDir()
 	program := effectdBinaryPath(t) // Build the binary first, so that it is not placed in tmp.
 	t.Setenv("TMPDIR", tmp)

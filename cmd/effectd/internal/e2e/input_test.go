@@ -228,7 +228,7 @@ func TestAcceptedInputCanBeVerified(t *testing.T) {
 
 // An effect that was queried for months has a proof that does not fit in one message.
 func TestPassportOfLongHistoryVerifies(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	dir, _, _ := startEchoLedger(t)
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }

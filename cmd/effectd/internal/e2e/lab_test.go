@@ -50,7 +50,7 @@ func TestControlsBenchReportsMeasurements(t *testing.T) {
 }
 
 func TestArchiveBenchReportsMeasurements(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	r := effectd(t, "bench", "--archive", "--effects", "200", "--in-flight", "4", "--dir", t.TempDir(), "--json").want(t, 0)
 	got := decodeJSON[bench.ArchiveGrowth](t, r)
 	if len(got.Tenths) != 10 || got.Tenths[9].Effects != 200 || got.Ratio <= 0 || got.ArchiveBytesPerEffect <= 0 || got.FirstStartMS <= 0 || got.StartMS <= 0 {
@@ -59,7 +59,7 @@ func TestArchiveBenchReportsMeasurements(t *testing.T) {
 }
 
 func TestServiceBenchRunsOverHTTPSWithKeepAlive(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	r := effectd(t, "bench", "--service", "https", "--keep-alive", "--in-flight", "2", "--duration", "10ms", "--dir", t.TempDir(), "--json").want(t, 0)
 	if got := decodeJSON[bench.TransportResult](t, r); got.Service != "https" || !got.KeepAlive || len(got.Rows) != 1 || got.Rows[0].Ratio <= 0 {
 		t.Errorf("%+v", got)
@@ -67,7 +67,7 @@ func TestServiceBenchRunsOverHTTPSWithKeepAlive(t *testing.T) {
 }
 
 func TestQueueBenchReportsMeasurements(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	r := effectd(t, "bench", "--queue", "--in-flight", "2", "--duration", "10ms", "--dir", t.TempDir(), "--json").want(t, 0)
 	got := decodeJSON[bench.QueueResult](t, r)
 	if len(got.Rows) != 1 || got.Rows[0].QueuedPerS <= 0 || got.Rows[0].DirectPerS <= 0 || got.RawPublishPerS <= 0 || got.LoneQueuedMS.P50 <= 0 || got.LoneDirectMS.P50 <= 0 {
@@ -132,7 +132,7 @@ func TestChaosReportPrintsAllTotals(t *testing.T) {
 // When `chaos` is run with a custom contract and service, its report on each effect matches the
 // service's own records.
 func TestChaosReportMatchesCustomServiceRecords(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	service, err := payments.Open("tell nobody")
 	if err != nil {

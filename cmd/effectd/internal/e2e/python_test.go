@@ -90,7 +90,7 @@ func TestPythonClient(t *testing.T) {
 // If an agent is killed after making a payment but before saving its checkpoint, it does not pay a
 // second time when it resumes.
 func TestPythonRecipesPayOnceAfterCrash(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	for _, framework := range []string{"langgraph", "openai_agents"} {
 		t.Run(framework, func(t *testing.T) {
@@ -115,7 +115,7 @@ func TestPythonWheel(t *testing.T) {
 
 // The wheel of the release build provides the library, the command and the pytest fixture.
 func TestPythonWheelWithBinary(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	dist, dir := t.TempDir(), t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "run", programDir+"/release", "--wheel", pythonClientDir,

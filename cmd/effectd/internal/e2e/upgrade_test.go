@@ -170,7 +170,7 @@ func TestRollingUpgrade(t *testing.T) {
 // This test runs the rolling upgrade procedure from the current version to itself, so it does not
 // need to build a release.
 func TestRollingReplacement(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	replaceNodes(t, effectdBinaryPath(t), events.NewestLogFormat)
 }

@@ -146,7 +146,7 @@ func checkLedgerStates(t *testing.T, program string) {
 
 // The remedies that doctor prints for a stopped node suffice too.
 func TestRemediesWorkOnAStoppedNode(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	for name, s := range ledgerStates {
 		if s.harm == nil || s.hasNoRemedy {

@@ -137,7 +137,7 @@ func TestNginxMutualTLS(t *testing.T) {
 // When the contract declares the service's rate limit, each of 100 concurrently submitted payments
 // succeeds exactly once. If nginx rejects a request with status 429 anyway, the node retries it.
 func TestNginxRateLimit(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	g := newGateway(t)
 	g.start(t, "5r/s")

@@ -16,7 +16,7 @@ import (
 )
 
 func TestBackupAndArchiveInMinIO(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	checkBackupAndArchive(t, startMinIO(t))
 }

@@ -92,7 +92,7 @@ func TestStripePaymentIsFoundInLongList(t *testing.T) {
 // Stripe's entire OpenAPI document can be imported, and stripe-mock accepts the requests that the
 // resulting operation files produce.
 func TestStripeImport(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	address, dir := freeAddress(), t.TempDir()
 	startServer(t, newServerCommand(dir, installedPath(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), acceptsConnections(address))

@@ -168,7 +168,7 @@ func wantSimilarTools(t *testing.T, wrapped, direct *clientSession) {
 }
 
 func TestWrapOfficialServers(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	const secret = "hunter2-of-everything"
 	original := fmt.Sprintf(`{
@@ -312,7 +312,7 @@ func TestWrapMovedProject(t *testing.T) {
 
 // A server's arguments change, and then its task is replaced. Neither sends a step again.
 func TestWrapChangedServer(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	p := newWrappedProject(t, fmt.Sprintf(`{"mcpServers": {"files": {"command": "node", "args": [%q, "files"]}}}`, installedPath(t, officialServers+"filesystem/dist/index.js")))
 	wrap := func(code int, want string, flags ...string) {
