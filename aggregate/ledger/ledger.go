@@ -85,6 +85,7 @@ type Ledger struct {
 	appendStarted atomic.Pointer[Reading] // start time of the append in flight; nil if none
 
 	canceledRuns chan aggregate.CancelRun // for the sweeper
+	fullSweeps   []uint64                 // the entries of the latest ones; only the sweeper uses it
 	// uncheckedPolicy is the value of [aggregate.Head.Retractions] after this writer's latest change of the policy. It is
 	// zero once every effect has been checked against that.
 	uncheckedPolicy atomic.Int64

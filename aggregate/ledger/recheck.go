@@ -118,7 +118,7 @@ func (l *Ledger) startRecheck(ctx context.Context, r *recheck, retractions int64
 func (l *Ledger) sweepFrom(ctx context.Context, c aggregate.Sweep, minEvents int) (events.EffectID, error) {
 	c.Limit, c.Recheck = sweepLimit, true
 	for {
-		o, err := l.Do(ctx, events.SystemActor, c)
+		o, err := l.submitSweep(ctx, c)
 		if err != nil {
 			return c.From, err
 		}

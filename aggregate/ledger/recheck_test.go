@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -109,6 +110,25 @@ func TestPolicyStaysUntilTheBacklogIsChecked(t *testing.T) {
 		}
 		if refusal, waiting := change(rehearsal.Policy), l.State().AdmittedCount(); refusal != nil || waiting != 297 {
 			t.Errorf("after the search, the refusal is %v and %d effects wait, want none and 297", refusal, waiting)
+		}
+	})
+}
+
+func TestSweepWaitsForALaggingStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := runWithEvictedBacklog(t)
+		synctest.Wait()
+		stored := rehearsal.NewSnapshot(l.State())
+		l.cfg.Snapshot = func() aggregate.Snapshot { return stored }
+		for lag, wantWait := range []bool{false, true} {
+			l.fullSweeps = slices.Repeat([]uint64{l.State().Seq() + uint64(lag)}, maxUnstoredSweeps)
+			began := time.Now()
+			if _, err := l.submitSweep(t.Context(), aggregate.Sweep{Limit: sweepLimit}); err != nil {
+				t.Fatal(err)
+			}
+			if hasWaited := time.Since(began) >= maxStorePolls*storePollInterval; hasWaited != wantWait {
+				t.Errorf("with a lag of %d entries, waited = %t, want %t", lag, hasWaited, wantWait)
+			}
 		}
 	})
 }

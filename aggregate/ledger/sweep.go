@@ -80,11 +80,47 @@ func (l *Ledger) sweepOnce(ctx context.Context, r *recheck) bool {
 			return false
 		}
 	} else if isSweepDue(l.State(), now) {
-		if _, err := l.Do(ctx, events.SystemActor, aggregate.Sweep{Limit: sweepLimit}); err != nil {
+		if _, err := l.submitSweep(ctx, aggregate.Sweep{Limit: sweepLimit}); err != nil {
 			return false
 		}
 	}
 	return l.State().Reading().IsSweepDue(now)
+}
+
+const (
+	// maxUnstoredSweeps is how many full sweeps the projection's store may lag. Their events are more than it
+	// collects before it writes, and fewer than make it stop applying entries.
+	maxUnstoredSweeps = 192
+	// A sweep waits for the store at most maxStorePolls times for storePollInterval.
+	maxStorePolls     = 100
+	storePollInterval = 10 * time.Millisecond
+)
+
+// submitSweep runs a sweep. The writer can end an evicted backlog faster than the projection stores the
+// results, which would delay every query and fill the memory, so it first lets the store catch up.
+func (l *Ledger) submitSweep(ctx context.Context, c aggregate.Sweep) (Outcome, error) {
+	if len(l.fullSweeps) == maxUnstoredSweeps {
+		for range maxStorePolls {
+			if !l.isUnstored(l.fullSweeps[0]) || !wait.For(ctx, storePollInterval) {
+				break
+			}
+		}
+		l.fullSweeps = l.fullSweeps[1:]
+	}
+	o, err := l.Do(ctx, events.SystemActor, c)
+	if err == nil && len(o.Events) >= sweepLimit && o.State.EvictedBacklog() > 0 {
+		l.fullSweeps = append(l.fullSweeps, o.State.Seq())
+	}
+	return o, err
+}
+
+func (l *Ledger) isUnstored(seq uint64) bool {
+	stored := l.cfg.Snapshot()
+	if stored == nil {
+		return false
+	}
+	last, _ := stored.At()
+	return last < seq
 }
 
 // isSweepDue is also true if that cannot be read, because a command makes the writer use the newest snapshot.
