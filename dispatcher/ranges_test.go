@@ -44,6 +44,14 @@ func newBacklogModel(limits rangeLimits) *backlogModel {
 	return m
 }
 
+// sleep lets the scheduler's timers change the model. They hold its lock, which orders them after the caller.
+func (m *backlogModel) sleep(d time.Duration) {
+	m.sch.mu.Lock()
+	m.mostLoaded = max(m.mostLoaded, len(m.sch.known))
+	m.sch.mu.Unlock()
+	time.Sleep(d)
+}
+
 // run makes the same random moves in every model, and then lets the rest of the backlog succeed.
 func (m *backlogModel) run(seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 2))
@@ -76,7 +84,7 @@ func (m *backlogModel) run(seed uint64) {
 		case move < 18 && len(m.running) > 0:
 			finish(random.IntN(len(m.running)), seed%2 == 0 && random.IntN(6) == 0)
 		default:
-			time.Sleep(time.Duration(random.IntN(5)) * time.Second)
+			m.sleep(time.Duration(random.IntN(5)) * time.Second)
 		}
 		synctest.Wait()
 	}
@@ -84,7 +92,7 @@ func (m *backlogModel) run(seed uint64) {
 		if len(m.running) > 0 {
 			finish(0, false)
 		} else {
-			time.Sleep(time.Second)
+			m.sleep(time.Second)
 		}
 		synctest.Wait()
 	}

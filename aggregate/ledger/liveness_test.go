@@ -108,7 +108,9 @@ func (n *callNode) live(delay time.Duration) (kill func()) {
 }
 
 func (n *callNode) settleAs(o events.Outcome) *wire.Error {
+	n.mu.Lock()
 	c := n.world.Settle(rehearsal.Operator, n.call, o)
+	n.mu.Unlock()
 	request := wire.SettleRequest{EffectID: n.call, Outcome: o, Evidence: c.Evidence.Named}
 	if c.Signed != nil {
 		request.Statement, request.Signature, request.PublicKey = c.Signed.Statement, c.Signed.Signature, c.Signed.PublicKey
