@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -41,8 +43,8 @@ func TestRestoreCommandsRunAsPrinted(t *testing.T) {
 				restore = append(restore, "--config", config, "--anchor", filepath.Join(root, "anchor"))
 			}
 			var server *backgroundCmd
+			var url string
 			if c.hasServer {
-				var url string
 				server, url = startNATS(t, effectd(t, "nats-config", "--data", l.dir, "--store", store).want(t, 0).out)
 				restore = append(restore, "--nats", url)
 			}
@@ -65,6 +67,8 @@ func TestRestoreCommandsRunAsPrinted(t *testing.T) {
 						if err := server.cmd.Process.Signal(syscall.SIGHUP); err != nil {
 							t.Fatal(err)
 						}
+						// A reload is asynchronous, and closes the connections that it interrupts.
+						eventually(t, "the server accepts the operator's new key", func() bool { return acceptsKey(t, url, filepath.Join(dir, "keys", "operator.nk")) })
 					case args[0] == "serve":
 						owner.start(t, append(args, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json")...).wantReady(t)
 					case slices.Contains(args, "FILE"):
@@ -72,8 +76,6 @@ func TestRestoreCommandsRunAsPrinted(t *testing.T) {
 						owner.run(t, args...).want(t, 0)
 					case slices.Contains(args, "--take-backup"):
 						follow(owner.run(t, args...).want(t, 0).wantStdout(t, "Next").out)
-					case args[0] == "reconcile" && c.hasServer: // a reload is asynchronous
-						eventually(t, "the server accepts the operator's new key", func() bool { return owner.run(t, args...).code == 0 })
 					default:
 						owner.run(t, args...).want(t, 0)
 					}
@@ -88,6 +90,19 @@ func TestRestoreCommandsRunAsPrinted(t *testing.T) {
 			}
 		})
 	}
+}
+
+func acceptsKey(t *testing.T, url, file string) bool {
+	t.Helper()
+	key, err := nats.NkeyOptionFromSeed(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	connection, err := nats.Connect(url, key)
+	if err == nil {
+		connection.Close()
+	}
+	return err == nil
 }
 
 // addFinderFiles adds the files that macOS may create in every directory below the given ones.
