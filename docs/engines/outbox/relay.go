@@ -54,7 +54,7 @@ func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error)
 	}
 	if page.Incomplete || cursor == "" { // invariant O5
 		_, err := tx.Exec(ctx, `
-			update outbox set status = 'ask_operator', reason = 'the ledger may have lost this step'
+			update outbox set status = 'ask_operator', reason = 'the ledger may have lost this step, whose status was ' || status
 			where status not in ('new', 'conflict', 'done', 'ask_operator');
 			update outbox set due = now(), entry = 0 where status <> 'conflict' and (due > now() or entry > 0)`)
 		return false, err
@@ -130,25 +130,40 @@ func (r relay) lookUp(ctx context.Context, o *row, entry uint64) error {
 	} else if err != nil {
 		return err
 	}
+	o.update(e, request)
+	return nil
+}
+
+// update sets the row's status from the step's latest attempt, or else from its request. Both may be absent.
+func (o *row) update(e wire.Effect, request *wire.RequestStatus) {
 	switch isKnown := e.EffectID != "" || request != nil; {
 	case o.Status == "new" && isKnown: // invariant O3
 		o.Status, o.Reason = "conflict", "an earlier request has used this step"
+	case o.Status == "new":
+		o.Status = "sending"
 	case e.EffectID != "":
 		o.Status, o.Reason, o.EffectID, o.Entry = string(e.Advice), describe(e), string(e.EffectID), e.Position.Seq
-	case !isKnown && (o.Status == "new" || o.Status == "queued"):
+	case o.Status == "queued" && !isKnown: // the queue has lost the request
 		o.Status = "sending"
 	case !isKnown, o.Status == "done": // keep a result that the ledger no longer has
 	case request.State == wire.RequestQueued: // keep "ask_operator", because "queued" can be published again
 	case request.Advice != "": // the step may have taken effect in spite of the denial
 		o.Status, o.Reason = string(request.Advice), request.Refusal().Message
 	default:
-		o.Status, o.Reason = "denied", wire.FieldError(request.Code, request.Field, request.Message).Error()
+		message := strings.TrimPrefix(request.Message, request.Field+": ")
+		o.Status, o.Reason = "denied", wire.FieldError(request.Code, request.Field, message).Error()
 	}
-	return nil
 }
 
+// describe explains the advice. The outcome stays "succeeded" when a payment is returned or a job fails.
 func describe(e wire.Effect) string {
 	switch {
+	case e.Undone:
+		return "undone"
+	case e.Collected:
+		return string(e.Fate) + ": collected"
+	case e.Completion != nil:
+		return string(e.Completion.Outcome) + ": " + string(e.Completion.Reason)
 	case e.Outcome != "":
 		return string(e.Outcome) + ": " + string(e.Reason)
 	case e.Reason == "" && e.AdmitError != nil:
