@@ -76,13 +76,39 @@ func (s *State) RecheckSamples() []events.EffectID {
 // NextToRecheck examines up to `most` revocable effects from the given ID on. It returns the first for which
 // [State.NeedsRecheck] is true, or else the one at which to continue. That is "" at the end.
 func (s *State) NextToRecheck(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
+	return s.nextRevocable(from, most, func(id events.EffectID) bool { return s.NeedsRecheck(id, at) })
+}
+
+// NextForbidden is like [State.NextToRecheck], but finds only the effects that would end as policy_denied.
+func (s *State) NextForbidden(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
+	return s.nextRevocable(from, most, func(id events.EffectID) bool {
+		e := s.Effect(id)
+		return e.isRevocable() && e.Running() == nil && s.endReason(e, at) == events.ReasonPolicyDenied
+	})
+}
+
+func (s *State) nextRevocable(from events.EffectID, most int, matches func(events.EffectID) bool) (id events.EffectID, isFound bool) {
 	for i, id := range s.revocableFrom(from, most+1) {
 		if i == most {
 			return id, false
 		}
-		if s.NeedsRecheck(id, at) {
+		if matches(id) {
 			return id, true
 		}
 	}
 	return "", false
+}
+
+// HasBacklogOfEarlierPolicy reports whether an effect of a [BacklogGroup] was admitted with the permit of an earlier
+// revision of the policy. It reads the oldest effect of each group.
+func (s *State) HasBacklogOfEarlierPolicy() bool {
+	for _, g := range s.BacklogGroups() {
+		for item := range s.BacklogItems(g.ID, events.Position{}, g.Last) {
+			if e := s.Effect(item.EffectID); e != nil && e.Permit.Authorization.PolicyRevision < s.rules.revision {
+				return true
+			}
+			break
+		}
+	}
+	return false
 }

@@ -88,7 +88,7 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	}
 	if l := n.ledger.Writer(); l != nil && l.IsApplyingPolicy() {
 		all = append(all, monitor.Problem{Check: "policy", Warning: true, Message: "the waiting effects are still being checked against " +
-			"the new policy; those that it does not allow are not sent, but some may not have ended yet"})
+			"the current policy; those that it does not allow are not sent, but some may not have ended yet"})
 	}
 	if n.backup != nil && v.Distrusted == "" {
 		if age := n.backup.lateBy(); age > 0 {

@@ -94,7 +94,7 @@ func (l *Ledger) decideOne(t *batch, command aggregate.Command) Outcome {
 	if len(o.Events) == 0 {
 		*t.buffer = (*t.buffer)[:used]
 	} else {
-		l.noteRetraction(command, t.branch)
+		l.noteCanceledRun(command)
 	}
 	o.Encoded = nil // the next batch reuses the buffer
 	return o

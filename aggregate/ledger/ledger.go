@@ -86,9 +86,9 @@ type Ledger struct {
 
 	canceledRuns chan aggregate.CancelRun // for the sweeper
 	fullSweeps   []uint64                 // the entries of the latest ones; only the sweeper uses it
-	// uncheckedPolicy is the value of [aggregate.Head.Retractions] after this writer's latest change of the policy. It is
-	// zero once every effect has been checked against that.
-	uncheckedPolicy atomic.Int64
+	// appliedPolicy is a revision of the policy that no waiting effect violates. The log does not record it, so a new
+	// writer starts with zero.
+	appliedPolicy atomic.Int64
 }
 
 // Asking returns the number of commands from principals that are waiting for a decision.

@@ -8,7 +8,6 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // This file records the end of the effects that a change to the rules has stopped. None of them can be claimed in
@@ -27,9 +26,10 @@ const (
 type recheck struct {
 	sampled  int64 // the effects in memory and the oldest of each group have been checked
 	searched int64 // all effects have been checked
-	// A search that began at the value `searching` continues at `next`. Only a change of the policy restarts it, because
-	// frequent restarts would starve the newest effects.
+	// A search that began at the value `searching` and the revision `policy` continues at `next`. Only a change of the
+	// policy restarts it, because frequent restarts would starve the newest effects.
 	searching int64
+	policy    int64
 	next      events.EffectID
 	// tasksDue is when [recheck.noticeExpiredTasks] looks again.
 	tasksDue events.Instant
@@ -46,39 +46,14 @@ func (r *recheck) noticeExpiredTasks(s *aggregate.State, now events.Instant) {
 	}
 }
 
-// noteRetraction tells the sweeper about a command that has just changed the state s.
-func (l *Ledger) noteRetraction(c aggregate.Command, s *aggregate.State) {
-	switch c := c.(type) {
-	case aggregate.ChangePolicy:
-		l.uncheckedPolicy.Store(s.Head().Retractions)
-	case aggregate.CancelRun:
+// noteCanceledRun tells the sweeper if the command, which has just been accepted, cancels a run.
+func (l *Ledger) noteCanceledRun(c aggregate.Command) {
+	if cancel, isCancel := c.(aggregate.CancelRun); isCancel {
 		select {
-		case l.canceledRuns <- c:
+		case l.canceledRuns <- cancel:
 		default:
 		}
-	default:
 	}
-}
-
-// IsApplyingPolicy reports whether an evicted backlog may still have effects that the latest policy ends.
-func (l *Ledger) IsApplyingPolicy() bool { return l.isApplyingPolicy(l.State()) }
-
-func (l *Ledger) isApplyingPolicy(s *aggregate.State) bool {
-	changedAt := l.uncheckedPolicy.Load()
-	return changedAt != 0 && changedAt <= s.Head().Retractions && s.EvictedBacklog() > 0
-}
-
-// checkPolicyIsApplied refuses another policy, which could spare effects that the owner expects to have ended.
-func (l *Ledger) checkPolicyIsApplied(c aggregate.Command, s *aggregate.State) *wire.Error {
-	change, isChange := c.(aggregate.ChangePolicy)
-	if !isChange || !l.isApplyingPolicy(s) {
-		return nil
-	}
-	if _, digest, _ := s.Policy(); digest == events.DigestBytes([]byte(change.Text)) {
-		return nil
-	}
-	return wire.NewError(wire.IllegalTransition, "the policy was not changed, because the waiting effects are still being checked "+
-		"against the current one; apply it again once effectd ledger status no longer warns of that; to stop sending meanwhile, run effectd pause")
 }
 
 // startRecheck reacts to a change of the rules, and reports whether it succeeded.
@@ -93,6 +68,7 @@ func (l *Ledger) startRecheck(ctx context.Context, r *recheck, retractions int64
 			return false
 		}
 		*r = recheck{sampled: retractions, searched: retractions}
+		l.appliedPolicy.Store(policyRevision(state))
 		return true
 	}
 	// If a sample or a run cannot be read, the search finds its effects later.
@@ -132,18 +108,19 @@ func (l *Ledger) sweepFrom(ctx context.Context, c aggregate.Sweep, minEvents int
 // searchBacklog continues the search for stopped effects, for its share of the given interval. It reads them
 // outside the writer, which it involves only when it has found one.
 func (l *Ledger) searchBacklog(ctx context.Context, r *recheck, interval time.Duration) {
-	budget, changedAt := interval/searchShare, l.uncheckedPolicy.Load()
-	if r.searched < changedAt && changedAt != 0 && changedAt <= r.sampled {
+	if r.searched == r.sampled {
+		return
+	}
+	current := l.State()
+	budget, policy := interval/searchShare, policyRevision(current)
+	if l.isApplyingPolicy(current) {
 		budget = interval
-		if r.searching < changedAt {
+		if r.policy != policy {
 			r.next = ""
 		}
+	} else if current.EvictedBacklog() > 0 {
+		l.appliedPolicy.Store(policy) // spares later calls the reading of the groups
 	}
-	defer func() {
-		if changedAt <= r.searched {
-			l.uncheckedPolicy.CompareAndSwap(changedAt, 0)
-		}
-	}()
 	var began events.Instant
 	for r.searched != r.sampled {
 		now, trusted := l.Now()
@@ -152,7 +129,7 @@ func (l *Ledger) searchBacklog(ctx context.Context, r *recheck, interval time.Du
 			return
 		}
 		if r.next == "" {
-			r.searching = r.sampled
+			r.searching, r.policy = r.sampled, policy
 		}
 		state := l.State().Reading()
 		next, isFound := state.NextToRecheck(r.next, searchStep, now)
@@ -170,6 +147,7 @@ func (l *Ledger) searchBacklog(ctx context.Context, r *recheck, interval time.Du
 		r.next = next
 		if next == "" {
 			r.searched = r.searching
+			l.appliedPolicy.Store(max(r.policy, l.appliedPolicy.Load()))
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestSweeperEndsEvictedEffects(t *testing.T) {
 }
 
 // runWithEvictedBacklog starts a writer with 300 evicted effects. Every hundredth has the run and the account "rare".
-func runWithEvictedBacklog(t *testing.T) *Ledger {
+func runWithEvictedBacklog(t *testing.T, later ...aggregate.Command) *Ledger {
 	w := rehearsal.New()
 	for i := range 300 {
 		run := events.RunID("common")
@@ -63,6 +63,9 @@ func runWithEvictedBacklog(t *testing.T) *Ledger {
 			run = "rare"
 		}
 		w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"`+string(run)+`"}`, run, events.CausalID(strconv.Itoa(i))))
+	}
+	for _, c := range later {
+		w.Do(c)
 	}
 	evicted, err := aggregate.Restore(rehearsal.NewSnapshot(w.State), 0)
 	if err != nil {
@@ -87,31 +90,73 @@ func TestCanceledRunEndsWithoutASearch(t *testing.T) {
 func TestPolicyStaysUntilTheBacklogIsChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := runWithEvictedBacklog(t)
-		change := func(text string) *wire.Error {
-			o, err := l.Do(t.Context(), events.SystemActor, aggregate.ChangePolicy{Text: text})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return o.Refusal
-		}
-		stricter := rehearsal.Policy + `forbid (principal, action, resource) when { context.payload has account && context.payload.account == "rare" };`
 		for range 2 {
-			if refusal := change(stricter); refusal != nil {
+			if refusal := changePolicy(t, l, forbidAccount("rare")); refusal != nil {
 				t.Fatal(refusal)
 			}
 		}
-		if refusal := change(rehearsal.Policy); refusal == nil || !l.IsApplyingPolicy() {
+		if refusal := changePolicy(t, l, rehearsal.Policy); refusal == nil || !l.IsApplyingPolicy() {
 			t.Fatal("the earlier policy was accepted before the search, want a refusal")
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := l.Sweep(ctx, time.Second/4); err != nil {
-			t.Fatal(err)
-		}
-		if refusal, waiting := change(rehearsal.Policy), l.State().AdmittedCount(); refusal != nil || waiting != 297 {
+		sweepForASecond(t, l)
+		if refusal, waiting := changePolicy(t, l, rehearsal.Policy), l.State().AdmittedCount(); refusal != nil || waiting != 297 {
 			t.Errorf("after the search, the refusal is %v and %d effects wait, want none and 297", refusal, waiting)
 		}
 	})
+}
+
+func TestNewWriterFinishesThePolicyCheck(t *testing.T) {
+	for _, c := range []struct {
+		name, account string
+		wantApplied   bool
+		wantWaiting   int
+	}{{"an effect is forbidden", "rare", false, 297}, {"none is forbidden", "unused", true, 300}} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := runWithEvictedBacklog(t, aggregate.ChangePolicy{Text: forbidAccount(c.account)})
+				if changePolicy(t, l, rehearsal.Policy) == nil || !l.IsApplyingPolicy() {
+					t.Fatal("a new writer accepted the earlier policy before a search, want a refusal")
+				}
+				if got := l.ConfirmPolicyIsApplied(t.Context()); got != c.wantApplied || l.IsApplyingPolicy() == c.wantApplied {
+					t.Fatalf("confirmed = %t and applying = %t, want %t and the opposite", got, l.IsApplyingPolicy(), c.wantApplied)
+				}
+				sweepForASecond(t, l)
+				if refusal, waiting := changePolicy(t, l, rehearsal.Policy), l.State().AdmittedCount(); refusal != nil || waiting != c.wantWaiting {
+					t.Errorf("after the search, the refusal is %v and %d effects wait, want none and %d", refusal, waiting, c.wantWaiting)
+				}
+			})
+		})
+	}
+}
+
+func TestBacklogOfTheCurrentPolicyNeedsNoCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if runWithEvictedBacklog(t).IsApplyingPolicy() {
+			t.Error("a new writer is applying the policy that admitted the whole backlog, want no check")
+		}
+	})
+}
+
+func forbidAccount(name string) string {
+	return rehearsal.Policy + `forbid (principal, action, resource) when { context.payload has account && context.payload.account == "` + name + `" };`
+}
+
+func changePolicy(t *testing.T, l *Ledger, text string) *wire.Error {
+	t.Helper()
+	o, err := l.Do(t.Context(), events.SystemActor, aggregate.ChangePolicy{Text: text})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return o.Refusal
+}
+
+func sweepForASecond(t *testing.T, l *Ledger) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if err := l.Sweep(ctx, time.Second/4); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestSweepWaitsForALaggingStore(t *testing.T) {

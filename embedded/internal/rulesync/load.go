@@ -1,6 +1,7 @@
 package rulesync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,6 +91,10 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) (e
 		if err := s.checkAnnotations(p.policy, policy); err != nil {
 			return err
 		}
+	}
+	if s.isStarting && policy.isChanged() && !s.cfg.Ledger.ConfirmPolicyIsApplied(ctx) {
+		return cmp.Or(ctx.Err(), fmt.Errorf("%s has changed, but the policy in the log may not yet have ended all the waiting effects that it does not allow; "+
+			"start with the previous file, wait until effectd ledger status no longer warns that they are being checked, and then apply this one", policy.file))
 	}
 	for _, older := range []source{users, policy, files.limits} {
 		if older.isBehind() {

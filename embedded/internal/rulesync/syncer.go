@@ -65,6 +65,8 @@ type Ledger interface {
 	Now() (at events.Instant, trusted bool)
 	Distrusted() string
 	HasWriter() bool
+	// ConfirmPolicyIsApplied reports whether the current policy has ended all the waiting effects that it does not allow.
+	ConfirmPolicyIsApplied(context.Context) bool
 }
 
 // Log reads the ledger's entries.
