@@ -57,7 +57,11 @@ func (sch *scheduler) entryOf(t dispatchTask) *taskEntry {
 		return e
 	}
 	q := sch.queueOf(t.operation)
-	if n := q.findLane(t.route); n != nil && (t.id == "" || n.covers(t)) {
+	n := q.findLane(t.route)
+	if n == nil {
+		return nil
+	}
+	if t.id == "" || n.covers(t) {
 		return &taskEntry{dispatchTask: t, queue: q, lane: n}
 	}
 	return nil

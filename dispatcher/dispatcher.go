@@ -194,7 +194,7 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 }
 
 // findWork returns the effects that an entry admits, and whether it lifts a pause. It includes the effects that
-// may have left their group, because no range covers them any more.
+// may have been removed from their backlog group, because no range covers those.
 func findWork(entry []events.Event) (admitted []events.EffectID, resumes bool) {
 	for i := range entry {
 		switch ev := &entry[i]; ev.Type {

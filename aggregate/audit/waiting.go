@@ -11,7 +11,7 @@ func (e *effectRecord) isWaiting() bool { return e.Stage == stageAdmitted && e.N
 
 func (e *effectRecord) isIdle() bool { return e.isFinished() || e.isWaiting() }
 
-// eachOpenEffect calls f for every effect that is not finished, and for some that are. f may modify the record,
+// eachOpenEffect calls f for every open effect, and possibly for finished effects. f may modify the record,
 // but must not keep it. Only rare events need this, because it reads the whole backlog.
 func (a *Audit) eachOpenEffect(f func(*effectRecord)) {
 	for _, e := range a.effects.inMemory {

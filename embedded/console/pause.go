@@ -111,7 +111,10 @@ func (v *userRequest) scopeIncludesEffect(s wire.PauseScope, x *aggregate.Effect
 		t := v.state().Task(x.Tenant, x.TaskID())
 		return t != nil && v.state().Under(t, s.TaskID)
 	}
-	return (s.Operation == "" || s.Operation == x.Operation()) && (s.Principal == "" || s.Principal == x.Principal)
+	if s.Operation != "" && s.Operation != x.Operation() {
+		return false
+	}
+	return s.Principal == "" || s.Principal == x.Principal
 }
 
 // pauseChoices returns the scopes that the user can choose from. Tasks are not included, because a

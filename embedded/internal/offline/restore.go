@@ -167,7 +167,7 @@ func readKeyring(ctx context.Context, opts site.Options, store backupstore.Store
 	}
 	text, err := store.Keyring(ctx)
 	switch absent := errors.Is(err, backupstore.ErrAbsent); {
-	case isSupplied && (absent || opts.RootKeys.Current == ""):
+	case isSupplied && absent, isSupplied && opts.RootKeys.Current == "":
 		return nil, nil
 	case absent:
 		if remedy := describeKeyringCopies(ctx, store); remedy != "" {
