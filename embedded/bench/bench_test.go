@@ -1,7 +1,9 @@
 package bench
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -129,5 +131,23 @@ func TestUnexpectedReplyIsAnError(t *testing.T) {
 		if spoil(&bad); l.checkReply(&bad) == nil {
 			t.Errorf("%s passes", name)
 		}
+	}
+}
+
+func TestCheckpointsAreNotCountedTwice(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"projection", "checkpoint", "tree"} {
+		if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	table := filepath.Join(dir, "projection", "1.sst")
+	err := errors.Join(os.WriteFile(table, make([]byte, 100), 0o600), os.Link(table, filepath.Join(dir, "checkpoint", "1.sst")),
+		os.WriteFile(filepath.Join(dir, "tree", "1.sst"), make([]byte, 10), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if size, err := dirSize(dir); size != 110 || err != nil {
+		t.Errorf("dirSize = %d, %v, want 110", size, err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -326,11 +327,15 @@ func readIndexFiles(store string) (map[string][]byte, error) {
 
 func milliseconds(d time.Duration) float64 { return roundToDigits(d.Seconds()*1000, 0) }
 
+// dirSize returns the size of the files below dir. It counts hard links of one name once.
 func dirSize(dir string) (sum int64, err error) {
+	counted := map[string][]fs.FileInfo{}
 	err = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
 			var info fs.FileInfo
-			if info, err = d.Info(); err == nil {
+			info, err = d.Info()
+			if err == nil && !slices.ContainsFunc(counted[d.Name()], func(other fs.FileInfo) bool { return os.SameFile(info, other) }) {
+				counted[d.Name()] = append(counted[d.Name()], info)
 				sum += info.Size()
 			}
 		}
