@@ -6,11 +6,10 @@ import (
 	"sync/atomic"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 )
 
-// An effectCache has the waiting effects that were last read from one snapshot. Sending one reads it several
-// times, and decoding it each time would cost as much as the send.
+// An effectCache has the effects that were last read from one snapshot. A send or a verdict reads its effect
+// many times, and decoding it each time would cost more than the rest of the work.
 type effectCache [256]atomic.Pointer[Effect]
 
 var effectCacheSeed = maphash.MakeSeed()
@@ -36,11 +35,10 @@ func (s *State) readEffect(id events.EffectID) *Effect {
 	// Only the copy escapes, so callers can build the ID on the stack.
 	stored := events.EffectID(strings.Clone(string(id)))
 	e := decodeRecord[Effect](s, s.readSnapshot(Key{KindEffect, string(stored)}))
-	switch {
-	case e == nil:
+	if e == nil {
 		s.checkNotWaiting(stored)
-	case e.State == wire.StateAdmitted:
-		slot.Store(e)
+		return nil
 	}
+	slot.Store(e)
 	return e
 }

@@ -124,7 +124,9 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 	w := newSimulatedLedger(t)
 	p := openEvictingProjection(t, vfs.NewMem())
 	for range 3 {
-		w.createSettledEffect()
+		for range 50 { // so many that some displace others from the state's cache
+			w.createSettledEffect()
+		}
 		mustApply(t, p, w.entries[p.State().Seq():]...)
 		if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
 			t.Fatal(err)
@@ -134,7 +136,7 @@ func TestUnreadableOldRecordFailsStore(t *testing.T) {
 		t.Fatal("everything is in memory")
 	}
 	w.at = w.at.Add(1000 * time.Hour)
-	if d := w.mustExecute(aggregate.Collect{Limit: 10}); len(d[0].Events) == 0 {
+	if d := w.mustExecute(aggregate.Collect{Limit: 150}); len(d[0].Events) == 0 {
 		t.Fatal("nothing was collected")
 	}
 	mustApply(t, p, w.entries[p.State().Seq():]...)
