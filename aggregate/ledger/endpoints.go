@@ -141,11 +141,15 @@ func (o Outcome) effectView() *wire.Effect {
 		v.Repeat = o.Repeat
 		return v
 	}
-	e := o.State.Effect(o.EffectID)
+	state := o.State.Reading()
+	e := state.Effect(o.EffectID)
 	if e == nil {
 		return nil
 	}
-	v := o.State.View(e, o.At)
+	v := state.View(e, o.At)
+	if state.Unread() != nil { // the advice could overlook another attempt
+		return nil
+	}
 	v.Repeat, v.VersionKept = o.Repeat, o.VersionKept
 	if o.AdmitError != nil && v.State == wire.StatePermitted {
 		v.AdmitError = o.AdmitError

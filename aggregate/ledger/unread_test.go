@@ -126,7 +126,7 @@ func TestStoreFailureBeforeReplyIsReported(t *testing.T) {
 				if refusal != nil && refusal.Code == wire.CommitUnknown {
 					lost++
 				}
-				if refusal == nil && reply == nil || refusal != nil && refusal.Code != wire.LedgerUnavailable && refusal.Code != wire.CommitUnknown {
+				if refusal == nil || refusal.Code != wire.LedgerUnavailable && refusal.Code != wire.CommitUnknown {
 					t.Errorf("store fails after %d reads: %v, %v", reads, reply, refusal)
 				}
 			}
