@@ -214,6 +214,9 @@ func (s *State) destinationObstacle(to destination, e *Effect, at events.Instant
 		return "its version lacks a guarantee that the task requires"
 	case !hasKey:
 		return "the operation's business key cannot be computed from its request"
+	case s.operatorExpiry(e, to.contract, at) <= at && s.precedesGap(e):
+		return "the expiry or the precondition that its producer set has passed; if the service shows that nothing happened, " +
+			"revoke the step, and have the producer request a new one"
 	case s.operatorExpiry(e, to.contract, at) <= at:
 		return producersExpiryHasPassed
 	}

@@ -218,6 +218,16 @@ func TestStepFromBeforeAGapNeedsItsOperationAllowed(t *testing.T) {
 	w.wantNotReissued(declined, "another effect may have performed")
 }
 
+func TestExpiredStepFromBeforeAGapIsNotLeftToARetry(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	id := w.mustDo(invoiceRequest(9, "", func(r *wire.PrepareRequest) { r.ExpiresAt = w.At.Add(time.Minute).String() }))
+	w.Tick(time.Hour)
+	w.mustDo(aggregate.Sweep{Limit: 1})
+	w.wantNotReissued(id, "only the producer can retry it")
+	w.loseHistory()
+	w.wantNotReissued(id, "revoke the step")
+}
+
 func TestDeadEndWithoutABusinessKeyOutlastsTheUpgrade(t *testing.T) {
 	for name, end := range map[string]func(*billFixture, events.EffectID){
 		"policy": func(w *billFixture, id events.EffectID) { w.endByPolicy(id) },

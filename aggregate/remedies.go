@@ -56,8 +56,7 @@ func (r *review) evidenceRemedies() (all []wire.Remedy) {
 	reconcile := func(m events.Method) wire.Remedy {
 		return wire.Remedy{Who: events.RoleOperator, Verb: wire.EffectReconcile, Method: m}
 	}
-	isNameless := e.ProviderRef() == "" && r.contract().QueryNeedsProviderRef()
-	if r.contract().Supports()["query"] && !isNameless && e.Running() == nil && e.countedAttempts() < MaxAttempts {
+	if e.isQueryable(r.contract()) && e.Running() == nil && e.countedAttempts() < MaxAttempts {
 		all = append(all, reconcile(events.MethodQuery))
 	}
 	if r.s.isResubmittable(e, r.at) {
@@ -68,6 +67,12 @@ func (r *review) evidenceRemedies() (all []wire.Remedy) {
 		all = append(all, byOperator(wire.EffectAcknowledge))
 	}
 	return all
+}
+
+// isQueryable reports whether the effect's contract has a query that can find it.
+func (e *Effect) isQueryable(c *operation.Contract) bool {
+	isNameless := e.ProviderRef() == "" && c.QueryNeedsProviderRef()
+	return c.Supports()["query"] && !isNameless
 }
 
 // waitRemedies end the wait of an unclaimed attempt.

@@ -19,7 +19,10 @@ func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at event
 	if allowed, _ := s.authorize(policy.ActionResubmit, operator, o.Contract, s.policyContext(e, o.Contract)); !allowed.Allow {
 		return wire.FieldError(wire.PolicyDenied, "method", `the owner's policy does not allow resubmitting this effect; the policy must explicitly permit Action::"resubmit", because a resubmission can cause the action to happen if the original request never reached the service`)
 	}
-	const instead = "; reconcile the effect with the \"query\" method, or settle it with evidence"
+	instead := "; settle the effect with evidence"
+	if e.isQueryable(o.Contract) {
+		instead = "; reconcile the effect with the \"query\" method, or settle it with evidence"
+	}
 	if s.hasUncertainKeyAge(e) {
 		return wire.FieldError(wire.ReconciliationUnsupported, "method", "the clock may have been wrong when the effect was sent, so the "+
 			"service may have forgotten its idempotency key"+instead)

@@ -59,6 +59,24 @@ func TestResubmitRequiresAuthorization(t *testing.T) {
 	}
 }
 
+func TestRefusedResubmissionSuggestsOnlyAQueryThatExists(t *testing.T) {
+	for version, hasQuery := range map[int64]bool{1: true, 2: false} {
+		w := rehearsal.New()
+		if !hasQuery {
+			text, _, _ := strings.Cut(w.State.Operation("charge", 1).Contract.Text, "reconcile:")
+			text = strings.Replace(text, "version: 1", "version: 2", 1) + "reconcile: {resubmit_same_key: true}\n"
+			mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)}))
+		}
+		id := createUnknownCharge(t, w, "1")
+		mustSucceed(t, w.Do(aggregate.RetireOperation{Name: "charge", Version: version}))
+		d := w.Do(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+		wantRefusal(t, d, wire.OperationRetired)
+		if got := strings.Contains(d.Refusal.Message, `"query"`); got != hasQuery {
+			t.Errorf("refusal = %q, want it to suggest a query: %t", d.Refusal.Message, hasQuery)
+		}
+	}
+}
+
 // A running resubmission ends when its authorization is revoked, and any reconciliation attempt
 // ends when the operator who started it is removed. A result that arrives after that is still
 // recorded.

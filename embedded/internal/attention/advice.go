@@ -90,9 +90,9 @@ func (a groupAdvice) command(x sample, r wire.Remedy) string {
 }
 
 // isRunnable reports whether an operator can run the remedy for a whole group without further arguments, once
-// the group's own cause is fixed.
+// the group's own cause is fixed. After a gap, each step first needs a check at the service.
 func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
-	if r == nil {
+	if r == nil || slices.Contains(r.Risks, wire.RiskGap) {
 		return false
 	}
 	for _, p := range r.After {

@@ -120,6 +120,11 @@ func TestItemHasTheRemedyOfTheVerdict(t *testing.T) {
 			w.forbidBills()
 			w.do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 		}, reissue + "policy_denied", []string{"!once", "!new step"}},
+		"history is missing": {func(w *ledger) {
+			w.end(w.submit(9), events.OutcomeFailed, 0)
+			w.do(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.State.Head().Time,
+				Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"bill"}}})
+		}, list, []string{reissue, "gap"}},
 		"its task has expired": {func(w *ledger) {
 			w.end(w.submit(9), events.OutcomeFailed, 0)
 			w.At = w.State.Task("main", "t").ExpiresAt
