@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -48,9 +49,19 @@ func ReadStored(dir string) (*Stored, error) {
 			return s, nil
 		}
 		if after, _ := filepath.Glob(filepath.Join(dir, "*")); n == maxCopyAttempts || slices.Equal(before, after) {
-			return nil, fmt.Errorf("read projection %s: %w", dir, err)
+			return nil, fmt.Errorf("read projection %s: %w", dir, describeCorruption(err))
 		}
 	}
+}
+
+// describeCorruption replaces Pebble's report of a corrupt store, which has several lines, with its first line and
+// [ErrRebuild]. It returns other errors unchanged.
+func describeCorruption(err error) error {
+	if !pebble.IsCorruptionError(err) {
+		return err
+	}
+	cause, _, _ := strings.Cut(err.Error(), "\n")
+	return fmt.Errorf("%w: %s", ErrRebuild, cause)
 }
 
 func copyAndOpenStored(dir string) (*Stored, error) {
@@ -226,7 +237,7 @@ func (s *Stored) Compare(ctx context.Context, log Entries, found func(RowDiffere
 	if s.seq == 0 {
 		return nil
 	}
-	return p.withSnapshot(func(fresh snapshot) error { return compareRows(copyOf(s).db, fresh.rows, found) })
+	return p.withSnapshot(func(fresh snapshot) error { return describeCorruption(compareRows(copyOf(s).db, fresh.rows, found)) })
 }
 
 // compareRows iterates over two stores in lockstep and calls `found` for every row that differs.

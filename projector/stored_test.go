@@ -2,8 +2,11 @@ package projector
 
 import (
 	"context"
+	"errors"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events"
@@ -113,5 +116,32 @@ func TestDivergenceIsFound(t *testing.T) {
 	mustClose(t, q)
 	if _, err := ReadStored(filepath.Join(bad, "none")); err == nil {
 		t.Error("ReadStored succeeded for a missing directory")
+	}
+}
+
+func TestCorruptCopyAsksForARebuildInOneLine(t *testing.T) {
+	w, dir := newSimulatedLedger(t), t.TempDir()
+	w.createSettledEffect()
+	p := mustOpen(t, dir, nil)
+	mustApply(t, p, w.entries...)
+	mustClose(t, p)
+	tables, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
+	for _, table := range tables {
+		body, err := os.ReadFile(table)
+		if err != nil {
+			t.Fatal(err)
+		}
+		copy(body, "not a block")
+		if err := os.WriteFile(table, body, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := ReadStored(dir)
+	if err == nil {
+		defer s.Close() //nolint:errcheck // a copy
+		err = s.Compare(t.Context(), w.forEachEntry, func(RowDifference) {})
+	}
+	if !errors.Is(err, ErrRebuild) || strings.Contains(err.Error(), "\n") {
+		t.Errorf("error = %q, want ErrRebuild in one line", err)
 	}
 }

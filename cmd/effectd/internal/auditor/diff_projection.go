@@ -34,7 +34,7 @@ func (c *DiffCmd) diffProjection(e *cli.Env) error {
 		}
 	})
 	if err != nil {
-		return err
+		return datadir.SuggestRebuild(err)
 	}
 	found.Equal = found.Count == 0
 	e.Show(found, func(p *cli.Page) { printProjectionDiff(p, &found) })

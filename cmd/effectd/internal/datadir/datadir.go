@@ -158,8 +158,13 @@ func OpenProjection(data string) (*projector.Stored, error) {
 		return nil, err
 	}
 	s, err := projector.ReadStored(h.ProjectionDir())
+	return s, SuggestRebuild(err)
+}
+
+// SuggestRebuild adds the next step to a [projector.ErrRebuild]. It returns other errors unchanged.
+func SuggestRebuild(err error) error {
 	if errors.Is(err, projector.ErrRebuild) {
-		err = clierr.Hint(err, "the node rebuilds the projection at startup, or you can run effectd rebuild")
+		return clierr.Hint(err, "a node rebuilds the projection when it notices that, or you can stop the node and run effectd rebuild")
 	}
-	return s, err
+	return err
 }
