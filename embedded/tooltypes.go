@@ -35,7 +35,8 @@ type Existing struct {
 	Anchored events.Position
 }
 
-// InitOptions configures [Init].
+// InitOptions configures [Init]. Data is the new data directory.
+// [offline.InitOptions] describes all fields.
 type InitOptions offline.InitOptions
 
 // InitResult describes the ledger that [Init] created.
@@ -53,7 +54,9 @@ type Migration offline.Migration
 // MoveResult describes a completed [Move].
 type MoveResult offline.MoveResult
 
-// Options configures a node. Zero values select the defaults.
+// Options configures a node. Zero values select the defaults. Most programs set only Data, which is the
+// data directory, Listen, which is the embedded server's HOST:PORT, and Logger. [site.Options]
+// describes all fields.
 type Options site.Options
 
 // A PermissionReport is the result of [CheckPermissions].
