@@ -31,8 +31,9 @@ var adviceByCode = map[wire.Code]HintTemplate{
 		"host that were used to prepare the effect",
 	wire.Forbidden: "use --as NAME to select a user whose role allows this command; to list the users, run: " +
 		"effectd user list",
-	wire.SelfApproval:  "ask another approver to approve or deny the effect",
-	wire.UnknownEffect: "list the effects that you are allowed to see: effectd list",
+	wire.SelfApproval: "ask another approver to approve or deny the effect",
+	wire.UnknownEffect: "list the effects that you are allowed to see: effectd list; a request that is still in the queue has no effect yet, " +
+		"but can be sent later",
 	wire.UnknownTask: "if the task exists, ask an operator to make you one of its holders; otherwise, an operator can " +
 		"open it: effectd task open TASK --holder TENANT/NAME",
 	wire.UnknownOperation: "list the operations with effectd operation list; to load a file that was added to " +
@@ -80,7 +81,7 @@ var adviceByCode = map[wire.Code]HintTemplate{
 		"the cause and how to fix it, run: effectd doctor",
 	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
 	wire.Paused: "repeat the command after the pause; a resume sends the waiting effects as they are, so correct a wrong one before that, " +
-		"with --replace; to see what is paused, run: effectd ledger status",
+		"with --replace; to stop a request that is still queued, forbid it in the policy; to see what is paused, run: effectd ledger status",
 	wire.NotDispatching: "to find out why effects are not being sent, run: effectd ledger status",
 	wire.NoResponse: "a response is stored only if the effect did not succeed or the operation sets \"return_response\"; " +
 		"it is deleted after the \"response_keep\" period; to see the recorded evidence, run: effectd get EFFECT",
@@ -235,7 +236,7 @@ func isRunRefusal(code wire.Code) bool {
 // AdviceForRequest returns the next step for a published request that has not created an effect.
 func AdviceForRequest(r *wire.RequestStatus) string {
 	if r.State == wire.RequestQueued {
-		return "the request may still take effect; to wait for it, repeat this command with --wait terminal; if it stays queued, " +
+		return "the request may still take effect; to wait for it, run effectd get with its --run-id, --step and --wait terminal; if it stays queued, " +
 			"check effectd ledger status"
 	}
 	if r.Advice != "" {

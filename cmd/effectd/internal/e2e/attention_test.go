@@ -48,6 +48,8 @@ func TestRetryAndDismissActOnWhatTheyShowed(t *testing.T) {
 	b.confirmAfter(func() { newer = b.pay("c", "C", http.StatusTooManyRequests) }, "retry", "-o", "pay").want(t, 0).wantStdout(t, declined, "retry --replace")
 	b.awaitSuccess("b")
 	b.do("retry", throttled, "--yes").want(t, 0).wantStderr(t, "no new one was made")
+	b.do("retry", "--step", "c").want(t, 2).wantStderr(t, "--step needs --run-id")
+	b.do("retry", "--run-id", "r", "--step", "c").want(t, 1).wantStderr(t, "1 step for", "nothing was changed")
 	b.do("history", "--run-id", "r", "--step", "b").wantStdout(t, "retried by main/operator")
 	b.do("get", newer).wantStderr(t, "effectd retry")
 
@@ -58,6 +60,7 @@ func TestRetryAndDismissActOnWhatTheyShowed(t *testing.T) {
 	}, "dismiss", "--cause", "failed", "--reason", "paid by hand").want(t, 1).wantStdout(t, "dismissed  1 step", changed)
 	b.do("get", declined).wantStdout(t, "by main/operator: paid by hand")
 	b.do("dismiss", declined, "--reason", "again").wantStderr(t, "was dismissed by main/operator: paid by hand")
+	b.do("dismiss", "--run-id", "r", "--step", "a", "--reason", "again").wantStderr(t, "was dismissed by main/operator: paid by hand")
 	b.do("task", "close", "shop").want(t, 0).wantStderr(t, "3 steps", "r/c", "r/d", "r/e")
 	b.close(1)
 }

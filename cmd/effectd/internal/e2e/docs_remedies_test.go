@@ -137,8 +137,8 @@ func nameRemedy(r wire.Remedy) string {
 	}
 	command := strings.Fields(words.RemedyCommand(r, ""))
 	name := command[1:2]
-	for _, flag := range []string{"--retry", "--replace", "--release-key"} {
-		if slices.Contains(command, flag) {
+	for _, flag := range []string{"--retry", "--replace", "--cost UNIT=0", "--release-key"} {
+		if strings.Contains(strings.Join(command, " ")+" ", " "+flag+" ") {
 			name = append(name, flag)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AttentionCmd shows the work that is not done, not underway and not decided.
+// AttentionCmd shows the work that is not done, not proceeding normally and not decided.
 type AttentionCmd struct{ cli.Target }
 
 // Run implements the command.

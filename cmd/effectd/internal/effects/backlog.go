@@ -24,12 +24,19 @@ type backlogFlags struct {
 	Operation string              `short:"o" placeholder:"NAME" help:"Select the work of this operation."`
 	Task      string              `short:"t" placeholder:"ID" help:"Select the work of this task, without its subtasks."`
 	RunID     string              `name:"run-id" placeholder:"ID" help:"Select the work of this run."`
+	Step      string              `placeholder:"ID" help:"With --run-id: select only this step."`
 	Yes       bool                `short:"y" help:"Do not ask for confirmation."`
 }
 
 const seeAttention = "to see what needs attention, run: effectd attention"
 
 func (f *backlogFlags) validate() error {
+	if f.Step != "" {
+		if f.RunID == "" || len(f.Effects) > 0 || string(f.Cause)+f.Operation+f.Task != "" {
+			return clierr.Usage("--step needs --run-id, and cannot be combined with effect IDs or other filters", "")
+		}
+		return nil
+	}
 	if hasFilter := string(f.Cause)+f.Operation+f.Task+f.RunID != ""; hasFilter == (len(f.Effects) > 0) {
 		return clierr.Usage("specify either effect IDs, or at least one of --cause, --operation, --task and --run-id", seeAttention)
 	}
@@ -88,6 +95,14 @@ func (s *backlogStep) skip(why string) {
 func (f *backlogFlags) load(e *cli.Env, l *client.Client, r wire.ListRequest) (backlog, error) {
 	if err := cmp.Or(view.CheckAttentionSupport(e.Ctx, l), checkCause(e.Ctx, l, f.Cause)); err != nil {
 		return nil, err
+	}
+	if f.Step != "" {
+		step := cli.EffectRef{RunID: f.RunID, CausalID: f.Step}
+		latest, err := step.ResolveLatest(e.Ctx, l)
+		if err != nil {
+			return nil, err
+		}
+		f.Effects = []string{string(latest)}
 	}
 	if len(f.Effects) > 0 {
 		return getBacklog(e, l, f.Effects)

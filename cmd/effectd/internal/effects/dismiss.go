@@ -25,8 +25,8 @@ type DismissCmd struct {
 // Validate is called by kong.
 func (c *DismissCmd) Validate() error {
 	switch {
-	case c.Cause == "" && len(c.Effects) == 0:
-		return clierr.Usage("specify either effect IDs or --cause", seeAttention)
+	case c.Cause == "" && c.Step == "" && len(c.Effects) == 0:
+		return clierr.Usage("specify effect IDs, --cause, or --run-id and --step", seeAttention)
 	case c.Cause == wire.AttentionDenied && c.Task+c.RunID != "":
 		return clierr.Usage("denied requests can be selected only by --operation", "")
 	case strings.TrimSpace(c.Reason) == "":

@@ -81,7 +81,7 @@ func (c *PauseCmd) Run(e *cli.Env) error {
 	err := c.sendPauseRequest(e, &c.Target, (*client.Client).Pause, c.Reason, "paused", "already paused")
 	if err == nil && !e.JSON {
 		e.Note("note: a resume sends the waiting effects as they are; before that, their producers can correct them with --replace, " +
-			"and an operator can revoke them")
+			"and an operator can revoke them; to stop a request that is still queued, forbid it in the policy")
 	}
 	return err
 }

@@ -128,6 +128,7 @@ func (c *operationRetireCmd) Run(e *cli.Env) error {
 	if err := c.Ask(e, "Retire it?", func(p *cli.Page) {
 		p.Field("retires", c.Name+" v"+words.Number(c.Version)+", permanently")
 		p.Field("cancels", "the unsent effects of this version, in every tenant")
+		p.Field("prevents", "resubmitting its unknown effects, which then need other evidence")
 	}); err != nil {
 		return err
 	}

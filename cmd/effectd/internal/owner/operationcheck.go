@@ -173,7 +173,7 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 	}
 	out.Operation, out.Version = c.Name, c.Version
 	if c.CouldKeepTrying() {
-		out.Suggestions = append(out.Suggestions, `add "keep_trying: true", which requires "expires", so that the node retries whenever that is provably safe`)
+		out.Suggestions = append(out.Suggestions, `add "keep_trying: true", which requires "expires", so that the node retries temporary failures that provably had no effect`)
 	}
 	supports := c.Supports()
 	for _, g := range events.Guarantees() {

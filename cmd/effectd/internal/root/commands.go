@@ -50,9 +50,9 @@ type Commands struct {
 	MCP      agent.MCPCmd        `cmd:"" name:"mcp" group:"effects" help:"Run a Model Context Protocol server that exposes a task's operations to an agent."`
 
 	Console     node.ConsoleCmd        `cmd:"" group:"people" users:"any user" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
-	Attention   effects.AttentionCmd   `cmd:"" group:"people" users:"operator, auditor" help:"Show the work that is not done, not underway and not decided. Exits with 1 if there is any."`
+	Attention   effects.AttentionCmd   `cmd:"" group:"people" users:"operator, auditor" help:"Show the work that is not done, not proceeding normally and not decided. Exits with 1 if there is any."`
 	Retry       effects.RetryCmd       `cmd:"" group:"people" help:"Send work that provably did not happen, without its producer."`
-	Dismiss     effects.DismissCmd     `cmd:"" group:"people" help:"Stop reporting work that needs attention. For work that was done by hand, use revoke."`
+	Dismiss     effects.DismissCmd     `cmd:"" group:"people" help:"Silence work that needs attention, by effect ID, step or --cause. For work that was done by hand, use revoke."`
 	Pending     effects.PendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
 	Approve     effects.ApproveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
 	Deny        effects.DenyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
