@@ -82,54 +82,60 @@ func TestMutantsMatchSourceAndPage(t *testing.T) {
 	}
 }
 
-// Each mutant's test passes on the source as it is, and fails once the mutant is applied.
+// Each mutant's test passes without the mutant, and fails with it.
 func TestMutantsAreCaught(t *testing.T) {
 	tiertest.Soak(t)
 	rows, mutants, passed := readRows(t), readMutants(t), map[citation]bool{}
+	overlay, isShared := writeSharedOverlay(t, mutants)
+	shared := newBuild(t, overlay)
 	for _, name := range slices.Sorted(maps.Keys(mutants)) {
 		t.Run(name, func(t *testing.T) {
 			m := mutants[name]
 			_, test := m.citation(t, rows)
 			if !passed[test] {
-				if verdict, output := runTest(t, test, ""); verdict != "pass" {
+				if verdict, output := shared.runTest(t, test, ""); verdict != "pass" {
 					t.Fatalf("without the mutant, the result of %s is %q, want \"pass\":\n%s", m.Test, verdict, output)
 				}
 				passed[test] = true
 			}
-			if verdict, output := runTest(t, test, m.writeOverlay(t)); verdict != "fail" {
+			mutated := shared
+			if !isShared[name] {
+				mutated = newBuild(t, writeOverlay(t, map[string]string{m.File: m.apply(t)}))
+			}
+			if verdict, output := mutated.runTest(t, test, name); verdict != "fail" {
 				t.Errorf("with the mutant, the result of %s is %q, want \"fail\":\n%s", m.Test, verdict, output)
 			}
 		})
 	}
 }
 
-// writeOverlay returns the path of a file for `go test -overlay` that applies the mutant.
-func (m mutant) writeOverlay(t *testing.T) string {
-	t.Helper()
-	original, err := filepath.Abs(filepath.Join(root, m.File))
-	if err != nil {
-		t.Fatal(err)
-	}
-	replace := map[string]string{original: writeFile(t, t.TempDir(), "mutant.go", m.apply(t))}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return writeFile(t, t.TempDir(), "overlay.json", string(overlay))
+// A build compiles each test binary once, with an overlay.
+type build struct {
+	dir     string
+	overlay string
 }
 
-// runTest runs one test in its own tier, with the overlay if there is one. The overlay is passed in
+func newBuild(t *testing.T, overlay string) build { return build{dir: t.TempDir(), overlay: overlay} }
+
+// runTest runs one test in its own tier, and switches on the named mutant. The overlay is passed in
 // GOFLAGS, so that it also applies to the programs that the test builds.
-func runTest(t *testing.T, test citation, overlay string) (verdict, output string) {
+func (b build) runTest(t *testing.T, test citation, mutantName string) (verdict, output string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-json", "-vet=off", "-count=1", "-failfast", "-tags="+test.tier,
-		"-run=^"+test.name+"$", "./"+test.dir)
-	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms", "EFFECTD_TEST_SEED=",
-		"GOGC=400") // most of the time goes to the compiler, which is faster with more memory
-	if overlay != "" {
-		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
+	goCommand := func(arguments ...string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), "go", arguments...)
+		cmd.Dir = filepath.Join(root, test.dir)
+		cmd.Env = append(cmd.Environ(), "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms", "EFFECTD_TEST_SEED=",
+			"GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+b.overlay, switchName+"="+mutantName,
+			"GOGC=400") // the compiler is faster with more memory
+		return cmd
 	}
+	binary := filepath.Join(b.dir, test.tier+"-"+strings.ReplaceAll(test.dir, "/", "-")+".test")
+	if _, err := os.Stat(binary); err != nil {
+		if out, err := goCommand("test", "-c", "-vet=off", "-tags="+test.tier, "-o", binary).CombinedOutput(); err != nil {
+			return "not run", fmt.Sprintf("%s%v", out, err)
+		}
+	}
+	cmd := goCommand("tool", "test2json", binary, "-test.v=test2json", "-test.failfast", "-test.timeout=10m", "-test.run=^"+test.name+"$")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	events, err := cmd.Output()
