@@ -25,7 +25,7 @@ insert into outbox_cursor default values;
 create function outbox_refuse_edit() returns trigger language plpgsql as $$
 begin
   raise 'the request of step % cannot be edited, because it may have been published', old.step
-    using hint = 'Correct the step with effectd submit.';
+    using hint = 'Correct the step with effectd submit --replace.';
 end $$;
 create trigger refuse_edit before update of step, task, operation, payload on outbox
   for each row execute function outbox_refuse_edit();
