@@ -15,11 +15,10 @@ import (
 
 // clientSettings holds the lists with which Claude Code and Gemini CLI turn servers off.
 type clientSettings struct {
-	Rejected []string `json:"disabledMcpjsonServers"` // applies only to the servers of .mcp.json
-	Disabled []string `json:"disabledMcpServers"`
-	Denied   []struct {
-		Name string `json:"serverName"`
-	} `json:"deniedMcpServers"`
+	Rejected []string                  `json:"disabledMcpjsonServers"` // applies only to the servers of .mcp.json
+	Disabled []string                  `json:"disabledMcpServers"`
+	Allowed  []serverRule              `json:"allowedMcpServers"`
+	Denied   []serverRule              `json:"deniedMcpServers"`
 	Projects map[string]clientSettings `json:"projects"`
 	Gemini   struct {
 		Allowed  []string `json:"allowed"`

@@ -38,14 +38,12 @@ func areNested(a, b string) bool {
 	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }
 
-// listSources returns the sources of sessions in the given directories, in their repositories, and in
-// the projects that Codex trusts. A client's later source overrides its earlier ones.
+// listSources returns the sources of sessions in the given directories and in the projects that Codex
+// trusts, and in their repositories. A client's later source overrides its earlier ones.
 func listSources(starts []string, getenv func(string) string) []source {
 	var dirs []string
 	for _, start := range append(starts, readCodexSettings(findCodexFile(getenv)).listTrusted()...) {
 		dirs = append(dirs, listAncestors(followLinks(start))...)
-	}
-	for _, start := range starts {
 		dirs = append(dirs, searchRepository(followLinks(start), getenv("HOME"))...)
 	}
 	slices.Sort(dirs) // a parent comes before its children

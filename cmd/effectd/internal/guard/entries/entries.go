@@ -208,7 +208,7 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 	if err := guard.CheckName(e.Name); err != nil {
 		return fmt.Errorf("its name %w; rename it", err)
 	}
-	if err := o.checkLayers(e); err != nil {
+	if err := cmp.Or(o.checkLayers(e), e.CheckServerRules(o.Getenv)); err != nil {
 		return err
 	}
 	prefix := append([]string{o.programFor(e, d), "guard"}, flagWords("--name", e.Name)...)

@@ -59,7 +59,7 @@ func (o *Options) checkPermitted(e *clientconfig.Entry, layer clientconfig.Layer
 func findSplit(dialect clientconfig.Dialect, lower, upper clientconfig.Draft) (remedy string) {
 	const keepOne = "keep the server in one file, or give each file a complete entry with a name of its own"
 	isOpencode := dialect == clientconfig.Opencode
-	hasCredentials := len(lower.Child("headers").Names())+len(lower.Child("oauth").Names()) > 0
+	hasCredentials := len(lower.Child("headers").Names())+len(lower.Child("oauth").Names()) > 0 || canHoldSecret(lower.Scalar("url"))
 	haveTransport := slices.ContainsFunc(codexTransportMembers, lower.Has) && slices.ContainsFunc(codexTransportMembers, upper.Has)
 	hasURL := lower.Has("url") || upper.Has("url")
 	lowerHasCommandLine := lower.Has("command") || lower.Has("args")

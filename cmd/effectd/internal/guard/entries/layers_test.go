@@ -41,6 +41,7 @@ func (l layout) guard(t *testing.T, named ...string) string {
 		t.Fatal(err)
 	}
 	os.MkdirAll(home+"/shop/.git", 0o700)
+	os.MkdirAll(home+"/other/.git", 0o700)
 	for name, text := range l {
 		os.MkdirAll(filepath.Dir(home+"/"+name), 0o700)
 		os.WriteFile(home+"/"+name, []byte(strings.ReplaceAll(text, "HOME", home)), 0o600)
@@ -89,6 +90,8 @@ func TestSplitEntriesAreRefused(t *testing.T) { // invariant E4
 		"declared subagent":     {codexUser, complete + "[agents]\nmax_threads = 2\na.config_file = 'a.toml'", ".codex/a.toml", onlyArgs},
 		"subdirectory":          {codexProject, complete, "shop/a/b/.codex/config.toml", onlyArgs},
 		"other trusted project": {codexUser, complete + trustsOther, "other/.codex/config.toml", onlyArgs},
+		"its subdirectory":      {codexUser, complete + trustsOther, "other/a/.codex/config.toml", onlyArgs},
+		"inherited secret URL":  {opencodeUser, opencodeFile(`{"type": "remote", "url": "https://h.test?key=k"}`), "shop/opencode.json", opencodeFile(localEntry)},
 		"saved on Windows":      {codexUser, asOnWindows(complete + trustsOther), "other/.codex/config.toml", asOnWindows(onlyArgs)},
 		"inherited headers":     {opencodeUser, opencodeFile(headerEntry), "shop/opencode.json", opencodeServers(remoteEntry)},
 		"one folder":            {"shop/opencode.json", opencodeFile(headerEntry), "shop/opencode.jsonc", opencodeFile(remoteEntry)},
@@ -169,5 +172,26 @@ func TestUndoRestoresOpencodeServerInVSCodesForm(t *testing.T) {
 	}
 	if got, _ := Undo(f, nil); string(got) != opencodeServers(remoteEntry) {
 		t.Errorf("Undo = %s, want %s", got, opencodeServers(remoteEntry))
+	}
+}
+
+func TestClaudeCodesServerRulesAreKept(t *testing.T) {
+	const local, remote = `{"command": "x", "args": ["${UNSET:-a}"]}`, `{"type": "http", "url": "https://mcp.h.test/v1"}`
+	const denied, notAllowed = `it is disabled by "deniedMcpServers"`, `"allowedMcpServers" in`
+	for name, c := range map[string]struct{ entry, list, rules, want string }{
+		"denied command":   {local, "denied", `{"serverCommand": ["x", "a"]}`, denied},
+		"other command":    {local, "denied", `{"serverCommand": ["x"]}, {"serverUrl": "*"}`, "guarded"},
+		"denied URL":       {remote, "denied", `{"serverUrl": "https://*.H.test/*"}`, denied},
+		"denied host":      {remote, "denied", `{"serverUrl": "https://mcp.h.test"}`, denied},
+		"other URL":        {remote, "denied", `{"serverUrl": "https://mcp.h"}`, "guarded"},
+		"allowed command":  {local, "allowed", `{"serverCommand": ["x", "a"]}`, notAllowed},
+		"allowed URL":      {remote, "allowed", `{"serverUrl": "https://mcp.h.test/*"}`, notAllowed},
+		"allowed name":     {local, "allowed", `{"serverName": "s"}, {"serverUrl": "*"}`, "guarded"},
+		"effectd is known": {local, "allowed", `{"serverCommand": ["x", "a"]}, {"serverCommand": ["/bin/effectd", "guard"]}`, "guarded"},
+	} {
+		got := layout{".claude.json": fileOf(c.entry), ".claude/settings.json": `{"` + c.list + `McpServers": [` + c.rules + `]}`}.guard(t)
+		if want := ".claude.json: " + c.want; !strings.HasPrefix(got, want) {
+			t.Errorf("%s: report = %q, want %q", name, got, want)
+		}
 	}
 }
