@@ -162,6 +162,9 @@ func (w *world) follow(s *step, v *wire.Effect) {
 			w.submit(s, true)
 		}
 	case wire.AdviceNewStep:
+		if w.hasQueuedCorrection(s) { // the producer has already done what the advice asks for
+			return
+		}
 		s.isFinished = true
 		if !w.followsHint(s, v) && !w.strays(0.3) {
 			w.replaceStep(s)
