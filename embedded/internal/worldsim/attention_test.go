@@ -36,7 +36,7 @@ func (w *world) checkAttention() []report {
 			isReported[e.step.invoice] = true
 			w.countIf(e.format < 6, oldStepReported)
 			w.countIf(e.isCorrected && e.taken() > 0, paidBeforeCorrected)
-			if w.isPlainlyPaid(e) && !e.isCorrected {
+			if w.isPlainlyPaid(e) && !e.wasCorrected {
 				w.violate("X19", "%v needs attention as %s, want no item for the paid %s", e, r.Cause, e.step.invoice.id)
 			}
 		}

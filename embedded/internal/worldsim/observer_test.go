@@ -97,6 +97,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		}
 	case events.StepEnded:
 		e.isCorrected = d.Reason == events.ReasonSuperseded
+		e.wasCorrected = e.wasCorrected || e.isCorrected
 		e.isDismissed = e.isDismissed && !e.isCorrected
 		if !e.isCorrected { // even if the reply was too_late
 			e.step.isStopped, e.isStoppedInFlight = true, e.ended == 0

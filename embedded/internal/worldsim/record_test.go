@@ -110,6 +110,7 @@ type effect struct {
 	isStoppedInFlight   bool
 	isSuperseded        bool // the next attempt has replaced it
 	isCorrected         bool // a correction has stopped its request
+	wasCorrected        bool // even if that correction has been withdrawn
 	isReissue           bool
 	wasReissued         bool
 	mayHaveAdoptedKey   bool // it has no business key, and was revised after one had been declared
