@@ -277,6 +277,23 @@ func TestNodeDoesNotSendACall(t *testing.T) {
 	wantRefusal(t, w.Do(aggregate.FinishRun{Caller: rehearsal.Producer, RunID: run, Outcome: events.RunRejected}), wire.Unsupported)
 }
 
+func TestRefusedCallAfterACollectedOneThatNeverBegan(t *testing.T) {
+	w := newCallFixture(t)
+	r := callRequest{secret: "a", task: "long"}
+	r.replaces = w.mustDo(r.command())
+	w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: r.replaces})
+	w.Tick(32 * 24 * time.Hour)
+	w.mustDo(aggregate.Collect{Limit: 10})
+	if w.State.Effect(r.replaces) != nil {
+		t.Fatal("the call was not collected")
+	}
+	r.secret = "b"
+	w.mustDo(pauseCommand(wire.PauseScope{}))
+	wantRefusal(t, w.Do(r.command()), wire.Paused)
+	w.mustDo(resumeCommand(wire.PauseScope{}))
+	w.begin(r, true)
+}
+
 func TestCollectedCallKeepsItsKey(t *testing.T) {
 	type id = events.EffectID
 	revoke := func(w callFixture, e id) { w.mustDo(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e}) }

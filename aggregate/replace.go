@@ -213,6 +213,7 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 	case isOpen:
 		explained.NotReplaced = previous.ID
 		explained.Message += ", and can still be sent unless you withdraw it"
+	case t.s.Effect(previous.ID) == nil: // a collected call, of which only a stand-in remains
 	case t.s.canReissue(c.replaced, t.in.At):
 		explained.Message += ", and an operator can still request it again unless you withdraw it"
 	}
