@@ -86,14 +86,16 @@ func TestMutantsMatchSourceAndPage(t *testing.T) {
 func TestMutantsAreCaught(t *testing.T) {
 	tiertest.Soak(t)
 	rows, mutants, passed := readRows(t), readMutants(t), map[citation]bool{}
-	overlay, isShared := writeSharedOverlay(t, mutants)
+	switchDir := t.TempDir()
+	overlay, isShared := writeSharedOverlay(t, mutants, filepath.Join(switchDir, "switch"))
 	shared := newBuild(t, overlay)
 	for _, name := range slices.Sorted(maps.Keys(mutants)) {
 		t.Run(name, func(t *testing.T) {
 			m := mutants[name]
 			_, test := m.citation(t, rows)
 			if !passed[test] {
-				if verdict, output := shared.runTest(t, test, ""); verdict != "pass" {
+				writeFile(t, switchDir, "switch", "")
+				if verdict, output := shared.runTest(t, test); verdict != "pass" {
 					t.Fatalf("without the mutant, the result of %s is %q, want \"pass\":\n%s", m.Test, verdict, output)
 				}
 				passed[test] = true
@@ -102,7 +104,8 @@ func TestMutantsAreCaught(t *testing.T) {
 			if !isShared[name] {
 				mutated = newBuild(t, writeOverlay(t, map[string]string{m.File: m.apply(t)}))
 			}
-			if verdict, output := mutated.runTest(t, test, name); verdict != "fail" {
+			writeFile(t, switchDir, "switch", name)
+			if verdict, output := mutated.runTest(t, test); verdict != "fail" {
 				t.Errorf("with the mutant, the result of %s is %q, want \"fail\":\n%s", m.Test, verdict, output)
 			}
 		})
@@ -117,15 +120,15 @@ type build struct {
 
 func newBuild(t *testing.T, overlay string) build { return build{dir: t.TempDir(), overlay: overlay} }
 
-// runTest runs one test in its own tier, and switches on the named mutant. The overlay is passed in
-// GOFLAGS, so that it also applies to the programs that the test builds.
-func (b build) runTest(t *testing.T, test citation, mutantName string) (verdict, output string) {
+// runTest runs one test in its own tier. The overlay is passed in GOFLAGS, so that it also applies to
+// the programs that the test builds.
+func (b build) runTest(t *testing.T, test citation) (verdict, output string) {
 	t.Helper()
 	goCommand := func(arguments ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "go", arguments...)
 		cmd.Dir = filepath.Join(root, test.dir)
 		cmd.Env = append(cmd.Environ(), "RAPID_NOFAILFILE=true", "RAPID_SHRINKTIME=1ms", "EFFECTD_TEST_SEED=",
-			"GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+b.overlay, switchName+"="+mutantName,
+			"GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+b.overlay,
 			"GOGC=400") // the compiler is faster with more memory
 		return cmd
 	}

@@ -14,11 +14,17 @@ import (
 )
 
 // Compiling each mutant takes hours, so one overlay has all mutants that change the body of a function. The function
-// begins with a mutated copy of its body, which runs if the variable switchName has the mutant's name.
-const switchName = "GUARANTEE_MUTANT"
+// begins with a mutated copy of its body, which runs if the switch file has the mutant's name. A variable would not
+// reach the programs that a test starts with an empty environment.
+const switchSource = `package %s
+
+import "os"
+
+var activeMutant, _ = os.ReadFile(%q)
+`
 
 // writeSharedOverlay returns the path of that overlay, and the names of its mutants.
-func writeSharedOverlay(t *testing.T, mutants map[string]mutant) (overlay string, isShared map[string]bool) {
+func writeSharedOverlay(t *testing.T, mutants map[string]mutant, switchFile string) (overlay string, isShared map[string]bool) {
 	t.Helper()
 	files, isShared := map[string]string{}, map[string]bool{}
 	copies := map[string]map[int]string{} // by file and offset
@@ -41,8 +47,7 @@ func writeSharedOverlay(t *testing.T, mutants map[string]mutant) (overlay string
 		}
 		copies[m.File][offset] += code
 		isShared[name] = true
-		files[filepath.Join(filepath.Dir(m.File), "activemutant.go")] = fmt.Sprintf(
-			"package %s\n\nimport \"os\"\n\nvar activeMutant = os.Getenv(%q)\n", file.Name.Name, switchName)
+		files[filepath.Join(filepath.Dir(m.File), "activemutant.go")] = fmt.Sprintf(switchSource, file.Name.Name, switchFile)
 	}
 	for name, byOffset := range copies {
 		source := readFile(t, filepath.Join(root, name))
@@ -69,7 +74,7 @@ func (m mutant) switchedCopy(name string, file *ast.File, source string) (offset
 		if results := f.Type.Results; results != nil {
 			call = "return func() " + source[at(results.Pos()):at(results.End())] + body + "()"
 		}
-		return at(f.Body.Lbrace) + 1, fmt.Sprintf("\nif activeMutant == %q {\n%s\n}\n", name, call)
+		return at(f.Body.Lbrace) + 1, fmt.Sprintf("\nif string(activeMutant) == %q {\n%s\n}\n", name, call)
 	}
 	return 0, ""
 }

@@ -1397,7 +1397,7 @@ resubmission ignores a pause:
   file: aggregate/resubmit.go
   old: pausedError(s.PauseOf(e))
   new: pausedError(nil)
-  test: aggregate.TestPauseAndQuorumInvariantsHold
+  test: aggregate.TestPauseLetsInFlightWorkFinish
 
 automatic pause comes one send late:
   guarantee: '`pause_after_unknown` pauses'
