@@ -76,6 +76,9 @@ func (v *verdictChecker) checkSomeStep(t *rapid.T, pick func(int) int) {
 		return
 	}
 	named := v.attempts[len(v.attempts)-1-pick(1+pick(len(v.attempts)))]
+	if _, hasOperator := v.State.User(aggregate.Caller{Tenant: named.Tenant, Principal: "operator"}.Actor()); !hasOperator {
+		return // the walk has removed that user
+	}
 	verdict := v.State.Verdict(named.ID, aggregate.Conditions{}, v.At.Add(time.Millisecond)) // when the next command is decided
 	for _, r := range verdict.Remedies {
 		hasNoApprover := r.Who == events.RoleApprover && named.Tenant != rehearsal.Approver.Tenant
