@@ -90,6 +90,18 @@ func TestApproverSeesRepeatedGuardedCall(t *testing.T) {
 	w.wantEarlier("after no answer", w.request("asked", "write", digestMember("c")), "allowed unknown")
 }
 
+// Two guards may both have found no earlier call, so the ledger must refuse the second.
+func TestPolicyPermitsNoRepeatOfAnOpenGuardedCall(t *testing.T) {
+	w := newToolWorld(t)
+	repeat := rehearsal.Submit(rehearsal.Producer, "allowed", `{"tool":"write",`+digestMember("a")+`}`, "run", "repeat")
+	first := w.request("allowed", "write", digestMember("a"))
+	wantRefusal(t, w.Do(repeat), wire.DuplicateEffect)
+	w.answer(first, 5)
+	wantRefusal(t, w.Do(repeat), wire.DuplicateEffect)
+	w.Tick(time.Minute)
+	w.request("allowed", "write", digestMember("b"))
+}
+
 func TestGuardedToolErrorIsNoFailedSend(t *testing.T) {
 	for status, want := range map[int64]wire.Advice{1: wire.AdviceCheckFirst, 5: wire.AdviceAskOperator} {
 		w := newToolWorld(t)

@@ -413,7 +413,7 @@ guard repeats an unknown call unasked:
   file: aggregate/prepare.go
   old: t.checkUnreviewedCall(about); refusal != nil
   new: t.checkUnreviewedCall(about); false
-  test: cmd/effectd/internal/e2e.TestGuardPerformsEachStepOnce
+  test: aggregate.TestPolicyPermitsNoRepeatOfAnOpenGuardedCall
 
 # Durability and proven outcomes
 
