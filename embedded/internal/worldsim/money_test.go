@@ -155,14 +155,18 @@ func (d *departure) isApprovedAbove(l limit) bool {
 	}))
 }
 
-// checkAuthority checks that a request may leave (invariant X6).
-func (w *world) checkAuthority(d *departure) {
-	e, s, p := d.effect, d.effect.step, w.rules.policy
-	isPaused := slices.ContainsFunc(w.rules.pauses, func(scope wire.PauseScope) bool {
+func (w *world) hasPauseFor(s *step) bool {
+	return slices.ContainsFunc(w.rules.pauses, func(scope wire.PauseScope) bool {
 		return (scope.Principal == "" || scope.Principal == s.producer.name) && (scope.Operation == "" || scope.Operation == s.request.Operation) &&
 			slices.ContainsFunc(s.task.chain(), func(t *task) bool { return scope.TaskID == "" || scope.TaskID == t.id })
 	})
+}
+
+// checkAuthority checks that a request may leave (invariant X6).
+func (w *world) checkAuthority(d *departure) {
+	e, s, p := d.effect, d.effect.step, w.rules.policy
 	wasClaimedInTime := !d.isResubmission && e.wasTaskOpenAtClaim // a paced request leaves a moment later
+	wasClaimedBeforePause := !d.isResubmission && !e.wasPausedAtClaim
 	wasTooLate := e.isStoppedInFlight && !d.isResubmission
 	for _, objection := range []struct {
 		applies bool
@@ -175,7 +179,7 @@ func (w *world) checkAuthority(d *departure) {
 		{s.producer.isGone || !s.task.isHeldBy(s.producer), "its producer no longer held the task"},
 		{!w.isOpen(s.task) && !wasClaimedInTime, "its task had ended"},
 		{!s.invoice.isRefund() && w.rules.versions[e.version-1].isRetired, "its version was retired"},
-		{isPaused, "it was paused"},
+		{w.hasPauseFor(s) && !wasClaimedBeforePause, "it was paused"},
 		{p.blockedVendor == s.invoice.vendor, "the policy blocked its vendor"},
 		{p.above > 0 && e.amount > p.above && !p.approvers.isMetBy(d.signatures), "it lacked the approvers that the policy demands"},
 	} {

@@ -59,6 +59,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		w.noteKeyTaken(e)
 	case events.Dispatched:
 		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
+		e.wasPausedAtClaim = w.hasPauseFor(e.step)
 		w.checkHold(e, at)
 		if e.isCorrected {
 			w.violate("X23", "%v is claimed, want it stopped by its correction", e)

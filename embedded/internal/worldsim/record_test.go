@@ -105,6 +105,7 @@ type effect struct {
 	token     string       // the ID of its request's bearer token, if any
 
 	wasTaskOpenAtClaim  bool
+	wasPausedAtClaim    bool
 	isDismissed         bool
 	isAcknowledged      bool // an operator has accepted its alarm, and has not corrected it since
 	isStoppedInFlight   bool
