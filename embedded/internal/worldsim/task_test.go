@@ -24,6 +24,8 @@ type task struct {
 	isClosed bool
 	// relisted has the holders that an amendment named, who need not hold the parent.
 	relisted []*person
+
+	limitsChanged int // the last moment at which its limits were set
 }
 
 // A limit is a limit of a task.
@@ -62,7 +64,7 @@ func (t *task) isHeldBy(p *person) bool { return slices.Contains(t.holders, p) }
 
 func (w *world) setLimits(t *task, limits []events.TaskLimit) {
 	before := t.limits
-	t.limits = nil
+	t.limits, t.limitsChanged = nil, w.nextMoment()
 	for _, l := range limits {
 		next := limit{TaskLimit: l, task: t, since: w.nextMoment()}
 		if i := slices.IndexFunc(before, func(old limit) bool { return old.countsLike(l) }); i >= 0 {

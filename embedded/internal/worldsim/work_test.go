@@ -46,7 +46,9 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonOperationRetired:
 		return w.rules.versions[e.version-1].isRetired
 	case events.ReasonPolicyDenied:
-		return max(w.rules.authorityChanged, w.rules.versionsChanged) > e.prepared // a version names the approvers of duplicates
+		// A version names the approvers of duplicates, and a limit those of an excess.
+		hasNewLimits := slices.ContainsFunc(s.task.chain(), func(t *task) bool { return t.limitsChanged > e.prepared })
+		return hasNewLimits || max(w.rules.authorityChanged, w.rules.versionsChanged) > e.prepared
 	case events.ReasonKeyOutdated:
 		return w.rules.versionsChanged > e.prepared || e.format == 3
 	case events.ReasonCredentialChanged, events.ReasonUnsendable:
