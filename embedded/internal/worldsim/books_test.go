@@ -75,7 +75,7 @@ func (w *world) checkBooks() {
 		s.hasNewEvidence = false
 		switch {
 		case s.isOld, !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
-		case s.hasPendingCharge() && s.latest().lowestStated != nil:
+		case s.hasPendingCharge() && slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.lowestStated != nil }):
 			// An acceptance may be older than the operator's information. The job's result will tell.
 		case s.isPromiseBroken && !w.traits.contract.statesCost && !s.differsInOutcome() && s.attempts[0].amount != s.latest().amount:
 			// A replacement was credited with the charge of a rejected request, whose amount no rule reads.
