@@ -79,7 +79,7 @@ func TestEvictionPreservesState(t *testing.T) {
 // created in the meantime.
 func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
 	w := newSimulatedLedger(t).growLog(100, 7)
-	id := w.createSettledEffect()
+	id, other := w.createSettledEffect(), w.createSettledEffect()
 	p := openEvictingProjection(t, vfs.NewMem())
 	mustApply(t, p, w.entries...)
 	if err := p.read(func(db *pebble.DB) error { return errors.Join(p.store(db), p.forcePublishView(db)) }); err != nil {
@@ -89,7 +89,8 @@ func TestEvictedRecordsAreUnavailableWithoutStore(t *testing.T) {
 	mustApply(t, p, w.entries[len(w.entries)-3:]...)
 	q := newTestQueries(p, w)
 	get := `{"effect_id":"` + string(id) + `"}`
-	if v := mustCall[*wire.Effect](t, q, producer, wire.EffectGet, get); v.State != wire.StateSettled {
+	// Read another effect, because the state caches a record that it has read.
+	if v := mustCall[*wire.Effect](t, q, producer, wire.EffectGet, `{"effect_id":"`+string(other)+`"}`); v.State != wire.StateSettled {
 		t.Fatal(v.State)
 	}
 	p.monitor.markFailed(errors.New("the disk is gone"))
