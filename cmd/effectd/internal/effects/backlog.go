@@ -24,7 +24,7 @@ type backlogFlags struct {
 	Operation string              `short:"o" placeholder:"NAME" help:"Select the work of this operation."`
 	Task      string              `short:"t" placeholder:"ID" help:"Select the work of this task, without its subtasks."`
 	RunID     string              `name:"run-id" placeholder:"ID" help:"Select the work of this run."`
-	Step      string              `placeholder:"ID" help:"With --run-id: select only this step."`
+	Step      string              `aliases:"causal-id" placeholder:"ID" help:"With --run-id: select only this step."`
 	Yes       bool                `short:"y" help:"Do not ask for confirmation."`
 }
 
