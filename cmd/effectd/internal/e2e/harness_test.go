@@ -150,7 +150,12 @@ func (i invocation) startInBackground(t *testing.T, in io.Reader, out io.WriteCl
 		s.code = i.execute(ctx, in, out, s.errs, args)
 		_ = out.Close()
 	}()
-	t.Cleanup(func() { s.signalAndWait(t, syscall.SIGTERM) })
+	t.Cleanup(func() {
+		s.signalAndWait(t, syscall.SIGTERM)
+		if errs := s.errs.String(); t.Failed() {
+			t.Logf("effectd %s exited with %d, and its stderr ends with:\n%s", args[0], s.code, errs[max(0, len(errs)-4000):])
+		}
+	})
 	return s
 }
 

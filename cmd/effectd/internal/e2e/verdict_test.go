@@ -1,15 +1,18 @@
 package e2e
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -210,6 +213,29 @@ func TestRecoverBesideANode(t *testing.T) {
 	effectd(t, "ledger", "restart", "--data", l.dir).want(t, 0).wantStdout(t, "behind")
 	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", l.dir, "--accept-loss").want(t, 0))
 	l.wantSame("recover", r.Verdict, l.wantAgreement(wire.CauseGap, 0))
+}
+
+func TestRestartSurvivesTheLossOfAFreelyChosenPort(t *testing.T) {
+	tiertest.System(t)
+	s := ledgerStates["store rolled back"]
+	l := newHarmedLedger(t, s, "")
+	l.startIn(s)
+	address := strings.TrimPrefix(awaitCause(t, l.dir, wire.CauseBehind).NATSURL, "nats://")
+	request, err := os.Open(filepath.Join(l.dir, "ledger.json")) // a command requests the directory with this lock
+	l.must(err)
+	defer request.Close()
+	l.must(syscall.Flock(int(request.Fd()), syscall.LOCK_SH))
+	var rival net.Listener
+	eventually(t, "the node has released its port", func() bool {
+		rival, err = net.Listen("tcp", address)
+		return err == nil
+	})
+	defer rival.Close()
+	l.must(syscall.Flock(int(request.Fd()), syscall.LOCK_UN))
+	eventually(t, "the node listens on another port", func() bool {
+		node, err := nodefile.Read(l.dir)
+		return err == nil && !strings.HasSuffix(node.NATSURL, address)
+	})
 }
 
 // A gap that one node has confirmed needs no confirmation on the node that accepted the loss, and that

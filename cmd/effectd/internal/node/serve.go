@@ -135,6 +135,12 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		if !first && errors.Is(err, home.ErrLocked) && !isNodeRunning(c.Data) && wait.For(e.Ctx, 100*time.Millisecond) {
 			continue
 		}
+		// Match the text, because the NATS server has no typed error for a port that is in use.
+		isPortTaken := err != nil && strings.Contains(err.Error(), "address already in use")
+		if isPortTaken && o.Listen != c.Listen { // any port will do, and another program took this one during the restart
+			o.Listen = c.Listen
+			continue
+		}
 		bars.Close()
 		if err != nil && e.Ctx.Err() != nil {
 			log.Info("stopped cleanly during startup")
@@ -151,8 +157,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		if errors.Is(err, syscall.EADDRINUSE) && o.Console != "" && strings.Contains(err.Error(), o.Console) {
 			return clierr.Hint(err, "another program is already using that address; pass --console 127.0.0.1:0 to pick a free port")
 		}
-		// Match the text, because the NATS server has no typed error for a port that is in use.
-		if err != nil && strings.Contains(err.Error(), "address already in use") {
+		if isPortTaken {
 			return clierr.Hint(err, "another program, possibly another node, is already using that address; pass --listen 127.0.0.1:0 to pick a free port (other commands find the port automatically through the data directory)")
 		}
 		if err != nil {
