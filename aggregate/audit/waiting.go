@@ -11,8 +11,8 @@ func (e *effectRecord) isWaiting() bool { return e.Stage == stageAdmitted && e.N
 
 func (e *effectRecord) isIdle() bool { return e.isFinished() || e.isWaiting() }
 
-// eachOpenEffect calls f for every open effect, and possibly for finished effects. f may modify the record,
-// but must not keep it. Only rare events need this, because it reads the whole backlog.
+// eachOpenEffect calls f for all effects in memory and all evicted waiting effects, which together include every open
+// effect. f may modify the record, but must not retain it. The scan reads the whole backlog, so only rare events use it.
 func (a *Audit) eachOpenEffect(f func(*effectRecord)) {
 	for _, e := range a.effects.inMemory {
 		f(e)
