@@ -144,6 +144,7 @@ func (s *segmentSource) wantWhole(dir string) {
 
 // An archive continues after its files have been copied to object storage, and back.
 func TestArchiveMovesBetweenDirectoryAndObjects(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	s, dir, bucket := newSegmentSource(t), t.TempDir(), s3test.New(t)
 	s.extend(dir, 2, 0)

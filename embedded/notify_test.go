@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -65,6 +66,7 @@ func (n *notifyReceiver) count(on, part string) (times int) {
 // even if the receiver has an outage or the node restarts. Notifications never include the effect's
 // payload.
 func TestEachNotificationIsSentOnce(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	receiver, s := newNotifyReceiver(t), newService(t)
 	r := newFixture(t, s)

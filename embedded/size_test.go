@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // sizeLimitsYAML returns a configuration that sets every size limit to the given value.
@@ -20,6 +21,7 @@ func sizeLimitsYAML(each string) string {
 // After any size limit is raised or lowered, the node still starts and accepts effects, and all of
 // its auxiliary streams still work (specification section 14).
 func TestNodeWorksAfterSizeChanges(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	r := newFixture(t, newService(t)) // the ledger is created with the default size limits
 	for i, settings := range []string{

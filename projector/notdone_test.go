@@ -40,7 +40,7 @@ func notDoneInState(w *rehearsal.World, t events.Tenant) (all []*aggregate.NotDo
 // do not depend on when they were stored (invariants P2, P13 and P14).
 func TestNotDoneIndexMatchesState(t *testing.T) {
 	seed, seen := tiertest.Seed(t), map[string]int{}
-	for n := range uint64(tiertest.Pick(6, 12, 300)) {
+	for n := range uint64(tiertest.Pick(3, 12, 300)) {
 		w := &rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: rand.New(rand.NewPCG(seed, n)).IntN}
 		if n%3 == 1 {
 			w.World = rehearsal.NewInFormat(5)

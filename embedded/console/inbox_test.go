@@ -112,6 +112,7 @@ func TestApprovedEffectOverBudgetIsReportedAsNotSent(t *testing.T) {
 
 // An approved effect that expires while waiting for budget remains listed on the home page.
 func TestExpiredApprovedEffectStaysListed(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) { w.config += "permit_ttl: 1s\n" })
 	a := w.newPasskeyApprover("approver")

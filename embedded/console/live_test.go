@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -59,6 +60,7 @@ func (b *browser) streamEvents(ctx context.Context, stream string, read func() b
 // A live page is notified of changes that were made after it was rendered but before it connected
 // to the event stream (invariant C9).
 func TestLivePageCatchesUpOnConnect(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	w := newFixture(t)
 	x := w.payWithLostResponse("r", "lost", "dora", 900)

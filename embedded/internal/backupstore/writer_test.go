@@ -186,7 +186,7 @@ func TestInterruptedUpdateLosesNothing(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			deletes := map[string]bool{}
-			stride := tiertest.Pick(5, 1, 1)
+			stride := tiertest.Pick(7, 1, 1)
 			for step := 1 + i%stride; ; step += stride {
 				b, m, w := newBackup(t, 3)
 				before := m.clone()
@@ -543,6 +543,7 @@ func TestDigestFindsEachEntry(t *testing.T) {
 
 // Invariant B9.
 func TestLifecycleRuleDoesNotStopBackup(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		harm func(b *s3test.Bucket, oldest string)

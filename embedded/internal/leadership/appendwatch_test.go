@@ -21,7 +21,7 @@ func (c *cluster) blockAppends(p *process) (heal func()) {
 
 // Leadership moves to the only node that can append, as often as the fault moves (invariant L7).
 func TestBlockedLeaderIsReplaced(t *testing.T) {
-	forEachSchedule(t, tiertest.Pick(6, 20, 500), func(c *cluster, nodes []string) {
+	forEachSchedule(t, tiertest.Pick(3, 20, 500), func(c *cluster, nodes []string) {
 		for round := range 4 {
 			healthy := c.nodes[nodes[(round+1)%len(nodes)]]
 			var heals []func()
@@ -50,7 +50,7 @@ func TestBlockedLeaderIsReplaced(t *testing.T) {
 
 // If no node can append, leadership stays, and the ledger recovers when the log does.
 func TestLeadershipStaysIfNoNodeCanAppend(t *testing.T) {
-	forEachSchedule(t, tiertest.Pick(4, 10, 300), func(c *cluster, nodes []string) {
+	forEachSchedule(t, tiertest.Pick(2, 10, 300), func(c *cluster, nodes []string) {
 		var heals []func()
 		for _, node := range nodes {
 			heals = append(heals, c.blockAppends(c.nodes[node]))

@@ -34,7 +34,7 @@ func forEachSchedule(t *testing.T, schedules int, test func(c *cluster, nodes []
 // request fails because of a planned leader change. Together with the checks built into the test
 // cluster, this covers invariants L1 to L5.
 func TestRequestsGetRepliesDuringFailovers(t *testing.T) {
-	forEachSchedule(t, tiertest.Pick(12, 100, 3000), func(c *cluster, nodes []string) {
+	forEachSchedule(t, tiertest.Pick(5, 100, 3000), func(c *cluster, nodes []string) {
 		for range 6 {
 			p := c.requireSingleLeader()
 			if c.rng.IntN(3) == 0 {
@@ -67,7 +67,7 @@ func TestRequestsGetRepliesDuringFailovers(t *testing.T) {
 // (invariant L1), no acknowledged command is lost, and exactly one leader remains once the faults
 // have ended.
 func TestOverlappingFaultsLoseNoCommands(t *testing.T) {
-	forEachSchedule(t, tiertest.Pick(10, 50, 1500), func(c *cluster, nodes []string) {
+	forEachSchedule(t, tiertest.Pick(4, 50, 1500), func(c *cluster, nodes []string) {
 		const longest = 7 * time.Second
 		c.anyTakeOver = true
 		c.withTraffic(expectNothing, func() {

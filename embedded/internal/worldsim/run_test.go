@@ -26,7 +26,7 @@ func plotsOf(seed uint64) []func(*world) {
 func TestTheBooksMatchTheWorld(t *testing.T) {
 	// A run's heap is tiny, so by default the collector would take a fifth of the time.
 	defer debug.SetGCPercent(debug.SetGCPercent(600))
-	first, size := tiertest.Seed(t), tiertest.Pick[uint64](25, 3*coveringSize, 2000)
+	first, size := tiertest.Seed(t), tiertest.Pick[uint64](16, 3*coveringSize, 2000)
 	counts, commands := map[situation]int{}, map[string]bool{}
 	for i := range size {
 		for _, plot := range plotsOf(first + i) {

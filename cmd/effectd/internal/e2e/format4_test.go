@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -50,6 +51,7 @@ const format4RootKey = "the root key of the fixture, of 32 characters or more"
 func forEachProjection(t *testing.T, fixture string, check func(t *testing.T, dir string)) {
 	t.Run("with its projection", func(t *testing.T) { check(t, unpackFixture(t, fixture)) })
 	t.Run("rebuilt", func(t *testing.T) {
+		tiertest.System(t)
 		dir := unpackFixture(t, fixture)
 		effectd(t, "rebuild", "--data", filepath.Join(dir, "ledger")).want(t, 0)
 		check(t, dir)

@@ -151,6 +151,7 @@ func (r wrappedResult) want(t *testing.T, advice wire.Advice, isError bool, text
 }
 
 func TestWrappedServerKeepsItsToolsAndResults(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	dir, notes := startWrappedLedger(t)
 	a := connectAgent(t, dir, "--as", "producer", "--server", "notes")

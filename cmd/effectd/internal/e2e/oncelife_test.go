@@ -25,6 +25,7 @@ func openProducer(t *testing.T, data string) client.OnceOption {
 }
 
 func TestEveryViewNamesTheProcessOfALivingCall(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	data, _ := startOnceLedger(t)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", data)...) }

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/effects"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 const keepTrying = "keep_trying: true\nexpires: 72h\n"
 
 func TestCorrectionWithTheFirstIDWinsAfterTheNodesRetries(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	k := openScriptedBank(t, keepTrying)
 	k.answer(900, http.StatusTooManyRequests)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -126,6 +127,7 @@ func listedRemedies(text string) (all []string) {
 }
 
 func TestEveryViewHasTheSameRemediesForAnExpiredPrepare(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	k := openScriptedBank(t, "")
 	want := []string{"submit --retry", "submit --replace", "dismiss", "revoke"}
@@ -177,6 +179,7 @@ func TestReleaseKeyReopensAKeyOfOnce(t *testing.T) {
 }
 
 func TestRetryReplaceOnlyFreesTheKeyOfACallFromBeforeAGap(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	data, node := startOnceLedger(t)
 	in := invocation{dir: t.TempDir()}

@@ -1,0 +1,12 @@
+package mcp
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func TestMain(m *testing.M) {
+	defer tiertest.Tune()()
+	m.Run()
+}
