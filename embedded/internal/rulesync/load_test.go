@@ -1,0 +1,64 @@
+package rulesync
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+var errSubmitted = errors.New("a change was submitted")
+
+// refusingLedger ends a load at its first change, with [errSubmitted].
+type refusingLedger struct {
+	world           *rehearsal.World
+	isPolicyApplied bool
+}
+
+func (l refusingLedger) State() *aggregate.State                         { return l.world.State }
+func (refusingLedger) DoSystem(context.Context, aggregate.Command) error { return errSubmitted }
+func (l refusingLedger) Now() (events.Instant, bool)                     { return l.world.At, true }
+func (refusingLedger) Distrusted() string                                { return "" }
+func (refusingLedger) HasWriter() bool                                   { return true }
+func (l refusingLedger) ConfirmPolicyIsApplied(context.Context) bool     { return l.isPolicyApplied }
+
+type acceptingServer struct{}
+
+func (acceptingServer) SetUsers([]events.User) error { return nil }
+
+// A new policy could otherwise send the effects that the one in the log has yet to end.
+func TestStartKeepsAPolicyUntilItIsApplied(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit                   string
+		isApplied, wantRefusal bool
+	}{
+		"changed while being applied": {edit: "\n// changed\n", wantRefusal: true},
+		"changed afterward":           {edit: "\n// changed\n", isApplied: true},
+		"unchanged":                   {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := rehearsal.New()
+			text, _, _ := w.State.Policy()
+			h, err := home.Init(t.TempDir(), home.InitOptions{Policy: text + c.edit, Now: time.Now()}, func(*home.Home) error { return nil })
+			if err != nil {
+				t.Fatal(err)
+			}
+			// The file's users differ from the log's, so every load that goes on submits a change.
+			err = New(Config{Home: h, Ledger: refusingLedger{w, c.isApplied}, Server: acceptingServer{}, Logger: slog.New(slog.DiscardHandler),
+				ReloadTLS: func() error { return nil }, ReportProblem: func(string) {}}).LoadAtStart(t.Context())
+			switch {
+			case c.wantRefusal && (err == nil || !strings.Contains(err.Error(), "start with the previous file")):
+				t.Errorf("got %v, want a refusal of the policy file before any change", err)
+			case !c.wantRefusal && !errors.Is(err, errSubmitted):
+				t.Errorf("got %v, want the load to go on", err)
+			}
+		})
+	}
+}
