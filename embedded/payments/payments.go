@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -34,11 +33,11 @@ type Service struct {
 	ended  chan error
 
 	mu      sync.Mutex
-	charges []charge
-	posts   map[string]int // charge requests per idempotency key
-	lookups int            // number of lookups
-	toDrop  int            // number of responses still to drop
-	held    chan struct{}  // set by HoldNext for the next charge
+	charges map[string]charge // by idempotency key
+	posts   map[string]int    // charge requests per idempotency key
+	lookups int               // number of lookups
+	toDrop  int               // number of responses still to drop
+	held    chan struct{}     // set by HoldNext for the next charge
 }
 
 // Open starts the service on a free loopback port. Charge requests must present the given token.
@@ -47,7 +46,8 @@ func Open(token string) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("payment service: %w", err)
 	}
-	s := &Service{URL: "http://" + listener.Addr().String() + "/charges", token: token, posts: map[string]int{}, ended: make(chan error, 1)}
+	s := &Service{URL: "http://" + listener.Addr().String() + "/charges", token: token, charges: map[string]charge{},
+		posts: map[string]int{}, ended: make(chan error, 1)}
 	routes := http.NewServeMux()
 	routes.HandleFunc("POST /charges", s.handleCreateCharge)
 	routes.HandleFunc("GET /charges", s.handleLookup)
@@ -98,7 +98,8 @@ func (s *Service) Charged(account string) (n int, sum int64) {
 func (s *Service) Booked(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.charges, func(c charge) bool { return c.key == key })
+	_, isBooked := s.charges[key]
+	return isBooked
 }
 
 // Sent returns the number of charge requests with the given key.
@@ -163,16 +164,14 @@ func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.posts[wanted.key]++
-	for _, c := range s.charges {
-		if c.key == wanted.key && (c.Account != wanted.Account || c.Amount != wanted.Amount) {
+	if c, isBooked := s.charges[wanted.key]; isBooked {
+		if c.Account != wanted.Account || c.Amount != wanted.Amount {
 			return charge{}, http.StatusUnprocessableEntity, false
 		}
-		if c.key == wanted.key {
-			return c, http.StatusOK, false
-		}
+		return c, http.StatusOK, false
 	}
 	wanted.ID = fmt.Sprintf("ch_%d", len(s.charges)+1)
-	s.charges = append(s.charges, wanted)
+	s.charges[wanted.key] = wanted
 	if s.toDrop > 0 {
 		s.toDrop--
 		lose = true
@@ -188,10 +187,8 @@ func (s *Service) handleLookup(w http.ResponseWriter, r *http.Request) {
 	found := struct {
 		Items []charge `json:"items"`
 	}{[]charge{}}
-	for _, c := range s.charges {
-		if c.key == r.URL.Query().Get("key") {
-			found.Items = append(found.Items, c)
-		}
+	if c, isBooked := s.charges[r.URL.Query().Get("key")]; isBooked {
+		found.Items = append(found.Items, c)
 	}
 	s.mu.Unlock()
 	writeJSON(w, http.StatusOK, found)
