@@ -157,14 +157,15 @@ func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effe
 }
 
 // isCorrectionBlocked reports whether even a faultless correction of e may be refused, for a cause that an
-// operator could remove, and then send e's request.
+// operator could remove, after which the operator or the producer could send e's request.
 func (s *State) isCorrectionBlocked(e *Effect, at events.Instant) bool {
 	isPaused := s.PauseOf(e) != nil && !s.isWaiting(e, at)
 	isDenied := e.loggedReason() == events.ReasonPolicyDenied || s.isForbidden(e.asNewRequest(), at)
 	if !isPaused && !isDenied && !s.precedesGap(e) && !s.awaitsAllow(e, at) && !s.hasExpiredTask(e, at) {
 		return false
 	}
-	return e.isStopped() || s.reissueObstacle(e, at) == ""
+	obstacle := s.reissueObstacle(e, at)
+	return e.isStopped() || obstacle == "" || obstacle == onlyPrepared
 }
 
 // stopAfterRefusal stops the old request if c is a correction that must not be lost, and returns the

@@ -211,6 +211,28 @@ func TestBlockedCorrectionStopsWhatAnOperatorCouldSend(t *testing.T) {
 	}
 }
 
+// No operator can send such a request, but a worker that has not heard of the correction can (invariant A32).
+func TestBlockedCorrectionStopsARequestThatWasOnlyPrepared(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	old := invoiceRequest(9, "")
+	old.Admit = false
+	first := w.mustDo(old)
+	w.Tick(25 * time.Hour) // the task expires
+	if refusal := w.Do(invoiceRequest(6, first)).Refusal; refusal == nil || !strings.Contains(refusal.Message, "the correction is recorded") {
+		t.Fatalf("refusal = %v, want one that tells of the stop", refusal)
+	}
+	task := w.OpenTask(rehearsal.Operator, "second", "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)
+	task.ExpiresAt = w.At.Add(time.Hour)
+	w.mustDo(task)
+	retry, correction := invoiceRequest(9, ""), invoiceRequest(6, first)
+	retry.Retry, retry.Request.TaskID, correction.Request.TaskID = true, "second", "second"
+	if d := w.Do(retry); len(d.Events) > 0 {
+		t.Fatalf("a retry of the old request appended %v, want nothing", d.Events)
+	}
+	w.wantAdvice(w.end(w.mustDo(correction), events.OutcomeSucceeded, 6), wire.AdviceDone)
+	checkAuditAndDigest(t, w.World)
+}
+
 func TestCorrectionDoesNotReviveADeadEnd(t *testing.T) {
 	w := newBillFixtureInFormat(t, 6)
 	w.govern(billHasNoKey)
