@@ -67,6 +67,8 @@ func (m *backlogModel) run(seed uint64) {
 		m.sch.remove(t, false)
 	}
 	for n := range 500 {
+		m.sleep(time.Microsecond) // resources that fail at the same instant have no order
+		synctest.Wait()
 		switch move := random.IntN(20); {
 		case move < 12 && n < 350:
 			t := dispatchTask{id: events.EffectID(fmt.Sprint(n)), operation: "o", slots: 2, admission: events.Position{Seq: uint64(n/3 + 1), Index: n % 3},
