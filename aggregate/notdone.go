@@ -83,7 +83,7 @@ func (n *NotDone) IsDropped(at events.Instant) bool {
 
 // NotDone returns the record of a live or collected effect whose step may be not done, and nil for
 // every other effect. The result does not depend on the time. Only an event about the step, the end of
-// its run, a gap, or a change to the operation's business key can change it.
+// its run, a gap, an upgrade of the log, or a change to the operation's business key can change it.
 func (s *State) NotDone(id events.EffectID) *NotDone {
 	e := s.Effect(id)
 	if e == nil {
@@ -93,6 +93,23 @@ func (s *State) NotDone(id events.EffectID) *NotDone {
 		return nil
 	}
 	return s.notDoneOf(e, e.UpdatedAt)
+}
+
+// EachUnfinishedStep calls f for at least every effect that has a [State.NotDone] record or a [State.EndedConcern].
+// It reads all live effects.
+func (s *State) EachUnfinishedStep(f func(events.EffectID)) {
+	s.EachEffect(func(e *Effect) bool {
+		if !e.State.Terminal() {
+			return true
+		}
+		if s.notDoneOf(e, e.UpdatedAt) != nil || s.concernOf(e, Wait{}, e.UpdatedAt, Never) != nil {
+			f(e.ID)
+		}
+		return true
+	})
+	for id := range scanMergedRecords(s, s.notDone, KindNotDone, "") {
+		f(events.EffectID(id))
+	}
 }
 
 // NotDoneAt returns the record of an effect whose step is not done at the given time, and nil for

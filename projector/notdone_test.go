@@ -43,7 +43,7 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 	for n := range uint64(tiertest.Pick(3, 12, 300)) {
 		w := &rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: rand.New(rand.NewPCG(seed, n)).IntN}
 		if n%3 == 1 {
-			w.World = rehearsal.NewInFormat(5)
+			w.World = rehearsal.NewInFormat([]int{5, 6, 4}[n/3%3])
 		}
 		p, err := Open("p", Options{FS: vfs.NewMem(), Resident: 8, Now: func() events.Instant { return w.At }})
 		if err != nil {
@@ -51,7 +51,7 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 		}
 		for step := range 400 {
 			switch {
-			case step == 250 && n%3 == 0:
+			case step == 250 && (n%3 == 0 || n%6 == 1):
 				w.Restore(len(w.Entries))
 			case step == 200+150*int(n%2) && n%3 == 1: // before or after the collection
 				open := w.Takeover().(aggregate.OpenLedger)
@@ -131,6 +131,37 @@ func checkNotDone(t *testing.T, w *rehearsal.World, p *Projection, seen map[stri
 			t.Fatalf("%s at entry %d: dropped = %+v, %v, want %+v", c.Principal, w.State.Seq(), counted, err, total)
 		}
 	}
+}
+
+// Only the newer format lists a step that was open across a gap, and then proved to have had no effect.
+func TestUpgradeListsAStepThatHadNoRows(t *testing.T) {
+	w := rehearsal.NewInFormat(5)
+	p, err := Open("p", Options{FS: vfs.NewMem(), Now: func() events.Instant { return w.At }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, p)
+	wantListed := func(want int) {
+		t.Helper()
+		if got := len(notDoneInState(w, "main")); got != want {
+			t.Fatalf("%d steps are not done, want %d", got, want)
+		}
+		mustApply(t, p, w.Entries[p.State().Seq():]...)
+		checkNotDone(t, w, p, map[string]int{})
+	}
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"a","amount":5}`, "run", "step")).EffectID
+	w.Do(w.Claim(id))
+	w.Restore(len(w.Entries))
+	w.Tick(time.Hour)
+	w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+	wantListed(0)
+
+	open := w.Takeover().(aggregate.OpenLedger)
+	open.Upgrade = true
+	w.Do(open)
+	wantListed(1)
 }
 
 // The newest version is the same before and after the batch, but a payment under the retired one has

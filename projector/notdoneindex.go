@@ -82,13 +82,21 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 	if err := p.addDependents(rows, ids, affectsEveryStep(from, to)); err != nil {
 		return false, err
 	}
+	isUpgrade := from.Format() != to.Format()
+	if isUpgrade { // the new format can list a step that has no rows yet
+		to.EachUnfinishedStep(func(id events.EffectID) { ids[id] = struct{}{} })
+	}
 	for id := range ids {
 		var old []row
 		if _, fresh := p.fresh[id]; !fresh {
 			old = stepRows(from, id)
 		}
 		now := stepRows(to, id)
-		if err := replaceRows(b, old, now); err != nil {
+		err := replaceRows(b, old, now)
+		if err == nil && isUpgrade { // version 0.6.0 omitted the rows of such steps in an earlier upgrade
+			err = replaceRows(b, nil, now)
+		}
+		if err != nil {
 			return false, err
 		}
 		if !bytes.Equal(concernValue(old), concernValue(now)) {
@@ -99,8 +107,8 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 	return affectsDropped, nil
 }
 
-// affectsEveryStep reports whether the transition between two states includes a gap, or a change to how
-// business keys are computed. Both are rare.
+// affectsEveryStep reports whether the transition between two states includes a gap, an upgrade, or a change
+// to how business keys are computed. All are rare.
 func affectsEveryStep(from, to *aggregate.State) bool {
 	return gapPosition(from) != gapPosition(to) || !to.HasSameKeyRules(from)
 }
