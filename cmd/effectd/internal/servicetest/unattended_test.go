@@ -202,7 +202,8 @@ func TestUnattendedHealthyDayIsSilent(t *testing.T) {
 	var throttled sync.Map
 	b.startBank(b.address, func(_ *http.Request, invoice int) int {
 		_, isRetry := throttled.Swap(invoice, true)
-		isThrottled := invoice%37 == 0 || invoice%4000 > 3990 // the bursts cause a hold
+		// Each burst of six can cause a hold. A longer one could also fail its probes for over a minute.
+		isThrottled := invoice%37 == 0 || invoice%4000 > 3993
 		switch {
 		case isThrottled && !isRetry:
 			return http.StatusTooManyRequests

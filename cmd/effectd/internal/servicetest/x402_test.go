@@ -23,7 +23,8 @@ func TestX402ContractsAgainstReferenceFacilitator(t *testing.T) {
 	startServer(t, newServerCommand(t.TempDir(), program, must(filepath.Abs("testdata/x402.mjs"))(t), module, address), acceptsConnections(address))
 	facilitator := apiClient{base: "http://" + address}
 	load := func(name string) string {
-		return editContract(t, readBundledContract(t, name), "https://facilitator.example", facilitator.base, "usd_millionths", "usd_cents")
+		text := readBundledContract(t, name) + "hold_after: 1000\n" // the unknown outcomes below would begin a hold
+		return editContract(t, text, "https://facilitator.example", facilitator.base, "usd_millionths", "usd_cents")
 	}
 	n := startNode(t, map[string]string{"FACILITATOR_KEY": "facilitator-test-key"}, load("x402-settle"), load("x402-payment"))
 	countSent := func() int { return decode[int](t, facilitator.call(t, 200, "GET", "/sent", "")) }
