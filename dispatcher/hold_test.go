@@ -183,6 +183,27 @@ func TestProbeWaitsForUnreachableService(t *testing.T) {
 	})
 }
 
+// The probes go on where they left off if the service still fails once it can be reached again. The backlog is
+// large enough for ranges.
+func TestProbesResumeAfterUnreachableService(t *testing.T) {
+	runWithPacedHarness(t, "hold_after: 1\nconcurrency: 1\non_unreachable: wait", func(t *testing.T, p *pacedHarness) {
+		p.connect = func(Send) error {
+			if at := time.Since(p.epoch); time.Minute < at && at < 2*time.Minute {
+				return errors.New("connect: refused")
+			}
+			return nil
+		}
+		p.failBetween(0, 3*time.Minute, 0, 0)
+		ids := p.submitNotes("n", 30)
+		p.startDispatcher()
+		requests, _ := p.sleepAndGetRequests(4 * time.Minute)
+		if len(requests) < 6 || requests[4] < 2*time.Minute || requests[5]-requests[4] != 80*time.Second {
+			t.Fatalf("requests at %v, want the fifth after the outage, and the sixth 80s later", requests)
+		}
+		p.assertSettled(ids, 25)
+	})
+}
+
 func TestNewVersionHoldsOlderBacklog(t *testing.T) {
 	runWithPacedHarness(t, "concurrency: 1", func(t *testing.T, p *pacedHarness) {
 		p.failBetween(0, time.Hour, time.Second, 0)
