@@ -30,7 +30,7 @@ jobs:
           - { thorough: false, step: soak }
           - { thorough: false, step: fuzz }
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.thorough && 150 || 60 }}
+    timeout-minutes: ${{ matrix.thorough && 360 || 60 }}
     container:
       # .ci/tools installs Debian's packages as root. Ubuntu has Chromium only as a snap.
       image: golang:1.26-bookworm
