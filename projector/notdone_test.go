@@ -51,7 +51,7 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 		}
 		for step := range 400 {
 			switch {
-			case step == 250 && (n%3 == 0 || n%6 == 1):
+			case step == 250 && (n%3 == 0 || n%12 == 7):
 				w.Restore(len(w.Entries))
 			case step == 200+150*int(n%2) && n%3 == 1: // before or after the collection
 				open := w.Takeover().(aggregate.OpenLedger)

@@ -92,11 +92,10 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 			old = stepRows(from, id)
 		}
 		now := stepRows(to, id)
-		err := replaceRows(b, old, now)
-		if err == nil && isUpgrade { // version 0.6.0 omitted the rows of such steps in an earlier upgrade
-			err = replaceRows(b, nil, now)
+		if isUpgrade { // write every row, because an upgrade by an earlier version may have omitted some
+			old = slices.DeleteFunc(old, func(r row) bool { return hasKey(now, r.key) })
 		}
-		if err != nil {
+		if err := replaceRows(b, old, now); err != nil {
 			return false, err
 		}
 		if !bytes.Equal(concernValue(old), concernValue(now)) {
@@ -193,9 +192,13 @@ func notDoneRows(s *aggregate.State, id events.EffectID, n *aggregate.NotDone) (
 	return all
 }
 
+func hasKey(rows []row, key []byte) bool {
+	return slices.ContainsFunc(rows, func(r row) bool { return bytes.Equal(r.key, key) })
+}
+
 func replaceRows(b *pebble.Batch, old, now []row) (err error) {
 	for _, r := range old {
-		if !slices.ContainsFunc(now, func(o row) bool { return bytes.Equal(o.key, r.key) }) {
+		if !hasKey(now, r.key) {
 			err = errors.Join(err, b.Delete(r.key, nil))
 		}
 	}
