@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/effectd/effectd/aggregate"
@@ -162,6 +163,37 @@ func TestUpgradeListsAStepThatHadNoRows(t *testing.T) {
 	open.Upgrade = true
 	w.Do(open)
 	wantListed(1)
+}
+
+// An upgrade by an earlier version could leave a step without its rows.
+func TestUpgradeRestoresOmittedRows(t *testing.T) {
+	w := rehearsal.NewInFormat(6)
+	p, err := Open("p", Options{FS: vfs.NewMem(), Now: func() events.Instant { return w.At }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, p)
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"a","amount":5}`, "run", "step")).EffectID
+	w.Do(w.Claim(id))
+	w.Do(w.RateLimited(id))
+	mustApply(t, p, w.Entries...)
+	mustDigest(t, p) // stores the rows
+	for _, r := range stepRows(w.State, id) {
+		if err := p.db.Delete(r.key, pebble.NoSync); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	open := w.Takeover().(aggregate.OpenLedger)
+	open.Upgrade = true
+	w.Do(open)
+	if got := len(notDoneInState(w, "main")); got != 1 {
+		t.Fatalf("%d steps are not done, want 1", got)
+	}
+	mustApply(t, p, w.Entries[p.State().Seq():]...)
+	checkNotDone(t, w, p, map[string]int{})
 }
 
 // The newest version is the same before and after the batch, but a payment under the retired one has
