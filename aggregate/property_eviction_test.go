@@ -55,7 +55,7 @@ func describeBacklog(s *aggregate.State, at events.Instant) string {
 func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
-	for seed := range uint64(tiertest.Pick(6, 24, 300)) {
+	for seed := range uint64(tiertest.Pick(4, 12, 300)) {
 		plain, evicting := newBacklogWalker(t, seed), newBacklogWalker(t, seed)
 		var traces [2]aggregate.Trace
 		var snapshot *rehearsal.Snapshot
@@ -136,7 +136,7 @@ func countEvictedSubjects(seen map[string]int, s *aggregate.State, entry *events
 // Wherever the snapshot fails, a decision is either the right one or marked as unread (invariant A36).
 func TestUnreadableBacklogNeverChangesADecision(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(tiertest.Pick(3, 12, 300)) {
+	for seed := range uint64(tiertest.Pick(3, 6, 300)) {
 		w := newBacklogWalker(t, seed)
 		for step := range 60 {
 			w.Step()

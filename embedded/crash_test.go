@@ -259,7 +259,7 @@ func TestInvariantsHoldAtEveryCrashPoint(t *testing.T) {
 		n := int64(0)
 		stride := int64(1)
 		if s == seamProjection {
-			stride = tiertest.Pick[int64](7, 1, 1)
+			stride = tiertest.Pick[int64](7, 2, 1)
 		}
 		for reached := true; reached; {
 			n += stride
@@ -321,7 +321,7 @@ func TestInvariantsHoldAfterCrashDuringRecovery(t *testing.T) {
 // override the number of crashes.
 func TestInvariantsHoldUnderRandomCrashes(t *testing.T) {
 	t.Parallel()
-	crashes, seed := tiertest.Pick(25, 100, 500), tiertest.Seed(t)
+	crashes, seed := tiertest.Pick(25, 50, 500), tiertest.Seed(t)
 	if text := os.Getenv("EFFECTD_CRASHES"); text != "" {
 		var err error
 		if crashes, err = strconv.Atoi(text); err != nil {

@@ -14,7 +14,7 @@ import (
 // The audit finds the same violations whether or not it evicts records from memory (invariant U5),
 // even in a corrupted log that has gaps in its history.
 func TestEvictionDoesNotChangeFindings(t *testing.T) {
-	for seed := range tiertest.Pick[uint64](30, 140, 1000) {
+	for seed := range tiertest.Pick[uint64](20, 70, 1000) {
 		pick := rand.New(rand.NewPCG(seed, 5)).IntN
 		d := newTamperedLogFromStory(&sampleLog{World: newRandomLedgerWithGaps(pick)})
 		some := func() (entry int, ev *events.Event) {

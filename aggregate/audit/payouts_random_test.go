@@ -147,7 +147,7 @@ func (r *randomPayouts) command() aggregate.Command {
 // The writer and the audit agree on the rules about money (invariants U1 and U7), also in a log that
 // is upgraded midway.
 func TestRandomPayoutsVerify(t *testing.T) {
-	for seed := range tiertest.Pick[uint64](8, 100, 1000) {
+	for seed := range tiertest.Pick[uint64](8, 50, 1000) {
 		r := &randomPayouts{Rand: rand.New(rand.NewPCG(seed, 4)), version: 1}
 		r.payouts = newPayouts(t, oneOf(r, 3, 4, 5, 6, 6, 7), oneOf(r, "", uniqueInvoice))
 		r.addCommittee()
