@@ -212,6 +212,8 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 		}
 	case m.Stopped && c.Replaces != "" && e.loggedReason() == events.ReasonPolicyDenied:
 		refusal.Message += "; the policy had ended " + effect + ", so send the correction again to have it decided"
+	case m.Stopped && c.Replaces != "":
+		refusal.Message += "; " + effect + " was not replaced, so send the correction again to have it decided"
 	case m.Stopped:
 		refusal.Message += "; a correction of " + effect + ` must name it in "replaces"`
 	default:

@@ -356,6 +356,8 @@ func TestReplacingAWaitingDuplicateDoesNotOutwaitTheKey(t *testing.T) {
 	waiting := w.mustDo(invoiceRequest(900, ""))
 	w.pay(billRefusesDuplicates)
 	w.Tick(2 * rehearsal.BillWithin)
+	wantRefusal(t, w.Do(invoiceRequest(6, waiting)), wire.BindingMismatch)
+	w.wantCause(waiting, aggregate.Wait{}, "superseded")
 	w.wantUnchanged(invoiceRequest(6, waiting), wire.BindingMismatch, "another effect")
 }
 

@@ -146,7 +146,7 @@ func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effe
 		return e
 	case e.Operation() != c.Request.Operation:
 		return nil
-	case s.isCorrectionBlocked(e, at):
+	case s.isCorrectionBlocked(e, attempts, at) && s.canGoOn(e, attempts, at):
 		return e
 	case s.hasComeToNothing(e, attempts):
 		return nil
@@ -156,16 +156,25 @@ func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effe
 	return nil
 }
 
-// isCorrectionBlocked reports whether even a faultless correction of e may be refused, for a cause that an
-// operator could remove, after which the operator or the producer could send e's request.
-func (s *State) isCorrectionBlocked(e *Effect, at events.Instant) bool {
+// isCorrectionBlocked reports whether even a faultless correction of e, the latest attempt of its step, may be refused.
+func (s *State) isCorrectionBlocked(e *Effect, attempts step, at events.Instant) bool {
 	isPaused := s.PauseOf(e) != nil && !s.isWaiting(e, at)
 	isDenied := e.loggedReason() == events.ReasonPolicyDenied || s.isForbidden(e.asNewRequest(), at)
-	if !isPaused && !isDenied && !s.precedesGap(e) && !s.awaitsAllow(e, at) && !s.hasExpiredTask(e, at) {
-		return false
+	if isPaused || isDenied || s.awaitsAllow(e, at) {
+		return true
+	}
+	return s.closeReason(e, at) != "" || s.latestReplaceObstacle(attempts, at) != ""
+}
+
+// canGoOn reports whether anybody could still continue the step whose latest attempt is e, perhaps in another
+// task or after a change of the rules.
+func (s *State) canGoOn(e *Effect, attempts step, at events.Instant) bool {
+	isClaimable := s.isWaiting(e, at) && !s.precedesGap(e)
+	if e.isStopped() || isClaimable || s.canHaveNextAttempt(attempts, e, at) {
+		return true
 	}
 	obstacle := s.reissueObstacle(e, at)
-	return e.isStopped() || obstacle == "" || obstacle == onlyPrepared
+	return obstacle == "" || obstacle == onlyPrepared
 }
 
 // stopAfterRefusal stops the old request if c is a correction that must not be lost, and returns the

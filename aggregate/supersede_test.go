@@ -211,26 +211,95 @@ func TestBlockedCorrectionStopsWhatAnOperatorCouldSend(t *testing.T) {
 	}
 }
 
-// No operator can send such a request, but a worker that has not heard of the correction can (invariant A32).
-func TestBlockedCorrectionStopsARequestThatWasOnlyPrepared(t *testing.T) {
+// No operator can send these requests, but a worker that has not heard of the correction can (invariant A32).
+func TestBlockedCorrectionStopsWhatTheProducerCouldRetry(t *testing.T) {
+	type id = events.EffectID
+	throttle := func(w *billFixture) id { return w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(invoiceRequest(9, "")))))) }
+	requestKeyElsewhere := func(w *billFixture) id { return w.mustDo(w.billCommand(rehearsal.Producer, 0, 1)) }
+	withdraw := func(w *billFixture, e id) { w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: e}) }
+	endings := map[string]func(*billFixture) id{
+		"throttled": throttle,
+		"only prepared": func(w *billFixture) id {
+			old := invoiceRequest(9, "")
+			old.Admit = false
+			return w.expire(w.mustDo(old))
+		},
+		"followed by another step": func(w *billFixture) id {
+			first := throttle(w)
+			withdraw(w, requestKeyElsewhere(w))
+			return first
+		},
+	}
+	// Each of these blocks the correction, and returns what ends the block, apart from a second task.
+	blocks := map[string]func(*billFixture) (unblock func()){
+		"expired task": func(w *billFixture) func() {
+			w.Tick(25 * time.Hour)
+			return func() {}
+		},
+		"closed task": func(w *billFixture) func() {
+			w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t"})
+			return func() {}
+		},
+		"pause": func(w *billFixture) func() {
+			w.mustDo(aggregate.Pause{Caller: rehearsal.Operator, Reason: "check"})
+			return func() { w.mustDo(aggregate.Resume{Caller: rehearsal.Operator, Reason: "checked"}) }
+		},
+		"policy": func(w *billFixture) func() {
+			w.mustDo(aggregate.ChangePolicy{Text: rehearsal.DenyAll})
+			return func() { w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy}) }
+		},
+		"rival": func(w *billFixture) func() {
+			rival := requestKeyElsewhere(w)
+			return func() { withdraw(w, rival) }
+		},
+	}
+	for ending, end := range endings {
+		for cause, block := range blocks {
+			t.Run(ending+"/"+cause, func(t *testing.T) {
+				w := newInvoiceFixture(t, billRefusesDuplicates)
+				first := end(w)
+				unblock := block(w)
+				refusal := w.Do(invoiceRequest(6, first)).Refusal
+				if refusal == nil || !strings.Contains(refusal.Message, "the correction is recorded") || strings.Contains(refusal.Message, "must name") {
+					t.Fatalf("refusal = %v, want one that tells of the stop, and does not ask for `replaces`", refusal)
+				}
+				unblock()
+				task := w.OpenTask(rehearsal.Operator, "second", "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)
+				task.ExpiresAt = w.At.Add(time.Hour)
+				w.mustDo(task)
+				inSecondTask := func(r *wire.PrepareRequest) { r.TaskID = "second" }
+				if d := w.Do(withRetry(invoiceRequest(9, "", inSecondTask))); len(d.Events) > 0 {
+					t.Fatalf("a retry of the old request appended %v, want nothing", d.Events)
+				}
+				w.wantOldRequestNeverSent(first)
+				w.wantAdvice(w.end(w.mustDo(invoiceRequest(6, first, inSecondTask)), events.OutcomeSucceeded, 6), wire.AdviceDone)
+				checkAuditAndDigest(t, w.World)
+			})
+		}
+	}
+}
+
+// Such a request could otherwise be reissued under the next version (invariant A32).
+func TestCorrectionStopsARequestWhoseOperationIsRetired(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.declineInvoice()
+	w.mustDo(aggregate.RetireOperation{Name: "bill", Version: billHasNoKey})
+	wantRefusal(t, w.Do(invoiceRequest(6, first)), wire.OperationRetired)
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill(billHasNoKey + rehearsal.BillKinds)})
+	w.wantOldRequestNeverSent(first)
+	w.wantCharged(w.end(w.mustDo(invoiceRequest(6, first)), events.OutcomeSucceeded, 6), 6)
+}
+
+func TestFaultyCorrectionWarnsOfARetry(t *testing.T) {
 	w := newInvoiceFixture(t, billHasNoKey)
 	old := invoiceRequest(9, "")
 	old.Admit = false
-	first := w.mustDo(old)
-	w.Tick(25 * time.Hour) // the task expires
-	if refusal := w.Do(invoiceRequest(6, first)).Refusal; refusal == nil || !strings.Contains(refusal.Message, "the correction is recorded") {
-		t.Fatalf("refusal = %v, want one that tells of the stop", refusal)
+	first := w.expire(w.mustDo(old))
+	w.wantUnchanged(invoiceRequest(6, first, func(r *wire.PrepareRequest) { r.TaskID = "none" }), wire.UnknownTask, "a retry can still send it")
+	w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first})
+	if d := w.Do(withRetry(invoiceRequest(9, ""))); len(d.Events) > 0 {
+		t.Errorf("a retry after the withdrawal appended %v, want nothing", d.Events)
 	}
-	task := w.OpenTask(rehearsal.Operator, "second", "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)
-	task.ExpiresAt = w.At.Add(time.Hour)
-	w.mustDo(task)
-	retry, correction := invoiceRequest(9, ""), invoiceRequest(6, first)
-	retry.Retry, retry.Request.TaskID, correction.Request.TaskID = true, "second", "second"
-	if d := w.Do(retry); len(d.Events) > 0 {
-		t.Fatalf("a retry of the old request appended %v, want nothing", d.Events)
-	}
-	w.wantAdvice(w.end(w.mustDo(correction), events.OutcomeSucceeded, 6), wire.AdviceDone)
-	checkAuditAndDigest(t, w.World)
 }
 
 func TestCorrectionDoesNotReviveADeadEnd(t *testing.T) {

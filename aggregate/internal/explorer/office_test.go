@@ -34,7 +34,8 @@ type office struct {
 	isPaused                     bool
 	hasNewVersion, hasLostToken  bool
 	hasWaited                    bool
-	hasTaskExpired, hasLongTask  bool
+	isTaskClosed                 bool
+	hasTaskEnded, hasLongTask    bool
 	hasGap, isAllowedAfterTheGap bool
 }
 
@@ -203,6 +204,12 @@ func (w *world) judgeFate(v *wire.StepVerdict) {
 	}
 }
 
+// isCalledOff reports whether the latest attempt is in a task that an operator has closed.
+func (w *world) isCalledOff() bool {
+	e := w.effect(w.latest())
+	return w.isTaskClosed && (e == nil || e.TaskID() != "long")
+}
+
 // judgeReport checks that somebody is told unless the wanted amount is paid or on its way.
 func (w *world) judgeReport() {
 	isUnderway := is(wire.StatePrepared, wire.StateAdmitted, wire.StateDispatched)(w, w.latest())
@@ -211,7 +218,7 @@ func (w *world) judgeReport() {
 	}
 	v := w.verdict(w.latest(), w.At.Add(2*aggregate.AttentionGrace))
 	switch paid := w.paidAmount(); {
-	case paid == 0 && v.Attention == "" && !w.wasDeadEnd:
+	case paid == 0 && v.Attention == "" && !w.wasDeadEnd && !w.isCalledOff():
 		w.fail("the invoice is unpaid, and nobody is told")
 	case paid == 0:
 	case v.Attention == "" || v.Superseded == nil:

@@ -45,7 +45,7 @@ func (w *world) meet(p wire.Prerequisite) {
 		restorePolicy(w, 0)
 	case p == wire.AfterRoom && w.attempts[w.latest()].amount == overBudget:
 		w.raiseBudget()
-	case p == wire.AfterTask && w.hasTaskExpired:
+	case p == wire.AfterTask && w.hasTaskEnded:
 		w.provideTask()
 	case p == wire.AfterAllow && isBlockedByGap(w):
 		allow(w, 0)
@@ -152,7 +152,7 @@ func (w *world) tryToClose() {
 func (w *world) isLeftToProducer() bool {
 	latest := w.attempts[w.latest()]
 	switch {
-	case latest.amount != w.wanted(), w.isOnlyPrepared, w.wasDeadEnd:
+	case latest.amount != w.wanted(), w.isOnlyPrepared, w.wasDeadEnd, w.isCalledOff():
 		return true
 	case w.effect(w.latest()) == nil: // collected
 		return true

@@ -61,9 +61,10 @@ var stepMoves = []move{
 	{"version 2 is registered", change, onStep(func(w *world) bool { return !w.hasNewVersion }), addVersion},
 	{"the token is removed", change, onStep(func(w *world) bool { return !w.hasLostToken }), removeToken},
 	{"the request's lifetime passes", change, onStep(canOutwaitRequest), outwaitRequest},
-	{"the task expires", change, onStep(canOutwaitTask), outwaitTask},
+	{"the task expires", change, onStep(canEndTask), outwaitTask},
+	{"the task is closed", change, onStep(canEndTask), closeTask},
 	{"an operator opens a second task", free, onStep(lacksTask), openSecondTask},
-	{"ended attempts are collected", free, onStep(func(w *world) bool { return w.hasTaskExpired }), collectStep},
+	{"ended attempts are collected", free, onStep(func(w *world) bool { return w.hasTaskEnded }), collectStep},
 	{"the log is upgraded", free, onStep(canUpgrade), upgrade},
 	{"a restore leaves a gap", change, onStep(canRestore), restore},
 	{"a restore leaves a gap, in which the bank has paid", change, onStep(canLosePayment), losePayment},
@@ -114,8 +115,8 @@ func isUnattended(w *world) bool      { return !w.isDismissed && !w.isPaidByHand
 func canList(w *world) bool           { return isUnattended(w) && w.isPromised() && !w.list.isOpen }
 func hasRightPolicy(w *world) bool    { return w.policy == "" }
 func canOutwaitRequest(w *world) bool { return !w.hasWaited && !w.isSending() }
-func canOutwaitTask(w *world) bool    { return !w.hasTaskExpired && !w.isSending() }
-func lacksTask(w *world) bool         { return w.hasTaskExpired && !w.hasLongTask }
+func canEndTask(w *world) bool        { return !w.hasTaskEnded && !w.isSending() }
+func lacksTask(w *world) bool         { return w.hasTaskEnded && !w.hasLongTask }
 func canUpgrade(w *world) bool        { return !w.isPromised() }
 func canRestore(w *world) bool        { return !w.hasGap }
 func isBlockedByGap(w *world) bool    { return w.hasGap && !w.isAllowedAfterTheGap }
@@ -415,8 +416,14 @@ func outwaitRequest(w *world, _ int) {
 }
 
 func outwaitTask(w *world, _ int) {
-	w.hasWaited, w.hasTaskExpired = true, true
+	w.hasWaited, w.hasTaskEnded = true, true
 	w.wait(25 * time.Hour)
+}
+
+func closeTask(w *world, _ int) {
+	w.hasTaskEnded, w.isTaskClosed = true, true
+	w.must(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: w.stepRequest(0).Request.TaskID})
+	w.must(aggregate.Sweep{Limit: maxAttempts, Recheck: true})
 }
 
 func openSecondTask(w *world, _ int) {

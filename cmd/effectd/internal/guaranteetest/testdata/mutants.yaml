@@ -834,7 +834,7 @@ correction in flight stops nothing:
 blocked correction stops nothing:
   guarantee: A correction that a pause
   file: aggregate/supersede.go
-  old: "case s.isCorrectionBlocked(e, at):"
+  old: "case s.isCorrectionBlocked(e, attempts, at) && s.canGoOn(e, attempts, at):"
   new: "case false:"
   test: aggregate.TestBlockedCorrectionStopsWhatAnOperatorCouldSend
 
