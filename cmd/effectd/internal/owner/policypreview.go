@@ -43,7 +43,7 @@ func (c *policyApplyCmd) confirmEndedWork(e *cli.Env, h *home.Home, text []byte)
 		p.Field("warning", "sending continues until the policy is applied, so some of these may still be sent; do not do them by hand from this list")
 		if status.Format >= 7 {
 			p.Field("afterward", "the steps that really ended will need attention: effectd list --attention --cause policy_denied")
-			p.Field("note", "once the policy allows them again, an operator can run effectd retry --replace --cause policy_denied")
+			p.Field("note", "once the policy allows them again, an operator can continue those that were submitted: effectd retry --replace --cause policy_denied")
 		}
 	}
 	if !c.Asks(e) {
