@@ -196,6 +196,7 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	switch {
 	case slices.Contains(m.Members, "operation"):
 		refusal.Message += "; a step cannot change its operation"
+		return s.ExplainUndecided(c, refusal, at)
 	case m.Reverts && !c.NoRevert && !c.namesLatestAttempt(s, attempts):
 		refusal.Message += `; this payload has been superseded, and a return to it must name the step's latest attempt in "replaces", which is ` + effect
 	case m.Superseded:

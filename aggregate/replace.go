@@ -19,7 +19,7 @@ func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at event
 	if why := st.replaceObstacle(); why != "" && !s.isDeniedOnlyByPolicy(e, st, at) {
 		return cmp.Or(s.callObstacle(e, st), why)
 	}
-	switch run := s.Run(e.Tenant, e.Prepared.Context.RunID); {
+	switch {
 	case s.precedesGap(e):
 		return olderThanGap
 	case st.undone != "" && s.outlastsKey(attempts):
@@ -28,7 +28,7 @@ func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at event
 		return "it is from before log format 6, and no business key shows whether its action was performed under another name"
 	case s.isGuarded(e):
 		return "it is a guarded call"
-	case run == nil || run.Cancelled || run.Outcome != "":
+	case s.hasEndedRun(e):
 		return "its run has ended"
 	case !s.Owned(e) && !e.IsCall():
 		return "it was requested by an earlier user with the same name"
@@ -41,6 +41,11 @@ func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at event
 		return why
 	}
 	return s.keyObstacle(e, st, at)
+}
+
+func (s *State) hasEndedRun(e *Effect) bool {
+	run := s.Run(e.Tenant, e.Prepared.Context.RunID)
+	return run == nil || run.Cancelled || run.Outcome != ""
 }
 
 // numberingObstacle is the part of [State.replaceObstacle] that concerns the next attempt's name and key.
@@ -218,6 +223,8 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 		explained.Message += ", and an operator can still request it again unless you withdraw it"
 	case t.s.canHaveNextAttempt(t.s.step(previous.causalRecord()), c.replaced, t.in.At):
 		explained.Message += ", and a retry can still send it unless you withdraw it"
+	default:
+		explained.Message += ", and its request was not stopped"
 	}
 	return &explained
 }
@@ -251,7 +258,7 @@ func (s *State) hasSpentKey(e *Effect, attempts step) bool {
 
 // foreignAttemptError returns the refusal of a request whose `replaces` is no attempt of its step.
 func (c Prepare) foreignAttemptError(s *State) *wire.Error {
-	message := "the effect is not an attempt of this step, so nothing was replaced; check the ID, and use that effect's own \"run_id\" and \"causal_id\""
+	message := "the effect is not an attempt of this step, so nothing was replaced or stopped; check the ID, and use that effect's own \"run_id\" and \"causal_id\""
 	if s.head.Gap != nil && !s.MaySee(c.Caller, s.Effect(c.Replaces)) {
 		message += "; if they are right, the attempt may be in the part of the history that is missing, so ask an operator whether the action was performed"
 	}

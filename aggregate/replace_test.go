@@ -106,13 +106,17 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 		"contradicted": {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) {
 			w.report(w.end(e, events.OutcomeFailed, 0), events.OutcomeSucceeded, "", 9)
 		}},
-		"corrected without its key": {obstacle: "holds its business key", then: func(w *billFixture, e id) {
+		"corrected without its key": {obstacle: "holds its business key", stops: true, then: func(w *billFixture, e id) {
 			w.mustDo(w.Correct(rehearsal.Operator, w.end(e, events.OutcomeFailed, 1), usdCents(0), false))
 		}},
 		"paid by another step": {obstacle: "another effect", then: func(w *billFixture, e id) {
 			w.end(e, events.OutcomeFailed, 0)
 			w.pay(billRefusesDuplicates)
 			w.Tick(2 * rehearsal.BillWithin)
+		}},
+		"throttled in a canceled run": {obstacle: "run has ended", then: func(w *billFixture, e id) {
+			w.mustDo(w.RateLimited(w.mustDo(w.Claim(e))))
+			w.mustDo(aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"})
 		}},
 		"its run has finished": {obstacle: "run has ended", then: func(w *billFixture, e id) {
 			w.end(e, events.OutcomeFailed, 0)

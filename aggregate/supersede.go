@@ -169,9 +169,15 @@ func (s *State) isCorrectionBlocked(e *Effect, attempts step, at events.Instant)
 // canGoOn reports whether anybody could still continue the step whose latest attempt is e, perhaps in another
 // task or after a change of the rules.
 func (s *State) canGoOn(e *Effect, attempts step, at events.Instant) bool {
-	isClaimable := s.isWaiting(e, at) && !s.precedesGap(e)
-	if e.isStopped() || isClaimable || s.canHaveNextAttempt(attempts, e, at) {
+	switch st := s.latestStanding(attempts, at); {
+	case s.hasEndedRun(e):
+		return false
+	case e.isStopped(), s.canHaveNextAttempt(attempts, e, at), s.replaceObstacle(e, attempts, &st, at) == "":
 		return true
+	case s.isWaiting(e, at):
+		return !s.precedesGap(e) // a stop would deny that another copy may have sent it
+	case s.keyObstacle(e, &st, at) != "": // the key can become free
+		return s.laterStepObstacle(e, at) == ""
 	}
 	obstacle := s.reissueObstacle(e, at)
 	return obstacle == "" || obstacle == onlyPrepared

@@ -214,7 +214,9 @@ func TestBlockedCorrectionStopsWhatAnOperatorCouldSend(t *testing.T) {
 // No operator can send these requests, but a worker that has not heard of the correction can (invariant A32).
 func TestBlockedCorrectionStopsWhatTheProducerCouldRetry(t *testing.T) {
 	type id = events.EffectID
-	throttle := func(w *billFixture) id { return w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(invoiceRequest(9, "")))))) }
+	throttle := func(w *billFixture) id {
+		return w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(invoiceRequest(9, ""))))))
+	}
 	requestKeyElsewhere := func(w *billFixture) id { return w.mustDo(w.billCommand(rehearsal.Producer, 0, 1)) }
 	withdraw := func(w *billFixture, e id) { w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: e}) }
 	endings := map[string]func(*billFixture) id{
@@ -288,6 +290,27 @@ func TestCorrectionStopsARequestWhoseOperationIsRetired(t *testing.T) {
 	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill(billHasNoKey + rehearsal.BillKinds)})
 	w.wantOldRequestNeverSent(first)
 	w.wantCharged(w.end(w.mustDo(invoiceRequest(6, first)), events.OutcomeSucceeded, 6), 6)
+}
+
+// An old script could otherwise replace such a request with the old amount, in the next task (invariant A32).
+func TestCorrectionStopsADeclinedRequestInAClosedTask(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.declineInvoice()
+	w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t"})
+	wantRefusal(t, w.Do(invoiceRequest(6, first)), wire.TaskClosed)
+	w.wantStopped(first, 6)
+	w.wantUnchanged(invoiceRequest(9, first), wire.BindingMismatch, "superseded")
+}
+
+func TestCorrectionWithAnotherOperationSaysThatTheOldRequestStands(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.mustDo(invoiceRequest(9, ""))
+	mistyped := invoiceRequest(6, first, func(r *wire.PrepareRequest) { r.Operation = "blil" })
+	if got := w.wantUnchanged(mistyped, wire.BindingMismatch, "can still be sent"); got.NotReplaced != first {
+		t.Errorf("not_replaced = %q, want %s", got.NotReplaced, first)
+	}
+	w.mustDo(w.RateLimited(w.mustDo(w.Claim(first))))
+	w.wantUnchanged(mistyped, wire.BindingMismatch, "was not stopped")
 }
 
 func TestFaultyCorrectionWarnsOfARetry(t *testing.T) {
