@@ -112,7 +112,10 @@ func (p Placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 		name = strings.TrimSpace(name + " " + p["VERSION"])
 	}
 	detailed := *refusal
-	detailed.Message += ": " + name
+	missing, rest, _ := strings.Cut(refusal.Message, "; effect ") // the refusal of a correction goes on about the old request
+	if detailed.Message = missing + ": " + name; rest != "" {
+		detailed.Message += "; effect " + rest
+	}
 	return &detailed
 }
 

@@ -89,3 +89,11 @@ func TestHintNamesOnlyTheCommandsOfTheVerdict(t *testing.T) {
 		t.Errorf("hint = %q, want it to contain %q", got, want)
 	}
 }
+
+func TestMissingObjectIsNamedBeforeNewsOfTheOldRequest(t *testing.T) {
+	refusal := wire.FieldError(wire.UnknownTask, "task_id", "no such task; effect E was not replaced")
+	got, want := Placeholders{"TASK": "hr"}.addMissingObjectName(refusal).Message, "no such task: hr; effect E was not replaced"
+	if got != want {
+		t.Errorf("message = %q, want %q", got, want)
+	}
+}
