@@ -49,6 +49,10 @@ func (s *step) differs() bool {
 	return !s.isTolerated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected)
 }
 
+func (s *step) hasSeveralAmounts() bool {
+	return slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.amount != s.latest().amount })
+}
+
 // checkCollection checks that the books do not become final while a job may still fail (invariant
 // X4).
 func (w *world) checkCollection(e *effect) {
@@ -77,7 +81,7 @@ func (w *world) checkBooks() {
 		case s.isOld, !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
 		case s.hasPendingCharge() && slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.lowestStated != nil }):
 			// An acceptance may be older than the operator's information. The job's result will tell.
-		case s.isPromiseBroken && !w.traits.contract.statesCost && !s.differsInOutcome() && s.attempts[0].amount != s.latest().amount:
+		case s.isPromiseBroken && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():
 			// A replacement was credited with the charge of a rejected request, whose amount no rule reads.
 		case slices.ContainsFunc(s.attempts, w.hasAlarm):
 			w.count(differenceAlarmed)
