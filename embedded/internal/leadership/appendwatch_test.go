@@ -63,8 +63,14 @@ func TestLeadershipStaysIfNoNodeCanAppend(t *testing.T) {
 			heal()
 		}
 		c.withTraffic(expectNothing, func() { time.Sleep(maxBlockedTime) })
-		if c.requireSingleLeader(); c.takeOvers > 2 {
-			c.t.Errorf("%d takeovers, want at most one when the log recovers", c.takeOvers-1)
+		c.requireSingleLeader()
+		// A takeover can commit just as its node gives up waiting. That node never leads, and is replaced.
+		var completed int64
+		for _, p := range c.nodes {
+			completed += p.promotions.Load()
+		}
+		if completed > 1 {
+			c.t.Errorf("%d completed takeovers, want at most one when the log recovers", completed)
 		}
 	})
 }

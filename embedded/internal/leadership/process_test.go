@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -33,6 +34,7 @@ type process struct {
 	member     *Member
 	projection projection
 	loadTime   time.Duration // how long loading the configuration files takes
+	promotions atomic.Int64  // the takeovers that the process has completed as a standby
 
 	cancel   context.CancelFunc
 	resign   context.CancelFunc
@@ -55,6 +57,7 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 		Self: p.self, Peers: p.link, Log: p.link, Clock: p.link, Projection: p.projection, Timers: timers,
 		Writer: ledger.Config{Read: readClock, Entropy: rand.Reader}, Opener: p, Rules: p, Dispatcher: p,
 		LacksKeys:     func(i events.Incarnation) bool { return strings.HasPrefix(string(i), "keyless") },
+		OnTakeOver:    func(context.Context) { p.promotions.Add(1) },
 		FlushRequests: func(time.Duration) error { p.link.flush(requestSubject); return nil },
 	}, p.authority, nil)
 	if err := p.member.Start(ctx); err != nil {
