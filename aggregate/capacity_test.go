@@ -212,3 +212,24 @@ func TestResultsAreRecordedOverTheLimit(t *testing.T) {
 	}
 	wantRefusal(t, w.Do(submitCharge("d")), wire.CapacityExhausted)
 }
+
+// The ledger's own attempt needs the room that the producer's retry would (invariant A27).
+func TestLedgerDoesNotRetryBeyondItsCapacity(t *testing.T) {
+	limits := rehearsal.Limits
+	limits.LiveBytes = 64 << 10 // it is reached before the request expires
+	w := &billFixture{retryFixture: retryFixture{rehearsal.NewLimited(limits), t}}
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Bill(billHasNoKey).Text + "keep_trying: true\n")})
+	attempts, last := 0, events.EffectID("")
+	for id := w.mustDo(invoiceRequest(9, "")); id != ""; id = w.view(id).LatestAttempt {
+		attempts, last = attempts+1, id
+		checkWithinLimit(t, w.State, limits.LiveBytes-limits.LiveBytes/16)
+		w.At = max(w.At, w.State.NotBefore(w.State.Effect(id)))
+		w.mustDo(w.Claim(id))
+		w.mustDo(w.RateLimited(id))
+	}
+	if v := w.view(last); attempts < 2 || v.Advice != wire.AdviceRetry {
+		t.Errorf("the advice is %s after %d attempts, want retry after several", v.Advice, attempts)
+	}
+	checkAuditAndDigest(t, w.World)
+}

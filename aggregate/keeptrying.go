@@ -60,8 +60,17 @@ func (t *draft) keepTrying(e *Effect) {
 		return
 	}
 	admitted, refusal := t.buildAdmittedEvent(next.effect)
-	if refusal == nil {
-		t.emitEffectEvent(t.emitRetry(next), e.Actor(), admitted)
+	if refusal != nil {
+		return
+	}
+	// A result is recorded whatever its size, so nothing else checks the room for the attempt exactly.
+	rollBack := func() {}
+	if t.s.isNearCapacity() {
+		rollBack = t.savepoint()
+	}
+	t.emitEffectEvent(t.emitRetry(next), e.Actor(), admitted)
+	if t.s.Held() > t.s.maxHeldBytes(Prepare{}) {
+		rollBack()
 	}
 }
 
