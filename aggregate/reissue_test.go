@@ -334,3 +334,15 @@ func TestExpiredPreparationHasOnlyRemediesThatWork(t *testing.T) {
 	}
 	w.wantNotReissued(id, "only prepared")
 }
+
+// Invariant A35.
+func TestWaitingDuplicateIsNotOfferedAVersionThatRefusesIt(t *testing.T) {
+	w := newInvoiceFixture(t, billRequiresDuplicateApproval)
+	w.pay(billRequiresDuplicateApproval)
+	waiting := w.mustDo(invoiceRequest(9, ""))
+	w.govern(billHoldsKeyForever)
+	wantRefusal(t, w.Do(reissue(waiting)), wire.DuplicateEffect)
+	if v := w.verdict(waiting); v.Remedy(wire.EffectRetry, true) != nil || !strings.Contains(v.WhyNotReplace(), "duplicate") {
+		t.Errorf("verdict = %+v, want an obstacle to the reissue, and no such remedy", v)
+	}
+}

@@ -202,6 +202,9 @@ func (r *review) reissue() (*wire.Remedy, *wire.Obstacle) {
 		unchanged.UnlessTask = true
 		return nil, unchanged
 	}
+	if r.wouldBeDuplicate(to) {
+		return nil, obstacle("its next attempt would be refused as a duplicate")
+	}
 	if hasExpiredTask {
 		remedy.After = append(remedy.After, wire.AfterTask)
 	}
@@ -215,6 +218,16 @@ func (r *review) reissue() (*wire.Remedy, *wire.Obstacle) {
 		remedy.Version = to.contract.Version
 	}
 	return &remedy, nil
+}
+
+// wouldBeDuplicate reports whether the next attempt would be refused for its business key. That can happen
+// although the latest attempt waits, if duplicates could be approved when it was requested.
+func (r *review) wouldBeDuplicate(to destination) bool {
+	next := to.applyTo(r.latest)
+	next.ID = r.latest.ID // the attempt that it follows is no rival
+	next.Prepared.Binding.BusinessKey, _ = r.s.currentKey(next)
+	producer, _ := r.s.User(next.Actor())
+	return (&draft{s: r.s, in: Input{At: r.at}}).applyControls(next, producer).refusal != ""
 }
 
 // addConditions adds the prerequisites and the risks of an operator's attempt with the request of `next`.
