@@ -221,10 +221,8 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 	case t.s.Effect(previous.ID) == nil: // a collected call, of which only a stand-in remains
 	case t.s.canReissue(c.replaced, t.in.At):
 		explained.Message += ", and an operator can still request it again unless you withdraw it"
-	case t.s.canHaveNextAttempt(t.s.step(previous.causalRecord()), c.replaced, t.in.At):
+	case !previous.IsCall() && t.s.canHaveNextAttempt(t.s.step(previous.causalRecord()), c.replaced, t.in.At):
 		explained.Message += ", and a retry can still send it unless you withdraw it"
-	default:
-		explained.Message += ", and its request was not stopped"
 	}
 	return &explained
 }

@@ -163,6 +163,9 @@ func TestFaultyCorrectionStopsOnlyIfItWasQueued(t *testing.T) {
 			if v := w.view(first); v.Reason != events.ReasonSuperseded || !v.Replaceable || v.NotDone != nil {
 				t.Errorf("reason = %q, replaceable = %v, not_done = %v; want superseded, true and none", v.Reason, v.Replaceable, v.NotDone)
 			}
+			if got := w.wantUnchanged(invoiceRequest(5, first, noTask), wire.UnknownTask, ""); !strings.HasSuffix(got.Message, "was not replaced") {
+				t.Errorf("the refusal of a later typo is %q, want no warning about the stopped request", got.Message)
+			}
 			w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first})
 			w.wantOldRequestNeverSent(first)
 			w.wantCause(first, aggregate.Wait{}, "superseded")
