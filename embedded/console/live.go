@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,14 +45,12 @@ func (f *liveTracker) addOpenPages(n int) {
 	f.open += n
 }
 
-// recordCost adds a render time to the moving average.
+// recordCost adds a render time to the moving average. That begins at defaultRenderCost, so that one slow
+// first render does not hold up every refresh.
 func (f *liveTracker) recordCost(d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cost == 0 {
-		f.cost = d
-	}
-	f.cost = (7*f.cost + d) / 8
+	f.cost = (7*cmp.Or(f.cost, defaultRenderCost) + d) / 8
 }
 
 // refreshInterval returns how long a page waits between refreshes. The interval is jittered so that
@@ -59,11 +58,7 @@ func (f *liveTracker) recordCost(d time.Duration) {
 func (f *liveTracker) refreshInterval() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	cost := f.cost
-	if cost == 0 {
-		cost = defaultRenderCost
-	}
-	open := float64(f.open)
+	open, cost := float64(f.open), cmp.Or(f.cost, defaultRenderCost)
 	return max(minRefreshInterval, time.Duration((0.5+rand.Float64())*open*(1+open/halfCPUSharePageCount)*float64(cost)/cpuShare))
 }
 
