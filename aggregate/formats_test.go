@@ -81,6 +81,14 @@ func TestFormat6StaysReadable(t *testing.T) {
 		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed)
 }
 
+// TestFormat7StaysReadable checks that a log in format 7 uses only the events and fields that
+// version 0.7.0 understands.
+func TestFormat7StaysReadable(t *testing.T) {
+	checkFormatStaysReadable(t, 7, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived,
+		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed,
+		events.TypeCallEnded, events.TypeStepReopened, events.TypeNodeStopped, events.TypePayloadShredded)
+}
+
 // checkFormatStaysReadable validates random logs in the given format against that format's released
 // schemas. The logs must cover every event type except those in `absent`, which no random command
 // produces.

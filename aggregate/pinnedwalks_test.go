@@ -22,7 +22,7 @@ import (
 )
 
 // newestReleasedFormat is the log format of the newest release.
-const newestReleasedFormat = 6
+const newestReleasedFormat = 7
 
 var recordWalks = flag.Bool("record-walks", false, "write the missing testdata/formatN.walks.json files")
 
@@ -204,7 +204,7 @@ func doRareCommands(w *rehearsal.World) {
 	letter := submitExtra("letter", `{"to":"bob","text":"x"}`, "rare", "letter")
 	letter.Sealing = rehearsal.Sealing(&letter.Request)
 	letter.Sealing.Stored = true
-	w.Do(letter)
+	letterID := w.Do(letter).EffectID
 
 	send := func(step events.CausalID) events.EffectID {
 		id := w.Do(submitExtra("charge", `{"account":"a","amount":1}`, "rare", step)).EffectID
@@ -227,6 +227,24 @@ func doRareCommands(w *rehearsal.World) {
 	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "extras", ExpiresAt: w.At.Add(100 * time.Hour).String()}))
 	w.Do(aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "rare", Reason: "stop"})
 	w.Do(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
+	if w.State.Format() >= 7 {
+		w.Do(aggregate.RecordShred{Caller: rehearsal.Operator, Effects: []events.EffectID{letterID}})
+		doRareCall(w)
+		w.Do(aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: rehearsal.Node, Incarnation: w.State.Head().Writer().Incarnation}})
+	}
+}
+
+// doRareCall reports the end of a call after its deadline, and frees its key after a gap in the history.
+func doRareCall(w *rehearsal.World) {
+	id := beginPinnedCall(w, 1, "rare", "secret")
+	w.Tick(time.Hour)
+	w.Do(aggregate.Sweep{Limit: 500})
+	w.Do(aggregate.FinishCall{Caller: rehearsal.Producer, EffectID: id, Nonce: "secret", Ending: events.EndingComplete,
+		Result: aggregate.Result{Outcome: events.OutcomeUnknown}})
+	w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
+	w.Do(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"call"}},
+		HistoryMissing: true, Since: w.At})
+	w.Do(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: id, Replace: true})
 }
 
 // expireAndCollect lets every effect expire, and collects those that have ended.
@@ -373,16 +391,20 @@ func doPayout(w *rehearsal.Walker, step events.CausalID) {
 	}
 }
 
-// doCall begins a call for one of a few keys, and usually finishes it.
-func doCall(w *rehearsal.Walker) {
-	secret := fmt.Sprint("secret ", len(w.Entries))
-	begin := submitExtra("call", fmt.Sprintf(`{"amount":%d}`, pickOne(w, 1, 1, 1, 2)),
-		wire.CallerRun("call"), events.CausalID(fmt.Sprint("key-", w.Pick(10))))
+func beginPinnedCall(w *rehearsal.World, amount int, key events.CausalID, secret string) events.EffectID {
+	begin := submitExtra("call", fmt.Sprintf(`{"amount":%d}`, amount), wire.CallerRun("call"), key)
 	begin.NonceSHA256 = aggregate.DigestNonce(secret)
 	id := w.Do(begin).EffectID
 	claim := w.Claim(id)
 	claim.NonceSHA256, claim.CredentialSHA256 = begin.NonceSHA256, ""
 	w.Do(claim)
+	return id
+}
+
+// doCall begins a call for one of a few keys, and usually finishes it.
+func doCall(w *rehearsal.Walker) {
+	secret := fmt.Sprint("secret ", len(w.Entries))
+	id := beginPinnedCall(w.World, pickOne(w, 1, 1, 1, 2), events.CausalID(fmt.Sprint("key-", w.Pick(10))), secret)
 	if w.Pick(5) > 0 {
 		w.Do(aggregate.FinishCall{Caller: rehearsal.Producer, EffectID: id, Nonce: secret,
 			Result: aggregate.Result{Outcome: pickOne(w, events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeNoEffect, events.OutcomeUnknown)}})
