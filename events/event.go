@@ -8,7 +8,7 @@ const Format = 1
 // determines which members and events an entry may contain, and which decision rules apply to the
 // entry. A ledger keeps writing its log's existing format (see [LedgerOpened]), so that older and
 // newer nodes can run together.
-const NewestLogFormat = 7
+const NewestLogFormat = 8
 
 // LogFormat is the newest log format that version 0.2.0 supports.
 //
