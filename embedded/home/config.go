@@ -80,6 +80,11 @@ type Config struct {
 	// RequestBytes is the size of the request queue.
 	// Values: size, at least 1 MiB.
 	RequestBytes Size `yaml:"request_bytes"`
+	// QueuedPerPrincipal is the number of requests that one producer can queue. Lowering it does not
+	// affect an existing queue. See docs/reference/protocol.md#the-size-of-the-queue.
+	// Values: integer, 1 to 100,000,000.
+	// Default: computed from `request_bytes`; `20000` in a new ledger.
+	QueuedPerPrincipal int64 `yaml:"queued_per_principal"`
 	// PayloadBytes is the space for protected payloads. When it is full, new protected effects are
 	// refused.
 	// Values: size, at least 1 MiB.
@@ -215,6 +220,11 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 	if err := parse(file, text, &c); err != nil {
 		return Config{}, err
 	}
+	if c.QueuedPerPrincipal < 1 || c.QueuedPerPrincipal > maxRecords {
+		if at := findValue(file, text, "queued_per_principal"); at != nil {
+			return Config{}, fmt.Errorf("%s:%d:%d: queued_per_principal: must be between 1 and %d", file, at.Line, at.Column, maxRecords)
+		}
+	}
 	if err := c.Validate(); err != nil {
 		return Config{}, fmt.Errorf("%s: %w", file, err)
 	}
@@ -266,6 +276,7 @@ func (c Config) Validate() error {
 	checkRange("limits.record_bytes", int64(c.Limits.RecordBytes), 4*kib, maxRecordBytes)
 	checkRange("limits.log_bytes", int64(c.Limits.LogBytes), minLogBytes, 1<<50)
 	checkRange("limits.prepared_per_principal", c.Limits.PreparedPerPrincipal, 1, maxRecords)
+	checkRange("queued_per_principal", c.QueuedPerPrincipal, 1, maxRecords)
 	checkRange("response_bytes", int64(c.ResponseBytes), 4*mib, 1<<50)
 	checkRange("limits.requests_in_flight", c.Limits.RequestsInFlight, 1, 1<<20)
 	for key, v := range map[string]Size{"disk_reserve": c.DiskReserve, "spool_bytes": c.SpoolBytes, "feed_bytes": c.FeedBytes,

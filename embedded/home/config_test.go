@@ -160,3 +160,12 @@ func TestServiceProfileDerivesLogLimitFromFreeSpace(t *testing.T) {
 		}
 	}
 }
+
+func TestBadQueueShareIsRefusedWithItsLine(t *testing.T) {
+	for _, value := range []string{"0", "-1", "100000001", "99999999999999999999", "1.5", "20,000", "20k", "true", "[1]"} {
+		_, err := ParseConfig("effectd.yaml", []byte("# comment\nqueued_per_principal: "+value+"\n"))
+		if err == nil || !strings.Contains(err.Error(), "effectd.yaml:2:") {
+			t.Errorf("error for %s = %v, want one that names line 2", value, err)
+		}
+	}
+}

@@ -64,3 +64,22 @@ func (n *numberChecker) Visit(node ast.Node) ast.Visitor {
 	}
 	return n
 }
+
+// findValue returns the position of a top-level key's value, or nil if the key has none.
+func findValue(file string, text []byte, key string) *token.Position {
+	plain, _ := decodeText(file, text) // the caller has decoded the file
+	doc, _ := parser.ParseBytes(plain, 0)
+	if doc == nil {
+		return nil
+	}
+	for _, d := range doc.Docs {
+		if settings, ok := d.Body.(*ast.MappingNode); ok {
+			for _, pair := range settings.Values {
+				if pair.Key.GetToken().Value == key && pair.Value.Type() != ast.NullType {
+					return pair.Value.GetToken().Position
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -69,6 +69,8 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # denial_bytes: 64MiB
 # request_bytes: 256MiB
 # payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused
+# The number of requests that one producer can queue. Lowering it does not affect an existing queue.
+# queued_per_principal:
 # How long a protected payload is kept after its effect has ended.
 # payload_keep: 720h
 # How long responses from services are kept, and how much space they can use. You can read them

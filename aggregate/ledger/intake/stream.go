@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -17,6 +18,9 @@ type Config struct {
 	RecordBytes  int64 // maximum size of one log record (default 64 KiB)
 	DenialBytes  int64 // maximum total size of the stored denials (default 64 MiB)
 	Replicas     int   // number of replicas of each stream (default 1)
+	// QueuedPerPrincipal is the number of requests that one principal can queue. By default, it is the
+	// number of requests of the largest size that fill a quarter of RequestBytes.
+	QueuedPerPrincipal int64
 	// Listener, if not nil, is a connection on which an idle intake subscribes to the requests'
 	// subjects instead of polling the stream. Set it only if the stream cannot be lost while the intake
 	// runs, because a producer would then get a timeout instead of "no responders".
@@ -33,7 +37,7 @@ type purger interface {
 
 const (
 	envelopeBytes = 16 << 10 // allowance for the parts of a request other than the payload
-	queueShares   = 4        // a principal can fill at most 1/queueShares of the queue
+	queueShares   = 4        // by default, a principal can fill at most 1/queueShares of the queue
 	// maxDenialsPerCode is the maximum number of denials kept for each tenant and error code. The
 	// limit prevents a flood of denials with one code from evicting all the others.
 	maxDenialsPerCode = 20_000
@@ -53,9 +57,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// RequestStream returns the configuration of the work queue. A per-principal limit prevents one
-// principal from filling the whole queue. A full queue rejects new requests and never drops old
-// ones.
+// RequestStream returns the configuration of the work queue. A full queue rejects new requests and
+// never drops old ones.
 func (c Config) RequestStream() jetstream.StreamConfig {
 	c = c.withDefaults()
 	largest := c.RecordBytes + envelopeBytes
@@ -63,7 +66,7 @@ func (c Config) RequestStream() jetstream.StreamConfig {
 		Name: wire.RequestStream, Description: "Submitted effects that are waiting to be decided.", Subjects: []string{wire.RequestPrefix + "*.*"},
 		Storage: jetstream.FileStorage, Replicas: c.Replicas, Retention: jetstream.WorkQueuePolicy,
 		Discard: jetstream.DiscardNew, MaxBytes: c.RequestBytes, MaxMsgSize: int32(largest),
-		MaxMsgsPerSubject: max(1, c.RequestBytes/queueShares/largest), DiscardNewPerSubject: true,
+		MaxMsgsPerSubject: cmp.Or(c.QueuedPerPrincipal, max(1, c.RequestBytes/queueShares/largest)), DiscardNewPerSubject: true,
 		// The server deduplicates messages by ID regardless of who sent them, so a long
 		// deduplication window would let one producer suppress another producer's request. Use the
 		// shortest window that the server allows.

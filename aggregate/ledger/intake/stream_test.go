@@ -95,3 +95,31 @@ func TestUnsafeStreamsAreRejected(t *testing.T) {
 		})
 	}
 }
+
+// Any node can raise the share, and none lowers it, because the server would delete requests.
+func TestShareIsOnlyRaised(t *testing.T) {
+	js := startServer(t, Config{QueuedPerPrincipal: 3})
+	wantShare := func(c Config, want int64) {
+		t.Helper()
+		beside.Attach(t.Context(), js, c.RequestStream(), discardLogger)
+		s, err := js.Stream(t.Context(), wire.RequestStream)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.CachedInfo().Config.MaxMsgsPerSubject; got != want {
+			t.Errorf("share with %+v = %d, want %d", c, got, want)
+		}
+	}
+	wantShare(Config{QueuedPerPrincipal: 2}, 3)
+	wantShare(Config{RequestBytes: beside.AsItIs}, 3)
+	wantShare(Config{RequestBytes: beside.AsItIs, QueuedPerPrincipal: 5}, 5)
+	wantShare(Config{}, 819)
+	wantShare(Config{QueuedPerPrincipal: 20_000}, 20_000)
+	wantShare(Config{}, 20_000)
+	unlimited := Config{}.RequestStream()
+	unlimited.MaxMsgsPerSubject, unlimited.DiscardNewPerSubject = -1, false
+	if _, err := js.UpdateStream(t.Context(), unlimited); err != nil {
+		t.Fatal(err)
+	}
+	wantShare(Config{}, -1)
+}

@@ -94,7 +94,7 @@ func choosePolicy(data string) (string, error) {
 
 // newLedgerFiles returns the first policy and settings of a ledger.
 func newLedgerFiles(data, profile string, isExternal bool) home.InitOptions {
-	o := home.InitOptions{Policy: policy.Default, Now: time.Now(), External: isExternal}
+	o := home.InitOptions{Policy: policy.Default, Settings: home.ConfigTemplate, Now: time.Now(), External: isExternal}
 	if profile == home.ProfileService {
 		free := int64(0)
 		if !isExternal {
@@ -102,6 +102,7 @@ func newLedgerFiles(data, profile string, isExternal bool) home.InitOptions {
 		}
 		o.Settings = home.ServiceSettings(free)
 	}
+	o.Settings = withNewQueueShare(o.Settings)
 	return o
 }
 
@@ -178,7 +179,7 @@ func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home,
 	if err != nil {
 		return fmt.Errorf("create the log: %w", err)
 	}
-	if err := intake.Create(ctx, js, site.IntakeConfig(cfg, conns.Replicas(cfg))); err != nil {
+	if err := intake.Create(ctx, js, newIntakeConfig(cfg, conns.Replicas(cfg))); err != nil {
 		return err
 	}
 	key, err := site.LoadPayloadKey(h)

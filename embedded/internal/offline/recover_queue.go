@@ -156,6 +156,11 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 		outdated = append(outdated, queued...)
 	}
 	had, isNew := stream.CachedInfo(), slices.Contains(rec.recreated, wire.RequestStream)
+	if isNew {
+		if err := rec.restoreQueueShare(ctx, js, had.Config); err != nil {
+			return err
+		}
+	}
 	for _, m := range backedUp {
 		at := m.Time.Time()
 		if !inFile[requestID{m.Seq, m.Time}] && (isNew || at.After(had.Created) && at.After(had.State.LastTime) && m.Seq > had.State.LastSeq) {

@@ -33,7 +33,8 @@ func (d *Directory) StreamLimits() home.Config {
 
 // IntakeConfig returns the configuration of the request and denial streams.
 func IntakeConfig(c home.Config, replicas int) intake.Config {
-	return intake.Config{RequestBytes: int64(c.RequestBytes), RecordBytes: int64(c.Limits.RecordBytes), DenialBytes: int64(c.DenialBytes), Replicas: replicas}
+	return intake.Config{RequestBytes: int64(c.RequestBytes), RecordBytes: int64(c.Limits.RecordBytes), DenialBytes: int64(c.DenialBytes), Replicas: replicas,
+		QueuedPerPrincipal: c.QueuedPerPrincipal}
 }
 
 func SealedStoreConfig(c home.Config, replicas int) sealed.Config {

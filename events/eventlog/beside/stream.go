@@ -17,8 +17,8 @@ import (
 
 const apiTimeout = 5 * time.Second
 
-// AsItIs is a special MaxBytes value that tells [Open] to leave the stream's limits unchanged. Use
-// it when another node manages the limits.
+// AsItIs is a special MaxBytes value that tells [Open] to leave the stream's sizes unchanged. Use
+// it when another node manages them.
 const AsItIs = -1
 
 // ErrAway is returned when the stream does not respond. It does not imply that the stream is
@@ -26,7 +26,7 @@ const AsItIs = -1
 var ErrAway = errors.New("is not responding")
 
 // Open looks up a stream and validates its configuration. It updates the stream's limits to match
-// the desired configuration, unless want.MaxBytes is [AsItIs].
+// the desired configuration, except for the sizes if want.MaxBytes is [AsItIs].
 func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
@@ -42,14 +42,15 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	if found := findConfigProblems(have, want); len(found) > 0 {
 		return nil, fmt.Errorf("the stream %s %s", want.Name, strings.Join(found, ", "))
 	}
-	if want.MaxBytes == AsItIs {
-		return stream, nil
-	}
+	// Never lower the limits on messages, because the server would drop those that exceed them. A
+	// negative limit is no limit.
 	bounded := have
-	bounded.MaxBytes = want.MaxBytes
-	// Never lower these limits, because the server would drop the messages that exceed them.
-	bounded.MaxMsgsPerSubject = max(have.MaxMsgsPerSubject, want.MaxMsgsPerSubject)
-	bounded.MaxMsgSize = max(have.MaxMsgSize, want.MaxMsgSize)
+	if have.MaxMsgsPerSubject > 0 {
+		bounded.MaxMsgsPerSubject = max(have.MaxMsgsPerSubject, want.MaxMsgsPerSubject)
+	}
+	if want.MaxBytes != AsItIs {
+		bounded.MaxBytes, bounded.MaxMsgSize = want.MaxBytes, max(have.MaxMsgSize, want.MaxMsgSize)
+	}
 	if bounded.MaxBytes == have.MaxBytes && bounded.MaxMsgsPerSubject == have.MaxMsgsPerSubject && bounded.MaxMsgSize == have.MaxMsgSize {
 		return stream, nil
 	}

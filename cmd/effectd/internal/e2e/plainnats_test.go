@@ -20,6 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/queuetest"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -435,6 +436,7 @@ func TestPlainNATSProducerWaitsAndRetries(t *testing.T) {
 		l := newPlainLedger(t, t.TempDir())
 		l.effectd("init")
 		bank := startThrottlingBank(t, l.data)
+		queuetest.UseComputedShare(t, l.data)
 		l.serve()
 		l.effectd("task", "open", "filler", "--holder", "main/producer")
 		pauseAndFillQueue(t, l.data, "filler")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/cmd/effectd/internal/queuetest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/tiertest"
@@ -123,7 +124,7 @@ func pauseAndFillQueue(t *testing.T, dir string, task events.TaskID) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	const share = 819 // with the default settings, as the guide says
+	const share = queuetest.ComputedShare
 	for n := range share {
 		r := wire.PrepareRequest{TaskID: task, Operation: "filler", Payload: events.Raw("{}"), SealedContext: rehearsal.Sealed("filler", "filler")}
 		if _, err := c.Queue(t.Context(), wire.SubmitRequest{PrepareRequest: r}); err != nil {
@@ -136,6 +137,7 @@ func TestSubmitWaitsWhileQueueIsFull(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := newLedgerDir(t)
+	queuetest.UseComputedShare(t, dir)
 	setUpChargeService(t, dir)
 	serve(t, dir)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }

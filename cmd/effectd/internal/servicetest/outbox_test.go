@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/queuetest"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -130,8 +131,11 @@ func TestOutboxRowsFollowTheLedger(t *testing.T) {
 func TestOutboxSurvivesFullAndLostQueue(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	const orders, capacity = 850, 819
+	const orders, capacity = 850, queuetest.ComputedShare
 	s := newOutboxSetup(t)
+	s.killNode()
+	queuetest.UseComputedShare(t, s.node.dir)
+	s.killNode = s.node.serve()
 	s.startRelay("relay")
 	s.node.mustRun("pause", "--reason", "maintenance")
 	var transactions []string
