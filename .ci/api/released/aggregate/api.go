@@ -40,8 +40,9 @@ type AddPasskey struct {
 }
 
 type AddToken struct {
-	Token  events.Token
-	UserID string
+	Token       events.Token
+	UserID      string
+	Attribution events.Attribution
 }
 
 type Admission struct {
@@ -118,6 +119,19 @@ type AutoAttempt struct {
 
 func AutoDeadline(c *operation.Contract) time.Duration { panic(0) }
 
+type BacklogGroup struct {
+	ID     string
+	Effect *Effect
+	Last   events.Position
+}
+
+type BacklogItem struct {
+	EffectID  events.EffectID
+	Resource  string
+	Admission events.Position
+	CreatedAt events.Instant
+}
+
 type Caller struct {
 	Tenant    events.Tenant
 	Principal events.Principal
@@ -163,6 +177,7 @@ type ChangeAccess struct {
 	Users          []events.User
 	Replaces       int64
 	ConfigRevision int64
+	Attribution    events.Attribution
 }
 
 type ChangeKey struct {
@@ -173,12 +188,14 @@ type ChangeLimits struct {
 	Limits         events.Limits
 	Replaces       int64
 	ConfigRevision int64
+	Attribution    events.Attribution
 }
 
 type ChangePolicy struct {
 	Text           string
 	Replaces       int64
 	ConfigRevision int64
+	Attribution    events.Attribution
 }
 
 type ChildCaps struct {
@@ -199,6 +216,7 @@ type ClaimEffect struct {
 	NonceSHA256      events.Digest
 	DeadlineMS       int64
 	CredentialSHA256 events.Digest
+	Process          *events.Process
 }
 
 type Clock []ClockConfirmation
@@ -222,6 +240,23 @@ type CloseTask struct {
 	Reason string
 }
 
+type Cohort struct {
+	Effect  *Effect
+	Count   int64
+	MaxCost events.Amounts
+	_       []int
+}
+
+func (Cohort) IsSingle() bool                                           { panic(0) }
+func (Cohort) Key() string                                              { panic(0) }
+func (Cohort) ExpiryRange() (first events.Instant, last events.Instant) { panic(0) }
+
+type CohortConcern struct {
+	Cohort    Cohort
+	Concern   *Concern
+	IsUniform bool
+}
+
 type Collect struct {
 	Caller
 	Limit int
@@ -238,6 +273,11 @@ type Concern struct {
 	Cause wire.AttentionCause
 	From  events.Instant
 	Step  *NotDone
+}
+
+type Conditions struct {
+	Wait       *Wait
+	Credential events.Digest
 }
 
 type ConfirmClock struct {
@@ -279,25 +319,27 @@ func CurrentCredential(c *operation.Contract, key []byte, secret func(name strin
 }
 
 type Decision struct {
-	Events     []events.Event
-	Encoded    [][]byte
-	Refusal    *wire.Error
-	EffectID   events.EffectID
-	AttemptID  events.AttemptID
-	TaskID     events.TaskID
-	RunID      events.RunID
-	Collected  *Causal
-	Repeat     bool
-	Frozen     bool
-	AdmitError *wire.AdmitError
-	Seal       bool
-	SealAs     events.Digest
-	References events.References
-	Preview    *operation.Contract
-	Credential *operation.Contract
-	Claimed    bool
-	Next       events.EffectID
-	ID         ulid.ULID
+	Events       []events.Event
+	Encoded      [][]byte
+	Refusal      *wire.Error
+	EffectID     events.EffectID
+	AttemptID    events.AttemptID
+	TaskID       events.TaskID
+	RunID        events.RunID
+	Collected    *Causal
+	Repeat       bool
+	Frozen       bool
+	AdmitError   *wire.AdmitError
+	Seal         bool
+	SealAs       events.Digest
+	References   events.References
+	Preview      *operation.Contract
+	Credential   *operation.Contract
+	AwaitsResult events.EffectID
+	VersionKept  string
+	Claimed      bool
+	Next         events.EffectID
+	ID           ulid.ULID
 }
 
 const DefaultAttemptDeadline time.Duration = 30000000000
@@ -388,6 +430,7 @@ type Effect struct {
 	FoundByReference     bool                  `json:"found_by_reference,omitzero"`
 	Polling              *Polling              `json:"polling,omitzero"`
 	Duplicate            *Duplicate            `json:"duplicate,omitzero"`
+	UnansweredSince      events.Instant        `json:"unanswered_since,omitzero"`
 	SameCalls            []events.EffectID     `json:"same_calls,omitempty"`
 	CountsAsSent         bool                  `json:"counts_as_sent,omitzero"`
 	AlreadySent          bool                  `json:"already_sent,omitzero"`
@@ -401,6 +444,12 @@ type Effect struct {
 	IsUndecided          bool                  `json:"undecided,omitzero"`
 	LatestDuplicate      events.EffectID       `json:"latest_duplicate,omitzero"`
 	OpenInFormat6        bool                  `json:"open_in_format6,omitzero"`
+	OpenInFormat7        bool                  `json:"open_in_format7,omitzero"`
+	Stop                 *stop                 `json:"stop,omitzero"`
+	Reissued             bool                  `json:"reissued,omitzero"`
+	Reopened             bool                  `json:"reopened,omitzero"`
+	ReopenedIn           events.Position       `json:"reopened_in,omitzero"`
+	TokenRemoved         bool                  `json:"token_removed,omitzero"`
 	CreatedAt            events.Instant        `json:"created_at"`
 	UpdatedAt            events.Instant        `json:"updated_at"`
 	Position             events.Position       `json:"position"`
@@ -409,6 +458,7 @@ type Effect struct {
 
 func (*Effect) IsCall() bool                                               { panic(0) }
 func (*Effect) BusinessKey() string                                        { panic(0) }
+func (*Effect) AwaitsReport() bool                                         { panic(0) }
 func (*Effect) Accepted() bool                                             { panic(0) }
 func (*Effect) OpenContradictions() int                                    { panic(0) }
 func (*Effect) TaskID() events.TaskID                                      { panic(0) }
@@ -478,9 +528,11 @@ type FailingShare struct {
 
 type FinishCall struct {
 	Caller
-	EffectID events.EffectID
-	Nonce    string
-	Result   Result
+	EffectID   events.EffectID
+	Nonce      string
+	Result     Result
+	Ending     events.Ending
+	SearchedAt events.Instant
 }
 
 type FinishRun struct {
@@ -522,6 +574,8 @@ type Head struct {
 	Format5From      events.Position                         `json:"format5_from,omitzero"`
 	Format6From      events.Position                         `json:"format6_from,omitzero"`
 	Format6At        events.Instant                          `json:"format6_at,omitzero"`
+	Format7From      events.Position                         `json:"format7_from,omitzero"`
+	Format7At        events.Instant                          `json:"format7_at,omitzero"`
 	Gap              *Gap                                    `json:"gap,omitzero"`
 	Clock            Clock                                   `json:"clock,omitempty"`
 	AlreadySent      []events.OperationName                  `json:"already_sent,omitempty"`
@@ -561,6 +615,7 @@ type Hold struct {
 	Failed     []events.Position `json:"failed"`
 	Credential events.Digest     `json:"credential,omitzero"`
 	Resources  []string          `json:"resources,omitempty"`
+	Status     int64             `json:"status,omitzero"`
 	Since      events.Instant    `json:"since,omitzero"`
 	ProbeAt    events.Instant    `json:"probe_at,omitzero"`
 	DelayMS    int64             `json:"delay_ms,omitzero"`
@@ -601,6 +656,7 @@ type Kind byte
 
 const KindBusinessKey Kind = 107
 const KindCausal Kind = 99
+const KindCohort Kind = 119
 const KindCounter Kind = 109
 const KindEffect Kind = 101
 const KindHead Kind = 104
@@ -618,6 +674,7 @@ const KindTally Kind = 121
 const KindTask Kind = 116
 const KindTotal Kind = 115
 const KindUnapplied Kind = 117
+const KindWaiting Kind = 35
 
 func Kinds() []Kind { panic(0) }
 
@@ -713,6 +770,8 @@ type NotDone struct {
 	ConcernFrom    events.Instant        `json:"concern_from,omitzero"`
 	Unlisted       bool                  `json:"unlisted,omitzero"`
 	Dismissed      bool                  `json:"dismissed,omitzero"`
+	Corrected      events.Amounts        `json:"corrected,omitempty"`
+	ReopenedIn     events.Position       `json:"reopened_in,omitzero"`
 	_              []int
 }
 
@@ -800,6 +859,7 @@ type Prepare struct {
 	RetryOf       events.EffectID
 	Replaces      events.EffectID
 	NoRevert      bool
+	ReceivedAt    events.Instant
 	Decided       bool
 	NonceSHA256   events.Digest
 	_             []int
@@ -841,6 +901,15 @@ type RecordArchived struct {
 	Segment events.Archived
 }
 
+type RecordShred struct {
+	Caller
+	Effects []events.EffectID
+}
+
+type RecordStop struct {
+	events.Dispatcher
+}
+
 type RecoverLedger struct {
 	From           string
 	Fingerprint    events.Digest
@@ -856,17 +925,20 @@ type RefuseForRoom struct {
 }
 
 type RegisterOperation struct {
-	Contract *operation.Contract
+	Contract    *operation.Contract
+	Attribution events.Attribution
 }
 
 type RemovePasskey struct {
-	User events.Actor
-	ID   string
+	User        events.Actor
+	ID          string
+	Attribution events.Attribution
 }
 
 type RemoveToken struct {
-	User events.Actor
-	ID   string
+	User        events.Actor
+	ID          string
+	Attribution events.Attribution
 }
 
 type Report struct {
@@ -918,21 +990,28 @@ type Resume struct {
 }
 
 type RetireOperation struct {
-	Name    events.OperationName
-	Version int64
+	Name        events.OperationName
+	Version     int64
+	Attribution events.Attribution
 }
 
 type RetryByOperator struct {
 	Caller
-	EffectID      events.EffectID
-	Credential    Credential
-	IsPayloadGone bool
+	EffectID       events.EffectID
+	Credential     Credential
+	IsPayloadGone  bool
+	Replace        bool
+	TaskID         events.TaskID
+	Payload        *operation.Payload
+	UnchangedSince events.Position
 }
 
 type Revoke struct {
 	Caller
 	EffectID events.EffectID
 	Reason   string
+	RunID    events.RunID
+	CausalID events.CausalID
 }
 
 type Row struct {
@@ -1011,14 +1090,14 @@ func (*State) Longest(in wire.State, f func(e *Effect, since events.Instant) boo
 func (*State) EnteredSince(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
 	panic(0)
 }
+func (*State) AdmittedInMemorySince(from events.Instant, f func(e *Effect, since events.Instant) bool) {
+	panic(0)
+}
 func (*State) AssumeSentKeys(c RecordAlreadySent, at events.Instant) *State        { panic(0) }
 func (*State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.User)   { panic(0) }
 func (*State) ConcernAt(id events.EffectID, wait Wait, at events.Instant) *Concern { panic(0) }
 func (*State) EndedConcern(id events.EffectID) *Concern                            { panic(0) }
-func (*State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
-	panic(0)
-}
-func (*State) IsTakenOver(c *Concern) bool { panic(0) }
+func (*State) IsTakenOver(c *Concern) bool                                         { panic(0) }
 func (*State) ConcernView(c *Concern, credential events.Digest, at events.Instant) *wire.Concern {
 	panic(0)
 }
@@ -1034,8 +1113,27 @@ func (*State) SharedView(c Caller, v *wire.Effect) *wire.Effect           { pani
 func (*State) KeyOfCall(tenant events.Tenant, o events.OperationName, key string) events.IdempotencyKey {
 	panic(0)
 }
-func (*State) Held() int64                                { panic(0) }
-func (*State) HasUncertainSendTime(e *Effect) bool        { panic(0) }
+func (*State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wire.Error { panic(0) }
+func (*State) CallCheck(c Caller, e *Effect, at events.Instant) *wire.CallCheck        { panic(0) }
+func (*State) Held() int64                                                             { panic(0) }
+func (*State) HasUncertainSendTime(e *Effect) bool                                     { panic(0) }
+func (*State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern), shared func(CohortConcern)) {
+	panic(0)
+}
+func (*State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
+	panic(0)
+}
+func (*State) CohortKeys(e *Effect) (single string, shared string) { panic(0) }
+func (*State) EachCohort(f func(Cohort) bool)                      { panic(0) }
+func (*State) Members(c Cohort) iter.Seq[*Effect]                  { panic(0) }
+func (*State) FirstMember(c Cohort) (_ *Effect)                    { panic(0) }
+func (*State) BacklogGroups() (all []BacklogGroup)                 { panic(0) }
+func (*State) BacklogGroupOf(e *Effect) string                     { panic(0) }
+func (*State) EachUngrouped(f func(*Effect))                       { panic(0) }
+func (*State) BacklogItems(group string, first events.Position, last events.Position) iter.Seq[BacklogItem] {
+	panic(0)
+}
+func (*State) AdmittedCount() int                         { panic(0) }
 func (*State) NextCollectable() (_ events.Instant)        { panic(0) }
 func (*State) Collectable(at events.Instant) (n int64)    { panic(0) }
 func (*State) CollectableAt(at ...events.Instant) []int64 { panic(0) }
@@ -1046,20 +1144,27 @@ func (*State) Decide(c Command, in Input) Decision        { panic(0) }
 func (*State) DenialsDismissedThrough(tenant events.Tenant, o events.OperationName) events.Instant {
 	panic(0)
 }
-func (*State) EachLapsedDropped(at events.Instant, f func(*NotDone))              { panic(0) }
-func (*State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID { panic(0) }
-func (*State) Evaluate(c Prepare) Prepare                                         { panic(0) }
-func (*State) Apply(e *events.Stored)                                             { panic(0) }
-func (*State) ApplyEvent(e *events.Stored, i int)                                 { panic(0) }
-func (*State) Seal(seq uint64, sha events.Digest, at events.Instant)              { panic(0) }
-func (*State) ExposedOnly(c Caller, e *Effect) (fields events.Raw, limited bool)  { panic(0) }
-func (*State) Astray(limit int) (out []events.EffectID)                           { panic(0) }
-func (*State) Recognized(c *operation.Contract) events.Instant                    { panic(0) }
+func (*State) EachLapsedDropped(at events.Instant, f func(*NotDone))                        { panic(0) }
+func (*State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID           { panic(0) }
+func (*State) Evaluate(c Prepare) Prepare                                                   { panic(0) }
+func (*State) Apply(e *events.Stored)                                                       { panic(0) }
+func (*State) ApplyEvent(e *events.Stored, i int)                                           { panic(0) }
+func (*State) Seal(seq uint64, sha events.Digest, at events.Instant)                        { panic(0) }
+func (*State) ExposedOnly(c Caller, e *Effect) (fields events.Raw, limited bool)            { panic(0) }
+func (*State) FieldValues(p *events.Prepared) iter.Seq2[string, string]                     { panic(0) }
+func (*State) ShownFields(p *events.Prepared, names []string) (shown map[string]events.Raw) { panic(0) }
+func (*State) HasCollected(tenant events.Tenant, run events.RunID) (_ bool)                 { panic(0) }
+func (*State) HasGapDuring(since events.Instant, until events.Instant) bool                 { panic(0) }
+func (*State) Astray(limit int) (out []events.EffectID)                                     { panic(0) }
+func (*State) Recognized(c *operation.Contract) events.Instant                              { panic(0) }
 func (*State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
 	panic(0)
 }
+func (*State) HoldOfVersion(name events.OperationName, version int64) Hold   { panic(0) }
 func (*State) HoldOf(name events.OperationName) Hold                         { panic(0) }
 func (*State) IsHeld(e *Effect) bool                                         { panic(0) }
+func (*State) IsHeldInOlderVersion(e *Effect) bool                           { panic(0) }
+func (*State) HoldDetail(e *Effect) string                                   { panic(0) }
 func (*State) RejectedCredential(name events.OperationName) string           { panic(0) }
 func (*State) IsRequester(name events.Actor, at events.Instant) bool         { panic(0) }
 func (*State) Owned(e *Effect) bool                                          { panic(0) }
@@ -1078,6 +1183,7 @@ func (*State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (al
 }
 func (*State) ListedView(e *Effect, at events.Instant) *wire.Effect     { panic(0) }
 func (*State) NotDone(id events.EffectID) *NotDone                      { panic(0) }
+func (*State) EachUnfinishedStep(f func(events.EffectID))               { panic(0) }
 func (*State) NotDoneAt(id events.EffectID, at events.Instant) *NotDone { panic(0) }
 func (*State) IsSuperseded(n *NotDone) bool                             { panic(0) }
 func (*State) IsCalledOff(n *NotDone) bool                              { panic(0) }
@@ -1094,31 +1200,44 @@ func (*State) AwaitsOperatorRetry(e *Effect, at events.Instant) bool            
 func (*State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
 	panic(0)
 }
-func (*State) WorkOf(e *Effect) Work                                        { panic(0) }
-func (*State) PacingOf(own *operation.Contract) Pacing                      { panic(0) }
-func (*State) Passkeys(u events.User) []events.Passkey                      { panic(0) }
-func (*State) SigningPasskeys(u events.User) []events.Passkey               { panic(0) }
-func (*State) HolderOf(passkey string) (events.User, bool)                  { panic(0) }
-func (*State) PauseOf(e *Effect) *wire.Pause                                { panic(0) }
-func (*State) AllPauses() (all []wire.Pause)                                { panic(0) }
-func (*State) Pauses(tenant events.Tenant) []wire.Pause                     { panic(0) }
-func (*State) PausesSeenBy(c Caller) []wire.Pause                           { panic(0) }
-func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)         { panic(0) }
-func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending { panic(0) }
-func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool          { panic(0) }
+func (*State) StuckConcern(e *Effect, credential events.Digest, at events.Instant) *Concern { panic(0) }
+func (*State) WorkOf(e *Effect) Work                                                        { panic(0) }
+func (*State) PacingOf(own *operation.Contract) Pacing                                      { panic(0) }
+func (*State) Passkeys(u events.User) []events.Passkey                                      { panic(0) }
+func (*State) SigningPasskeys(u events.User) []events.Passkey                               { panic(0) }
+func (*State) HolderOf(passkey string) (events.User, bool)                                  { panic(0) }
+func (*State) PauseOf(e *Effect) *wire.Pause                                                { panic(0) }
+func (*State) AllPauses() (all []wire.Pause)                                                { panic(0) }
+func (*State) Pauses(tenant events.Tenant) []wire.Pause                                     { panic(0) }
+func (*State) PausesSeenBy(c Caller) []wire.Pause                                           { panic(0) }
+func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)                         { panic(0) }
+func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending                 { panic(0) }
+func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool                          { panic(0) }
 func (*State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant) events.Instant {
 	panic(0)
 }
+func (*State) EndedByPolicy(text string, at events.Instant) (ended []*Effect) { panic(0) }
 func (*State) JudgeBy(e *Effect, other *policy.Policy) (logged wire.Verdict, otherwise wire.Verdict, failed []events.PolicyError) {
 	panic(0)
 }
 func (*State) Judge(e *Effect, other *policy.Policy) (logged wire.Verdict, otherwise wire.Verdict) {
 	panic(0)
 }
-func (*State) ProgressOf(name events.OperationName) Progress                        { panic(0) }
-func (*State) RouteMovedAt(e *Effect) events.Instant                                { panic(0) }
-func (*State) SendableFrom(e *Effect) events.Instant                                { panic(0) }
-func (*State) IgnoresQuorums() bool                                                 { panic(0) }
+func (*State) ChangesPollAnswer(e *Effect, isUnanswered bool) bool     { panic(0) }
+func (*State) ProgressOf(name events.OperationName) Progress           { panic(0) }
+func (*State) RouteMovedAt(e *Effect) events.Instant                   { panic(0) }
+func (*State) SendableFrom(e *Effect) events.Instant                   { panic(0) }
+func (*State) IgnoresQuorums() bool                                    { panic(0) }
+func (*State) NeedsRecheck(id events.EffectID, at events.Instant) bool { panic(0) }
+func (*State) HasOutlivedTask(at events.Instant) (found bool)          { panic(0) }
+func (*State) RecheckSamples() []events.EffectID                       { panic(0) }
+func (*State) NextToRecheck(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
+	panic(0)
+}
+func (*State) NextForbidden(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
+	panic(0)
+}
+func (*State) HasBacklogOfEarlierPolicy() (_ bool)                                  { panic(0) }
 func (*State) Touched() []Key                                                       { panic(0) }
 func (*State) ClearTouched()                                                        { panic(0) }
 func (*State) Record(k Key) (value []byte, held bool)                               { panic(0) }
@@ -1178,11 +1297,16 @@ func (*State) RetriedAs(tenant events.Tenant, run events.RunID, causal events.Ca
 	panic(0)
 }
 func (*State) HasSuperseded(c *Causal, attempt events.EffectID) bool { panic(0) }
+func (*State) HasOutlived(c *Causal, denied events.Instant) (_ bool) { panic(0) }
 func (*State) ClaimedWithKey(c *Causal) (claimed []events.EffectID)  { panic(0) }
 func (*State) KeyOwner(c *Causal) events.EffectID                    { panic(0) }
-func (*State) NextDue() events.Instant                               { panic(0) }
-func (*State) Orphans() []events.EffectID                            { panic(0) }
-func (*State) Under(t *Task, id events.TaskID) bool                  { panic(0) }
+func (*State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Instant) *wire.Error {
+	panic(0)
+}
+func (*State) NextDue() (_ events.Instant)          { panic(0) }
+func (*State) IsSweepDue(at events.Instant) bool    { panic(0) }
+func (*State) Orphans() []events.EffectID           { panic(0) }
+func (*State) Under(t *Task, id events.TaskID) bool { panic(0) }
 func (*State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
 	panic(0)
 }
@@ -1199,24 +1323,35 @@ func (*State) IsUndecided(id events.EffectID) bool                              
 func (*State) CanEnforceQuorums() bool                                                   { panic(0) }
 func (*State) DescribeIgnoredQuorums() string                                            { panic(0) }
 func (*State) DescribeUnenforcedRules() (warnings []string)                              { panic(0) }
-func (*State) View(e *Effect, at events.Instant) *wire.Effect                            { panic(0) }
-func (*State) HasLapsed(e *Effect, at events.Instant) bool                               { panic(0) }
-func (*State) CollectedView(c *Causal) *wire.Effect                                      { panic(0) }
-func (*State) TaskView(t *Task) *wire.Task                                               { panic(0) }
-func (*State) ScopeOf(c Caller) LimitScope                                               { panic(0) }
-func (*State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task           { panic(0) }
-func (*State) RunView(r *Run, at events.Instant) *wire.Run                               { panic(0) }
-func (*State) OperationView(o *Operation) wire.Operation                                 { panic(0) }
-func (*State) MaySee(c Caller, e *Effect) bool                                           { panic(0) }
-func (*State) MaySeeTask(c Caller, t *Task) bool                                         { panic(0) }
+func (*State) Verdict(id events.EffectID, known Conditions, at events.Instant) *wire.StepVerdict {
+	panic(0)
+}
+func (*State) View(e *Effect, at events.Instant) *wire.Effect                  { panic(0) }
+func (*State) HasLapsed(e *Effect, at events.Instant) bool                     { panic(0) }
+func (*State) CollectedView(c *Causal) *wire.Effect                            { panic(0) }
+func (*State) TaskView(t *Task) *wire.Task                                     { panic(0) }
+func (*State) ScopeOf(c Caller) LimitScope                                     { panic(0) }
+func (*State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task { panic(0) }
+func (*State) RunView(r *Run, at events.Instant) *wire.Run                     { panic(0) }
+func (*State) OperationView(o *Operation) wire.Operation                       { panic(0) }
+func (*State) MaySee(c Caller, e *Effect) bool                                 { panic(0) }
+func (*State) MaySeeTask(c Caller, t *Task) bool                               { panic(0) }
+func (*State) EvictedBacklog() int                                             { panic(0) }
+func (*State) LoadBacklog(limit int)                                           { panic(0) }
 func (*State) EffectsWithReference(name events.OperationName, reference string) (found []*Effect) {
 	panic(0)
+}
+
+type Supersede struct {
+	Prepare
 }
 
 type Sweep struct {
 	Limit   int
 	Recheck bool
 	From    events.EffectID
+	Tenant  events.Tenant
+	RunID   events.RunID
 }
 
 type Tally struct {
@@ -1307,7 +1442,8 @@ const UnitEffects events.Unit = "effects"
 
 type Unknown struct {
 	events.Unknown
-	Since events.Instant `json:"since"`
+	Since   events.Instant `json:"since"`
+	EndedAt events.Instant `json:"ended_at,omitzero"`
 }
 
 type Wait struct {
@@ -1353,4 +1489,10 @@ type reliance struct {
 	CausalID events.CausalID `json:"causal_id"`
 	EffectID events.EffectID `json:"effect_id"`
 	RunID    events.RunID    `json:"run_id"`
+}
+
+type stop struct {
+	PayloadSHA256 events.Digest  `json:"payload_sha256"`
+	RequestedAt   events.Instant `json:"requested_at"`
+	IsWithdrawn   bool           `json:"withdrawn,omitzero"`
 }

@@ -50,8 +50,9 @@ type Dispatcher struct {
 	_ []int
 }
 
-func (*Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool) { panic(0) }
-func (*Dispatcher) Backlog() []wire.Held                        { panic(0) }
+func (*Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool)                         { panic(0) }
+func (*Dispatcher) HeldCohort(s *aggregate.State, c aggregate.Cohort) (wire.Held, bool) { panic(0) }
+func (*Dispatcher) Backlog() []wire.Held                                                { panic(0) }
 func (*Dispatcher) Grant(ctx context.Context, o ledger.Outcome, secret string) (ledger.Outcome, error) {
 	panic(0)
 }
@@ -60,8 +61,8 @@ func (*Dispatcher) Finish(ctx context.Context, c aggregate.FinishCall, errorText
 }
 func (*Dispatcher) Active() bool                                                  { panic(0) }
 func (*Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) error { panic(0) }
-func (*Dispatcher) LookAfter(before events.Instant)                               { panic(0) }
 func (*Dispatcher) Replay(ctx context.Context) error                              { panic(0) }
+func (*Dispatcher) LookAfter(before events.Instant)                               { panic(0) }
 func (*Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadline time.Time) error {
 	panic(0)
 }

@@ -261,7 +261,7 @@ type PlaceOptions struct {
 
 func PrepareKeys(data string, config string) (*home.Home, error) { panic(0) }
 
-const Program = "effectd/0.6.0"
+const Program = "effectd/0.7.0"
 
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) { panic(0) }
 func ReadPolicyFor(contracts []*operation.Contract, file string) (*policy.Policy, error)  { panic(0) }
@@ -367,4 +367,8 @@ func Start(ctx context.Context, opts Options) (*Node, error) { panic(0) }
 
 type Verdict = trust.Verdict
 
-const Version = "0.6.0"
+const Version = "0.7.0"
+
+func VersionWarnings(h *home.Home, contracts []*operation.Contract, registered []*aggregate.Operation) []string {
+	panic(0)
+}

@@ -8,6 +8,7 @@ import (
 )
 
 type AccessChanged struct {
+	Attribution
 	Revision int64  `json:"revision"`
 	Users    []User `json:"users"`
 }
@@ -112,6 +113,14 @@ type AttemptResult string
 
 const AttemptSuperseded AttemptResult = "superseded"
 
+type Attribution struct {
+	By     string `json:"by,omitzero"`
+	Reason string `json:"reason,omitzero"`
+}
+
+func (Attribution) IsValid() bool      { panic(0) }
+func AttributionOf(d Data) Attribution { panic(0) }
+
 type Auth struct {
 	Source   string `json:"source"`
 	Strength string `json:"strength"`
@@ -161,6 +170,11 @@ type Binding struct {
 	V                int            `json:"v"`
 }
 
+type CallEnded struct {
+	Ending Ending `json:"ending,omitzero"`
+}
+
+func (CallEnded) Type() Type                     { panic(0) }
 func CanonicalOf(v any) (form Raw)               { panic(0) }
 func Canonicalize(raw []byte) (Raw, error)       { panic(0) }
 func CanonicalizeLogged(raw []byte) (Raw, error) { panic(0) }
@@ -308,6 +322,7 @@ type Dispatched struct {
 	Dispatcher       Dispatcher `json:"dispatcher"`
 	IdempotencyUntil Instant    `json:"idempotency_until,omitzero"`
 	NonceSHA256      Digest     `json:"nonce_sha256"`
+	Process          *Process   `json:"process,omitzero"`
 	Receipt          Receipt    `json:"receipt"`
 }
 
@@ -319,6 +334,11 @@ type Dispatcher struct {
 }
 
 type EffectID string
+
+type Ending string
+
+const EndingAbandoned Ending = "abandoned"
+const EndingComplete Ending = "complete"
 
 type Entry struct {
 	Events   []Event     `json:"events"`
@@ -395,6 +415,7 @@ const GuaranteePreconditionRequired Guarantee = "precondition_required"
 const GuaranteePreview Guarantee = "preview"
 const GuaranteeQuery Guarantee = "query"
 const GuaranteeResubmitSameKey Guarantee = "resubmit_same_key"
+const GuaranteeSentByNode Guarantee = "sent_by_node"
 
 func Guarantees() []Guarantee { panic(0) }
 
@@ -512,6 +533,7 @@ type Limits struct {
 }
 
 type LimitsChanged struct {
+	Attribution
 	Limits   Limits `json:"limits"`
 	Revision int64  `json:"revision"`
 }
@@ -558,8 +580,14 @@ const MinRollingWindow time.Duration = 1000000000
 func NewCodec[T any]() Codec[T]          { panic(0) }
 func Newer(body []byte, known int) error { panic(0) }
 
-const NewestLogFormat = 6
+const NewestLogFormat = 7
 
+type NodeStopped struct {
+	Node   string      `json:"node"`
+	Writer Incarnation `json:"writer"`
+}
+
+func (NodeStopped) Type() Type             { panic(0) }
 func NormalizeEmail(address string) string { panic(0) }
 
 type NotUTF8Error struct {
@@ -581,6 +609,7 @@ func OpenHashed(body []byte, sum Digest) (Stored, error) { panic(0) }
 type OperationName string
 
 type OperationRegistered struct {
+	Attribution
 	Contract string `json:"contract"`
 	Digest   Digest `json:"digest"`
 	Version  int64  `json:"version"`
@@ -589,6 +618,7 @@ type OperationRegistered struct {
 func (OperationRegistered) Type() Type { panic(0) }
 
 type OperationRetired struct {
+	Attribution
 	Version int64 `json:"version"`
 }
 
@@ -605,6 +635,7 @@ const OverApproval LimitOver = "approval"
 
 func ParseInstant(s string) (Instant, error)   { panic(0) }
 func ParsePosition(s string) (Position, error) { panic(0) }
+func ParseProcess(text string) *Process        { panic(0) }
 func ParseTime(s string) (Instant, error)      { panic(0) }
 
 type Passkey struct {
@@ -618,6 +649,7 @@ type Passkey struct {
 }
 
 type PasskeysChanged struct {
+	Attribution
 	Passkeys []Passkey `json:"passkeys"`
 	User     Actor     `json:"user"`
 }
@@ -631,6 +663,13 @@ type Paused struct {
 }
 
 func (Paused) Type() Type { panic(0) }
+
+type PayloadShredded struct {
+	By            Actor `json:"by"`
+	ResponsesOnly bool  `json:"responses_only,omitzero"`
+}
+
+func (PayloadShredded) Type() Type { panic(0) }
 
 const PerPrincipal LimitScope = "principal"
 const PerResource LimitScope = "resource"
@@ -670,6 +709,7 @@ type PlaceConfirmed struct {
 func PlainText(saved []byte) ([]byte, error) { panic(0) }
 
 type PolicyChanged struct {
+	Attribution
 	Policy       string `json:"policy"`
 	PolicySHA256 Digest `json:"policy_sha256"`
 	Revision     int64  `json:"revision"`
@@ -721,6 +761,14 @@ type Previewed struct {
 }
 
 type Principal string
+
+type Process struct {
+	Host string `json:"host"`
+	PID  int64  `json:"pid"`
+}
+
+func (Process) String() string { panic(0) }
+
 type Raw = jsontext.Value
 
 func ReadCanonical[T any](text []byte, v *T) error { panic(0) }
@@ -745,14 +793,17 @@ const ReasonOperationRetired Reason = "operation_retired"
 const ReasonOperatorEstablished Reason = "operator_established"
 const ReasonPolicyDenied Reason = "policy_denied"
 const ReasonReconciled Reason = "reconciled"
+const ReasonReissued Reason = "reissued"
 const ReasonReported Reason = "reported"
 const ReasonResponseLost Reason = "response_lost"
 const ReasonRevoked Reason = "revoked"
 const ReasonRunCancelled Reason = "run_cancelled"
 const ReasonRunFinished Reason = "run_finished"
 const ReasonShutdown Reason = "shutdown"
+const ReasonSuperseded Reason = "superseded"
 const ReasonTaskClosed Reason = "task_closed"
 const ReasonTimeout Reason = "timeout"
+const ReasonTokenRemoved Reason = "token_removed"
 const ReasonUnclassified Reason = "unclassified_response"
 const ReasonUnsendable Reason = "unsendable"
 const ReasonWithdrawn Reason = "withdrawn"
@@ -861,6 +912,7 @@ type Retry struct {
 	KeyEffectID   EffectID `json:"key_effect_id,omitzero"`
 	Number        int      `json:"number"`
 	Previous      EffectID `json:"previous"`
+	Reissues      bool     `json:"reissues,omitzero"`
 	Replaces      bool     `json:"replaces,omitzero"`
 }
 
@@ -959,12 +1011,21 @@ type Spooled struct {
 func (Spooled) Type() Type { panic(0) }
 
 type StepEnded struct {
-	By     Actor  `json:"by"`
-	Detail string `json:"detail,omitzero"`
-	Reason Reason `json:"reason"`
+	By            Actor    `json:"by"`
+	Detail        string   `json:"detail,omitzero"`
+	MaxCost       *Amounts `json:"max_cost,omitzero"`
+	PayloadSHA256 Digest   `json:"payload_sha256,omitzero"`
+	Reason        Reason   `json:"reason"`
+	RequestedAt   Instant  `json:"requested_at,omitzero"`
 }
 
 func (StepEnded) Type() Type { panic(0) }
+
+type StepReopened struct {
+	By Actor `json:"by"`
+}
+
+func (StepReopened) Type() Type { panic(0) }
 
 type Store struct {
 	Kind     StoreKind `json:"kind"`
@@ -1063,6 +1124,7 @@ type Token struct {
 func (Token) Expired(at Instant) bool { panic(0) }
 
 type TokenAdded struct {
+	Attribution
 	Token Token `json:"token"`
 }
 
@@ -1070,6 +1132,7 @@ func (TokenAdded) Type() Type      { panic(0) }
 func TokenID(sha256 Digest) string { panic(0) }
 
 type TokenRemoved struct {
+	Attribution
 	ID   string `json:"id"`
 	User Actor  `json:"user"`
 }
@@ -1086,6 +1149,7 @@ const TypeAdmitted Type = "admitted"
 const TypeAlreadySent Type = "already-sent"
 const TypeApproved Type = "approved"
 const TypeArchived Type = "archived"
+const TypeCallEnded Type = "call-ended"
 const TypeClockConfirmed Type = "clock-confirmed"
 const TypeCollected Type = "collected"
 const TypeCompleted Type = "completed"
@@ -1102,10 +1166,12 @@ const TypeLedgerOpened Type = "ledger-opened"
 const TypeLedgerRecovered Type = "ledger-recovered"
 const TypeLimitsChanged Type = "limits-changed"
 const TypeMarkForgotten Type = "mark-forgotten"
+const TypeNodeStopped Type = "node-stopped"
 const TypeOperationRegistered Type = "operation-registered"
 const TypeOperationRetired Type = "operation-retired"
 const TypePasskeysChanged Type = "passkeys-changed"
 const TypePaused Type = "paused"
+const TypePayloadShredded Type = "payload-shredded"
 const TypePermitted Type = "permitted"
 const TypePolicyChanged Type = "policy-changed"
 const TypePrepared Type = "prepared"
@@ -1119,6 +1185,7 @@ const TypeRunFinished Type = "run-finished"
 const TypeSettled Type = "settled"
 const TypeSpooled Type = "spooled"
 const TypeStepEnded Type = "step-ended"
+const TypeStepReopened Type = "step-reopened"
 const TypeTaskAmended Type = "task-amended"
 const TypeTaskClosed Type = "task-closed"
 const TypeTaskOpened Type = "task-opened"
@@ -1139,6 +1206,7 @@ func UnixLines(text []byte) []byte { panic(0) }
 
 type Unknown struct {
 	AuditIncomplete bool         `json:"audit_incomplete,omitzero"`
+	Ending          Ending       `json:"ending,omitzero"`
 	Evidence        *Evidence    `json:"evidence,omitzero"`
 	Reason          Reason       `json:"reason"`
 	Reservation     *Reservation `json:"reservation,omitzero"`

@@ -7,11 +7,14 @@ import (
 	pebble "github.com/cockroachdb/pebble/v2"
 	vfs "github.com/cockroachdb/pebble/v2/vfs"
 	aggregate "github.com/effectd/effectd/aggregate"
+	replay "github.com/effectd/effectd/aggregate/replay"
 	events "github.com/effectd/effectd/events"
 	wire "github.com/effectd/effectd/events/wire"
 	endpoint "github.com/effectd/effectd/events/wire/endpoint"
 	slog "log/slog"
 )
+
+const CheckpointDir = "checkpoints"
 
 func CloneScratch(to string, from string) error { panic(0) }
 
@@ -22,9 +25,12 @@ type ConcernGroup struct {
 	Count     int64
 	Dropped   int64
 	Amounts   events.Amounts
+	Corrected events.Amounts
+	Uncosted  int64
 	Since     events.Instant
 	ExpiresAt events.Instant
 	Samples   []events.EffectID
+	Waits     map[events.EffectID]aggregate.Wait
 }
 
 type Directory interface {
@@ -39,6 +45,10 @@ var ErrInUse error
 var ErrRebuild error
 var ErrUnread error
 
+func ListOmissions(s *aggregate.State, who events.User, r wire.ListRequest) (all []wire.Omission) {
+	panic(0)
+}
+
 type Name struct {
 	Tenant   events.Tenant
 	RunID    events.RunID
@@ -50,7 +60,10 @@ func NewScratch(in func() (Directory, error)) *Scratch    { panic(0) }
 func ObservableOperations(s *aggregate.State, who events.User) map[events.OperationName]bool {
 	panic(0)
 }
-func Open(dir string, opts Options) (*Projection, error)           { panic(0) }
+func Open(dir string, opts Options) (*Projection, error) { panic(0) }
+func OpenCheckpoint(ctx context.Context, dir string, l reader, in func() (Directory, error), points ...replay.Point) (_ replay.Checkpoint, _ *Scratch, _ error) {
+	panic(0)
+}
 func OpenRows(dir string, opts Options) (*Rows, error)             { panic(0) }
 func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) { panic(0) }
 
@@ -68,6 +81,7 @@ type Projection struct {
 
 func (*Projection) Apply(ctx context.Context, e events.Stored) error             { panic(0) }
 func (*Projection) ApplyMany(ctx context.Context, entries []events.Stored) error { panic(0) }
+func (*Projection) Checkpoint() error                                            { panic(0) }
 func (*Projection) Concerns(ctx context.Context, c *aggregate.Caller, waits func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait) ([]ConcernGroup, *aggregate.State, error) {
 	panic(0)
 }
@@ -86,14 +100,15 @@ func (*Projection) EffectOfIdempotencyKey(k events.IdempotencyKey) (found events
 	panic(0)
 }
 func (*Projection) NameOf(id events.EffectID) (Name, error) { panic(0) }
-func (*Projection) Positions(id events.EffectID, after events.Position) ([]events.Position, error) {
+func (*Projection) Positions(id events.EffectID, after events.Position) (out []events.Position, err error) {
 	panic(0)
 }
-func (*Projection) State() *aggregate.State      { panic(0) }
-func (*Projection) Snapshot() aggregate.Snapshot { panic(0) }
-func (*Projection) Fault() error                 { panic(0) }
-func (*Projection) Sync() error                  { panic(0) }
-func (*Projection) Close() (err error)           { panic(0) }
+func (*Projection) Collected(id events.EffectID) *aggregate.Causal { panic(0) }
+func (*Projection) State() *aggregate.State                        { panic(0) }
+func (*Projection) Snapshot() aggregate.Snapshot                   { panic(0) }
+func (*Projection) Fault() error                                   { panic(0) }
+func (*Projection) Sync() error                                    { panic(0) }
+func (*Projection) Close() (err error)                             { panic(0) }
 func (*Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	panic(0)
 }
@@ -118,8 +133,9 @@ func (*Queries) Survey(ctx context.Context, c aggregate.Caller, r wire.ListReque
 func (*Queries) TaskHistory(ctx context.Context, c aggregate.Caller, id events.TaskID, until events.Position, most int) ([]*events.Event, *wire.Error) {
 	panic(0)
 }
-func ReadStored(dir string) (*Stored, error) { panic(0) }
-func Reset(dir string, opts Options) error   { panic(0) }
+func (*Queries) Lookup(ctx context.Context) replay.Lookup { panic(0) }
+func ReadStored(dir string) (*Stored, error)              { panic(0) }
+func Reset(dir string, opts Options) error                { panic(0) }
 
 type RowDifference struct {
 	Table string `json:"table"`

@@ -56,7 +56,11 @@ func (*Endpoints) AcceptInOrder(ctx context.Context, c aggregate.Caller, request
 func (*Endpoints) ServeCalls(a callerAdapter) map[wire.Verb]endpoint.Serve { panic(0) }
 func (*Endpoints) Serve() map[wire.Verb]endpoint.Serve                     { panic(0) }
 func (*Endpoints) Protects(o events.OperationName) bool                    { panic(0) }
-func Kept(s *aggregate.State) int64                                        { panic(0) }
+func (*Endpoints) CanSupersede() bool                                      { panic(0) }
+func (*Endpoints) Supersede(ctx context.Context, c aggregate.Caller, r QueuedRequest) *wire.Error {
+	panic(0)
+}
+func Kept(s *aggregate.State) int64 { panic(0) }
 
 type Ledger struct {
 	_ []int
@@ -74,6 +78,8 @@ func (*Ledger) Distrusted() string          { panic(0) }
 func (*Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
 	panic(0)
 }
+func (*Ledger) IsApplyingPolicy() bool                               { panic(0) }
+func (*Ledger) ConfirmPolicyIsApplied(ctx context.Context) bool      { panic(0) }
 func (*Ledger) Folded(sum events.Digest) *aggregate.State            { panic(0) }
 func (*Ledger) Sweep(ctx context.Context, every time.Duration) error { panic(0) }
 func (*Ledger) Run(ctx context.Context) error                        { panic(0) }

@@ -88,6 +88,7 @@ type Contract struct {
 	Input                events.Raw
 	ReadOnly             bool
 	Guarded              bool
+	DeclinesExpected     bool
 	CredentialIdentity   string
 	MCP                  *MCP
 	Exec                 *Exec
@@ -102,6 +103,7 @@ type Contract struct {
 }
 
 func (*Contract) HTTPSend(in Input) (Call, error)                                           { panic(0) }
+func (*Contract) QueryNeedsProviderRef() bool                                               { panic(0) }
 func (*Contract) HTTPQuery(in Input) (Call, error)                                          { panic(0) }
 func (*Contract) ResourceOfStep(p Payload, step events.CausalID) (string, error)            { panic(0) }
 func (*Contract) Classify(r Response, in Input) (Verdict, bool)                             { panic(0) }
@@ -143,6 +145,7 @@ func (*Contract) FileWrite(in Input) (Write, error)                             
 func (*Contract) Supports() map[string]bool                                             { panic(0) }
 func (*Contract) Classifies() bool                                                      { panic(0) }
 func (*Contract) Guarantees() []events.Guarantee                                        { panic(0) }
+func (*Contract) GuaranteesIn(format int) []events.Guarantee                            { panic(0) }
 func (*Contract) Withholds(wanted []events.Guarantee) (out []events.Guarantee)          { panic(0) }
 func (*Contract) Hidden(p Payload) []string                                             { panic(0) }
 func (*Contract) KeyHeader() string                                                     { panic(0) }
@@ -151,6 +154,7 @@ func (*Contract) ParseKeySent(text string) string                               
 func (*Contract) StatedWait() time.Duration                                             { panic(0) }
 func (*Contract) PermitTTLWarnings(ttl time.Duration, remedy string) []Doubt            { panic(0) }
 func (*Contract) ToolCall(in Input) (ToolCall, error)                                   { panic(0) }
+func (*Contract) MayOverwrite() bool                                                    { panic(0) }
 func (*Contract) CouldKeepTrying() bool                                                 { panic(0) }
 func (*Contract) HonorsRetryAfter() bool                                                { panic(0) }
 func (*Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) { panic(0) }
@@ -384,6 +388,7 @@ type Reconcile struct {
 	Auto                 bool
 	AutoFor              time.Duration
 	ByCaller             bool
+	CheckIsConclusive    bool
 	_                    []int
 }
 

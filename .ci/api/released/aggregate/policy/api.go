@@ -162,6 +162,7 @@ func (*Policy) Reason(ids []string) string                                 { pan
 func (*Policy) Refusal(r Request, approvable bool) *events.Refusal         { panic(0) }
 func (*Policy) ShowsPayload(ids []string) bool                             { panic(0) }
 func (*Policy) Steps(r Request) []Step                                     { panic(0) }
+func (*Policy) TestsGuarantee(g events.Guarantee) (tests bool)             { panic(0) }
 func (*Policy) Warnings(operations []Operation, payloads []Payload) Faults { panic(0) }
 
 type Quorum struct {

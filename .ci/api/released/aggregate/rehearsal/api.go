@@ -68,6 +68,7 @@ func NewDevice(name string, origin string) *Device { panic(0) }
 func NewInFormat(format int) *World                { panic(0) }
 func NewInFormat1() *World                         { panic(0) }
 func NewLimited(l events.Limits) *World            { panic(0) }
+func NewSnapshot(s *aggregate.State) *Snapshot     { panic(0) }
 
 const Node = "node-1"
 
@@ -108,6 +109,17 @@ type Said struct {
 
 func Sealed(run events.RunID, causal events.CausalID) wire.SealedContext { panic(0) }
 func Sealing(r *wire.PrepareRequest) aggregate.Sealing                   { panic(0) }
+
+type Snapshot struct {
+	BeforeRead func() error
+	_          []int
+}
+
+func (*Snapshot) At() (uint64, events.Digest)            { panic(0) }
+func (*Snapshot) Record(k aggregate.Key) ([]byte, error) { panic(0) }
+func (*Snapshot) Rows(kind aggregate.Kind, from string, most int) (rows []aggregate.Row, _ error) {
+	panic(0)
+}
 
 const Start events.Instant = 1767225600000000000
 
@@ -158,6 +170,7 @@ func (*World) Signed(c aggregate.Caller, id events.EffectID, decision string, ch
 }
 func (*World) Approve(c aggregate.Caller, id events.EffectID) aggregate.Approve { panic(0) }
 func (*World) Deny(c aggregate.Caller, id events.EffectID) aggregate.Deny       { panic(0) }
+func (*World) AddToken(c aggregate.Caller, secret string) aggregate.AddToken    { panic(0) }
 func (*World) Claim(id events.EffectID) aggregate.ClaimEffect                   { panic(0) }
 func (*World) Dispatcher() events.Dispatcher                                    { panic(0) }
 func (*World) Abandon(id events.EffectID) aggregate.Abandon                     { panic(0) }

@@ -5,6 +5,7 @@ package replay
 import (
 	aggregate "github.com/effectd/effectd/aggregate"
 	policy "github.com/effectd/effectd/aggregate/policy"
+	words "github.com/effectd/effectd/aggregate/words"
 	events "github.com/effectd/effectd/events"
 	wire "github.com/effectd/effectd/events/wire"
 )
@@ -17,8 +18,40 @@ type BeyondError struct {
 	_ int
 }
 
-func (*BeyondError) Error() string                                              { panic(0) }
+func (*BeyondError) Error() string { panic(0) }
+
+type Checkpoint interface {
+	Find(r wire.GetRequest) ([]*aggregate.Causal, error)
+	Newest(topic string) (events.Position, error)
+	Scan(part Part, before events.EffectID, f func(id events.EffectID, summary *wire.Effect) bool) error
+	State() *aggregate.State
+}
+
 func Compare(from Moment, to Moment, part Part) (*wire.Difference, *wire.Error) { panic(0) }
+func CompareWithoutDigests(from Moment, to Moment, part Part) (*wire.Difference, *wire.Error) {
+	panic(0)
+}
+func EndsWait(ev *events.Event) bool { panic(0) }
+
+type Explainer struct {
+	_ int
+}
+
+func (*Explainer) Explain(s *aggregate.State, lookup Lookup, own []Record, items []wire.HistoryItem) {
+	panic(0)
+}
+
+type Filter struct {
+	Since     events.Instant
+	Until     events.Instant
+	Actor     string
+	Types     []events.Type
+	Operation events.OperationName
+	Task      events.TaskID
+	Tenant    events.Tenant
+	Effect    events.EffectID
+	Changes   bool
+}
 
 type Fold struct {
 	Relieve func(*aggregate.State) error
@@ -30,11 +63,30 @@ func (*Fold) Entry(e *events.Stored) error { panic(0) }
 func (*Fold) Moments() ([]Moment, error)   { panic(0) }
 func (*Fold) Cut() []Moment                { panic(0) }
 
+type Item struct {
+	Record
+	Summary string
+	Diff    []words.TextLine
+}
+
+func LastPolicy(c Checkpoint) events.Position { panic(0) }
+
+type Lookup func(topic string, after events.Position, before events.Position) (*Record, error)
+
+type MemoryIndex map[string][]Record
+
+func (MemoryIndex) Add(e *events.Stored) { panic(0) }
+func (MemoryIndex) Lookup(topic string, after events.Position, before events.Position) (*Record, error) {
+	panic(0)
+}
+
 type Moment struct {
 	State *aggregate.State
 	Time  events.Instant
+	_     int
 }
 
+func (Moment) Start() events.Position                     { panic(0) }
 func (Moment) Position() events.Position                  { panic(0) }
 func (Moment) Show(part Part) (*wire.Replay, *wire.Error) { panic(0) }
 func (Moment) Tasks(tenant events.Tenant, under events.TaskID) (*wire.List[*wire.Task], *wire.Error) {
@@ -45,19 +97,24 @@ func (Moment) Named(tenant events.Tenant, run events.RunID, causal events.Causal
 	panic(0)
 }
 func (Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wire.Error)   { panic(0) }
+func (Moment) Omissions(part Part) (all []wire.Omission)                                  { panic(0) }
 func (Moment) List(part Part, cursor events.EffectID, limit int) *wire.List[*wire.Effect] { panic(0) }
 func New(points ...Point) *Fold                                                           { panic(0) }
+func NewFrom(c Checkpoint, points ...Point) *Fold                                         { panic(0) }
 func ParsePoint(text string) (Point, error)                                               { panic(0) }
 
 type Part struct {
-	Tenant    events.Tenant
-	Task      events.TaskID
-	Effect    events.EffectID
-	State     wire.State
-	Operation events.OperationName
-	Since     events.Instant
-	Until     events.Instant
-	Search    aggregate.Search
+	Tenant      events.Tenant
+	Task        events.TaskID
+	Effect      events.EffectID
+	State       wire.State
+	Operation   events.OperationName
+	Since       events.Instant
+	Until       events.Instant
+	Search      aggregate.Search
+	Fields      *wire.FieldFilter
+	ShowFields  *[]string
+	SearchValue string
 	wire.EffectFilter
 }
 
@@ -68,6 +125,35 @@ type Point struct {
 func (Point) String() string               { panic(0) }
 func (Point) Entry() uint64                { panic(0) }
 func (Point) Compare(e *events.Stored) int { panic(0) }
+
+type ReadFunc func(from uint64, limit int) ([]events.Stored, error)
+
+func (ReadFunc) Resolve(p Point, last uint64) (events.Position, error) { panic(0) }
+func (ReadFunc) Start(p Point, last uint64) (events.Position, error)   { panic(0) }
+
+type Reader struct {
+	Filter Filter
+	Read   ReadFunc
+	Lookup Lookup
+	Units  words.Units
+	Diffs  bool
+	_      []int
+}
+
+func (*Reader) Range(end uint64) (first uint64, last uint64, err error)                     { panic(0) }
+func (*Reader) Select(e *events.Stored) (items []Item)                                      { panic(0) }
+func (*Reader) Backward(first uint64, last uint64, use func(*events.Stored) bool) (_ error) { panic(0) }
+func (*Reader) Policies(newest int64, most int) (items []Item, err error)                   { panic(0) }
+func (*Reader) Caveats() (all []string)                                                     { panic(0) }
+
+type Record struct {
+	Position events.Position
+	Format   int
+	Event    *events.Event
+}
+
+func RecordOf(e *events.Stored, index int) Record { panic(0) }
+func Topics(ev *events.Event) []string            { panic(0) }
 
 type Trial struct {
 	Fold *Fold

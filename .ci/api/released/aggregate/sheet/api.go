@@ -13,6 +13,7 @@ type Effects struct {
 	Units   words.Units
 	Zone    *time.Location
 	NotDone bool
+	Fields  []string
 	_       []int
 }
 

@@ -13,11 +13,17 @@ const AfterFailingSends = "the service may already have recovered, but this repo
 func Amounts(a events.Amounts) string               { panic(0) }
 func ApproxDuration(d time.Duration) string         { panic(0) }
 func Attempt(a *wire.Attempt, result string) string { panic(0) }
+func Attribution(a events.Attribution) string       { panic(0) }
+func CallRemedyPurpose(r wire.Remedy) string        { panic(0) }
+func Cause(c wire.AttentionCause) string            { panic(0) }
 func Charged(x *wire.Effect) events.Amounts         { panic(0) }
 func CheckCorrection(x *wire.Effect, r wire.CorrectRequest) (isRepeat bool, refusal *wire.Error) {
 	panic(0)
 }
-func CheckRetried(x *wire.Effect) *wire.Error                           { panic(0) }
+func CheckRetried(x *wire.Effect) *wire.Error { panic(0) }
+
+const ConfirmEnded = "settle a call as not done only after confirming that its process and all its children have ended"
+
 func Contradiction(c *events.Contradicted) string                       { panic(0) }
 func Count[N int | int64 | uint64](n N, one string, many string) string { panic(0) }
 
@@ -26,13 +32,18 @@ type Currency struct {
 	Exponent int
 }
 
-func Differences(all ...events.Contradicted) (names []string) { panic(0) }
-func Duration(d time.Duration) string                         { panic(0) }
+func DiffLimits(before events.Limits, after events.Limits) []TextLine { panic(0) }
+func DiffText(before string, after string) (out []TextLine)           { panic(0) }
+func DiffUsers(before []events.User, after []events.User) []TextLine  { panic(0) }
+func Differences(all ...events.Contradicted) (names []string)         { panic(0) }
+func Duration(d time.Duration) string                                 { panic(0) }
 
 const DuringHold = "one effect at a time is sent to test the service, and the others follow as soon as it works"
 
-func Event(ev *events.Event) string      { panic(0) }
-func Evidence(e *events.Evidence) string { panic(0) }
+func Event(ev *events.Event) string                      { panic(0) }
+func Evidence(e *events.Evidence) string                 { panic(0) }
+func Explanation(item wire.HistoryItem) (lines []string) { panic(0) }
+func Fate(x *wire.Effect) string                         { panic(0) }
 
 type Field struct {
 	Label  string
@@ -61,14 +72,18 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	panic(0)
 }
 
+const FreesKey = "free its key, so that the next call with that key performs the action"
 const GapWarning = "older than a gap in the ledger's history, in which another attempt or step may have performed the action; check the service's records before you request it again"
 
 func Guarantees(all []events.Guarantee) string           { panic(0) }
+func HasEndedLate(x *wire.Effect) bool                   { panic(0) }
+func Hold(by wire.HeldBy) string                         { panic(0) }
 func InferredUnit(code string) events.Unit               { panic(0) }
 func IsFree(cost events.Amounts) bool                    { panic(0) }
 func IsSameCost(a events.Amounts, b events.Amounts) bool { panic(0) }
 
 const KeylessWarning = "another step may have done the same work, so check before you request it again"
+const LateCorrection = "pay or recover any difference separately (with a refund, or under another operation or business key), and then dismiss the item"
 
 func LiftedBy(group string, approvals int) string                                { panic(0) }
 func LimitWindow(l events.TaskLimit) string                                      { panic(0) }
@@ -77,12 +92,21 @@ func NewToolCall(exposed events.Raw, isGuarded bool) *ToolCall                  
 func NewUnits(declared map[events.Unit]wire.Currency) Units                      { panic(0) }
 func NotDone(x *wire.Effect) string                                              { panic(0) }
 func Number(n int64) string                                                      { panic(0) }
+func Omission(o wire.Omission) string                                            { panic(0) }
 func OwnLines(task events.TaskID, lines []events.ReservationLine) events.Amounts { panic(0) }
 func ParseWindow(text string) (events.Window, error)                             { panic(0) }
+func Prerequisites(r wire.Remedy) string                                         { panic(0) }
+func Remedy(r wire.Remedy, target string) string                                 { panic(0) }
+func RemedyCommand(r wire.Remedy, target string) string                          { panic(0) }
+func RemedyPurpose(r wire.Remedy) string                                         { panic(0) }
+func RemedySentence(r wire.Remedy) string                                        { panic(0) }
 func Restriction(operations []events.OperationName) string                       { panic(0) }
 func ResumeCommand(s wire.PauseScope) string                                     { panic(0) }
+func Risk(r wire.Risk) string                                                    { panic(0) }
+func Ruling(r *wire.Ruling) string                                               { panic(0) }
 func ShellWord(value string) string                                              { panic(0) }
 func State(x *wire.Effect) string                                                { panic(0) }
+func SupersededAmounts(requested string, corrected string) string                { panic(0) }
 
 type TextBlock struct {
 	Label string
@@ -106,23 +130,24 @@ func (*ToolCall) Text() string    { panic(0) }
 
 type Units map[events.Unit]Currency
 
-func (Units) Event(ev *events.Event) string                                    { panic(0) }
-func (Units) Restate(field string, message string) string                      { panic(0) }
-func (Units) Parse(unit events.Unit, text string) (int64, error)               { panic(0) }
-func (Units) ParseWithUnit(text string) (events.Unit, int64, error)            { panic(0) }
-func (Units) Including(used ...events.Unit) Units                              { panic(0) }
-func (Units) UnitOf(code string) (events.Unit, error)                          { panic(0) }
-func (Units) Refusal(field string, message string, s *events.Shortfall) string { panic(0) }
-func (Units) AdmitError(e *wire.AdmitError) string                             { panic(0) }
-func (Units) ApprovalReason(p *wire.Pending) string                            { panic(0) }
-func (Units) Currency(unit events.Unit) (Currency, bool)                       { panic(0) }
-func (Units) Format(unit events.Unit, n int64) string                          { panic(0) }
-func (Units) Decimal(unit events.Unit, n int64) string                         { panic(0) }
-func (Units) FormatAll(a events.Amounts) string                                { panic(0) }
-func (Units) FormatCost(a events.Amounts) string                               { panic(0) }
-func (Units) FormatChange(unit events.Unit, before int64, after int64) string  { panic(0) }
-func (Units) FormatLimit(l events.TaskLimit) string                            { panic(0) }
-func (Units) WindowWarning(l events.TaskLimit) string                          { panic(0) }
-func UnitsOf(r *wire.Report) Units                                             { panic(0) }
+func (Units) DiffTasks(before events.TaskOpened, after events.TaskOpened) []TextLine { panic(0) }
+func (Units) Event(ev *events.Event) string                                          { panic(0) }
+func (Units) Restate(field string, message string) string                            { panic(0) }
+func (Units) Parse(unit events.Unit, text string) (int64, error)                     { panic(0) }
+func (Units) ParseWithUnit(text string) (events.Unit, int64, error)                  { panic(0) }
+func (Units) Including(used ...events.Unit) Units                                    { panic(0) }
+func (Units) UnitOf(code string) (events.Unit, error)                                { panic(0) }
+func (Units) Refusal(field string, message string, s *events.Shortfall) string       { panic(0) }
+func (Units) AdmitError(e *wire.AdmitError) string                                   { panic(0) }
+func (Units) ApprovalReason(p *wire.Pending) string                                  { panic(0) }
+func (Units) Currency(unit events.Unit) (Currency, bool)                             { panic(0) }
+func (Units) Format(unit events.Unit, n int64) string                                { panic(0) }
+func (Units) Decimal(unit events.Unit, n int64) string                               { panic(0) }
+func (Units) FormatAll(a events.Amounts) string                                      { panic(0) }
+func (Units) FormatCost(a events.Amounts) string                                     { panic(0) }
+func (Units) FormatChange(unit events.Unit, before int64, after int64) string        { panic(0) }
+func (Units) FormatLimit(l events.TaskLimit) string                                  { panic(0) }
+func (Units) WindowWarning(l events.TaskLimit) string                                { panic(0) }
+func UnitsOf(r *wire.Report) Units                                                   { panic(0) }
 
 const WhileFailing = "the service may already have recovered, but this report remains until a send succeeds or an hour has passed since the last send; effectd attention shows the work that the node cannot finish"

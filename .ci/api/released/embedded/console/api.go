@@ -6,7 +6,9 @@ import (
 	context "context"
 	aggregate "github.com/effectd/effectd/aggregate"
 	policy "github.com/effectd/effectd/aggregate/policy"
+	replay "github.com/effectd/effectd/aggregate/replay"
 	words "github.com/effectd/effectd/aggregate/words"
+	home "github.com/effectd/effectd/embedded/home"
 	monitor "github.com/effectd/effectd/embedded/internal/monitor"
 	sso "github.com/effectd/effectd/embedded/internal/sso"
 	events "github.com/effectd/effectd/events"
@@ -29,6 +31,8 @@ type Config struct {
 	SessionFile string
 	Provider    *sso.Provider
 	LocalToken  string
+	Lookup      func(context.Context) replay.Lookup
+	Home        *home.Home
 }
 
 type Console struct {

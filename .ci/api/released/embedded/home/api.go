@@ -3,7 +3,9 @@
 package home
 
 import (
+	context "context"
 	tls "crypto/tls"
+	replay "github.com/effectd/effectd/aggregate/replay"
 	words "github.com/effectd/effectd/aggregate/words"
 	natsserver "github.com/effectd/effectd/embedded/natsserver"
 	events "github.com/effectd/effectd/events"
@@ -41,6 +43,7 @@ type Basis struct {
 	LostPasskeys []LostPasskey      `json:"lost_passkeys,omitempty"`
 	Tokens       []wire.TokenChange `json:"tokens,omitempty"`
 	Requests     []Request          `json:"requests,omitempty"`
+	Statements   []Statement        `json:"statements,omitempty"`
 	SharedUsers  string             `json:"shared_users,omitzero"`
 	Watched      bool               `json:"watched,omitzero"`
 	Withheld     []events.Digest    `json:"withheld,omitempty"`
@@ -110,7 +113,7 @@ func (Config) Secret(dir string, name string) (string, error) { panic(0) }
 func (Config) ReservesVariable(name string) bool              { panic(0) }
 func (Config) DisplayUnits() words.Units                      { panic(0) }
 
-const ConfigTemplate = "# effectd configuration. Every key is optional; the commented-out values are the defaults.\n# Changes to limits and permit_ttl take effect when you run effectd policy apply, except that\n# increasing log_bytes requires a restart. All other changes also require a restart.\n# The format version of this file. If it is newer than effectd supports, unknown keys are ignored.\n# format: 1\n# With effectd serve --watch, the files are applied whenever you raise this number.\n# revision: 0\n# This node's name in the log; effectd appends a unique ID to it. Default: the host name.\n# node: node\n# A name for this directory's location. Set it only if the original directory's machine ID or path\n# changes, and never to start a copy. At a new location, the node writes nothing until you confirm it.\n# place:                           # default: the machine ID and the path\n# Ledger limits, which are recorded in the log.\n# limits:\n#   profile: local                 # or service, which is limited only by log size and disk space\n#   effect_records: 10000          # number of retained effects\n#   live_bytes: 64MiB              # total size of their encoded records\n#   record_bytes: 64KiB            # size of one record, including its envelope\n#   log_bytes: 1GiB                # size of the whole log\n#   prepared_per_principal: 1000   # waiting effects per principal\n#   requests_in_flight: 1024       # concurrent requests per principal\n# The maximum lifetime of a permit. Without it, each operation's expires decides.\n# permit_ttl:                      # default: unlimited\n# How long shutdown waits for in-flight sends to finish.\n# shutdown_budget: 30s\n# How often the whole log is read and checked in the background.\n# scrub_every: 24h\n# A signed log head is published after every checkpoint_events events, and also at the\n# checkpoint_every interval if the log has grown.\n# checkpoint_events: 10000\n# checkpoint_every: 10s\n# A continuous backup of the log, protected payloads and queued requests. Use s3://BUCKET/PREFIX,\n# or a directory on another disk, preferably on another machine.\n# backup:                          # default: none\n# backup_every: 1m\n# Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be\n# able to read it. After you set it, stop all nodes and run effectd archive enable.\n# archive:\n#   dir:                           # default: no archive\n#   keep:                          # how long entries stay in the stream; default: 30d\n# New effects are refused when free disk space falls below this.\n# disk_reserve: 256MiB\n# Space for results that are waiting to be written to the log.\n# spool_bytes: 64MiB\n# Size and age limits for the streams other than the log.\n# feed_bytes: 1GiB\n# feed_age:                        # default: no age limit\n# denial_bytes: 64MiB\n# request_bytes: 256MiB\n# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused\n# How long a protected payload is kept after its effect has ended.\n# payload_keep: 720h\n# How long responses from services are kept, and how much space they can use. You can read them\n# with the \"effectd response\" command.\n# response_keep: 168h\n# response_bytes: 256MiB\n# The public URL of the web console, if it is behind a proxy or has its own host name. Links use this\n# URL, and passkeys work only there.\n# console:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n#   oidc:                          # single sign-on through an OpenID provider\n#     issuer:                      # such as https://accounts.google.com\n#     client_id:\n#     client_secret:               # the name of a secret, or the value itself\n#     required: false              # whether to turn off the other ways to sign in\n#     trust_email: false           # whether to accept an address without email_verified\n# How the console and reports display each unit. You do not need to list the cents of a currency\n# with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.\n# units:                           # such as {yen: {currency: JPY, exponent: 0}}\n# The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a\n# proxy terminates TLS for the node.\n# api:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n# Notifications through a webhook, ntfy or Slack. They never include payloads. To have several\n# receivers, make notify a list.\n# notify:\n#   url:                           # default: no notifications\n#   format: json                   # or ntfy, slack\n#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent, dropped, attention]\n#   min_age:                       # how long an effect waits before you are notified; default: no delay\n#   details: false                 # whether messages show the amount and the resource\n# TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.\n# tls:\n#   cert:                          # the embedded server's certificate chain\n#   key:\n#   ca:                            # roots for an external NATS server; default: the system roots\n# Set this to s2 to compress new log blocks to about a fifth of their size once they are full.\n# Startup after a crash then takes about five times as long.\n# compression: none\n# The minimum number of log replicas on an external NATS server.\n# replicas: 3\n# How long a standby waits for an unresponsive leader before taking over. Raise it if your machines\n# can stall for several seconds, but note that requests then wait longer during a failover. Use the\n# same value on every node.\n# failover_timeout: 2s\n"
+const ConfigTemplate = "# effectd configuration. Every key is optional; the commented-out values are the defaults.\n# Changes to limits and permit_ttl take effect when you run effectd policy apply.\n# All other changes require a restart.\n# The format version of this file. If it is newer than effectd supports, unknown keys are ignored.\n# format: 1\n# With effectd serve --watch, the files are applied whenever you raise this number.\n# revision: 0\n# This node's name in the log; effectd appends a unique ID to it. Default: the host name.\n# node: node\n# A name for this directory's location. Set it only if the original directory's machine ID or path\n# changes, and never to start a copy. At a new location, the node writes nothing until you confirm it.\n# place:                           # default: the machine ID and the path\n# Ledger limits, which are recorded in the log.\n# limits:\n#   profile: local                 # or service, which is limited only by log size and disk space\n#   effect_records: 10000          # number of retained effects\n#   live_bytes: 64MiB              # total size of their encoded records\n#   record_bytes: 64KiB            # size of one record, including its envelope\n#   log_bytes: 1GiB                # size of the whole log\n#   prepared_per_principal: 1000   # waiting effects per principal\n#   requests_in_flight: 1024       # concurrent requests per principal\n# The maximum lifetime of a permit. Without it, each operation's expires decides.\n# permit_ttl:                      # default: unlimited\n# How long shutdown waits for in-flight sends to finish.\n# shutdown_budget: 30s\n# How often the whole log is read and checked in the background.\n# scrub_every: 24h\n# A signed log head is published after every checkpoint_events events, and also at the\n# checkpoint_every interval if the log has grown.\n# checkpoint_events: 10000\n# checkpoint_every: 10s\n# A continuous backup of the log, protected payloads and queued requests. Use s3://BUCKET/PREFIX,\n# or a directory on another disk, preferably on another machine.\n# backup:                          # default: none\n# backup_every: 1m\n# Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be\n# able to read it. After you set it, stop all nodes and run effectd archive enable.\n# archive:\n#   dir:                           # default: no archive\n#   keep:                          # how long entries stay in the stream; default: 30d\n# New effects are refused when free disk space falls below this.\n# disk_reserve: 256MiB\n# Space for results that are waiting to be written to the log.\n# spool_bytes: 64MiB\n# Size and age limits for the streams other than the log.\n# feed_bytes: 1GiB\n# feed_age:                        # default: no age limit\n# denial_bytes: 64MiB\n# request_bytes: 256MiB\n# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused\n# How long a protected payload is kept after its effect has ended.\n# payload_keep: 720h\n# How long responses from services are kept, and how much space they can use. You can read them\n# with the \"effectd response\" command.\n# response_keep: 168h\n# response_bytes: 256MiB\n# The public URL of the web console, if it is behind a proxy or has its own host name. Links use this\n# URL, and passkeys work only there.\n# console:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n#   oidc:                          # single sign-on through an OpenID provider\n#     issuer:                      # such as https://accounts.google.com\n#     client_id:\n#     client_secret:               # the name of a secret, or the value itself\n#     required: false              # whether to turn off the other ways to sign in\n#     trust_email: false           # whether to accept an address without email_verified\n# How the console and reports display each unit. You do not need to list the cents of a currency\n# with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.\n# units:                           # such as {yen: {currency: JPY, exponent: 0}}\n# The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a\n# proxy terminates TLS for the node.\n# api:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n# Notifications through a webhook, ntfy or Slack. They never include payloads. To have several\n# receivers, make notify a list.\n# notify:\n#   url:                           # default: no notifications\n#   format: json                   # or ntfy, slack\n#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent, dropped, attention]\n#   min_age:                       # how long an effect waits before you are notified; default: no delay\n#   details: false                 # whether messages show the amount and the resource\n# TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.\n# tls:\n#   cert:                          # the embedded server's certificate chain\n#   key:\n#   ca:                            # roots for an external NATS server; default: the system roots\n# Set this to s2 to compress new log blocks to about a fifth of their size once they are full.\n# Startup after a crash then takes about five times as long.\n# compression: none\n# The minimum number of log replicas on an external NATS server.\n# replicas: 3\n# How long a standby waits for an unresponsive leader before taking over. Raise it if your machines\n# can stall for several seconds, but note that requests then wait longer during a failover. Use the\n# same value on every node.\n# failover_timeout: 2s\n"
 
 type Confirmation struct {
 	Allowed        []events.OperationName `json:"allowed,omitzero"`
@@ -135,6 +138,11 @@ type Duration int64
 
 func (*Duration) UnmarshalYAML(node ast.Node) error { panic(0) }
 
+type Edit struct {
+	Part   string        `json:"part"`
+	SHA256 events.Digest `json:"sha256"`
+}
+
 var ErrExists error
 var ErrLastOperator error
 var ErrLocked error
@@ -150,6 +158,9 @@ var ErrUserExists error
 var ErrUsersInConfig error
 
 const FileFormat = 1
+
+func FindRemnant(dir string) (string, error) { panic(0) }
+
 const FormatNtfy = "ntfy"
 const FormatSlack = "slack"
 
@@ -266,6 +277,9 @@ func (*Home) Rotate(t events.Tenant, p events.Principal, publicKey string) (*Rot
 func (*Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string, until events.Instant) (*Rotation, error) {
 	panic(0)
 }
+func (*Home) OpenCheckpoint(ctx context.Context, log logReader, points ...replay.Point) (replay.Checkpoint, *projector.Scratch, error) {
+	panic(0)
+}
 func (*Home) ServerConfig(keyFile string, store string) (string, error)     { panic(0) }
 func (*Home) ServerLayout(keyFile string) (l natsserver.Layout, err error)  { panic(0) }
 func (*Home) KeyFiles(users []events.User) (map[events.Actor]string, error) { panic(0) }
@@ -273,6 +287,12 @@ func (*Home) SeedFile(u events.User) string                                 { pa
 func (*Home) CheckVacant() error                                            { panic(0) }
 func (*Home) LedgerOfKeys() (events.LedgerID, error)                        { panic(0) }
 func (*Home) HasOwnConfigDir() bool                                         { panic(0) }
+func (*Home) LockEdits(ctx context.Context) (*Lock, error)                  { panic(0) }
+func (*Home) AddStatement(a events.Attribution, edits []Edit) error         { panic(0) }
+func (*Home) WithdrawStatement() error                                      { panic(0) }
+func (*Home) DeferStatement() error                                         { panic(0) }
+func (*Home) ValidStatements(atStart bool) ([]Statement, error)             { panic(0) }
+func (*Home) DiscardDeferredStatements() error                              { panic(0) }
 func (*Home) IssueToken(u events.User, expiresAt events.Instant) (token string, t events.Token, err error) {
 	panic(0)
 }
@@ -323,6 +343,7 @@ type LimitsConfig struct {
 	RequestsInFlight     int64  `yaml:"requests_in_flight"`
 }
 
+func LimitsEdit(c Config) Edit                                                  { panic(0) }
 func LoadKey(file string) (nkeys.KeyPair, error)                                { panic(0) }
 func LoadServiceKeys(file string) (map[natsserver.Service]nkeys.KeyPair, error) { panic(0) }
 
@@ -335,6 +356,7 @@ func (*Lock) Release() error { panic(0) }
 type LostPasskey struct {
 	User events.Actor `json:"user"`
 	ID   string       `json:"credential_id"`
+	events.Attribution
 }
 
 const MaxTable = 2088960
@@ -353,9 +375,10 @@ func (*Moved) Error() string                           { panic(0) }
 
 type Names string
 
-func (Names) All() []string                      { panic(0) }
-func (*Names) UnmarshalYAML(node ast.Node) error { panic(0) }
-func NewScratch() (*Scratch, error)              { panic(0) }
+func (Names) All() []string                                                               { panic(0) }
+func (*Names) UnmarshalYAML(node ast.Node) error                                          { panic(0) }
+func NewScratch() (*Scratch, error)                                                       { panic(0) }
+func NewToken(u events.User, expiresAt events.Instant) (token string, c wire.TokenChange) { panic(0) }
 
 type NewUser struct {
 	Tenant     events.Tenant
@@ -409,6 +432,7 @@ type OIDCConfig struct {
 func Open(dir string, configDir string) (*Home, error)     { panic(0) }
 func OpenBegun(dir string) (*Home, error)                  { panic(0) }
 func OpenKeys(dir string) (*Home, error)                   { panic(0) }
+func OperationEdit(file string, text []byte) Edit          { panic(0) }
 func ParseConfig(file string, text []byte) (Config, error) { panic(0) }
 func ParseRetention(text string) (time.Duration, error)    { panic(0) }
 func ParseYAML(file string, text []byte, into any) error   { panic(0) }
@@ -430,6 +454,7 @@ func (Place) String() string                                  { panic(0) }
 func (Place) DescribeMove(is Place) string                    { panic(0) }
 func (Place) Same(is Place) bool                              { panic(0) }
 func (Place) Namable(is Place) bool                           { panic(0) }
+func PolicyEdit(text []byte) Edit                             { panic(0) }
 func Prepare(dir string, o SetupOptions) (h *Home, err error) { panic(0) }
 
 const ProfileLocal = "local"
@@ -501,6 +526,8 @@ type Retired struct {
 	Version   int64                `yaml:"version" json:"version"`
 }
 
+func RetirementEdit(r Retired) Edit { panic(0) }
+
 type Revision struct {
 	Number int64         `json:"revision"`
 	SHA256 events.Digest `json:"sha256,omitzero"`
@@ -554,6 +581,12 @@ type Size int64
 
 func (*Size) UnmarshalYAML(node ast.Node) error { panic(0) }
 
+type Statement struct {
+	events.Attribution
+	Edits      []Edit `json:"edits"`
+	IsDeferred bool   `json:"deferred,omitzero"`
+}
+
 type TLSConfig struct {
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
@@ -575,4 +608,10 @@ type UnitConfig struct {
 
 type UnitsConfig map[string]UnitConfig
 
-func Unlocked(dir string) error { panic(0) }
+func Unlocked(dir string) error                    { panic(0) }
+func UserEdit(users []events.User, r Request) Edit { panic(0) }
+func UserListEdit(users []events.User) Edit        { panic(0) }
+
+type logReader interface {
+	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
+}

@@ -143,8 +143,10 @@ var ErrNeedsApproval error
 var ErrNeedsNATS error
 var ErrNoAnswer error
 var ErrNoIntake error
+var ErrNotFound error
 var ErrNothingDone error
 var ErrOutcomeUnknown error
+var ErrTryLater error
 var ErrUnreachable error
 
 func FollowNode(dir string, trust bool) nats.Option { panic(0) }
@@ -170,8 +172,9 @@ type OnceError struct {
 	Err    error
 }
 
-func (*OnceError) Error() string { panic(0) }
-func (*OnceError) Unwrap() error { panic(0) }
+func (*OnceError) Error() string        { panic(0) }
+func (*OnceError) Unwrap() error        { panic(0) }
+func (*OnceError) Is(target error) bool { panic(0) }
 
 type OnceOption func(*onceCall)
 
@@ -187,6 +190,7 @@ type Refused struct {
 	Message     string
 	Next        string
 	Advice      wire.Advice
+	Fate        wire.Fate
 	Again       bool
 	Effect      *wire.Effect
 	Limit       *wire.LimitStatus

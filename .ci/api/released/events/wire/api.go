@@ -30,6 +30,8 @@ type Acknowledged struct {
 	At     events.Instant `json:"at"`
 }
 
+func AddHeld(groups []Held, held Held) []Held { panic(0) }
+
 type AdmitError struct {
 	At        events.Instant    `json:"at,omitzero"`
 	Code      Code              `json:"code"`
@@ -56,6 +58,15 @@ const AdviceRepeat Advice = "repeat"
 const AdviceRetry Advice = "retry"
 const AdviceStop Advice = "stop"
 const AdviceWait Advice = "wait"
+const AfterAllow Prerequisite = "allow"
+const AfterCorrection Prerequisite = "correction"
+const AfterPolicy Prerequisite = "policy"
+const AfterProof Prerequisite = "proof"
+const AfterRepair Prerequisite = "repair"
+const AfterResume Prerequisite = "resume"
+const AfterRoom Prerequisite = "room"
+const AfterTask Prerequisite = "task"
+const AliveInterval time.Duration = 1000000000
 
 type AliveReply struct {
 	Node        string             `json:"node"`
@@ -65,6 +76,7 @@ type AliveReply struct {
 func AllAdvice() []Advice { panic(0) }
 
 const AnyApprover = "*"
+const AnyField = "*"
 const ApprovalInvalid Code = "approval_invalid"
 
 type ApprovalRequest struct {
@@ -75,6 +87,12 @@ type ApprovalRequest struct {
 	WebAuthn  *events.WebAuthn `json:"webauthn,omitzero"`
 	Effects   *[]Stated        `json:"effects,omitzero"`
 	Reason    string           `json:"reason,omitzero"`
+}
+
+type ApprovalRule struct {
+	Policy    string `json:"policy"`
+	Approvals int    `json:"approvals"`
+	Group     string `json:"group,omitzero"`
 }
 
 type Archive struct {
@@ -133,6 +151,7 @@ const AttemptInProgress Code = "attempt_in_progress"
 type Attention struct {
 	Items      []AttentionItem `json:"items"`
 	Restricted bool            `json:"restricted,omitzero"`
+	MayOmit    []Omission      `json:"may_omit,omitempty"`
 	Position   events.Position `json:"position"`
 }
 
@@ -149,6 +168,7 @@ type AttentionItem struct {
 	Operation events.OperationName `json:"operation,omitzero"`
 	Count     int64                `json:"count"`
 	Amounts   events.Amounts       `json:"amounts,omitempty"`
+	Corrected events.Amounts       `json:"corrected,omitempty"`
 	Since     events.Instant       `json:"since"`
 	Message   string               `json:"message"`
 	Remedy    string               `json:"remedy,omitzero"`
@@ -218,6 +238,12 @@ const ByMonth Dimension = "month"
 const ByOperation Dimension = "operation"
 const ByPrincipal Dimension = "principal"
 const ByTask Dimension = "task"
+
+type CallCheck struct {
+	At       string `json:"at"`
+	Obstacle string `json:"obstacle,omitzero"`
+	WaitMS   int64  `json:"wait_ms,omitzero"`
+}
 
 func CallerOf(subject string) (events.Tenant, events.Principal, bool) { panic(0) }
 func CallerRun(o events.OperationName) events.RunID                   { panic(0) }
@@ -447,12 +473,15 @@ type Difference struct {
 	To         Instance                      `json:"to"`
 	Damage     *Damage                       `json:"damage,omitzero"`
 	Policy     *Change[events.PolicyChanged] `json:"policy,omitzero"`
+	Limits     *Change[events.Limits]        `json:"limits,omitzero"`
 	Users      []Change[events.User]         `json:"users"`
+	Tokens     []Change[events.Token]        `json:"tokens,omitempty"`
 	Operations []Change[Operation]           `json:"operations"`
 	Tasks      []Change[TenantTask]          `json:"tasks"`
 	Pauses     []Change[Pause]               `json:"pauses,omitempty"`
 	Runs       []Change[TenantRun]           `json:"runs"`
 	Effects    []Change[Effect]              `json:"effects"`
+	Events     []HistoryItem                 `json:"events,omitempty"`
 }
 
 type Dimension string
@@ -505,6 +534,8 @@ type Effect struct {
 	EffectID           events.EffectID          `json:"effect_id"`
 	State              State                    `json:"state"`
 	Advice             Advice                   `json:"advice,omitzero"`
+	Fate               Fate                     `json:"fate,omitzero"`
+	Verdict            *StepVerdict             `json:"verdict,omitzero"`
 	Operation          events.OperationName     `json:"operation,omitzero"`
 	Version            int64                    `json:"version,omitzero"`
 	Tenant             events.Tenant            `json:"tenant,omitzero"`
@@ -524,9 +555,16 @@ type Effect struct {
 	Guarded            bool                     `json:"guarded,omitzero"`
 	Directory          string                   `json:"directory,omitzero"`
 	ShortArguments     string                   `json:"short_arguments,omitzero"`
+	Fields             map[string]events.Raw    `json:"fields,omitempty"`
+	Collected          bool                     `json:"collected,omitzero"`
 	ByCaller           bool                     `json:"by_caller,omitzero"`
 	Granted            bool                     `json:"granted,omitzero"`
 	Deadline           events.Instant           `json:"deadline,omitzero"`
+	Process            *events.Process          `json:"process,omitzero"`
+	MayBeRunning       bool                     `json:"may_be_running,omitzero"`
+	Alive              bool                     `json:"alive,omitzero"`
+	AliveAfterMS       int64                    `json:"alive_after_ms,omitzero"`
+	Check              *CallCheck               `json:"check,omitzero"`
 	AlreadySent        bool                     `json:"already_sent,omitzero"`
 	Refusal            *events.Refusal          `json:"refusal,omitzero"`
 	KeySent            string                   `json:"key_sent,omitzero"`
@@ -559,6 +597,7 @@ type Effect struct {
 	Attention          *Concern                 `json:"attention,omitzero"`
 	Dismissed          *Dismissal               `json:"dismissed,omitzero"`
 	RetriedBy          events.Actor             `json:"retried_by,omitzero"`
+	VersionKept        string                   `json:"version_kept,omitzero"`
 	RetryAfterMS       int64                    `json:"retry_after_ms,omitzero"`
 	RetryNumber        int                      `json:"retry_number,omitzero"`
 	LatestAttempt      events.EffectID          `json:"latest_attempt,omitzero"`
@@ -602,6 +641,8 @@ func (*Effect) Next() string                 { panic(0) }
 func (*Effect) IsSettleable() bool           { panic(0) }
 func (*Effect) IsCorrectable() bool          { panic(0) }
 func (*Effect) RefusalError() *Error         { panic(0) }
+func (*Effect) DescribeRunning() string      { panic(0) }
+func (*Effect) RunningWarning() string       { panic(0) }
 
 const EffectAcknowledge Verb = "effect.acknowledge"
 const EffectAdmit Verb = "effect.admit"
@@ -625,6 +666,7 @@ type EffectFilter struct {
 	Attention    bool             `json:"attention,omitzero"`
 	Cause        AttentionCause   `json:"cause,omitzero"`
 	ForRetry     bool             `json:"for_retry,omitzero"`
+	ForReplace   bool             `json:"for_replace,omitzero"`
 	ApprovedBy   events.Principal `json:"approved_by,omitzero"`
 	MinCost      *events.Amounts  `json:"min_cost,omitzero"`
 }
@@ -708,6 +750,17 @@ const ExecutorAuthority Verb = "executor.authority"
 const Expired Code = "expired"
 const ExposureExceeded Code = "exposure_exceeded"
 
+type Fate string
+
+const FateAccepted Fate = "accepted"
+const FateDone Fate = "done"
+const FateNotDone Fate = "not_done"
+const FateStopped Fate = "stopped"
+const FateSuperseded Fate = "superseded"
+const FateUnderway Fate = "underway"
+const FateUndone Fate = "undone"
+const FateUnknown Fate = "unknown"
+
 type Feed struct {
 	Epoch  string `json:"epoch,omitzero"`
 	First  uint64 `json:"first"`
@@ -729,6 +782,12 @@ type FieldChange struct {
 
 func FieldError(code Code, field string, message string) *Error { panic(0) }
 
+type FieldFilter map[string][]string
+
+func (FieldFilter) Add(condition string) error       { panic(0) }
+func (*FieldFilter) UnmarshalJSON(text []byte) error { panic(0) }
+func FieldText(value events.Raw) string              { panic(0) }
+
 type Finding struct {
 	ID       string   `json:"id"`
 	Severity Severity `json:"severity"`
@@ -741,13 +800,16 @@ type FinishRequest struct {
 	EffectID    events.EffectID `json:"effect_id"`
 	Claim       string          `json:"claim,omitzero"`
 	Found       bool            `json:"found,omitzero"`
+	NotFoundAt  string          `json:"not_found_at,omitzero"`
 	Outcome     events.Outcome  `json:"outcome"`
+	Ending      events.Ending   `json:"ending,omitzero"`
 	Result      events.Raw      `json:"result,omitzero"`
 	ProviderRef string          `json:"provider_ref,omitzero"`
 	Cost        events.Amounts  `json:"cost,omitempty"`
 	Error       string          `json:"error,omitzero"`
 }
 
+const FinishRunning events.Outcome = "running"
 const FinishUnknown events.Outcome = "unknown"
 const Forbidden Code = "forbidden"
 
@@ -796,6 +858,7 @@ const HeadStream = "EFFECT_HEADS"
 const HeadSubject = "effects.head"
 const HeaderError = "Nats-Service-Error"
 const HeaderErrorCode = "Nats-Service-Error-Code"
+const HeaderProcess = "Effectd-Process"
 
 type Heads struct {
 	Signing  bool            `json:"signing"`
@@ -807,11 +870,12 @@ type Heads struct {
 }
 
 type Held struct {
-	Operation events.OperationName `json:"operation"`
-	HeldBy    HeldBy               `json:"held_by"`
-	Effects   int64                `json:"effects"`
-	Until     events.Instant       `json:"until,omitzero"`
-	Detail    string               `json:"detail,omitzero"`
+	Operation    events.OperationName `json:"operation"`
+	HeldBy       HeldBy               `json:"held_by"`
+	Effects      int64                `json:"effects"`
+	Until        events.Instant       `json:"until,omitzero"`
+	Detail       string               `json:"detail,omitzero"`
+	OlderVersion bool                 `json:"older_version,omitzero"`
 }
 
 type HeldBy string
@@ -827,9 +891,12 @@ const HeldByUnreachable HeldBy = "unreachable"
 type History = List[HistoryItem]
 
 type HistoryItem struct {
-	Position events.Position `json:"position"`
-	Event    events.Raw      `json:"event"`
-	Redacted bool            `json:"redacted,omitzero"`
+	Position    events.Position `json:"position"`
+	Event       events.Raw      `json:"event"`
+	Redacted    bool            `json:"redacted,omitzero"`
+	Policy      *Ruling         `json:"policy,omitzero"`
+	Waits       []Wait          `json:"waits,omitempty"`
+	Unexplained bool            `json:"unexplained,omitzero"`
 }
 
 func (HistoryItem) Open() (events.Event, error) { panic(0) }
@@ -940,6 +1007,7 @@ type List[T any] struct {
 	Items    []T             `json:"items"`
 	Cursor   string          `json:"cursor,omitzero"`
 	Position events.Position `json:"position"`
+	MayOmit  []Omission      `json:"may_omit,omitempty"`
 }
 
 type ListRequest struct {
@@ -948,13 +1016,19 @@ type ListRequest struct {
 	TaskID    events.TaskID        `json:"task_id,omitzero"`
 	Subtasks  bool                 `json:"subtasks,omitzero"`
 	EffectFilter
-	Search      string `json:"search,omitzero"`
-	Since       string `json:"since,omitzero"`
-	Until       string `json:"until,omitzero"`
-	Limit       int64  `json:"limit,omitzero"`
-	Cursor      string `json:"cursor,omitzero"`
-	MinPosition string `json:"min_position,omitzero"`
+	Search       string       `json:"search,omitzero"`
+	SearchFields bool         `json:"search_fields,omitzero"`
+	Fields       *FieldFilter `json:"fields,omitzero"`
+	ShowFields   *[]string    `json:"show_fields,omitzero"`
+	Since        string       `json:"since,omitzero"`
+	Until        string       `json:"until,omitzero"`
+	Limit        int64        `json:"limit,omitzero"`
+	Cursor       string       `json:"cursor,omitzero"`
+	MinPosition  string       `json:"min_position,omitzero"`
 }
+
+func (*ListRequest) HasFieldFilter() bool { panic(0) }
+func (*ListRequest) LosesCollected() bool { panic(0) }
 
 type LogPage struct {
 	Items []events.Raw `json:"items"`
@@ -992,6 +1066,8 @@ type Mismatch struct {
 	LatestAttempt events.EffectID `json:"latest_attempt"`
 	Advice        Advice          `json:"advice"`
 	Replaceable   bool            `json:"replaceable,omitzero"`
+	Stopped       bool            `json:"stopped,omitzero"`
+	Reverts       bool            `json:"reverts,omitzero"`
 }
 
 func NameOf(t events.Tenant, p events.Principal) string { panic(0) }
@@ -1064,6 +1140,25 @@ const NotDoneKeyReleased events.Reason = "key_released"
 
 func NotEligible(quorums []Quorum) *Error { panic(0) }
 func NotInTable() *Error                  { panic(0) }
+
+type Obstacle struct {
+	Verb       Verb   `json:"verb"`
+	Replace    bool   `json:"replace,omitzero"`
+	Why        string `json:"why"`
+	UnlessTask bool   `json:"unless_task,omitzero"`
+}
+
+type Omission string
+
+const OmitsCollected Omission = "collected"
+const OmitsDiscarded Omission = "discarded"
+const OmitsFields Omission = "fields"
+const OmitsGap Omission = "gap"
+const OmitsRestricted Omission = "restricted"
+const OmitsUnindexed Omission = "unindexed"
+const OmitsUnreadable Omission = "unreadable"
+const OmitsUnscanned Omission = "unscanned"
+const OmitsUntrusted Omission = "untrusted"
 
 type Operation struct {
 	Name           events.OperationName   `json:"name"`
@@ -1275,6 +1370,8 @@ type PrepareRequest struct {
 func (*PrepareRequest) Digest() events.Digest                          { panic(0) }
 func (*PrepareRequest) DigestWith(payload events.Digest) events.Digest { panic(0) }
 
+type Prerequisite string
+
 const ProofConsistency Verb = "proof.consistency"
 const ProofInclusion Verb = "proof.inclusion"
 
@@ -1293,6 +1390,8 @@ type ProposeRequest struct {
 	ConfigRevision int64                `json:"config_revision,omitzero"`
 	Config         *ConfigChange        `json:"config,omitzero"`
 	Pin            *AccountPin          `json:"pin,omitzero"`
+	Stop           *events.Dispatcher   `json:"stop,omitzero"`
+	events.Attribution
 }
 
 type Queued struct {
@@ -1334,6 +1433,21 @@ type Referenced struct {
 }
 
 func RefusalError(r events.Reason) *Error { panic(0) }
+
+type Remedy struct {
+	Who        events.Role     `json:"who"`
+	Verb       Verb            `json:"verb"`
+	EffectID   events.EffectID `json:"effect_id,omitzero"`
+	Retry      bool            `json:"retry,omitzero"`
+	Replace    bool            `json:"replace,omitzero"`
+	ReleaseKey bool            `json:"release_key,omitzero"`
+	Method     events.Method   `json:"method,omitzero"`
+	Version    int64           `json:"version,omitzero"`
+	After      []Prerequisite  `json:"after,omitempty"`
+	Pause      *PauseScope     `json:"pause,omitzero"`
+	Permanent  bool            `json:"permanent,omitzero"`
+	Risks      []Risk          `json:"risks,omitempty"`
+}
 
 type Replay struct {
 	LedgerID         events.LedgerID      `json:"ledger_id"`
@@ -1453,11 +1567,30 @@ type Retrial struct {
 }
 
 type RetryRequest struct {
-	EffectID events.EffectID `json:"effect_id"`
+	EffectID       events.EffectID `json:"effect_id"`
+	Replace        bool            `json:"replace,omitzero"`
+	TaskID         events.TaskID   `json:"task_id,omitzero"`
+	UnchangedSince string          `json:"unchanged_since,omitzero"`
 }
 
 const RevisionMismatch Code = "revision_mismatch"
 const Revoked Code = "revoked"
+
+type Risk string
+
+const RiskFinalAnswer Risk = "final_answer"
+const RiskGap Risk = "gap"
+const RiskNewApproval Risk = "new_approval"
+const RiskNoBusinessKey Risk = "no_business_key"
+const RiskOlderVersion Risk = "older_version"
+const RiskOverwrite Risk = "overwrite"
+const RiskTokenRemoved Risk = "token_removed"
+
+type Ruling struct {
+	Revision           int64          `json:"revision"`
+	Decision           string         `json:"decision"`
+	ApprovalRequiredBy []ApprovalRule `json:"approval_required_by,omitempty"`
+}
 
 type Run struct {
 	RunID           events.RunID             `json:"run_id"`
@@ -1604,13 +1737,28 @@ type Status struct {
 func (*Status) WallTime() events.Instant { panic(0) }
 
 type StepEnded struct {
-	Reason events.Reason  `json:"reason"`
-	By     events.Actor   `json:"by"`
-	Detail string         `json:"detail,omitzero"`
-	At     events.Instant `json:"at"`
+	Reason  events.Reason   `json:"reason"`
+	By      events.Actor    `json:"by"`
+	Detail  string          `json:"detail,omitzero"`
+	At      events.Instant  `json:"at"`
+	MaxCost *events.Amounts `json:"max_cost,omitzero"`
 }
 
 func StepOfKey(key string) events.CausalID { panic(0) }
+
+type StepVerdict struct {
+	Fate       Fate            `json:"fate"`
+	Attempts   int             `json:"attempts"`
+	Latest     events.EffectID `json:"latest"`
+	Attention  AttentionCause  `json:"attention,omitzero"`
+	Superseded *Superseded     `json:"superseded,omitzero"`
+	Remedies   []Remedy        `json:"remedies,omitempty"`
+	Obstacles  []Obstacle      `json:"obstacles,omitempty"`
+}
+
+func (*StepVerdict) Remedy(verb Verb, replace bool) *Remedy     { panic(0) }
+func (*StepVerdict) Obstacle(verb Verb, replace bool) *Obstacle { panic(0) }
+func (*StepVerdict) WhyNotReplace() string                      { panic(0) }
 
 type SubmitRequest struct {
 	PrepareRequest
@@ -1620,6 +1768,11 @@ type SubmitRequest struct {
 	RetryOf   events.EffectID `json:"retry_of,omitzero"`
 	Replaces  events.EffectID `json:"replaces,omitzero"`
 	NoRevert  bool            `json:"no_revert,omitzero"`
+}
+
+type Superseded struct {
+	Requested events.Amounts `json:"requested,omitempty"`
+	Corrected events.Amounts `json:"corrected,omitempty"`
 }
 
 type Task struct {
@@ -1714,6 +1867,7 @@ type TokenChange struct {
 	Token  events.Token `json:"token"`
 	UserID string       `json:"user_id,omitzero"`
 	Remove bool         `json:"remove,omitzero"`
+	events.Attribution
 }
 
 const TokenInvalidated Code = "token_invalidated"
@@ -1805,11 +1959,27 @@ type Verdict struct {
 	Quorums     []Quorum `json:"quorums,omitempty"`
 }
 
+type Wait struct {
+	Cause  WaitCause      `json:"cause"`
+	Since  events.Instant `json:"since"`
+	Until  events.Instant `json:"until,omitzero"`
+	Scope  PauseScope     `json:"scope,omitzero"`
+	Reason string         `json:"reason,omitzero"`
+	By     events.Actor   `json:"by,omitzero"`
+}
+
 const WaitAdmitted = "admitted"
+
+type WaitCause string
+
+const WaitDelay WaitCause = "delay"
 
 func WaitFor(ms int64) time.Duration { panic(0) }
 
 const WaitNone = "none"
+const WaitOther WaitCause = "other"
+const WaitPause WaitCause = "pause"
+const WaitRestart WaitCause = "restart"
 const WaitTerminal = "terminal"
 const WaitTimeout Code = "wait_timeout"
 

@@ -68,6 +68,7 @@ func (*Intake) ClearRestored()                { panic(0) }
 func (*Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
 	panic(0)
 }
+func (*Intake) LogStops(ctx context.Context, tenant events.Tenant) error                   { panic(0) }
 func (*Intake) Oldest(ctx context.Context) (all []Undecided, _ error)                      { panic(0) }
 func (*Intake) QueueOf(ctx context.Context, c aggregate.Caller) (all []Undecided, _ error) { panic(0) }
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {

@@ -52,6 +52,7 @@ type Responses struct {
 	_ []int
 }
 
+func (*Responses) Tidy(ctx context.Context, now stateReader) error { panic(0) }
 func (*Responses) Keep(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool) {
 	panic(0)
 }

@@ -11,5 +11,6 @@ type Failure struct {
 	Sends     int64
 	Since     events.Instant
 	Detail    string
+	Unknown   int64
 	_         int
 }

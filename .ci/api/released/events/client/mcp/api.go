@@ -87,6 +87,7 @@ type Result struct {
 	Original           *Result         `json:"original,omitzero"`
 	Remaining          events.Amounts  `json:"remaining,omitempty"`
 	Advice             wire.Advice     `json:"advice,omitzero"`
+	Fate               wire.Fate       `json:"fate,omitzero"`
 	Charged            events.Amounts  `json:"charged,omitempty"`
 	Contradicted       []Contradiction `json:"contradicted,omitempty"`
 	Corrections        []Correction    `json:"corrections,omitempty"`

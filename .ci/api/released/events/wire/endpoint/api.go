@@ -18,18 +18,17 @@ type Caller struct {
 func Decoded[C ~struct {
 	Tenant    events.Tenant
 	Principal events.Principal
-}, Q any](serve func(context.Context, C, Q) (any, *wire.Error)) Serve {
-	panic(0)
-}
-func EncodeRefusal(refusal *wire.Error) []byte             { panic(0) }
-func EncodeReply(buffer []byte, reply any) ([]byte, error) { panic(0) }
+}, Q any](serve func(context.Context, C, Q) (any, *wire.Error)) Serve { panic(0) }
+func EncodeRefusal(refusal *wire.Error) []byte                        { panic(0) }
+func EncodeReply(buffer []byte, reply any) ([]byte, error)            { panic(0) }
 
 const MaxInFlight = 8192
 
 func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger) (*Service, error) {
 	panic(0)
 }
-func ReplyTooLarge() *wire.Error { panic(0) }
+func Process(ctx context.Context) *events.Process { panic(0) }
+func ReplyTooLarge() *wire.Error                  { panic(0) }
 
 type Request struct {
 	Caller
