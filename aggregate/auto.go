@@ -41,7 +41,11 @@ func AutoDeadline(c *operation.Contract) time.Duration {
 	if !c.Reconcile.IsPaged() {
 		return DefaultAttemptDeadline
 	}
-	return min(DefaultAttemptDeadline+2*operation.MaxPages*c.Rate.Interval(), MaxAttemptDeadline)
+	interval := c.Rate.Interval()
+	if c.PerResource != nil {
+		interval += c.PerResource.Rate.Interval()
+	}
+	return min(DefaultAttemptDeadline+2*operation.MaxPages*interval, MaxAttemptDeadline)
 }
 
 // IsAutoDue reports whether an automatic attempt for the effect may start at the given time.

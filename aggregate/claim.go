@@ -35,7 +35,8 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
-	if refusal := cmp.Or(t.s.delayRefusal(e, t.in.At), t.s.holdRefusal(e, t.in.At)); refusal != nil {
+	isResourceTest := c.ResourceTest && t.s.Format() >= 8 && t.s.holdAfter(e) > 0
+	if refusal := cmp.Or(t.s.delayRefusal(e, t.in.At), t.s.holdRefusal(e, isResourceTest, t.in.At)); refusal != nil {
 		return refusal
 	}
 	if e.hasDifferentCredential(c.CredentialSHA256) {
@@ -43,7 +44,7 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 		return nil
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
-		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256}
+		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256, ResourceTest: isResourceTest}
 	if e.IsCall() && t.s.Format() >= 7 {
 		claim.Process = c.Process
 	}

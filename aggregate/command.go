@@ -289,6 +289,7 @@ type (
 		DeadlineMS       int64
 		CredentialSHA256 events.Digest
 		Process          *events.Process // stated by the producer of a call
+		ResourceTest     bool            // see [events.Dispatched]
 	}
 	// Abandon settles an admitted effect as no_effect because it was found to be unsendable before
 	// it was claimed.

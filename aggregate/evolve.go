@@ -270,7 +270,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.addReserved(e.Tenant, d.Reservation, +1)
 	case events.Dispatched:
 		e.State, e.Claim = wire.StateDispatched, &Claim{Dispatched: d, Position: pos, At: ev.Time}
-		s.trackProbe(old)
+		s.trackProbe(&e)
 		s.trackRate(&e)
 		s.markReliedOn(&e)
 	case events.Settled:

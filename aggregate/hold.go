@@ -4,16 +4,9 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
-)
-
-// The delay before a probe starts at firstProbeDelay, and doubles up to maxProbeDelay.
-const (
-	firstProbeDelay = 5 * time.Second
-	maxProbeDelay   = 5 * time.Minute
 )
 
 // maxFailedResources limits [Hold.Resources], because the head is stored with every entry.
@@ -35,24 +28,21 @@ type Hold struct {
 	Resources []string `json:"resources,omitempty"`
 	// Status is that of the response to the last failed send, if any, since log format 7.
 	Status int64 `json:"status,omitzero"`
+	// Tried has the resources of the latest failed sends, each once, since log format 8.
+	Tried []triedResource `json:"tried,omitempty"`
 	// The other fields are zero unless the hold is in force.
 	Since   events.Instant  `json:"since,omitzero"`
 	ProbeAt events.Instant  `json:"probe_at,omitzero"` // earliest time of the next probe
 	DelayMS int64           `json:"delay_ms,omitzero"` // the delay that ends at ProbeAt
 	Probe   events.EffectID `json:"probe,omitzero"`    // the probe that awaits its result, if any
+	// ThrottleDelayMS replaces DelayMS after a throttled send, since log format 8.
+	ThrottleDelayMS int64 `json:"throttle_delay_ms,omitzero"`
+	// Untried schedules the probes of the resources that are not in Tried, since log format 8.
+	Untried probeSchedule `json:"untried,omitzero"`
 }
 
 // InForce reports whether effects are being held.
 func (h Hold) InForce() bool { return h.Since != 0 }
-
-// ProbeTime returns the earliest time of a probe with the given resource. While only one resource has
-// failed, nothing is known against the others, so their delay does not grow.
-func (h Hold) ProbeTime(resource string) events.Instant {
-	if len(h.Resources) == 1 && h.Resources[0] != resource {
-		return h.ProbeAt.Add(firstProbeDelay - time.Duration(h.DelayMS)*time.Millisecond)
-	}
-	return h.ProbeAt
-}
 
 func (h *Hold) addResource(resource string) {
 	others := slices.DeleteFunc(slices.Clone(h.Resources), func(r string) bool { return r == resource })
@@ -126,22 +116,11 @@ func (s *State) IsHeldInOlderVersion(e *Effect) bool {
 }
 
 // holdRefusal refuses the claim of a held effect, unless the effect can be the next probe.
-func (s *State) holdRefusal(e *Effect, at events.Instant) *wire.Error {
-	h := s.holdOn(e)
-	isProbeDue := h.Probe == "" && at >= h.ProbeTime(e.Prepared.Binding.Resource)
-	if !s.IsHeld(e) || isProbeDue {
+func (s *State) holdRefusal(e *Effect, isResourceTest bool, at events.Instant) *wire.Error {
+	if !s.IsHeld(e) || s.holdOn(e).isProbeDue(e.Prepared.Binding.Resource, isResourceTest, at) {
 		return nil
 	}
 	return wire.NewError(wire.Paused, "operation "+string(e.Operation())+" is held, because its latest sends failed (hold_after)")
-}
-
-// trackProbe records that the claim of a held effect is the hold's probe.
-func (s *State) trackProbe(e *Effect) {
-	if s.IsHeld(e) {
-		h := s.holdOn(e)
-		h.Probe = e.ID
-		s.head.setHold(s.holdKeyOf(e), h)
-	}
 }
 
 // trackHold updates the effect's hold with the first result of a send. `was` and `e` are the
@@ -156,10 +135,7 @@ func (s *State) trackHold(was, e *Effect, at events.Instant) {
 	if !isKnown && threshold == 0 {
 		return
 	}
-	if h.Probe == e.ID {
-		h.Probe = ""
-		h.delayProbe(at, min(2*time.Duration(h.DelayMS)*time.Millisecond, maxProbeDelay))
-	}
+	h.endProbe(e.ID, at, s.Format() >= 8 && e.wasThrottled())
 	isUnknown := e.State == wire.StateUnknown
 	hasFailed := e.isSettledAsRetryable()
 	if isUnknown {
@@ -171,16 +147,17 @@ func (s *State) trackHold(was, e *Effect, at events.Instant) {
 	if hasFailed && s.Format() >= 7 {
 		h.Status = e.sendStatus()
 	}
+	if hasFailed && s.Format() >= 8 {
+		h.addTried(e.Prepared.Binding.Resource, int(threshold))
+	}
 	switch {
 	case isUnknown && isNodeFault(e.Unknown.Reason): // no information about the service
 	case !isUnknown && !e.isSettledAsRetryable():
 		h.clearBefore(claim)
 	case !isUnknown && e.retriedBy() == events.SystemActor: // the step has been counted
+	case was.Claim.ResourceTest && !h.InForce() && e.loggedReason() != events.ReasonNotSent: // the resource is known to fail
 	case threshold > 0:
-		h.addFailure(claim, int(threshold), at)
-		if s.Format() >= 6 {
-			h.Credential = e.Claim.CredentialSHA256
-		}
+		s.addFailure(&h, e, at)
 	}
 	s.head.setHold(key, h)
 }
@@ -201,7 +178,7 @@ func (s *State) canResumeHold(name events.OperationName, at events.Instant) bool
 	return slices.ContainsFunc(s.rules.versions[name], func(o *Operation) bool {
 		h := s.HoldOfVersion(name, o.Contract.Version)
 		if s.hasOlderHold(name, o.Contract.Version) {
-			return at < h.ProbeAt
+			return at < max(h.ProbeAt, h.Untried.ProbeAt)
 		}
 		return h.InForce()
 	})
@@ -215,7 +192,7 @@ func (s *State) resumeHolds(name events.OperationName, at events.Instant) {
 		version := o.Contract.Version
 		if s.hasOlderHold(name, version) {
 			h = s.HoldOfVersion(name, version)
-			h.delayProbe(at.Add(-firstProbeDelay), firstProbeDelay)
+			h.startDelays(at.Add(-firstProbeDelay), false, h.hasTwoSchedules())
 			h.Credential = "" // further retries with new secrets need no resume
 		}
 		s.head.setHold(s.holdKey(name, version), h)
@@ -258,10 +235,6 @@ func (s *State) splitHolds() {
 	s.head.Holds = split
 }
 
-func (h *Hold) delayProbe(from events.Instant, delay time.Duration) {
-	h.DelayMS, h.ProbeAt = delay.Milliseconds(), from.Add(delay)
-}
-
 // countBefore returns the number of failed sends that were claimed before the given position.
 func (h Hold) countBefore(claim events.Position) (n int) {
 	for n < len(h.Failed) && h.Failed[n].Less(claim) {
@@ -270,12 +243,29 @@ func (h Hold) countBefore(claim events.Position) (n int) {
 	return n
 }
 
-func (h *Hold) addFailure(claim events.Position, threshold int, at events.Instant) {
-	failed := slices.Insert(slices.Clone(h.Failed), h.countBefore(claim), claim)
+// addFailure counts the failed send of e, and begins the hold if that is enough.
+func (s *State) addFailure(h *Hold, e *Effect, at events.Instant) {
+	pacing, claim := s.PacingOf(s.contract(&e.Prepared.Binding).Contract), e.Claim.Position
+	h.Failed = slices.Clone(h.Failed)
+	if s.Format() >= 8 {
+		own := &h.Tried[len(h.Tried)-1]
+		earlier := own.Counted
+		if earlier.Less(claim) {
+			own.Counted = claim
+		}
+		if pacing.PerResource != nil { // only the resource's latest failure counts
+			h.Failed, claim = slices.DeleteFunc(h.Failed, func(p events.Position) bool { return p == earlier }), own.Counted
+		}
+	}
+	threshold := int(pacing.HoldAfter)
+	failed := slices.Insert(h.Failed, h.countBefore(claim), claim)
 	h.Failed = failed[max(0, len(failed)-threshold):]
 	if len(h.Failed) == threshold && !h.InForce() {
 		h.Since = at
-		h.delayProbe(at, firstProbeDelay)
+		h.startDelays(at, s.Format() >= 8 && e.wasThrottled(), s.Format() >= 8)
+	}
+	if s.Format() >= 6 {
+		h.Credential = e.Claim.CredentialSHA256
 	}
 }
 
@@ -283,7 +273,8 @@ func (h *Hold) addFailure(claim events.Position, threshold int, at events.Instan
 // are any, the hold ends.
 func (h *Hold) clearBefore(claim events.Position) {
 	if n := h.countBefore(claim); n > 0 {
-		*h = Hold{Failed: h.Failed[n:]}
+		isCleared := func(r triedResource) bool { return r.Counted.Less(claim) }
+		*h = Hold{Failed: h.Failed[n:], Tried: slices.DeleteFunc(slices.Clone(h.Tried), isCleared)}
 	}
 }
 

@@ -291,3 +291,17 @@ func TestHeldOlderVersionIsNotAdvisedToResume(t *testing.T) {
 		t.Errorf("RejectedCredential = %q, want nothing about version 3", got)
 	}
 }
+
+// With `per_resource`, it takes the failures of several resources to hold a version.
+func TestResourceCountsOnceTowardHold(t *testing.T) {
+	w := newHoldFixture(t, "")
+	text := fmt.Sprintf(heldContract, 2, "hold_after: 2\nper_resource: {}\nexposes: [account]")
+	text = strings.Replace(text, "resource: payments", "resource: to/${payload.account}", 1)
+	w.runAndExpect("", aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+	for _, account := range []string{"a", "A", "a", "b"} {
+		id := w.submit("pay", account)
+		w.runAndExpect("", w.Claim(id))
+		w.runAndExpect("", w.Report(id, events.OutcomeUnknown, nil))
+		w.wantHeld(account == "b")
+	}
+}

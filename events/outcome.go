@@ -68,6 +68,9 @@ type Dispatched struct {
 	// Process is the stated process that performs a call. It was added in log format 7.
 	Process *Process `json:"process,omitzero"`
 	Receipt Receipt  `json:"receipt"`
+	// ResourceTest is set if the dispatcher holds the effect's resource, and tests it with this send. It was
+	// added in log format 8.
+	ResourceTest bool `json:"resource_test,omitzero"`
 }
 
 // Outcome is the proven result of an effect. The zero value means that no outcome is proven.

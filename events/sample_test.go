@@ -172,6 +172,8 @@ var sampleWebAuthn = &WebAuthn{AuthenticatorData: "ZGF0YQ", ClientDataJSON: "e30
 // first defined, keyed by golden file name. They are kept separate from sampleData because the
 // golden files for sampleData must never change.
 var sampleDataWithNewerFields = map[string]Data{
+	"dispatched.resource_test": Dispatched{Dispatcher: sampleDispatcher, NonceSHA256: digestString("nonce"), Receipt: sampleReceipt, DeadlineMS: 2000,
+		ResourceTest: true},
 	"dispatched.process": Dispatched{Dispatcher: sampleDispatcher, NonceSHA256: digestString("nonce"), Receipt: sampleReceipt, DeadlineMS: 60_000,
 		Process: &Process{Host: "web-1", PID: 4242}},
 	"unknown.ending":                  Unknown{Reason: ReasonReported, Evidence: &sampleEvidence, Ending: EndingAbandoned},

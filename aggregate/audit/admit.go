@@ -79,7 +79,7 @@ func (a *Audit) checkDispatched(ev *events.Event, e *effectRecord, d events.Disp
 	a.checkAuthority(e)
 	a.check(ruleAuthority, !a.hasLostToken(e), Unauthorized, "the ledger's attempt was claimed after the request's token had been removed")
 	a.checkNotPaused(e, "claimed")
-	a.checkClaimDuringHold(e)
+	a.checkClaimDuringHold(e, d.ResourceTest)
 	a.check(ruleAuthority, e.NotBefore <= a.now, PauseIgnored, "the attempt was claimed before its delay had passed")
 	a.check(ruleDigests, events.ValidDigest(string(d.NonceSHA256)), ClaimMismatch, "\"nonce_sha256\" is not a valid digest")
 	if e.Permit != nil && e.Permit.CredentialSHA256 != "" {

@@ -19,7 +19,7 @@ const (
 
 // senderKeys are the settings that apply only if the node sends the request and reads the response.
 var senderKeys = []string{"outcomes", "audit", "cleanup", "precondition", "read_only",
-	"concurrency", "rate", "on_unreachable", "hold_after", "keep_trying"}
+	"concurrency", "rate", "per_resource", "on_unreachable", "hold_after", "keep_trying"}
 
 // isCaller reports whether a file has the adapter kind [KindCaller].
 func (c *compiler) isCaller(s section) bool {

@@ -70,6 +70,8 @@ type Contract struct {
 	// HoldAfter is the number of consecutive failed sends after which the other effects wait. It is
 	// 0 if they never do.
 	HoldAfter int64
+	// PerResource is nil unless the contract sets `per_resource`.
+	PerResource *ResourcePacing
 	// KeepTrying makes the ledger retry a send that provably had no effect.
 	KeepTrying     bool
 	setsKeepTrying bool // the file has the key, even if it is false
@@ -318,6 +320,9 @@ func (c *compiler) parseContract(root *node) *Contract {
 	keys = c.withFormat4Keys(keys, "conditions", "wrapped", "credential_identity")
 	keys = c.withFormat6Keys(c.withFormat5Keys(keys, "hold_after"), "keep_trying")
 	keys = c.withFormat7Keys(keys, "declines_expected")
+	if c.format >= 8 {
+		keys = append(keys, "per_resource")
+	}
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{

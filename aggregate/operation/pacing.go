@@ -45,16 +45,36 @@ const (
 
 var rateSyntax = regexp.MustCompile(`^([1-9][0-9]{0,8})/([smh])$`)
 
-func (c *compiler) parsePacing(out *Contract, s section) {
-	if n := s.get("rate"); n != nil {
-		if m := rateSyntax.FindStringSubmatch(n.text); m != nil {
-			// cannot fail, because the pattern allows at most nine digits
-			count, _ := strconv.ParseInt(m[1], 10, 64)
-			out.Rate = Rate{count, rateUnits[m[2]]}
-		} else {
-			c.errorf(n, "must be a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
-		}
+func (c *compiler) parseRate(n *node) Rate {
+	if n == nil {
+		return Rate{}
 	}
+	m := rateSyntax.FindStringSubmatch(n.text)
+	if m == nil {
+		c.errorf(n, "must be a whole number of sends per second, minute or hour, such as 25/s, 100/m or 500/h")
+		return Rate{}
+	}
+	// cannot fail, because the pattern allows at most nine digits
+	count, _ := strconv.ParseInt(m[1], 10, 64)
+	return Rate{count, rateUnits[m[2]]}
+}
+
+// A ResourcePacing limits the sends to each resource of an operation. A zero field sets no limit.
+type ResourcePacing struct {
+	Rate        Rate
+	Concurrency int
+}
+
+func (c *compiler) parseResourcePacing(n *node) *ResourcePacing {
+	if n == nil {
+		return nil
+	}
+	s := c.parseSection(n, "rate", "concurrency")
+	return &ResourcePacing{Rate: c.parseRate(s.get("rate")), Concurrency: int(c.parseIntValue(s.get("concurrency"), 1, maxConcurrency, 0))}
+}
+
+func (c *compiler) parsePacing(out *Contract, s section) {
+	out.Rate, out.PerResource = c.parseRate(s.get("rate")), c.parseResourcePacing(s.get("per_resource"))
 	out.PauseAfterUnknown = c.parseIntValue(s.get("pause_after_unknown"), 1, maxPauseAfterUnknown, 0)
 	out.HoldAfter = c.parseIntValue(s.get("hold_after"), 1, maxHoldAfter, 0)
 	n := s.get("on_unreachable")
@@ -65,7 +85,7 @@ func (c *compiler) parsePacing(out *Contract, s section) {
 	}
 	c.parseKeepTrying(out, s)
 	out.hasRetryAfter = slices.ContainsFunc(out.allRules(), func(r rule) bool { return r.retryAfter != nil })
-	out.paced = out.Rate.Count > 0 || out.HoldAfter > 0 || out.WaitsIfUnreachable || out.hasRetryAfter
+	out.paced = out.Rate.Count > 0 || out.HoldAfter > 0 || out.WaitsIfUnreachable || out.hasRetryAfter || out.PerResource != nil
 }
 
 func (c *compiler) canWaitForService(out *Contract) bool {
