@@ -29,6 +29,9 @@ type Wait struct {
 	WillExpire bool
 	// HasOldSecrets is set if the service rejects the secrets of the permit, and they have been replaced.
 	HasOldSecrets bool
+	// HeldResources are the resources of the effect's route whose own waits need attention. It is set for
+	// their effects, and for a stand-in, whose other fields then describe the remaining effects.
+	HeldResources interface{ Has(resource string) bool }
 }
 
 // A Concern is work that needs attention.

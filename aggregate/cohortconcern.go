@@ -25,7 +25,7 @@ func (s *State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) 
 		}
 		return true
 	}
-	oldest := map[string]*Effect{}
+	oldest, heldReads := map[string]*Effect{}, 0
 	visitAdmitted := func(c Cohort) bool {
 		if c.IsSingle() {
 			return visit(c.Effect.ID, waitOf(c.Effect))
@@ -37,8 +37,20 @@ func (s *State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) 
 			}
 			like = oldest[group]
 		}
-		if found := s.cohortConcern(c, like, waitOf, at); found.Concern != nil {
+		held, waitOfAll := s.membersWithHeldResource(c, waitOf(c.Effect)), waitOf
+		isAllHeld := int64(len(held)) == c.Count
+		if isAllHeld {
+			like = s.FirstMember(c)
+			waitOfAll = func(*Effect) Wait { return waitOf(like) }
+		}
+		if found := s.cohortConcern(c, like, waitOfAll, at); found.Concern != nil {
+			found.IsUniform = found.IsUniform && len(held) == 0
 			shared(found)
+			return true
+		}
+		for _, id := range held[:min(len(held), maxHeldReads-heldReads)] {
+			heldReads++
+			visit(id, waitOf(s.Effect(id)))
 		}
 		return true
 	}
@@ -55,6 +67,22 @@ func (s *State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) 
 		isVisited := e.holdsReservation() || e.OpenContradictions() > 0
 		return isVisited || visit(u.EffectID, Wait{})
 	})
+}
+
+// maxHeldReads is how many evicted effects of held resources one search picks from among other effects.
+const maxHeldReads = 8192
+
+// membersWithHeldResource returns those of a cohort's effects that do not share the wait of its stand-in.
+func (s *State) membersWithHeldResource(c Cohort, standIn Wait) (ids []events.EffectID) {
+	if standIn.HeldResources == nil {
+		return nil
+	}
+	for item := range s.Items(c) {
+		if standIn.HeldResources.Has(item.Resource) {
+			ids = append(ids, item.EffectID)
+		}
+	}
+	return ids
 }
 
 // cohortConcern judges a cohort by its two bounds. Every condition for attention that holds for an effect also

@@ -119,6 +119,11 @@ func (s *State) membersInMemory(group string, c *cohortRecord) (ids []events.Eff
 	return ids
 }
 
+// Items is [State.BacklogItems] for a cohort of several effects.
+func (s *State) Items(c Cohort) iter.Seq[BacklogItem] {
+	return s.BacklogItems(c.key[:groupIDBytes], c.record.Earliest.Admission, c.record.Latest.Admission)
+}
+
 // Members yields the records of a cohort's effects in the order of their admission. It ends early if one cannot
 // be read; see [State.Unread].
 func (s *State) Members(c Cohort) iter.Seq[*Effect] {
@@ -128,7 +133,7 @@ func (s *State) Members(c Cohort) iter.Seq[*Effect] {
 			return
 		}
 		missing := c.Count
-		for item := range s.BacklogItems(c.key[:groupIDBytes], c.record.Earliest.Admission, c.record.Latest.Admission) {
+		for item := range s.Items(c) {
 			if e := s.Effect(item.EffectID); e == nil || !yield(e) {
 				return
 			}

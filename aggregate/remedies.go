@@ -78,6 +78,7 @@ func (e *Effect) isQueryable(c *operation.Contract) bool {
 // waitRemedies end the wait of an unclaimed attempt.
 func (r *review) waitRemedies() []wire.Remedy {
 	e, resume := r.latest, byOperator(wire.LedgerResume)
+	isResourceHeld := r.known.Wait != nil && r.known.Wait.HeldBy == wire.HeldByFailing
 	switch pause := r.s.PauseOf(e); {
 	case !r.s.isWaiting(e, r.at), r.endOnAdmission() != "":
 		return nil
@@ -87,7 +88,7 @@ func (r *review) waitRemedies() []wire.Remedy {
 		return nil
 	case pause != nil:
 		resume.Pause = &pause.PauseScope
-	case !r.s.IsHeld(e), r.s.retryObstacle(e, r.known.Credential, r.at) == "":
+	case !r.s.IsHeld(e) && !isResourceHeld, r.s.retryObstacle(e, r.known.Credential, r.at) == "":
 		return nil
 	case r.awaitsNewPermit():
 		return []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectRetry, After: []wire.Prerequisite{wire.AfterRepair}}}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -25,13 +26,17 @@ func (d *Dispatcher) HeldCohort(s *aggregate.State, c aggregate.Cohort) (wire.He
 
 func (d *Dispatcher) heldBy(state *aggregate.State, e *aggregate.Effect) (wire.Held, bool) {
 	// Expired, revoked and paused effects stay in the queue until they reach the front.
-	if !isClaimable(state, e) {
+	// So do paced ones on a node that no longer leads.
+	if !isClaimable(state, e) || !d.cfg.Last() && isPaced(state, e) {
 		return wire.Held{}, false
 	}
 	held, ok := d.scheduler.waitReason(d.newDelayedTask(state, e))
 	held.Until = state.Head().Clock.LedgerTime(held.Until)
 	if held.HeldBy == wire.HeldByFailing {
 		held.Detail, held.OlderVersion = state.HoldDetail(e), state.IsHeldInOlderVersion(e)
+		if !state.IsHeld(e) {
+			held.Detail = words.ResourceHold(e.Operation())
+		}
 	}
 	return held, ok
 }
@@ -78,23 +83,32 @@ func (sch *scheduler) waitReason(t dispatchTask) (wire.Held, bool) {
 	sch.refreshPacing(e.queue)
 	isHeld := e.lane.hold.isInForce && !e.running
 	// A probe that is due but cannot connect is reported with the connection's error.
-	isProbeUnreachable := e.lane.backoff > 0 && !now.Before(e.lane.hold.probeTime(e.resource))
+	isProbeUnreachable := e.lane.backoff > 0 && !now.Before(e.probeTime())
+	own, ownUntil := e.waitForResource(now)
 	var until time.Time
 	switch {
 	case isHeld && !isProbeUnreachable:
-		held.HeldBy, until = wire.HeldByFailing, e.queue.startTime(e)
+		held.HeldBy, until = wire.HeldByFailing, maxTime(e.queue.startTime(e), ownUntil)
 	case e.lane.isPaced && now.Before(e.lane.service.retryAfter):
 		held.HeldBy, until = wire.HeldByRetryAfter, e.lane.service.retryAfter
 	case e.lane.backoff > 0:
 		held.HeldBy, held.Detail, until = e.lane.heldBy, e.lane.cause, e.lane.until
+	case own == wire.HeldByFailing, own == wire.HeldByRetryAfter:
+		held.HeldBy, until = own, maxTime(ownUntil, e.notBefore)
 	case now.Before(e.notBefore):
 		held.HeldBy, until = wire.HeldByRetryAfter, e.notBefore
 	case e.running:
 		return wire.Held{}, false
+	case own != "":
+		held.HeldBy, until = own, ownUntil
 	case e.queue.running >= e.slots:
 		held.HeldBy = wire.HeldByConcurrency
 	case e.lane.interval > 0:
 		held.HeldBy, until = wire.HeldByRate, e.queue.rate.next(stageStart, e.queue.interval())
+	case e.id == "" && e.lane.perResource.interval > 0:
+		held.HeldBy = wire.HeldByRate
+	case e.id == "" && e.lane.perResource.slots > 0:
+		held.HeldBy = wire.HeldByConcurrency
 	default:
 		return wire.Held{}, false
 	}
@@ -102,4 +116,39 @@ func (sch *scheduler) waitReason(t dispatchTask) (wire.Held, bool) {
 		held.Until = events.InstantOf(until)
 	}
 	return held, true
+}
+
+// waitForResource is [lane.resourceWait] for a report. A stand-in has no resource.
+func (e *taskEntry) waitForResource(now time.Time) (wire.HeldBy, time.Time) {
+	if e.id == "" || e.running || !e.lane.isPaced {
+		return "", time.Time{}
+	}
+	heldBy, until := e.lane.resourceWait(e.resourceKey(), now)
+	if e.lane.holdsResource(e.resourceKey()) {
+		heldBy = wire.HeldByFailing
+	}
+	return heldBy, until
+}
+
+// EachHeldResource calls f for each resource whose own hold or requested delay applies to effects like e, which may be
+// a stand-in. The name is normalized. f must not call the dispatcher.
+func (d *Dispatcher) EachHeldResource(e *aggregate.Effect, f func(name string, heldBy wire.HeldBy, since events.Instant)) {
+	state := d.ledger.State()
+	r, clock := routeOf(state, e), state.Head().Clock
+	p, now := d.pacingOf(e.Operation(), r.version), d.cfg.Now()
+	if !p.isPaced || !d.cfg.Last() {
+		return
+	}
+	d.scheduler.mu.Lock()
+	defer d.scheduler.mu.Unlock()
+	for key, h := range d.scheduler.queueOf(e.Operation()).serviceOf(p.serviceID).health.records {
+		switch {
+		case key.tenant != r.tenant:
+		case h.isHeld() && now.Sub(h.testAt) > time.Hour: // it has no effects, or something else holds them
+		case h.isHeld() && p.holdAfter > 0:
+			f(key.name, wire.HeldByFailing, clock.LedgerTime(events.InstantOf(h.since)))
+		case now.Before(h.retryAfter):
+			f(key.name, wire.HeldByRetryAfter, clock.LedgerTime(events.InstantOf(h.delayedSince)))
+		}
+	}
 }

@@ -114,13 +114,14 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 // process its result.
 type renderedSend struct {
 	Shot
-	contract   *operation.Contract
-	payload    operation.Payload
-	credential events.Digest           // fingerprint of the secrets to send
-	nonce      string                  // the claim's nonce
-	secrets    operation.Held          // the secret values to send
-	seal       func(events.Raw) string // encrypts the result of a protected effect; may be nil
-	process    *events.Process         // stated by the producer of a call; may be nil
+	contract       *operation.Contract
+	payload        operation.Payload
+	credential     events.Digest           // fingerprint of the secrets to send
+	nonce          string                  // the claim's nonce
+	secrets        operation.Held          // the secret values to send
+	seal           func(events.Raw) string // encrypts the result of a protected effect; may be nil
+	process        *events.Process         // stated by the producer of a call; may be nil
+	isResourceTest bool
 }
 
 // render builds the request for an effect. It runs before the effect is claimed, so that an effect
@@ -202,6 +203,7 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause err
 // claimAndSend claims the exclusive right to send the effect, and sends it if the claim succeeds.
 func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
+	ready.isResourceTest = t.isResourceTest
 	began := d.cfg.Now()
 	// The timeout starts before the claim is requested (invariant D3).
 	deadline := began.Add(c.Timeout)
@@ -213,7 +215,8 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		return actionRetry
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
-		if t.paced && !t.isProbe && won.State.IsHeld(e) { // the hold has just begun, and may end as quickly
+		isOvertaken := won.State.HoldOfVersion(t.operation, t.route.version).Untried.Probe != ""
+		if t.paced && won.State.IsHeld(e) && (!t.isProbe || isOvertaken) { // the hold or a probe has just begun, and may end as quickly
 			return actionRequeue
 		}
 		return d.chooseActionAfterPausedClaim(e)
@@ -230,7 +233,7 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 	span.End() // only a successful claim is traced
 	d.waitForSendRateLimit(ctx, t, deadline)
 	x := d.send(ctx, e, ready, deadline)
-	d.applyBackoff(t, ready, x)
+	d.applyBackoff(t, won.State.Effect(e.ID), ready, x)
 	if t.isHelping {
 		d.judgeHelp(t, ready, x.Result)
 	}
@@ -251,7 +254,7 @@ func (d *Dispatcher) anchorClaim(ctx context.Context, s *aggregate.State) error 
 func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce string, ready renderedSend) (ledger.Outcome, error) {
 	o, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
 		Dispatcher: d.cfg.Self, NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: ready.contract.Timeout.Milliseconds(),
-		CredentialSHA256: ready.credential, Process: ready.process})
+		CredentialSHA256: ready.credential, Process: ready.process, ResourceTest: ready.isResourceTest})
 	if err == nil && o.Refusal != nil && o.Refusal.Code != wire.Paused {
 		d.cfg.Logger.Error("claim refused", "effect_id", e.ID, "code", o.Refusal.Code)
 	}

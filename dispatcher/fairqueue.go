@@ -7,51 +7,78 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A fairQueue serves tenants in round-robin order. Within a tenant it serves principals in
-// round-robin order, and each principal's effects in the order of their admission.
+// A fairQueue serves tenants in round-robin order, and likewise the principals of a tenant and the tasks of a
+// principal. It serves a task's effects in the order of their admission.
 type fairQueue struct {
-	tenants roundRobin[events.Tenant, roundRobin[events.Principal, []*taskEntry]]
+	tenants roundRobin[events.Tenant, roundRobin[events.Principal, roundRobin[events.TaskID, []*taskEntry]]]
+	size    int
 }
 
-func (q *fairQueue) isEmpty() bool { return len(q.tenants.turns) == 0 }
+// allTasks is the place of all tasks of a principal with `concurrency: 1`, which keeps the order across them.
+const allTasks events.TaskID = ""
 
-// push adds an entry to the queue. Each principal's entries are sorted by admission, so an
-// entry that is requeued returns to its original position.
+func (q *fairQueue) isEmpty() bool { return q.size == 0 }
+
+// push adds an entry to the queue. An entry that is requeued returns to its original position in its task.
 func (q *fairQueue) push(e *taskEntry) {
-	entries := q.tenants.getOrCreate(e.tenant).getOrCreate(e.principal)
+	task := e.task
+	if e.slots == 1 {
+		task = allTasks
+	}
+	entries := q.tenants.getOrCreate(e.tenant).getOrCreate(e.principal).getOrCreate(task)
 	i, _ := slices.BinarySearchFunc(*entries, e, compareAdmissions)
 	*entries = slices.Insert(*entries, i, e)
+	q.size++
+}
+
+func comparePositions(a, b events.Position) int {
+	return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Index, b.Index))
 }
 
 func compareAdmissions(a, b *taskEntry) int {
-	return cmp.Or(cmp.Compare(a.admission.Seq, b.admission.Seq), cmp.Compare(a.admission.Index, b.admission.Index), cmp.Compare(a.arrival, b.arrival))
+	return cmp.Or(comparePositions(a.admission, b.admission), cmp.Compare(a.arrival, b.arrival))
 }
 
 // peek returns the next entry. The queue must not be empty.
-func (q *fairQueue) peek() *taskEntry { return (*q.tenants.first().first())[0] }
+func (q *fairQueue) peek() *taskEntry { return (*q.tenants.first().first().first())[0] }
+
+// firstInOrderWith returns the oldest entry that keeps the order of admission with e, or nil.
+func (q *fairQueue) firstInOrderWith(e *taskEntry) *taskEntry {
+	tasks := q.tenants.get(e.tenant).get(e.principal)
+	if entries := cmp.Or(tasks.get(e.task), tasks.get(allTasks)); entries != nil {
+		return (*entries)[0]
+	}
+	return nil
+}
 
 // pop removes the next entry. The queue must not be empty.
 func (q *fairQueue) pop() {
-	principals := q.tenants.first()
-	entries := principals.first()
-	(*entries)[0] = nil
-	*entries = (*entries)[1:]
-	principals.advance(len(*entries) > 0)
-	q.tenants.advance(len(principals.turns) > 0)
+	q.removeFirst()
+	q.advance(true)
 }
 
-// discard is like pop, but the entry does not use up its producer's turn.
+// discard is like pop, but the entry does not use up a turn.
 func (q *fairQueue) discard() {
-	principals := q.tenants.first()
-	entries := principals.first()
+	q.removeFirst()
+	q.advance(false)
+}
+
+// passTurn is like pop, but the entry stays in the queue.
+func (q *fairQueue) passTurn() { q.advance(true) }
+
+func (q *fairQueue) removeFirst() {
+	entries := q.tenants.first().first().first()
 	(*entries)[0] = nil
 	*entries = (*entries)[1:]
-	if len(*entries) == 0 {
-		principals.advance(false)
-	}
-	if len(principals.turns) == 0 {
-		q.tenants.advance(false)
-	}
+	q.size--
+}
+
+func (q *fairQueue) advance(endsTurn bool) {
+	principals := q.tenants.first()
+	tasks := principals.first()
+	tasks.advance(len(*tasks.first()) == 0, endsTurn)
+	principals.advance(len(tasks.turns) == 0, endsTurn)
+	q.tenants.advance(len(principals.turns) == 0, endsTurn)
 }
 
 // A roundRobin is a map whose keys are served in rotation.
@@ -74,12 +101,21 @@ func (r *roundRobin[K, V]) getOrCreate(key K) *V {
 
 func (r *roundRobin[K, V]) first() *V { return r.values[r.turns[0]] }
 
-// advance moves the first key to the back if keep is true, and removes it otherwise.
-func (r *roundRobin[K, V]) advance(keep bool) {
-	key := r.turns[0]
-	if r.turns = r.turns[1:]; keep {
-		r.turns = append(r.turns, key)
-	} else {
+// get returns the value for key, or nil. It accepts a nil receiver.
+func (r *roundRobin[K, V]) get(key K) *V {
+	if r == nil {
+		return nil
+	}
+	return r.values[key]
+}
+
+// advance removes the first key if its value is empty, and otherwise moves it to the back if its turn ends.
+func (r *roundRobin[K, V]) advance(isEmpty, endsTurn bool) {
+	switch key := r.turns[0]; {
+	case isEmpty:
+		r.turns = r.turns[1:]
 		delete(r.values, key)
+	case endsTurn && len(r.turns) > 1:
+		r.turns = append(r.turns[1:], key)
 	}
 }

@@ -11,14 +11,26 @@ import (
 // hold when it decides a claim. The scheduler only avoids claims that would be refused.
 type hold struct {
 	isInForce bool
-	isProbing bool      // a probe has been claimed, and has no result yet
 	probeAt   time.Time // on the dispatcher's clock
 	logged    aggregate.Hold
 }
 
-// probeTime is [aggregate.Hold.ProbeTime] on the dispatcher's clock.
-func (h hold) probeTime(resource string) time.Time {
-	return h.probeAt.Add(h.logged.ProbeTime(resource).Sub(h.logged.ProbeAt))
+// hasTried reports whether the hold prefers other resources for its probes.
+func (h *hold) hasTried(resource string) bool {
+	return h.logged.Untried.ProbeAt != 0 && !h.logged.IsUntried(resource)
+}
+
+// probeTime is [aggregate.Hold.ProbeTime] on the dispatcher's clock. It is zero without a hold.
+func (e *taskEntry) probeTime() time.Time {
+	h := &e.lane.hold
+	if !h.isInForce || e.lane.holdsResource(e.resourceKey()) {
+		return h.probeAt
+	}
+	return h.probeAt.Add(h.logged.ProbeTime(e.resource).Sub(h.logged.ProbeAt))
+}
+
+func (e *taskEntry) isUntried() bool {
+	return e.lane.hold.logged.IsUntried(e.resource) && !e.lane.holdsResource(e.resourceKey())
 }
 
 func (d *Dispatcher) holdOf(s *aggregate.State, name events.OperationName, version int64) hold {
@@ -27,7 +39,7 @@ func (d *Dispatcher) holdOf(s *aggregate.State, name events.OperationName, versi
 		return hold{}
 	}
 	now := d.cfg.Now()
-	return hold{isInForce: true, isProbing: h.Probe != "", probeAt: now.Add(h.ProbeAt.Sub(d.ledgerTime(now))), logged: h}
+	return hold{isInForce: true, probeAt: now.Add(h.ProbeAt.Sub(d.ledgerTime(now))), logged: h}
 }
 
 // ledgerTime returns the ledger's time, which can differ from the wall clock.
@@ -39,8 +51,31 @@ func (d *Dispatcher) ledgerTime(wall time.Time) events.Instant {
 	return events.InstantOf(wall)
 }
 
-// awaitsProbe reports whether a held lane must wait for a probe that has already started.
-func (n *lane) awaitsProbe() bool {
-	hasProbe := n.hold.isProbing || n.service.probe != nil
-	return n.hold.isInForce && hasProbe
+// awaitsProbe reports whether an effect must wait for a probe that has already started.
+func (e *taskEntry) awaitsProbe() bool {
+	h, s := &e.lane.hold, e.lane.service
+	switch {
+	case !h.isInForce:
+		return false
+	case h.logged.Untried.Probe != "", s.untriedProbe != nil:
+		return true
+	case h.logged.Probe != "", s.probe != nil:
+		return !e.isUntried()
+	}
+	return false
+}
+
+// observeHold adds the failures that began a hold, which another process may have seen.
+func (n *lane) observeHold(now time.Time) {
+	s := n.service
+	if s.isHeld || n.hold.isInForce {
+		s.heldAt = now
+	}
+	s.isHeld = n.hold.isInForce
+	for _, resource := range n.hold.logged.Resources {
+		if key := n.route.resourceKey(resource); s.health.records[key] == nil {
+			s.healthOf(key, now).failedAt = now
+			n.queue.review(key)
+		}
+	}
 }

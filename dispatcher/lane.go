@@ -11,25 +11,30 @@ import (
 // the lane starts only one effect at a time, to probe whether that has changed. Other lanes are not
 // affected.
 type lane struct {
+	queue   *operationQueue
 	route   route
+	slots   int
 	pacing           // as of the last call to [scheduler.refreshPacing]
 	service *service // likewise
 	waiting fairQueue
-	behind  []*resourceQueue // the resource that failed longest ago comes first
-	delayed []*taskEntry     // sorted by notBefore
-	running int
-	// ranges has the current ranges, each of which is also in one of the three queues.
-	ranges    map[rangeKey]*taskEntry
-	loaded    int           // number of effects that have an entry
-	readAfter time.Time     // no range is read before this time
-	until     time.Time     // no effect starts before this time
-	backoff   time.Duration // zero unless the route is blocked
-	heldBy    wire.HeldBy   // what blocks the route
-	cause     string        // the details of that
+	delayed []*taskEntry // sorted by notBefore
+	// aside has the resources that were not ready. They are in the heap for their [standing], if it has one.
+	aside                   map[resourceKey]*resourceQueue
+	timed, behind, untested resourceHeap
+	running                 int
+	// ranges has the current ranges, each of which is also in one of the queues.
+	ranges         map[rangeKey]*taskEntry
+	resourceRanges int           // how many of them have a resource
+	loaded         int           // number of effects that have an entry
+	readAfter      time.Time     // no range is read before this time
+	until          time.Time     // no effect starts before this time
+	backoff        time.Duration // zero unless the route is blocked
+	heldBy         wire.HeldBy   // what blocks the route
+	cause          string        // the details of that
 }
 
 func (n *lane) isIdle() bool {
-	return n.running == 0 && n.waiting.isEmpty() && len(n.behind) == 0 && len(n.delayed) == 0
+	return n.running == 0 && n.waiting.isEmpty() && len(n.aside) == 0 && len(n.delayed) == 0
 }
 
 // push adds an effect, which waits apart from the others until its own delay has passed.
@@ -62,69 +67,45 @@ func (n *lane) endPassedDelays(now time.Time) {
 	}
 }
 
+// front returns the queue from which the lane takes its next entry.
+func (n *lane) front() *fairQueue {
+	if n.waiting.isEmpty() && len(n.behind) > 0 {
+		return &n.behind[0].waiting
+	}
+	return &n.waiting
+}
+
 // peek returns the effect or range whose turn is next, or nil.
 func (n *lane) peek() *taskEntry {
-	switch {
-	case !n.waiting.isEmpty():
-		return n.waiting.peek()
-	case len(n.behind) > 0:
-		return n.behind[0].waiting.peek()
+	if q := n.front(); !q.isEmpty() {
+		return q.peek()
 	}
 	return nil
 }
 
-// replaceFront replaces the range that [lane.peek] has returned by later entries of the same producer, who keeps
+// replaceFront replaces the range that [lane.peek] has returned by later entries of the same task, which keeps
 // the turn.
 func (n *lane) replaceFront(entries []*taskEntry, now time.Time) {
-	if !n.waiting.isEmpty() {
-		for _, e := range entries {
-			if !e.notBefore.After(now) {
-				e.notBefore = time.Time{}
-			}
+	q := n.front()
+	hadTurn := q.peek().rest.key.hasResource // so their delays are over
+	for _, e := range entries {
+		if hadTurn || !e.notBefore.After(now) {
+			e.notBefore = time.Time{}
+			q.push(e)
+		} else {
 			n.push(e)
 		}
-		n.waiting.discard()
-		return
 	}
-	first := n.behind[0]
-	for _, e := range entries {
-		e.notBefore = time.Time{} // a later effect of the group has already had its turn
-		first.waiting.push(e)
-	}
-	first.waiting.discard()
-	first.size += len(entries) - 1
-	if first.size == 0 {
-		n.behind = slices.Delete(n.behind, 0, 1)
+	q.discard()
+	if len(n.behind) > 0 {
+		n.dropIfEmpty(n.behind[0])
 	}
 }
 
 // pop removes the effect that [lane.peek] has returned.
 func (n *lane) pop() {
-	if !n.waiting.isEmpty() {
-		n.waiting.pop()
-		return
+	n.front().pop()
+	if len(n.behind) > 0 {
+		n.dropIfEmpty(n.behind[0])
 	}
-	first := n.behind[0]
-	first.waiting.pop()
-	first.size--
-	if first.size == 0 {
-		n.behind = slices.Delete(n.behind, 0, 1)
-	}
-}
-
-// precedes reports whether the next effect of one lane goes before that of the lane whose turn it is.
-func (e *taskEntry) precedes(other *taskEntry) bool {
-	isBehind, isOtherBehind := e.lane.isBehind(other.lane), other.lane.isBehind(e.lane)
-	if isBehind != isOtherBehind {
-		return isOtherBehind
-	}
-	isSameProducer := e.tenant == other.tenant && e.principal == other.principal
-	return e.lane.waitsForService && isSameProducer && compareAdmissions(e, other) < 0
-}
-
-// isBehind reports whether the lane's next effect gives way to another lane, because its resource has
-// failed. A probe does not give way to another version, whose effects could never end the hold.
-func (n *lane) isBehind(other *lane) bool {
-	isOwnProbe := n.hold.isInForce && n.service != other.service
-	return n.waiting.isEmpty() && !isOwnProbe
 }

@@ -20,11 +20,25 @@ const (
 
 // A pacing determines when the effects of one operation version may start.
 type pacing struct {
+	settings
+	hold hold
+}
+
+// settings is the part of a [pacing] that does not change with the results of sends.
+type settings struct {
 	isPaced         bool          // see [aggregate.Pacing]
 	interval        time.Duration // minimum time between sends; zero if there is no rate limit
-	hold            hold
+	perResource     resourceLimits
+	holdAfter       int // for each resource
 	waitsForService bool
 	serviceID       serviceID
+}
+
+// resourceLimits is an operation's `per_resource`. A zero interval or number of slots sets no limit.
+type resourceLimits struct {
+	isSet    bool
+	interval time.Duration
+	slots    int
 }
 
 // pacingOf returns the current pacing of an operation version. It changes when another version is
@@ -35,11 +49,17 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) pacing {
 	if o == nil {
 		return pacing{}
 	}
-	settings := state.PacingOf(o.Contract)
-	p := pacing{isPaced: settings.IsPaced, interval: sendInterval(settings.Rate), waitsForService: settings.WaitsForService,
-		serviceID: serviceIDOf(state, version)}
-	if settings.HoldAfter > 0 {
+	of := state.PacingOf(o.Contract)
+	p := pacing{settings: settings{isPaced: of.IsPaced, interval: sendInterval(of.Rate), waitsForService: of.WaitsForService,
+		serviceID: serviceIDOf(state, version)}}
+	if r := of.PerResource; r != nil {
+		p.perResource = resourceLimits{isSet: true, interval: sendInterval(r.Rate), slots: r.Concurrency}
+	}
+	if of.HoldAfter > 0 {
 		p.hold = d.holdOf(state, name, version)
+	}
+	if state.Format() >= 6 { // an earlier state does not show the resumes
+		p.holdAfter = int(of.HoldAfter)
 	}
 	return p
 }
@@ -58,6 +78,7 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 		}
 		state := d.ledger.State()
 		scanned, delay = state.Seq(), pacedScanInterval
+		d.applyLoggedResumes(state)
 		d.scheduler.reassign(d.ledgerTime(d.cfg.Now()))
 		writes := map[string][]*aggregate.Effect{}
 		var unqueued []*aggregate.Effect
@@ -160,19 +181,26 @@ func (d *Dispatcher) delaySends(name events.OperationName, id serviceID, delay t
 }
 
 // applyBackoff delays subsequent sends of a paced operation if the result of this send calls for a
-// backoff.
-func (d *Dispatcher) applyBackoff(t dispatchTask, ready renderedSend, x Exchange) {
+// backoff. e is the effect with its claim.
+func (d *Dispatcher) applyBackoff(t dispatchTask, e *aggregate.Effect, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
-		d.delaySends(t.operation, t.serviceID, max(x.retryAfter, response.RetryAfter(d.cfg.Now())))
+		delay := max(x.retryAfter, response.RetryAfter(d.cfg.Now()))
+		if delay > 0 && !d.scheduler.delayOwnResource(t, delay) {
+			d.delaySends(t.operation, t.serviceID, delay)
+		}
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)
 	}
-	switch {
-	case !t.waitsForService, x.Result.Reason == events.ReasonNotSent:
-	case x.Result.Outcome == events.OutcomeUnknown, x.Result.Retry:
-		d.scheduler.markFailed(t)
-	default:
-		d.scheduler.markAnswered(t)
+	if !t.paced || x.Result.Reason == events.ReasonShutdown {
+		return
+	}
+	retry := e.Prepared.Binding.Retry
+	wasHeld, isHeld := d.scheduler.markResult(t, sendResult{x.Result, e.Claim.Position, retry != nil && retry.By == events.SystemActor})
+	switch { // an effect stands for its resource, whose name can be personal data
+	case isHeld && !wasHeld:
+		d.cfg.Logger.Warn("a resource is held, because its latest sends failed", "operation", t.operation, "effect_id", t.id)
+	case wasHeld && !isHeld:
+		d.cfg.Logger.Info("a held resource has answered", "operation", t.operation, "effect_id", t.id)
 	}
 }

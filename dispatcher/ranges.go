@@ -3,6 +3,7 @@ package dispatcher
 import (
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -35,7 +36,7 @@ type rangeReader func(group string, first, last events.Position, f func(dispatch
 // A rangeKey identifies a range within its lane.
 type rangeKey struct {
 	group string
-	// A range of effects that went behind the others has only those of their resource.
+	// A range of effects that were set aside has only those of their resource.
 	hasResource bool
 	resource    string
 }
@@ -44,7 +45,18 @@ type rangeKey struct {
 type backlogRange struct {
 	key  rangeKey
 	last events.Position
-	size int // an estimate, which is kept only for a range with a resource
+	// admissions lists the effects of a range with a resource, in order. Without the list, each resource would
+	// have to read its whole group.
+	admissions []events.Position
+}
+
+// has reports whether the range has an effect of its group that is not before its first.
+func (r *backlogRange) has(admission events.Position) bool {
+	if !r.key.hasResource {
+		return !r.last.Less(admission)
+	}
+	_, found := slices.BinarySearchFunc(r.admissions, admission, comparePositions)
+	return found
 }
 
 // A groupTask asks the scheduler to queue a group. Its task is that of the group's stand-in.
@@ -74,7 +86,7 @@ func (sch *scheduler) addGroup(q *operationQueue, g groupTask) {
 		t.admission = laterOf(t.admission, after(covered))
 	}
 	q.covered[g.group] = g.last
-	n, last := q.laneOf(t.route), g.last
+	n, last := q.laneOf(t), g.last
 	if r := n.ranges[key]; r != nil {
 		r.rest.last = laterOf(r.rest.last, last)
 		if !t.admission.Less(r.admission) {
@@ -100,30 +112,53 @@ func (sch *scheduler) newRange(q *operationQueue, n *lane, t dispatchTask, rest 
 	sch.arrivals++
 	e := &taskEntry{dispatchTask: t, queue: q, lane: n, arrival: sch.arrivals, rest: &rest}
 	n.ranges[rest.key] = e
+	if rest.key.hasResource {
+		n.resourceRanges++
+	}
 	return e
 }
 
 // putInRange makes a range cover t, if the lane has one that can or is full. It reports whether it did, and returns
 // the range if that is new.
-func (sch *scheduler) putInRange(q *operationQueue, n *lane, t dispatchTask, key rangeKey) (created *taskEntry, isCovered bool) {
+func (sch *scheduler) putInRange(q *operationQueue, n *lane, t dispatchTask) (created *taskEntry, isCovered bool) {
+	key := rangeKey{group: t.group}
 	r := n.ranges[key]
 	switch {
 	case t.group == "":
 		return nil, false
 	case r == nil && n.loaded >= sch.limits.loaded:
-		return sch.newRange(q, n, t, backlogRange{key: key, last: t.admission, size: 1}), true
+		return sch.newRange(q, n, t, backlogRange{key: key, last: t.admission}), true
 	case r == nil, t.admission.Less(r.admission):
 		return nil, false
 	}
 	r.rest.last = laterOf(r.rest.last, t.admission)
-	r.rest.size++
 	return nil, true
+}
+
+// compact moves an effect that is set aside into the range of its resource, if it can. It returns the entry that the
+// caller must put into a queue, if any. An effect that has had a slot keeps its entry, because it may have a claim
+// to resolve, and a range reads only admitted effects.
+func (sch *scheduler) compact(e *taskEntry, resource resourceKey) *taskEntry {
+	key := rangeKey{e.group, true, resource.name}
+	r := e.lane.ranges[key]
+	switch {
+	case e.rest != nil, e.group == "", e.service != nil, r != nil && e.admission.Less(r.admission):
+		return e
+	case r == nil:
+		sch.forget(e)
+		return sch.newRange(e.queue, e.lane, e.dispatchTask, backlogRange{key, e.admission, []events.Position{e.admission}})
+	}
+	sch.forget(e)
+	if i, found := slices.BinarySearchFunc(r.rest.admissions, e.admission, comparePositions); !found {
+		r.rest.admissions, r.rest.last = slices.Insert(r.rest.admissions, i, e.admission), laterOf(r.rest.last, e.admission)
+	}
+	return nil
 }
 
 // covers reports whether one of the lane's ranges has the effect.
 func (n *lane) covers(t dispatchTask) bool {
-	for _, key := range []rangeKey{{group: t.group}, {t.group, true, t.resource}} {
-		if r := n.ranges[key]; r != nil && !t.admission.Less(r.admission) && !r.rest.last.Less(t.admission) {
+	for _, key := range []rangeKey{{group: t.group}, {t.group, true, t.resourceKey().name}} {
+		if r := n.ranges[key]; r != nil && !t.admission.Less(r.admission) && r.rest.has(t.admission) {
 			return true
 		}
 	}
@@ -135,7 +170,7 @@ func (n *lane) covers(t dispatchTask) bool {
 func (sch *scheduler) peek(q *operationQueue, n *lane, now time.Time) *taskEntry {
 	for reads := 0; ; reads++ {
 		n.endPassedDelays(now)
-		sch.sortOutFailed(n, now)
+		sch.sortOut(n, now)
 		e := n.peek()
 		if e == nil || e.rest == nil {
 			return e
@@ -155,24 +190,22 @@ func (sch *scheduler) readFront(n *lane, r *taskEntry, now time.Time) {
 		n.replaceFront(nil, now)
 		return
 	}
-	// Many ranges share the lane's limit. One with a resource also skips effects, so its reads are counted instead.
-	wanted, unread := min(max(sch.limits.loaded/len(n.ranges), 1), sch.limits.page), sch.limits.page
+	wanted, unread := sch.pageSize(n, r), sch.limits.page
 	var found []dispatchTask
 	var next *dispatchTask
 	err := sch.readRange(rest.key.group, r.admission, rest.last, func(t dispatchTask) bool {
-		if len(found) == wanted || unread == 0 {
-			next = &t
+		if len(found) == wanted || unread == 0 || !rest.has(t.admission) {
+			next = new(t)
 			return false
 		}
 		unread--
-		isSelected := !rest.key.hasResource || t.resource == rest.key.resource
-		if isSelected && sch.known[t.id] == nil {
+		if sch.known[t.id] == nil {
 			found = append(found, t)
 		}
 		return true
 	})
 	if errors.Is(err, errNotSendable) {
-		clear(q.covered)
+		delete(q.covered, rest.key.group)
 	} else if err != nil {
 		n.readAfter = sch.now().Add(unreadableDelay)
 		return
@@ -182,10 +215,31 @@ func (sch *scheduler) readFront(n *lane, r *taskEntry, now time.Time) {
 	for _, t := range found {
 		entries = append(entries, sch.newEntry(q, n, t))
 	}
+	if next != nil && rest.key.hasResource {
+		i, _ := slices.BinarySearchFunc(rest.admissions, next.admission, comparePositions)
+		rest.admissions = rest.admissions[i:]
+		next.resource, next.admission = r.resource, rest.admissions[0]
+	}
 	if next != nil {
-		next.resource = r.resource
-		rest.size = max(1, rest.size-len(found))
 		entries = append(entries, sch.newRange(q, n, *next, rest))
 	}
 	n.replaceFront(entries, now)
+	if rest.key.hasResource {
+		n.resourceRanges--
+		if len(entries) == 0 { // the resource's other entries have been waiting for this one's turn
+			n.review(r.resourceKey())
+		}
+	}
+}
+
+// pageSize returns how many effects replace a range. The ranges of a kind share the lane's limit.
+func (sch *scheduler) pageSize(n *lane, r *taskEntry) int {
+	sharing := len(n.ranges) - n.resourceRanges
+	if r.rest.key.hasResource {
+		if n.startsSingly(r.resourceKey()) {
+			return 1
+		}
+		sharing = n.resourceRanges
+	}
+	return min(max(sch.limits.loaded/sharing, 1), sch.limits.page)
 }

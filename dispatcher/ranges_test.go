@@ -27,7 +27,9 @@ type backlogModel struct {
 
 func newBacklogModel(limits rangeLimits) *backlogModel {
 	m := &backlogModel{}
-	waiting := func(events.OperationName, int64) pacing { return pacing{isPaced: true, waitsForService: true} }
+	waiting := func(events.OperationName, int64) pacing {
+		return pacing{settings: settings{isPaced: true, waitsForService: true}}
+	}
 	m.sch = newScheduler(time.Now, waiting, func(t dispatchTask) {
 		m.running, m.started = append(m.running, t), append(m.started, t)
 		m.mostLoaded = max(m.mostLoaded, len(m.sch.known))
@@ -52,19 +54,24 @@ func (m *backlogModel) sleep(d time.Duration) {
 	time.Sleep(d)
 }
 
+// finish ends the ith running effect.
+func (m *backlogModel) finish(i int, result sendResult) {
+	t := m.running[i]
+	m.running = slices.Delete(m.running, i, i+1)
+	m.admitted = slices.DeleteFunc(m.admitted, func(x dispatchTask) bool { return x.id == t.id })
+	m.sch.markResult(t, result)
+	m.sch.remove(t, false)
+}
+
 // run makes the same random moves in every model, and then lets the rest of the backlog succeed.
 func (m *backlogModel) run(seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 2))
 	finish := func(i int, hasFailed bool) {
-		t := m.running[i]
-		m.running = slices.Delete(m.running, i, i+1)
-		m.admitted = slices.DeleteFunc(m.admitted, func(x dispatchTask) bool { return x.id == t.id })
-		if hasFailed {
-			m.sch.markFailed(t)
-		} else {
-			m.sch.markAnswered(t)
+		var result sendResult
+		if !hasFailed {
+			result.Result = successResult()
 		}
-		m.sch.remove(t, false)
+		m.finish(i, result)
 	}
 	for n := range 500 {
 		m.sleep(time.Microsecond) // resources that fail at the same instant have no order
@@ -108,7 +115,7 @@ func TestRangesKeepTheOrder(t *testing.T) {
 	for seed := range uint64(tiertest.Pick(40, 200, 5000)) {
 		var orders [2][]events.EffectID
 		var loaded [2]int
-		for i, limits := range []rangeLimits{{loaded: math.MaxInt}, {loaded: 4, page: 3, reads: math.MaxInt}} {
+		for i, limits := range []rangeLimits{{loaded: math.MaxInt, page: math.MaxInt, reads: math.MaxInt}, {loaded: 4, page: 3, reads: math.MaxInt}} {
 			synctest.Test(t, func(t *testing.T) {
 				m := newBacklogModel(limits)
 				m.run(seed)

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -34,6 +35,7 @@ const rateSlack = 50 * time.Millisecond
 // A rateLimiter spaces effects evenly at each stage of dispatch, and does not allow bursts. For
 // each stage, it stores the time of the most recent reservation.
 type rateLimiter struct {
+	slack    time.Duration // see [rateSlack]; a resource has none, because its effects would wait in shared slots
 	last     [numStages]time.Time
 	interval [numStages]time.Duration // send interval of the last effect to pass each stage
 }
@@ -43,13 +45,18 @@ func (r *rateLimiter) next(s rateLimitStage, interval time.Duration) time.Time {
 	return r.last[s].Add(interval)
 }
 
+// nextOfAll returns the earliest time at which a request may pass all stages at once.
+func (r *rateLimiter) nextOfAll(interval time.Duration) time.Time {
+	return slices.MaxFunc(r.last[:], time.Time.Compare).Add(interval)
+}
+
 // reserve reserves the next available time at which an effect can pass stage s, and returns how
 // long the effect must wait until then. If effects are backed up at this stage, reserve also delays
 // the earlier stages.
 func (r *rateLimiter) reserve(s rateLimitStage, now time.Time, interval time.Duration) time.Duration {
 	earliest := now
 	if s != stageSend {
-		earliest = now.Add(-rateSlack)
+		earliest = now.Add(-r.slack)
 	}
 	// If the previous effect belonged to an operation version with a higher rate limit, wait only
 	// for that version's shorter interval.
@@ -59,7 +66,7 @@ func (r *rateLimiter) reserve(s rateLimitStage, now time.Time, interval time.Dur
 		return 0
 	}
 	for earlier := range s {
-		r.last[earlier] = maxTime(r.last[earlier], turn.Add(-rateSlack))
+		r.last[earlier] = maxTime(r.last[earlier], turn.Add(-r.slack))
 	}
 	return turn.Sub(now)
 }

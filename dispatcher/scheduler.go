@@ -43,6 +43,7 @@ type dispatchTask struct {
 	operation    events.OperationName
 	tenant       events.Tenant
 	principal    events.Principal
+	task         events.TaskID
 	route        route
 	slots        int
 	resource     string
@@ -54,7 +55,9 @@ type dispatchTask struct {
 	// The scheduler copies these from the lane's [pacing] when it assigns a slot.
 	paced           bool
 	interval        time.Duration
+	perResource     resourceLimits
 	isProbe         bool
+	isResourceTest  bool
 	waitsForService bool
 	serviceID       serviceID
 }
@@ -75,6 +78,8 @@ type taskEntry struct {
 	arrival uint64
 	rest    *backlogRange // set if the entry is a range
 	running bool
+	service *service      // as of the latest slot; nil before the first
+	pace    *resourcePace // set while the effect runs under `per_resource`
 	// the queue's minimum time between sends, as of when the effect was assigned a slot
 	spacing time.Duration
 	stage   rateLimitStage // the next rate-limiting stage that the effect must pass
@@ -83,8 +88,10 @@ type taskEntry struct {
 // An operationQueue holds the slots and pacing state that all versions of one operation share.
 type operationQueue struct {
 	name        events.OperationName
-	lanes       []*lane // in round-robin order
+	lanes       []*lane      // in round-robin order
+	candidates  []*taskEntry // see [scheduler.candidates]
 	services    map[serviceID]*service
+	paces       resourceTable[resourcePace]
 	running     int
 	rate        rateLimiter
 	secretCheck time.Time   // when the lanes that lack a secret look for it again
@@ -94,8 +101,9 @@ type operationQueue struct {
 	// turnWasLast makes effects and turns alternate, so that neither can starve the other.
 	turnWasLast bool
 	// covered has, for each group, the admission through which its effects have been queued.
-	covered map[string]events.Position
-	resumed map[events.Tenant]events.Position // see [operationQueue.applyResume]
+	covered          map[string]events.Position
+	resumed          map[events.Tenant]events.Position // see [operationQueue.applyResume]
+	resourcesResumed events.Position                   // see [Dispatcher.resumeResources]
 }
 
 // interval returns the minimum time between sends of rate-limited effects. The lanes differ only if
@@ -144,8 +152,8 @@ func (sch *scheduler) addAll(groups []groupTask, tasks []dispatchTask) {
 
 // insert queues a new effect. The caller must hold sch.mu.
 func (sch *scheduler) insert(q *operationQueue, t dispatchTask) {
-	n := q.laneOf(t.route)
-	created, isCovered := sch.putInRange(q, n, t, rangeKey{group: t.group})
+	n := q.laneOf(t)
+	created, isCovered := sch.putInRange(q, n, t)
 	if created != nil {
 		n.push(created)
 	}
@@ -177,10 +185,10 @@ func (q *operationQueue) findLane(r route) *lane {
 	return nil
 }
 
-func (q *operationQueue) laneOf(r route) *lane {
-	n := q.findLane(r)
+func (q *operationQueue) laneOf(t dispatchTask) *lane {
+	n := q.findLane(t.route)
 	if n == nil {
-		n = &lane{route: r, ranges: map[rangeKey]*taskEntry{}}
+		n = &lane{queue: q, route: t.route, slots: t.slots, ranges: map[rangeKey]*taskEntry{}, aside: map[resourceKey]*resourceQueue{}}
 		q.lanes = append(q.lanes, n)
 	}
 	return n
@@ -203,7 +211,7 @@ func (q *operationQueue) isResumed(e *taskEntry) bool { return e.admission.Less(
 // queueOf returns an operation's queue. The caller must hold sch.mu.
 func (sch *scheduler) queueOf(name events.OperationName) *operationQueue {
 	if sch.queues[name] == nil {
-		sch.queues[name] = &operationQueue{name: name, services: map[serviceID]*service{},
+		sch.queues[name] = &operationQueue{name: name, rate: rateLimiter{slack: rateSlack}, services: map[serviceID]*service{},
 			covered: map[string]events.Position{}, resumed: map[events.Tenant]events.Position{}}
 	}
 	return sch.queues[name]
@@ -234,7 +242,11 @@ func (sch *scheduler) reassign(at events.Instant) {
 // refreshPacing updates the pacing of an operation's lanes. The caller must hold sch.mu.
 func (sch *scheduler) refreshPacing(q *operationQueue) {
 	for _, n := range q.lanes {
-		n.pacing = sch.pacingOf(q.name, n.route.version)
+		p := sch.pacingOf(q.name, n.route.version)
+		if p.settings != n.settings || p.hold.logged.Since != n.hold.logged.Since {
+			n.reviewAll()
+		}
+		n.pacing = p
 		n.service = q.serviceOf(n.serviceID)
 	}
 }
@@ -265,8 +277,14 @@ func (e *taskEntry) release() {
 	if e.stage < numStages {
 		e.queue.rate.refund(e.stage, e.spacing)
 	}
-	if e.lane.service.probe == e {
-		e.lane.service.probe = nil
+	if e.service.probe == e {
+		e.service.probe = nil
+	}
+	if e.service.untriedProbe == e {
+		e.service.untriedProbe = nil
+	}
+	if e.paced {
+		e.releaseResource()
 	}
 	e.running, e.stage = false, stageStart
 	e.queue.running--
@@ -316,19 +334,53 @@ func (sch *scheduler) delaySends(name events.OperationName, id serviceID, delay 
 	return isNew
 }
 
-// isDelayed reports whether a running effect is blocked by [scheduler.delaySends].
+// delayOwnResource applies the delay that a response has requested to the resource of a running effect, and reports
+// whether that is enough. It is for a service that throttles each resource, and for the test of one that fails alone.
+func (sch *scheduler) delayOwnResource(t dispatchTask, delay time.Duration) (isEnough bool) {
+	sch.update(t, func(e *taskEntry) {
+		key := t.resourceKey()
+		isEnough = e.lane.perResource.isSet || t.isResourceTest && e.service.failsAlone(key)
+		if isEnough {
+			e.queue.delayResource(e.service, key, sch.now(), delay)
+		}
+	})
+	return isEnough
+}
+
+// isDelayed reports whether a running effect must return its slot, because a requested delay or the hold of its
+// resource has begun since it got the slot.
 func (sch *scheduler) isDelayed(t dispatchTask) bool {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	return sch.now().Before(sch.known[t.id].lane.service.retryAfter)
+	n, key := sch.known[t.id].lane, t.resourceKey()
+	until := n.service.retryAfter
+	if h := n.service.health.records[key]; h != nil {
+		until = maxTime(until, h.retryAfter)
+	}
+	return sch.now().Before(until) || n.holdsResource(key) && !t.isResourceTest
 }
 
 // reserve reserves a time at which a running effect can pass the given rate-limiting stage, and
-// returns how long the effect must wait until then.
+// returns how long the effect must wait until then. The time suits both the operation and the resource.
 func (sch *scheduler) reserve(t dispatchTask, s rateLimitStage) (wait time.Duration) {
-	if t.interval > 0 {
-		sch.update(t, func(e *taskEntry) { wait, e.stage = e.queue.rate.reserve(s, sch.now(), e.spacing), s+1 })
+	own := t.perResource.interval
+	if t.interval == 0 && own == 0 {
+		return 0
 	}
+	sch.update(t, func(e *taskEntry) {
+		now := sch.now()
+		if own > 0 {
+			wait = e.pace.rate.reserve(s, now, own)
+		}
+		if t.interval > 0 {
+			wait += e.queue.rate.reserve(s, now.Add(wait), e.spacing)
+		}
+		if own > 0 {
+			e.pace.rate.last[s] = now.Add(wait)
+			e.queue.review(t.resourceKey())
+		}
+		e.stage = s + 1
+	})
 	return wait
 }
 
@@ -347,7 +399,8 @@ func (sch *scheduler) update(t dispatchTask, change func(*taskEntry)) {
 func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 	sch.refreshPacing(l)
 	for !sch.stopped {
-		e := sch.next(l)
+		candidates := sch.candidates(l)
+		e := choose(candidates)
 		canStart := e != nil && l.running < e.slots
 		if (!canStart || !l.turnWasLast) && sch.grantTurn(l) {
 			continue
@@ -356,60 +409,32 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 			return
 		}
 		l.turnWasLast = false
-		e.lane.pop()
-		l.lanes = append(slices.DeleteFunc(l.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
-		e.isProbe, e.waitsForService, e.serviceID = e.lane.hold.isInForce, e.lane.waitsForService, e.lane.serviceID
-		if e.isProbe {
-			e.lane.service.probe = e
-		}
-		if e.paced, e.interval = e.lane.isPaced, e.lane.interval; e.interval > 0 {
-			e.spacing, e.stage = l.interval(), stageClaim
-			l.rate.reserve(stageStart, sch.now(), e.spacing)
-		}
-		e.running = true
-		l.running++
-		e.lane.running++
+		l.take(e, candidates)
+		sch.acquire(e)
 		sch.start(e.dispatchTask)
 	}
 }
 
-// next returns the next effect to start, or nil. It skips the routes and effects that are delayed, and
-// sets the timer to fire when the earliest delay expires.
-func (sch *scheduler) next(l *operationQueue) (first *taskEntry) {
-	for _, n := range l.lanes {
-		isConnecting := n.backoff > 0 && n.running > 0
-		if isConnecting || n.awaitsProbe() {
-			continue
-		}
-		var now time.Time
-		if n.isPaced {
-			now = sch.now()
-			n.service.failures.observe(n.hold, now)
-		}
-		e := sch.peek(l, n, now)
-		if len(n.delayed) > 0 {
-			sch.scheduleWakeup(l, now, n.delayed[0].notBefore)
-		}
-		switch {
-		case e == nil:
-		case n.isPaced && l.startTime(e).After(now):
-			sch.scheduleWakeup(l, now, l.startTime(e))
-		case first == nil, e.precedes(first):
-			first = e
-		}
+// acquire gives an effect its slot, and the current pacing of its lane. [taskEntry.release] undoes it.
+func (sch *scheduler) acquire(e *taskEntry) {
+	q, n := e.queue, e.lane
+	e.isProbe, e.waitsForService, e.serviceID, e.service = n.hold.isInForce, n.waitsForService, n.serviceID, n.service
+	if e.isUntried() {
+		e.service.untriedProbe = e
+	} else if e.isProbe {
+		e.service.probe = e
 	}
-	l.lanes = slices.DeleteFunc(l.lanes, (*lane).isIdle)
-	return first
-}
-
-// startTime returns the earliest time at which a paced effect may start if it is the next of its lane.
-func (q *operationQueue) startTime(e *taskEntry) time.Time {
-	n := e.lane
-	at := maxTime(maxTime(n.until, n.service.retryAfter), n.hold.probeTime(e.resource))
-	if n.interval > 0 {
-		at = maxTime(at, q.rate.next(stageStart, q.interval()))
+	e.paced, e.interval, e.perResource, e.spacing, e.stage = n.isPaced, n.interval, n.perResource, 0, stageClaim
+	if e.interval > 0 {
+		e.spacing = q.interval()
+		q.rate.reserve(stageStart, sch.now(), e.spacing)
 	}
-	return at
+	if e.paced {
+		e.acquireResource(sch.now())
+	}
+	e.running = true
+	q.running++
+	n.running++
 }
 
 // scheduleWakeup makes the timer fire at the given time, unless it is going to fire earlier.

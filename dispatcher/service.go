@@ -4,14 +4,31 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
 )
 
 // A service is what the responses to one version of an operation have shown. Versions do not share it,
 // because a newer one may correct the URL (invariant D18).
 type service struct {
 	retryAfter time.Time // paced requests are not sent before this time
-	failures   failedResources
-	probe      *taskEntry // the running effect that was started during a hold, if any
+	// These are the running effects that were started during a hold, one for each of its schedules.
+	probe, untriedProbe *taskEntry
+	isHeld              bool      // a hold was in force at the last look
+	heldAt              time.Time // when a hold was last in force
+
+	health   resourceTable[resourceHealth]
+	tests    int             // the number of running tests of held resources
+	answered events.Position // the latest claim whose send did not fail
+	// unanswered has the held resources that may only be part of an outage, with a claim that no answer has followed.
+	unanswered map[resourceKey]events.Position
+}
+
+// behindFor is how long a failure puts a resource behind the others, from when it happened or a hold ended. Without
+// this limit, a steady stream of other effects would starve the resource.
+const behindFor = time.Minute
+
+func (s *service) isRecent(failedAt, now time.Time) bool {
+	return !failedAt.IsZero() && now.Sub(maxTime(failedAt, s.heldAt)) < behindFor
 }
 
 // A serviceID identifies a [service] within its operation.
@@ -27,7 +44,7 @@ func serviceIDOf(s *aggregate.State, version int64) serviceID {
 
 func (q *operationQueue) serviceOf(id serviceID) *service {
 	if q.services[id] == nil {
-		q.services[id] = &service{}
+		q.services[id] = &service{unanswered: map[resourceKey]events.Position{}}
 	}
 	return q.services[id]
 }
@@ -36,5 +53,9 @@ func (q *operationQueue) serviceOf(id serviceID) *service {
 func (q *operationQueue) endDelays() {
 	for _, s := range q.services {
 		s.retryAfter = time.Time{}
+		for key, h := range s.health.records {
+			h.retryAfter = time.Time{}
+			q.review(key)
+		}
 	}
 }

@@ -123,18 +123,23 @@ func (d *Dispatcher) groupTasks(s *aggregate.State, isSelected func(standIn *agg
 // newDispatchTask returns the [dispatchTask] that the scheduler uses to queue an admitted effect.
 func newDispatchTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
 	b := &e.Prepared.Binding
-	t := dispatchTask{id: e.ID, group: s.BacklogGroupOf(e), operation: b.Operation, tenant: e.Tenant, principal: e.Principal, slots: 1}
-	t.route.version, t.resource, t.admission = b.OperationVersion, b.Resource, e.Admission.Position
-	if e.Permit != nil {
-		t.route.credential = e.Permit.CredentialSHA256
-	}
+	t := dispatchTask{id: e.ID, group: s.BacklogGroupOf(e), operation: b.Operation, tenant: e.Tenant, principal: e.Principal, task: b.TaskID, slots: 1}
+	t.route, t.resource, t.admission = routeOf(s, e), b.Resource, e.Admission.Position
 	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
 		t.slots, t.paced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
-		if o.Contract.Kind == operation.KindNATS {
-			t.route.tenant = e.Tenant
-		}
 	}
 	return t
+}
+
+func routeOf(s *aggregate.State, e *aggregate.Effect) route {
+	r := route{version: e.Prepared.Binding.OperationVersion}
+	if e.Permit != nil {
+		r.credential = e.Permit.CredentialSHA256
+	}
+	if o := s.Operation(e.Operation(), r.version); o != nil && o.Contract.Kind == operation.KindNATS {
+		r.tenant = e.Tenant
+	}
+	return r
 }
 
 // newDelayedTask is like newDispatchTask, and adds the attempt's own delay.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
@@ -86,6 +87,60 @@ func (d *Dispatcher) Delay(c *operation.Contract, delay time.Duration) {
 	if _, isPaced := d.turnPacing(c); isPaced {
 		d.delaySends(c.Name, serviceIDOf(d.ledger.State(), c.Version), delay)
 	}
+}
+
+// queryGrace is how long the sends to a resource leave its turn to a query that has asked for it.
+const queryGrace = time.Second
+
+// TakeResourceTurn counts a query or resubmission toward the rate of e's resource, and returns zero. If the
+// resource is not ready, it returns how long to wait before the next call.
+func (d *Dispatcher) TakeResourceTurn(e *aggregate.Effect) (delay time.Duration) {
+	key, p := d.resourceOf(e)
+	if !p.isPaced {
+		return 0
+	}
+	d.scheduler.updateQueue(e.Operation(), func(q *operationQueue) {
+		now := d.cfg.Now()
+		if h := q.serviceOf(p.serviceID).health.records[key]; h != nil && now.Before(h.retryAfter) {
+			delay = h.retryAfter.Sub(now)
+		} else if p.perResource.interval > 0 {
+			delay = q.paceOf(key, now).takeTurn(now, p.perResource.interval)
+			q.review(key)
+		}
+	})
+	return delay
+}
+
+func (p *resourcePace) takeTurn(now time.Time, interval time.Duration) (delay time.Duration) {
+	at := p.rate.nextOfAll(interval)
+	if p.queryWasLast { // a waiting send goes first
+		at = at.Add(rateMargin)
+	} else {
+		p.queryUntil = at.Add(queryGrace)
+	}
+	if now.Before(at) {
+		return at.Sub(now)
+	}
+	for stage := range numStages {
+		p.rate.reserve(stage, now, interval)
+	}
+	p.queryUntil, p.queryWasLast = time.Time{}, true
+	return 0
+}
+
+// DelayResource is like [Dispatcher.Delay] for only the resource of e. It does nothing, and returns false,
+// unless `per_resource` applies to e.
+func (d *Dispatcher) DelayResource(e *aggregate.Effect, delay time.Duration) bool {
+	key, p := d.resourceOf(e)
+	if p.perResource.isSet && delay > 0 {
+		d.scheduler.updateQueue(e.Operation(), func(q *operationQueue) { q.delayResource(q.serviceOf(p.serviceID), key, d.cfg.Now(), delay) })
+	}
+	return p.perResource.isSet
+}
+
+func (d *Dispatcher) resourceOf(e *aggregate.Effect) (resourceKey, pacing) {
+	r := routeOf(d.ledger.State(), e)
+	return r.resourceKey(e.Prepared.Binding.Resource), d.pacingOf(e.Operation(), r.version)
 }
 
 func (sch *scheduler) addTurn(name events.OperationName, t *turn, deadline time.Time) (err error) {

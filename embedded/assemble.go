@@ -88,7 +88,8 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 		return nil, err
 	}
 	n.held = &holdreason.Annotator{Dispatcher: n.sending.effects, State: n.newestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,
-		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger, Fingerprint: n.sending.currentFingerprint}
+		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger, Fingerprint: n.sending.currentFingerprint,
+		EachHeldResource: n.sending.effects.EachHeldResource}
 	if n.connections.IsShared() {
 		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
 			self: n.self.Incarnation, own: n.buildReport, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
@@ -213,6 +214,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	}
 	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
+	writes[wire.LedgerResume] = n.resumeResources(writes[wire.LedgerResume])
 	maps.Copy(writes, commands.ServeCalls(n.sending.effects))
 	writes[wire.EffectRetry] = n.deferToNewerRequest(writes[wire.EffectRetry])
 	writes[wire.LedgerResume] = n.readCorrectionsFirst(writes[wire.LedgerResume])

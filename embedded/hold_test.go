@@ -50,3 +50,28 @@ func TestHoldOnTwoNodes(t *testing.T) {
 	wantSettled(t, writer.awaitOutcome(last), events.OutcomeSucceeded)
 	foldAndCheck(t, readAll(t, writer.attachLog()))
 }
+
+// The log does not have the hold of a resource. Either node still reports it, and a resume ends it.
+func TestHoldOfResourceOnTwoNodes(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := newService(t)
+	s.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
+	_, writer, _ := startLeaderAndStandby(t, s, "concurrency: 32", "per_resource: {concurrency: 1}\nhold_after: 2")
+	var last events.EffectID
+	for _, step := range sequentialIDs(20) {
+		last = writer.submitNoWait("r", step).EffectID
+	}
+	eventually(t, "the hold is reported", func() bool {
+		isHoldWarning := func(w string) bool { return strings.Contains(w, "a resource of operation charge failed") }
+		return writer.getEffect(last).HeldBy == wire.HeldByFailing && slices.ContainsFunc(writer.status().Warnings, isHoldWarning)
+	})
+	operator := writer.userClient("operator")
+	attention, err := operator.Attention(t.Context())
+	if want := writer.getEffect(last).Resource; err != nil || len(attention.Items) == 0 || !strings.Contains(attention.Items[0].Message, want) {
+		t.Errorf("attention = %+v, %v, want an item that names %s", attention, err, want)
+	}
+	if reply, err := operator.Resume(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{Operation: "charge"}}); err != nil || reply.Repeat {
+		t.Errorf("resume = %+v, %v, want it to end the hold", reply, err)
+	}
+}

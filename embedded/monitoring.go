@@ -189,7 +189,7 @@ func (n *Node) healthSnapshot() monitor.View {
 	if cert := n.certificate(); cert != nil {
 		v.Certificate = cert.Current.Load().NotAfter
 	}
-	v.CountDropped, v.FindAttention = n.countDropped, n.findAttentionForHealth
+	v.CountDropped, v.FindAttention, v.CountFailing = n.countDropped, n.findAttentionForHealth, n.held.CountFailing
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)
 	if n.backup != nil {
 		v.Problems = append(v.Problems, n.backup.queue.problems()...)

@@ -60,7 +60,14 @@ func (q *Queries) newConcernList(s snapshot, f *filter) *concernList {
 func (x *concernList) addOpen(c *aggregate.Concern) {
 	if c != nil && x.mayMatch(c.Cause, c.Step) {
 		x.open[c.Step.EffectID] = c
+		// The search picks only a limited number of a held resource's effects from the evicted ones.
+		x.hasEvicted = x.hasEvicted || x.state.EvictedBacklog() > 0 && x.isHeldByResource(c.Step.EffectID)
 	}
+}
+
+func (x *concernList) isHeldByResource(id events.EffectID) bool {
+	e := x.state.Effect(id)
+	return e != nil && e.State == wire.StateAdmitted && x.waitOf(e).HeldResources != nil
 }
 
 // addStuck adds the effects of [aggregate.State.EachStuckEffect].

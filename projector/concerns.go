@@ -36,6 +36,8 @@ type ConcernGroup struct {
 	Since     events.Instant
 	ExpiresAt events.Instant    // the first expiry of those that wait, or zero
 	Samples   []events.EffectID // the first of the effects, and the last few
+	// Resources counts the open effects of each resource, as far as their records were read.
+	Resources map[string]int64
 	// Waits tells why the admitted ones among the samples wait.
 	Waits map[events.EffectID]aggregate.Wait
 }
@@ -152,6 +154,10 @@ func (x *concernCounter) addOpen(c *aggregate.Concern, now events.Instant) {
 	if g == nil || e == nil {
 		return
 	}
+	if g.Resources == nil {
+		g.Resources = map[string]int64{}
+	}
+	g.Resources[c.Step.Resource]++
 	if e.State == wire.StateAdmitted {
 		g.Waits[e.ID] = x.waitOf(e)
 	}

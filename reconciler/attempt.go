@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wait"
 )
 
 // A runningAttempt holds the state of a reconciliation attempt in progress.
@@ -45,7 +46,7 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 	} else if err == nil {
 		found, err = r.resubmit(ctx, q)
 	}
-	r.cfg.Pacer.Delay(c, found.Verdict.RetryAfter(found.Response, r.cfg.Now()))
+	r.delayRequests(e, c, found.Verdict.RetryAfter(found.Response, r.cfg.Now()))
 	if err != nil {
 		evidence.Detail = err.Error()
 		result, unanswered = r.newInconclusiveResult(evidence), isQuery || errors.As(err, new(aggregate.NotSent))
@@ -107,7 +108,15 @@ func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Fi
 func (r *Reconciler) awaitTurn(ctx context.Context, q *runningAttempt) error {
 	if q.hasTurn {
 		q.hasTurn = false
-	} else if err := r.cfg.Pacer.AwaitTurn(ctx, q.contract, q.deadline); err != nil {
+		return nil
+	}
+	for delay := r.takeResourceTurn(q.effect); delay > 0; delay = r.takeResourceTurn(q.effect) {
+		if at := r.cfg.Now().Add(delay); at.After(q.deadline) || !wait.For(ctx, delay) {
+			return aggregate.NotSent("nothing was sent: the resource's pacing allows no request before " +
+				at.UTC().Format(time.RFC3339) + "; reconcile again then, or with a longer deadline")
+		}
+	}
+	if err := r.cfg.Pacer.AwaitTurn(ctx, q.contract, q.deadline); err != nil {
 		return aggregate.NotSent("nothing was sent: " + err.Error())
 	}
 	return nil

@@ -152,7 +152,8 @@ func (a *autoRunner) takeNext(q *autoQueue, finished events.EffectID, mayContinu
 // effect's attempts nor the attempt's deadline.
 func (a *autoRunner) reconcile(ctx context.Context, id events.EffectID) bool {
 	e, _ := a.effectIfDue(id)
-	if e == nil {
+	// The next check finds the effect again. A worker that waited for one resource would delay the others.
+	if e == nil || a.takeResourceTurn(e) > 0 {
 		return true
 	}
 	if c := a.boundContract(e); c != nil && a.cfg.Pacer.AwaitTurn(ctx, c, time.Time{}) != nil {

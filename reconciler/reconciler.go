@@ -63,6 +63,28 @@ type pacer interface {
 	Delay(c *operation.Contract, delay time.Duration)
 }
 
+// A resourcePacer is a [pacer] that also enforces the pacing of each resource.
+type resourcePacer interface {
+	// TakeResourceTurn returns zero if the effect's resource allows another request, and otherwise a time to wait.
+	TakeResourceTurn(e *aggregate.Effect) time.Duration
+	// DelayResource reports whether it has applied the delay to the resource, so that Delay is not needed.
+	DelayResource(e *aggregate.Effect, delay time.Duration) bool
+}
+
+func (r *Reconciler) takeResourceTurn(e *aggregate.Effect) time.Duration {
+	if p, ok := r.cfg.Pacer.(resourcePacer); ok {
+		return p.TakeResourceTurn(e)
+	}
+	return 0
+}
+
+// delayRequests passes on the delay that a response about e has requested.
+func (r *Reconciler) delayRequests(e *aggregate.Effect, c *operation.Contract, delay time.Duration) {
+	if p, ok := r.cfg.Pacer.(resourcePacer); !ok || !p.DelayResource(e, delay) {
+		r.cfg.Pacer.Delay(c, delay)
+	}
+}
+
 type unpaced struct{}
 
 func (unpaced) AwaitTurn(context.Context, *operation.Contract, time.Time) error { return nil }

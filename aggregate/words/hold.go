@@ -1,6 +1,9 @@
 package words
 
-import "github.com/effectd/effectd/events/wire"
+import (
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
 
 var holds = map[wire.HeldBy]string{
 	wire.HeldByRate:        "the operation has reached its rate limit",
@@ -18,4 +21,9 @@ func Hold(by wire.HeldBy) string {
 		return text
 	}
 	return "the node gives the reason " + string(by) // it is newer than this program
+}
+
+// ResourceHold is the `held_detail` of an effect whose resource is held, while its version is not.
+func ResourceHold(name events.OperationName) string {
+	return "only the failing resources are held; after a repair, effectd resume --operation " + string(name) + " ends their holds at once"
 }

@@ -45,6 +45,15 @@ func (v *userRequest) forecastShortfalls(all []*approval, stalled []wire.Held) {
 	}
 }
 
+// holdsAllResources reports whether a wait cannot be that of single resources.
+func (v *userRequest) holdsAllResources(h wire.Held) bool {
+	if h.HeldBy == wire.HeldByFailing {
+		return v.state().HoldOf(h.Operation).InForce()
+	}
+	o := v.state().Operation(h.Operation, 0)
+	return h.HeldBy != wire.HeldByRetryAfter || o == nil || o.Contract.PerResource == nil
+}
+
 // forecastDelay adds the obstacles that delay an effect even if the budgets cover it, and sets
 // Remedy.
 func (v *userRequest) forecastDelay(a *approval, stalled []wire.Held) {
@@ -54,7 +63,7 @@ func (v *userRequest) forecastDelay(a *approval, stalled []wire.Held) {
 	}
 	if e := v.state().Effect(a.EffectID); e != nil && v.state().PauseOf(e) != nil {
 		obstacles, remedies = append(obstacles, "falls under a pause"), append([]string{"an operator ends the pause"}, remedies...)
-	} else if slices.ContainsFunc(stalled, func(h wire.Held) bool { return h.Operation == a.Operation }) {
+	} else if slices.ContainsFunc(stalled, func(h wire.Held) bool { return h.Operation == a.Operation && v.holdsAllResources(h) }) {
 		obstacles, remedies = append(obstacles, "has to wait for its service"), append(remedies, "the service takes requests again")
 	}
 	a.Shortfall, a.Remedy = strings.Join(obstacles, " and "), strings.Join(remedies, " and ")

@@ -81,7 +81,7 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 		return Report{}, nil
 	}
 	groups, s, err := x.Projection.Concerns(ctx, c, x.Waits)
-	b := &builder{Sources: x, state: s, report: Report{Position: s.Head().Last}}
+	b := &builder{Sources: x, state: s, namesResources: c != nil, report: Report{Position: s.Head().Last}}
 	for _, g := range groups {
 		if g.Cause == "" {
 			b.report.Restricted = true
@@ -120,6 +120,8 @@ type builder struct {
 	Sources
 	state  *aggregate.State
 	report Report
+	// namesResources is false for the owner's report, which also goes to notifications and health checks.
+	namesResources bool
 }
 
 // A scope groups requests. Its operation is empty for all names that are not registered.

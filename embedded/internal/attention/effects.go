@@ -48,7 +48,7 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 	samples := b.review(g)
 	advice := groupAdvice{group: g, samples: samples, rejection: b.state.RejectedCredential(g.Operation)}
-	parts := slices.Concat([]string{words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause), b.describeDetail(g, samples)},
+	parts := slices.Concat([]string{words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause), b.nameResources(g), b.describeDetail(g, samples)},
 		advice.describeRecommended(), []string{b.describeExpiry(g)}, advice.describeClosings())
 	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, Samples: g.Samples, AttentionItem: wire.AttentionItem{Cause: g.Cause,
 		Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since, Message: joinClauses(parts), Remedy: advice.runnableCommand()}}

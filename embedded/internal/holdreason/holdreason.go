@@ -29,6 +29,8 @@ const heldQueryTimeout = 500 * time.Millisecond
 
 type heldEffectsQuery struct {
 	Effects []events.EffectID `json:"effects,omitempty"`
+	// Resources also requests the waiting resources on the route of each effect.
+	Resources bool `json:"resources,omitzero"`
 	// Backlog requests the backlog of all tenants, and BacklogOf the backlog that one user may see.
 	// They are separate so that a leader of version 0.3.0 does not reply to the latter.
 	Backlog   bool              `json:"backlog,omitzero"`
@@ -36,8 +38,9 @@ type heldEffectsQuery struct {
 }
 
 type heldEffectsReply struct {
-	Effects map[events.EffectID]wire.Held `json:"effects,omitempty"`
-	Backlog []wire.Held                   `json:"backlog,omitempty"`
+	Effects   map[events.EffectID]wire.Held     `json:"effects,omitempty"`
+	Backlog   []wire.Held                       `json:"backlog,omitempty"`
+	Resources map[events.EffectID]resourceWaits `json:"resources,omitempty"`
 }
 
 // Annotator annotates replies with the reasons why admitted effects are still waiting to
@@ -48,11 +51,13 @@ type Annotator struct {
 		HeldBy(events.EffectID) (wire.Held, bool)
 		HeldCohort(*aggregate.State, aggregate.Cohort) (wire.Held, bool)
 	}
-	State     func() *aggregate.State
-	HasWriter func() bool
-	Conn      *nats.Conn
-	Subject   string
-	Logger    *slog.Logger
+	// EachHeldResource is the dispatcher's method. If it is nil, no resource waits.
+	EachHeldResource func(*aggregate.Effect, func(name string, heldBy wire.HeldBy, since events.Instant))
+	State            func() *aggregate.State
+	HasWriter        func() bool
+	Conn             *nats.Conn
+	Subject          string
+	Logger           *slog.Logger
 	// Fingerprint identifies the current secrets of a contract. It returns "" if one is missing.
 	Fingerprint func(*operation.Contract) events.Digest
 }
@@ -148,15 +153,19 @@ func (h *Annotator) lookUpReasons(ctx context.Context, request heldEffectsQuery)
 		return reply
 	}
 	maps.Copy(reply.Effects, leader.Effects)
+	reply.Resources = leader.Resources
 	reply.Backlog = leader.Backlog // it includes the effects that this standby has queued too
 	return reply
 }
 
 func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
-	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}}
+	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}, Resources: map[events.EffectID]resourceWaits{}}
 	for _, id := range request.Effects {
 		if held, ok := h.Dispatcher.HeldBy(id); ok {
 			reply.Effects[id] = held
+		}
+		if request.Resources && h.EachHeldResource != nil {
+			reply.Resources[id] = h.localResourceWaits(h.State().Effect(id))
 		}
 	}
 	if request.Backlog || request.BacklogOf != nil {
@@ -164,8 +173,17 @@ func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 		if request.BacklogOf != nil {
 			r = monitor.ReaderOf(s, *request.BacklogOf)
 		}
-		eachAdmitted(s, r, func(c aggregate.Cohort, _ bool) {
-			if held, ok := h.Dispatcher.HeldCohort(s, c); ok {
+		waits := map[route]resourceWaits{}
+		eachAdmitted(s, r, func(c aggregate.Cohort, isPaused bool) {
+			held, ok := h.Dispatcher.HeldCohort(s, c)
+			switch {
+			case !c.IsSingle() && !isPaused && h.EachHeldResource != nil:
+				key := routeOf(c.Effect)
+				if waits[key] == nil {
+					waits[key] = h.localResourceWaits(c.Effect)
+				}
+				reply.Backlog = addCohort(reply.Backlog, s, c, held, waits[key])
+			case ok:
 				reply.Backlog = wire.AddHeld(reply.Backlog, held)
 			}
 		})

@@ -3,7 +3,6 @@ package holdreason
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -23,10 +22,17 @@ func routeOf(e *aggregate.Effect) route {
 	return route{e.Operation(), e.Prepared.Binding.OperationVersion, e.Tenant, e.Permit.CredentialSHA256}
 }
 
+// A routeWait is the wait of a route, and the lasting waits of its resources.
+type routeWait struct {
+	aggregate.Wait
+	resources *resourceWaits // nil if there are none
+}
+
 // Waits returns what holds each admitted effect of s. The times and the forecast follow from the log, so
-// they are the same on every node and after a restart. The work is done at the first admitted effect.
+// they are the same on every node and after a restart, apart from those of single resources.
+// The work is done at the first admitted effect.
 func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
-	load := sync.OnceValues(func() (map[route]aggregate.Wait, func(*aggregate.Effect) bool) {
+	load := sync.OnceValues(func() (map[route]routeWait, func(*aggregate.Effect) bool) {
 		return h.routeWaits(ctx, s, now), monitor.LateEffects(s, now)
 	})
 	return func(e *aggregate.Effect) aggregate.Wait {
@@ -34,7 +40,8 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 			return aggregate.Wait{}
 		}
 		routes, isLate := load()
-		w, from := routes[routeOf(e)], s.SendableFrom(e)
+		shared := routes[routeOf(e)]
+		w, from := shared.Wait, s.SendableFrom(e)
 		isMoving := w.HeldBy == wire.HeldByRate || w.HeldBy == wire.HeldByConcurrency
 		isBrief := now.Sub(w.Since) < aggregate.AttentionGrace
 		switch {
@@ -44,13 +51,21 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 		case isBrief && w.HeldBy == wire.HeldByRetryAfter: // throttling must not rename another trouble
 			w.HeldBy = ""
 		}
+		switch resource := e.Prepared.Binding.Resource; {
+		case shared.resources == nil:
+		case e.ID == "": // a stand-in has no resource of its own
+			w.HeldResources = shared.resources
+		case shared.resources.Has(resource):
+			own := shared.resources.of(resource)
+			w = aggregate.Wait{HeldBy: own.HeldBy, Since: own.Since, HeldResources: shared.resources}
+		}
 		w.WillExpire = isLate(e)
 		return w
 	}
 }
 
 // routeWaits asks the dispatcher about the effect of each route that has been sendable the longest.
-func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now events.Instant) map[route]aggregate.Wait {
+func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now events.Instant) map[route]routeWait {
 	cohorts := map[route]aggregate.Cohort{}
 	eachAdmitted(s, monitor.Owner(), func(c aggregate.Cohort, isPaused bool) {
 		if isPaused {
@@ -61,17 +76,26 @@ func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now even
 			cohorts[r] = c
 		}
 	})
-	var query heldEffectsQuery
+	query := heldEffectsQuery{Resources: true}
 	oldest := map[route]*aggregate.Effect{}
 	for r, c := range cohorts {
 		oldest[r] = s.FirstMember(c)
 		query.Effects = append(query.Effects, oldest[r].ID)
 	}
-	reasons, inFlight := h.lookUpReasons(ctx, query).Effects, monitor.CountInFlight(s)
-	waits := map[route]aggregate.Wait{}
+	reasons, inFlight := h.lookUpReasons(ctx, query), monitor.CountInFlight(s)
+	waits := map[route]routeWait{}
 	for r, e := range oldest {
-		w := waitOf(s, e, reasons[e.ID].HeldBy, inFlight[r.operation] > 0, now)
+		reported, resources := reasons.Effects[e.ID].HeldBy, reasons.Resources[e.ID]
+		if resources.of(e.Prepared.Binding.Resource).HeldBy == reported { // that says nothing about the other resources
+			reported = ""
+		}
+		w := routeWait{Wait: waitOf(s, e, reported, inFlight[r.operation] > 0, now)}
 		w.HasOldSecrets = h.hasOldSecrets(s, r)
+		// A long outage explains every wait. A brief one must not hide a resource that has failed for longer.
+		isOutage := isServiceWait(w.HeldBy) && now.Sub(w.Since) >= aggregate.AttentionGrace
+		if lasting := resources.lasting(now); len(lasting) > 0 && !isOutage && !w.HasOldSecrets {
+			w.resources = &lasting
+		}
 		waits[r] = w
 	}
 	return waits
@@ -90,10 +114,11 @@ func (h *Annotator) hasOldSecrets(s *aggregate.State, r route) bool {
 // log shows that, because a slot is also in use while a connection hangs.
 func waitOf(s *aggregate.State, e *aggregate.Effect, reported wire.HeldBy, isSending bool, now events.Instant) aggregate.Wait {
 	name, from := e.Operation(), s.SendableFrom(e)
-	var interval time.Duration
+	var pacing aggregate.Pacing
 	if op := s.Operation(name, e.Prepared.Binding.OperationVersion); op != nil {
-		interval = s.PacingOf(op.Contract).Rate.Interval()
+		pacing = s.PacingOf(op.Contract)
 	}
+	interval := pacing.Rate.Interval()
 	w, moved := aggregate.Wait{}, s.ProgressOf(name).At
 	switch {
 	case reported == wire.HeldByUnreachable, reported == wire.HeldByCredential:
@@ -106,6 +131,8 @@ func waitOf(s *aggregate.State, e *aggregate.Effect, reported wire.HeldBy, isSen
 		w.HeldBy = wire.HeldByRate
 	case isSending:
 		w.HeldBy = wire.HeldByConcurrency
+	case pacing.PerResource != nil && now < moved.Add(2*pacing.PerResource.Rate.Interval()):
+		w.HeldBy = wire.HeldByRate
 	}
 	w.Since = min(now, max(from, moved.Add(interval)))
 	if s.IsHeld(e) { // the probes replace the oldest effects

@@ -19,9 +19,10 @@ import (
 type backlog struct {
 	*testing.T
 	*rehearsal.World
-	waiting []events.EffectID
-	heldBy  wire.HeldBy
-	secrets events.Digest
+	waiting   []events.EffectID
+	heldBy    wire.HeldBy
+	secrets   events.Digest
+	resources func(*aggregate.Effect, func(string, wire.HeldBy, events.Instant))
 }
 
 func (b *backlog) HeldBy(events.EffectID) (wire.Held, bool) { return wire.Held{HeldBy: b.heldBy}, true }
@@ -69,10 +70,15 @@ func (b *backlog) send(takes time.Duration, status int64) {
 	b.do(report)
 }
 
+func (b *backlog) annotator() *Annotator {
+	return &Annotator{Dispatcher: b, EachHeldResource: b.resources, State: func() *aggregate.State { return b.State },
+		HasWriter: func() bool { return true }, Fingerprint: func(*operation.Contract) events.Digest { return b.secrets }}
+}
+
 // want checks the causes of attention as a node sees them that has just started.
 func (b *backlog) want(causes string) {
 	b.Helper()
-	h := Annotator{Dispatcher: b, HasWriter: func() bool { return true }, Fingerprint: func(*operation.Contract) events.Digest { return b.secrets }}
+	h := b.annotator()
 	counts := map[wire.AttentionCause]int{}
 	b.State.EachOpenConcern(b.At, h.Waits(b.Context(), b.State, b.At), func(c *aggregate.Concern) { counts[c.Cause]++ })
 	if got := fmt.Sprint(counts); got != "map["+causes+"]" {
@@ -137,5 +143,36 @@ func TestForecastUsesObservedPace(t *testing.T) {
 	polled.want("expiring:5")
 	if !slow.hasFinding("its concurrency of 1") || !polled.hasFinding("its rate of 1/s, toward which polls") {
 		t.Error("the warning does not name the setting")
+	}
+}
+
+// A held resource is reported and counted while the others make progress, also in an evicted backlog.
+func TestHeldResourceIsReportedBesideHealthyOnes(t *testing.T) {
+	b := newBacklog(t, 0, "hold_after: 5\nexposes: [to]")
+	text := strings.NewReplacer("version: 2", "version: 3", "resource: notes", "resource: to/${payload.to}").Replace(b.State.Operation("note", 0).Contract.Text)
+	b.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
+	for i := range 200 {
+		payload := `{"to":"good"}`
+		if i%10 == 9 || i >= 100 {
+			payload = `{"to":"Bad"}`
+		}
+		b.waiting = append(b.waiting, b.do(rehearsal.Submit(rehearsal.Producer, "note", payload, "r", events.CausalID(fmt.Sprint(i)))))
+	}
+	since := b.At
+	b.heldBy, b.resources = wire.HeldByConcurrency, func(_ *aggregate.Effect, f func(string, wire.HeldBy, events.Instant)) {
+		f("to/bad", wire.HeldByFailing, since)
+	}
+	b.Tick(59 * time.Second)
+	b.send(0, 200)
+	b.want("")
+	b.Tick(time.Second)
+	b.want("failing:110")
+	var err error
+	if b.State, err = aggregate.Restore(rehearsal.NewSnapshot(b.State), 0); err != nil || b.State.EvictedBacklog() == 0 {
+		t.Fatalf("error = %v, want an evicted backlog", err)
+	}
+	b.want("failing:110")
+	if got := b.annotator().CountFailing()["note"]; got != 110 {
+		t.Errorf("%d effects count as held, want 110", got)
 	}
 }

@@ -45,6 +45,8 @@ func (b *backlog) describeLimit() (pace, advice string) {
 	const raiseRate = `to send them in time, raise "rate"`
 	byRate, observed := b.rate.Interval(), "one send every "+b.interval.Round(time.Millisecond).String()
 	switch {
+	case b.pacesResources && b.interval > max(byRate, b.byConcurrency)*5/4:
+		return "its current pace of " + observed, `if the service allows it, raise the limits in "per_resource"`
 	case b.interval > 3*max(byRate, b.byConcurrency):
 		return "its current pace of " + observed + `, which is slower than "rate" and "concurrency" allow`, `for later effects, raise "expires"`
 	case byRate < b.byConcurrency:

@@ -301,7 +301,7 @@ func (v *View) waitFindings(r Reader) (all []Finding) {
 				Message: fmt.Sprintf("cannot connect to the service for operation %s, so its effects are waiting and may expire: %s", held.Operation, held.Detail)})
 		}
 		if held.HeldBy == wire.HeldByFailing {
-			all = append(all, holdFinding(r, held))
+			all = append(all, v.holdFinding(r, held))
 		}
 	}
 	return all

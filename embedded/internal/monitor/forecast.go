@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -16,11 +17,12 @@ const minObservedSends = 6
 
 // A backlog is one operation's admitted effects that wait for their turn.
 type backlog struct {
-	rate        operation.Rate
-	concurrency int
+	rate           operation.Rate
+	concurrency    int
+	pacesResources bool // `per_resource` sets a limit
 	// The time from one send to the next that the concurrency allows, and the one that is expected.
 	byConcurrency, interval time.Duration
-	// queues has each sender's effects, in the order of their admission.
+	// queues has each sender's effects, in the order of their turns.
 	queues  [][]aggregate.Cohort
 	queueOf map[sender]int
 }
@@ -44,6 +46,21 @@ func (b *backlog) add(effects aggregate.Cohort, c *operation.Contract, p aggrega
 	}
 	b.queues[i] = append(b.queues[i], effects)
 	b.rate, b.concurrency = p.Rate, max(1, c.Concurrency)
+	b.pacesResources = p.PerResource != nil && *p.PerResource != operation.ResourcePacing{}
+}
+
+// interleaveTasks reorders each sender's cohorts, because its tasks take turns.
+func (b *backlog) interleaveTasks() {
+	for _, queue := range b.queues {
+		ahead, turn := map[events.TaskID]int64{}, make(map[string]int64, len(queue))
+		for _, c := range queue {
+			turn[c.Key()] = ahead[c.Effect.TaskID()] + c.Count/2
+			ahead[c.Effect.TaskID()] += c.Count
+		}
+		if len(ahead) > 1 {
+			slices.SortStableFunc(queue, func(x, y aggregate.Cohort) int { return cmp.Compare(turn[x.Key()], turn[y.Key()]) })
+		}
+	}
 }
 
 // setPace takes the slowest of the rate, the slots and the pace at which effects have been leaving.
@@ -124,6 +141,9 @@ func collectBacklogs(s *aggregate.State, r Reader, now events.Instant) map[event
 	inFlight := CountInFlight(s)
 	for name, b := range all {
 		b.setPace(s, name, inFlight[name])
+		if b.concurrency > 1 {
+			b.interleaveTasks()
+		}
 	}
 	return all
 }

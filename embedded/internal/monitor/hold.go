@@ -12,11 +12,13 @@ import (
 
 // holdFinding reports effects that wait because of `hold_after`. It has no alert of its own, because
 // EffectdOperationFails and EffectdNothingSent fire if the hold lasts.
-func holdFinding(r Reader, held wire.Held) Finding {
+func (v *View) holdFinding(r Reader, held wire.Held) Finding {
 	advice := cmp.Or(held.Detail, "if the service works again, an operator can send them now with effectd resume --operation "+string(held.Operation))
 	sender := "operation " + string(held.Operation)
 	if held.OlderVersion {
 		sender = "an older version of " + sender
+	} else if v.State.Format() >= 6 && !v.State.HoldOf(held.Operation).InForce() {
+		sender = "a resource of " + sender
 	}
 	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Operation: held.Operation, Warning: true, Listed: true,
 		Message: fmt.Sprintf("the latest sends of %s failed, so its effects are held and may expire; %s; %s", sender, words.DuringHold, advice)}
@@ -24,8 +26,12 @@ func holdFinding(r Reader, held wire.Held) Finding {
 
 // countHeldEffects counts each operation's admitted effects that a hold applies to.
 func (v *View) countHeldEffects() map[events.OperationName]int64 {
+	var reported map[events.OperationName]int64
+	if v.CountFailing != nil {
+		reported = v.CountFailing()
+	}
 	if len(v.State.Head().Holds) == 0 {
-		return nil
+		return reported
 	}
 	counts := map[events.OperationName]int64{}
 	v.State.EachCohort(func(c aggregate.Cohort) bool {
@@ -34,5 +40,8 @@ func (v *View) countHeldEffects() map[events.OperationName]int64 {
 		}
 		return true
 	})
+	for name, n := range reported {
+		counts[name] = max(counts[name], n)
+	}
 	return counts
 }

@@ -49,6 +49,8 @@ type View struct {
 	CountDropped func(*aggregate.Caller) DroppedCount
 	// FindAttention is like CountDropped for what needs attention. It also reads the queue and the denials.
 	FindAttention func(*aggregate.Caller) (attention.Report, error)
+	// CountFailing counts the held effects by operation, including those of held resources. It may be nil.
+	CountFailing func() map[events.OperationName]int64
 }
 
 // A Limit reports the usage of one resource limit.
@@ -119,7 +121,7 @@ var (
 	descBackupFailingSeconds = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
 	descFailingSends      = newDesc("failing_sends", "Number of consecutive sends that did not receive a response expected by the contract.", "operation")
-	descHeldEffects       = newDesc("held_effects", "Number of admitted effects that wait because the operation's latest sends failed (hold_after).", "operation")
+	descHeldEffects       = newDesc("held_effects", "Number of admitted effects that wait because the latest sends of their operation or resource failed (hold_after).", "operation")
 	descPaused            = newDesc("paused", "Number of active pauses. The scope label is one of tenant, operation, task or principal.", "tenant", "scope", "operation")
 	descCertificateExpiry = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires. Not reported if the "+
 		"node does not have a certificate.")

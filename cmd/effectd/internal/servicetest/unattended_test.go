@@ -73,8 +73,7 @@ func TestUnattendedBacklogBehindNginx(t *testing.T) {
 	stopNginx()
 	<-recovery
 	isDown.Store(false)
-	// By now, each throttled probe would prolong the hold by minutes.
-	startNginx(t, t.TempDir(), b.address, strings.Replace(config, "20% 1; ", "", 1))
+	startNginx(t, t.TempDir(), b.address, config)
 
 	eventually(t, "the backlog to clear", func() bool { return len(b.unpaid(invoices)) <= mostReported })
 	eventually(t, "every unpaid invoice to be reported as unknown", func() bool {

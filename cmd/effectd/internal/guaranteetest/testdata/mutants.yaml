@@ -23,9 +23,9 @@ delayed attempt blocks others:
   test: dispatcher.TestDelayedAttemptWaitsApart
 
 versions overtake each other:
-  guarantee: A producer's waiting effects leave in the order of their admission
-  file: dispatcher/lane.go
-  old: "compareAdmissions(e, other) < 0"
+  guarantee: A task's waiting effects leave in the order of their admission
+  file: dispatcher/choice.go
+  old: "compareAdmissions(rival, e) < 0"
   new: "false"
   test: dispatcher.TestBacklogKeepsItsOrderThroughRestart
 
@@ -52,10 +52,101 @@ stream leader is taken back:
 
 failed resource stays in front:
   guarantee: A failing resource does not hold the effects of others
-  file: dispatcher/behind.go
-  old: "for n.waitsForService &&"
+  file: dispatcher/aside.go
+  old: "for n.isPaced &&"
   new: "for false &&"
   test: dispatcher.TestFailedResourceGoesBehind
+
+resource test holds the version:
+  guarantee: A failing resource does not hold the effects of others
+  file: aggregate/hold.go
+  old: "case was.Claim.ResourceTest &&"
+  new: "case false &&"
+  test: dispatcher.TestFailedTestsDelayNoOtherResource
+
+resource test delays the untried:
+  guarantee: A failing resource does not hold the effects of others
+  file: aggregate/holdprobe.go
+  old: "return h.hasTwoSchedules() && h.indexTried(resource) < 0"
+  new: "return false"
+  test: dispatcher.TestFailedTestsDelayNoOtherResource
+
+resource tests fill the slots:
+  guarantee: A failing resource does not hold the effects of others
+  file: dispatcher/resource.go
+  old: "max(1, n.slots/slotsPerTest)"
+  new: "n.slots"
+  test: dispatcher.TestFailedTestsDelayNoOtherResource
+
+resource counts twice:
+  guarantee: A failing resource does not hold the effects of others
+  file: aggregate/hold.go
+  old: "if pacing.PerResource != nil {"
+  new: "if false {"
+  test: aggregate.TestResourceCountsOnceTowardHold
+
+resource delays the others:
+  guarantee: A failing resource does not hold the effects of others
+  file: dispatcher/scheduler.go
+  old: "isEnough = e.lane.perResource.isSet ||"
+  new: "isEnough ="
+  test: dispatcher.TestRetryAfterDelaysOnlyItsResource
+
+resource is released by another:
+  guarantee: A failing resource gets only tests
+  file: dispatcher/resourcehold.go
+  old: "h.testAt = h.failedAt.Add(firstTestDelay)"
+  new: "h.clearBefore(claim)"
+  test: dispatcher.TestOthersDoNotEndTheHoldOfAResource
+
+resource is hidden in a cohort:
+  guarantee: A failing resource gets only tests
+  file: aggregate/cohortconcern.go
+  old: "if standIn.HeldResources == nil {"
+  new: "if true {"
+  test: embedded/internal/holdreason.TestHeldResourceIsReportedBesideHealthyOnes
+
+resource outlasts the outage:
+  guarantee: The end of an outage releases
+  file: dispatcher/resourcehold.go
+  old: "if !failed.Less(claim) {"
+  new: "if failed != claim {"
+  test: dispatcher.TestEndOfOutageReleasesHeldResources
+
+throttled probe doubles the delay:
+  guarantee: The end of an outage releases
+  file: aggregate/holdprobe.go
+  old: "if !isThrottled {"
+  new: "if true {"
+  test: dispatcher.TestThrottledTestKeepsNoLongDelay
+
+resource exceeds its concurrency:
+  guarantee: Each resource keeps the pace
+  file: dispatcher/resource.go
+  old: "p.running >= n.perResource.slots"
+  new: "p.running > n.perResource.slots"
+  test: dispatcher.TestEachResourceKeepsItsPace
+
+resource exceeds its rate:
+  guarantee: Each resource keeps the pace
+  file: dispatcher/scheduler.go
+  old: "wait = e.pace.rate.reserve(s, now, own)"
+  new: "wait = 0"
+  test: dispatcher.TestEachResourceKeepsItsPace
+
+resource is left aside:
+  guarantee: Each resource keeps the pace
+  file: dispatcher/ranges.go
+  old: "if len(entries) == 0 {"
+  new: "if false {"
+  test: dispatcher.TestNoEffectIsLeftAside
+
+tasks take no turns:
+  guarantee: A task's waiting effects leave
+  file: dispatcher/fairqueue.go
+  old: "if e.slots == 1 {"
+  new: "if true {"
+  test: dispatcher.TestTasksTakeTurns
 
 missing secret ends effects:
   guarantee: A missing secret holds the effects that wait for their service
@@ -1408,9 +1499,9 @@ automatic pause comes one send late:
 
 hold grants two probes at once:
   guarantee: After `hold_after` failed sends in a row
-  file: aggregate/hold.go
-  old: h.Probe == "" && at >= h.ProbeTime(e.Prepared.Binding.Resource)
-  new: at >= h.ProbeTime(e.Prepared.Binding.Resource)
+  file: aggregate/holdprobe.go
+  old: h.Probe == "" && at >= h.ProbeTime(resource)
+  new: at >= h.ProbeTime(resource)
   test: aggregate.TestHoldGrantsOnlyProbes
 
 hold is ended by a success from before the outage:
