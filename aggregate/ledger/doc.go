@@ -35,4 +35,5 @@
 //	    batch's age.
 //	W13 A request of a sequence is decided only in the same entry as the previous one, and
 //	    only if that one was accepted.
+//	W14 Neither a slow eviction nor the timeouts of principals discard one batch after another.
 package ledger

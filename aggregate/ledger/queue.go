@@ -23,7 +23,7 @@ type pendingState int
 
 const (
 	commandWaiting   pendingState = iota
-	commandTaken                  // part of an entry that was sent to the log
+	commandTaken                  // part of an entry that was, or is about to be, sent to the log
 	commandAbandoned              // the caller stopped waiting, so the command will never be sent
 )
 

@@ -36,6 +36,8 @@ type writeLoop struct {
 	// produce.
 	open     *batch
 	requeued []*pendingCommand // commands to decide again, ahead of the queued commands
+	// isRepeat is set from the moment that a caller's timeout discards a batch until the next append.
+	isRepeat bool
 	// buffer contains the encoded events of the open batch. They are copied out when the batch is
 	// sealed.
 	buffer []byte
@@ -84,6 +86,11 @@ func (w *writeLoop) fill(limit int) {
 		}
 		if refusal != nil {
 			failAll([]*pendingCommand{p}, refusal)
+			continue
+		}
+		// After a stall, some caller can time out during every batch, so a repeated batch takes its
+		// commands before it decides them (invariant W14). A claim keeps its timeout (invariant W8).
+		if _, isClaim := p.command.(aggregate.ClaimEffect); w.isRepeat && !isClaim && !w.queue.markBatchTaken([]*pendingCommand{p}) {
 			continue
 		}
 		if w.open == nil {
@@ -160,15 +167,32 @@ func (w *writeLoop) beginBatch() *batch {
 	if w.inFlight != nil {
 		base = w.inFlight.branch
 	}
-	at, _ := w.clock.now()
 	w.buffer = w.buffer[:0]
-	t := &batch{base: base, branch: base.Branch(), at: at, buffer: &w.buffer,
+	t := &batch{base: base, branch: base.Branch(), buffer: &w.buffer,
 		events: make([]events.Event, 0, w.lastSize.events), encoded: make([][]byte, 0, w.lastSize.events),
 		commands: make([]*pendingCommand, 0, w.lastSize.commands), outcomes: make([]Outcome, 0, w.lastSize.commands)}
-	if stored := w.cfg.Snapshot(); stored != nil {
-		t.branch.Evict(stored, aggregate.Resident)
-	}
+	w.evict(t.branch)
+	t.at, _ = w.clock.now() // last, so that no preparation ages the batch (invariant W14)
 	return t
+}
+
+// evict frees memory in the branch of a new batch. If that is slow, the result also replaces the
+// state that batches build on, so that it survives if this batch is discarded (invariant W14).
+func (w *writeLoop) evict(branch *aggregate.State) {
+	stored := w.cfg.Snapshot()
+	if stored == nil {
+		return
+	}
+	began := w.cfg.Read().Mono
+	branch.Evict(stored, aggregate.Resident)
+	if w.cfg.Read().Mono-began <= maxDecideTime || branch.Unread() != nil {
+		return
+	}
+	if w.inFlight != nil {
+		w.inFlight.branch = branch.Branch()
+	} else {
+		w.publishState(branch.Branch())
+	}
 }
 
 // startAppend sends the open batch to the log. It requeues the commands instead if a caller has
@@ -180,7 +204,11 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 		failAll(t.commands, f)
 		return
 	}
-	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge || !w.queue.markBatchTaken(t.commands) {
+	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge {
+		w.requeued = slices.Concat(t.commands, w.requeued)
+		return
+	}
+	if w.isRepeat = !w.queue.markBatchTaken(t.commands); w.isRepeat {
 		w.requeued = slices.Concat(t.commands, w.requeued)
 		return
 	}
