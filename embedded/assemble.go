@@ -123,7 +123,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	// about to take over, so it refuses commands immediately instead.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
 	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: tracer(d.Options),
-		denials: denials.Noting, replied: newReplyObserver(n.monitor), log: n.logger}
+		denials: denials.Noting, dropped: n.denyUnanswerable, replied: newReplyObserver(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
 	n.archiver = n.newArchiver()
 	n.assistant = n.newAssistant(commands.Serve()[wire.TaskOpen])

@@ -35,6 +35,8 @@ type requestServer struct {
 	tracer       trace.Tracer
 	// denials is the middleware that records refused requests for which no log entry is written.
 	denials middleware
+	// called for each request that has no reply subject
+	dropped func(endpoint.Request)
 	// called with the outcome of each request
 	replied func(context.Context, endpoint.Request, *wire.Error)
 	log     *slog.Logger
@@ -231,6 +233,7 @@ func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a handlers,
 	if shared != nil {
 		rs.service.Share(shared)
 	}
+	rs.service.OnDrop(rs.dropped)
 	rs.byVerb = rs.routes(a)
 	for verb, serve := range rs.byVerb {
 		if err := rs.service.Add(verb, rs.inWallTime(serve)); err != nil {

@@ -81,12 +81,13 @@ func Decoded[C ~struct {
 
 // A Service is the NATS micro service that serves the API on one connection.
 type Service struct {
-	ctx    context.Context
-	conn   *nats.Conn
-	log    *slog.Logger
-	micro  micro.Service
-	errors sync.Map // refusal counts (*atomic.Int64), keyed by endpoint name
-	shared Shared   // if nil, this service replies to every request that it receives
+	ctx     context.Context
+	conn    *nats.Conn
+	log     *slog.Logger
+	micro   micro.Service
+	errors  sync.Map      // refusal counts (*atomic.Int64), keyed by endpoint name
+	shared  Shared        // if nil, this service replies to every request that it receives
+	dropped func(Request) // may be nil
 
 	listening []*nats.Subscription // subscriptions that [Service.Listen] created
 
@@ -128,6 +129,10 @@ func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger)
 // called before [Service.Add].
 func (s *Service) Share(with Shared) { s.shared = with }
 
+// OnDrop makes the service call f for each request of a valid caller that it drops because it cannot
+// reply (invariant N2). f must not block. OnDrop must be called before [Service.Add].
+func (s *Service) OnDrop(f func(Request)) { s.dropped = f }
+
 // Add registers the handler for a verb. The handler serves requests from all principals.
 func (s *Service) Add(verb wire.Verb, serve Serve) error {
 	name := strings.ReplaceAll(string(verb), ".", "-")
@@ -163,15 +168,19 @@ func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
 // accept starts handling a request. It must not block, because it is called sequentially for all
 // requests with the same verb.
 func (s *Service) accept(name string, serve Serve, reply string, r Request) {
+	var named bool
+	r.Tenant, r.Principal, named = wire.CallerOf(r.Subject)
 	// Send replies only to inbox subjects (invariant N2).
 	if !strings.HasPrefix(reply, wire.InboxPrefix) && !strings.HasPrefix(reply, wire.CrossAccountPrefix) {
 		s.log.Warn("dropping a request because its reply subject is not an inbox", "verb", r.Verb, "subject", r.Subject)
+		if named && s.dropped != nil {
+			s.dropped(r)
+		}
 		return
 	}
 	a := responder{service: s, name: name, to: reply}
 	act := func(refusal *wire.Error) {
-		var named bool
-		if r.Tenant, r.Principal, named = wire.CallerOf(r.Subject); !named && strings.HasPrefix(r.Subject, wire.APIPrefix) {
+		if !named && strings.HasPrefix(r.Subject, wire.APIPrefix) {
 			refusal = wire.NewError(wire.Forbidden, "the subject does not identify a valid user")
 		}
 		if refusal == nil {
