@@ -204,7 +204,8 @@ func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error)
 
 // CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
 // each user whose key is in the directory, and checks that the user is denied access to a sample of
-// forbidden subjects and does not belong to the ledger's NATS account.
+// forbidden subjects and does not belong to the ledger's NATS account. The error wraps
+// nats.ErrNoResponders if a server does not pass users' requests to that account.
 //
 // The probe messages are harmless even if they are delivered. Each denied probe appears in the
 // server's log.

@@ -136,7 +136,7 @@ func (l Layout) requirementsComment() string {
 		domain = fmt.Sprintf(", domain: %q", l.Accounts.Domain)
 	}
 	return fmt.Sprintf("# Every server needs these settings (higher limits also work):\n#   jetstream { sync_interval: "+
-		"always%s }\n#   max_payload: %d\n", domain, MaxPayload)
+		"always%s }\n#   max_payload: %d\n# A change of sync_interval needs a restart. A reload does not apply it.\n", domain, MaxPayload)
 }
 
 // AccountsConfig returns only the two account definitions from [Config], for insertion into the
@@ -148,5 +148,6 @@ func AccountsConfig(l Layout) (string, error) {
 	}
 	return "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
 		"# Do not use either of these names for another account, because the later definition would replace the earlier one.\n" +
+		"# When you first add this file, reload each server twice, or restart it. The first reload does not activate the imports.\n" +
 		l.requirementsComment() + l.formatAccountDefinitions(members), nil
 }

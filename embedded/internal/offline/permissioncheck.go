@@ -5,8 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -28,6 +30,8 @@ const (
 	// other servers in a cluster.
 	crossAccountProbeInterval, crossAccountProbeAttempts = 250 * time.Millisecond, 20
 )
+
+var errIsolated = errors.New("the user's requests do not reach the ledger's NATS account")
 
 // A PermissionReport is the result of [CheckPermissions].
 type PermissionReport struct {
@@ -58,6 +62,9 @@ func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, 
 	}
 	defer func() { err = errors.Join(err, conns.Close(ctx)) }()
 	r.Users = len(users)
+	if names := findIsolatedServers(ctx, conns, h, users); len(names) > 0 {
+		return r, fmt.Errorf("users' requests on NATS server %s do not reach the ledger's account: %w", strings.Join(names, ", "), nats.ErrNoResponders)
+	}
 	for i, u := range users {
 		if r.Checked+len(r.Failed) == maxCheckedUsers || ctx.Err() != nil {
 			break
@@ -78,18 +85,60 @@ func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, 
 	return r, ctx.Err()
 }
 
+// findIsolatedServers names the servers on which the users' account does not import the ledger's
+// services. A reload that creates an account leaves its service imports inactive until the next one.
+// A server on which no user can connect from here is skipped.
+func findIsolatedServers(ctx context.Context, conns *site.Connections, h *home.Home, users []events.User) []string {
+	urls := conns.Ledger.Servers()
+	names := make([]string, len(urls))
+	var probing sync.WaitGroup
+	for i, url := range urls {
+		probing.Go(func() { names[i] = nameIfIsolated(ctx, conns, url, h, users) })
+	}
+	probing.Wait()
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}
+
+// nameIfIsolated probes one server as the first user whom it accepts.
+func nameIfIsolated(ctx context.Context, conns *site.Connections, url string, h *home.Home, users []events.User) (name string) {
+	for _, u := range users[:min(len(users), maxCheckedUsers)] {
+		key := h.SeedFile(u)
+		if key == "" {
+			continue
+		}
+		c, err := dialUser(conns, url, key, u)
+		if errors.Is(err, nats.ErrAuthorization) {
+			continue
+		}
+		if err != nil {
+			break
+		}
+		if _, err := isSameAccount(ctx, c.Conn(), conns.Replies); errors.Is(err, errIsolated) {
+			name = c.Conn().ConnectedServerName()
+		}
+		c.Close()
+		break
+	}
+	return name
+}
+
+func dialUser(conns *site.Connections, url, key string, u events.User) (*client.Client, error) {
+	creds := ""
+	if conns.Settings.Creds != "" {
+		creds = natsconn.CredsFile(key)
+	}
+	return client.DialCreds(url, creds, key, u.Tenant, u.Principal, conns.Settings.TLSOption(), nats.NoReconnect(),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+}
+
 // checkUser returns the permissions that u has but should not have. If an error occurs, it returns
 // the permissions found so far along with the error.
 func checkUser(ctx context.Context, conns *site.Connections, key string, u, other events.User) (excess []string, err error) {
 	if other.PublicKey == u.PublicKey {
 		other.Principal = events.SystemPrincipal
 	}
-	creds := ""
-	if conns.Settings.Creds != "" {
-		creds = natsconn.CredsFile(key)
-	}
-	c, err := client.DialCreds(conns.URL, creds, key, u.Tenant, u.Principal, conns.Settings.TLSOption(), nats.NoReconnect(),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	c, err := dialUser(conns, conns.URL, key, u)
 	if err != nil {
 		return nil, err
 	}
@@ -163,5 +212,5 @@ func isSameAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
 			return false, fmt.Errorf("receive a request: %w", err)
 		}
 	}
-	return false, errors.New("the user's requests do not reach the ledger's NATS account")
+	return false, errIsolated
 }

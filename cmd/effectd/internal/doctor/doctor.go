@@ -66,6 +66,10 @@ func newFaultDiagnosis(check, message, next string) Diagnosis {
 // Examine runs every check that applies to the directory, in order.
 func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all := doc.runChecks(ctx)
+	silent := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Check == "node" && d.Unavailable })
+	if silent >= 0 && slices.ContainsFunc(all, func(d Diagnosis) bool { return d.Check == importsCheck }) {
+		all[silent].Do = "first see the fault of the imports below"
+	}
 	verdict := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Cause != "" })
 	store := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Check == "store" && d.Verdict == Fault })
 	if verdict < 0 || store < 0 {

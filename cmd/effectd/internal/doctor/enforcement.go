@@ -13,12 +13,16 @@ import (
 	"strings"
 
 	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 )
+
+// importsCheck fails if users cannot reach the ledger through one of its servers.
+const importsCheck = "imports"
 
 // checkPermissions checks that the external NATS servers enforce each user's permissions. Its
 // diagnosis also lists the parts of the server configuration that a client cannot verify.
@@ -41,6 +45,12 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 		found = append(found, newWarningDiagnosis(check, "not checked: "+failure, next))
 	}
 	switch {
+	case errors.Is(err, nats.ErrNoResponders):
+		if o.NATS.Creds == "" {
+			next = "reload each such server once more, or restart it, because the reload that adds an account does not activate its imports; " +
+				"if that does not help, " + next
+		}
+		return append(found, newFaultDiagnosis(importsCheck, err.Error(), next))
 	case err != nil:
 		return append(found, newWarningDiagnosis(check, "not checked: "+err.Error(), ""))
 	case len(r.Excess) > 0:

@@ -1,0 +1,143 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+const shopAccount = "SHOP { jetstream: enabled, users: [{user: web, password: web}] }"
+
+// A runningCluster serves another application before the ledger is added. The servers run in this
+// process, so that a reload returns its result.
+type runningCluster struct {
+	*testing.T
+	dir     string
+	routes  []string
+	servers [3]*server.Server
+}
+
+func startRunningCluster(t *testing.T) *runningCluster {
+	t.Helper()
+	c := &runningCluster{T: t, dir: t.TempDir()}
+	for range c.servers {
+		c.routes = append(c.routes, fmt.Sprint("127.0.0.1:", porttest.Free(t)))
+	}
+	c.configure("jetstream {\n}", "accounts { "+shopAccount+" }")
+	for i := range c.servers {
+		c.start(i)
+	}
+	return c
+}
+
+// configure writes the servers' files. The settings must have a jetstream block.
+func (c *runningCluster) configure(settings, accounts string) {
+	for i, route := range c.routes {
+		store := fmt.Sprintf("jetstream {\nstore_dir: %q", filepath.Join(c.dir, fmt.Sprint(i)))
+		writeFileInDir(c.T, c.dir, fmt.Sprint(i, ".conf"), fmt.Sprintf(`server_name: s%d
+			listen: "127.0.0.1:-1"
+			cluster { name: shop, listen: %q, routes: [nats://%s] }
+			%s
+			%s`, i, route, strings.Join(c.routes, ", nats://"), strings.Replace(settings, "jetstream {", store, 1), accounts+longAuthTimeoutConfig))
+	}
+}
+
+func (c *runningCluster) start(i int) {
+	c.Helper()
+	o, err := server.ProcessConfigFile(filepath.Join(c.dir, fmt.Sprint(i, ".conf")))
+	if err != nil {
+		c.Fatal(err)
+	}
+	o.NoSigs, o.NoLog = true, true
+	s, err := server.NewServer(o)
+	if err != nil {
+		c.Fatal(err)
+	}
+	s.Start()
+	c.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+	if !s.ReadyForConnections(waitTimeout) {
+		c.Fatalf("server %d has not started", i)
+	}
+	c.servers[i] = s
+}
+
+func (c *runningCluster) reload(i, times int) {
+	c.Helper()
+	for range times {
+		if err := c.servers[i].Reload(); err != nil {
+			c.Fatal(err)
+		}
+	}
+}
+
+// The manual's steps add a ledger to running servers, and `doctor` names a server on which the last
+// reload was left out (specification section 12).
+func TestManualAddsLedgerToRunningServers(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	blocks := extractCodeBlocks(readDocPage(t, "nats-servers.md"), "text")
+	block := func(words string) string {
+		t.Helper()
+		i := slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, words) })
+		if i < 0 {
+			t.Fatalf("the page has no block with %q", words)
+		}
+		return blocks[i]
+	}
+	c, x := startRunningCluster(t), &sharedNATSFixture{T: t, dir: filepath.Join(t.TempDir(), "data")}
+
+	settings := strings.ReplaceAll(block("sync_interval"), "…", "")
+	c.configure(settings, "accounts { "+shopAccount+" }")
+	for i, s := range c.servers {
+		if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "Sync") {
+			t.Fatalf("reload = %v, want sync_interval to need a restart", err)
+		}
+		s.Shutdown()
+		s.WaitForShutdown()
+		c.start(i)
+	}
+	eventually(t, "the servers have formed a cluster", func() bool {
+		return slices.ContainsFunc(c.servers[:], func(s *server.Server) bool { return len(s.JetStreamClusterPeers()) == len(c.servers) })
+	})
+
+	command, file, _ := strings.Cut(block("--accounts-only"), ">")
+	writeFileInDir(t, c.dir, strings.TrimSpace(file), x.runCommand(strings.Fields(command)[1:]...).want(t, 0).out)
+	c.configure(settings, strings.Replace(block("accounts {"), "SHOP { … }", shopAccount, 1))
+	reloads := strings.Count(block("--signal reload"), "--signal reload")
+	c.reload(0, reloads)
+	c.reload(1, reloads)
+	c.reload(2, reloads-1)
+
+	writeFileInDir(t, x.dir, "effectd.yaml", longFailoverTimeoutConfig)
+	flags := []string{"--nats", c.servers[0].ClientURL(), "--nkey", x.keyPath("ledger.nk")}
+	eventually(t, "init succeeds, as in step 4 of the set-up", func() bool { return x.runCommand(append([]string{"init"}, flags...)...).code == 0 })
+	setUpChargeService(t, x.dir)
+	serve(t, x.dir, flags...)
+	x.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	x.charge("first")
+
+	user, err := client.Open(t.Context(), client.Config{URL: c.servers[2].ClientURL(), KeyFile: x.keyPath("producer.nk")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer user.Close()
+	if _, err := user.Status(t.Context()); !errors.Is(err, nats.ErrNoResponders) {
+		t.Fatalf("status = %v before the last reload, want no responders", err)
+	}
+	x.runCommand("doctor").want(t, 1).wantStdout(t, "NATS server s2 do not reach", "once more")
+	c.reload(2, 1)
+	if _, err := user.Status(t.Context()); err != nil {
+		t.Errorf("status = %v after the last reload, want a reply", err)
+	}
+	x.runCommand("doctor").want(t, 0).wantStdout(t, "5 of 5 users")
+}
