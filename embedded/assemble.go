@@ -177,7 +177,7 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
 		FlushRequests: n.connections.Replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}
 	if n.connections.IsShared() {
-		cfg.Peers, cfg.LacksKeys = leadership.NATS(n.connections.Ledger), n.lacksKeys
+		cfg.Peers, cfg.IsLastChoice = leadership.NATS(n.connections.Ledger), n.isLastChoice
 	}
 	return leadership.New(ctx, cfg, n.ledger, distrust)
 }

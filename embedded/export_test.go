@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded/internal/site"
 )
@@ -66,3 +67,9 @@ func (n *Node) BackUp(ctx context.Context) error {
 }
 
 func privateOf(o *Options) *site.Private { return site.PrivateOf((*site.Options)(o)) }
+
+// ProjectionSnapshot returns the snapshot from which the node reads evicted records, or nil.
+func (n *Node) ProjectionSnapshot() aggregate.Snapshot { return n.store.projection.Snapshot() }
+
+// IsLastChoice reports whether n considers the given node the last choice as a leader.
+func (n *Node) IsLastChoice(of *Node) bool { return n.isLastChoice(of.self.Incarnation) }

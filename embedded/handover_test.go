@@ -2,10 +2,17 @@ package embedded_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -96,4 +103,56 @@ func TestSupersededLeaderCanTakeOverAgain(t *testing.T) {
 			}
 		})
 	}
+}
+
+// loseProjection deletes a running node's projection, and prevents the rebuild until `allow` is called.
+func (r *fixture) loseProjection() (allow func()) {
+	r.Helper()
+	dir := r.openHome().ProjectionDir()
+	must(r, errors.Join(os.Rename(dir, dir+".lost"), os.WriteFile(dir, nil, 0o600)))
+	r.node.ProjectionSnapshot().(interface{ ReportDamage(error) error }).ReportDamage(os.ErrNotExist)
+	return func() { must(r, os.Remove(dir)) }
+}
+
+// A leader that must rebuild its projection hands over, but not to a standby that must do the same.
+func TestLeaderHandsOverDuringRebuild(t *testing.T) {
+	t.Parallel()
+	x, first, second := startLeaderAndStandby(t, newService(t))
+	id, producer := first.openHome().LedgerID(), first.userClient("producer")
+	old := mustCall(t, newSubmitCall(producer, "old"))
+	operator := first.userClient("operator")
+	for round := 0; first.node.ProjectionSnapshot() == nil || second.node.ProjectionSnapshot() == nil; round++ {
+		var opening sync.WaitGroup
+		errs := make([]error, 128)
+		for i := range errs {
+			opening.Go(func() {
+				_, errs[i] = operator.TaskOpen(t.Context(), newTaskOpenRequest(events.TaskID(fmt.Sprint(round, "-", i)), 1))
+			})
+		}
+		opening.Wait()
+		must(t, errors.Join(errs...))
+	}
+
+	if first.node.IsLastChoice(first.node) {
+		t.Fatal("the healthy leader is the last choice, want it to be eligible")
+	}
+	allowFirst := first.loseProjection()
+	eventually(t, "the standby leads", func() bool { return second.node.Writes() && !first.node.Writes() })
+	mustCall(t, newSubmitCall(producer, "during"))
+	eventually(t, "the first node is the last choice", func() bool { return first.node.IsLastChoice(first.node) && second.node.IsLastChoice(first.node) })
+
+	leader := func() any { return foldAndCheck(t, readAll(t, x.attachLog(id))).Head().Writer() }
+	before, allowSecond := leader(), second.loseProjection()
+	time.Sleep(2 * site.HealthInterval)
+	if got := leader(); got != before {
+		t.Errorf("leader = %v while both nodes rebuild, want %v", got, before)
+	}
+
+	allowFirst()
+	eventually(t, "the rebuilt node leads", func() bool { return first.node.Writes() && !second.node.Writes() })
+	if again := mustCall(t, newSubmitCall(producer, "old")); again.EffectID != old.EffectID {
+		t.Errorf("the repeated request has effect %s, want %s", again.EffectID, old.EffectID)
+	}
+	allowSecond()
+	eventually(t, "the second node has rebuilt its projection", func() bool { return !strings.Contains(second.node.Standing().Troubles, "being repaired") })
 }

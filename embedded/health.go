@@ -82,7 +82,7 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 	all := append(n.monitor.Current(), restoredProblems(n.dir)...)
 	all = append(all, n.equipment.Load().compare(n.dir.Name(), n.ledger.IsLeader(), n.peerReports())...)
 	if err := n.store.projection.Fault(); err != nil {
-		all = append(all, monitor.Problem{Check: "projection",
+		all = append(all, monitor.Problem{Check: projectionCheck,
 			Message: "the projection is being repaired from the log; until the repair is complete, effect histories are " +
 				"unavailable, requests about finished or waiting effects may fail, and a large backlog is not sent: " + err.Error()})
 	}
@@ -132,25 +132,6 @@ func newReplyObserver(m *monitor.Monitor) func(context.Context, endpoint.Request
 			// Skip the reply if ctx is canceled, because then the caller has given up or the node
 			// is stopping.
 			m.Refusals.Replied(r.Verb, refusal)
-		}
-	}
-}
-
-// handOverIfUnhealthy transfers leadership to a healthy standby if this node's free disk space
-// falls below the configured reserve, or if its disk is not writable. It runs until ctx is
-// canceled.
-func (n *Node) handOverIfUnhealthy(ctx context.Context) {
-	for wait.For(ctx, wait.UntilTick(site.HealthInterval)) {
-		if n.capacity.fullReason() == "" && n.capacity.claimsBlockedReason() == "" {
-			continue
-		}
-		for _, standby := range n.peers.refreshReports(ctx) {
-			// A successful handover makes this node step down, which cancels ctx. Ignore the
-			// cancellation so that it is not mistaken for a failed handover.
-			if standby.Ready && n.member.HandOverTo(context.WithoutCancel(ctx), standby.Incarnation) {
-				n.logger.Warn("transferred leadership to a standby, because this node's disk is full or not writable", "leader", standby.Node)
-				break
-			}
 		}
 	}
 }

@@ -172,31 +172,6 @@ func (n *Node) serveKeys() error {
 	return nil
 }
 
-// lacksKeys reports whether a running node is known to lack one of the ledger's keys.
-func (n *Node) lacksKeys(node events.Incarnation) bool {
-	if node == n.self.Incarnation {
-		return n.keys.lacksAny.Load()
-	}
-	return slices.ContainsFunc(n.peerReports(), func(r nodeReport) bool { return r.Incarnation == node && r.LacksKeys })
-}
-
-// handOverIfKeysDiffer transfers leadership to a ready standby while this node lacks a key that a
-// leader needs. It runs until ctx is canceled.
-func (n *Node) handOverIfKeysDiffer(ctx context.Context) {
-	for ; ctx.Err() == nil; wait.For(ctx, wait.UntilTick(site.HealthInterval)) {
-		if !n.keys.isBlocked.Load() {
-			continue
-		}
-		for _, standby := range n.peers.refreshReports(ctx) {
-			// A successful handover cancels ctx.
-			if standby.Ready && n.member.HandOverTo(context.WithoutCancel(ctx), standby.Incarnation) {
-				n.logger.Warn("transferred leadership to a standby, because this node lacks the ledger's current keys", "leader", standby.Node)
-				return
-			}
-		}
-	}
-}
-
 // takeOverToRotate makes a standby the leader if a key has been rotated in its directory, because
 // only the leader logs a key change, which the other nodes then follow.
 func (n *Node) takeOverToRotate(ctx context.Context) {

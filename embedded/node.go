@@ -291,13 +291,13 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
 	}
 	if n.connections.IsShared() {
-		tasks = append(tasks, n.handOverIfKeysDiffer, n.retireFirstKeys, n.repairQueue)
+		tasks = append(tasks, n.handOverIfUnfit, n.retireFirstKeys, n.repairQueue)
 	}
 	if n.notifier != nil {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.IsShared() {
-		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.ServeStandbys, n.sending.adoptLeftovers, n.rules.FollowUsers, n.handOverIfUnhealthy)
+		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.ServeStandbys, n.sending.adoptLeftovers, n.rules.FollowUsers)
 	}
 	if n.connections.Replicas(n.dir.Config) > 1 {
 		tasks = append(tasks, n.placeStreams)

@@ -40,9 +40,9 @@ type Config struct {
 	Dispatcher Dispatcher
 	// OnTakeOver is called when a standby has become the leader.
 	OnTakeOver func(context.Context)
-	// LacksKeys reports whether a node, which may be this one, lacks one of the ledger's keys. Such a
-	// node is the last choice as a leader.
-	LacksKeys func(events.Incarnation) bool
+	// IsLastChoice reports whether a node, which may be this one, should lead only if no other
+	// node can.
+	IsLastChoice func(events.Incarnation) bool
 	// FlushRequests blocks until the node has read all requests that the server sent before the
 	// call. The member calls it after the process has stalled.
 	FlushRequests func(timeout time.Duration) error
@@ -60,8 +60,8 @@ func (c Config) withDefaults() Config {
 	if c.OnTakeOver == nil {
 		c.OnTakeOver = func(context.Context) {}
 	}
-	if c.LacksKeys == nil {
-		c.LacksKeys = func(events.Incarnation) bool { return false }
+	if c.IsLastChoice == nil {
+		c.IsLastChoice = func(events.Incarnation) bool { return false }
 	}
 	if c.FlushRequests == nil {
 		c.FlushRequests = func(time.Duration) error { return nil }

@@ -21,7 +21,8 @@
 // Invariants:
 //
 //	L1  A leader that has been superseded does not append anything until it takes over again. It
-//	    steps down as soon as it reads the new leader's ledger-opened event.
+//	    steps down as soon as it reads the new leader's ledger-opened event, or
+//	    [Member.HandOverTo] has succeeded.
 //	L2  A node starts replying to probes before its ledger-opened event is in the log, and keeps
 //	    replying until it is no longer the leader.
 //	L3  A standby takes over on its own initiative only if the leader has missed several probes in

@@ -16,7 +16,7 @@ import (
 // available. Call it before stopping the node. From then on, the node accepts no handover.
 func (m *Member) HandOver(ctx context.Context) {
 	m.leaving.Store(true)
-	for _, successor := range m.successorsByKeys() {
+	for _, successor := range m.rankedSuccessors() {
 		if m.handOverTo(ctx, successor) {
 			waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
 			return
@@ -28,10 +28,15 @@ func (m *Member) HandOver(ctx context.Context) {
 func (m *Member) IsLeaving() bool { return m.leaving.Load() }
 
 // HandOverTo asks the given standby to take over, if that standby is available, and reports whether
-// the takeover succeeded. This node keeps running, and steps down when it reads the standby's
-// ledger-opened event.
+// the takeover succeeded. This node keeps running, and steps down even if its projection cannot
+// apply the standby's ledger-opened event.
 func (m *Member) HandOverTo(ctx context.Context, standby events.Incarnation) bool {
-	return slices.Contains(m.roster.Successors(), standby) && m.handOverTo(ctx, standby)
+	term := m.term.Load()
+	if !slices.Contains(m.roster.Successors(), standby) || !m.handOverTo(ctx, standby) {
+		return false
+	}
+	m.term.CompareAndSwap(term, term+1)
+	return true
 }
 
 // handOverTo asks a standby to take over, and reports whether the takeover succeeded. While

@@ -15,6 +15,7 @@ const sweepInterval = 250 * time.Millisecond
 // runAsLeader runs the leader's tasks until ctx is canceled, another node has taken over, or the
 // log is distrusted.
 func (m *Member) runAsLeader(ctx context.Context, tasks []func(context.Context)) {
+	term := m.term.Load()
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -35,12 +36,12 @@ func (m *Member) runAsLeader(ctx context.Context, tasks []func(context.Context))
 		}
 		_ = m.ledger.Writer().Sweep(ctx, sweepInterval) // Sweep returns nil when ctx is canceled.
 	})
-	m.waitUntilSuperseded(ctx)
+	m.waitUntilSuperseded(ctx, term)
 }
 
 // waitUntilSuperseded blocks until another node has taken over, ctx is canceled, or the log is
 // distrusted.
-func (m *Member) waitUntilSuperseded(ctx context.Context) {
+func (m *Member) waitUntilSuperseded(ctx context.Context, term uint64) {
 	self := m.cfg.Self
 	// `opened` tracks this incarnation's latest ledger-opened event. The value can change, because
 	// a format upgrade appends another such event.
@@ -64,7 +65,11 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 			m.cfg.Logger.Info("another node has taken over; this node is now a standby", "leader", leader.Incarnation)
 			return
 		}
-		for ctx.Err() == nil && m.isTrusted() && m.cfg.Projection.State().Seq() == head.Seq {
+		if m.term.Load() != term {
+			m.cfg.Logger.Info("another node has taken over; this node is now a standby")
+			return
+		}
+		for ctx.Err() == nil && m.isTrusted() && m.term.Load() == term && m.cfg.Projection.State().Seq() == head.Seq {
 			m.sleepUntilEntryAfter(ctx, head.Seq, m.cfg.Timers.untilIdleBeat())
 		}
 	}
@@ -73,6 +78,7 @@ func (m *Member) waitUntilSuperseded(ctx context.Context) {
 // stepDown turns this node into a standby. Sends and requests that are already in flight are not
 // interrupted.
 func (m *Member) stepDown() {
+	m.term.Add(1)
 	m.roster.SetLeader(m.leader().Incarnation)
 	m.recordLeaderContact()
 	m.ledger.takenOver.Store(false)

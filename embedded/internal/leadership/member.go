@@ -37,6 +37,8 @@ type Member struct {
 	// request, or nil if the leader did not initiate the takeover.
 	takeOvers   chan *wire.HandOver
 	handingOver chan struct{} // a semaphore that allows one handover at a time
+	// term changes whenever this node's time as the leader ends.
+	term atomic.Uint64
 
 	joined atomic.Bool // true once the node is serving requests and sending heartbeats
 	// true if this node distrusts the log and its last probe found no leader

@@ -1,6 +1,7 @@
 package leadership
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -51,12 +52,12 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 	if err := reader.CatchUp(ctx); err != nil {
 		return err
 	}
-	p.projection = projection{peer.NewRemote(peer.Config{}, nil, p.link, reader.State())}
+	p.projection = projection{peer.NewRemote(peer.Config{}, nil, p.link, reader.State()), new(atomic.Pointer[aggregate.State])}
 	p.authority = NewAuthority(readClock, nil)
 	p.member = New(ctx, Config{
 		Self: p.self, Peers: p.link, Log: p.link, Clock: p.link, Projection: p.projection, Timers: timers,
 		Writer: ledger.Config{Read: readClock, Entropy: rand.Reader}, Opener: p, Rules: p, Dispatcher: p,
-		LacksKeys:     func(i events.Incarnation) bool { return strings.HasPrefix(string(i), "keyless") },
+		IsLastChoice:  func(i events.Incarnation) bool { return strings.HasPrefix(string(i), "keyless") },
 		OnTakeOver:    func(context.Context) { p.promotions.Add(1) },
 		FlushRequests: func(time.Duration) error { p.link.flush(requestSubject); return nil },
 	}, p.authority, nil)
@@ -162,7 +163,12 @@ func (p *process) Recover(context.Context) bool          { return true }
 func (p *process) Enable()                               {}
 
 // projection is an in-memory implementation of [Projection].
-type projection struct{ *peer.Remote }
+type projection struct {
+	*peer.Remote
+	stuckAt *atomic.Pointer[aggregate.State] // if set, the projection shows no later state
+}
+
+func (p projection) State() *aggregate.State { return cmp.Or(p.stuckAt.Load(), p.Remote.State()) }
 
 func (projection) Snapshot() aggregate.Snapshot { return nil }
 

@@ -1,0 +1,28 @@
+package leadership
+
+import (
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/events"
+)
+
+// rankedSuccessors returns the available standbys, with the last choices at the end.
+func (m *Member) rankedSuccessors() []events.Incarnation {
+	var first, last []events.Incarnation
+	for _, node := range m.roster.Successors() {
+		if m.cfg.IsLastChoice(node) {
+			last = append(last, node)
+		} else {
+			first = append(first, node)
+		}
+	}
+	return append(first, last...)
+}
+
+// yieldsToStandby reports whether this node, as a last choice, leaves a takeover to another
+// standby. It does so for a limited time, because that standby may be unable to take over.
+func (m *Member) yieldsToStandby(leader events.Incarnation, silence time.Duration) bool {
+	return silence < 3*m.cfg.Timers.LeaderTimeout && m.cfg.IsLastChoice(m.cfg.Self.Incarnation) &&
+		slices.ContainsFunc(m.roster.Successors(), func(node events.Incarnation) bool { return node != leader && !m.cfg.IsLastChoice(node) })
+}
