@@ -68,11 +68,15 @@ func (t *draft) recordLapse(e *Effect) *Effect {
 func (t *draft) admit(e *Effect) *wire.Error { return t.admitAs(e, e.Actor()) }
 
 func (t *draft) admitAs(e *Effect, actor events.Actor) *wire.Error {
+	return t.admitUnlessPaused(e, actor, t.s.PauseOf(e))
+}
+
+func (t *draft) admitUnlessPaused(e *Effect, actor events.Actor, pause *wire.Pause) *wire.Error {
 	if reason := t.s.endReason(e, t.in.At); reason != "" {
 		t.terminateEffect(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
-	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
+	if refusal := pausedError(pause); refusal != nil {
 		return refusal
 	}
 	return t.consumePermit(e, actor)

@@ -103,6 +103,8 @@ type draft struct {
 	d  Decision
 
 	verdict *verdict // the policy verdict for the effect being prepared, if any
+	// displaced is the open attempt that a replacement or a reissue has ended, as it was before that.
+	displaced *Effect
 }
 
 // nextID returns the next unused ID.

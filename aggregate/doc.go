@@ -45,7 +45,8 @@
 //	    plus the settled cost of the effects sent within the limit's window.
 //	    (Since log format 3.)
 //	A14 While a pause covers an effect, the effect is not claimed or resubmitted, and is prepared only
-//	    as the ledger's retry or in place of an open attempt. (Since log format 3.)
+//	    as the ledger's retry or in place of an open attempt. (Since log format 3.) The pause of a task or
+//	    an operation also lets a queued `keep_trying` request be decided. (Since log format 8.)
 //	A15 When an approved effect is permitted, admitted or claimed, it has as many distinct
 //	    approvers from each group as the policy and the lifted controls require at that
 //	    moment. (Since log format 3.)
@@ -105,4 +106,6 @@
 //	A35 No remedy in a verdict is refused because of its step's state.
 //	A36 Evicting a waiting effect changes no decision and no digest. The cohorts count exactly the admitted
 //	    effects that may be evicted, and a record that cannot be read never passes for absent.
+//	A37 The quota refuses only a request that would increase its producer's number of unadmitted effects,
+//	    and no request takes that number above the quota.
 package aggregate

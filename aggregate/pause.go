@@ -133,6 +133,45 @@ func (s *State) PauseOf(e *Effect) *wire.Pause {
 	return s.findApplicablePause(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
 }
 
+// PauseOfQueue returns the pause that keeps a request in the queue, or nil. Version 0 is the newest. The pause
+// of a task or an operation only holds the effect of a `keep_trying` version (invariant A14).
+func (s *State) PauseOfQueue(c Caller, o events.OperationName, version int64, task events.TaskID) *wire.Pause {
+	pause := s.findApplicablePause(c, o, task)
+	if pause == nil {
+		return nil
+	}
+	for _, wide := range [...]wire.PauseScope{{}, {Principal: c.Principal}} {
+		if p := s.rules.pauses[pauseKey{c.Tenant, wide}]; p != nil {
+			return p
+		}
+	}
+	versions := s.rules.versions[o]
+	if len(versions) == 0 { // the request is denied
+		return nil
+	}
+	if op := cmp.Or(s.Operation(o, version), versions[len(versions)-1]); op.Contract.KeepTrying && s.Format() >= 8 {
+		return nil
+	}
+	return pause
+}
+
+// refusingPause returns the pause that keeps c from creating or admitting an effect, or nil.
+func (c Prepare) refusingPause(s *State, o events.OperationName, version int64, task events.TaskID) *wire.Pause {
+	if c.Queued != 0 {
+		return s.PauseOfQueue(c.Caller, o, version, task)
+	}
+	return s.findApplicablePause(c.Caller, o, task)
+}
+
+// OutdatedConcern describes an admitted effect, or a cohort's stand-in, that a resume would send under an older
+// version. It returns nil for any other. Such an effect needs no attention, but a reissue can select it.
+func (s *State) OutdatedConcern(e *Effect, at events.Instant) *Concern {
+	if s.PauseOf(e) == nil || s.newerVersion(e) == nil || e.IsCall() {
+		return nil
+	}
+	return &Concern{Cause: wire.AttentionCause(wire.HeldByPause), From: at, Step: summarizeStep(e)}
+}
+
 // pausedError returns the error for a request that is blocked by p, or nil if p is nil.
 func pausedError(p *wire.Pause) *wire.Error {
 	if p == nil {

@@ -124,7 +124,7 @@ func (c Prepare) create(t *draft, user events.User) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := pausedError(t.s.findApplicablePause(c.Caller, c.Request.Operation, c.Request.TaskID)); refusal != nil && !c.ignoresPause {
+	if refusal := pausedError(c.refusingPause(t.s, c.Request.Operation, c.Request.Version, c.Request.TaskID)); refusal != nil && !c.ignoresPause {
 		return refusal
 	}
 	prepared, refusal := c.buildBinding(t, user, chain)
@@ -158,7 +158,7 @@ func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
 	case wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case wire.StatePermitted:
-		return t.admit(e)
+		return t.admitUnlessPaused(e, e.Actor(), c.refusingPause(t.s, e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID()))
 	}
 	return nil
 }
@@ -343,6 +343,9 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	if refusal := t.checkCapacity(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest); refusal != nil {
 		return refusal
 	}
+	if refusal := c.checkQuota(t, about, permit, ends); refusal != nil {
+		return refusal
+	}
 	if needsPreview != nil {
 		t.d.Preview, t.d.References = needsPreview, p.Binding.References
 		return nil
@@ -400,7 +403,7 @@ func (t *draft) authorizeNew(e *Effect, producer events.User, chain []*Task, cre
 	return permit, t.verdict.approvalRequest, ""
 }
 
-// checkCapacity checks that a new effect fits within the ledger's limits and quotas, given the
+// checkCapacity checks that a new effect fits within the ledger's limits, given the
 // sizes of its `prepared` and `permitted` events. The ledger never removes live records to free
 // space. Once an effect has a permit, its later events are never refused for lack of space.
 func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequest *policy.Request) *wire.Error {
@@ -424,10 +427,6 @@ func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequ
 		return wire.NewError(wire.CapacityExhausted, "the ledger has reached its maximum number of effect records")
 	case limits.LiveBytes > 0 && live > limits.LiveBytes-t.s.backlogReserve(e.Actor()):
 		return liveBytesError()
-	}
-	held, _ := t.s.prepared.Get(string(e.Actor()))
-	if limits.PreparedPerPrincipal > 0 && held >= limits.PreparedPerPrincipal {
-		return wire.NewError(wire.QuotaExceeded, "the principal has reached its maximum number of prepared effects")
 	}
 	return nil
 }

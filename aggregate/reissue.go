@@ -61,6 +61,7 @@ func (c RetryByOperator) retryUnchanged(t *draft, user events.User, e *Effect, t
 func (c RetryByOperator) reissueOrRollBack(t *draft, user events.User, e *Effect, to destination) *wire.Error {
 	rollBack, ended := t.savepoint(), e
 	if e.isBeforeClaim() {
+		t.displaced = e
 		ended = t.terminateEffectWithDetail(e, c.Actor(), events.ReasonReissued, "an operator requested the step again")
 	}
 	refusal := c.makeNextAttempt(t, user, ended, to)

@@ -193,6 +193,7 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 	// first. A refusal rolls everything back, because a refused attempt would end the step for a typo.
 	rollBack, isOpen := t.savepoint(), c.replaced.isBeforeClaim()
 	if isOpen {
+		t.displaced = previous
 		c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
 		// If a pause refused the request, the open attempt would be sent when the pause ends.
 		c.ignoresPause = c.Queued != 0 || t.s.Format() >= 7

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -100,7 +101,7 @@ func (t *draft) encodeRetry(e *Effect, permit *events.Permit, approvalRequest *p
 		plan.events = append(plan.events, permitted)
 		e.Permit, e.PermitSHA256 = permit, events.DigestOf(permit)
 	}
-	return plan, t.checkCapacity(e, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest)
+	return plan, cmp.Or(t.checkCapacity(e, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest), t.checkQuota(e, permit))
 }
 
 // emitRetry emits a plan, and returns the record of the new attempt.

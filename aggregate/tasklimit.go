@@ -88,7 +88,7 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	if len(all) == 0 {
 		return nil
 	}
-	worst := slices.MaxFunc(all, func(a, b limitViolation) int { return cmp.Compare(cmp.Or(a.fitsAt, Never), cmp.Or(b.fitsAt, Never)) })
+	worst := longestViolation(all)
 	refusal := worst.toError(t.in.At, t.s.head.Clock)
 	switch {
 	case !worst.IsSoft():
@@ -101,6 +101,10 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 		refusal.Message += "; the policy does not permit request_approval for this effect, so it cannot wait for approval"
 	}
 	return refusal
+}
+
+func longestViolation(all []limitViolation) limitViolation {
+	return slices.MaxFunc(all, func(a, b limitViolation) int { return cmp.Compare(cmp.Or(a.fitsAt, Never), cmp.Or(b.fitsAt, Never)) })
 }
 
 func (x *limitViolation) toError(at events.Instant, clock Clock) *wire.Error {

@@ -174,7 +174,7 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 	}
 }
 
-// When a producer's queue is blocked by a quota, its requests stay in order, none are lost, and
+// When a producer's queue is blocked by a pause, its requests stay in order, none are lost, and
 // other producers are not blocked. A producer that floods the queue can fill only its own share of
 // it (invariants I3 and I4).
 func TestIntakeBackpressure(t *testing.T) {
@@ -182,7 +182,7 @@ func TestIntakeBackpressure(t *testing.T) {
 	t.Parallel()
 	s := newService(t)
 	r := newFixture(t, s)
-	r.writeFile("effectd.yaml", "request_bytes: 16MiB\nlimits: {prepared_per_principal: 1}\n")
+	r.writeFile("effectd.yaml", "request_bytes: 16MiB\n")
 	// Update the stream directly, because the node never lowers the per-producer limit
 	// automatically.
 	r.withStore(func(js jetstream.JetStream) {
@@ -198,10 +198,7 @@ func TestIntakeBackpressure(t *testing.T) {
 	if _, err := r.userClient("operator").TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
-	held, err := r.userClient("producer").Prepare(t.Context(), newChargeRequest("held", "0", 5))
-	if err != nil {
-		t.Fatal(err)
-	}
+	resume := r.pauseScope(wire.PauseScope{Principal: "producer"})
 	kept := 0
 	for ; kept < 20; kept++ {
 		r.enqueue("producer", newQueuedChargeRequest("flood", kept))
@@ -227,9 +224,7 @@ func TestIntakeBackpressure(t *testing.T) {
 	}
 	s.checkSends(t, 6)
 	r.restart() // the queued requests survive the restart and are still undecided
-	if _, err := r.userClient("producer").Withdraw(t.Context(), wire.EffectReasonRequest{EffectID: held.EffectID, Reason: "test"}); err != nil {
-		t.Fatal(err)
-	}
+	resume()
 	wantSettled(t, r.awaitQueuedOutcome("flood", fmt.Sprint(kept-1)), events.OutcomeSucceeded)
 	r.awaitEmptyQueue()
 	if got := collectPreparedCausalIDs(readAll(t, r.attachLog()), "flood"); !slices.Equal(got, sequentialIDs(kept)) {
@@ -274,7 +269,6 @@ func TestRemovedUserQueuedRequestsAreDenied(t *testing.T) {
 
 func testRemovedProducer(t *testing.T, again bool) {
 	r := newFixture(t, newService(t))
-	r.writeFile("effectd.yaml", "limits: {prepared_per_principal: 1}\n")
 	r.addUser("second", events.RoleProducer)
 	r.start()
 	task := newTaskOpenRequest("shop", 100)
@@ -282,9 +276,7 @@ func testRemovedProducer(t *testing.T, again bool) {
 	if _, err := r.userClient("operator").TaskOpen(t.Context(), task); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.userClient("second").Prepare(t.Context(), newChargeRequest("held", "0", 5)); err != nil {
-		t.Fatal(err)
-	}
+	r.pauseScope(wire.PauseScope{Principal: "second"})
 	r.enqueue("second", newQueuedChargeRequest("second", 0))
 	r.enqueue("second", newQueuedChargeRequest("second", 1))
 	r.stop()

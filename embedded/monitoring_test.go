@@ -171,6 +171,7 @@ func TestStreamLimitsAreReported(t *testing.T) {
 	}
 	ratio("prepared_per_principal", 1, 2)
 	r.checkProblemReported("a user cannot prepare new effects", "trouble")
+	r.pauseScope(wire.PauseScope{})
 	for n := range 14 { // these requests stay in the queue
 		r.enqueue("producer", wire.SubmitRequest{PrepareRequest: large(fmt.Sprint("queued-", n))})
 	}

@@ -70,13 +70,30 @@ func (a *Audit) checkNotPaused(e *effectRecord, action string) {
 	if len(inForce) == 0 {
 		return
 	}
-	paused := inForce[scopeKey(e.Tenant, "", "", "")] || inForce[scopeKey(e.Tenant, b.Operation, "", "")] ||
-		inForce[scopeKey(e.Tenant, "", "", e.Prepared.Context.Principal)]
+	paused := a.isProducerPaused(e) || inForce[scopeKey(e.Tenant, b.Operation, "", "")]
 	ids, _ := a.books.taskWithAncestors(e.Tenant, b.TaskID)
 	for _, id := range ids {
 		paused = paused || inForce[scopeKey(e.Tenant, "", id, "")]
 	}
 	a.check(ruleAuthority, !paused, PauseIgnored, "the effect was "+action+" while it was blocked by a pause")
+}
+
+// isProducerPaused reports whether e's producer or its whole tenant is paused.
+func (a *Audit) isProducerPaused(e *effectRecord) bool {
+	inForce := a.head.Pauses.InForce
+	return inForce[scopeKey(e.Tenant, "", "", "")] || inForce[scopeKey(e.Tenant, "", "", e.Prepared.Context.Principal)]
+}
+
+// checkRequestNotPaused checks that no pause should have refused a new effect. The log does not record
+// whether a request was queued, but only a producer's submission over NATS can have been.
+func (a *Audit) checkRequestNotPaused(e *effectRecord) {
+	if len(a.head.Pauses.InForce) == 0 {
+		return
+	}
+	mayBeQueued := e.link().By == "" && e.Prepared.OnPermit == events.OnPermitAdmit && e.Prepared.Context.Auth.Source != events.AuthToken
+	if a.head.Format < 8 || !mayBeQueued || !a.keepsTrying(e) || a.isProducerPaused(e) {
+		a.checkNotPaused(e, "prepared")
+	}
 }
 
 // countSendResult updates an operation's count of consecutive unknown outcomes. Only the first

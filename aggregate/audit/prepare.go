@@ -27,7 +27,7 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 	a.checkBindingDigests(ev, &d, s)
 	a.checkProducer(ev, e)
 	if !e.isLedgerRetry() && !a.replacesOpenAttempt(e) && !a.reissuesWaitingAttempt(e) {
-		a.checkNotPaused(e, "prepared")
+		a.checkRequestNotPaused(e)
 	}
 	a.checkCallRequest(e)
 	a.checkLaterAttempt(e)

@@ -247,8 +247,9 @@ const maxPauses = 20
 
 // findPauses returns the newest pauses of a scope that were in force between two positions.
 func (c *effectCase) findPauses(scope wire.PauseScope, admitted, end events.Position) (waits []wire.Wait, err error) {
-	after := c.own[0].Position
-	if c.prepared.Binding.Retry != nil { // only a retry can be prepared during a pause
+	after, b := c.own[0].Position, &c.prepared.Binding
+	op := c.state.Operation(b.Operation, b.OperationVersion)
+	if b.Retry != nil || op == nil || op.Contract.KeepTrying { // no other effect can be prepared during a pause
 		after = events.Position{}
 	}
 	var resumed events.Instant

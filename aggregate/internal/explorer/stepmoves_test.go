@@ -16,6 +16,7 @@ import (
 var stepMoves = []move{
 	{"the producer submits 900", free, isUnasked, begin(true, false)},
 	{"the producer submits 900 with its own expiry", rare, isUnasked, begin(true, true)},
+	{"an operator pauses, and the producer queues 900", change, canBeginInPause, beginInPause},
 	{"the producer only prepares 900", rare, isUnasked, begin(false, false)},
 	{"the producer corrects it to 600", free, canCorrect(1), correct(amounts[1])},
 	{"the producer queues a correction to 600", free, canCorrect(1), queue(amounts[1])},
@@ -166,10 +167,27 @@ func begin(isSubmitted, hasOwnExpiry bool) func(*world, int) {
 		if c.Admit = isSubmitted; isSubmitted {
 			c.TokenID = tokenID
 		}
-		w.apply(c)
-		w.orders[0], w.askedAt[0] = order{amount: amounts[0], progress: decided, counts: true}, w.At
-		w.asked, w.isKnown[0] = 1, true
+		w.requestFirst(c)
 	}
+}
+
+func (w *world) takesQueueInPause() bool { return w.keepsTrying && w.State.Format() >= 8 }
+
+func canBeginInPause(w *world, i int) bool { return isUnasked(w, i) && w.takesQueueInPause() }
+
+func beginInPause(w *world, i int) {
+	pause(w, i)
+	c := w.stepRequest(amounts[0])
+	c.Queued = w.At
+	w.requestFirst(c)
+}
+
+func (w *world) requestFirst(c aggregate.Prepare) {
+	if _, isCreated := w.apply(c); !isCreated {
+		w.fail("the first request has created no effect")
+	}
+	w.orders[0], w.askedAt[0] = order{amount: amounts[0], progress: decided, counts: true}, w.At
+	w.asked, w.isKnown[0] = 1, true
 }
 
 // ask adds a correction that the ledger has not read yet, and returns its number.
@@ -235,6 +253,8 @@ func (w *world) decideOrder(n int) {
 		w.count("a correction waits for a result")
 		o.progress = waiting
 		w.noteRead(n)
+	case isHeld && w.takesQueueInPause():
+		w.fail("the pause of an operation with keep_trying stops the queue")
 	case isHeld:
 		w.readAhead(n)
 	case d.Refusal != nil:

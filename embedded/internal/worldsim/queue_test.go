@@ -19,6 +19,7 @@ var (
 	outdatedRetry    = expect("a queued retry arrived when a later attempt could be retried")
 	queueRedelivered = expect("an accepted request was delivered again")
 	queueBlocked     = expect("a queued request had to wait")
+	queuedUnderPause = expect("a queued request was decided under a pause")
 	reusedStepDenied = expect("a queued request that reused a step was denied")
 )
 
@@ -157,6 +158,9 @@ func (w *world) serve(q *queue) {
 		w.tell("the queued request for %v is refused: %v", r.step, refusal)
 		if slices.Contains(waitingCodes, refusal.Code) && !w.isStuck(r) {
 			w.count(queueBlocked)
+			if refusal.Code == wire.Paused && w.alwaysKeepsTrying(r.step) && w.isDecidedUnderPauses(r.step) {
+				w.violate("X15", "the pause of a task or an operation keeps %v in the queue, want it decided", r.step)
+			}
 			w.logStops(q.waiting)
 			return
 		}
@@ -165,6 +169,17 @@ func (w *world) serve(q *queue) {
 		w.recordDenial(r, refusal)
 		q.waiting = q.waiting[1:]
 	}
+}
+
+// isDecidedUnderPauses reports whether the current pauses let the queue decide a `keep_trying` request for s.
+func (w *world) isDecidedUnderPauses(s *step) bool {
+	isWide := slices.Contains(w.rules.pauses, wire.PauseScope{}) || slices.Contains(w.rules.pauses, wire.PauseScope{Principal: s.producer.name})
+	return w.format() >= 8 && !isWide
+}
+
+// alwaysKeepsTrying reports whether every version that s can have has `keep_trying`.
+func (w *world) alwaysKeepsTrying(s *step) bool {
+	return s.request.Operation == payOperation && w.rules.versions[0].keepsTrying
 }
 
 // waitingCodes are the refusals after which the guide promises that a request stays in the queue.
@@ -214,6 +229,11 @@ func (w *world) decideBatch(waiting []*published) (accepted int, refusal *wire.E
 		if i < 0 {
 			w.violate("X15", "the queue created %v, want only the attempts that its requests ask for, in their order", e)
 			break
+		}
+		if w.hasPauseFor(e.step) && !decided[i].isCorrection() {
+			if w.count(queuedUnderPause); !w.keepsTrying(e) || !w.isDecidedUnderPauses(e.step) {
+				w.violate("X15", "the queue created %v during a pause, want the request to wait", e)
+			}
 		}
 		if w.keepsTrying(e) { // the time in the queue counts
 			e.expireBy(decided[i].Since.Time().Add(w.traits.contract.lifetime()))

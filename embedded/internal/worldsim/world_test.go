@@ -30,7 +30,8 @@
 //	X13 A backlog leaves no faster than the newest version's `rate` and `hold_after` allow.
 //	X14 Under `duplicate: refuse`, approvers are never offered two effects for one invoice.
 //	X15 Queued requests are decided in order. However often one is delivered, it creates only its
-//	    step's first attempt, or the one after the attempt that its `retry_of` names.
+//	    step's first attempt, or the one after the attempt that its `retry_of` names. A pause stops the
+//	    queue, unless it is that of a task or an operation, and the request has `keep_trying`.
 //	X16 No request leaves with a key that the owner has recorded as already sent.
 //	X17 A payment that was claimed under a wrong clock is not resubmitted, or concluded to be absent.
 //	X18 A replacement creates an attempt only in place of the latest one, if that was reported as

@@ -1476,6 +1476,62 @@ claim skips the authorization:
   new: t.s.lapseReason(e, t.in.At)
   test: aggregate.TestRemovingApproverRevokesApprovals
 
+full quota refuses work that is admitted at once:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/quota.go
+  old: "return refusal == nil"
+  new: "return false && refusal == nil"
+  test: aggregate.TestFullQuotaRefusesOnlyWorkThatWouldWait
+
+full quota refuses a replacement:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/quota.go
+  old: "case t.displaced.isBeforeAdmission():"
+  new: "case false:"
+  test: aggregate.TestFullQuotaLetsStepsContinue
+
+limit of one resource stops the queue:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/quota.go
+  old: "if len(all) == 0 {"
+  new: "if len(all) >= 0 {"
+  test: aggregate.TestFullQuotaRefusesOnlyWorkThatWouldWait
+
+full quota denies the work of a whole task:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/quota.go
+  old: "x.Per != events.PerResource || isLiftable"
+  new: "isLiftable"
+  test: aggregate.TestFullQuotaRefusesOnlyWorkThatWouldWait
+
+paused task stops the queue:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/pause.go
+  old: "op.Contract.KeepTrying && s.Format() >= 8"
+  new: "op.Contract.KeepTrying && false"
+  test: aggregate.TestNarrowPauseHoldsAQueuedRequest
+
+paused copy stops the queue:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/prepare.go
+  old: "c.refusingPause(t.s, e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID())"
+  new: "t.s.PauseOf(e)"
+  test: aggregate.TestNarrowPauseDoesNotKeepARefusedRequestQueued
+
+direct request passes a pause:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/pause.go
+  old: "if c.Queued != 0 {"
+  new: "if true {"
+  test: aggregate.TestNarrowPauseHoldsAQueuedRequest
+
+wider pause does not stop the queue:
+  guarantee: Work is not refused, lost or held
+  file: aggregate/pause.go
+  old: "wide}]; p != nil {"
+  new: "wide}]; false {"
+  test: aggregate.TestOtherPausesStopTheQueue
+
 claim ignores a pause:
   guarantee: After a pause is acknowledged
   file: aggregate/claim.go
