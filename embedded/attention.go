@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -44,9 +46,27 @@ func (n *Node) addRequests(ctx context.Context, x *attention.Sources, timeout ti
 	if n.queue.outage.Load() == nil {
 		x.Stuck, queueErr = n.queue.watch.Stuck(ctx, n.queue.intake, x.Projection.State(), x.Now)
 	}
+	if usage := n.describeStorageAbove(lowStorageRatio); usage != "" {
+		x.LowStorage = "storage is full or nearly full: " + usage
+	}
 	x.Denials, denialErr = n.queue.intake.OpenDenials(ctx)
 	x.Close, x.Losses = n.queue.intake.CloseDenial, n.lostDenials()
 	return errors.Join(queueErr, denialErr)
+}
+
+// lowStorageRatio is below 1, because a large request is refused before the storage is completely full.
+const lowStorageRatio = 0.9
+
+// describeStorageAbove describes the limits on new effects of which at least the given part is in use.
+func (n *Node) describeStorageAbove(ratio float64) string {
+	var all []string
+	for _, l := range n.capacity.collectLimitUsage() {
+		isStorage := slices.Contains([]string{"effect_records", "live_bytes", "log_bytes", "payload_bytes", "disk_reserve"}, l.Name)
+		if isStorage && l.Ratio() >= ratio {
+			all = append(all, l.Usage)
+		}
+	}
+	return strings.Join(all, "; ")
 }
 
 // serveAttention handles `ledger.attention`.
@@ -66,6 +86,10 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 	}
 	reply := report.Reply()
 	reply.MayOmit = n.omissionsOfLog()
+	if usage := n.describeStorageAbove(1); usage != "" {
+		reply.Items = append(reply.Items, wire.AttentionItem{Cause: wire.AttentionCause(wire.CapacityExhausted), Since: s.Head().Time,
+			Message: "storage is full, so new effects can be refused: " + usage, Remedy: "effectd ledger usage"})
+	}
 	if outage = cmp.Or(outage, n.queue.outage.Load()); outage != nil {
 		reply.Items = append(reply.Items, outage.item())
 	}

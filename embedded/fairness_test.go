@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -215,6 +216,10 @@ func TestPreparedEffectLimitsAreEnforced(t *testing.T) {
 	}
 	wantSettled(t, r.submit("r", "1"), events.OutcomeSucceeded)
 	wantRefusal(t, prepare("too many"), wire.CapacityExhausted)
+	items := mustCall(t, r.userClient("operator").Attention).Items
+	if !slices.ContainsFunc(items, func(i wire.AttentionItem) bool { return strings.Contains(i.Message, "5 of 5 effect_records") }) {
+		t.Errorf("items = %+v, want one that names the full storage", items)
+	}
 	// An effect that has already been prepared can still be settled when the ledger is full.
 	wantSettled(t, r.submit("r", "last"), events.OutcomeSucceeded)
 }

@@ -99,7 +99,7 @@ func preparedLimits(s *aggregate.State) []monitor.Limit {
 	})
 	all := []monitor.Limit{{Name: name, Bound: bound}}
 	for who, n := range of {
-		l := newLimit(name, n, bound, "a user cannot prepare new effects")
+		l := newLimit(name, n, bound, "a user cannot prepare new effects that have to wait")
 		l.User, l.Usage = who, l.Usage+" by "+string(who.Principal)
 		all = append(all, l)
 	}

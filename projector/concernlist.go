@@ -53,6 +53,9 @@ func (q *Queries) newConcernList(s snapshot, f *filter) *concernList {
 	if f.unindexed.ForRetry {
 		x.addStuck()
 	}
+	if f.unindexed.ForReplace {
+		x.addOutdated()
+	}
 	return x
 }
 
@@ -90,6 +93,19 @@ func (x *concernList) addStuck() {
 	})
 }
 
+// addOutdated adds the effects of [aggregate.State.OutdatedConcern].
+func (x *concernList) addOutdated() {
+	x.state.EachCohort(func(c aggregate.Cohort) bool {
+		switch concern := x.state.OutdatedConcern(c.Effect, x.now); {
+		case c.IsSingle():
+			x.addOpen(concern)
+		case concern != nil:
+			x.hasEvicted = x.hasEvicted || x.mayMatch(concern.Cause, concern.Step)
+		}
+		return true
+	})
+}
+
 // concernOf returns the concern about a candidate, or nil.
 func (x *concernList) concernOf(id events.EffectID) *aggregate.Concern {
 	if c := x.open[id]; c != nil {
@@ -101,6 +117,11 @@ func (x *concernList) concernOf(id events.EffectID) *aggregate.Concern {
 	}
 	if x.filter.unindexed.ForRetry {
 		if c := x.state.StuckConcern(e, x.credential(e), x.now); c != nil && x.mayMatch(c.Cause, c.Step) {
+			return c
+		}
+	}
+	if x.filter.unindexed.ForReplace {
+		if c := x.state.OutdatedConcern(e, x.now); c != nil && x.mayMatch(c.Cause, c.Step) {
 			return c
 		}
 	}

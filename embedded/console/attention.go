@@ -23,6 +23,8 @@ type unfinishedWork struct {
 type attentionItem struct {
 	wire.AttentionItem
 	Examples []*wire.Effect
+	// fillsQuota is set if the remedy is to revoke the work, so that no button offers to send it.
+	fillsQuota bool
 }
 
 // Only the first items have examples, because each needs a query.
@@ -30,6 +32,8 @@ const (
 	maxItemsWithExamples = 4
 	examplesPerItem      = 3
 )
+
+const causeQuota = wire.AttentionCause(wire.QuotaExceeded)
 
 func hasOwnCard(cause wire.AttentionCause) bool {
 	return cause == wire.AttentionUnknown || cause == wire.AttentionContradicted
@@ -59,6 +63,9 @@ func (v *userRequest) loadUnfinishedWork() (w unfinishedWork) {
 		if hasOwnCard(it.Cause) {
 			continue
 		}
+		item.fillsQuota = slices.ContainsFunc(a.Items, func(other wire.AttentionItem) bool {
+			return other.Cause == causeQuota && other.Remedy == it.Remedy
+		})
 		if item.HasEffects() && len(w.Items) < maxItemsWithExamples {
 			r.Operation, r.Cause = it.Operation, it.Cause
 			item.Examples, _ = v.latestEffects(r, min(int(it.Count), examplesPerItem)) // the linked list reports an error
@@ -111,9 +118,9 @@ func (w unfinishedWork) isEmpty() bool {
 	return len(w.Items)+len(w.Effects) == 0 && !w.Restricted && w.Unread == nil
 }
 
-// HasEffects reports whether the item consists of effects rather than of queued requests.
+// HasEffects reports whether the item's cause selects a list of effects.
 func (i attentionItem) HasEffects() bool {
-	return i.Cause != wire.AttentionDenied && i.Cause != wire.AttentionQueued
+	return i.Count > 0 && i.Cause != wire.AttentionDenied && i.Cause != wire.AttentionQueued && i.Cause != causeQuota
 }
 
 // URL returns the address of a page for the item's work.
@@ -124,6 +131,9 @@ func (i attentionItem) URL(path string) string {
 // OffersRetry reports whether the given form of a retry is recommended for some of the item's work. The
 // confirmation decides that for each effect.
 func (i attentionItem) OffersRetry(replace bool) bool {
+	if i.fillsQuota {
+		return false
+	}
 	if flags, isRetry := strings.CutPrefix(i.Remedy, "effectd retry "); isRetry && strings.HasPrefix(flags, "--replace") == replace {
 		return true
 	}
@@ -136,7 +146,7 @@ func (i attentionItem) OffersRetry(replace bool) bool {
 // OffersDismissal is like [attentionItem.OffersRetry].
 func (i attentionItem) OffersDismissal() bool {
 	if len(i.Examples) == 0 {
-		return i.Cause != wire.AttentionQueued
+		return i.HasEffects() || i.Cause == wire.AttentionDenied
 	}
 	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Verdict.Remedy(wire.EffectDismiss, false) != nil })
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events"
@@ -42,4 +43,12 @@ func TestConsoleShowsAndEndsHold(t *testing.T) {
 	b.assertPage("/pause?scope=operation:parcel&do=resume", "1 admitted effect", "can become unknown", `value="resume"`, `!name="reason"`)
 	b.submitForm("/pause", url.Values{"token": {b.csrfToken()}, "do": {"resume"}, "scope": {"operation:parcel"}})
 	w.awaitHeldBy(x, wire.HeldByRetryAfter)
+
+	b.submitForm("/pause", url.Values{"token": {b.csrfToken()}, "do": {"pause"}, "scope": {"task:shop"}, "reason": {"check"}})
+	b.assertPage("/pause?scope=task:shop", "Resume task shop?", "!older version")
+	w.writeFile("operations/parcel2.yaml", strings.Replace(fmt.Sprintf(parcelContract, service.URL), "version: 1", "version: 2", 1))
+	if err := w.node.Reload(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	b.assertPage("/pause?scope=task:shop", "older version", "effectd retry --replace --operation parcel")
 }

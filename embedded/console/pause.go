@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -17,6 +18,7 @@ type pausePage struct {
 	Pause        *wire.Pause       // the existing pause, if the user is resuming
 	IsEndingHold bool              // the user asked to resume a scope that is not paused
 	Waiting      effectGroup       // admitted effects in the scope
+	Warnings     []string          // about a resume
 }
 
 // formatScopeParam encodes a scope for use in URLs and forms, for example as "operation:charge".
@@ -97,11 +99,27 @@ func (v *userRequest) servePauseConfirmation() {
 		body.Pause = v.findPause(body.Scope)
 		body.IsEndingHold = body.Pause == nil && v.r.URL.Query().Get("do") == "resume"
 		if body.Pause != nil || body.IsEndingHold {
-			title = "Resume"
+			title, body.Warnings = "Resume", words.ResumeWarnings(body.Scope, v.operationNames(), v.firstEffect)
 		}
 		v.addAdmitted(&body.Waiting, func(e *aggregate.Effect) bool { return v.scopeIncludesEffect(body.Scope, e) })
 	}
 	v.showPage("pause", page{Title: title, Here: "/operations", Body: body})
+}
+
+// firstEffect returns the newest effect that matches r, or nil. An error must not prevent a resume.
+func (v *userRequest) firstEffect(r wire.ListRequest) *wire.Effect {
+	for r.Limit = 1; ; {
+		list, refusal := v.listEffects(r)
+		switch {
+		case refusal != nil:
+			return nil
+		case len(list.Items) > 0:
+			return list.Items[0]
+		case list.Cursor == "":
+			return nil
+		}
+		r.Cursor = list.Cursor
+	}
 }
 
 // scopeIncludesEffect reports whether scope s includes effect x, which must belong to the user's

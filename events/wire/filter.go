@@ -33,7 +33,8 @@ type EffectFilter struct {
 	// ForRetry widens Attention and Cause to the effects that do not need attention yet, but that only a retry
 	// would send. An admitted effect with outdated secrets then also matches "credential_changed".
 	ForRetry bool `json:"for_retry,omitzero"`
-	// ForReplace selects nothing further, but makes [Concern.NoRetry] describe `effect.retry` with `replace`.
+	// ForReplace makes [Concern.NoRetry] describe `effect.retry` with `replace`. It also selects the paused effects
+	// of an older version, with the cause "paused".
 	ForReplace bool `json:"for_replace,omitzero"`
 	// ApprovedBy selects the effects for which one user has signed an approval.
 	ApprovedBy events.Principal `json:"approved_by,omitzero"`

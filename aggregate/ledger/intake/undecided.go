@@ -22,6 +22,12 @@ type Undecided struct {
 	Operation events.OperationName
 	TaskID    events.TaskID
 	ExpiresAt events.Instant // the producer's own expiry, or zero
+
+	// Only [Intake.Oldest] sets these.
+	Version      int64
+	RunID        events.RunID
+	CausalID     events.CausalID
+	IsCorrection bool
 }
 
 // parseUndecided is like [parseStep] for a request's operation, task and expiry.
@@ -44,6 +50,14 @@ func parseUndecided(c aggregate.Caller, seq uint64, queued events.Instant, body 
 	return u
 }
 
+// withStep adds the members that tell why a valid request waits.
+func (u Undecided) withStep(body []byte) Undecided {
+	if r, refusal := wire.Decode[wire.SubmitRequest](body); refusal == nil {
+		u.Version, u.RunID, u.CausalID, u.IsCorrection = r.Version, *r.RunID, *r.CausalID, r.Replaces != ""
+	}
+	return u
+}
+
 // maxWatchedLifetimeMS is about 30 years. It keeps an unchecked lifetime from overflowing.
 const maxWatchedLifetimeMS = 1e12
 
@@ -62,7 +76,7 @@ func (i *Intake) Oldest(ctx context.Context) (all []Undecided, _ error) {
 			return nil, err
 		}
 		if c, ok := callerFromSubject(subject); ok && m != nil {
-			all = append(all, parseUndecided(c, m.Sequence, events.InstantOf(m.Time), m.Data))
+			all = append(all, parseUndecided(c, m.Sequence, events.InstantOf(m.Time), m.Data).withStep(m.Data))
 		}
 	}
 	return all, nil
@@ -77,7 +91,7 @@ func (i *Intake) QueueOf(ctx context.Context, c aggregate.Caller) (all []Undecid
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, r := range x.requests {
-		all = append(all, Undecided{c, r.seq, r.queued, r.operation, r.task, r.expires})
+		all = append(all, Undecided{Caller: c, Seq: r.seq, QueuedAt: r.queued, Operation: r.operation, TaskID: r.task, ExpiresAt: r.expires})
 	}
 	return all, nil
 }

@@ -36,6 +36,8 @@ type Sources struct {
 	Close   func(*wire.Denial)
 	Losses  []Loss
 	Stuck   []Stuck
+	// LowStorage describes the storage that may have no room for a new effect, or is "".
+	LowStorage string
 }
 
 // An Item is a [wire.AttentionItem] of one tenant. Its message has neither amounts nor a service's text.
@@ -89,6 +91,8 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 			b.report.Items = append(b.report.Items, b.describeEffects(g))
 		}
 	}
+	b.fullQuotas = b.findFullQuotas(c)
+	b.addQuotaItems()
 	denied := b.deniedItems()
 	for _, item := range append(b.queuedItems(), denied...) {
 		if b.maySeeRequests(c, scope{item.Tenant, item.Operation}) {
@@ -122,6 +126,7 @@ type builder struct {
 	report Report
 	// namesResources is false for the owner's report, which also goes to notifications and health checks.
 	namesResources bool
+	fullQuotas     []fullQuota
 }
 
 // A scope groups requests. Its operation is empty for all names that are not registered.

@@ -46,6 +46,8 @@ func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 	return d.Code == wire.BindingMismatch && d.Field != "retry_of" // otherwise the effect stands for the request
 }
 
+func isCorrection(d *wire.Denial) bool { return d.Replaces != "" }
+
 func isOverdue(d *wire.Denial) bool { return d.Code == wire.Expired && d.Field == "expires_at" }
 
 func (b *builder) deniedItems() (all []Item) {
@@ -82,9 +84,11 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 		next = "the log has a gap, so check what the service did before anything is requested again"
 	case codes[string(wire.BindingMismatch)]:
 		next += ", and a step that has a different request changes only if its producer can replace it (effectd submit --replace)"
+	case len(codes) == 1 && codes[string(wire.LimitExceeded)] && !slices.ContainsFunc(denials, isCorrection):
+		next = "such a request has no effect; if it is wanted, its producer has to publish it again once the limit has room"
 	case item.IsOverdue:
 		next = "a queued request expired before it was decided, and only its producer can publish it again"
-	case slices.ContainsFunc(denials, func(d *wire.Denial) bool { return d.Replaces != "" }):
+	case slices.ContainsFunc(denials, isCorrection):
 		next += `, and a correction needs --replace (in a message, "replaces") again`
 	}
 	item.Message = fmt.Sprintf("%s %s (%s); %s; to only silence this, run effectd dismiss --cause denied --reason TEXT",

@@ -69,10 +69,22 @@ func (b *builder) describeDetail(g projector.ConcernGroup, samples []sample) str
 		return b.describeOldRequests(g, samples)
 	case wire.AttentionUnknown:
 		return b.describeRunningCalls(samples)
+	case wire.AttentionExpiring:
+		return describePace(g)
 	case wire.AttentionRetrying:
 		return b.describeLatestFailure(g)
 	case wire.AttentionCause(wire.HeldByCredential):
 		return b.nameSecrets(samples)
+	}
+	return ""
+}
+
+// describePace names the shared pace for which the samples wait, or returns "".
+func describePace(g projector.ConcernGroup) string {
+	for _, id := range g.Samples {
+		if by := g.Waits[id].HeldBy; by == wire.HeldByRate || by == wire.HeldByConcurrency {
+			return "the operation's " + string(by) + " limits the pace"
+		}
 	}
 	return ""
 }

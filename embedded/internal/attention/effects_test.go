@@ -67,6 +67,15 @@ func (w *ledger) supersede(o events.Outcome, cents int64) events.EffectID {
 // item returns the only item.
 func (w *ledger) item() Item {
 	w.t.Helper()
+	r := w.report(Sources{}, &rehearsal.Operator)
+	if len(r.Items) != 1 {
+		w.t.Fatalf("items = %+v, want one", r.Items)
+	}
+	return r.Items[0]
+}
+
+func (w *ledger) report(x Sources, reader *aggregate.Caller) Report {
+	w.t.Helper()
 	p, err := projector.Open("p", projector.Options{FS: vfs.NewMem(), Now: func() events.Instant { return w.At }})
 	if err != nil {
 		w.t.Fatal(err)
@@ -75,11 +84,12 @@ func (w *ledger) item() Item {
 	if err := p.ApplyMany(w.t.Context(), w.Entries); err != nil {
 		w.t.Fatal(err)
 	}
-	r, err := Sources{Projection: p, Now: w.At}.Report(w.t.Context(), &rehearsal.Operator)
-	if err != nil || len(r.Items) != 1 {
-		w.t.Fatalf("items = %+v, %v, want one", r.Items, err)
+	x.Projection, x.Now = p, w.At
+	r, err := x.Report(w.t.Context(), reader)
+	if err != nil {
+		w.t.Fatal(err)
 	}
-	return r.Items[0]
+	return r
 }
 
 func (w *ledger) forbidBills() {

@@ -24,6 +24,7 @@ type Stuck struct {
 	intake.Undecided
 	Behind     *wire.Pause // the pause of the producer's oldest request, if it has one
 	IsExpiring bool
+	oldest     intake.Undecided // the request that stops the queue
 }
 
 // A Queue reads the queued requests, like [intake.Intake].
@@ -57,10 +58,13 @@ func (w *QueueWatch) Stuck(ctx context.Context, q Queue, s *aggregate.State, now
 			if first.Behind != nil {
 				since = max(since, first.Behind.Since)
 			}
+			if r.Seq == first.Seq {
+				r = first.Undecided
+			}
 			isLate := now.Sub(since) >= aggregate.AttentionGrace && pauseOf(s, r) == nil
 			isExpiring := first.Behind != nil && isAboutToExpire(s, r, now)
 			if isLate || isExpiring {
-				all = append(all, Stuck{r, first.Behind, isExpiring})
+				all = append(all, Stuck{r, first.Behind, isExpiring, first.Undecided})
 			}
 		}
 	}
@@ -100,10 +104,27 @@ func isAboutToExpire(s *aggregate.State, r intake.Undecided, now events.Instant)
 	return expires != aggregate.Never && aggregate.NearExpiryAt(queued, expires) <= now
 }
 
-// pauseOf returns the pause that would apply to the effect of a request, or nil.
+// pauseOf returns the pause that keeps a request in the queue, or nil.
 func pauseOf(s *aggregate.State, r intake.Undecided) *wire.Pause {
-	return s.PauseOf(&aggregate.Effect{Tenant: r.Tenant, Principal: r.Principal,
-		Prepared: &events.Prepared{Binding: events.Binding{Operation: r.Operation, TaskID: r.TaskID}}})
+	version := r.Version
+	// A repeat or a retry keeps the version of its step.
+	if e := latestAttempt(s, r); e != nil && !r.IsCorrection {
+		version = e.Prepared.Binding.OperationVersion
+	}
+	return s.PauseOfQueue(r.Caller, r.Operation, version, r.TaskID)
+}
+
+// latestAttempt returns the latest attempt of a request's step, or nil.
+func latestAttempt(s *aggregate.State, r intake.Undecided) *aggregate.Effect {
+	if r.RunID == "" || r.CausalID == "" {
+		return nil
+	}
+	request := aggregate.Prepare{Caller: r.Caller}
+	request.Request.RunID, request.Request.CausalID = &r.RunID, &r.CausalID
+	if latest, _ := s.Repeated(request, s.Head().Time); latest != nil {
+		return s.Effect(latest.EffectID)
+	}
+	return nil
 }
 
 func (b *builder) queuedItems() (all []Item) {
@@ -114,17 +135,30 @@ func (b *builder) queuedItems() (all []Item) {
 	}
 	for in, requests := range groups {
 		first := slices.MinFunc(requests, func(a, b Stuck) int { return cmp.Compare(a.Seq, b.Seq) })
-		why, remedy := "the ledger has not decided the oldest request of "+string(first.Principal)+"; the leader's log output has the reason", "effectd ledger usage"
-		if p := first.Behind; p != nil {
-			why = fmt.Sprintf("the requests of %s are decided in order, and an earlier one waits because %s is paused", first.Principal, p.Describe())
-			remedy = words.ResumeCommand(p.PauseScope)
-			if first.IsExpiring {
-				why = p.Describe() + " is paused, and the expiry is near or has passed"
-			}
-		}
+		why, remedy := b.explainStop(first)
 		all = append(all, Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionQueued, Operation: in.operation,
 			Count: int64(len(requests)), Since: queuedAt(b.state, first.Undecided, b.Now), Remedy: remedy,
 			Message: words.Count(len(requests), "request is", "requests are") + " " + words.Cause(wire.AttentionQueued) + ": " + why}})
 	}
 	return all
+}
+
+// explainStop tells why a request's queue does not move, as far as every node can know that.
+func (b *builder) explainStop(r Stuck) (why, remedy string) {
+	inOrder := fmt.Sprintf("the requests of %s are decided in order, and ", r.Principal)
+	latest := latestAttempt(b.state, r.oldest)
+	quota := slices.IndexFunc(b.fullQuotas, func(q fullQuota) bool { return q.producer == r.Caller })
+	switch p := r.Behind; {
+	case p != nil && r.IsExpiring:
+		return p.Describe() + " is paused, and the expiry is near or has passed", words.ResumeCommand(p.PauseScope)
+	case p != nil:
+		return inOrder + "an earlier one waits because " + p.Describe() + " is paused", words.ResumeCommand(p.PauseScope)
+	case r.oldest.IsCorrection && latest != nil && latest.State == wire.StateDispatched:
+		return inOrder + "the oldest corrects an effect that is being sent, so it waits for the result or the timeout", "effectd list --state dispatched"
+	case quota >= 0:
+		return inOrder + joinClauses([]string{b.LowStorage, b.fullQuotas[quota].describe()}), b.fullQuotas[quota].command()
+	case b.LowStorage != "":
+		return inOrder + b.LowStorage, "effectd ledger usage"
+	}
+	return "the ledger has not decided the oldest request of " + string(r.Principal) + "; the leader's log output has the reason", "effectd ledger usage"
 }

@@ -277,7 +277,9 @@ func (v *View) limitFindings(include func(Limit) bool) (all []Finding) {
 // limits take effect with `effectd policy apply`, whereas other limits require a restart.
 func (l Limit) remedy() string {
 	switch l.Name {
-	case "effect_records", "live_bytes", "log_bytes", "prepared_per_principal":
+	case "prepared_per_principal":
+		return "; effectd attention shows what fills a full quota; to raise it, edit effectd.yaml and run effectd policy apply"
+	case "effect_records", "live_bytes", "log_bytes":
 		return "; free up space (see effectd ledger usage), or raise the limit in effectd.yaml and run effectd policy apply"
 	}
 	return "; free up space, or change the limit in effectd.yaml and restart the node"

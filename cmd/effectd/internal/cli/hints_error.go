@@ -74,14 +74,14 @@ var adviceByCode = map[wire.Code]HintTemplate{
 	wire.ConditionUnmet: "nothing was sent for this request; check the payload, and look up each effect ID in it with effectd get; a " +
 		"corrected request can use the same --step",
 	wire.CapacityExhausted: "to find out which limit was reached, run effectd ledger status, then effectd ledger usage",
-	wire.QuotaExceeded:     "wait for some of this user's open effects to finish; to list them, run: effectd list",
+	wire.QuotaExceeded:     "wait for some of this user's open requests or effects to finish; an operator can see what fills a quota of effects: effectd attention",
 	wire.CommitUnknown:     "retry the same command with the same --run-id and --step; retrying never causes the effect to happen twice",
 	wire.LedgerUnavailable: "run effectd doctor to check whether the node is running; to start the node, run: effectd serve",
 	wire.LedgerUntrusted: "the node will not write to the log or send effects until the ledger is trusted again; to find " +
 		"the cause and how to fix it, run: effectd doctor",
 	wire.ClockUntrusted: "check the system clock, then run effectd ledger confirm-clock",
 	wire.Paused: "repeat the command after the pause; a resume sends the waiting effects as they are, so correct a wrong one before that, " +
-		"with --replace; to stop a request that is still queued, forbid it in the policy; to see what is paused, run: effectd ledger status",
+		"with --replace; " + QueuedRequestHint + "; to see what is paused, run: effectd ledger status",
 	wire.NotDispatching: "to find out why effects are not being sent, run: effectd ledger status",
 	wire.NoResponse: "a response is stored only if the effect did not succeed or the operation sets \"return_response\"; " +
 		"it is deleted after the \"response_keep\" period; to see the recorded evidence, run: effectd get EFFECT",
@@ -255,3 +255,7 @@ func AdviceForRequest(r *wire.RequestStatus) string {
 	return "this request had no effect; remove the cause of the denial, and publish the request again with the same run and step, " +
 		"never a new step"
 }
+
+// QueuedRequestHint tells how to reach a request that a pause keeps in the queue.
+const QueuedRequestHint = "to correct or revoke a request that is still queued, pause its operation, and then lift the wider pause " +
+	"(this requires keep_trying and log format 8)"

@@ -101,7 +101,7 @@ func TestCorrectionsDuringAPauseWin(t *testing.T) {
 	k.submitAmount("direct", "direct", 601, "--replace").want(t, 0).wantFate(t, "underway").wantStdout(t, "direct#2")
 	k.submitAmount("new", "new", 2).want(t, 1).wantStderr(t, "correct a wrong one before that")
 	k.submitAmount("new", "new", 2, "--queue").want(t, 0) // the corrections are behind it
-	k.submitAmount("new", "new", 3, "--replace").want(t, 1).wantStderr(t, "nothing was corrected", "unless the policy forbids it")
+	k.submitAmount("new", "new", 3, "--replace").want(t, 1).wantStderr(t, "nothing was corrected", "pause its operation, and then lift the wider pause")
 	k.submitAmount("queued", "queued", 702, "--replace", "--queue").want(t, 0)
 	k.submitAmount("queued", "queued", 602, "--replace", "--queue").want(t, 0)
 	// The new row exceeds the budget, so the rows are sent one at a time, and its refusal ends the command.

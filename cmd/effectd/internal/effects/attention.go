@@ -128,5 +128,7 @@ func isKnownCause(cause wire.AttentionCause) bool {
 // hintForRequests tells where the work of the causes without effects is.
 var hintForRequests = map[wire.AttentionCause]string{
 	wire.AttentionDenied: "only its producer can publish a denied request again; to list them, run: effectd denials",
-	wire.AttentionQueued: "a queued request has no effect until it is decided; to see why the queue waits, run: effectd ledger status",
+	wire.AttentionQueued: "a queued request has no effect until it is decided; to see why the queue waits, run: effectd attention",
+
+	wire.AttentionCause(wire.QuotaExceeded): "to see which effects fill the quota, and how to free it, run: effectd attention",
 }

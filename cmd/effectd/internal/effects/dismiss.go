@@ -49,7 +49,7 @@ func (c *DismissCmd) Run(e *cli.Env) error {
 			s.skip(s.concern.NoDismissal)
 		}
 		if err := b.confirm(e, c.Yes, "Dismiss them?", func(p *cli.Page) {
-			p.Field("note", "this only silences them, and changes nothing else")
+			p.Field("note", "this only silences them, and changes nothing else; an effect that was not admitted still counts toward its producer's quota")
 			p.Field("warning", "work that was done by hand needs effectd revoke, which closes its step permanently")
 		}); err != nil {
 			return err

@@ -3,9 +3,12 @@ package effects
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
@@ -80,8 +83,8 @@ type PauseCmd struct {
 func (c *PauseCmd) Run(e *cli.Env) error {
 	err := c.sendPauseRequest(e, &c.Target, (*client.Client).Pause, c.Reason, "paused", "already paused")
 	if err == nil && !e.JSON {
-		e.Note("note: a resume sends the waiting effects as they are; before that, their producers can correct them with --replace, " +
-			"and an operator can revoke them; to stop a request that is still queued, forbid it in the policy")
+		e.Note("note: a resume sends the waiting effects as they are; before that, their producers can correct them with --replace, "+
+			"and an operator can revoke them; %s", cli.QueuedRequestHint)
 	}
 	return err
 }
@@ -91,14 +94,51 @@ type ResumeCmd struct {
 	cli.Target
 	pauseSelector
 	Reason string `placeholder:"TEXT" help:"Reason for resuming, recorded in the log."`
+	cli.YesFlag
 }
 
 // Run implements the command.
 func (c *ResumeCmd) Run(e *cli.Env) error {
 	resume := func(l *client.Client, ctx context.Context, r wire.PauseRequest) (wire.PauseReply, error) {
+		if err := c.warnOfOutdatedWork(e, l, r.PauseScope); err != nil {
+			return wire.PauseReply{}, err
+		}
 		return ResumeAfterQueue(ctx, l.Resume, r, func() { e.Note("waiting for the node to read the corrections in the request queue") })
 	}
 	return c.sendPauseRequest(e, &c.Target, resume, c.Reason, "resumed", "no pause to lift")
+}
+
+// warnOfOutdatedWork comes before the resume, because the work can be sent immediately afterward.
+func (c *ResumeCmd) warnOfOutdatedWork(e *cli.Env, l *client.Client, scope wire.PauseScope) error {
+	var names []events.OperationName
+	for _, o := range cli.ListOperations(e.Ctx, l) {
+		names = append(names, o.Name)
+	}
+	if _, name, hasTenant := strings.Cut(string(scope.Principal), "/"); hasTenant {
+		scope.Principal = events.Principal(name)
+	}
+	warnings := words.ResumeWarnings(scope, slices.Compact(names), func(r wire.ListRequest) *wire.Effect { return firstEffect(e.Ctx, l, r) })
+	if len(warnings) == 0 {
+		return nil
+	}
+	for _, text := range warnings {
+		e.Note("warning: %s", cli.Sanitize(text))
+	}
+	return c.Ask(e, "Resume now?", func(*cli.Page) {})
+}
+
+// firstEffect returns the newest effect that matches r, or nil. An error must not prevent a resume, because
+// older nodes and log formats refuse the filter.
+func firstEffect(ctx context.Context, l *client.Client, r wire.ListRequest) *wire.Effect {
+	for r.Limit = 1; ; {
+		list, err := l.List(ctx, r)
+		if len(list.Items) > 0 {
+			return &list.Items[0]
+		}
+		if r.Cursor = list.Cursor; err != nil || r.Cursor == "" {
+			return nil
+		}
+	}
 }
 
 // resumePatience is how long `resume` lets the node read the request queue.

@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,16 +25,24 @@ type RevokeCmd struct {
 	optionalEffectRef
 	Reason    string `placeholder:"TEXT" help:"Reason for revoking the effect, recorded in the log."`
 	Dropped   bool   `help:"Close every dropped step permanently. --operation, --task and --run-id narrow the selection."`
-	Operation string `short:"o" placeholder:"NAME" help:"Revoke only the steps of this operation. Requires --dropped."`
-	Task      string `short:"t" placeholder:"ID" help:"Revoke only the steps of this task, without its subtasks. Requires --dropped."`
+	Operation string `short:"o" placeholder:"NAME" help:"Revoke only the steps of this operation. Requires --dropped or --state."`
+	Task      string `short:"t" placeholder:"ID" help:"Revoke only the steps of this task, without its subtasks. Requires --dropped or --state."`
+	State     string `placeholder:"STATE" help:"Close every step of --task that is prepared (awaits approval) or permitted (was not admitted), which frees its producer's quota."`
+	// These are pointers, so that an unset shell variable cannot widen the selection.
+	Resource  *string `placeholder:"NAME" help:"Revoke only the steps of this resource. Requires --state."`
+	Principal *string `placeholder:"USER" help:"Revoke only the steps of this producer. Requires --state."`
 	cli.YesFlag
 }
 
-// Validate checks that the user specified either a single effect or `--dropped`. It is called by kong.
+// Validate checks that the user specified a single effect, `--dropped` or `--state`. It is called by kong.
 func (c *RevokeCmd) Validate() error {
 	switch {
+	case c.State != "":
+		return c.validateState()
+	case c.Resource != nil, c.Principal != nil:
+		return clierr.Usage("--resource and --principal require --state", "")
 	case !c.Dropped && c.Operation+c.Task != "":
-		return clierr.Usage("--operation and --task require --dropped", "")
+		return clierr.Usage("--operation and --task require --dropped or --state", "")
 	case !c.Dropped:
 		return c.EffectRef.Validate()
 	case c.Effect+c.CausalID != "":
@@ -42,11 +51,25 @@ func (c *RevokeCmd) Validate() error {
 	return nil
 }
 
+func (c *RevokeCmd) validateState() error {
+	switch state := wire.State(c.State); {
+	case state != wire.StatePrepared && state != wire.StatePermitted:
+		return clierr.Usage("--state must be prepared or permitted", "")
+	case c.Dropped, c.Effect+c.CausalID != "":
+		return clierr.Usage("specify only one of an effect, --dropped and --state", "")
+	case c.Task == "":
+		return clierr.Usage("--state requires --task", seeAttention)
+	case c.Resource != nil && *c.Resource == "", c.Principal != nil && *c.Principal == "":
+		return clierr.Usage("the value of --resource or --principal is empty", "specify a name, or omit the flag")
+	}
+	return nil
+}
+
 // Run implements the command.
 func (c *RevokeCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		if c.Dropped {
-			return c.revokeDropped(ctx, e, l)
+		if c.Dropped || c.State != "" {
+			return c.revokeSelected(ctx, e, l)
 		}
 		id, err := c.ResolveLatest(ctx, l)
 		if err != nil {
@@ -86,7 +109,7 @@ func explainLateRevocation(err error) error {
 		closedPermanently, x.EffectID)
 }
 
-// A revokeSummary is the output of "revoke --dropped".
+// A revokeSummary is the output of "revoke --dropped" and "revoke --state".
 type revokeSummary struct {
 	Revoked int `json:"revoked"`
 	// Refused lists the steps that the ledger did not revoke, for example because they had been retried.
@@ -101,18 +124,30 @@ type refusedRevocation struct {
 // maxConcurrentRevocations lets the ledger write many revocations in one entry.
 const maxConcurrentRevocations = 64
 
-// revokeDropped revokes the steps that are dropped now. After a connection error, it stops and prints
+func (c *RevokeCmd) buildListRequest() wire.ListRequest {
+	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
+		EffectFilter: wire.EffectFilter{Dropped: c.Dropped, RunID: events.RunID(c.RunID)}}
+	if c.Resource != nil {
+		r.Resource = *c.Resource
+	}
+	if c.Principal != nil {
+		r.Principal = events.Principal(*c.Principal)
+	}
+	return r
+}
+
+// revokeSelected revokes the steps that the flags select now. After a connection error, it stops and prints
 // the results so far.
-func (c *RevokeCmd) revokeDropped(ctx context.Context, e *cli.Env, l *client.Client) error {
-	steps, err := view.ListNotDone(ctx, l, wire.ListRequest{Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
-		EffectFilter: wire.EffectFilter{Dropped: true, RunID: events.RunID(c.RunID)}})
+func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Client) error {
+	kind := cmp.Or(c.State, "dropped")
+	steps, err := view.ListNotDone(ctx, l, c.buildListRequest())
 	if err != nil {
 		return ExplainUnknownFilter(err)
 	}
 	if len(steps) == 0 {
 		e.NoteUnknownOperation(l, c.Operation)
 	} else if err := c.Ask(e, "Revoke them?", func(p *cli.Page) {
-		p.Field("gives up", view.DescribeEffects(p, steps, "dropped step", "dropped steps")+", which are closed permanently and can then never be retried")
+		p.Field("gives up", view.DescribeEffects(p, steps, kind+" step", kind+" steps")+", which are closed permanently and can then never be retried")
 		if slices.ContainsFunc(steps, func(x wire.Effect) bool { return x.BusinessKey != "" }) {
 			p.Field("warning", keyNotReserved)
 		}
@@ -124,7 +159,7 @@ func (c *RevokeCmd) revokeDropped(ctx context.Context, e *cli.Env, l *client.Cli
 		for _, r := range all.Refused {
 			p.Row(string(r.EffectID), string(r.Error.Code)+": "+r.Error.Message)
 		}
-		p.Line(fmt.Sprintf("%s revoked, %d refused", words.Count(all.Revoked, "dropped step", "dropped steps"), len(all.Refused)))
+		p.Line(fmt.Sprintf("%s revoked, %d refused", words.Count(all.Revoked, kind+" step", kind+" steps"), len(all.Refused)))
 	})
 	switch {
 	case err != nil:

@@ -77,8 +77,8 @@ func (c *SubmitCmd) submitOnce(ctx context.Context, e *cli.Env, l *client.Client
 		// With --retry, or if the step is newer than the lookup, only the ledger could tell that this is a correction.
 		m := mismatchOf(err)
 		if refusal, isRefusal := errors.AsType[*wire.Error](err); c.Replace && isRefusal && refusal.Code == wire.Paused {
-			return x, clierr.Hint(err, "nothing was corrected; if a request for this step is still queued, a resume sends it as it is, "+
-				"unless the policy forbids it by then")
+			return x, clierr.Hint(err, "nothing was corrected; if a request for this step is still queued, a resume sends it as it is; %s",
+				cli.QueuedRequestHint)
 		}
 		if !c.Replace || !slices.Contains(m.Members, "payload") {
 			return x, err

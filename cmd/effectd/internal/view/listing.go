@@ -58,10 +58,10 @@ func ListInStates(ctx context.Context, l *client.Client, r wire.ListRequest, sta
 	return all, nil
 }
 
-// ListNotDone returns the ID and the maximum cost of every step that matches r.
+// ListNotDone returns the ID, the business key and the maximum cost of every step that matches r.
 func ListNotDone(ctx context.Context, l *client.Client, r wire.ListRequest) (all []wire.Effect, _ error) {
 	err := ForEachEffect(ctx, l, r, func(x *wire.Effect) {
-		all = append(all, wire.Effect{EffectID: x.EffectID, MaxCost: x.MaxCost})
+		all = append(all, wire.Effect{EffectID: x.EffectID, BusinessKey: x.BusinessKey, MaxCost: x.MaxCost})
 	})
 	if err != nil {
 		return nil, err
