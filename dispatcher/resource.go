@@ -116,6 +116,8 @@ func (n *lane) resourceWait(key resourceKey, now time.Time) (wire.HeldBy, time.T
 		return wire.HeldByFailing, maxTime(h.testAt, h.retryAfter)
 	case h != nil && now.Before(h.retryAfter):
 		return wire.HeldByRetryAfter, h.retryAfter
+	case n.suspects(key) && h.isTesting:
+		return wire.HeldByConcurrency, time.Time{}
 	case p == nil:
 	case n.perResource.slots > 0 && p.running >= n.perResource.slots:
 		return wire.HeldByConcurrency, time.Time{}
@@ -132,17 +134,29 @@ func (n *lane) holdsResource(key resourceKey) bool {
 	return n.holdAfter > 0 && n.service.health.records[key].isHeld()
 }
 
+// suspects reports whether a resource has failed, and another has answered since. Its effects then start one at a
+// time, or each broken resource would in turn get every slot.
+func (n *lane) suspects(key resourceKey) bool {
+	h := n.service.health.records[key]
+	return n.holdAfter > 0 && h != nil && len(h.failed) > 0 && h.failed[0].Less(n.service.answered)
+}
+
 // startsSingly reports whether the start of one effect is likely to make the resource's others wait.
 func (n *lane) startsSingly(key resourceKey) bool {
-	return n.perResource.interval > 0 || n.perResource.slots > 0 || n.holdsResource(key)
+	return n.perResource.interval > 0 || n.perResource.slots > 0 || n.holdsResource(key) || n.suspects(key)
 }
 
 // acquireResource counts an effect that gets a slot toward the limits of its resource.
 func (e *taskEntry) acquireResource(now time.Time) {
 	n, key := e.lane, e.resourceKey()
 	e.isResourceTest = n.holdsResource(key)
+	if e.isResourceTest || n.suspects(key) {
+		e.tested = e.service.health.records[key]
+		e.tested.isTesting = true
+		// One failure is too common to keep the next from the version's count.
+		e.isResourceTest = e.isResourceTest || len(e.tested.failed) > 1 && !e.isProbe
+	}
 	if e.isResourceTest {
-		e.service.health.records[key].isTesting = true
 		e.service.tests++
 	}
 	if e.perResource.isSet {
@@ -159,7 +173,9 @@ func (e *taskEntry) releaseResource() {
 	key := e.resourceKey()
 	if e.isResourceTest {
 		e.service.tests--
-		e.service.health.records[key].isTesting = false
+	}
+	if e.tested != nil {
+		e.tested.isTesting = false
 	}
 	if e.pace != nil {
 		e.pace.running--
@@ -167,6 +183,6 @@ func (e *taskEntry) releaseResource() {
 			e.pace.rate.refund(e.stage, e.perResource.interval)
 		}
 	}
-	e.pace, e.isResourceTest = nil, false
+	e.pace, e.tested, e.isResourceTest = nil, nil, false
 	e.queue.review(key)
 }

@@ -103,6 +103,24 @@ func TestFailedTestsDelayNoOtherResource(t *testing.T) {
 	}
 }
 
+func TestBrokenResourcesBeginOnlyOneHold(t *testing.T) {
+	runWithContract(t, accountContract(""), func(t *testing.T, p *pacedHarness) {
+		p.breakAccounts(100*time.Millisecond, operation.Response{Status: 500})
+		var ids []events.EffectID
+		for i := range 8 * 20 {
+			ids = append(ids, p.submitTo(fmt.Sprint("bad", i%8), 1)...)
+		}
+		p.startDispatcher()
+		p.sleepAndGetRequests(time.Second)
+		p.submitTo("good", 1)
+		p.sleepAndGetRequests(5 * time.Second)
+		p.assertServedAtOnce()
+		if got, most := p.countIn(wire.StateUnknown, ids), 8*7; got > most {
+			t.Errorf("%d effects are unknown, want at most %d", got, most)
+		}
+	})
+}
+
 func TestEndOfOutageReleasesHeldResources(t *testing.T) {
 	for _, settings := range []string{"", "per_resource: {}"} {
 		runWithContract(t, accountContract(settings), func(t *testing.T, p *pacedHarness) {

@@ -78,8 +78,9 @@ type taskEntry struct {
 	arrival uint64
 	rest    *backlogRange // set if the entry is a range
 	running bool
-	service *service      // as of the latest slot; nil before the first
-	pace    *resourcePace // set while the effect runs under `per_resource`
+	service *service        // as of the latest slot; nil before the first
+	pace    *resourcePace   // set while the effect runs under `per_resource`
+	tested  *resourceHealth // set while it runs for a resource that is held or suspected
 	// the queue's minimum time between sends, as of when the effect was assigned a slot
 	spacing time.Duration
 	stage   rateLimitStage // the next rate-limiting stage that the effect must pass

@@ -68,7 +68,7 @@ type Dispatched struct {
 	// Process is the stated process that performs a call. It was added in log format 7.
 	Process *Process `json:"process,omitzero"`
 	Receipt Receipt  `json:"receipt"`
-	// ResourceTest is set if the dispatcher holds the effect's resource, and tests it with this send. It was
+	// ResourceTest is set if the effect's resource keeps failing, and this send tests it. It was
 	// added in log format 8.
 	ResourceTest bool `json:"resource_test,omitzero"`
 }
