@@ -179,7 +179,8 @@ def test_retry_stops(ledger, arguments, script):  # P3
 
 
 def test_result_describes_the_latest_attempt(ledger):  # P4
-    with ledger.client(retryable("1", latest_attempt="2"), SUCCESS) as client:
+    latest = {"reply": {**SUCCESS["reply"], "effect_id": "2"}}
+    with ledger.client(retryable("1", latest_attempt="2"), latest) as client:
         assert client.step(run="r", step="s").outcome == "succeeded"
     assert ledger.requests[1].body["effect_id"] == "2"
 

@@ -2,8 +2,11 @@
 
 import json
 import socket
+import subprocess
+import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import httpcore
 import pytest
@@ -22,6 +25,8 @@ class Handler(BaseHTTPRequestHandler):
         body = json.dumps({"effect_id": "e", "state": "dispatched", "granted": True}).encode()
         self.send_response(200)
         self.send_header("Content-Length", str(len(body)))
+        ids = self.server.stray_ids or [self.headers["Effectd-Request-Id"]]
+        self.send_header("Effectd-Request-Id", ids.pop())
         self.end_headers()
         self.wfile.write(body)
 
@@ -33,6 +38,7 @@ class Handler(BaseHTTPRequestHandler):
 def server(monkeypatch):
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.requests, server.url = [], f"http://127.0.0.1:{server.server_port}"
+        server.stray_ids = []
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         monkeypatch.setenv("EFFECTD_URL", server.url)
         monkeypatch.setenv("EFFECTD_TOKEN", TOKEN)
@@ -88,3 +94,24 @@ def test_connection_is_reused_until_the_node_closes_it(server, monkeypatch):
     connection.shutdown(socket.SHUT_RDWR)
     function()
     assert len(server.requests) == 4
+
+
+def test_response_with_the_id_of_another_request_counts_as_lost(server, flavor):
+    server.stray_ids = ["other", "other"]
+    with connect(flavor, server.url, TOKEN) as client, pytest.raises(effectd.NoAnswer):
+        client.call("task.get")
+    assert once(flavor, "send", "k")(lambda: len(server.requests))() == 3
+
+
+def test_fork_without_hooks_gets_its_own_connection(server):
+    """uWSGI forks in this way."""
+    program = """if True:
+        import ctypes, os, effectd
+        send = effectd.once("send", "k")(lambda: None)
+        send()
+        os.wait() if ctypes.PyDLL(None).fork() else send()
+    """
+    source = Path(effectd.__file__).parents[1]
+    subprocess.run([sys.executable, "-c", program], cwd=source, check=True, timeout=PATIENCE)
+    _, (_, of_parent), (_, of_child), _ = server.requests
+    assert of_parent is not of_child

@@ -22,6 +22,8 @@ P2  An error reports that a call had no effect only if none of the call's reques
 P3  Only the ledger decides whether a retry or a new step is safe. The client never renames a step.
 P4  A result always describes the latest attempt of a step, never a superseded attempt.
 P5  The token is sent only to the configured URL and never appears in an error.
+P6  A reply that is about another request counts as lost.
+P7  A process never uses a connection or a lock that it has inherited through a fork.
 """
 
 from . import testing

@@ -16,6 +16,7 @@ from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Refusal, Un
 from ._http import Misconfigured, Reply, Send, check_verb
 from ._request import check_size, to_body
 from ._results import Changes, Refused, Result, Underway, Waiting, refused, result_of
+from ._stray import STRAY_REPLY, is_stray
 
 T = TypeVar("T")
 Call: TypeAlias = Generator[Send | float, Any, T]
@@ -168,6 +169,8 @@ class _StepCall:
     def _interpret(self, reply: Reply) -> Result | None:
         """Return the call's result, or None if the request should be resent."""
         self.last_error = None
+        if self.attempt and is_stray(self.verb, self.body, reply):  # a poll names only an ID
+            reply = NoAnswer(STRAY_REPLY)
         match reply:
             case dict() if reply.keys() >= {"effect_id", "state", "position"}:
                 return self._handle_effect(reply)

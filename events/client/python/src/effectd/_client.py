@@ -13,7 +13,8 @@ import httpx
 from . import _calls
 from ._deadline import Deadline
 from ._errors import Unreachable
-from ._http import FAILURES, MAX_IN_FLIGHT, Endpoint, Misconfigured, Reply, Send
+from ._http import FAILURES, MAX_IN_FLIGHT, Endpoint, Reply, Send
+from ._pool import Pool
 from ._request import Amendment, Options, amend_body, step_body, submit_body
 from ._results import Changes, Result
 
@@ -25,7 +26,6 @@ T = TypeVar("T")
 DEFAULT_TIMEOUT = 30.0
 
 _BUSY = f"{MAX_IN_FLIGHT} requests are already in flight"
-_CLOSED = "the client is closed"
 
 
 class Client:
@@ -34,6 +34,9 @@ class Client:
     `url` and `token` default to the environment variables EFFECTD_URL and EFFECTD_TOKEN. Pass
     `http_client` to configure TLS, a proxy or tracing. If you do, you are responsible for closing
     it. Creating a client does not send any requests.
+
+    A forked process opens its own connections. It cannot use an `http_client` that its parent has
+    already used.
 
     All timeouts are in seconds. Pass `timeout=None` to wait indefinitely.
     """
@@ -45,10 +48,12 @@ class Client:
         *,
         http_client: httpx.Client | None = None,
     ) -> None:
-        self._endpoint = Endpoint(url, token)
-        self._http = http_client or httpx.Client(**self._endpoint.client_options())
-        self._owns_http = http_client is None
-        self._slots = threading.Semaphore(MAX_IN_FLIGHT)
+        self._endpoint = endpoint = Endpoint(url, token)
+        self._pool = Pool(
+            http_client,
+            lambda: httpx.Client(**endpoint.client_options()),
+            lambda: threading.Semaphore(MAX_IN_FLIGHT),
+        )
 
     def do(
         self,
@@ -147,8 +152,8 @@ class Client:
 
     def close(self) -> None:
         """Close the client's connections."""
-        if self._owns_http:
-            self._http.close()
+        if http := self._pool.release():
+            http.close()
 
     def __enter__(self) -> Self:
         return self
@@ -170,16 +175,17 @@ class Client:
                 time.sleep(action)
 
     def _send(self, send: Send) -> Reply:
-        if not self._slots.acquire(timeout=send.deadline.left()):
+        http, slots = self._pool.get()
+        if not slots.acquire(timeout=send.deadline.left()):
             return Unreachable(_BUSY)
         try:
-            if self._http.is_closed:
-                return Misconfigured(_CLOSED)
-            return self._endpoint.read(self._http.post(**self._endpoint.post_options(send)))
+            if obstacle := self._pool.check(http):
+                return obstacle
+            return self._endpoint.read(send, http.post(**self._endpoint.post_options(send)))
         except FAILURES as error:
             return self._endpoint.classify(error)
         finally:
-            self._slots.release()
+            slots.release()
 
 
 class AsyncClient:
@@ -195,10 +201,12 @@ class AsyncClient:
         *,
         http_client: httpx.AsyncClient | None = None,
     ) -> None:
-        self._endpoint = Endpoint(url, token)
-        self._http = http_client or httpx.AsyncClient(**self._endpoint.client_options())
-        self._owns_http = http_client is None
-        self._slots = anyio.Semaphore(MAX_IN_FLIGHT)
+        self._endpoint = endpoint = Endpoint(url, token)
+        self._pool = Pool(
+            http_client,
+            lambda: httpx.AsyncClient(**endpoint.client_options()),
+            lambda: anyio.Semaphore(MAX_IN_FLIGHT),
+        )
 
     async def do(
         self,
@@ -255,8 +263,8 @@ class AsyncClient:
 
     async def aclose(self) -> None:
         """Close the client's connections."""
-        if self._owns_http:
-            await self._http.aclose()
+        if http := self._pool.release():
+            await http.aclose()
 
     async def __aenter__(self) -> Self:
         return self
@@ -299,15 +307,16 @@ class AsyncClient:
         return replies[0]
 
     async def _send(self, send: Send) -> Reply:
+        http, slots = self._pool.get()
         with anyio.move_on_after(send.deadline.left()) as queued:
-            await self._slots.acquire()
+            await slots.acquire()
         if queued.cancelled_caught:
             return Unreachable(_BUSY)
         try:
-            if self._http.is_closed:
-                return Misconfigured(_CLOSED)
-            return self._endpoint.read(await self._http.post(**self._endpoint.post_options(send)))
+            if obstacle := self._pool.check(http):
+                return obstacle
+            return self._endpoint.read(send, await http.post(**self._endpoint.post_options(send)))
         except FAILURES as error:
             return self._endpoint.classify(error)
         finally:
-            self._slots.release()
+            slots.release()

@@ -4,8 +4,9 @@ import functools
 import ipaddress
 import os
 import re
+import secrets
 import ssl
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 import httpx
@@ -14,6 +15,7 @@ from ._advice import NEXT
 from ._deadline import Deadline
 from ._errors import Denied, EffectdError, InvalidRequest, NoAnswer, Unreachable, refusal_of
 from ._request import encode
+from ._stray import STRAY_REPLY, is_stray
 
 GRACE = 5.5
 """The number of extra seconds allowed for a response to arrive after the requested wait ends."""
@@ -23,6 +25,9 @@ MAX_IN_FLIGHT = 256
 
 Each request needs its own connection. Requests beyond this limit are queued.
 """
+
+REQUEST_ID = "Effectd-Request-Id"
+"""A header with a random value, which a node since 0.8.0 copies to its response."""
 
 FAILURES = (httpx.RequestError, ssl.SSLError)
 """The exceptions that a failed HTTP request can raise.
@@ -47,6 +52,7 @@ class Send:
     deadline: Deadline
     wait: float | None = None
     headers: dict[str, str] | None = None
+    id: str = field(default_factory=lambda: secrets.token_hex(16))
 
 
 class Endpoint:
@@ -88,13 +94,20 @@ class Endpoint:
         return {
             "url": f"{str(self.url).rstrip('/').removesuffix('/v1')}/v1/{send.verb}",
             "content": encode(body),
-            "headers": {**self._headers, **(send.headers or {})},
+            "headers": {**self._headers, REQUEST_ID: send.id, **(send.headers or {})},
             "timeout": timeout,
             "follow_redirects": False,
         }
 
-    def read(self, response: httpx.Response) -> Reply:
+    def read(self, send: Send, response: httpx.Response) -> Reply:
         """Return the ledger's reply, or an error that indicates what happened to the request."""
+        reply = self._parse(response)
+        has_other_id = response.headers.get(REQUEST_ID, "") not in ("", send.id)
+        if has_other_id or is_stray(send.verb, send.body, reply):
+            return NoAnswer(f"{self.url}: {STRAY_REPLY}")
+        return reply
+
+    def _parse(self, response: httpx.Response) -> Reply:
         try:
             body = response.json()
         except ValueError:

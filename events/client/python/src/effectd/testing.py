@@ -2,6 +2,7 @@
 
 import json
 import os
+import queue
 import shutil
 import subprocess
 import sysconfig
@@ -10,7 +11,6 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from queue import Empty, SimpleQueue
 from typing import IO
 
 __all__ = ["TemporaryNode", "node"]
@@ -89,7 +89,7 @@ def _find_binary() -> str:
 
 
 def _wait_until_ready(process: subprocess.Popen[bytes]) -> TemporaryNode:
-    first: SimpleQueue[bytes] = SimpleQueue()
+    first: queue.Queue[bytes] = queue.Queue()
 
     def read(output: IO[bytes]) -> None:
         with output:
@@ -103,6 +103,6 @@ def _wait_until_ready(process: subprocess.Popen[bytes]) -> TemporaryNode:
         line = first.get(timeout=_PATIENCE)
         ready = json.loads(line)
         return TemporaryNode(ready["api_url"], ready["token"], Path(ready["data"]))
-    except (Empty, ValueError, KeyError):
+    except (queue.Empty, ValueError, KeyError):
         problem = line.decode(errors="replace") or "see its standard error"
     raise RuntimeError(f"`effectd dev --temporary` did not start: {problem}")

@@ -103,7 +103,13 @@ class Call:
         self._report_by: Deadline | None = None
         self._is_reported = False
 
+    def _check_process(self) -> None:
+        """A fork copies a waiting greenlet or task with its secret, so both could get the grant."""
+        if os.getpid() != self._pid:
+            raise InProgress(f"{self._label}: the call belongs to the parent of this process")
+
     def begin(self) -> Reply:
+        self._check_process()
         # A cancellation sets `_report_by`, and then reads the flag. With the opposite order here,
         # either the request is not sent, or its claim is released.
         self._claim.may_have_won = True
@@ -129,6 +135,7 @@ class Call:
 
     def start(self) -> Any:
         """Call the function, unless its arguments have changed since `begin` (invariant O1)."""
+        self._check_process()
         then = self._claim.body["payload"]
         now = self._function.build_request(self._args, self._kwargs)["payload"]
         for name in then:

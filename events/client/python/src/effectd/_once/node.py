@@ -73,7 +73,7 @@ class Node:
             return error
         was_reached, self.was_reached = self.was_reached, True  # the request may be interrupted
         try:
-            reply = endpoint.read(transport.post(endpoint, send))
+            reply = endpoint.read(send, transport.post(endpoint, send))
         except Misconfigured as error:
             reply, self.was_reached = error, was_reached
         except FAILURES as error:

@@ -10,7 +10,6 @@ import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from queue import Empty, SimpleQueue
 from typing import Any
 
 from .._deadline import monotonic
@@ -30,6 +29,7 @@ class Pulse:
         self._body: dict[str, object] = {"claim": secret, "outcome": "running"}
         self._watcher: _Watcher | None = None
         self._is_stopped = False
+        self._pid = os.getpid()
         self.due = math.inf
 
     def start(self, grant: dict[str, Any]) -> None:
@@ -49,7 +49,7 @@ class Pulse:
 
     def run(self) -> None:
         timer = threading.Event()  # tests replace `time.sleep`
-        while not self._is_stopped:
+        while not self._is_stopped and os.getpid() == self._pid:  # a greenlet survives a fork
             next_at = monotonic() + INTERVAL
             with suppress(Exception):
                 reply = self._node.send("effect.finish", self._body, SIGN_TIME)
@@ -62,13 +62,16 @@ class _Watcher:
     def __init__(self) -> None:
         self._pulses: set[Pulse] = set()
         self._wake_at = math.inf
-        self._wakeups: SimpleQueue[None] = SimpleQueue()
+        # Releasing it wakes the thread. gevent patches locks together with threads, possibly after
+        # this module was imported, so the wait never blocks the other greenlets.
+        self._wakeup = threading.Lock()
         _start_thread(self._run)
 
     def add(self, pulse: Pulse) -> None:
         self._pulses.add(pulse)
         if pulse.due < self._wake_at:
-            self._wakeups.put(None)
+            with suppress(RuntimeError):  # a wakeup is already pending
+                self._wakeup.release()
 
     def discard(self, pulse: Pulse) -> None:
         self._pulses.discard(pulse)
@@ -77,8 +80,7 @@ class _Watcher:
         while True:
             self._wake_at = math.inf  # so that a call which this pass misses causes another
             self._wake_at = self._start_due()
-            with suppress(Empty):
-                self._wakeups.get(timeout=min(max(self._wake_at - monotonic(), 0), 3600))
+            self._wakeup.acquire(timeout=min(max(self._wake_at - monotonic(), 0), 3600))
 
     def _start_due(self) -> float:
         """Start the signs that are due, and return when the next are."""

@@ -18,10 +18,11 @@ from urllib.parse import urlsplit
 import httpx
 
 from .._deadline import monotonic
-from .._http import Endpoint, Misconfigured, Send
+from .._http import REQUEST_ID, Endpoint, Misconfigured, Send
 
 MAX_IDLE = 32
 MAX_IDLE_TIME = 5.0  # seconds; a firewall may drop an older connection without notice
+_READ_HEADERS = ("Effectd-Error", REQUEST_ID)
 _AGENT = {"User-Agent": "effectd-python"}  # some gateways reject a request without one
 
 
@@ -29,7 +30,7 @@ class _Direct:
     def __init__(self, url: httpx.URL) -> None:
         host = url.raw_host.decode()
         self._http = (
-            http.client.HTTPSConnection(host, url.port or 443, context=_load_tls())
+            http.client.HTTPSConnection(host, url.port or 443, context=_load_tls(os.getpid()))
             if url.scheme == "https"
             else http.client.HTTPConnection(host, url.port or 80)
         )
@@ -54,8 +55,8 @@ class _Direct:
         except (OSError, http.client.HTTPException) as error:
             raise httpx.ReadError(str(error)) from error
         self._used_at = monotonic()
-        code = response.getheader("Effectd-Error", "").encode()
-        return httpx.Response(response.status, headers={b"Effectd-Error": code}, content=body)
+        kept = [(n.encode(), response.getheader(n, "").encode()) for n in _READ_HEADERS]
+        return httpx.Response(response.status, headers=kept, content=body)
 
     def _is_open(self) -> bool:
         if self._http.sock is None or monotonic() - self._used_at > MAX_IDLE_TIME:
@@ -74,15 +75,15 @@ class _Direct:
 _Connection: TypeAlias = _Direct | httpx.Client
 
 # A connection serves one request at a time. So no lock is shared, and an interrupted request cannot
-# damage another one.
-_idle: defaultdict[str, deque[_Connection]] = defaultdict(deque)
+# damage another one. The key has the process ID, because uWSGI forks without Python's hooks.
+_idle: defaultdict[tuple[int, str], deque[_Connection]] = defaultdict(deque)
 
 
 def post(endpoint: Endpoint, send: Send) -> httpx.Response:
     """Raises the exceptions of httpx, or Misconfigured."""
-    address = str(endpoint.url)
+    address = (os.getpid(), str(endpoint.url))
     if address not in _idle:
-        _close_idle()  # the node has moved, or each test has its own
+        _close_idle()  # the process is new, the node has moved, or each test has its own
     idle = _idle[address]
     try:
         connection = idle.pop()
@@ -105,7 +106,7 @@ def _create(endpoint: Endpoint) -> _Connection:
         if not _may_need_proxy(endpoint):
             return _Direct(endpoint.url)
         is_tls = endpoint.url.scheme == "https"
-        return httpx.Client(verify=_load_tls() if is_tls else endpoint.load_tls())
+        return httpx.Client(verify=_load_tls(os.getpid()) if is_tls else endpoint.load_tls())
     except OSError as error:
         raise Misconfigured(f"load the certificates: {error}; check SSL_CERT_FILE") from error
     except (ImportError, ValueError) as error:
@@ -122,7 +123,8 @@ def _may_need_proxy(endpoint: Endpoint) -> bool:
 
 
 @functools.cache
-def _load_tls() -> ssl.SSLContext:
+def _load_tls(pid: int) -> ssl.SSLContext:
+    """A forked child needs its own context, because gevent may have patched `ssl` since."""
     return httpx.create_ssl_context()
 
 

@@ -10,7 +10,7 @@ import inspect
 import os
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent import futures
 from typing import TypeVar
 
 import anyio.to_thread
@@ -50,9 +50,10 @@ async def _run(work: Callable[[], T], is_report: bool) -> T:
 
 
 @functools.cache
-def _get_pool(pid: int, is_report: bool) -> ThreadPoolExecutor:
+def _get_pool(pid: int, is_report: bool) -> futures.Executor:
     """Reports have their own pool, so that they never wait behind new calls."""
-    return ThreadPoolExecutor(MAX_THREADS, "effectd-report" if is_report else "effectd")
+    # Importing the class earlier would create a global lock before gevent can patch it.
+    return futures.ThreadPoolExecutor(MAX_THREADS, "effectd-report" if is_report else "effectd")
 
 
 def _is_asyncio() -> bool:
