@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -64,7 +66,7 @@ type call struct {
 	cancel     context.CancelCauseFunc
 }
 
-// errConnectionLost is the cause with which a resendable call's context is canceled when the
+// errConnectionLost is the cause with which a call's context is canceled when the
 // connection drops.
 var errConnectionLost = errors.New("connection lost before the reply arrived")
 
@@ -80,7 +82,8 @@ func Dial(url, seedFile string, t events.Tenant, p events.Principal, opts ...nat
 // equivalent to Dial.
 func DialCreds(url, credsFile, seedFile string, t events.Tenant, p events.Principal, opts ...nats.Option) (*Client, error) {
 	c := &Client{tenant: t, principal: p, calls: map[*call]struct{}{}, inFlight: make(chan struct{}, maxInFlight)}
-	all := []nats.Option{nats.Name("effectd client " + string(events.ActorOf(t, p))), nats.CustomInboxPrefix(wire.Inbox(t, p)), nats.ReconnectBufSize(-1)}
+	all := []nats.Option{nats.Name("effectd client " + string(events.ActorOf(t, p))), nats.CustomInboxPrefix(wire.Inbox(t, p)), nats.ReconnectBufSize(-1),
+		nats.PingInterval(pingInterval), nats.FlusherTimeout(writeTimeout)}
 	var connected atomic.Pointer[nats.Conn]
 	if credsFile != "" {
 		all = append(all, credsOption(credsFile, cmp.Or(seedFile, credsFile)))
@@ -98,6 +101,7 @@ func DialCreds(url, credsFile, seedFile string, t events.Tenant, p events.Princi
 			return nil, fmt.Errorf("connection option: %w", err)
 		}
 	}
+	closeOnWriteTimeout(&o)
 	next := o.AsyncErrorCB
 	o.AsyncErrorCB = func(nc *nats.Conn, sub *nats.Subscription, err error) {
 		c.cancelDeniedCalls(err)
@@ -107,7 +111,7 @@ func DialCreds(url, credsFile, seedFile string, t events.Tenant, p events.Princi
 	}
 	onDisconnect, onDisconnectLegacy := o.DisconnectedErrCB, o.DisconnectedCB //nolint:staticcheck // a caller may have set it
 	o.DisconnectedErrCB = func(nc *nats.Conn, err error) {
-		c.handleDisconnect()
+		c.handleDisconnect(err)
 		switch {
 		case onDisconnect != nil:
 			onDisconnect(nc, err)
@@ -163,12 +167,14 @@ func (c *Client) cancelDeniedCalls(err error) {
 }
 
 // handleDisconnect is called when the connection drops. It cancels every call that can be resent,
-// because any replies that were in flight have been lost.
-func (c *Client) handleDisconnect() {
+// because any replies that were in flight have been lost. If the connection had gone silent, it cancels
+// the other calls too, because their requests may never have arrived.
+func (c *Client) handleDisconnect(cause error) {
+	wasSilent := errors.Is(cause, nats.ErrStaleConnection) || errors.Is(cause, os.ErrDeadlineExceeded) || errors.Is(cause, net.ErrClosed)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for open := range c.calls {
-		if open.resendable {
+		if open.resendable || wasSilent {
 			open.cancel(errConnectionLost)
 		}
 	}
@@ -190,7 +196,17 @@ func callSubject[Req, Reply any](ctx context.Context, c *Client, verb, subject s
 	if err != nil {
 		return reply, fmt.Errorf("%s: %w", verb, err)
 	}
-	return parseReply[Reply](verb, m)
+	return parseReplyTo[Reply](wire.Verb(verb), body, m)
+}
+
+// parseReplyTo is like parseReply, but treats a reply about another request as lost.
+func parseReplyTo[Reply any](verb wire.Verb, request []byte, m *nats.Msg) (Reply, error) {
+	reply, err := parseReply[Reply](string(verb), m)
+	if isStray(verb, request, effectIn(&reply, err)) {
+		var none Reply
+		return none, errStrayReply
+	}
+	return reply, err
 }
 
 // parseReply decodes m as a reply, or returns the ledger's refusal as an error.

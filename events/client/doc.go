@@ -86,4 +86,6 @@
 //	    own error proves it, none of its causes contradicts it, and no nested call may have acted.
 //	C9  Once sends signs of life only while its function runs, and reports a complete ending only if
 //	    it knows of no work that goes on.
+//	C10 A reply that is about another request counts as lost.
+//	C11 A connection that has gone silent is replaced within 30 seconds.
 package client

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -32,8 +33,9 @@ const (
 	connectTimeout = 5 * time.Second
 	// idleTimeout is how long an idle connection is kept. It is shorter than the idle timeouts of
 	// effectd and common proxies, because a request's outcome would be unknown if the server closed
-	// the connection just as the request was sent.
-	idleTimeout = 30 * time.Second
+	// the connection just as the request was sent. It is also shorter than replyGrace, so that a request that
+	// has timed out is not resent on another connection that a firewall has forgotten.
+	idleTimeout = 5 * time.Second
 )
 
 // An httpTransport sends requests to the HTTP API.
@@ -80,7 +82,8 @@ func newHTTPAPIClient(cfg Config) (*Client, error) {
 		t.locate = func() (string, error) { return cfg.APIURL, nil }
 	}
 	t.subjects = wire.APISubject(tenant, name, "")
-	t.pool = &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
+	dialer := &net.Dialer{Timeout: connectTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: pingInterval, Interval: pingInterval, Count: 3}}
+	t.pool = &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dialer.DialContext,
 		TLSClientConfig: cfg.TLS.Clone(), TLSHandshakeTimeout: connectTimeout, Protocols: new(http.Protocols),
 		MaxIdleConnsPerHost: 2 * maxInFlight, IdleConnTimeout: idleTimeout, DisableCompression: true}
 	t.pool.Protocols.SetHTTP1(true)
@@ -142,6 +145,8 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
 	request.Header = http.Header{"Authorization": {"Bearer " + t.currentToken()}, "Content-Type": {"application/json"}}
+	id := rand.Text()
+	request.Header.Set(requestIDHeader, id)
 	for name := range m.Header {
 		request.Header.Set(name, m.Header.Get(name))
 	}
@@ -153,6 +158,9 @@ func (t *httpTransport) RequestMsgWithContext(ctx context.Context, m *nats.Msg) 
 		return nil, fmt.Errorf("%w from %s: %w", ErrNoAnswer, request.URL.Host, err)
 	}
 	defer func() { _ = response.Body.Close() }()
+	if echoed := response.Header.Get(requestIDHeader); echoed != "" && echoed != id {
+		return nil, errStrayReply
+	}
 	var body bytes.Buffer
 	body.Grow(int(min(max(response.ContentLength, 0), wire.MaxHTTPBody)) + bytes.MinRead)
 	if _, err := body.ReadFrom(io.LimitReader(response.Body, 2*wire.MaxHTTPBody)); err != nil {

@@ -60,6 +60,7 @@ func TestHTTPRequestIsSentOnlyOnce(t *testing.T) {
 		"redirect":           {http.RedirectHandler("/elsewhere", http.StatusTemporaryRedirect).ServeHTTP, ErrNoAnswer},
 		"proxy's error":      {respondJSON(503, `{"error":{"code":"upstream_timeout","message":"m"}}`), ErrNoAnswer},
 		"proxy's sign-in":    {func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }, ErrNoAnswer},
+		"another request's":  {writeRawAndClose(ok + "Effectd-Request-Id: other\r\nContent-Length: 2\r\n\r\n{}"), ErrNoAnswer},
 		"rejected token":     {respondJSON(401, `{"error":{"code":"unauthenticated","message":"m"}}`), ErrDenied},
 	} {
 		t.Run(name, func(t *testing.T) {

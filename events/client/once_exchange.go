@@ -129,6 +129,6 @@ func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte)
 	if err != nil {
 		return nil, err
 	}
-	e, err := parseReply[wire.Effect](string(verb), m)
+	e, err := parseReplyTo[wire.Effect](verb, body, m)
 	return &e, err
 }

@@ -141,7 +141,10 @@ func (sc *stepCall) sendOnce(ctx context.Context, wait time.Duration) (*wire.Eff
 	if err != nil {
 		return nil, err
 	}
-	e, err := parseReply[wire.Effect](string(verb), m)
+	e, err := parseReplyTo[wire.Effect](verb, body, m)
+	if isOfOtherStep(effectIn(&e, err), events.RunID(sc.run), events.CausalID(sc.step)) { // a poll names only an ID
+		return nil, errStrayReply
+	}
 	return &e, err
 }
 

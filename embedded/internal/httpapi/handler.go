@@ -31,10 +31,19 @@ type Node interface {
 	Serve(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error)
 }
 
+// A response repeats this header of its request, so that a client can detect a response to another one.
+const (
+	requestIDHeader = "Effectd-Request-Id"
+	maxRequestID    = 64
+)
+
 // Handler returns the handler for the paths under [wire.HTTPPrefix].
 func Handler(node Node) http.Handler {
 	verbs := wire.Verbs()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if id := r.Header.Get(requestIDHeader); id != "" && len(id) <= maxRequestID {
+			w.Header().Set(requestIDHeader, id)
+		}
 		token, refusal := hashBearerToken(r.Header)
 		if refusal == nil {
 			refusal = node.Authenticate(r.Context(), token)

@@ -82,11 +82,14 @@ func TestRequestSizeAndTimeLimitsAreEnforced(t *testing.T) {
 				conn, accepted := net.Pipe()
 				defer func() { conn.Close(); server.Close(); time.Sleep(time.Minute) }()
 				l <- accepted
-				go io.WriteString(conn, c.target+" HTTP/1.1\r\nHost: h\r\n"+c.headers+"\r\n"+c.body)
+				go io.WriteString(conn, c.target+" HTTP/1.1\r\nHost: h\r\nEffectd-Request-Id: 7\r\n"+c.headers+"\r\n"+c.body)
 				began, in := time.Now(), bufio.NewReader(conn)
 				r, err := http.ReadResponse(in, nil)
 				if err != nil {
 					t.Fatal(err)
+				}
+				if id := r.Header.Get("Effectd-Request-Id"); id != "7" {
+					t.Errorf("request ID in the response = %q, want 7", id)
 				}
 				body, _ := io.ReadAll(r.Body)
 				if code := wire.Code(r.Header.Get(wire.HTTPHeaderError)); code != c.code || time.Since(began) != c.after || strings.Contains(string(body), "good") {

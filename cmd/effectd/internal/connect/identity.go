@@ -50,8 +50,11 @@ func (i Identity) Dial() (*client.Client, error) {
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }
 
-// DialOnce opens a NATS connection that closes, instead of reconnecting, when it is lost.
-func (i Identity) DialOnce() (*client.Client, error) { return i.dialNATS(nats.NoReconnect()) }
+// DialOnce opens a NATS connection that closes, instead of reconnecting, when it is lost. It is
+// meant for a node on this machine, and so outlasts a stall of that node.
+func (i Identity) DialOnce() (*client.Client, error) {
+	return i.dialNATS(nats.NoReconnect(), nats.PingInterval(nats.DefaultPingInterval), nats.FlusherTimeout(nats.DefaultFlusherTimeout))
+}
 
 func (i Identity) dialNATS(more ...nats.Option) (*client.Client, error) {
 	var options []nats.Option

@@ -8,6 +8,7 @@ const { StepCall } = require("./stepcall.cjs");
 const { encodeRequest, encodeStep } = require("./request.cjs");
 const { withRetries } = require("./retry.cjs");
 const { serve } = require("./serve.cjs");
+const { unlessStray } = require("./stray.cjs");
 const { Deadline } = require("./deadline.cjs");
 
 /** @typedef {import("../index.js").Client} Declared */
@@ -80,7 +81,9 @@ class Client {
   async call(verb, request, options) {
     const until = new Deadline(options);
     try {
-      const answer = await this.#connection.request(this.#subject(verb), encode("request", request), { ...options, timeout: until.left, signal: until.signal, headers: processHeaders(verb) });
+      const body = encode("request", request);
+      const received = await this.#connection.request(this.#subject(verb), body, { ...options, timeout: until.left, signal: until.signal, headers: processHeaders(verb) });
+      const answer = unlessStray(verb, JSON.parse(body), received);
       if ("reply" in answer) return answer.reply;
       if ("refusal" in answer) throw new Refusal(answer.refusal);
       if ("lost" in answer) throw new NoAnswer(`${verb}: no reply was received, so the action may have been done; retry the same request`, { cause: answer.lost });

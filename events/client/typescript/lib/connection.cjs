@@ -43,6 +43,8 @@ class Connection {
     const { errors } = natsLibrary();
     for await (const status of this.nats.status()) {
       if (status.type === "reconnect") this.#disconnectError = undefined;
+      // The library reconnects only after it has flushed the silent socket, which never ends if that is full.
+      if (status.type === "staleConnection") Reflect.get(this.nats, "protocol")?.transport?.socket?.destroy();
       if (status.type === "disconnect") {
         this.#disconnectError ??= new Error("not connected to the NATS server");
         for (const end of this.#waiting) end(new Error("connection lost"));

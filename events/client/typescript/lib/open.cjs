@@ -26,6 +26,7 @@ async function open(config) {
     authenticator,
     maxReconnectAttempts: -1,
     reconnectTimeWait: 250,
+    pingInterval: 5000, // detects a connection that a firewall has forgotten
     ignoreAuthErrorAbort: true, // a server that is starting up may not have loaded its users yet
     noAsyncTraces: true,
     ...(tls && { tls }),

@@ -3,6 +3,7 @@
 const { NoAnswer, Unreachable } = require("./errors.cjs");
 const { extend, withoutRetry } = require("./request.cjs");
 const { refusedBy, resultOf, beforeLookup } = require("./result.cjs");
+const { unlessStray } = require("./stray.cjs");
 
 /**
  * The initial and maximum time that the ledger waits for an outcome before it replies, in
@@ -79,13 +80,15 @@ class StepCall {
    */
   async run(verb, body, { traceparent, tracestate } = {}) {
     const needed = Math.min(minResendTime, this.#until.left / 4);
+    const { run_id, causal_id } = JSON.parse(body);
     for (let longest = wait.first, rest = pause.first; this.#until.left > (this.#known ? 50 : 1); ) {
-      const answer = await this.#once(longest, (timeout) => {
+      const received = await this.#once(longest, (timeout) => {
         const subject = this.#subject(this.#attempt ? "effect.get" : verb);
         const request = this.#overtaken ? withoutRetry(body) : body;
         const text = extend(this.#attempt ? JSON.stringify(this.#attempt) : request, { wait: this.#purpose === "look" ? "none" : "terminal", timeout_ms: timeout });
         return this.#connection.request(subject, text, { timeout: timeout + grace, signal: this.#until.signal, traceparent, tracestate });
       });
+      const answer = unlessStray(verb, { run_id, causal_id }, received);
       const result = this.#resultOf(answer);
       if (result) return result;
       if ("reply" in answer && answer.reply.latest_attempt && this.#attempt) continue;

@@ -8,9 +8,9 @@ export async function fakeNode(t, answer) {
   const asked = [];
   const server = createServer(async (request, response) => {
     asked.push({ verb: request.url.replace("/v1/", ""), ...(await json(request)) });
-    const { reply, refuse, status = 200, lose } = await answer(asked.at(-1), request.headers);
+    const { reply, refuse, status = 200, lose, headers } = await answer(asked.at(-1), request.headers);
     if (lose) response.destroy();
-    else response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(reply ?? { error: refuse }));
+    else response.writeHead(status, { "content-type": "application/json", ...headers }).end(JSON.stringify(reply ?? { error: refuse }));
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   const stop = () => server.close().closeAllConnections();

@@ -357,3 +357,9 @@ test("a test that discovers the project's ledger gets a warning", async (t) => {
   assert.equal(node.warnings.length, 1);
   assert.match(node.warnings[0], /@effectd\/client\/testing/);
 });
+
+test("a response with the ID of another request counts as lost", async (t) => {
+  const stray = [{ reply: { effect_id: "k", advice: "done", result: "other" }, headers: { "effectd-request-id": "other" } }];
+  const { call } = await setUp(t, () => stray.pop());
+  assert.equal(await call("k", () => "own"), "own");
+});

@@ -4,7 +4,7 @@ import * as current from "@effectd/client";
 import { node } from "@effectd/client/testing";
 import { captureWarnings } from "./fakenode.js";
 
-// The directory of the client of version 0.6.0. The effectd in the PATH can have either version.
+// The directory of a released client. The effectd in the PATH can have either version.
 const directory = process.env.EFFECTD_TEST_RELEASED;
 const never = () => assert.fail("the function ran");
 

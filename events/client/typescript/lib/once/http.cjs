@@ -2,6 +2,7 @@
 
 // Sends requests to the HTTP API. Unlike fetch, node:http shows whether a request can have left.
 
+const { randomUUID } = require("node:crypto");
 const { readFileSync } = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
@@ -10,12 +11,19 @@ const { clearTimer, setTimer } = require("../clock.cjs");
 const { Denied, InvalidRequest, NoAnswer, Refusal, Unreachable } = require("../errors.cjs");
 const { processHeaders } = require("../process.cjs");
 const { Semaphore } = require("../semaphore.cjs");
+const { isStray, strayReply } = require("../stray.cjs");
 const { ClientRequest, unmock } = require("./unmocked.cjs");
 
 const maxBodyBytes = 2 << 20;
 
-/** An agent's idle sockets do not keep the process alive. They close before a server's or a proxy's would. */
-const pooling = { keepAlive: true, timeout: 30_000 };
+/** It has a random value, which a node since 0.8.0 copies to its response. */
+const requestIdHeader = "effectd-request-id";
+
+/**
+ * An agent's idle sockets do not keep the process alive. They close before a server's or a proxy's would, and before a
+ * request that has timed out is resent, because a firewall may have forgotten them all.
+ */
+const pooling = { keepAlive: true, timeout: 4000 };
 const plain = { agent: unmock(new http.Agent(pooling)), ready: "connect" };
 const secure = { agent: unmock(new https.Agent(pooling)), ready: "secureConnect" };
 
@@ -41,11 +49,12 @@ function httpCaller(address, token = "", { tlsCa, tlsCert, tlsKey } = {}) {
     if (body.length > maxBodyBytes) throw new InvalidRequest("payload", `the request exceeds the limit of ${maxBodyBytes} bytes`, "record_too_large");
     const url = new URL(base + verb);
     const options = { method: "POST", headers: { ...headers, ...processHeaders(verb) }, ca, cert, key };
-    if (Reflect.get(request, "outcome") === "running") return post(url, body, options, { timeout, isBackground: true });
+    const send = async (isBackground = false) => parseResponse(url, await post(url, body, options, { timeout, isBackground }), verb, request);
+    if (Reflect.get(request, "outcome") === "running") return send(true);
     const queue = verb === "effect.finish" ? slots.reports : slots.others;
     await queue.acquire(new AbortController().signal);
     try {
-      return await post(url, body, options, { timeout });
+      return await send();
     } finally {
       queue.release();
     }
@@ -60,7 +69,8 @@ function httpCaller(address, token = "", { tlsCa, tlsCert, tlsKey } = {}) {
  */
 async function post(url, body, options, { timeout, isBackground }) {
   const { agent, ready } = url.protocol === "https:" ? secure : plain;
-  const request = new ClientRequest(url, { ...options, agent });
+  const id = randomUUID();
+  const request = new ClientRequest(url, { ...options, agent }).setHeader(requestIdHeader, id);
   const timer = setTimer(() => request.destroy(new Error("the request timed out")), timeout);
   if (isBackground) timer.unref();
   let isConnected = false;
@@ -74,31 +84,35 @@ async function post(url, body, options, { timeout, isBackground }) {
   let text = "";
   try {
     response = await new Promise((resolve, reject) => request.on("response", resolve).on("error", reject).end(body));
+    if ((response.headers[requestIdHeader] ?? id) !== id) throw new Error(strayReply);
     for await (const chunk of response.setEncoding("utf8")) {
       text += chunk;
       if (text.length > maxBodyBytes) throw new Error("the response is too large");
     }
   } catch (/** @type {any} */ cause) {
+    request.destroy();
     const why = `${url.host}: ${cause.message || cause.code}`;
     throw isConnected ? new NoAnswer(`no reply from ${why}`, { cause }) : new Unreachable(`cannot connect to ${why}`, { cause });
   } finally {
     clearTimer(timer);
   }
-  return parseResponse(url, response.statusCode, text);
+  return { status: response.statusCode, text };
 }
 
 /**
  * A proxy's error page decides nothing, because the proxy may have forwarded the request.
  *
  * @param {URL} url
- * @param {number | undefined} status
- * @param {string} text
+ * @param {{ status?: number, text: string }} response
+ * @param {string} verb
+ * @param {object} request
  */
-function parseResponse(url, status, text) {
+function parseResponse(url, { status, text }, verb, request) {
   let reply;
   try {
     reply = JSON.parse(text);
   } catch {} // reported below
+  if (isStray(verb, request, reply?.error?.effect ?? reply)) throw new NoAnswer(`${url.host}: ${strayReply}`);
   const id = reply?.effect_id ?? reply?.ledger_id;
   if (status === 200 && id) return reply;
   const { code, message } = reply?.error ?? {};

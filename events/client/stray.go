@@ -1,0 +1,71 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file recognizes a reply that is about another request (invariant C10).
+
+// requestIDHeader has a random value, which a node since 0.8.0 copies to its HTTP response.
+const requestIDHeader = "Effectd-Request-Id"
+
+var errStrayReply = fmt.Errorf("%w: the reply is about another request; check any proxy", ErrNoAnswer)
+
+// effectIn returns the effect in a decoded reply or in its refusal, or nil.
+func effectIn(reply any, err error) *wire.Effect {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
+		return refusal.Effect
+	}
+	if e, ok := reply.(*wire.Effect); ok && err == nil {
+		return e
+	}
+	return nil
+}
+
+// isStray reports whether e, which may be nil, contradicts the names in the encoded request.
+func isStray(verb wire.Verb, request []byte, e *wire.Effect) bool {
+	var asked struct {
+		EffectID  events.EffectID      `json:"effect_id"`
+		RunID     events.RunID         `json:"run_id"`
+		CausalID  events.CausalID      `json:"causal_id"`
+		Operation events.OperationName `json:"operation"`
+		Key       string               `json:"key"`
+	}
+	if e == nil || e.EffectID == "" || json.Unmarshal(request, &asked) != nil {
+		return false
+	}
+	switch {
+	case verb == wire.EffectBegin:
+		return isOfOtherStep(e, wire.CallerRun(asked.Operation), wire.StepOfKey(asked.Key))
+	case asked.EffectID == "":
+		return isOfOtherStep(e, asked.RunID, asked.CausalID)
+	}
+	mayBeLaterAttempt := e.RetryNumber > 0 && verb != wire.EffectFinish
+	return e.EffectID != asked.EffectID && !mayBeLaterAttempt
+}
+
+// isOfOtherStep reports whether e, which may be nil, belongs to another step than the named step or attempt.
+func isOfOtherStep(e *wire.Effect, run events.RunID, name events.CausalID) bool {
+	if e == nil || e.CausalID == "" || name == "" {
+		return false
+	}
+	step := withoutAttemptNumber(e.CausalID)
+	isLaterAttempt := e.RetryNumber > 0 && (step == name || step == withoutAttemptNumber(name))
+	return e.RunID != run || e.CausalID != name && !isLaterAttempt
+}
+
+func withoutAttemptNumber(name events.CausalID) events.CausalID {
+	i := strings.LastIndex(string(name), "#")
+	if _, err := strconv.ParseUint(string(name[i+1:]), 10, 64); i < 0 || err != nil {
+		return name
+	}
+	return name[:i]
+}
