@@ -5,11 +5,17 @@ import { connect, nkeyAuthenticator } from "@nats-io/transport-node";
 
 const seed = readFileSync("effectd-data/keys/auditor.nk", "utf8").trim();
 const nc = await connect({
-  servers: process.env.NATS_URL,
+  servers: process.env.NATS_URL.split(","),
   authenticator: nkeyAuthenticator(Buffer.from(seed)),
   inboxPrefix: "_INBOX.main.auditor",
+  maxReconnectAttempts: -1,
+  ignoreAuthErrorAbort: true,
+  pingInterval: 5000,
 });
-const consumer = await jetstream(nc, { timeout: 60_000 }).consumers.get("EFFECT_FEED", "audit-main-auditor");
+const consumer = await jetstream(nc, { timeout: 10_000 }).consumers.get("EFFECT_FEED", "audit-main-auditor");
+(async () => {
+  for await (const { type, error } of nc.status()) if (type === "disconnect" || error) console.error("waiting:", error?.message ?? type);
+})();
 
 mkdirSync("events", { recursive: true });
 const isStored = (seq) => existsSync(`events/${seq}.json`);
@@ -18,7 +24,8 @@ function store(seq, event) {
   renameSync("event.tmp", `events/${seq}.json`);
 }
 
-for await (const message of await consumer.consume()) {
+for await (const message of await consumer.consume({ expires: 10_000 })) {
   if (!isStored(message.seq)) store(message.seq, message.data);
   message.ack();
 }
+throw new Error("the consumer has stopped");

@@ -9,15 +9,20 @@ if (!(next >= 1)) throw new Error("usage: feed.mjs SEQUENCE, where the first eve
 
 const seed = readFileSync("effectd-data/keys/auditor.nk", "utf8").trim();
 const nc = await connect({
-  servers: process.env.NATS_URL,
+  servers: process.env.NATS_URL.split(","),
   authenticator: nkeyAuthenticator(Buffer.from(seed)),
   inboxPrefix: "_INBOX.main.auditor",
+  maxReconnectAttempts: -1,
+  ignoreAuthErrorAbort: true,
+  pingInterval: 5000,
 });
-const { streams } = await jetstreamManager(nc, { timeout: 60_000 });
+const { streams } = await jetstreamManager(nc, { checkAPI: false, timeout: 10_000 });
 
 for (;;) {
   // With a subject, the server returns the first message at or after the sequence number.
-  const message = await streams.getMessage("EFFECT_FEED", { seq: next, next_by_subj: "effects.event.>" });
+  const message = await streams
+    .getMessage("EFFECT_FEED", { seq: next, next_by_subj: "effects.event.>" })
+    .catch((error) => console.error("waiting:", error.message));
   if (!message) {
     await setTimeout(250);
   } else if (message.seq !== next) {

@@ -12,6 +12,8 @@ const nc = await connect({
   authenticator: nkeyAuthenticator(Buffer.from(seed)),
   inboxPrefix: "_INBOX.main.producer",
   maxReconnectAttempts: -1,
+  ignoreAuthErrorAbort: true,
+  pingInterval: 5000,
 });
 
 // The cursor is stored together with the statuses, so that it is never ahead of them.

@@ -27,7 +27,8 @@ func follow(ctx context.Context, next uint64) error {
 	if err != nil {
 		return err
 	}
-	nc, err := nats.Connect(os.Getenv("NATS_URL"), key, nats.CustomInboxPrefix("_INBOX.main.auditor"), nats.Timeout(time.Minute))
+	nc, err := nats.Connect(os.Getenv("NATS_URL"), key, nats.CustomInboxPrefix("_INBOX.main.auditor"), nats.Timeout(10*time.Second),
+		nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.PingInterval(5*time.Second))
 	if err != nil {
 		return err
 	}
@@ -40,13 +41,18 @@ func follow(ctx context.Context, next uint64) error {
 		return err
 	}
 	for {
+		attempt, cancel := context.WithTimeout(ctx, 10*time.Second)
 		// With a subject, the server returns the first message at or after the sequence number.
-		m, err := feed.GetMsg(ctx, next, jetstream.WithGetMsgSubject("effects.event.>"))
+		m, err := feed.GetMsg(attempt, next, jetstream.WithGetMsgSubject("effects.event.>"))
+		cancel()
 		switch {
 		case errors.Is(err, jetstream.ErrMsgNotFound):
 			time.Sleep(250 * time.Millisecond)
+		case nc.IsClosed():
+			return nats.ErrConnectionClosed
 		case err != nil:
-			return err
+			log.Println("waiting:", err)
+			time.Sleep(250 * time.Millisecond)
 		case m.Sequence != next:
 			return fmt.Errorf("the feed now starts at event %d; read older events from the log", m.Sequence)
 		default:

@@ -59,7 +59,7 @@ func main() {
 	key, err := nats.NkeyOptionFromSeed("effectd-data/keys/producer.nk")
 	check(err)
 	nc, err := nats.Connect(os.Getenv("NATS_URL"), key, nats.CustomInboxPrefix("_INBOX.main.producer"), nats.Timeout(timeout),
-		nats.MaxReconnects(-1))
+		nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort(), nats.PingInterval(5*time.Second))
 	check(err)
 	if stored, err := os.ReadFile("state.json"); !errors.Is(err, fs.ErrNotExist) {
 		check(errors.Join(err, json.Unmarshal(stored, &state)))
