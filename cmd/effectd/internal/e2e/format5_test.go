@@ -54,6 +54,8 @@ func readSavedEffects(t *testing.T, file string, want int) []map[string]any {
 	for _, x := range saved.Items {
 		notDone, _ := x["not_done"].(map[string]any)
 		delete(notDone, "dropped")
+		verdict, _ := x["verdict"].(map[string]any)
+		delete(verdict, "obstacles") // their wording may change
 	}
 	return saved.Items
 }

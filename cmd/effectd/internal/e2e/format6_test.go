@@ -48,19 +48,19 @@ func TestFormat6LedgerOpensUnchanged(t *testing.T) {
 	forEachProjection(t, "format6.tgz", checkFormat6Ledger)
 }
 
-// A format6Ledger is the unpacked fixture.
-type format6Ledger struct {
+// A fixtureLedger is an unpacked fixture.
+type fixtureLedger struct {
 	*testing.T
 	dir string
 }
 
-func (l format6Ledger) do(args ...string) cmdResult {
+func (l fixtureLedger) do(args ...string) cmdResult {
 	l.Helper()
 	return invocation{dir: l.dir}.run(l.T, append(args, "--data", "ledger")...)
 }
 
 func checkFormat6Ledger(t *testing.T, dir string) {
-	l := format6Ledger{t, dir}
+	l := fixtureLedger{t, dir}
 	wantSavedDigest(t, dir)
 	wantSavedDigest(t, dir, "--export", "log.jsonl.zst")
 	wantSavedDigest(t, dir, "--export", "backup/log.jsonl")
@@ -73,7 +73,7 @@ func checkFormat6Ledger(t *testing.T, dir string) {
 	if s := decodeJSON[wire.Status](t, l.do("ledger", "status", "--json")); s.Format != events.NewestLogFormat || !s.Trusted {
 		t.Errorf("format %d, trusted %t, want format %d, trusted", s.Format, s.Trusted, events.NewestLogFormat)
 	}
-	l.wantSavedReplies()
+	l.wantSavedReplies(43, 11)
 	l.wantSavedAttention()
 	l.wantSameSteps()
 	l.wantSameOnceKeys()
@@ -82,16 +82,16 @@ func checkFormat6Ledger(t *testing.T, dir string) {
 	l.do("verify", "--export", "backup/log.jsonl").want(t, 0)
 }
 
-func (l format6Ledger) wantSavedReplies() {
+func (l fixtureLedger) wantSavedReplies(effects, notDoneSteps int) {
 	t := l.T
 	stepOf := func(x map[string]any) string { return x["run_id"].(string) + "/" + x["causal_id"].(string) }
-	for _, was := range readSavedEffects(t, filepath.Join(l.dir, "effects.json"), 43) {
+	for _, was := range readSavedEffects(t, filepath.Join(l.dir, "effects.json"), effects) {
 		id := was["effect_id"].(string)
 		wantSubset(t, stepOf(was), was, decodeMap(t, l.do("get", "--json", id)))
 		l.do("verify", "--passport", writeTempFile(t, "passport.json", l.do("export", "--effect", id).want(t, 0).out)).want(t, 0)
 	}
-	notDone := readSavedEffects(t, writeTempFile(t, "listed.json", l.do("list", "--not-done", "--json").out), 11)
-	for i, was := range readSavedEffects(t, filepath.Join(l.dir, "not-done.json"), 11) {
+	notDone := readSavedEffects(t, writeTempFile(t, "listed.json", l.do("list", "--not-done", "--json").out), notDoneSteps)
+	for i, was := range readSavedEffects(t, filepath.Join(l.dir, "not-done.json"), notDoneSteps) {
 		wantSubset(t, "not done: "+stepOf(was), was, notDone[i])
 	}
 	for file, command := range map[string][]string{"office.json": {"task", "get", "office"}, "report.json": {"report", "--by", "task"},
@@ -103,7 +103,7 @@ func (l format6Ledger) wantSavedReplies() {
 }
 
 // wantSavedAttention checks that the same work needs attention. The wording of an item may change.
-func (l format6Ledger) wantSavedAttention() {
+func (l fixtureLedger) wantSavedAttention() {
 	var was map[string]any
 	readJSON(l.T, filepath.Join(l.dir, "attention.json"), &was)
 	for _, item := range was["items"].([]any) {
@@ -114,7 +114,7 @@ func (l format6Ledger) wantSavedAttention() {
 }
 
 // wantSameSteps requests old steps and invoices again. Nothing is admitted, so nothing is sent.
-func (l format6Ledger) wantSameSteps() {
+func (l fixtureLedger) wantSameSteps() {
 	prepare := func(operation, step, invoice, amount string) wire.Effect {
 		l.Helper()
 		return decodeJSON[wire.Effect](l.T, l.do("prepare", "--json", "-t", "office", "-o", operation, "--run-id", operation, "--step", step,
@@ -142,7 +142,7 @@ func (l format6Ledger) wantSameSteps() {
 }
 
 // wantSameOnceKeys checks that only the freed keys run their program again.
-func (l format6Ledger) wantSameOnceKeys() {
+func (l fixtureLedger) wantSameOnceKeys() {
 	once := func(key, program string) cmdResult {
 		l.Helper()
 		return invocation{dir: l.dir}.run(l.T, "once", "job", key, "--data", "ledger", "--task", "office", "--", "sh", "-c", program, key)

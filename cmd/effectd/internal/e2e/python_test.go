@@ -87,6 +87,13 @@ func TestPythonClient(t *testing.T) {
 	runPytest(t, "client", "tests")
 }
 
+// The Python clients work in the forked workers of gunicorn, also under gevent.
+func TestPythonClientInGunicorn(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	runPytest(t, "client", "tests/servers/test_gunicorn.py")
+}
+
 // If an agent is killed after making a payment but before saving its checkpoint, it does not pay a
 // second time when it resumes.
 func TestPythonRecipesPayOnceAfterCrash(t *testing.T) {
@@ -145,12 +152,18 @@ func TestPythonOnceInApplications(t *testing.T) {
 	runPytest(t, "apps", "tests")
 }
 
-// Python's once of version 0.6.0 and the current one share their keys and results, on a node of either version.
+// Python's once of a release and the current one share their keys and results, on a node of either version.
 func TestPythonOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
+	for _, r := range []release{release6, release7} {
+		t.Run(r.version, r.sharePythonKeys)
+	}
+}
+
+func (r release) sharePythonKeys(t *testing.T) {
 	runPython(t, findPythonInterpreter(t, "client"), pythonClientDir, "tests/released/share_keys.py",
-		filepath.Join(release6.extract(t), "events/client/python/src"), release6.build(t), effectdBinaryPath(t))
+		filepath.Join(r.extract(t), "events/client/python/src"), r.build(t), effectdBinaryPath(t))
 }
 
 // checkClientGuidePayments verifies that the Go and Python programs in the client guide made each

@@ -55,16 +55,22 @@ func TestTypeScriptOnceUnderTestRunners(t *testing.T) {
 	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/runners.test.js")
 }
 
-// This client and that of 0.6.0 find each other's keys, on a node of either version.
+// This client and that of a release find each other's keys, on a node of either version.
 func TestTypeScriptOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
+	for _, r := range []release{release6, release7} {
+		t.Run(r.version, r.shareTypeScriptKeys)
+	}
+}
+
+func (r release) shareTypeScriptKeys(t *testing.T) {
 	client := setUpNodeJSProject(t)
-	released := filepath.Join(release6.extract(t), "events", "client", "typescript")
+	released := filepath.Join(r.extract(t), "events", "client", "typescript")
 	if err := os.Symlink(filepath.Join(filepath.Dir(client), "node_modules"), filepath.Join(released, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
-	for _, binary := range []string{effectdBinaryPath(t), release6.build(t)} {
+	for _, binary := range []string{effectdBinaryPath(t), r.build(t)} {
 		runNodeJSTests(t, client, typeScriptTestEnv(t, binary, "EFFECTD_TEST_RELEASED="+released), "test/released.test.js")
 	}
 }

@@ -44,6 +44,7 @@ var (
 	release4 = release{"0.4.0", "4694e53b", 4}
 	release5 = release{"0.5.0", "1d85ec12", 5}
 	release6 = release{"0.6.0", "bd5ffd48", 6}
+	release7 = release{"0.7.0", "5af7944c", 7}
 )
 
 // extract returns a directory with the release's source, which it reads from the repository's history.
@@ -160,7 +161,7 @@ func (c *chargeSubmitter) awaitProgress(when string) {
 // and upgraded again, one at a time and under load. Finally, the log format is upgraded.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
-	for _, r := range []release{release1, release2, release3, release4, release5, release6} {
+	for _, r := range []release{release1, release2, release3, release4, release5, release6, release7} {
 		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
 		// machine stalls even briefly.
 		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t), r.format) })
@@ -468,7 +469,7 @@ func TestNewerFileFormatIsNotReportedAsCorruption(t *testing.T) {
 func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release4, release5, release6} {
+	for _, r := range []release{release4, release5, release6, release7} {
 		t.Run(r.version, r.runClientTests)
 	}
 }
@@ -493,7 +494,7 @@ func (r release) runClientTests(t *testing.T) {
 func TestReleasedCommandLineRetriesExpiredApprovalOnce(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release5, release6} {
+	for _, r := range []release{release5, release6, release7} {
 		t.Run(r.version, r.retryExpiredApproval)
 	}
 }
@@ -523,11 +524,17 @@ func (r release) retryExpiredApproval(t *testing.T) {
 	}
 }
 
-// The `once` of version 0.6.0 and the current one share their keys, whichever runs first.
+// The `once` of a release and the current one share their keys, whichever runs first.
 func TestReleasedOnceSharesKeysWithThisVersion(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	programs := []string{release6.build(t), effectdBinaryPath(t)}
+	for _, r := range []release{release6, release7} {
+		t.Run(r.version, r.shareOnceKeys)
+	}
+}
+
+func (r release) shareOnceKeys(t *testing.T) {
+	programs := []string{r.build(t), effectdBinaryPath(t)}
 	dir := newLedgerDir(t)
 	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\nadapter: {kind: caller}\n")
 	serve(t, dir)
