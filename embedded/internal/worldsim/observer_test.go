@@ -88,6 +88,9 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		if e.hadWrongClock && d.Evidence.Status == http.StatusNotFound {
 			w.violate("X17", "%v was concluded to be absent, want it to stay unknown", e)
 		}
+		if e.isInFlight && d.Evidence.Status == http.StatusTooManyRequests {
+			w.noteThrottled(e)
+		}
 		isCounted := e.isInterrupted && e.retriedBy == events.SystemActor // a hold counts a step once
 		if e.isInFlight && !isCounted {
 			w.noteResult(e, e.isInterrupted)

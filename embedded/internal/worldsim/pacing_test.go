@@ -21,6 +21,22 @@ type hold struct {
 	probes   int // the number of claims since those failures reached hold_after
 	probedAt time.Time
 	vendors  []string // of those failures
+	// throttled is the number of probes that got a 429 in log format 8 or later, and lastThrottled the latest of them.
+	throttled, lastThrottled int
+}
+
+// leastDelay returns the time that must pass after the latest probe. Only an outage builds up a delay.
+func (h *hold) leastDelay() time.Duration {
+	if h.lastThrottled == h.probes {
+		return 5 * time.Second
+	}
+	return min(5*time.Second<<min(h.probes-h.throttled, 10), 5*time.Minute)
+}
+
+func (w *world) noteThrottled(e *effect) {
+	if h := w.holdOf(int(e.version)); w.format() >= 8 && !e.step.invoice.isRefund() && h.lastThrottled < h.probes {
+		h.throttled, h.lastThrottled = h.throttled+1, h.probes
+	}
 }
 
 func (w *world) holdOf(version int) *hold {
@@ -84,7 +100,7 @@ func (w *world) checkHold(e *effect, at time.Time) {
 		return
 	}
 	if p.probes > 0 && slices.Contains(p.vendors, e.step.invoice.vendor) { // nothing is known against another vendor
-		if got, want := at.Sub(p.probedAt), min(5*time.Second<<min(p.probes, 10), 5*time.Minute); got < want {
+		if got, want := at.Sub(p.probedAt), p.leastDelay(); got < want {
 			w.violate("X13", "%v was claimed %v after the last probe, want %v after %d failed sends", e, got, want, p.failures)
 		}
 		w.countIf(w.service.isDown && !w.site.isCutOff.Load(), gatewayProbed)
