@@ -69,7 +69,7 @@ func TestOtherPausesStopTheQueue(t *testing.T) {
 			w.pauseScope(narrow)
 			w.pauseScope(wide)
 			d := w.Do(w.queued(invoiceRequest(9, "")))
-			if wantRefusal(t, d, wire.Paused); !strings.HasPrefix(d.Refusal.Message, wide.Describe()) {
+			if wantRefusal(t, d, wire.Paused); d.Refusal != nil && !strings.HasPrefix(d.Refusal.Message, wide.Describe()) {
 				t.Errorf("refusal = %v, want the pause of %s", d.Refusal, wide.Describe())
 			}
 		}
