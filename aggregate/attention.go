@@ -231,6 +231,8 @@ func (s *State) heldTooLongAt(e *Effect, wait Wait) events.Instant {
 	switch {
 	case isUnreachable, s.isHeldWithNewerVersion(e):
 		return e.UpdatedAt
+	case s.isPausedAutomatically(e): // no person has chosen this wait
+		return s.PauseOf(e).Since.Add(AttentionGrace)
 	case s.PauseOf(e) != nil:
 		return Never
 	case wait.HeldBy == wire.HeldByRate, wait.HeldBy == wire.HeldByConcurrency:

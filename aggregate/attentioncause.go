@@ -38,6 +38,8 @@ func (s *State) waitCause(e *Effect, wait Wait, at events.Instant) wire.Attentio
 	switch {
 	case e.State == wire.StateAdmitted && s.isHeldWithNewerVersion(e):
 		return wire.AttentionCause(wire.HeldByFailing)
+	case e.State == wire.StateAdmitted && s.isPausedAutomatically(e) && at < e.nearExpiryAt():
+		return wire.AttentionCause(wire.HeldByPause)
 	case e.State == wire.StateAdmitted && s.PauseOf(e) != nil:
 		return wire.AttentionExpiring
 	case wait.HeldBy != "" && !isMoving:

@@ -27,6 +27,12 @@ func (s *State) pauseThreshold(e *Effect) int64 {
 	return 0
 }
 
+// isPausedAutomatically reports whether `pause_after_unknown` holds the effect.
+func (s *State) isPausedAutomatically(e *Effect) bool {
+	p := s.PauseOf(e)
+	return p != nil && p.AfterUnknown > 0
+}
+
 // countUnknown updates [Head.Unknowns] when an effect's outcome becomes unknown. `was` is the
 // effect's record before the event.
 func (s *State) countUnknown(was *Effect, reason events.Reason) {

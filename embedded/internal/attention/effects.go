@@ -71,6 +71,8 @@ func (b *builder) describeDetail(g projector.ConcernGroup, samples []sample) str
 		return b.describeRunningCalls(samples)
 	case wire.AttentionExpiring:
 		return describePace(g)
+	case wire.AttentionCause(wire.HeldByPause):
+		return "the ledger paused the operation after unknown outcomes (pause_after_unknown), so find their cause first"
 	case wire.AttentionRetrying:
 		return b.describeLatestFailure(g)
 	case wire.AttentionCause(wire.HeldByCredential):
