@@ -81,7 +81,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	}
 	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks,
 		keepsFormat: d.Options.Dev != nil}
-	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials}
+	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials, problems: &n.monitor.Problems}
 	n.rules = n.newRuleSyncer()
 	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
 	if n.sending, err = n.newSender(results); err != nil {

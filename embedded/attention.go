@@ -43,7 +43,7 @@ func (n *Node) addRequests(ctx context.Context, x *attention.Sources, timeout ti
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var queueErr, denialErr error
-	if n.queue.outage.Load() == nil {
+	if outage := n.queue.outage.Load(); outage == nil || outage.fault != nil {
 		x.Stuck, queueErr = n.queue.watch.Stuck(ctx, n.queue.intake, x.Projection.State(), x.Now)
 	}
 	if usage := n.describeStorageAbove(lowStorageRatio); usage != "" {

@@ -197,7 +197,7 @@ func readQueueUsage(ctx context.Context, s jetstream.Stream) []monitor.Limit {
 			tenant, user, _ := strings.Cut(strings.TrimPrefix(subject, wire.RequestPrefix), ".")
 			all = append(all, monitor.Limit{Name: "request_bytes", Used: int64(waiting), Bound: i.Config.MaxMsgsPerSubject, Consequence: "the queue refuses a user's new requests",
 				User:  aggregate.Caller{Tenant: events.Tenant(tenant), Principal: events.Principal(user)},
-				Usage: fmt.Sprintf("user %s has %d queued requests, and the per-user limit (derived from request_bytes) is %d", user, waiting, i.Config.MaxMsgsPerSubject)})
+				Usage: fmt.Sprintf("user %s has %d queued requests, and the per-user limit (queued_per_principal) is %d", user, waiting, i.Config.MaxMsgsPerSubject)})
 		}
 	}
 	return sortByUser(all)

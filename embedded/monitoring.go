@@ -190,6 +190,7 @@ func (n *Node) healthSnapshot() monitor.View {
 		v.Certificate = cert.Current.Load().NotAfter
 	}
 	v.CountDropped, v.FindAttention, v.CountFailing = n.countDropped, n.findAttentionForHealth, n.held.CountFailing
+	v.Overflows, v.IsQueueOut = n.queue.intake.Overflows(), n.queue.outage.Load() != nil
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)
 	if n.backup != nil {
 		v.Problems = append(v.Problems, n.backup.queue.problems()...)

@@ -1,12 +1,17 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
+	"errors"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -14,6 +19,8 @@ import (
 type queueOutage struct {
 	since  events.Instant
 	isLost bool // only a recovery ends it
+	// fault is set if the stream responds, but it or the denial stream is unfit for use.
+	fault *monitor.Problem
 }
 
 // checkQueue reports the faults of the queue that no repair on this node reports. It returns the current
@@ -28,16 +35,71 @@ func (n *Node) checkQueue(ctx context.Context) *queueOutage {
 	}
 	isLost := state.IsMissing && !state.HasCopy
 	n.reportLostQueue(isLost)
-	if state.IsInService {
+	var fault *monitor.Problem
+	if state.IsInService && n.ledger.Distrusted() == "" {
+		fault = n.findQueueFault(ctx)
+	}
+	if fault == nil {
+		n.monitor.Clear(queueOffCheck)
+	} else {
+		n.monitor.Raise(*fault)
+	}
+	if state.IsInService && fault == nil {
 		n.queue.outage.Store(nil)
 		return nil
 	}
-	outage := &queueOutage{since: n.ledger.Instant(), isLost: isLost}
+	outage := &queueOutage{since: n.ledger.Instant(), isLost: isLost, fault: fault}
 	if before := n.queue.outage.Load(); before != nil {
 		outage.since = before.since
 	}
 	n.queue.outage.Store(outage)
 	return outage
+}
+
+const queueOffCheck = "queue_off"
+
+// findQueueFault returns why the queue is off, or will be at the node's next start. It returns nil otherwise.
+func (n *Node) findQueueFault(ctx context.Context) *monitor.Problem {
+	const isOff = "the request queue is off, so its requests are not decided, although publishes may still be acknowledged: "
+	off, consequence := n.queue.intake.Off(), isOff
+	if off == "" {
+		consequence = "the request queue is unsafe, and will be off after this node's next start: "
+	}
+	unchanged := intake.Config{RequestBytes: beside.AsItIs, DenialBytes: beside.AsItIs}
+	for _, want := range []jetstream.StreamConfig{unchanged.RequestStream(), unchanged.DenialStream()} {
+		want.MaxMsgsPerSubject = 0
+		_, err := beside.Open(ctx, n.js, want, n.logger)
+		if err == nil || errors.Is(err, beside.ErrAway) {
+			continue
+		}
+		first, recovery := n.describeRecovery()
+		if _, err := n.js.Stream(ctx, want.Name); errors.Is(err, jetstream.ErrStreamNotFound) {
+			return &monitor.Problem{Check: queueOffCheck, Remedy: recovery,
+				Message: consequence + "the stream " + want.Name + " is missing; to recreate it, " + first + " and run " + recovery}
+		}
+		p := &monitor.Problem{Check: queueOffCheck, Message: consequence + err.Error() + "; undo that change to the stream"}
+		if n.connections.Server == nil {
+			p.Remedy = "nats stream edit " + want.Name + " --interactive"
+			p.Message += " as the NATS administrator, with " + p.Remedy + ", and the node continues without a restart"
+		}
+		return p
+	}
+	if off != "" {
+		return &monitor.Problem{Check: queueOffCheck, Message: isOff + off + "; if this lasts, check the NATS servers, and restart the node"}
+	}
+	return nil
+}
+
+// describeRecovery returns the command that recreates missing streams, and what must be done first.
+func (n *Node) describeRecovery() (first, command string) {
+	commands := trust.NewCommands(n.dir)
+	switch backup := n.dir.Config.Backup; {
+	case n.connections.Server == nil:
+		return "stop every node (and start this one first afterwards)", commands.Recover()
+	case backup != "":
+		return "stop the node", commands.Recover("--export", backup)
+	}
+	return "run effectd export --out log.jsonl, stop the node", commands.Recover("--export", "log.jsonl")
 }
 
 func (n *Node) reportLostQueue(isLost bool) {
@@ -46,22 +108,16 @@ func (n *Node) reportLostQueue(isLost bool) {
 		n.monitor.Clear(check)
 		return
 	}
-	commands, first := trust.NewCommands(n.dir), "stop the node"
-	var remedy string
-	switch backup := n.dir.Config.Backup; {
-	case n.connections.Server == nil:
-		first, remedy = "stop every node (and start this one first afterwards)", commands.Recover()
-	case backup != "":
-		remedy = commands.Recover("--export", backup)
-	default:
-		first, remedy = "run effectd export --out log.jsonl, stop the node", commands.Recover("--export", "log.jsonl")
-	}
+	first, remedy := n.describeRecovery()
 	n.monitor.Raise(monitor.Problem{Check: check, Remedy: remedy, Message: "the stream " + wire.RequestStream + " is missing, with any requests " +
 		"that were queued in it; to recreate it, from the backup if there is one, " + first + " and run " + remedy})
 }
 
 // item returns what `ledger.attention` lists in place of the queued requests, which cannot be counted.
 func (o *queueOutage) item() wire.AttentionItem {
+	if o.fault != nil {
+		return wire.AttentionItem{Cause: wire.AttentionQueued, Since: o.since, Remedy: cmp.Or(o.fault.Remedy, "effectd ledger status"), Message: o.fault.Message}
+	}
 	state := "has no leader or is being repaired, so any queued requests are held up"
 	if o.isLost {
 		state = "is missing, with any requests that were queued in it"

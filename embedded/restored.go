@@ -2,10 +2,12 @@ package embedded
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"sync"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -18,25 +20,43 @@ func (q *requestQueue) indexRestoredRequests() {
 	_, _ = archive.ReadMessages(site.RestoredRequestsFile(q.dir), func(m archive.Message) error { q.intake.AddRestored(m); return nil })
 }
 
-// submitRestoredRequests submits the requests that were restored from a backup, ahead of any
-// requests in the queue. Each request keeps its original timestamp. The ledger may already have
-// accepted one of these requests after the backup was taken, in which case it is up to the external
-// service to detect the duplicate.
-func (q *requestQueue) submitRestoredRequests(ctx context.Context) {
+// run processes requests until ctx is canceled. A producer's requests that were restored from a backup
+// come before its queued ones, and keep their original times.
+func (q *requestQueue) run(ctx context.Context) {
 	file := site.RestoredRequestsFile(q.dir)
-	if _, err := archive.ReadMessages(file, func(m archive.Message) error {
-		return q.intake.Restore(ctx, m.Subject, m.Header, m.Data, m.Time, m.Seq)
-	}); err != nil {
-		if ctx.Err() == nil {
-			q.logger.Error("cannot process the requests restored from the backup", "file", file, "error", err)
+	var mu sync.Mutex
+	var left []archive.Message
+	_, damage := archive.ReadMessages(file, func(m archive.Message) error { left = append(left, m); return nil })
+	if damage != nil {
+		q.logger.Error("cannot process the requests restored from the backup", "file", file, "error", damage)
+	}
+	const check = "queue_restored"
+	defer q.problems.Clear(check)
+	if len(left) > 0 {
+		q.problems.Raise(monitor.Problem{Check: check, Warning: true, After: aggregate.AttentionGrace, Message: "requests that were restored from " +
+			"the backup are not decided yet, and their producers' later requests wait for them; keep " + file + ", because no other node " +
+			"or new backup has them; this node's log output has the reason if one of them has to wait"})
+	}
+	// A producer's requests leave the file before its later ones are decided, so no restart repeats them out of order.
+	q.intake.RunWithRestored(ctx, slices.Clone(left), func(subject string) {
+		mu.Lock()
+		defer mu.Unlock()
+		left = slices.DeleteFunc(left, func(m archive.Message) bool { return m.Subject == subject })
+		if len(left) == 0 {
+			q.problems.Clear(check)
 		}
-		return
-	}
-	q.intake.ClearRestored()
-	if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
-		q.logger.Error("cannot remove the file of restored requests; the requests will be processed again at the next "+
-			"startup, which is harmless", "file", file, "error", err)
-	}
+		var err error
+		switch {
+		case damage != nil: // the file has the only copy of the other requests
+		case len(left) == 0:
+			err = os.RemoveAll(file)
+		default:
+			err = archive.ReplaceMessages(file, left)
+		}
+		if err != nil {
+			q.logger.Error("cannot update the file of restored requests, so the next start will process them again", "file", file, "error", err)
+		}
+	})
 }
 
 // restoredProblems returns a warning if a restored ledger has no backup.

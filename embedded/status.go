@@ -97,7 +97,7 @@ func (n sharedStanding) Standing() projector.Standing {
 	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: v.ClockTrusted, Standby: !n.ledger.HasWriter(), Dispatching: v.Dispatching,
 		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.Status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
 	s.Feed.Reason = v.FeedReason()
-	if !s.Intake.Serving && !s.Standby {
+	if !s.Intake.Serving && !s.Standby || n.queue.outage.Load() != nil {
 		n.checkQueue(ctx)
 	}
 	if n.peers != nil && slices.ContainsFunc(n.peers.refreshReports(context.Background()), func(r nodeReport) bool { return r.ClockStepped }) {

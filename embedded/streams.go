@@ -33,6 +33,7 @@ type requestQueue struct {
 	projection *projector.Projection
 	intake     *intake.Intake
 	denials    *intake.Denials
+	problems   *monitor.Problems
 	watch      attention.QueueWatch
 	refusals   refusalMemory
 	trouble    atomic.Value // a string: why the leader has found the queue out of service
@@ -41,12 +42,6 @@ type requestQueue struct {
 
 // HasDenials implements [rulesync.Queue].
 func (q *requestQueue) HasDenials() bool { return q.denials.Off() == "" }
-
-// run processes queued requests until ctx is canceled.
-func (q *requestQueue) run(ctx context.Context) {
-	q.submitRestoredRequests(ctx)
-	q.intake.Run(ctx)
-}
 
 // repairQueue reports and repairs a stopped queue until ctx is canceled.
 func (n *Node) repairQueue(ctx context.Context) {

@@ -25,8 +25,9 @@ const (
 
 // A denialIndex maps each step to the newest denial of a queued request for it.
 type denialIndex struct {
-	tail tail
-	open openDenials
+	tail      tail
+	open      openDenials
+	overflows overflowIndex
 
 	mu       sync.Mutex
 	newest   map[stepKey]indexedDenial
@@ -43,6 +44,7 @@ type indexedDenial struct {
 
 func newDenialIndex(r *streamReader) *denialIndex {
 	x := &denialIndex{newest: map[stepKey]indexedDenial{}, subjects: map[string]*uint64{}, pruneAt: minPrunedDenials}
+	x.overflows.byKey = map[aggregate.Caller]knownOverflow{}
 	x.tail = tail{streamReader: r, stream: wire.DenialStream, subject: wire.DeniedPrefix + "*.*", isBatched: true, add: x.add, turn: make(chan struct{}, 1)}
 	return x
 }
@@ -57,6 +59,10 @@ func parseQueuedDenial(body []byte) (*wire.Denial, stepKey) {
 }
 
 func (x *denialIndex) add(m *jetstream.RawStreamMsg) {
+	if m.Subject == overflowSubject {
+		x.overflows.addStored(m)
+		return
+	}
 	if x.addAcceptance(m) {
 		return
 	}

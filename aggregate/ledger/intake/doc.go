@@ -13,7 +13,7 @@
 //	    in the log or as a stored denial.
 //	I2  A request is decided only if the same principal's previous request is accepted in
 //	    the same log entry, or if that request's decision is already durable.
-//	I3  A blocked principal does not delay other principals.
+//	I3  A blocked principal does not delay other principals, even after a restore.
 //	I4  A request that can never be accepted is denied and removed. A request that might
 //	    be accepted later waits in the queue, without being redelivered.
 //	I5  A denial never contains values from the payload.
@@ -34,6 +34,7 @@
 //	    their order and their times. The package internal/repair has the invariants of that.
 //	I14 A correction stops the old request before it is denied, and while it or an earlier request
 //	    of its principal waits. That changes neither the order of decisions nor the queue.
+//	I15 Before a node makes room in a full queue, it records that the queue was full.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

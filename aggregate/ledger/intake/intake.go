@@ -42,9 +42,16 @@ const maxConcurrentCalls = 2 * maxBatchRequests
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	reader := &streamReader{js: js, calls: make(chan struct{}, maxConcurrentCalls)}
 	stops, _ := l.(superseder)
-	return &Intake{js: js, ledger: inBatches(l), stops: stops, stopCursors: &sync.Map{}, denials: d, log: log, config: c,
-		calls:  make(chan struct{}, maxConcurrentCalls),
-		stream: beside.Attach(ctx, js, c.RequestStream(), log), indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
+	i := &Intake{js: js, ledger: inBatches(l), stops: stops, stopCursors: &sync.Map{}, denials: d, log: log, config: c,
+		calls:   make(chan struct{}, maxConcurrentCalls),
+		indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
+	if d.Off() == "" { // Attach may raise the limits of a full queue (invariant I15)
+		looking, cancel := context.WithTimeout(ctx, apiTimeout)
+		defer cancel()
+		_, _ = i.findOverflows(looking, wire.RequestPrefix+">", queueSize{}) // Attach reports an unreadable stream
+	}
+	i.stream = beside.Attach(ctx, js, c.RequestStream(), log)
+	return i
 }
 
 // Off returns the reason why queue processing is disabled, or "" if it is enabled.
@@ -88,13 +95,15 @@ const removalGracePeriod = time.Second
 // Run starts a worker for a principal only when that principal has requests in the queue (invariant
 // I9). A user who has lost the producer role also gets a worker, so that the user's remaining
 // requests are denied.
-func (i *Intake) Run(ctx context.Context) {
+func (i *Intake) Run(ctx context.Context) { i.run(ctx, nil) }
+
+func (i *Intake) run(ctx context.Context, restoring map[aggregate.Caller]chan struct{}) {
 	for n := 0; i.Off() != ""; n++ {
 		if backoff(ctx, n) != nil {
 			return
 		}
 	}
-	running := &workerPool{Intake: i, recheck: map[aggregate.Caller]bool{}}
+	running := &workerPool{Intake: i, restoring: restoring, recheck: map[aggregate.Caller]bool{}}
 	removal, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer func() {
 		timer := time.AfterFunc(removalGracePeriod, cancel)
@@ -102,6 +111,7 @@ func (i *Intake) Run(ctx context.Context) {
 		timer.Stop()
 		cancel()
 	}()
+	running.done.Go(func() { running.watchOverflows(ctx) })
 	timer := newPollTimer(i.config.Listener)
 	defer timer.stop()
 	var listed jetstream.StreamState
@@ -168,6 +178,8 @@ func (i *Intake) listWaitingSubjects(ctx context.Context) (jetstream.Stream, jet
 type workerPool struct {
 	*Intake
 	done sync.WaitGroup
+	// restoring has a channel for each principal with restored requests, which is closed after the last.
+	restoring map[aggregate.Caller]chan struct{}
 
 	mu sync.Mutex
 	// recheck has an entry for each principal whose worker is running. The value is true if a later
@@ -184,11 +196,24 @@ func (p *workerPool) startWorker(ctx, removal context.Context, stream jetstream.
 		return
 	}
 	p.done.Go(func() {
+		if restored := p.restoring[c]; restored != nil {
+			select {
+			case <-restored:
+			case <-ctx.Done():
+				return
+			}
+		}
 		l := &worker{Intake: p.Intake, caller: c, requests: stream}
 		for l.drain(ctx, removal); !p.tryRemoveWorker(c); {
 			l.drain(ctx, removal)
 		}
 	})
+}
+
+func (p *workerPool) hasWorkers() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.recheck) > 0
 }
 
 // tryRemoveWorker reports whether the worker for c may exit, and if so removes the worker from the

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
@@ -33,6 +34,7 @@ type queuedRequest struct {
 	operation events.OperationName
 	task      events.TaskID
 	expires   events.Instant
+	bytes     int
 }
 
 func newQueueIndex(r *streamReader, c aggregate.Caller) *queueIndex {
@@ -41,7 +43,8 @@ func newQueueIndex(r *streamReader, c aggregate.Caller) *queueIndex {
 		add: func(m *jetstream.RawStreamMsg) {
 			run, step := parseStep(m.Data)
 			u := parseUndecided(c, m.Sequence, events.InstantOf(m.Time), m.Data)
-			request := &queuedRequest{m.Sequence, newStepKey(c, run, step), u.QueuedAt, make(chan struct{}), u.Operation, u.TaskID, u.ExpiresAt}
+			request := &queuedRequest{m.Sequence, newStepKey(c, run, step), u.QueuedAt, make(chan struct{}), u.Operation, u.TaskID, u.ExpiresAt,
+				(&nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data}).Size()}
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			x.requests, x.byStep[request.step] = append(x.requests, request), append(x.byStep[request.step], request)
@@ -82,6 +85,15 @@ func (x *queueIndex) dropRemoved(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (x *queueIndex) countBytes() (n int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, r := range x.requests {
+		n += r.bytes
+	}
+	return n
 }
 
 // first returns the oldest indexed request that matches a query, or nil.

@@ -43,7 +43,7 @@ type remover struct {
 // newRemover returns a remover that retries until ctx is canceled, and calls the server until `removal`
 // is canceled.
 func (w *worker) newRemover(ctx, removal context.Context) *remover {
-	r := &remover{remove: func(group []decidedRequest) { w.removeGroup(ctx, removal, group) },
+	r := &remover{remove: func(group []decidedRequest) { w.removeNotingOverflows(ctx, removal, group) },
 		slots: make(chan struct{}, maxPendingRemovals), done: make(chan struct{})}
 	close(r.done)
 	return r

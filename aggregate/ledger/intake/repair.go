@@ -2,7 +2,6 @@ package intake
 
 import (
 	"context"
-	"errors"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -58,15 +57,13 @@ func ReadQueue(ctx context.Context, js jetstream.JetStream, from uint64) (all []
 	if _, err := js.Stream(ctx, wire.RequestStream); err != nil {
 		return nil, err
 	}
-	for {
-		m, err := repair.Get(ctx, js, beside.Request{Seq: from, NextFor: ">"})
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			return all, repair.CheckWhole(ctx, js)
-		}
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})
-		from = m.Sequence + 1
+	next := func(seq uint64) (*repair.Request, error) {
+		return repair.Get(ctx, js, beside.Request{Seq: seq, NextFor: ">"})
 	}
+	if err := scan(max(from, 1)-1, next, func(m *repair.Request) {
+		all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})
+	}); err != nil {
+		return nil, err
+	}
+	return all, repair.CheckWhole(ctx, js)
 }

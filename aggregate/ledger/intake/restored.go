@@ -2,6 +2,7 @@ package intake
 
 import (
 	"context"
+	"sync"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -14,7 +15,7 @@ import (
 )
 
 // AddRestored makes [Intake.Find] report a request that was saved outside the queue as queued,
-// until it is denied or [Intake.ClearRestored] is called. Requests must be added in order.
+// until it is decided or [Intake.ClearRestored] is called. Requests must be added in order.
 func (i *Intake) AddRestored(m archive.Message) {
 	if c, ok := callerFromSubject(m.Subject); ok {
 		run, step := parseStep(m.Data)
@@ -38,18 +39,79 @@ func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header
 	if !ok {
 		return nil // the subject does not identify a principal, so skip the request
 	}
-	for n := 0; ; n++ {
-		isDecided, err := i.isRestoredDecided(ctx, c, body, at)
-		if err == nil {
-			if !isDecided {
-				w, r := &worker{Intake: i, caller: c}, newRequest(c, header, body, at, seq)
-				r.refusal = w.acceptAlone(ctx, r)
-				_, err = w.resolve(ctx, r)
+	return (&worker{Intake: i, caller: c}).restore(ctx, newRequest(c, header, body, at, seq), func() error { return nil })
+}
+
+// RunWithRestored is like [Intake.Run], but decides each principal's restored requests before that principal's
+// queued ones (invariant I3). In between, it calls `forget` with the principal's subject. The calls are
+// concurrent.
+func (i *Intake) RunWithRestored(ctx context.Context, restored []archive.Message, forget func(subject string)) {
+	bySubject := map[string][]archive.Message{}
+	for _, m := range restored {
+		bySubject[m.Subject] = append(bySubject[m.Subject], m)
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	restoring := map[aggregate.Caller]chan struct{}{}
+	for subject, requests := range bySubject {
+		c, isValid := callerFromSubject(subject)
+		if !isValid {
+			forget(subject)
+			continue
+		}
+		done := make(chan struct{})
+		restoring[c] = done
+		running.Go(func() {
+			if (&worker{Intake: i, caller: c}).restoreAll(ctx, requests) == nil {
+				forget(subject)
+				close(done)
 			}
+		})
+	}
+	i.run(ctx, restoring)
+}
+
+// restoreAll decides the principal's restored requests in order. It fails only if ctx is canceled.
+func (w *worker) restoreAll(ctx context.Context, all []archive.Message) error {
+	parse := func(m archive.Message) *request { return newRequest(w.caller, m.Header, m.Data, m.Time, m.Seq) }
+	stopped := 0
+	for n, m := range all {
+		r := parse(m)
+		logStops := func() error { // invariant I14
+			for stopped = max(stopped, n); stopped < len(all); stopped++ {
+				if refusal := w.logStop(ctx, parse(all[stopped])); refusal != nil {
+					return refusal
+				}
+			}
+			return nil
+		}
+		if err := w.restore(ctx, r, logStops); err != nil {
+			return err
+		}
+		w.indexes.restored.CompareAndDelete(r.step, m.Time)
+	}
+	return nil
+}
+
+// restore decides a restored request. If the request has to wait, beforeWait must succeed first.
+func (w *worker) restore(ctx context.Context, r *request, beforeWait func() error) error {
+	for n := 0; ; n++ {
+		isDecided, err := w.isRestoredDecided(ctx, w.caller, r.body, r.Since)
+		if err == nil && isDecided {
+			return nil
+		}
+		if err == nil {
+			r.refusal = w.acceptAlone(ctx, r)
+			if r.refusal != nil && isTransient(r.refusal.Code) {
+				err = beforeWait()
+			}
+		}
+		if err == nil {
+			_, err = w.resolve(ctx, r)
 			return err
 		}
 		if n == 0 && ctx.Err() == nil {
-			i.log.Warn("cannot tell yet whether a restored request has been denied; retrying", "error", err)
+			w.log.Warn("cannot process a restored request yet; retrying", "error", err)
 		}
 		if err := backoff(ctx, n); err != nil {
 			return err

@@ -74,6 +74,8 @@ func TestUnsafeStreamsAreRejected(t *testing.T) {
 		"kept":      func(c *jetstream.StreamConfig) { c.Retention = jetstream.LimitsPolicy },
 		"wider":     func(c *jetstream.StreamConfig) { c.Subjects = []string{"effects.requests.>"} },
 		"dedupes":   func(c *jetstream.StreamConfig) { c.Duplicates = 1e11 },
+		"displaces": func(c *jetstream.StreamConfig) { c.DiscardNewPerSubject = false },
+		"retains":   func(c *jetstream.StreamConfig) { c.DenyDelete = true },
 		"missing":   nil,
 	} {
 		t.Run(what, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +118,10 @@ func (t *tail) catchUp(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	for isBatched := t.isBatched; m != nil; m, err = next() {
+	if !t.isBatched {
+		return t.scanFrom(ctx, m)
+	}
+	for isBatched := true; m != nil; m, err = next() {
 		if m.Sequence <= t.last.Load() { // another caller has added it
 			continue
 		}
@@ -127,9 +131,27 @@ func (t *tail) catchUp(ctx context.Context) error {
 			isBatched = len(batch) > 1
 		}
 		for _, m := range batch {
-			t.add(m)
-			t.last.Store(m.Sequence)
+			t.addNext(m)
 		}
 	}
 	return err
+}
+
+func (t *tail) addNext(m *jetstream.RawStreamMsg) {
+	t.add(m)
+	t.last.Store(m.Sequence)
+}
+
+// scanFrom adds a message, unless another caller has, and all later ones.
+func (t *tail) scanFrom(ctx context.Context, first *jetstream.RawStreamMsg) error {
+	if first.Sequence > t.last.Load() {
+		t.addNext(first)
+	}
+	return scan(t.last.Load(), func(from uint64) (*repair.Request, error) {
+		m, err := t.get(ctx, t.stream, beside.Request{Seq: from, NextFor: t.subject})
+		if m == nil {
+			return nil, cmp.Or[error](err, jetstream.ErrMsgNotFound)
+		}
+		return &repair.Request{RawStreamMsg: *m}, nil
+	}, func(m *repair.Request) { t.addNext(&m.RawStreamMsg) })
 }

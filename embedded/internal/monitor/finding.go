@@ -134,7 +134,7 @@ func (v *View) specificFindings(r Reader) []Finding {
 	reading := *v
 	reading.State = v.State.Reading() // a record that cannot be read must not affect the node's state
 	return slices.Concat(v.LocalFindings(), reading.ledgerFindings(r), reading.evidenceFindings(r), reading.droppedFindings(r), reading.waitFindings(r), reading.budgetFindings(r),
-		reading.backlogFindings(r), reading.expiryFindings(r), reading.refusalFindings(r), v.consumerFindings(r))
+		reading.backlogFindings(r), reading.expiryFindings(r), reading.refusalFindings(r), v.consumerFindings(r), v.overflowFindings(r))
 }
 
 // LocalFindings returns the problems that only this node can observe. They belong to no tenant.

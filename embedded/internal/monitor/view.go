@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
@@ -36,6 +37,8 @@ type View struct {
 	Limits       []Limit
 	Problems     []Problem
 	TaskRefusals []TaskRefusal // the recent ones of every node
+	Overflows    []intake.Overflow
+	IsQueueOut   bool // the request queue is out of service
 	// AuditConsumers has the auditors' consumers of the feed and the log.
 	AuditConsumers []AuditConsumer
 	// Backlog is the reader's admitted effects that are waiting to be sent. It is set only for a
@@ -180,7 +183,11 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	checks, byAlert := map[string]bool{}, map[string]float64{}
 	findings, items := v.Assess(Owner())
-	for labels, n := range countItems(items) {
+	counts := countItems(items)
+	if v.IsQueueOut { // its requests cannot be counted
+		counts[[2]string{string(wire.AttentionQueued), ""}]++
+	}
+	for labels, n := range counts {
 		gauge(descAttention, float64(n), labels[:]...)
 	}
 	for _, f := range findings {

@@ -14,7 +14,7 @@ import (
 const retryInterval = time.Second
 
 // Availability tracks whether a stream is usable. A stream that does not respond, for example
-// during cluster startup, is checked again later. A stream that responds but fails the check stays
+// during cluster startup, or that is misconfigured, is checked again later. A missing stream stays
 // unusable, except for a work queue on a cluster, which the leader may be replacing.
 type Availability struct {
 	probe         func() error
@@ -51,7 +51,7 @@ func (a *Availability) refresh() {
 	a.reason, a.retry = "", nil
 	if err := a.probe(); err != nil {
 		a.reason = err.Error()
-		if a.isReplaceable || errors.Is(err, ErrAway) {
+		if _, isMisconfigured := errors.AsType[configError](err); isMisconfigured || a.isReplaceable || errors.Is(err, ErrAway) {
 			a.retry = time.After(retryInterval)
 		}
 	}

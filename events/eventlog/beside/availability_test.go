@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// A stream that does not respond is checked again at most once per retry interval. Once the stream
-// has responded, it is not checked again, whether or not it passed the check.
-func TestAvailabilityRetriesOnlyTimeouts(t *testing.T) {
+// A stream that does not respond, or is misconfigured, is checked again at most once per retry
+// interval. One that is usable or missing is not checked again.
+func TestAvailabilityRetries(t *testing.T) {
 	timeout := fmt.Errorf("the stream %w", ErrAway)
 	for _, c := range []struct {
 		results []error
@@ -19,6 +19,7 @@ func TestAvailabilityRetriesOnlyTimeouts(t *testing.T) {
 	}{
 		{[]error{nil}, []bool{true, true}, 1},
 		{[]error{errors.New("missing")}, []bool{false, false}, 1},
+		{[]error{configError("has a source"), nil}, []bool{true, true}, 2},
 		{[]error{timeout, timeout, nil}, []bool{false, true, true}, 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -25,6 +25,11 @@ const AsItIs = -1
 // missing or damaged.
 var ErrAway = errors.New("is not responding")
 
+// A configError describes settings that an administrator has to correct.
+type configError string
+
+func (e configError) Error() string { return string(e) }
+
 // Open looks up a stream and validates its configuration. It updates the stream's limits to match
 // the desired configuration, except for the sizes if want.MaxBytes is [AsItIs].
 func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConfig, log *slog.Logger) (jetstream.Stream, error) {
@@ -40,7 +45,7 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 	}
 	have := stream.CachedInfo().Config
 	if found := findConfigProblems(have, want); len(found) > 0 {
-		return nil, fmt.Errorf("the stream %s %s", want.Name, strings.Join(found, ", "))
+		return nil, configError("the stream " + want.Name + " " + strings.Join(found, ", "))
 	}
 	// Never lower the limits on messages, because the server would drop those that exceed them. A
 	// negative limit is no limit.
@@ -63,6 +68,7 @@ func Open(ctx context.Context, js jetstream.JetStream, want jetstream.StreamConf
 // findConfigProblems lists the settings that could make a stream lose messages silently or accept
 // messages from other sources.
 func findConfigProblems(c, want jetstream.StreamConfig) (found []string) {
+	isQueue := want.Retention == jetstream.WorkQueuePolicy
 	for _, rule := range []struct {
 		broken  bool
 		message string
@@ -70,6 +76,8 @@ func findConfigProblems(c, want jetstream.StreamConfig) (found []string) {
 		{!slices.Equal(c.Subjects, want.Subjects), "has the wrong subjects"},
 		{c.Retention != want.Retention, "has the wrong retention policy"},
 		{c.Discard != want.Discard, "has the wrong discard policy"},
+		{isQueue && c.MaxMsgsPerSubject > 0 && !c.DiscardNewPerSubject, "discards the oldest messages of a full subject"},
+		{isQueue && c.DenyDelete, "denies the deletion of messages"},
 		{c.Storage != want.Storage, "does not use file storage"},
 		{c.PersistMode != jetstream.DefaultPersistMode, "persists asynchronously"},
 		{c.MaxBytes <= 0, "does not have a size limit"},
