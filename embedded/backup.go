@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -49,6 +49,7 @@ type backup struct {
 	logger   *slog.Logger
 	log      logReader
 	js       jetstream.JetStream
+	state    func() *aggregate.State
 	objects  *objectBackup   // nil unless dir is an s3:// URL
 	guard    *markGuard      // compares the log with its marks
 	due      <-chan struct{} // signaled when another node waits for the backup
@@ -62,11 +63,9 @@ type backup struct {
 	// below are valid only while the corresponding file still matches its stamp.
 	logStamp, payloadStamp, requestStamp fileStamp
 
-	queue queueCopy
-	// the queue's last sequence number and length when it was last backed up
-	queueLastSeq, queueLength uint64
-	payloadEnd                int64  // the file offset at which to write the next payload
-	payloadSeq                uint64 // the stream sequence number of the last payload written
+	queue      queueCopy
+	payloadEnd int64  // the file offset at which to write the next payload
+	payloadSeq uint64 // the stream sequence number of the last payload written
 
 	failure atomic.Pointer[backupFailure] // nil while the backup is up to date
 	written atomic.Pointer[time.Time]     // when the backup was last up to date, or the node started
@@ -193,40 +192,4 @@ func (b *backup) appendPayloads(ctx context.Context) error {
 			return nil // The backed-up log does not refer to any later payload.
 		}
 	}
-}
-
-// saveRequests rewrites the file of queued requests if the queue has changed. If the queue cannot be read,
-// the file keeps its requests.
-func (b *backup) saveRequests(ctx context.Context) error {
-	file := filepath.Join(b.dir, site.BackupRequestsFile)
-	stream, err := b.js.Stream(ctx, wire.RequestStream)
-	if errors.Is(err, jetstream.ErrStreamNotFound) && !site.PathExists(file) {
-		return nil
-	}
-	if err != nil {
-		return b.keepRequests(ctx, err)
-	}
-	now := stream.CachedInfo().State
-	if now.LastSeq == b.queueLastSeq && now.Msgs == b.queueLength && b.requestStamp.matches(file) {
-		return nil
-	}
-	waiting, err := b.queue.read(ctx, b.js)
-	if err != nil {
-		return b.keepRequests(ctx, err)
-	}
-	b.queue.report(nil)
-	if err := archive.ReplaceMessages(file, waiting); err != nil {
-		return err
-	}
-	b.queueLastSeq, b.queueLength, b.requestStamp = now.LastSeq, now.Msgs, newFileStamp(file)
-	return nil
-}
-
-func (b *backup) keepRequests(ctx context.Context, cause error) error {
-	if ctx.Err() != nil {
-		return cause
-	}
-	b.queue.report(cause)
-	b.requestStamp = fileStamp{}
-	return backupstore.KeepQueue(ctx, b.dir)
 }

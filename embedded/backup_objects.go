@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -141,17 +142,8 @@ func (o *objectBackup) Digest(ctx context.Context, seq uint64) (events.Digest, e
 	return s.SHA256, err
 }
 
-func (o *objectBackup) QueueVersion(ctx context.Context) (string, error) {
-	stream, err := o.backup.js.Stream(ctx, wire.RequestStream)
-	if err != nil {
-		return "", err
-	}
-	state := stream.CachedInfo().State
-	return fmt.Sprint(state.LastSeq, state.Msgs), nil
-}
-
-func (o *objectBackup) Queue(ctx context.Context) ([]archive.Message, error) {
-	return o.backup.queue.read(ctx, o.backup.js)
+func (o *objectBackup) Queue(ctx context.Context, since queuediff.Cursor) (backupstore.QueueChange, error) {
+	return o.backup.readQueueChange(ctx, since)
 }
 
 func (o *objectBackup) PayloadState(ctx context.Context) (*backupstore.StreamState, error) {

@@ -231,7 +231,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places, lock) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.Config; c.Backup != "" {
-		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, guard: n.marks, due: n.marks.backUpNow,
+		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, state: n.ledger.State, guard: n.marks, due: n.marks.backUpNow,
 			finalTimeout: cmp.Or(site.PrivateOf(&n.dir.Options).FinalBackupTimeout, finalWriteTimeout)}
 		n.backup.objects = n.newObjectBackup(n.backup)
 		n.backup.markWritten()

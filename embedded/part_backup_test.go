@@ -34,7 +34,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 		return text
 	}
 	newBackup := func() *backup {
-		return &backup{dir: filepath.Join(t.TempDir(), "backup"), logger: n.logger, log: n.store.log, js: n.js}
+		return &backup{dir: filepath.Join(t.TempDir(), "backup"), logger: n.logger, log: n.store.log, js: n.js, state: n.ledger.State}
 	}
 	sealed := 0
 	sealAndWrite := func(b *backup) {
@@ -95,7 +95,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	check(err)
 	check(n.js.DeleteStream(t.Context(), wire.PayloadStream))
 	check(site.DiscardResult(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
-	sealAndWrite(&backup{dir: b.dir, logger: n.logger, log: n.store.log, js: n.js})
+	sealAndWrite(&backup{dir: b.dir, logger: n.logger, log: n.store.log, js: n.js, state: n.ledger.State})
 	var subjects []string
 	check(site.DiscardResult(archive.ReadMessages(filepath.Join(b.dir, site.BackupPayloadsFile), func(m archive.Message) error {
 		subjects = append(subjects, m.Subject)

@@ -4,7 +4,7 @@
 //	directory   log.jsonl, payloads.jsonl, requests.jsonl, keyring.json
 //	s3://…      log/RANK_GENERATION_FIRST-LAST_TIME_LEDGER_DIGEST.jsonl.zst
 //	            payloads/GENERATION/FIRST-LAST_DIGEST.jsonl
-//	            requests/GENERATION/REVISION_DIGEST.jsonl
+//	            requests/GENERATION/REVISION_DIGEST.jsonl, requests/GENERATION/part_DIGEST.jsonl
 //	            index/GENERATION/REVISION_DIGEST.jsonl
 //	            keyring.json, keyrings/DIGEST.json
 //
@@ -32,4 +32,6 @@
 //	    writes. Later updates try to delete it again.
 //	B11 A queue that cannot be read never keeps the log from being written. The previous copy
 //	    stays, and is first marked with the last entry at which it was current.
+//	B12 An update of a long queue writes only its change, until the removed requests outweigh the
+//	    others. A removed request that may have a protected payload is erased by a rewrite.
 package backupstore

@@ -39,6 +39,9 @@ func ReadQueue(ctx context.Context, s Store) (q Queue, err error) {
 		}
 		return nil
 	})
+	if err == nil {
+		q.Requests, err = applyRemovals(q.Requests)
+	}
 	return q, err
 }
 
@@ -62,9 +65,8 @@ func KeepQueue(ctx context.Context, dir string) error {
 // keepQueue is like [KeepQueue] for the listed revisions of the queue. It returns an update that changes
 // nothing more.
 func (w *Writer) keepQueue(ctx context.Context, listed []objectstore.Object) (*queueUpdate, error) {
-	const version = "kept"
-	u := &queueUpdate{listed: listed, version: version}
-	if w.queueVersion == version && w.queue.isNewest(listed) {
+	u := &queueUpdate{listed: listed, next: storedQueue{isKept: true}}
+	if w.queue.isKept {
 		return u, nil
 	}
 	var q Queue
@@ -75,10 +77,10 @@ func (w *Writer) keepQueue(ctx context.Context, listed []objectstore.Object) (*q
 	if err != nil && !errors.Is(err, ErrAbsent) {
 		return nil, err
 	}
-	if u.body, err = encodeMessages(q.withMark()); err != nil {
+	if u.next.tail, err = encodeMessages(q.withMark()); err != nil {
 		return nil, err
 	}
-	u.changed = true
+	u.isPending = true
 	return &queueUpdate{}, w.writeQueue(ctx, u)
 }
 

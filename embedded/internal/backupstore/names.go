@@ -97,4 +97,6 @@ func messageSuffix(body []byte) string { return "_" + string(events.DigestBytes(
 
 var messageNamePattern = regexp.MustCompile(`^(payloads/\d+/\d+-|(requests|index)/\d+/)\d+_[0-9a-f]{64}\.jsonl$`)
 
+var queuePartPattern = regexp.MustCompile(`^requests/\d+/part_[0-9a-f]{64}\.jsonl$`)
+
 var keyringCopyPattern = regexp.MustCompile(`^keyrings/[0-9a-f]{64}\.json$`)

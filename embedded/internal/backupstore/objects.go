@@ -220,19 +220,14 @@ func (s objects) readMessages(ctx context.Context, name string, use func(archive
 	return nil
 }
 
-// readNewestGeneration reads the messages of the objects that `choose` selects from a listing.
-func (s objects) readNewestGeneration(ctx context.Context, prefixOf func(events.Instant) string,
-	choose func([]objectstore.Object) ([]objectstore.Object, error), use func(archive.Message) error) error {
+func (s objects) Payloads(ctx context.Context, use func(archive.Message) error) error {
 	end, err := s.End(ctx)
 	if err != nil {
 		return err
 	}
 	done := map[string]bool{}
 	for attempt := 1; ; attempt++ {
-		listed, err := s.listMessages(ctx, prefixOf(end.Generation))
-		if err == nil {
-			listed, err = choose(listed)
-		}
+		listed, err := s.listMessages(ctx, payloadPrefixOf(end.Generation))
 		var refused error
 		for _, o := range listed {
 			if err == nil && !done[o.Name] {
@@ -246,17 +241,44 @@ func (s objects) readNewestGeneration(ctx context.Context, prefixOf func(events.
 	}
 }
 
-func (s objects) Payloads(ctx context.Context, use func(archive.Message) error) error {
-	return s.readNewestGeneration(ctx, payloadPrefixOf, func(all []objectstore.Object) ([]objectstore.Object, error) { return all, nil }, use)
+func (s objects) Requests(ctx context.Context, use func(archive.Message) error) error {
+	end, err := s.End(ctx)
+	if err != nil {
+		return err
+	}
+	for attempt, tried := 1, ""; ; attempt++ {
+		listed, err := s.listMessages(ctx, requestPrefixOf(end.Generation))
+		if err != nil {
+			return err
+		}
+		if len(listed) == 0 || listed[len(listed)-1].Name == tried {
+			return damaged(fmt.Errorf("the object with the queued requests is missing from %s", s.bucket.URL("")))
+		}
+		tried = listed[len(listed)-1].Name
+		var lines []archive.Message
+		err = s.readQueueRevision(ctx, tried, func(m archive.Message) error { lines = append(lines, m); return nil })
+		if errors.Is(err, fs.ErrNotExist) && attempt < maxRelistings {
+			continue
+		}
+		for _, m := range lines {
+			if err == nil {
+				err = use(m)
+			}
+		}
+		return err
+	}
 }
 
-func (s objects) Requests(ctx context.Context, use func(archive.Message) error) error {
-	return s.readNewestGeneration(ctx, requestPrefixOf, func(all []objectstore.Object) ([]objectstore.Object, error) {
-		if len(all) == 0 {
-			return nil, damaged(fmt.Errorf("the object with the queued requests is missing from %s", s.bucket.URL("")))
+func (s objects) readQueueRevision(ctx context.Context, name string, use func(archive.Message) error) error {
+	return s.readMessages(ctx, name, func(m archive.Message) error {
+		if m.Subject != partSubject {
+			return use(m)
 		}
-		return all[len(all)-1:], nil
-	}, use)
+		if !queuePartPattern.Match(m.Data) {
+			return s.alteredError(name)
+		}
+		return s.readMessages(ctx, string(m.Data), use)
+	})
 }
 
 func (s objects) Keyring(ctx context.Context) ([]byte, error) {

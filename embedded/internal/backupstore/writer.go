@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/objectstore"
@@ -27,10 +28,8 @@ type Source interface {
 	// Digest returns the verified digest of an entry, or "" if the log ends before that entry.
 	Digest(ctx context.Context, seq uint64) (events.Digest, error)
 
-	// QueueVersion returns a value that changes whenever the queue changes.
-	QueueVersion(ctx context.Context) (string, error)
-	// Queue returns all queued requests.
-	Queue(ctx context.Context) ([]archive.Message, error)
+	// Queue returns how the queue has changed since a cursor.
+	Queue(ctx context.Context, since queuediff.Cursor) (QueueChange, error)
 
 	// PayloadState describes the payload stream. It returns nil if there is none.
 	PayloadState(ctx context.Context) (*StreamState, error)
@@ -88,9 +87,9 @@ type Writer struct {
 	unrestorable []string // see [Writer.Unrestorable]
 	undeleted    error    // see [Writer.Undeleted]
 
-	queue, index revision // as last written
-	queueVersion string
-	queueErr     error // see [Writer.QueueError]
+	index    revision // as last written
+	queue    storedQueue
+	queueErr error // see [Writer.QueueError]
 }
 
 // NewWriter returns a writer for an s3:// URL. It does not contact the store.
@@ -235,46 +234,6 @@ func encodeMessages(all []archive.Message) (body []byte, err error) {
 		}
 	}
 	return body, nil
-}
-
-// A queueUpdate is the queue as it was read, and the objects that it replaces.
-type queueUpdate struct {
-	listed  []objectstore.Object
-	changed bool
-	version string
-	body    []byte
-}
-
-func (w *Writer) readQueue(ctx context.Context) (_ *queueUpdate, err error) {
-	u := &queueUpdate{}
-	if u.listed, err = w.store.listMessages(ctx, requestPrefixOf(w.generation)); err != nil {
-		return nil, err
-	}
-	u.version, w.queueErr = w.source.QueueVersion(ctx)
-	if w.queueErr != nil {
-		return w.keepQueue(ctx, u.listed)
-	}
-	isOwn := w.queue.isNewest(u.listed)
-	if isOwn && u.version == w.queueVersion {
-		return u, nil
-	}
-	waiting, err := w.source.Queue(ctx)
-	if err != nil {
-		w.queueErr = err
-		return w.keepQueue(ctx, u.listed)
-	}
-	u.body, err = encodeMessages(waiting)
-	u.changed = !isOwn || !w.queue.contains(u.body)
-	return u, err
-}
-
-func (w *Writer) writeQueue(ctx context.Context, u *queueUpdate) (err error) {
-	if !u.changed {
-		return w.deleteOlderRevisions(ctx, u.listed)
-	}
-	w.queue, err = w.writeRevision(ctx, requestPrefixOf(w.generation), u.listed, u.body)
-	u.changed, w.queueVersion = false, u.version
-	return err
 }
 
 // A revision identifies one version of an object that is replaced as a whole.

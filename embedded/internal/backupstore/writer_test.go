@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -75,8 +76,10 @@ func (m *model) Digest(_ context.Context, seq uint64) (events.Digest, error) {
 	}
 	return events.DigestBytes(m.log[seq-1]), nil
 }
-func (m *model) QueueVersion(context.Context) (string, error)        { return fmt.Sprint(m.seq), nil }
-func (m *model) Queue(context.Context) ([]archive.Message, error)    { return m.queue, nil }
+
+func (m *model) Queue(context.Context, queuediff.Cursor) (QueueChange, error) {
+	return QueueChange{Change: queuediff.Change{IsWhole: true, Added: m.queue}}, nil
+}
 func (m *model) Unfinished(map[string]bool) (map[string]bool, error) { return m.unfinished, nil }
 func (m *model) PayloadState(context.Context) (*StreamState, error) {
 	return &StreamState{Count: uint64(len(m.payloads)), Last: m.seq}, nil
@@ -636,7 +639,9 @@ func TestRefusedDeletionsDoNotFailOrGrowTheBackup(t *testing.T) {
 
 type stoppedQueue struct{ *model }
 
-func (stoppedQueue) Queue(context.Context) ([]archive.Message, error) { return nil, io.ErrClosedPipe }
+func (stoppedQueue) Queue(context.Context, queuediff.Cursor) (QueueChange, error) {
+	return QueueChange{}, io.ErrClosedPipe
+}
 
 // Invariant B11.
 func TestLogIsWrittenWhileQueueIsUnreadable(t *testing.T) {

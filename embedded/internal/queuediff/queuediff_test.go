@@ -1,6 +1,9 @@
-package embedded
+package queuediff
 
 import (
+	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -30,7 +34,9 @@ func TestBackupReadsEachQueuedRequestOnce(t *testing.T) {
 	t.Cleanup(conn.Close)
 	js, _ := jetstream.New(conn, jetstream.WithDefaultTimeout(time.Minute))
 	create := func() jetstream.Stream {
-		stream, err := js.CreateStream(t.Context(), intake.Config{}.RequestStream())
+		c := intake.Config{QueuedPerPrincipal: 2 * maxDeletedListed}.RequestStream()
+		c.DenyPurge = false
+		stream, err := js.CreateStream(t.Context(), c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,11 +49,14 @@ func TestBackupReadsEachQueuedRequestOnce(t *testing.T) {
 			}
 		}
 	}
-	var queue queueCopy
+	var cursor Cursor
+	var all []archive.Message
 	wantCopy := func(want string, maxCalls uint64) {
 		t.Helper()
 		before, got := conn.Stats().OutMsgs, ""
-		all, err := queue.read(t.Context(), js)
+		c, err := Read(t.Context(), js, cursor)
+		all = slices.DeleteFunc(all, func(m archive.Message) bool { return c.IsWhole || slices.Contains(c.Removed, m.Seq) })
+		all, cursor = append(all, c.Added...), c.Next
 		for _, m := range all {
 			got += string(m.Data)
 		}
@@ -58,19 +67,40 @@ func TestBackupReadsEachQueuedRequestOnce(t *testing.T) {
 
 	stream := create()
 	publish("abcdefghijklmnop")
-	wantCopy("abcdefghijklmnop", 18)
+	wantCopy("abcdefghijklmnop", 19)
+	wantCopy("abcdefghijklmnop", 1)
 	for _, seq := range []uint64{1, 2, 5, 16} {
 		if err := stream.DeleteMsg(t.Context(), seq); err != nil {
 			t.Fatal(err)
 		}
 	}
 	publish("q")
-	wantCopy("cdfghijklmnoq", 6)
+	wantCopy("cdfghijklmnoq", 7)
 
 	if err := js.DeleteStream(t.Context(), wire.RequestStream); err != nil {
 		t.Fatal(err)
 	}
-	create()
+	stream = create()
 	publish("ABCDEFGHIJKLMNOPQR")
-	wantCopy("ABCDEFGHIJKLMNOPQR", 23)
+	wantCopy("ABCDEFGHIJKLMNOPQR", 21)
+
+	// Too many requests pass the waiting ones for the server to list them.
+	long := strings.Repeat("x", 500)
+	publish(long)
+	wantCopy("ABCDEFGHIJKLMNOPQR"+long, 640)
+	passing := wire.RequestsSubject("main", "passing")
+	for range maxDeletedListed {
+		conn.Publish(passing, nil)
+	}
+	if _, err := js.Publish(t.Context(), passing, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(stream.Purge(t.Context(), jetstream.WithPurgeSubject(passing)), stream.DeleteMsg(t.Context(), 1), stream.DeleteMsg(t.Context(), 4)); err != nil {
+		t.Fatal(err)
+	}
+	publish("y")
+	if _, err := Read(t.Context(), js, cursor); err != nil { // as if the backup then failed
+		t.Fatal(err)
+	}
+	wantCopy("BCEFGHIJKLMNOPQR"+long+"y", 8)
 }
