@@ -16,6 +16,8 @@
 //	    the rows. No change is missed, and older advice never replaces newer advice.
 //	O5  If the ledger may have lost history, only an operator publishes a row again.
 //	O6  The relay continues past a row that is denied, or that waits for room in the queue.
+//	O7  Of the rows that wait in the queue, or for room in it, only the oldest is polled. The
+//	    queue is decided in order, so the work depends on the changes and not on the backlog.
 package main
 
 import (

@@ -29,9 +29,11 @@ type row struct {
 	Step, Status, Reason, EffectID string
 	Entry                          uint64
 	Request                        []byte
+
+	isAdmitted bool // the effect waits to be sent, and only a change ends that
 }
 
-// runRound reads one page of changes, and advances up to 100 rows by one status.
+// runRound reads one page of changes, and advances up to 300 rows by one status.
 func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error) {
 	// The timeout releases the lock of a relay that hangs or has lost its network. A synchronous commit
 	// also flushes the orders that were committed asynchronously (invariant O3).
@@ -70,30 +72,57 @@ func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error)
 	if _, err := tx.Exec(ctx, `update outbox set due = '-infinity' where step = any($1) and status <> 'conflict'`, changed); err != nil {
 		return false, err
 	}
-	selected, _ := tx.Query(ctx, `
-		select step, status, reason, effect_id, entry, json_build_object('run_id', $1::text, 'causal_id', step,
-			'task_id', task, 'operation', operation, 'payload', payload)::text
-		from outbox where due <= now() order by due limit 100 for update skip locked`, run)
-	rows, err := pgx.CollectRows(selected, pgx.RowToAddrOfStructByPos[row])
+	for _, status := range []string{"queued", "sending"} { // invariant O7
+		rows, err := selectRows(ctx, tx, `status = '`+status+`' and due = 'infinity' and since < now() - interval '1 second' order by since`)
+		if err != nil {
+			return false, err
+		}
+		for _, o := range rows {
+			if err := r.advance(ctx, tx, o, page.Position.Seq); err != nil {
+				return false, err
+			}
+			if o.Status == status {
+				break
+			}
+			isBusy = true
+		}
+	}
+	rows, err := selectRows(ctx, tx, `due <= now() order by due`)
 	if err != nil {
 		return false, err
 	}
 	for _, o := range rows {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		if o.Status == "sending" {
-			err = r.publish(ctx, o)
-		} else {
-			err = r.lookUp(ctx, o, page.Position.Seq)
-		}
-		if err == nil {
-			err = r.save(ctx, tx, o)
-		}
-		cancel()
-		if err != nil {
-			return false, fmt.Errorf("step %s: %w", o.Step, err)
+		if err := r.advance(ctx, tx, o, page.Position.Seq); err != nil {
+			return false, err
 		}
 	}
-	return len(rows) > 0 || len(page.Items) > 0, nil
+	return isBusy || len(rows) > 0 || len(page.Items) > 0, nil
+}
+
+func selectRows(ctx context.Context, tx pgx.Tx, condition string) ([]*row, error) {
+	selected, _ := tx.Query(ctx, `
+		select step, status, reason, effect_id, entry, json_build_object('run_id', $1::text, 'causal_id', step,
+			'task_id', task, 'operation', operation, 'payload', payload)::text
+		from outbox where `+condition+` limit 100 for update skip locked`, run)
+	return pgx.CollectRows(selected, pgx.RowToAddrOfStructByPos[row])
+}
+
+// advance publishes a row or looks it up, and saves it.
+func (r relay) advance(ctx context.Context, tx pgx.Tx, o *row, entry uint64) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if o.Status == "sending" {
+		err = r.publish(ctx, o)
+	} else {
+		err = r.lookUp(ctx, o, entry)
+	}
+	if err == nil {
+		err = r.save(ctx, tx, o)
+	}
+	if err != nil {
+		return fmt.Errorf("step %s: %w", o.Step, err)
+	}
+	return nil
 }
 
 // publish puts the row's request in the queue. A second copy is harmless (invariant O2).
@@ -143,6 +172,7 @@ func (o *row) update(e wire.Effect, request *wire.RequestStatus) {
 		o.Status = "sending"
 	case e.EffectID != "":
 		o.Status, o.Reason, o.EffectID, o.Entry = string(e.Advice), describe(e), string(e.EffectID), e.Position.Seq
+		o.isAdmitted = e.State == wire.StateAdmitted && e.Advice == wire.AdviceWait
 	case o.Status == "queued" && !isKnown: // the queue has lost the request
 		o.Status = "sending"
 	case !isKnown, o.Status == "done": // keep a result that the ledger no longer has
@@ -172,15 +202,16 @@ func describe(e wire.Effect) string {
 	return cmp.Or(string(e.Reason), string(e.State))
 }
 
-// save stores the row, and schedules it. A denial is not among the changes, and neither is advice
-// that depends on the time or on another step, so every row that is not done is looked up again.
+// save stores the row, and schedules it. Advice that depends on the time or on another step is not among
+// the changes, so a row is looked up again unless it is done, admitted or polled by invariant O7.
 func (r relay) save(ctx context.Context, tx pgx.Tx, o *row) error {
 	_, err := tx.Exec(ctx, `
-		update outbox set status = $2, reason = $3, effect_id = $4, entry = $5, due = case
-			when $2 in ('done', 'conflict') then 'infinity'
-			when $2 = 'sending' and status <> 'sending' then due
-			when $2 in ('sending', 'queued') then now() + interval '1 second'
-			else now() + $6::interval end
-		where step = $1`, o.Step, o.Status, o.Reason, o.EffectID, o.Entry, r.recheck)
+		update outbox set status = $2, reason = $3, effect_id = $4, entry = $5,
+			since = case when status = $2 and since is not null then since else clock_timestamp() end,
+			due = case
+				when $2 = 'sending' and status <> 'sending' then least(due, now())
+				when $2 in ('done', 'conflict', 'sending', 'queued') or $7 then 'infinity'
+				else now() + $6::interval end
+		where step = $1`, o.Step, o.Status, o.Reason, o.EffectID, o.Entry, r.recheck, o.isAdmitted)
 	return err
 }

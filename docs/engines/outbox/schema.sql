@@ -10,9 +10,11 @@ create table outbox (
   reason    text not null default '',
   effect_id text not null default '',          -- the step's latest attempt
   entry     bigint not null default 0,         -- the log entry that the status reflects
+  since     timestamptz,                       -- when the row got its status
   due       timestamptz not null default now() -- when the relay next handles the row
 );
 create index on outbox (due);
+create index on outbox (status, since) where status in ('queued', 'sending') and due = 'infinity';
 
 -- The only row has the cursor of effect.changes. Relays take turns by locking it.
 create table outbox_cursor (
