@@ -62,11 +62,16 @@ func TestWaitingRestoredRequestStopsOnlyItsProducer(t *testing.T) {
 	})
 	await := func(tenant events.Tenant, want ...string) {
 		t.Helper()
+		var got []string
 		awaitCondition(t, fmt.Sprint(want, " in ", tenant), func() bool {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return slices.Equal(l.history[wire.RequestsSubject(tenant, "p")], want)
+			got = l.history[wire.RequestsSubject(tenant, "p")]
+			return len(got) >= len(want)
 		})
+		if !slices.Equal(got, want) {
+			t.Fatalf("history in %s = %v, want %v", tenant, got, want)
+		}
 	}
 	await("main", "first", "correction", "forget", "queued")
 	await("paused", "stop")

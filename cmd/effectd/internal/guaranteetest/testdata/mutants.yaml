@@ -1327,6 +1327,27 @@ batch skips an unread range:
   new: if p.start(i) == 0 {
   test: aggregate/ledger/intake.TestBatchesKeepTheOrderInFewRoundTrips
 
+long queue fills unseen during a removal:
+  guarantee: A queue that has been full, or is off, is reported
+  file: aggregate/ledger/intake/overflow.go
+  old: reaches(n+removed.requests,
+  new: reaches(n,
+  test: aggregate/ledger/intake.TestOverflowIsRecordedAtARemoval
+
+long queue overtakes a restored request:
+  guarantee: A restored request that waits holds only
+  file: aggregate/ledger/intake/restored.go
+  old: i.run(ctx, restoring)
+  new: i.run(ctx, nil)
+  test: aggregate/ledger/intake.TestWaitingRestoredRequestStopsOnlyItsProducer
+
+long queue keeps removed requests in its backup:
+  guarantee: The backup of a long queue has exactly its requests
+  file: embedded/internal/backupstore/queuejournal.go
+  old: isRemoved[seq] = true
+  new: isRemoved[seq] = false
+  test: embedded/internal/backupstore.TestQueueUpdateWritesOnlyItsChange
+
 repair starts while an older node may lead:
   guarantee: The repair of a stopped queue keeps every request
   file: aggregate/ledger/intake/internal/repair/save.go
