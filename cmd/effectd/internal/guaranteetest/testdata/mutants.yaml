@@ -1585,7 +1585,7 @@ hold is ended by a success from before the outage:
   guarantee: After `hold_after` failed sends in a row
   file: aggregate/hold.go
   old: h.clearBefore(claim)
-  new: h = Hold{}
+  new: h, _ = Hold{}, claim
   test: dispatcher.TestOutageCostsFewUnknownEffects
 
 versions share a hold:
