@@ -39,7 +39,7 @@ import (
 func BenchmarkBacklog(b *testing.B) {
 	tiertest.System(b)
 	for _, size := range strings.Split(cmp.Or(benchSetting("EFFECTS"), "20000"), ",") {
-		b.Run(size, func(b *testing.B) { newBacklog(b, must(strconv.Atoi(size))(b)).measure() })
+		b.Run(size, func(b *testing.B) { newBacklog(b, must(strconv.Atoi(size))(b), benchSetting("CONTRACT")).measure() })
 	}
 }
 
@@ -55,21 +55,22 @@ const (
 // are all named "mail", and those of the other work "other".
 type backlog struct {
 	*measuredLedger
-	size       int
-	ending     string
-	opened     time.Time // when the tasks were opened
-	expiry     time.Time // of every effect; zero unless the ending is "expire"
-	mail       *mailService
-	other      *mailService
-	otherCount int
+	size        int
+	ending      string
+	opened      time.Time // when the tasks were opened
+	expiry      time.Time // of every effect; zero unless the ending is "expire"
+	mail        *mailService
+	other       *mailService
+	otherCount  int
+	recipientOf func(number int) string
 }
 
-func newBacklog(b *testing.B, size int) *backlog {
-	k := &backlog{measuredLedger: newMeasuredLedger(b), size: size, ending: cmp.Or(benchSetting("END"), "drain")}
+func newBacklog(b *testing.B, size int, moreContract string) *backlog {
+	k := &backlog{measuredLedger: newMeasuredLedger(b), size: size, recipientOf: recipient, ending: cmp.Or(benchSetting("END"), "drain")}
 	if endings := []string{"drain", "cancel", "expire"}; !slices.Contains(endings, k.ending) {
 		b.Fatalf("EFFECTD_BENCH_END = %q, want one of %v", k.ending, endings)
 	}
-	k.mail, k.other = newMailService(k.measuredLedger, "mail", benchSetting("CONTRACT")), newMailService(k.measuredLedger, "other", "")
+	k.mail, k.other = newMailService(k.measuredLedger, "mail", moreContract), newMailService(k.measuredLedger, "other", "")
 	k.other.start()
 	k.startNodes()
 	k.connect()
@@ -122,8 +123,8 @@ func (k *backlog) measure() {
 func (k *backlog) submit(ctx context.Context, name string, number int, wait string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	to := recipient(number)
-	run, step := events.RunID(name), events.CausalID(to)
+	to := k.recipientOf(number)
+	run, step := events.RunID(name), events.CausalID(recipient(number))
 	r := wire.PrepareRequest{TaskID: events.TaskID(name), Operation: events.OperationName(name),
 		Payload:       events.Raw(`{"subject":"Your statement is ready","to":"` + to + `"}`),
 		SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}
