@@ -76,15 +76,21 @@ func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := serve(ctx, r)
 		if refusal != nil && shouldRecord(refusal) {
-			denial := newDenial(d.now(), aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
-			denial.RunID, denial.CausalID = parseStep(r.Body)
-			select {
-			case d.queue <- denial:
-			default:
-				d.dropped.Add(1)
-			}
+			d.Note(r, refusal)
 		}
 		return reply, refusal
+	}
+}
+
+// Note records the refusal of a direct request, whatever its code. It does not block, and only counts
+// the denial if too many are waiting to be stored (invariant I7).
+func (d *Denials) Note(r endpoint.Request, refusal *wire.Error) {
+	denial := newDenial(d.now(), aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
+	denial.RunID, denial.CausalID = parseStep(r.Body)
+	select {
+	case d.queue <- denial:
+	default:
+		d.dropped.Add(1)
 	}
 }
 
