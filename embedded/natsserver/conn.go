@@ -37,9 +37,12 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 	return nil, errors.New("the NATS server is not running")
 }
 
+// pingInterval lets a node replace, after three intervals, a connection that a firewall has forgotten.
+const pingInterval = 8 * time.Second
+
 // Dial connects a service to an external NATS server. The caller must close the connection.
 func Dial(ctx context.Context, url string, svc Service, key nkeys.KeyPair, log *slog.Logger, opts ...nats.Option) (*nats.Conn, error) {
-	return dial(ctx, url, svc, key, log, opts)
+	return dial(ctx, url, svc, key, log, append([]nats.Option{nats.PingInterval(pingInterval)}, opts...))
 }
 
 // Credentials returns a [Dial] option that authenticates with the key's JWT, which it reads from a
