@@ -70,14 +70,12 @@ func TestQueuedBurstSurvivesKill(t *testing.T) {
 	s.killNode()
 	s.killNode = s.node.serve()
 	s.node.mustRun("resume")
-	// The ledger can admit all requests before it has sent many, and the relay follows in that order.
-	for _, condition := range []string{"status <> 'queued'", "status = 'done'"} {
-		for rows := orders / 10; rows <= orders; rows += orders / 10 {
-			eventually(t, fmt.Sprint(rows, " rows with ", condition), func() bool {
-				return s.query(fmt.Sprintf("select count(*) >= %d from outbox where %s", rows, condition)) == "t"
-			})
-			t.Log(s.query("select json_object_agg(status, n) from (select status, count(*) n from outbox group by 1) counts"))
-		}
+	for done := 0; done < orders; { // only a stall fails, because the speed depends on the machine
+		before := done
+		eventually(t, fmt.Sprint("more than ", before, " payments"), func() bool {
+			done = must(strconv.Atoi(s.query("select count(*) from outbox, pg_sleep(1) where status = 'done'")))(t)
+			return done > before
+		})
 	}
 	for id := range orders {
 		s.wantCharges(1, id)
