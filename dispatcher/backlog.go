@@ -9,6 +9,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+const (
+	resourceLimitDetail = "that is the limit for one resource, and others are not affected"
+	sharedDelayDetail   = "the delay applies to all resources; if the service throttles each separately, set per_resource"
+)
+
 // HeldBy reports why an effect is waiting in this process's queue and, if known, when the next
 // attempt to send it is due. The boolean result is false unless the effect has been admitted and is
 // still waiting. Effects of paced operations are queued only on the leader.
@@ -90,7 +95,7 @@ func (sch *scheduler) waitReason(t dispatchTask) (wire.Held, bool) {
 	case isHeld && !isProbeUnreachable:
 		held.HeldBy, until = wire.HeldByFailing, maxTime(e.queue.startTime(e), ownUntil)
 	case e.lane.isPaced && now.Before(e.lane.service.retryAfter):
-		held.HeldBy, until = wire.HeldByRetryAfter, e.lane.service.retryAfter
+		held.HeldBy, held.Detail, until = wire.HeldByRetryAfter, sharedDelayDetail, e.lane.service.retryAfter
 	case e.lane.backoff > 0:
 		held.HeldBy, held.Detail, until = e.lane.heldBy, e.lane.cause, e.lane.until
 	case own == wire.HeldByFailing, own == wire.HeldByRetryAfter:
@@ -100,15 +105,15 @@ func (sch *scheduler) waitReason(t dispatchTask) (wire.Held, bool) {
 	case e.running:
 		return wire.Held{}, false
 	case own != "":
-		held.HeldBy, until = own, ownUntil
+		held.HeldBy, held.Detail, until = own, resourceLimitDetail, ownUntil
 	case e.queue.running >= e.slots:
 		held.HeldBy = wire.HeldByConcurrency
 	case e.lane.interval > 0:
 		held.HeldBy, until = wire.HeldByRate, e.queue.rate.next(stageStart, e.queue.interval())
 	case e.id == "" && e.lane.perResource.interval > 0:
-		held.HeldBy = wire.HeldByRate
+		held.HeldBy, held.Detail = wire.HeldByRate, resourceLimitDetail
 	case e.id == "" && e.lane.perResource.slots > 0:
-		held.HeldBy = wire.HeldByConcurrency
+		held.HeldBy, held.Detail = wire.HeldByConcurrency, resourceLimitDetail
 	default:
 		return wire.Held{}, false
 	}

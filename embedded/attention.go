@@ -69,6 +69,17 @@ func (n *Node) describeStorageAbove(ratio float64) string {
 	return strings.Join(all, "; ")
 }
 
+// describeFullQueue describes the limits of the queue that now refuse a tenant's requests, or returns "".
+func (n *Node) describeFullQueue(tenant events.Tenant) string {
+	var all []string
+	for _, l := range n.capacity.collectLimitUsage() {
+		if l.Name == "request_bytes" && l.Ratio() >= 1 && cmp.Or(l.User.Tenant, tenant) == tenant {
+			all = append(all, l.Usage)
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
 // serveAttention handles `ledger.attention`.
 func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
 	s := n.store.projection.State()
@@ -89,6 +100,10 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 	if usage := n.describeStorageAbove(1); usage != "" {
 		reply.Items = append(reply.Items, wire.AttentionItem{Cause: wire.AttentionCause(wire.CapacityExhausted), Since: s.Head().Time,
 			Message: "storage is full, so new effects can be refused: " + usage, Remedy: "effectd ledger usage"})
+	}
+	if usage := n.describeFullQueue(c.Tenant); usage != "" {
+		reply.Items = append(reply.Items, wire.AttentionItem{Cause: wire.AttentionCause(wire.CapacityExhausted), Since: s.Head().Time,
+			Message: "the queue is full, and refuses new requests: " + usage, Remedy: "effectd ledger status"})
 	}
 	if outage = cmp.Or(outage, n.queue.outage.Load()); outage != nil {
 		reply.Items = append(reply.Items, outage.item())

@@ -40,6 +40,15 @@ func TestFullQueueIsReportedAfterARestart(t *testing.T) {
 	if denials := r.listDenials(); len(denials) != 0 {
 		t.Errorf("denials = %+v, want none", denials)
 	}
+
+	operator := r.userClient("operator")
+	must(t, site.DiscardResult(operator.Pause(t.Context(), wire.PauseRequest{Reason: "review"})))
+	r.enqueue("producer", newQueuedChargeRequest("r", 1))
+	eventually(t, "a queue that stays full needs attention", func() bool {
+		return slices.ContainsFunc(mustCall(t, operator.Attention).Items, func(i wire.AttentionItem) bool {
+			return strings.Contains(i.Message, "the queue is full")
+		})
+	})
 }
 
 func TestQueueThatIsOffNeedsAttention(t *testing.T) {

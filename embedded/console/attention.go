@@ -146,7 +146,8 @@ func (i attentionItem) OffersRetry(replace bool) bool {
 // OffersDismissal is like [attentionItem.OffersRetry].
 func (i attentionItem) OffersDismissal() bool {
 	if len(i.Examples) == 0 {
-		return i.HasEffects() || i.Cause == wire.AttentionDenied
+		isWaiting := wire.HeldBy(i.Cause) == wire.HeldByRetryAfter || wire.HeldBy(i.Cause) == wire.HeldByFailing
+		return i.HasEffects() && !isWaiting || i.Cause == wire.AttentionDenied
 	}
 	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Verdict.Remedy(wire.EffectDismiss, false) != nil })
 }
