@@ -82,12 +82,32 @@ func (n *lane) isBehind(other *lane) bool {
 	return n.waiting.isEmpty() && !isOwnProbe
 }
 
-// take removes the chosen candidate from its lane. Those that have given way lose their turn, so that they do not
-// hold up the other tasks of their lanes.
-func (q *operationQueue) take(e *taskEntry, candidates []*taskEntry) {
+// take removes the chosen candidate, or a better probe, from its lane. The candidates that have given way lose their
+// turn, so that they do not hold up the other tasks of their lanes.
+func (sch *scheduler) take(q *operationQueue, e *taskEntry, candidates []*taskEntry) *taskEntry {
 	for _, other := range candidates[:slices.Index(candidates, e)] {
 		other.lane.front().passTurn()
 	}
+	if e.lane.perResource.isSet && e.isUntried() {
+		e = sch.chooseProbe(e.lane)
+	}
 	e.lane.pop()
 	q.lanes = append(slices.DeleteFunc(q.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
+	return e
+}
+
+// chooseProbe takes every second probe from the end of the lane, so that a run of broken resources at its front is
+// not mistaken for a long outage. That changes the order, which only `per_resource` allows.
+func (sch *scheduler) chooseProbe(n *lane) *taskEntry {
+	n.probesFromEnd = !n.probesFromEnd
+	if n.probesFromEnd {
+		now := sch.now()
+		isReady := func(t *dispatchTask) bool {
+			s, _ := n.standingOf(t.resourceKey(), now)
+			return s == standingReady && t.id != "" && t.notBefore.IsZero()
+		}
+		sch.loadNewest(n, isReady)
+		n.front().promoteLast(func(e *taskEntry) bool { return isReady(&e.dispatchTask) })
+	}
+	return n.peek()
 }

@@ -66,6 +66,23 @@ func (q *fairQueue) discard() {
 // passTurn is like pop, but the entry stays in the queue.
 func (q *fairQueue) passTurn() { q.advance(true) }
 
+// promoteLast moves the last selected entry of the principal whose turn it is to the front, from where the caller
+// must pop it.
+func (q *fairQueue) promoteLast(isSelected func(*taskEntry) bool) {
+	tasks := q.tenants.first().first()
+	for i, task := range slices.Backward(tasks.turns) {
+		entries := *tasks.values[task]
+		for j, e := range slices.Backward(entries) {
+			if isSelected(e) {
+				copy(entries[1:], entries[:j])
+				copy(tasks.turns[1:], tasks.turns[:i])
+				entries[0], tasks.turns[0] = e, task
+				return
+			}
+		}
+	}
+}
+
 func (q *fairQueue) removeFirst() {
 	entries := q.tenants.first().first().first()
 	(*entries)[0] = nil

@@ -22,6 +22,7 @@ type lane struct {
 	aside                   map[resourceKey]*resourceQueue
 	timed, behind, untested resourceHeap
 	running                 int
+	probesFromEnd           bool // see [scheduler.chooseProbe]
 	// ranges has the current ranges, each of which is also in one of the queues.
 	ranges         map[rangeKey]*taskEntry
 	resourceRanges int           // how many of them have a resource

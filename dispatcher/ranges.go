@@ -243,3 +243,27 @@ func (sch *scheduler) pageSize(n *lane, r *taskEntry) int {
 	}
 	return min(max(sch.limits.loaded/sharing, 1), sch.limits.page)
 }
+
+// newestEntries is how many log entries before the end of a range [scheduler.loadNewest] searches.
+const newestEntries = 16
+
+// loadNewest gives the newest selected effect near the ends of a lane's ranges an entry, if there is one.
+func (sch *scheduler) loadNewest(n *lane, isSelected func(*dispatchTask) bool) {
+	var newest dispatchTask
+	for key, r := range n.ranges {
+		last := r.rest.last
+		if key.hasResource || last.Less(newest.admission) {
+			continue
+		}
+		// After an error, the effects stay in their range.
+		_ = sch.readRange(key.group, laterOf(r.admission, events.Position{Seq: last.Seq - min(last.Seq, newestEntries)}), last, func(t dispatchTask) bool {
+			if newest.admission.Less(t.admission) && sch.known[t.id] == nil && isSelected(&t) {
+				newest = t
+			}
+			return true
+		})
+	}
+	if newest.id != "" {
+		n.push(sch.newEntry(n.queue, n, newest))
+	}
+}

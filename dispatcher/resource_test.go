@@ -121,6 +121,21 @@ func TestBrokenResourcesBeginOnlyOneHold(t *testing.T) {
 	})
 }
 
+func TestProbeLooksBeyondARunOfBrokenResources(t *testing.T) {
+	runWithContract(t, accountContract("concurrency: 1\nhold_after: 2\nper_resource: {}"), func(_ *testing.T, p *pacedHarness) {
+		p.breakAccounts(0, operation.Response{Status: 500})
+		p.startDispatcher()
+		for i := range 7 {
+			p.submitTo(fmt.Sprint("bad", i), 1)
+			synctest.Wait()
+		}
+		p.sleepAndGetRequests(time.Second)
+		healthy := p.submitTo("good", 1)
+		p.sleepAndGetRequests(4 * time.Second)
+		p.assertAllSucceeded(healthy)
+	})
+}
+
 func TestEndOfOutageReleasesHeldResources(t *testing.T) {
 	for _, settings := range []string{"", "per_resource: {}"} {
 		runWithContract(t, accountContract(settings), func(t *testing.T, p *pacedHarness) {

@@ -410,7 +410,7 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 			return
 		}
 		l.turnWasLast = false
-		l.take(e, candidates)
+		e = sch.take(l, e, candidates)
 		sch.acquire(e)
 		sch.start(e.dispatchTask)
 	}
