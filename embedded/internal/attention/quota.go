@@ -21,6 +21,7 @@ type fullQuota struct {
 	effects       []*aggregate.Effect // oldest first; empty if the reader may see none
 	isOneResource bool
 	hidesResource bool
+	hasRoomNow    bool // the first of the effects would now be admitted
 }
 
 // findFullQuotas returns the full quotas in the reader's tenant, or in every tenant if the reader is nil.
@@ -39,9 +40,19 @@ func (b *builder) findFullQuotas(reader *aggregate.Caller) (all []fullQuota) {
 			effects = visible
 		}
 		q.effects, q.isOneResource = selectMainCause(effects)
+		q.hasRoomNow = len(q.effects) > 0 && b.canBeRetriedNow(q.effects[0])
 		all = append(all, q)
 	}
 	return all
+}
+
+func (b *builder) canBeRetriedNow(e *aggregate.Effect) bool {
+	v := b.state.Verdict(e.ID, aggregate.Conditions{}, b.Now)
+	if v == nil || e.NotAdmitted == nil {
+		return false
+	}
+	retry := v.Remedy(wire.EffectRetry, false)
+	return retry != nil && len(retry.After) == 0
 }
 
 func (b *builder) unadmittedEffects(reader *aggregate.Caller) map[events.Actor][]*aggregate.Effect {
@@ -132,7 +143,11 @@ func (q fullQuota) describe() string {
 	} else if q.isOneResource {
 		owner = "resource " + words.ShellWord(resourceOf(e)) + " in " + owner
 	}
-	return fmt.Sprintf("%s, with %s of %s %s; %s%s", text, words.Count(len(q.effects), "effect", "effects"), owner, describeWait(e), remedy, q.command())
+	wait := describeWait(e)
+	if q.hasRoomNow {
+		wait = "that did not fit at the time; there is room again, so effectd retry EFFECT sends one that is wanted"
+	}
+	return fmt.Sprintf("%s, with %s of %s %s; %s%s", text, words.Count(len(q.effects), "effect", "effects"), owner, wait, remedy, q.command())
 }
 
 // describeWait tells why an effect has not been admitted, and how work that is wanted goes on.

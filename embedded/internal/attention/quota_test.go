@@ -37,6 +37,10 @@ func TestFullQuotaIsReportedUntilItIsFreed(t *testing.T) {
 	if got := w.report(Sources{}, nil).Items; len(got) != 2 || strings.Contains(fmt.Sprint(got), "ann lee") {
 		t.Errorf("items for notifications = %+v, want two without the resource", got)
 	}
+	w.do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &[]events.TaskLimit{}}))
+	if got := fmt.Sprint(w.report(Sources{}, &rehearsal.Operator).Items); !strings.Contains(got, "there is room again") {
+		t.Errorf("without the limit, items = %s, want them to say that the effects fit", got)
+	}
 	for _, id := range ids {
 		w.do(aggregate.Dismiss{Caller: rehearsal.Operator, EffectID: id, Reason: "a loop"})
 	}

@@ -154,6 +154,11 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 	}); err != nil {
 		return err
 	}
+	if c.State != "" {
+		if steps, err = c.keepSelected(ctx, l, steps); err != nil {
+			return err
+		}
+	}
 	all, err := c.revokeEach(ctx, l, steps)
 	e.Show(all, func(p *cli.Page) {
 		for _, r := range all.Refused {
@@ -168,6 +173,16 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 		return cli.ExitRefused
 	}
 	return nil
+}
+
+// keepSelected drops the steps that were approved or admitted while the confirmation was open.
+func (c *RevokeCmd) keepSelected(ctx context.Context, l *client.Client, steps []wire.Effect) ([]wire.Effect, error) {
+	current, err := view.ListNotDone(ctx, l, c.buildListRequest())
+	isSelected := map[events.EffectID]bool{}
+	for i := range current {
+		isSelected[current[i].EffectID] = true
+	}
+	return slices.DeleteFunc(steps, func(x wire.Effect) bool { return !isSelected[x.EffectID] }), err
 }
 
 func (c *RevokeCmd) revokeEach(ctx context.Context, l *client.Client, steps []wire.Effect) (revokeSummary, error) {
