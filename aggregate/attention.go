@@ -62,7 +62,7 @@ func (s *State) attentionFrom(e *Effect, wait Wait, at events.Instant) events.In
 // awaitsCorrection reports whether e needs attention because a correction has stopped it. The result of a
 // send comes first, and so does the risk of an unknown one.
 func (e *Effect) awaitsCorrection() bool {
-	return e.isStopped() && e.Dismissed == nil && e.State != wire.StateDispatched && !e.isUnacknowledged()
+	return e.isStopped() && e.Dismissed == nil && e.State != wire.StateDispatched && !e.isUnacknowledged() && !e.isDoneAsWanted()
 }
 
 func (e *Effect) isUnacknowledged() bool {

@@ -65,17 +65,21 @@ func (c Prepare) hasSupersededPayload(s *State, p step) bool {
 
 // mayRevert reports whether c is a correction even if it has a superseded payload.
 func (c Prepare) mayRevert(s *State, p step) bool {
-	return s.Format() >= 7 && !c.NoRevert && c.namesLatestAttempt(s, p)
+	return s.Format() >= 7 && !c.NoRevert && c.asksToRevert(s, p)
 }
 
 // asksToRevert reports whether c, which has a superseded payload, cannot be a copy of a request that was applied.
 func (c Prepare) asksToRevert(s *State, p step) bool {
-	named := slices.IndexFunc(p, func(attempt *Causal) bool { return attempt.EffectID == c.Replaces })
-	if named < 0 {
-		return false
+	return p.has(c.Replaces) && !c.wasApplied(s, p)
+}
+
+// wasApplied reports whether the request that c names was replaced by one with c's payload.
+func (c Prepare) wasApplied(s *State, p step) bool {
+	var replacement step
+	for ; p.superseded().has(c.Replaces); p = p.superseded() {
+		replacement = p.currentRequest()
 	}
-	wasApplied := func(attempt *Causal) bool { return attempt.isReplacement() && c.hasPayloadOf(s, attempt) }
-	return !slices.ContainsFunc(p[named+1:], wasApplied)
+	return slices.ContainsFunc(replacement, func(attempt *Causal) bool { return c.hasPayloadOf(s, attempt) })
 }
 
 // hasPayloadOf reports whether c has the payload of an attempt that is live, or was replaced.
@@ -178,11 +182,7 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	e := s.Effect(latest.EffectID)
 	m.Stopped, m.Reverts = e.isStopped(), m.Superseded && c.asksToRevert(s, attempts)
 	if c.hasLostToCorrection(s, e) {
-		m.Superseded = true
-		refusal.Message = "this payload has been superseded by a correction of effect " + string(e.ID) + ", and is never sent from now on"
-		if c.isOutdated(e) && e.Stop.IsWithdrawn {
-			refusal.Message = "this correction was withdrawn with effect " + string(e.ID) + ", so it is not applied"
-		}
+		m.Superseded, refusal.Message = true, c.describeLoss(s, e)
 		return refusal
 	}
 	if e != nil {
@@ -203,7 +203,9 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 		refusal.Message += "; this payload has been superseded, and the step's latest attempt is " + effect
 	case c.Replaces != "" && !c.namesLatestAttempt(s, attempts):
 		refusal.Message += `; "replaces" names an earlier attempt, and the step's latest is ` + effect
-		if m.Replaceable && m.Advice == wire.AdviceWait {
+		if m.Replaceable && m.Stopped {
+			refusal.Message += ", so name that one to have this request applied"
+		} else if m.Replaceable && m.Advice == wire.AdviceWait {
 			refusal.Message += ", which can still be sent unless you replace or withdraw it"
 		}
 	case obstacle != "":
@@ -221,4 +223,16 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 		refusal.Message += "; " + effect + ` is unchanged, and a correction of it must name it in "replaces"`
 	}
 	return refusal
+}
+
+// describeLoss explains the refusal of a request for which [Prepare.hasLostToCorrection] is true.
+func (c Prepare) describeLoss(s *State, e *Effect) string {
+	if c.isWithdrawn(e) || e.isStopped() && e.Stop.IsWithdrawn && c.isOutdated(s, e) {
+		return "this correction was withdrawn for effect " + string(e.ID) + ", so it is not applied"
+	}
+	text := "this payload has been superseded by a correction, and the step's latest attempt is effect " + string(e.ID)
+	if s.Format() < 8 && e.isStopped() && c.hasPayloadOf(s, e.causalRecord()) {
+		text += "; a return to a stopped payload requires log format 8 (effectd ledger upgrade)"
+	}
+	return text
 }

@@ -42,6 +42,28 @@ var pinnedWalks = []pinnedWalk{
 	{name: "upgraded", steps: 40, isCalm: true, hasExtras: true, isUpgrade: true},
 }
 
+// laterStops has the steps of the walks in log format 7 with a correction that 0.7.0 only refused, and that now
+// also stops its step. 0.7.0 applies and verifies such a stop like any other, so the walks leave it out.
+var laterStops = map[string][]int{"rough": {93, 109}, "calm": {398}}
+
+// stepWithoutStops is like [rehearsal.Walker.Step], but drops the commands that stop a step.
+func stepWithoutStops(w *rehearsal.Walker) {
+	before := *w.World
+	commands, decisions := w.Step()
+	isStop := func(ev events.Event) bool {
+		ended, isEnd := ev.Data.(events.StepEnded)
+		return isEnd && ended.Reason == events.ReasonSuperseded
+	}
+	for i, d := range decisions {
+		if slices.ContainsFunc(d.Events, isStop) {
+			commands[i] = aggregate.Withdraw{} // it is refused, and uses up the same IDs
+		}
+	}
+	before.At = w.At.Add(-time.Millisecond)
+	*w.World = before
+	w.Batch(commands...)
+}
+
 // A walkRecord is the result of a pinnedWalk.
 type walkRecord struct {
 	// Log is the digest of the last entry, which the hash chain makes depend on every event.
@@ -154,6 +176,8 @@ func (p pinnedWalk) run(t *testing.T, format int, seed uint64) (r walkRecord, lo
 		}
 		if p.hasExtras && w.Pick(2) == 0 {
 			doExtraCommand(w)
+		} else if format == 7 && slices.Contains(laterStops[p.name], step) {
+			stepWithoutStops(w)
 		} else {
 			w.Step()
 		}

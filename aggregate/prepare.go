@@ -101,6 +101,11 @@ func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.E
 	if !isMatch || c.revivesStoppedRequest(t.s, attempts, t.in.At) {
 		return c.mismatchError(t.s, attempts, t.in.At)
 	}
+	if e := t.s.attemptToStop(c, attempts, t.in.At); e != nil { // c returns to a stopped payload that cannot be replaced
+		if t.stopRequest(c, e); e.State == wire.StateDispatched {
+			return c.mismatchError(t.s, attempts, t.in.At)
+		}
+	}
 	if previous := t.s.attemptToRetry(c, attempts, t.in.At); previous != nil {
 		return c.retry(t, user, previous, len(attempts))
 	}

@@ -23,6 +23,10 @@ func TestPauseAndQuorumInvariantsHold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Pick: newUniformPicker(t)}
 		w.Calm = w.Pick(4) > 0
+		// A walk rarely completes a quorum, so each begins with one.
+		wired := w.Do(rehearsal.Submit(rehearsal.Producer, "wire", `{"account":"a","amount":1}`, "quorum", "first")).EffectID
+		w.Do(w.Approve(rehearsal.Ann, wired))
+		w.Do(w.Approve(rehearsal.Ben, wired))
 		oldest, stored := len(w.Entries), map[aggregate.Key]string{}
 		storeRecords(w.State, recordKeys(w.State), stored)
 		for range 300 {

@@ -155,7 +155,7 @@ func TestAtMostOneAttemptTakesEffect(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: newUniformPicker(t)}
 		seen, oldest := newSendChecker(), len(w.Entries)
-		for range 400 {
+		for range 600 {
 			known := len(w.Entries)
 			switch n := w.Pick(100); {
 			case n == 0:

@@ -116,7 +116,7 @@ func (c *stepChecker) checkNextAttempt(t rapid.TB, p *events.Prepared) {
 	before, ended := c.prepared[link.Previous].Binding, c.ended[link.Previous]
 	isSamePayload := b.PayloadSHA256 == before.PayloadSHA256
 	switch {
-	case ended == events.ReasonRevoked, ended != "" && !link.Replaces, ended == events.ReasonSuperseded && isSamePayload:
+	case ended == events.ReasonRevoked, ended != "" && !link.Replaces:
 		t.Fatalf("%s continues its step with %+v, want no such attempt after %s was %s", b.EffectID, *link, link.Previous, ended)
 	case ended == events.ReasonSuperseded:
 		c.seen["replacement after a stop"]++

@@ -176,7 +176,7 @@ func (c Prepare) checkNotWithdrawnSince(s *State, attempts step) *wire.Error {
 	return nil
 }
 
-// revivesStoppedRequest reports whether c would replace a stopped attempt with its own payload.
+// revivesStoppedRequest reports whether c would replace a stopped attempt with its own payload, and must not.
 func (c Prepare) revivesStoppedRequest(s *State, attempts step, at events.Instant) bool {
 	if c.Decided || !c.namesLatestAttempt(s, attempts) {
 		return false

@@ -139,7 +139,7 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 				if isStopped := len(d.Events) == 1 && d.Events[0].Type == events.TypeStepEnded; isStopped != wantStop || len(d.Events) > 1 {
 					t.Errorf("the refusal has %d events, want a stop = %v and nothing else", len(d.Events), wantStop)
 				}
-				w.wantRepeat(invoiceRequest(9, first), first)
+				w.wantRepeat(noRevert(invoiceRequest(9, first)), first)
 				return
 			}
 			second := w.mustDo(invoiceRequest(6, first))
@@ -198,13 +198,13 @@ func TestSupersededPayloadChangesNothing(t *testing.T) {
 	lookedUp := invoiceRequest(9, second)
 	lookedUp.NoRevert = true
 	want := wire.Mismatch{Members: []string{"payload"}, Superseded: true, LatestAttempt: second, Advice: wire.AdviceRetry, Replaceable: true}
-	for _, c := range []aggregate.Prepare{invoiceRequest(9, ""), invoiceRequest(9, first), withRetry(invoiceRequest(9, "")), lookedUp} {
+	for _, c := range []aggregate.Prepare{invoiceRequest(9, ""), noRevert(invoiceRequest(9, first)), withRetry(invoiceRequest(9, "")), lookedUp} {
 		want.Reverts = c.Replaces != ""
 		if got := w.wantUnchanged(c, wire.BindingMismatch, "superseded").Mismatch; !reflect.DeepEqual(*got, want) {
 			t.Errorf("mismatch = %+v, want %+v", *got, want)
 		}
 	}
-	w.wantUnchanged(invoiceRequest(7, first), wire.BindingMismatch, "names an earlier attempt")
+	w.wantStop(invoiceRequest(7, first), wire.BindingMismatch, "names an earlier attempt")
 	if got := w.view(w.mustDo(invoiceRequest(9, second))).Replaces; got != second {
 		t.Errorf("replaces = %q, want a deliberate return to replace %s", got, second)
 	}

@@ -14,12 +14,15 @@ import (
 // nothing for any other request. Like [Prepare], it can ask for the digests of a protected payload.
 type Supersede struct{ Prepare }
 
-// A stop identifies the latest correction that has stopped an attempt.
+// A stop identifies the latest correction that has stopped an attempt. If it has the attempt's own payload, it
+// is a return, with which the producer has taken a correction back.
 type stop struct {
 	PayloadSHA256 events.Digest `json:"payload_sha256"`
 	// RequestedAt is the wall-clock time of the correction, or of its withdrawal.
 	RequestedAt events.Instant `json:"requested_at"`
 	IsWithdrawn bool           `json:"withdrawn,omitzero"`
+	// TakenBack is set for a return, to the payload of the correction before it (since log format 8).
+	TakenBack events.Digest `json:"taken_back,omitzero"`
 }
 
 func (c Supersede) decide(t *draft) *wire.Error {
@@ -52,6 +55,11 @@ func (e *Effect) isStopped() bool {
 	return e != nil && e.ReplacedBy == "" && e.StepEnded != nil && e.StepEnded.Reason == events.ReasonSuperseded
 }
 
+// isDoneAsWanted reports whether the stopped attempt e has succeeded, and its producer has returned to its payload.
+func (e *Effect) isDoneAsWanted() bool {
+	return e.Stop.TakenBack != "" && e.finalOutcome() == events.OutcomeSucceeded && !e.isKeyReleasedByOperator() && !e.isCorrectedToZero()
+}
+
 // correctedCost returns the maximum cost of the correction that has stopped e, or nil.
 func (e *Effect) correctedCost() events.Amounts {
 	if !e.isStopped() || e.StepEnded.MaxCost == nil {
@@ -71,7 +79,7 @@ func (c Prepare) namesLatestAttempt(s *State, attempts step) bool {
 
 // stoppableAttempt returns the attempt that c would stop if its payload is new, or nil.
 func (s *State) stoppableAttempt(c Prepare, attempts step) *Effect {
-	if s.Format() < 7 || c.Decided || !c.namesLatestAttempt(s, attempts) {
+	if s.Format() < 7 || c.Decided || !attempts.has(c.Replaces) {
 		return nil
 	}
 	switch e := s.Effect(attempts.latest().EffectID); {
@@ -92,24 +100,47 @@ func (c Prepare) lacksDigests(s *State, e *Effect) bool {
 	return c.Sealing.PayloadSHA256 == "" || c.Sealing.lacksKey(s.head.Keys)
 }
 
-// corrects reports whether c, which names the current request, is the producer's latest wish and has another
-// payload than e. A late copy of an earlier request cannot name the current one, but an old script that has
-// looked it up can. That has NoRevert.
+// corrects reports whether c may be the producer's latest request, and changes the payload of the step's latest
+// attempt e, or takes such a change back.
 func (c Prepare) corrects(s *State, e *Effect) bool {
-	if c.NoRevert && c.hasSupersededPayload(s, s.step(e.causalRecord())) {
+	switch attempts := s.step(e.causalRecord()); {
+	case c.wasApplied(s, attempts), c.isOutdated(s, e):
+		return false
+	case !c.hasPayloadOf(s, e.causalRecord()):
+		return !c.NoRevert || !c.hasSupersededPayload(s, attempts)
+	case c.NoRevert, !e.isStopped():
 		return false
 	}
-	return !c.hasPayloadOf(s, e.causalRecord()) && !c.isOutdated(e)
+	// Log format 7 has no return, and can only keep a waiting correction from being applied.
+	return s.Format() >= 8 || e.Stop.PayloadSHA256 != events.ZeroDigest && !e.Stop.IsWithdrawn && !s.isDone(e)
 }
 
-// isOutdated reports whether a later correction or a withdrawal of the stopped attempt e has overtaken c. A
-// withdrawn correction stays outdated, because a client repeats its request while it waits.
-func (c Prepare) isOutdated(e *Effect) bool {
+// isOutdated reports whether a later correction or a withdrawal has overtaken c. e is the step's latest attempt.
+func (c Prepare) isOutdated(s *State, e *Effect) bool {
+	if c.isWithdrawn(e) {
+		return true
+	}
+	if hasWaited := c.Queued != 0 || c.ReceivedAt != 0; !hasWaited || e == nil || e.isRevoked() || c.hasStopped(e) {
+		return false
+	}
+	for ; e != nil; e = s.previousAttempt(e) {
+		if e.Stop != nil && c.requestedAt <= e.Stop.RequestedAt {
+			return true
+		}
+		if c.Replaces == "" || c.Replaces == e.ID { // earlier stops precede c, whatever the clocks show
+			break
+		}
+	}
+	return false
+}
+
+// isWithdrawn reports whether c repeats a correction of e that its producer has taken back. It stays refused,
+// because a client repeats its request while it waits. In the queue, the order shows whether it follows a return.
+func (c Prepare) isWithdrawn(e *Effect) bool {
 	if c.hasStopped(e) {
 		return e.Stop.IsWithdrawn
 	}
-	hasWaited := c.Queued != 0 || c.ReceivedAt != 0
-	return hasWaited && e.isStopped() && c.requestedAt <= e.Stop.RequestedAt
+	return e.isStopped() && c.Queued == 0 && e.Stop.TakenBack != "" && slices.Contains(c.payloadDigests(), e.Stop.TakenBack)
 }
 
 // wasQueuedBeforeWithdrawal reports whether e's producer withdrew it while c was in the queue. e may be nil.
@@ -128,12 +159,15 @@ func (c Prepare) hasStopped(e *Effect) bool {
 	return e.isStopped() && slices.Contains(c.payloadDigests(), e.Stop.PayloadSHA256)
 }
 
-// hasLostToCorrection reports whether c would undo the correction that has stopped e.
+// hasLostToCorrection reports whether c must not undo a correction of the latest attempt e, which may be nil.
 func (c Prepare) hasLostToCorrection(s *State, e *Effect) bool {
-	if !e.isStopped() {
-		return false
+	if e.isStopped() && c.hasPayloadOf(s, e.causalRecord()) {
+		mayReturn := s.Format() >= 8 && !c.NoRevert && c.namesLatestAttempt(s, s.step(e.causalRecord()))
+		if !mayReturn {
+			return true
+		}
 	}
-	return c.isOutdated(e) || c.hasPayloadOf(s, e.causalRecord())
+	return c.isOutdated(s, e)
 }
 
 // attemptToStop returns the attempt that c stops if it is refused, or nil.
@@ -142,7 +176,7 @@ func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effe
 	switch {
 	case e == nil, c.lacksDigests(s, e), !c.corrects(s, e):
 		return nil
-	case c.Queued != 0:
+	case c.Queued != 0, !c.namesLatestAttempt(s, attempts), c.hasPayloadOf(s, e.causalRecord()):
 		return e
 	case e.Operation() != c.Request.Operation:
 		return nil
@@ -192,7 +226,7 @@ func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) 
 		return refusal
 	}
 	t.stopRequest(c, e)
-	if e.State == wire.StateDispatched {
+	if e.State == wire.StateDispatched && c.namesLatestAttempt(t.s, attempts) {
 		t.d.AwaitsResult = e.ID
 		return wire.NewError(wire.WaitTimeout, "the correction has not been decided, because effect "+string(e.ID)+" is being sent; "+
 			"that request will not be sent again; repeat the correction to keep waiting for its result")
@@ -239,15 +273,24 @@ func (t *draft) stopRequest(c Prepare, e *Effect) {
 	if e.isBeforeClaim() {
 		e = t.terminateEffectWithDetail(e, c.Actor(), events.ReasonSuperseded, "stopped by a correction")
 	}
-	digest := events.DigestBytes(c.Request.Payload)
-	if t.s.Protects(e.Operation()) || t.s.Protects(c.Request.Operation) {
-		digest = cmp.Or(c.Sealing.PayloadSHA256, events.ZeroDigest)
-	}
-	ended := events.StepEnded{By: c.Actor(), Reason: events.ReasonSuperseded, PayloadSHA256: digest, RequestedAt: c.requestedAt}
+	ended := events.StepEnded{By: c.Actor(), Reason: events.ReasonSuperseded, PayloadSHA256: c.stopDigest(t.s, e), RequestedAt: c.requestedAt}
 	if cost := c.maxCostIfValid(t, e); len(cost) > 0 {
 		ended.MaxCost = &cost
 	}
 	t.emitEffectEvent(e, c.Actor(), ended)
+}
+
+// stopDigest returns the digest that identifies c in the stop of e. No request matches [events.ZeroDigest].
+func (c Prepare) stopDigest(s *State, e *Effect) events.Digest {
+	switch isReturn := c.hasPayloadOf(s, e.causalRecord()); {
+	case isReturn && s.Format() < 8:
+		return events.ZeroDigest
+	case isReturn:
+		return e.Prepared.Binding.PayloadSHA256
+	case s.Protects(e.Operation()), s.Protects(c.Request.Operation):
+		return cmp.Or(c.Sealing.PayloadSHA256, events.ZeroDigest)
+	}
+	return events.DigestBytes(c.Request.Payload)
 }
 
 // maxCostIfValid returns the maximum cost of the correction c of e, or nil if that cannot be computed.
@@ -284,7 +327,12 @@ func (e *Effect) foldStepEnded(d events.StepEnded, at events.Instant, clock Cloc
 		return
 	}
 	e.StepEnded = &wire.StepEnded{Reason: d.Reason, By: d.By, Detail: d.Detail, At: at, MaxCost: d.MaxCost}
-	if d.Reason == events.ReasonSuperseded {
-		e.Stop, e.Dismissed = &stop{PayloadSHA256: d.PayloadSHA256, RequestedAt: d.RequestedAt}, nil
+	if d.Reason != events.ReasonSuperseded {
+		return
 	}
+	next := &stop{PayloadSHA256: d.PayloadSHA256, RequestedAt: d.RequestedAt}
+	if e.Stop != nil && d.PayloadSHA256 == e.Prepared.Binding.PayloadSHA256 {
+		next.TakenBack, e.StepEnded.Detail = e.Stop.PayloadSHA256, "the correction was withdrawn"
+	}
+	e.Stop, e.Dismissed = next, nil
 }

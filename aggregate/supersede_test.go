@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -31,12 +32,32 @@ func (w *billFixture) wantStopped(id events.EffectID, corrected int64) {
 	}
 }
 
-// wantOldRequestNeverSent tries every way to send the request for 9 cents again.
+func noRevert(c aggregate.Prepare) aggregate.Prepare {
+	c.NoRevert = true
+	return c
+}
+
+// wantStop checks that c is refused with the given code and text, and stops its step without creating an attempt.
+func (w *billFixture) wantStop(c aggregate.Prepare, code wire.Code, text string) *wire.Error {
+	w.t.Helper()
+	latest := w.verdict(c.Replaces).Latest
+	d := w.Do(c)
+	wantRefusal(w.t, d, code)
+	if m := d.Refusal.Message; !strings.Contains(m, text) || !strings.Contains(m, "the correction is recorded") || strings.Contains(m, "can still") || d.Refusal.NotReplaced != "" {
+		w.t.Errorf("refusal = %+v, want %q, the stop, and no warning about the earlier request", d.Refusal, text)
+	}
+	if v := w.verdict(latest); v.Latest != latest || v.Superseded == nil {
+		w.t.Fatalf("verdict = %+v, want %s stopped", v, latest)
+	}
+	return d.Refusal
+}
+
+// wantOldRequestNeverSent tries every way to send the request for 9 cents again, apart from a deliberate return.
 func (w *billFixture) wantOldRequestNeverSent(id events.EffectID) {
 	w.t.Helper()
 	latest := w.verdict(id).Latest
-	for _, c := range []aggregate.Command{invoiceRequest(9, ""), withRetry(invoiceRequest(9, "")), invoiceRequest(9, id), invoiceRequest(9, latest),
-		w.queued(invoiceRequest(9, id)), retryByOperator(latest), reissue(latest), w.Start(rehearsal.Operator, latest, events.MethodResubmitSameKey)} {
+	for _, c := range []aggregate.Command{invoiceRequest(9, ""), withRetry(invoiceRequest(9, "")), noRevert(invoiceRequest(9, id)), noRevert(invoiceRequest(9, latest)),
+		w.queued(noRevert(invoiceRequest(9, id))), retryByOperator(latest), reissue(latest), w.Start(rehearsal.Operator, latest, events.MethodResubmitSameKey)} {
 		if d := w.Do(c); len(d.Events) > 0 {
 			w.t.Errorf("%T has the event %s, want none", c, d.Events[0].Type)
 		}
@@ -52,8 +73,8 @@ func TestCorrectionActsOnTheLatestAttempt(t *testing.T) {
 		t.Errorf("the waiting attempt is replaced by %q with the reason %q, want %s and withdrawn", v.ReplacedBy, v.Reason, corrected)
 	}
 	w.wantRepeat(invoiceRequest(6, first), corrected)
-	w.wantUnchanged(invoiceRequest(5, first), wire.BindingMismatch, "names an earlier attempt")
-	w.wantUnchanged(w.queued(invoiceRequest(5, third)), wire.BindingMismatch, "names an earlier attempt")
+	w.wantStop(invoiceRequest(5, first), wire.BindingMismatch, "names an earlier attempt")
+	w.wantStop(w.queued(invoiceRequest(4, third)), wire.BindingMismatch, "names an earlier attempt")
 }
 
 func TestCorrectionWithoutRoomSaysThatTheOldRequestStands(t *testing.T) {
@@ -302,7 +323,7 @@ func TestCorrectionStopsADeclinedRequestInAClosedTask(t *testing.T) {
 	w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t"})
 	wantRefusal(t, w.Do(invoiceRequest(6, first)), wire.TaskClosed)
 	w.wantStopped(first, 6)
-	w.wantUnchanged(invoiceRequest(9, first), wire.BindingMismatch, "superseded")
+	w.wantUnchanged(noRevert(invoiceRequest(9, first)), wire.BindingMismatch, "superseded")
 }
 
 func TestCorrectionWithAnotherOperationSaysThatTheOldRequestStands(t *testing.T) {
@@ -389,7 +410,7 @@ func TestDeliberateReturnStopsAnAttemptInFlight(t *testing.T) {
 	second := w.mustDo(w.claimWithOwnSecret(w.mustDo(invoiceRequest(6, first))))
 	oldScript := invoiceRequest(9, second)
 	oldScript.NoRevert = true
-	for _, c := range []aggregate.Prepare{oldScript, invoiceRequest(9, first), w.queued(invoiceRequest(9, ""))} {
+	for _, c := range []aggregate.Prepare{oldScript, noRevert(invoiceRequest(9, first)), w.queued(invoiceRequest(9, ""))} {
 		w.wantUnchanged(c, wire.BindingMismatch, "superseded")
 	}
 	wantRefusal(t, w.Do(invoiceRequest(9, second)), wire.WaitTimeout)
@@ -437,4 +458,83 @@ func TestOnlyTheProducerStopsARequest(t *testing.T) {
 			t.Errorf("%T of another producer has %d events, want none", c, len(d.Events))
 		}
 	}
+}
+
+// Invariant A32.
+func TestCorrectionWithAnEarlierIDStopsTheStep(t *testing.T) {
+	for _, format := range []int{7, 8} {
+		for _, last := range []int{7, 6} { // a new amount, and the first one
+			for _, isQueued := range []bool{false, true} {
+				t.Run(fmt.Sprintf("format %d, amount %d, queued %t", format, last, isQueued), func(t *testing.T) {
+					w := newBillFixtureInFormat(t, format)
+					w.govern(billHasNoKey)
+					first := w.mustDo(invoiceRequest(6, ""))
+					applied, c := invoiceRequest(9, first), invoiceRequest(last, first)
+					if isQueued {
+						applied, c = w.queued(applied), w.queued(c)
+					}
+					second := w.mustDo(applied)
+					if m := w.wantStop(c, wire.BindingMismatch, "name that one").Mismatch; m.Superseded || !m.Stopped || !m.Replaceable {
+						t.Errorf("mismatch = %+v, want stopped and replaceable, and not superseded", m)
+					}
+					w.wantRepeat(applied, second)
+					w.wantStopped(second, int64(last))
+					w.wantCause(second, aggregate.Wait{}, "superseded")
+					w.wantOldRequestNeverSent(second)
+					w.mustDo(invoiceRequest(last, second))
+					w.wantUnchanged(applied, wire.BindingMismatch, "superseded")
+					checkAuditAndDigest(t, w.World)
+				})
+			}
+		}
+	}
+}
+
+func TestOnlyTheSameReplacesMakesACopy(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.mustDo(invoiceRequest(6, ""))
+	second := w.mustDo(invoiceRequest(7, first))
+	w.mustDo(invoiceRequest(9, w.mustDo(invoiceRequest(8, second))))
+	w.wantUnchanged(invoiceRequest(8, second), wire.BindingMismatch, "superseded")
+	w.wantStop(invoiceRequest(8, first), wire.BindingMismatch, "names an earlier attempt")
+}
+
+func TestWaitingReturnWins(t *testing.T) {
+	for _, format := range []int{7, 8} {
+		w := newBillFixtureInFormat(t, format)
+		w.govern(billHasNoKey)
+		first := w.mustDo(invoiceRequest(6, ""))
+		correction, back := w.queued(invoiceRequest(9, first)), w.queued(invoiceRequest(6, first))
+		for _, c := range []aggregate.Prepare{correction, back, correction, back} {
+			w.mustDo(aggregate.Supersede{Prepare: c})
+		}
+		w.wantUnchanged(correction, wire.BindingMismatch, "superseded")
+		if format == 7 {
+			w.wantUnchanged(back, wire.BindingMismatch, "requires log format 8")
+			w.wantCause(first, aggregate.Wait{}, "superseded")
+			w.upgradeLog()
+			back = invoiceRequest(6, first)
+		}
+		second := w.mustDo(back)
+		w.wantUnchanged(correction, wire.BindingMismatch, "superseded")
+		w.wantCharged(w.end(second, events.OutcomeSucceeded, 6), 6)
+		checkAuditAndDigest(t, w.World)
+	}
+}
+
+func TestReturnWithdrawsALateCorrection(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	paid := w.end(w.mustDo(invoiceRequest(9, "")), events.OutcomeSucceeded, 9)
+	w.wantStop(invoiceRequest(16, paid), wire.BindingMismatch, "has happened")
+	w.mustDo(invoiceRequest(9, paid))
+	w.wantUnchanged(invoiceRequest(16, paid), wire.BindingMismatch, "was withdrawn")
+	w.wantCause(paid, aggregate.Wait{}, "")
+	if v := w.verdict(paid); v.Superseded != nil || v.Fate != wire.FateDone {
+		t.Errorf("verdict = %+v, want done and not superseded", v)
+	}
+	w.release(paid)
+	w.wantCause(paid, aggregate.Wait{}, "superseded")
+	w.wantOldRequestNeverSent(paid)
+	w.wantCause(w.mustDo(invoiceRequest(9, paid)), aggregate.Wait{}, "")
+	checkAuditAndDigest(t, w.World)
 }

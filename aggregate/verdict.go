@@ -97,7 +97,7 @@ func (r *review) verdict(shown events.EffectID) *wire.StepVerdict {
 func (r *review) superseded(shown events.EffectID) *wire.Superseded {
 	amounts := &wire.Superseded{}
 	switch n := r.s.stoppedCollected(r.attempts.latest()); {
-	case r.latest.isStopped():
+	case r.latest.isStopped() && !r.latest.isDoneAsWanted():
 		amounts.Requested, amounts.Corrected = r.latest.Prepared.Binding.MaxCost, r.latest.correctedCost()
 	case n != nil:
 		amounts.Requested, amounts.Corrected = n.Requested, n.Corrected

@@ -211,8 +211,8 @@ func TestClientReplacesThroughHTTPAPIOfStandby(t *testing.T) {
 	if r, _ := do(6).(client.Settled); r.Replaces != open.EffectID || r.Advice != wire.AdviceDone {
 		t.Errorf("replacement = %v, want it done", r)
 	}
-	if r, _ := do(5).(client.Refused); r.Mismatch == nil || !r.Mismatch.Superseded {
-		t.Errorf("first payload = %v, want it superseded", r)
+	if r, _ := do(5).(client.Refused); r.Mismatch == nil || !r.Mismatch.Stopped {
+		t.Errorf("first payload = %v, want it recorded as a late correction", r)
 	}
 	s.checkSends(t, 1)
 }

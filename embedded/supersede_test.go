@@ -124,6 +124,34 @@ func TestQueuedCorrectionWaitsForTheResultInFlight(t *testing.T) {
 	}
 }
 
+func TestSecondQueuedCorrectionWithTheFirstID(t *testing.T) {
+	t.Parallel()
+	for name, last := range map[string]int{"new amount": 7, "first amount": 5} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, s, first := startWithChargeInFlight(t)
+			operator, pause := r.userClient("operator"), wire.PauseRequest{Reason: "wrong amounts"}
+			pause.Operation = "charge"
+			_, err := operator.Pause(t.Context(), pause)
+			must(t, err)
+			s.open()
+			for _, amount := range []int{8, last} {
+				r.enqueue("producer", newReplacement(first, amount))
+				r.awaitEmptyQueue()
+			}
+			_, err = operator.Resume(t.Context(), pause)
+			must(t, err)
+			stopped := r.getEffect(r.getEffect(first.EffectID).LatestAttempt)
+			r.awaitStop(stopped.EffectID, int64(last))
+			r.enqueue("producer", newReplacement(stopped, last))
+			r.awaitFate(first.EffectID, wire.FateDone)
+			s.wantAmounts(t, 5, last)
+			r.stop()
+			checkProjection(t, r)
+		})
+	}
+}
+
 // Invariant I14 of the intake.
 func TestResumeFirstReadsTheQueuedCorrections(t *testing.T) {
 	t.Parallel()

@@ -20,7 +20,7 @@ func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) 
 	}
 	a.requireOfAttempt(obstacle == "", "the previous attempt cannot be replaced, because "+obstacle)
 	a.requireOfAttempt(e.Prepared.Binding.Operation == previous.Prepared.Binding.Operation, "the replacement has another operation than its step")
-	isRevived := previous.isStopped() && e.Prepared.Binding.PayloadSHA256 == previous.Prepared.Binding.PayloadSHA256
+	isRevived := a.head.Format < 8 && previous.isStopped() && e.Prepared.Binding.PayloadSHA256 == previous.Prepared.Binding.PayloadSHA256
 	a.requireOfAttempt(!isRevived, "the replacement has the payload that a correction has stopped")
 	isWithdrawn := previous.IsStopWithdrawn && e.Prepared.Binding.PayloadSHA256 == previous.StoppedBy
 	a.requireOfAttempt(!isWithdrawn, "the replacement has the payload of a correction that was withdrawn")

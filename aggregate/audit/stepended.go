@@ -65,9 +65,11 @@ func (a *Audit) checkStopMembers(d events.StepEnded) {
 }
 
 // checkNewPayload checks that the correction which stops e repeats neither e nor the previous correction.
+// Since log format 8, the producer can return to the payload of an attempt that is already stopped.
 func (a *Audit) checkNewPayload(e *effectRecord, payload events.Digest) {
 	isRepeat := payload == e.StoppedBy && payload != events.ZeroDigest // that stands for any protected payload without a digest
-	isRepeat = isRepeat || payload == e.Prepared.Binding.PayloadSHA256
+	mayReturn := a.head.Format >= 8 && e.isStopped()
+	isRepeat = isRepeat || payload == e.Prepared.Binding.PayloadSHA256 && !mayReturn
 	a.check(ruleTransitions, !isRepeat, ReasonUnfounded, "the correction has the payload of the attempt, or of the previous correction")
 }
 

@@ -12,10 +12,10 @@ type Mismatch struct {
 	// Advice and Replaceable are those of the latest attempt.
 	Advice      Advice `json:"advice"`
 	Replaceable bool   `json:"replaceable,omitzero"`
-	// Stopped is set if a correction has stopped the latest attempt's request, so that it is never sent again.
+	// Stopped is set if a correction has stopped the latest attempt's request, which only a replacement continues.
 	Stopped bool `json:"stopped,omitzero"`
-	// Reverts is set with Superseded if the request has `replaces`, and no replacement with its payload has
-	// followed the attempt that it names. It is then a correction back to that payload, and not a late copy.
+	// Reverts is set with Superseded if the request has `replaces`, and the request that it names was not
+	// replaced with its payload. It is then a correction back to that payload, and not a late copy.
 	Reverts bool `json:"reverts,omitzero"`
 }
 

@@ -119,7 +119,7 @@ func (w *world) appendOffice(b []byte) []byte {
 		b = fmt.Appendln(b, e.PreparedIn.Less(gap.Position), isAfterList(e.Position), w.list.isOpen && e.Unknown != nil)
 		b = fmt.Appendln(b, e.PreparedIn.Less(w.State.Head().Format7From) && !e.OpenInFormat7)
 		if e.Stop != nil {
-			b = fmt.Appendln(b, e.Stop.PayloadSHA256)
+			b = fmt.Appendln(b, e.Stop.PayloadSHA256, e.Stop.TakenBack)
 		}
 	}
 	return b

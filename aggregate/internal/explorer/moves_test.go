@@ -204,7 +204,7 @@ func replace(amount int64) func(*world, int) {
 
 func redeliver(w *world, i int) {
 	c := submission(w.attempts[i].step, w.attempts[i].amount)
-	c.Replaces = w.ids[i]
+	c.Replaces, c.NoRevert = w.ids[i], true
 	w.count(w.history.move.name)
 	if d := w.Do(c); len(d.Events) > 0 {
 		w.fail("a stale replacement has changed the ledger")

@@ -13,13 +13,17 @@ import (
 // amounts has the amounts of the first request, and of its corrections.
 var amounts = [...]int64{900, 600, 300}
 
+// maxOrders allows three corrections.
+const maxOrders = 4
+
 // An office records what people have done about one step. It uses none of the ledger's rules.
 type office struct {
-	orders  [len(amounts)]order
+	orders  [maxOrders]order
 	asked   int               // the number of orders
 	isKnown [maxAttempts]bool // the producer got the attempt's ID in a reply
 	list    staleList
 
+	isStopped  [maxAttempts]bool // a correction with another amount was read while it was the latest
 	isByLedger [maxAttempts]bool
 	isUnwanted [maxAttempts]bool // it was requested from a list that is older than a payment by hand
 
@@ -41,11 +45,12 @@ type office struct {
 
 // An order is the producer's first request, or a correction.
 type order struct {
-	amount   int64
-	replaces int // the attempt that a correction names
-	isQueued bool
-	progress progress
-	counts   bool // no earlier amount may be sent any more
+	amount    int64
+	replaces  int // the attempt that a correction names
+	isQueued  bool
+	progress  progress
+	counts    bool // no earlier amount may be sent any more
+	isApplied bool
 }
 
 type progress int
@@ -116,9 +121,12 @@ func (w *world) noteReply() {
 
 // noteRead records that the ledger has read order n, which then counts unless the ledger cannot act on it.
 func (w *world) noteRead(n int) {
-	if w.isPromised() && !w.namesReplacedRequest(n) && w.effect(w.latest()) != nil {
-		w.noteWanted(n)
+	o, i := w.orders[n], w.latest()
+	if !w.isPromised() || o.counts || w.isCopy(o) || w.effect(i) == nil {
+		return
 	}
+	w.isStopped[i] = w.isStopped[i] || o.amount != w.attempts[i].amount
+	w.noteWanted(n)
 }
 
 func (w *world) noteWanted(n int) {
@@ -129,10 +137,11 @@ func (w *world) noteWanted(n int) {
 	}
 }
 
-// namesReplacedRequest reports whether the producer has had a correction applied since the attempt that order
-// n names. The ledger cannot tell such an order from a delayed older one.
-func (w *world) namesReplacedRequest(n int) bool {
-	return w.attempts[w.orders[n].replaces].amount != w.attempts[w.latest()].amount
+// isCopy reports whether o cannot be told from a correction that was applied.
+func (w *world) isCopy(o order) bool {
+	return slices.ContainsFunc(w.orders[:], func(other order) bool {
+		return other.isApplied && other.amount == o.amount && w.attempts[other.replaces].amount == w.attempts[o.replaces].amount
+	})
 }
 
 // noteRefusal judges the refusal of correction n.
@@ -144,7 +153,7 @@ func (w *world) noteRefusal(n int, refusal *wire.Error) {
 	}
 	w.noteRead(n)
 	isHidden := refusal.Mismatch != nil && refusal.Mismatch.Superseded // such a denial needs no attention
-	if isHidden && n == w.asked-1 && w.attempts[w.latest()].amount != o.amount {
+	if isHidden && w.orders[n].counts && n == w.asked-1 && w.attempts[w.latest()].amount != o.amount {
 		w.fail("the last correction is refused as superseded")
 	}
 }

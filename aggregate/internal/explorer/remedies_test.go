@@ -152,7 +152,7 @@ func (w *world) tryToClose() {
 func (w *world) isLeftToProducer() bool {
 	latest := w.attempts[w.latest()]
 	switch {
-	case latest.amount != w.wanted(), w.isOnlyPrepared, w.wasDeadEnd, w.isCalledOff():
+	case latest.amount != w.wanted(), w.isStopped[w.latest()], w.isOnlyPrepared, w.wasDeadEnd, w.isCalledOff():
 		return true
 	case w.effect(w.latest()) == nil: // collected
 		return true

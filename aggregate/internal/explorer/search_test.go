@@ -121,7 +121,7 @@ type world struct {
 	ids        [maxAttempts]events.EffectID
 	keys       [maxAttempts]events.IdempotencyKey
 	preparedIn [maxAttempts]events.Position
-	askedAt    [len(amounts)]events.Instant
+	askedAt    [maxOrders]events.Instant
 	listedAt   events.Position
 	history    *history
 }

@@ -22,6 +22,9 @@ var stepMoves = []move{
 	{"the producer queues a correction to 600", free, canCorrect(1), queue(amounts[1])},
 	{"the producer corrects it to 300", rare, canCorrect(2), correct(amounts[2])},
 	{"the producer queues a correction to 300", rare, canCorrect(2), queue(amounts[2])},
+	{"the producer goes back to 900", rare, canCorrect(2), correct(amounts[0])},
+	{"the producer queues a return to 900", rare, canCorrect(2), queue(amounts[0])},
+	{"the producer queues 600 again, with its first ID", free, canCorrectAReturn, queue(amounts[1])},
 	{"the producer corrects it to more than the budget", rare, canCorrect(1), correct(overBudget)},
 	{"the producer queues a correction to more than the budget", rare, canCorrect(1), queue(overBudget)},
 	{"the producer queues a correction to 600 behind a request that the pause holds", free, canQueueInPause, queueInPause},
@@ -99,6 +102,10 @@ func isUnasked(w *world, i int) bool { return w.asked == 0 && i == 0 }
 
 func canCorrect(n int) func(*world, int) bool {
 	return func(w *world, i int) bool { return w.asked == n && w.isKnown[i] }
+}
+
+func canCorrectAReturn(w *world, i int) bool {
+	return i == 0 && w.asked == 3 && w.orders[2].isQueued && w.orders[2].amount == amounts[0]
 }
 
 func wasDelivered(n int) func(*world) bool {
@@ -246,7 +253,7 @@ func (w *world) decideOrder(n int) {
 		if o.replaces != latest {
 			w.count("a correction that names an earlier attempt is applied")
 		}
-		o.progress = decided
+		o.progress, o.isApplied = decided, true
 		w.noteReply()
 		w.noteWanted(n)
 	case d.AwaitsResult != "":

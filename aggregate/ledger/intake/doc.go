@@ -33,7 +33,8 @@
 //	I13 If the stream's replicas stop, the leader moves the requests to a new stream, with
 //	    their order and their times. The package internal/repair has the invariants of that.
 //	I14 A correction stops the old request before it is denied, and while it or an earlier request
-//	    of its principal waits. That changes neither the order of decisions nor the queue.
+//	    of its principal waits. If the queue has several of one step, all do so before the first is
+//	    decided. That changes neither the order of decisions nor the queue.
 //	I15 Before a node makes room in a full queue, it records that the queue was full.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"context"
+	"math"
 	"sync"
 
 	"github.com/nats-io/nats.go"
@@ -83,7 +84,11 @@ func (w *worker) restoreAll(ctx context.Context, all []archive.Message) error {
 					return refusal
 				}
 			}
-			return nil
+			if !w.canLogStops() {
+				return nil
+			}
+			_, err := w.logStops(ctx, math.MaxUint64, math.MaxInt)
+			return err
 		}
 		if err := w.restore(ctx, r, logStops); err != nil {
 			return err
@@ -93,17 +98,20 @@ func (w *worker) restoreAll(ctx context.Context, all []archive.Message) error {
 	return nil
 }
 
-// restore decides a restored request. If the request has to wait, beforeWait must succeed first.
-func (w *worker) restore(ctx context.Context, r *request, beforeWait func() error) error {
+// restore decides a restored request. If the request is a correction or has to wait, logStops must succeed first.
+func (w *worker) restore(ctx context.Context, r *request, logStops func() error) error {
 	for n := 0; ; n++ {
 		isDecided, err := w.isRestoredDecided(ctx, w.caller, r.body, r.Since)
 		if err == nil && isDecided {
 			return nil
 		}
+		if err == nil && r.isCorrection() {
+			err = logStops()
+		}
 		if err == nil {
 			r.refusal = w.acceptAlone(ctx, r)
 			if r.refusal != nil && isTransient(r.refusal.Code) {
-				err = beforeWait()
+				err = logStops()
 			}
 		}
 		if err == nil {

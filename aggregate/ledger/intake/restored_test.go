@@ -73,8 +73,32 @@ func TestWaitingRestoredRequestStopsOnlyItsProducer(t *testing.T) {
 			t.Fatalf("history in %s = %v, want %v", tenant, got, want)
 		}
 	}
-	await("main", "first", "correction", "forget", "queued")
+	await("main", "first", "stop", "correction", "forget", "queued")
 	await("paused", "stop")
 	l.isResumed.Store(true)
 	await("paused", "stop", "first", "correction", "forget", "queued")
+}
+
+// Invariant I14.
+func TestCorrectionsOfOneStepAreReadBeforeTheFirstIsDecided(t *testing.T) {
+	js, l := startServer(t, Config{}), &pausingLedger{history: map[string][]string{}}
+	subject := wire.RequestsSubject("main", "p")
+	for _, step := range []string{"a", "a", "b"} {
+		body := fmt.Appendf(nil, `{"task_id":"t","operation":"charge","payload":{},"run_id":"r","causal_id":%q,"replaces":"01JZ8M6B7C8D9E0F1G2H3J4K5M"}`, step)
+		if _, err := js.Publish(t.Context(), subject, body); err != nil {
+			t.Fatal(err)
+		}
+	}
+	denials := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, discardLogger)
+	runUntilCleanup(t, New(t.Context(), js, Config{}, l, denials, discardLogger).Run)
+	var got []string
+	awaitCondition(t, "the last decision", func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		got = l.history[subject]
+		return slices.Contains(got, "b")
+	})
+	if want := []string{"stop", "stop", "a", "a", "b"}; !slices.Equal(got, want) {
+		t.Errorf("history = %v, want %v", got, want)
+	}
 }

@@ -2,7 +2,9 @@ package intake
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -77,6 +79,9 @@ func (w *worker) logStops(ctx context.Context, last uint64, batches int) (hasMor
 			return false, err
 		}
 		for _, r := range batch {
+			if r.seq > last {
+				return false, nil
+			}
 			if refusal := w.logStop(ctx, r); refusal != nil {
 				return false, refusal
 			}
@@ -87,12 +92,59 @@ func (w *worker) logStops(ctx context.Context, last uint64, batches int) (hasMor
 	return false, nil
 }
 
-// logStop logs the stop of one request, if it is a correction. It returns only a refusal that is temporary.
-func (w *worker) logStop(ctx context.Context, r *request) *wire.Error {
+// orderCorrections reads the rest of the queue if the batch has a correction. If a step has several, it logs the
+// stops up to the last one. Otherwise an earlier one could be applied and sent before that is read.
+func (w *worker) orderCorrections(ctx context.Context, batch []*request) error {
+	if !w.canLogStops() || !slices.ContainsFunc(batch, (*request).isCorrection) {
+		return nil
+	}
+	if w.corrected == nil {
+		w.corrected = map[stepKey]uint64{}
+	}
+	maps.DeleteFunc(w.corrected, func(_ stepKey, seq uint64) bool { return seq <= w.decided })
+	for plan := firstPlan(max(w.scanned, w.decided)); ; {
+		ahead, err := w.readBatch(ctx, plan)
+		if len(ahead) == 0 {
+			return err
+		}
+		for _, r := range ahead {
+			if err := w.scan(ctx, r); err != nil {
+				return err
+			}
+			w.scanned = r.seq
+		}
+		plan = plan.following(ahead)
+	}
+}
+
+// scan is the part of [worker.orderCorrections] for one request.
+func (w *worker) scan(ctx context.Context, r *request) error {
+	if !r.isCorrection() {
+		return nil
+	}
+	if w.corrected[r.step] != 0 {
+		if _, err := w.logStops(ctx, r.seq, math.MaxInt); err != nil {
+			return err
+		}
+	}
+	w.corrected[r.step] = r.seq
+	return nil
+}
+
+// asCorrection returns at least the members of r that a stop needs.
+func (r *request) asCorrection() ledger.QueuedRequest {
 	correction := r.QueuedRequest
 	if r.isMalformed {
 		correction.Request = parseCorrection(r.body)
 	}
+	return correction
+}
+
+func (r *request) isCorrection() bool { return r.asCorrection().Request.Replaces != "" }
+
+// logStop logs the stop of one request, if it is a correction. It returns only a refusal that is temporary.
+func (w *worker) logStop(ctx context.Context, r *request) *wire.Error {
+	correction := r.asCorrection()
 	if correction.Request.Replaces == "" || !w.canLogStops() {
 		return nil
 	}
@@ -112,9 +164,11 @@ func parseCorrection(body []byte) (r wire.SubmitRequest) {
 		Operation any            `json:"operation"`
 		Payload   jsontext.Value `json:"payload"`
 		Replaces  any            `json:"replaces"`
+		NoRevert  any            `json:"no_revert"`
 	}
 	_ = json.Unmarshal(body, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) // as in parseStep
 	r.RunID, r.CausalID, r.Replaces = &run, &step, events.EffectID(validID(members.Replaces))
+	r.NoRevert, _ = members.NoRevert.(bool)
 	payload, err := events.Canonicalize(members.Payload)
 	if err != nil {
 		r.Payload = body // it equals no earlier payload

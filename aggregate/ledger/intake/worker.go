@@ -21,6 +21,9 @@ type worker struct {
 	caller   aggregate.Caller
 	requests jetstream.Stream
 	decided  uint64 // sequence number of the last request whose decision is durable
+
+	scanned   uint64             // how far [worker.orderCorrections] has read
+	corrected map[stepKey]uint64 // the last correction of each step that it has found
 }
 
 // removalPollInterval is how often a worker looks for new requests while it waits for its removals.
@@ -94,6 +97,9 @@ func (w *worker) processBatches(ctx context.Context, removals *remover) error {
 // returns that request, or nil if all were accepted.
 func (w *worker) acceptBatch(ctx context.Context, batch []*request, removals *remover) (*request, error) {
 	if err := w.markDenied(ctx, batch); err != nil {
+		return nil, err
+	}
+	if err := w.orderCorrections(ctx, batch); err != nil {
 		return nil, err
 	}
 	for size := len(batch); len(batch) > 0; {
@@ -176,6 +182,11 @@ func (w *worker) resolve(ctx context.Context, r *request) (events.OperationName,
 		}
 		if err := w.awaitNextTry(ctx, refusal, n); err != nil {
 			return "", err
+		}
+		if !isUnavailable(refusal.Code) {
+			if err := w.orderCorrections(ctx, []*request{r}); err != nil {
+				return "", err
+			}
 		}
 		refusal = w.acceptAlone(ctx, r)
 	}

@@ -55,7 +55,7 @@ func (w *world) namedAttempt(s *step) *effect {
 func (w *world) corrects(named *effect, amount int64) bool {
 	s := named.step
 	isNew := !slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.amount == amount })
-	return w.format() >= 7 && isNew && slices.Contains(s.currentRequest(), named)
+	return w.format() >= 7 && isNew
 }
 
 func (s *step) correction(named *effect, amount int64) wire.SubmitRequest {
@@ -128,12 +128,13 @@ func (w *world) hasQueuedCorrection(s *step) bool {
 
 func (r *published) isCorrection() bool { return r.Request.Replaces != "" }
 
-// checkNextAttempt checks that e does not bring back a request that a correction has stopped.
+// checkNextAttempt checks that e does not bring back a request that a correction has stopped, unless its
+// producer returns to it.
 func (w *world) checkNextAttempt(e, previous *effect, link *events.Retry) {
 	if !previous.isCorrected {
 		return
 	}
-	if w.count(replacedAfterStop); !link.Replaces || e.amount == previous.amount {
+	if w.count(replacedAfterStop); !link.Replaces || e.amount == previous.amount && w.format() < 8 {
 		w.violate("X23", "%v requests %d again, want no attempt with the amount that was corrected", e, e.amount)
 	}
 }

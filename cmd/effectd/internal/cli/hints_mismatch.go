@@ -18,7 +18,7 @@ func describeMismatch(m *wire.Mismatch) string {
 	switch {
 	case slices.Contains(m.Members, "operation"):
 		return "check --operation; a different action needs its own --step"
-	case m.Superseded && m.Replaceable && !m.Stopped:
+	case m.Superseded && m.Replaceable:
 		return "this request is out of date; use the corrected values with --replace, or --replaces EFFECT only to undo the correction"
 	case m.Superseded:
 		return "this request is out of date, so do not submit it under another step"

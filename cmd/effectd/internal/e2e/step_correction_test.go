@@ -76,14 +76,14 @@ func TestCorrectionOfAnAttemptInFlight(t *testing.T) {
 	k.wantPaid(500, 900)
 }
 
-func TestCorrectionWithAnOutdatedIDWarnsOfTheCurrentRequest(t *testing.T) {
+func TestCorrectionWithAnOutdatedIDStopsTheCurrentRequest(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, "rate: 1/h\n")
 	k.request("first", 1, "--wait", "terminal")
 	first := k.request("a", 900)
 	k.do("pause", "-o", "pay", "--reason", "wrong amounts").want(t, 0)
 	second := k.request("a", 800, "--replaces", first)
-	k.submitAmount("a", "a", 700, "--replaces", first).want(t, 1).wantStderr(t, "with --replace instead", "effectd withdraw "+second)
+	k.submitAmount("a", "a", 700, "--replaces", first).want(t, 1).wantStderr(t, "the correction is recorded", "with --replaces "+second)
 	k.submitAmount("a", "a", 700, "--replace").want(t, 0).wantStdout(t, "a#3")
 	k.do("resume", "-o", "pay").want(t, 0).wantStdout(t, "resumed")
 }

@@ -89,7 +89,7 @@ func (c *SubmitCmd) submitOnce(ctx context.Context, e *cli.Env, l *client.Client
 	if m := mismatchOf(err); c.namesOutdatedAttempt(m) {
 		return x, clierr.Hint(err, "%s", cli.AdviceForOutdatedID(m))
 	}
-	return x, explainUnapplied(e, l, err)
+	return x, explainUnapplied(e, l, r.Replaces, err)
 }
 
 // namesOutdatedAttempt reports whether --replaces has missed a later request, which can still be sent.
@@ -110,7 +110,7 @@ func mismatchOf(err error) wire.Mismatch {
 }
 
 // explainUnapplied adds a hint to the error of a correction that has only stopped the old request.
-func explainUnapplied(e *cli.Env, l *client.Client, err error) error {
+func explainUnapplied(e *cli.Env, l *client.Client, named events.EffectID, err error) error {
 	if connect.IsUndecided(err) {
 		return clierr.Hint(err, "the correction is not applied unless you run the same command again; a longer --timeout waits longer")
 	}
@@ -122,6 +122,10 @@ func explainUnapplied(e *cli.Env, l *client.Client, err error) error {
 	switch {
 	case m.Advice == wire.AdviceDone:
 		text += "the earlier request was performed with its old values"
+	case slices.Contains(m.Members, "operation"):
+		text += "check --operation"
+	case named != m.LatestAttempt && (m.Replaceable || m.Advice == wire.AdviceWait):
+		text += "if these values are the latest, repeat this command with --replaces " + string(m.LatestAttempt)
 	case m.Replaceable:
 		text += "the earlier request was not performed, so run the same command again"
 	default:

@@ -946,8 +946,8 @@ unadmitted later step is overlooked:
 stopped payload replaces itself:
   guarantee: A stopped request is never retried
   file: aggregate/supersede.go
-  old: "return c.isOutdated(e) || c.hasPayloadOf(s, e.causalRecord())"
-  new: "return c.isOutdated(e)"
+  old: "if !mayReturn {"
+  new: "if false && !mayReturn {"
   test: aggregate.TestCorrectionStopsAnAttemptInFlight
 
 stopped request is reissued:
@@ -967,8 +967,8 @@ late correction is not reported:
 denied correction stops nothing:
   guarantee: A queued correction that is denied
   file: aggregate/supersede.go
-  old: "case c.Queued != 0:"
-  new: "case false:"
+  old: "case c.Queued != 0,"
+  new: "case false,"
   test: aggregate.TestFaultyCorrectionStopsOnlyIfItWasQueued
 
 malformed correction stops nothing:
@@ -978,11 +978,53 @@ malformed correction stops nothing:
   new: "failure := (*wire.Error)(nil); failure != nil"
   test: embedded.TestMalformedQueuedCorrectionStopsTheOldRequest
 
+correction with an earlier ID stops nothing:
+  guarantee: A correction that names a replaced request
+  file: aggregate/supersede.go
+  old: "!attempts.has(c.Replaces)"
+  new: "!c.namesLatestAttempt(s, attempts)"
+  test: aggregate.TestCorrectionWithAnEarlierIDStopsTheStep
+
+copy of an applied correction stops the step:
+  guarantee: A correction that names a replaced request
+  file: aggregate/supersede.go
+  old: "case c.wasApplied(s, attempts), "
+  new: "case "
+  test: aggregate.TestOnlyTheSameReplacesMakesACopy
+
+return is not recorded:
+  guarantee: A return to the stopped payload
+  file: aggregate/supersede.go
+  old: "case c.NoRevert, !e.isStopped():"
+  new: "case true:"
+  test: aggregate.TestWaitingReturnWins
+
+overtaken correction stops its successor:
+  guarantee: A return to the stopped payload
+  file: aggregate/supersede.go
+  old: "e = s.previousAttempt(e)"
+  new: "e = nil"
+  test: aggregate.TestWaitingReturnWins
+
+correction outlives a return:
+  guarantee: A return to the stopped payload
+  file: aggregate/supersede.go
+  old: "e.isStopped() && c.Queued == 0 &&"
+  new: "false &&"
+  test: aggregate.TestReturnWithdrawsALateCorrection
+
+first queued correction is decided unseen:
+  guarantee: Of several corrections that wait
+  file: aggregate/ledger/intake/stops.go
+  old: "if w.corrected[r.step] != 0 {"
+  new: "if false {"
+  test: aggregate/ledger/intake.TestCorrectionsOfOneStepAreReadBeforeTheFirstIsDecided
+
 earlier waiting correction wins:
   guarantee: Of several corrections that wait
   file: aggregate/supersede.go
-  old: "return hasWaited && e.isStopped()"
-  new: "return false && hasWaited && e.isStopped()"
+  old: "if e.Stop != nil && c.requestedAt"
+  new: "if false && c.requestedAt"
   test: aggregate.TestLastOfSeveralWaitingCorrectionsWins
 
 pause refuses a direct correction:
