@@ -96,7 +96,7 @@
 //	    claim. (Since log format 6.) Since log format 7, so does its producer's fruitless search, if that
 //	    began a settling window after the holder had reported a complete end.
 //	A32 Once a correction has been read and not applied, the earlier payload is not claimed, retried, resubmitted
-//	    or reissued, unless a direct request was refused for its own fault. The step needs attention until it is
+//	    or reissued, whatever the reason, unless its producer returns to it. The step needs attention until it is
 //	    replaced, revoked or dismissed. (Since log format 7.)
 //	A33 An operator reissues only a submitted step that its producer could replace apart from a gap or a later
 //	    policy, and has not withdrawn, corrected or requested again under another step. The payload, the resource

@@ -44,7 +44,7 @@ var pinnedWalks = []pinnedWalk{
 
 // laterStops has the steps of the walks in log format 7 with a correction that 0.7.0 only refused, and that now
 // also stops its step. 0.7.0 applies and verifies such a stop like any other, so the walks leave it out.
-var laterStops = map[string][]int{"rough": {93, 109}, "calm": {398}}
+var laterStops = map[string][]int{"rough": {93, 109, 308}, "calm": {242, 398}, "extras": {242, 275, 281, 332, 360, 386, 397, 400, 429, 471}}
 
 // stepWithoutStops is like [rehearsal.Walker.Step], but drops the commands that stop a step.
 func stepWithoutStops(w *rehearsal.Walker) {
@@ -62,6 +62,13 @@ func stepWithoutStops(w *rehearsal.Walker) {
 	before.At = w.At.Add(-time.Millisecond)
 	*w.World = before
 	w.Batch(commands...)
+}
+
+func dropLastEntry(w *rehearsal.World) {
+	w.Entries, w.State = w.Entries[:len(w.Entries)-1], aggregate.New()
+	for i := range w.Entries {
+		w.State.Apply(&w.Entries[i])
+	}
 }
 
 // A walkRecord is the result of a pinnedWalk.
@@ -174,11 +181,16 @@ func (p pinnedWalk) run(t *testing.T, format int, seed uint64) (r walkRecord, lo
 			upgradeTo(w.World, format)
 			registerExtraOperations(w.World)
 		}
-		if p.hasExtras && w.Pick(2) == 0 {
+		isExtra, hasLaterStop := p.hasExtras && w.Pick(2) == 0, format == 7 && slices.Contains(laterStops[p.name], step)
+		switch {
+		case isExtra && hasLaterStop:
 			doExtraCommand(w)
-		} else if format == 7 && slices.Contains(laterStops[p.name], step) {
+			dropLastEntry(w.World)
+		case isExtra:
+			doExtraCommand(w)
+		case hasLaterStop:
 			stepWithoutStops(w)
-		} else {
+		default:
 			w.Step()
 		}
 		if step%100 == 0 {

@@ -96,9 +96,10 @@ func TestFullQuotaLetsStepsContinue(t *testing.T) {
 		first := w.mustDo(invoiceRequest(9, ""))
 		w.fillQuota()
 		second := w.mustDo(invoiceRequest(6, first))
-		wantRefusal(t, w.Do(invoiceRequest(600, second)), wire.QuotaExceeded)
+		w.wantStop(invoiceRequest(600, second), wire.QuotaExceeded, "")
+		third := w.mustDo(invoiceRequest(7, second))
 		w.limitTask(events.TaskLimit{Unit: "usd_cents", Max: 10, Window: "60s"})
-		wantRefusal(t, w.Do(invoiceRequest(11, second)), wire.LimitExceeded)
+		w.wantStop(invoiceRequest(11, third), wire.LimitExceeded, "")
 	})
 	t.Run("a request that ends at once", func(t *testing.T) {
 		w := newInvoiceFixture(t, 1)

@@ -69,7 +69,7 @@ func TestUndoneAttemptIsNotReplacedWhileAnotherIsInDoubt(t *testing.T) {
 	upgrade.Upgrade = true
 	w.mustDo(upgrade)
 	w.release(second)
-	w.wantUnchanged(invoiceRequest(8, second), wire.BindingMismatch, "an earlier attempt")
+	w.wantStop(invoiceRequest(8, second), wire.BindingMismatch, "an earlier attempt")
 }
 
 // Invariant A25.
@@ -109,16 +109,16 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 		"corrected without its key": {obstacle: "holds its business key", stops: true, then: func(w *billFixture, e id) {
 			w.mustDo(w.Correct(rehearsal.Operator, w.end(e, events.OutcomeFailed, 1), usdCents(0), false))
 		}},
-		"paid by another step": {obstacle: "another effect", then: func(w *billFixture, e id) {
+		"paid by another step": {obstacle: "another effect", stops: true, then: func(w *billFixture, e id) {
 			w.end(e, events.OutcomeFailed, 0)
 			w.pay(billRefusesDuplicates)
 			w.Tick(2 * rehearsal.BillWithin)
 		}},
-		"throttled in a canceled run": {obstacle: "run has ended", then: func(w *billFixture, e id) {
+		"throttled in a canceled run": {obstacle: "run has ended", stops: true, then: func(w *billFixture, e id) {
 			w.mustDo(w.RateLimited(w.mustDo(w.Claim(e))))
 			w.mustDo(aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "run"})
 		}},
-		"its run has finished": {obstacle: "run has ended", then: func(w *billFixture, e id) {
+		"its run has finished": {obstacle: "run has ended", stops: true, then: func(w *billFixture, e id) {
 			w.end(e, events.OutcomeFailed, 0)
 			w.mustDo(aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: events.RunRejected})
 		}},
@@ -161,8 +161,10 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 	}
 }
 
+// Log format 6 has no stops, which would hide a withdrawal.
 func TestRefusedReplacementWithdrawsNothing(t *testing.T) {
-	w := newInvoiceFixture(t, billRefusesDuplicates)
+	w := newBillFixtureInFormat(t, 6)
+	w.govern(billRefusesDuplicates)
 	w.mustDo(aggregate.ChangePolicy{Text: `permit(principal, action, resource);
 		@reason("unlucky") forbid(principal, action, resource) when { context.max_cost.usd_cents == 13 };`})
 	other := w.mustDo(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"b","amount":1}`, "run", "INV-8"))
@@ -292,7 +294,7 @@ func TestEveryKeyOfAStepIsRecognizedAsAlreadySent(t *testing.T) {
 	for range events.MaxStepKeys - 1 {
 		last = w.end(w.mustDo(invoiceRequest(9, last)), events.OutcomeFailed, 0)
 	}
-	w.wantUnchanged(invoiceRequest(6, last), wire.BindingMismatch, "all 10 idempotency keys")
+	w.wantStop(invoiceRequest(6, last), wire.BindingMismatch, "all 10 idempotency keys")
 	sent := w.sentStep(last)
 	w.Restore(backup)
 	w.mustDo(sent)
@@ -313,7 +315,7 @@ func TestReplacementMeetsReferences(t *testing.T) {
 		t.Error("an effect that relies on the replaced attempt was claimed, want it stopped")
 	}
 	w.mustDo(w.Claim(w.mustDo(rehearsal.SubmitRefund(second, 0, "2"))))
-	w.wantUnchanged(invoiceRequest(5, second), wire.BindingMismatch, "relies on it")
+	w.wantStop(invoiceRequest(5, second), wire.BindingMismatch, "relies on it")
 }
 
 func TestAttemptFromBeforeFormat6NeedsABusinessKey(t *testing.T) {
@@ -373,12 +375,12 @@ func TestEvidenceUnderASharedKeyProtectsEveryPayload(t *testing.T) {
 	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 9)), wire.DuplicateEffect)
 }
 
-func TestMistypedCorrectionLeavesTheStepAsItWas(t *testing.T) {
+func TestMistypedCorrectionLeavesTheStepReplaceable(t *testing.T) {
 	w := newInvoiceFixture(t, billRefusesDuplicates)
 	w.mustDo(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"b","amount":1}`, "run", "INV-8"))
 	declined := w.declineInvoice()
 	mistyped := invoiceRequest(0, declined, func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"account":"b","amount":1}`) })
-	w.wantUnchanged(mistyped, wire.DuplicateEffect, "was not replaced")
+	w.wantStop(mistyped, wire.DuplicateEffect, "was not replaced")
 	w.mustDo(invoiceRequest(6, declined))
 }
 

@@ -173,51 +173,16 @@ func (c Prepare) hasLostToCorrection(s *State, e *Effect) bool {
 // attemptToStop returns the attempt that c stops if it is refused, or nil.
 func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effect {
 	e := s.stoppableAttempt(c, attempts)
-	switch {
-	case e == nil, c.lacksDigests(s, e), !c.corrects(s, e):
+	if e == nil || c.lacksDigests(s, e) || !c.corrects(s, e) {
 		return nil
-	case c.Queued != 0, !c.namesLatestAttempt(s, attempts), c.hasPayloadOf(s, e.causalRecord()):
-		return e
-	case e.Operation() != c.Request.Operation:
-		return nil
-	case s.isCorrectionBlocked(e, attempts, at) && s.canGoOn(e, attempts, at):
-		return e
-	case s.hasComeToNothing(e, attempts):
-		return nil
-	case e.State == wire.StateDispatched, fateOfAdvice[s.stepAdvice(attempts, at)] != "":
-		return e
 	}
-	return nil
+	if c.Queued == 0 && s.isWaiting(e, at) && s.precedesGap(e) { // a stop would deny that another copy may have sent it
+		return nil
+	}
+	return e
 }
 
-// isCorrectionBlocked reports whether even a faultless correction of e, the latest attempt of its step, may be refused.
-func (s *State) isCorrectionBlocked(e *Effect, attempts step, at events.Instant) bool {
-	isPaused := s.PauseOf(e) != nil && !s.isWaiting(e, at)
-	isDenied := e.loggedReason() == events.ReasonPolicyDenied || s.isForbidden(e.asNewRequest(), at)
-	if isPaused || isDenied || s.awaitsAllow(e, at) {
-		return true
-	}
-	return s.closeReason(e, at) != "" || s.latestReplaceObstacle(attempts, at) != ""
-}
-
-// canGoOn reports whether anybody could still continue the step whose latest attempt is e, perhaps in another
-// task or after a change of the rules.
-func (s *State) canGoOn(e *Effect, attempts step, at events.Instant) bool {
-	switch st := s.latestStanding(attempts, at); {
-	case s.hasEndedRun(e):
-		return false
-	case e.isStopped(), s.canHaveNextAttempt(attempts, e, at), s.replaceObstacle(e, attempts, &st, at) == "":
-		return true
-	case s.isWaiting(e, at):
-		return !s.precedesGap(e) // a stop would deny that another copy may have sent it
-	case s.keyObstacle(e, &st, at) != "": // the key can become free
-		return s.laterStepObstacle(e, at) == ""
-	}
-	obstacle := s.reissueObstacle(e, at)
-	return obstacle == "" || obstacle == onlyPrepared
-}
-
-// stopAfterRefusal stops the old request if c is a correction that must not be lost, and returns the
+// stopAfterRefusal stops the old request if c is a correction, and returns the
 // refusal with that news.
 func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) *wire.Error {
 	attempts := t.s.step(first)

@@ -42,7 +42,9 @@ func (w *billFixture) wantStop(c aggregate.Prepare, code wire.Code, text string)
 	w.t.Helper()
 	latest := w.verdict(c.Replaces).Latest
 	d := w.Do(c)
-	wantRefusal(w.t, d, code)
+	if d.Refusal == nil || d.Refusal.Code != code {
+		w.t.Fatalf("refusal = %v, want %s", d.Refusal, code)
+	}
 	if m := d.Refusal.Message; !strings.Contains(m, text) || !strings.Contains(m, "the correction is recorded") || strings.Contains(m, "can still") || d.Refusal.NotReplaced != "" {
 		w.t.Errorf("refusal = %+v, want %q, the stop, and no warning about the earlier request", d.Refusal, text)
 	}
@@ -164,29 +166,36 @@ func TestUnknownAttemptIsNotResubmittedAfterACorrection(t *testing.T) {
 }
 
 // Invariant A32.
-func TestFaultyCorrectionStopsOnlyIfItWasQueued(t *testing.T) {
-	invalid := func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"amount":"6"}`) }
+func TestFaultyCorrectionStopsTheOldRequest(t *testing.T) {
+	payload := func(text string) func(*wire.PrepareRequest) {
+		return func(r *wire.PrepareRequest) { r.Payload = events.Raw(text) }
+	}
 	noTask := func(r *wire.PrepareRequest) { r.TaskID = "none" }
 	for name, c := range map[string]struct {
 		change    func(*wire.PrepareRequest)
 		code      wire.Code
 		corrected int64
-	}{"invalid": {invalid, wire.InputSchemaViolation, 0}, "no task": {noTask, wire.UnknownTask, 6}} {
+		isQueued  bool
+	}{
+		"invalid":            {payload(`{"amount":"6"}`), wire.InputSchemaViolation, 0, false},
+		"invalid and queued": {payload(`{"amount":"6"}`), wire.InputSchemaViolation, 0, true},
+		"no task":            {noTask, wire.UnknownTask, 6, false},
+		"no task and queued": {noTask, wire.UnknownTask, 6, true},
+		"other operation":    {func(r *wire.PrepareRequest) { r.Operation = "blil" }, wire.BindingMismatch, 0, false},
+	} {
 		t.Run(name, func(t *testing.T) {
 			w := newInvoiceFixture(t, billRefusesDuplicates)
 			first := w.mustDo(invoiceRequest(9, ""))
-			w.wantUnchanged(invoiceRequest(6, first, c.change), c.code, "can still be sent")
-			refusal := w.Do(w.queued(invoiceRequest(6, first, c.change))).Refusal
-			if refusal.Code != c.code || refusal.NotReplaced != "" || strings.Contains(refusal.Message, "can still be sent") {
-				t.Errorf("refusal = %v, want %s, without a warning about the earlier request", refusal, c.code)
+			correction := invoiceRequest(6, first, c.change)
+			if c.isQueued {
+				correction = w.queued(correction)
 			}
+			w.wantStop(correction, c.code, "")
 			w.wantStopped(first, c.corrected)
 			if v := w.view(first); v.Reason != events.ReasonSuperseded || !v.Replaceable || v.NotDone != nil {
 				t.Errorf("reason = %q, replaceable = %v, not_done = %v; want superseded, true and none", v.Reason, v.Replaceable, v.NotDone)
 			}
-			if got := w.wantUnchanged(invoiceRequest(5, first, noTask), wire.UnknownTask, ""); !strings.HasSuffix(got.Message, "was not replaced") {
-				t.Errorf("the refusal of a later typo is %q, want no warning about the stopped request", got.Message)
-			}
+			w.wantStop(invoiceRequest(5, first, noTask), wire.UnknownTask, "was not replaced")
 			w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first})
 			w.wantOldRequestNeverSent(first)
 			w.wantCause(first, aggregate.Wait{}, "superseded")
@@ -326,10 +335,10 @@ func TestCorrectionStopsADeclinedRequestInAClosedTask(t *testing.T) {
 	w.wantUnchanged(noRevert(invoiceRequest(9, first)), wire.BindingMismatch, "superseded")
 }
 
-func TestCorrectionWithAnotherOperationSaysThatTheOldRequestStands(t *testing.T) {
+func TestSamePayloadWithAnotherOperationSaysThatTheOldRequestStands(t *testing.T) {
 	w := newInvoiceFixture(t, billHasNoKey)
 	first := w.mustDo(invoiceRequest(9, ""))
-	mistyped := invoiceRequest(6, first, func(r *wire.PrepareRequest) { r.Operation = "blil" })
+	mistyped := invoiceRequest(9, first, func(r *wire.PrepareRequest) { r.Operation = "blil" })
 	if got := w.wantUnchanged(mistyped, wire.BindingMismatch, "can still be sent"); got.NotReplaced != first {
 		t.Errorf("not_replaced = %q, want %s", got.NotReplaced, first)
 	}
@@ -337,12 +346,12 @@ func TestCorrectionWithAnotherOperationSaysThatTheOldRequestStands(t *testing.T)
 	w.wantUnchanged(mistyped, wire.BindingMismatch, "was not stopped")
 }
 
-func TestFaultyCorrectionWarnsOfARetry(t *testing.T) {
+func TestFaultyReplacementWithTheSamePayloadWarnsOfARetry(t *testing.T) {
 	w := newInvoiceFixture(t, billHasNoKey)
 	old := invoiceRequest(9, "")
 	old.Admit = false
 	first := w.expire(w.mustDo(old))
-	w.wantUnchanged(invoiceRequest(6, first, func(r *wire.PrepareRequest) { r.TaskID = "none" }), wire.UnknownTask, "a retry can still send it")
+	w.wantUnchanged(invoiceRequest(9, first, func(r *wire.PrepareRequest) { r.TaskID = "none" }), wire.UnknownTask, "a retry can still send it")
 	w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first})
 	if d := w.Do(withRetry(invoiceRequest(9, ""))); len(d.Events) > 0 {
 		t.Errorf("a retry after the withdrawal appended %v, want nothing", d.Events)

@@ -205,8 +205,8 @@ func TestClientReplacesThroughHTTPAPIOfStandby(t *testing.T) {
 		must(t, err)
 		return result
 	}
-	if r, _ := do(0).(client.Refused); r.NotReplaced != open.EffectID {
-		t.Errorf("invalid replacement = %v, want it to name the open attempt", r)
+	if r, _ := do(0).(client.Refused); r.NotReplaced != "" || leader.getEffect(open.EffectID).Fate != wire.FateSuperseded {
+		t.Errorf("invalid replacement = %v, want it to stop the open attempt", r)
 	}
 	if r, _ := do(6).(client.Settled); r.Replaces != open.EffectID || r.Advice != wire.AdviceDone {
 		t.Errorf("replacement = %v, want it done", r)

@@ -250,7 +250,7 @@ func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 	case state.Unread() != nil:
 		return newUnreadableRecordError()
 	case known == nil || retries:
-		return state.ExplainUndecided(cmd, wire.NewError(wire.CapacityExhausted, why), now)
+		return wire.NewError(wire.CapacityExhausted, why)
 	}
 	return nil
 }

@@ -23,7 +23,8 @@ type watcher interface {
 func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest) (any, *wire.Error) {
 	cmd, refusal := e.buildPrepareCommand(ctx, c, r, true)
 	if refusal != nil {
-		return nil, refusal
+		now, _ := e.ledger.Now()
+		return nil, e.ledger.State().Reading().ExplainUndecided(cmd, refusal, now)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()

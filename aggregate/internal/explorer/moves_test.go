@@ -196,8 +196,8 @@ func replace(amount int64) func(*world, int) {
 			return
 		}
 		w.count(w.history.move.name)
-		if len(d.Events) > 0 {
-			w.fail("a refused replacement has changed the ledger")
+		if isOpen := is(wire.StatePrepared, wire.StateAdmitted)(w, i); isSuperseded(w, i) || isOpen != (amount == w.attempts[i].amount) {
+			w.fail("a refused replacement must create no attempt, and stop the open one only if its amount differs")
 		}
 	}
 }

@@ -71,7 +71,6 @@ type staleList struct {
 var stepSituations = []string{
 	"a correction that names an earlier attempt is applied",
 	"a correction waits for a result",
-	"a direct correction is refused for a true reason",
 	"a late correction is reported",
 	"an operator finishes the work alone",
 	"a retry from a stale list is refused",
@@ -147,20 +146,11 @@ func (w *world) isCopy(o order) bool {
 // noteRefusal judges the refusal of correction n.
 func (w *world) noteRefusal(n int, refusal *wire.Error) {
 	o := w.orders[n]
-	if !o.isQueued && w.isTrueReason(o, refusal) {
-		w.count("a direct correction is refused for a true reason")
-		return
-	}
 	w.noteRead(n)
 	isHidden := refusal.Mismatch != nil && refusal.Mismatch.Superseded // such a denial needs no attention
 	if isHidden && w.orders[n].counts && n == w.asked-1 && w.attempts[w.latest()].amount != o.amount {
 		w.fail("the last correction is refused as superseded")
 	}
-}
-
-// isTrueReason lists every reason for which a direct correction may leave the old request in force.
-func (w *world) isTrueReason(o order, refusal *wire.Error) bool {
-	return refusal.Code == wire.BudgetExceeded && o.amount == overBudget
 }
 
 // judgeSend judges the claim or the resubmission of attempt i.

@@ -30,7 +30,7 @@ func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 		return false
 	case d.Superseded:
 		return false
-	case slices.Contains(decisionCodes, d.Code) && d.Replaces == "": // a refused correction leaves the old request in force
+	case slices.Contains(decisionCodes, d.Code) && d.Replaces == "": // a refused correction leaves its step unfinished
 		return false
 	}
 	step := s.Causal(d.Tenant, d.RunID, d.CausalID)

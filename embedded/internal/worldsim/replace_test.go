@@ -12,7 +12,7 @@ import (
 
 var (
 	openReplaced          = expect("an open attempt was replaced")
-	openKept              = expect("an open attempt outlived a refused replacement")
+	openStopped           = expect("a refused correction stopped an open attempt")
 	staleReplacement      = expect("an outdated replacement arrived when a later attempt was replaceable")
 	gapStoppedReplacement = expect("an attempt from before a gap was not replaced")
 	paidUnderSameKey      = expect("a corrected amount was charged under the key of an earlier request")
@@ -86,7 +86,7 @@ func (w *world) replaceAttempt(e *effect, amount int64) bool {
 	w.tell("%s replaces the attempt %v with %d", s.producer.name, e, amount)
 	_, refusal := w.request(s.producer, wire.EffectSubmit, r)
 	if s.latest() == latest {
-		w.countIf(refusal != nil && refusal.NotReplaced == latest.id, openKept)
+		w.countIf(refusal != nil && wasOpen && latest.reason == events.ReasonSuperseded, openStopped)
 		w.countIf(!isCurrent && wasReplaceable, staleReplacement)
 		w.countIf(e == latest && e.prepared < w.rules.gapDeclared, gapStoppedReplacement)
 		if wasOpen && latest.reason == events.ReasonWithdrawn {

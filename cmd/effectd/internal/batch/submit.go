@@ -28,9 +28,6 @@ type Progress func(done, total int)
 var rowFaults = []wire.Code{wire.BindingMismatch, wire.InvalidPayload, wire.RecordTooLarge, wire.CostUnbounded, wire.ConditionUnmet,
 	wire.BudgetExceeded, wire.LimitExceeded, wire.ExposureExceeded, wire.DuplicateEffect, wire.UnknownEffect, wire.InvalidRequest}
 
-// blockingCodes are the refusals that affect every row, but with which the ledger stops a corrected request.
-var blockingCodes = []wire.Code{wire.Paused, wire.Expired, wire.PolicyDenied, wire.Unsupported}
-
 // Submit requests every row. It stops at an error that would also affect the remaining rows.
 func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 	workers := concurrency
@@ -118,7 +115,7 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 		p.recordEffect(r, refusal.Effect)
 		r.result.code, r.result.note, r.result.shortfall = refusal.Code, refusal.Message, refusal.Shortfall
 	case slices.Contains(rowFaults, refusal.Code), refusal.NotReplaced != "", connect.IsUndecided(err),
-		r.isCorrection() && slices.Contains(blockingCodes, refusal.Code):
+		r.isCorrection() && refusal.Code != wire.CapacityExhausted: // the other corrections must still stop their requests
 		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message, shortfall: refusal.Shortfall}
 	default:
 		r.result = result{code: refusal.Code, note: refusal.Message}

@@ -63,7 +63,7 @@ func TestApproverSeesReplacementsAndRivals(t *testing.T) {
 		return string(decodeJSON[wire.Effect](t, b.submitAmount(step, invoice, cents, "--replace", "--wait", "none", "--json").want(t, 0)).EffectID)
 	}
 	replaced := ask("a", "A", 900)
-	b.submitAmount("a", "A", 0, "--replace").want(t, 1).wantStderr(t, "effectd withdraw "+replaced)
+	b.submitAmount("a", "A", 0, "--replace").want(t, 1).wantStderr(t, replaced+" was not replaced", "will not be sent")
 	corrected, older, newer := ask("a", "A", 600), ask("b", "B", 800), ask("c", "B", 700)
 	const change = "amount USD 9.00 → USD 6.00"
 	b.do("pending").want(t, 0).wantStdout(t, change, "amount is USD 7.00 there, and USD 8.00 here")

@@ -918,15 +918,15 @@ stale correction replaces a newer one:
 correction in flight stops nothing:
   guarantee: A correction that finds its step in flight
   file: aggregate/supersede.go
-  old: "case e.State == wire.StateDispatched, fateOfAdvice"
-  new: "case fateOfAdvice"
+  old: "if e == nil || c.lacksDigests(s, e) ||"
+  new: "if e == nil || e.State == wire.StateDispatched || c.lacksDigests(s, e) ||"
   test: aggregate.TestCorrectionStopsAnAttemptInFlight
 
 blocked correction stops nothing:
   guarantee: A correction that a pause
   file: aggregate/supersede.go
-  old: "case s.isCorrectionBlocked(e, attempts, at) && s.canGoOn(e, attempts, at):"
-  new: "case false:"
+  old: "if e == nil || c.lacksDigests(s, e) ||"
+  new: "if e == nil || e.hasEnded() || c.lacksDigests(s, e) ||"
   test: aggregate.TestBlockedCorrectionStopsWhatAnOperatorCouldSend
 
 withdrawal leaves a correction waiting:
@@ -967,9 +967,16 @@ late correction is not reported:
 denied correction stops nothing:
   guarantee: A queued correction that is denied
   file: aggregate/supersede.go
-  old: "case c.Queued != 0,"
-  new: "case false,"
-  test: aggregate.TestFaultyCorrectionStopsOnlyIfItWasQueued
+  old: "if e == nil || c.lacksDigests(s, e) ||"
+  new: "if e == nil || c.Queued != 0 || c.lacksDigests(s, e) ||"
+  test: aggregate.TestFaultyCorrectionStopsTheOldRequest
+
+refused direct correction stops nothing:
+  guarantee: A direct correction stops the old request
+  file: aggregate/supersede.go
+  old: "if e == nil || c.lacksDigests(s, e) ||"
+  new: "if e == nil || c.Queued == 0 || c.lacksDigests(s, e) ||"
+  test: aggregate.TestFaultyCorrectionStopsTheOldRequest
 
 malformed correction stops nothing:
   guarantee: A queued correction that is denied
