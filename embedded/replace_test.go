@@ -48,12 +48,21 @@ func TestConcurrentReplacementsOfProtectedPayloadSendOnce(t *testing.T) {
 		workers.Go(func() {
 			amount := 6 + i%2
 			e, err := r.userClient("producer").Submit(t.Context(), newReplacement(declined, amount))
-			if refusalCode(err) != wire.BindingMismatch && e.Charged["usd_cents"] != int64(amount) {
-				t.Errorf("result = %s, %v, want a charge of %d or a mismatch", formatEffect(e), err, amount)
+			if refusalCode(err) != wire.BindingMismatch && e.Fate != wire.FateSuperseded && e.Charged["usd_cents"] != int64(amount) {
+				t.Errorf("result = %s, %v, want a charge of %d, a stop or a mismatch", formatEffect(e), err, amount)
 			}
 		})
 	}
 	workers.Wait()
+	// The other amount has stopped the first replacement, before or after its claim.
+	second := r.getEffect(r.getEffect(declined.EffectID).LatestAttempt)
+	if v := second.Verdict; v.Attempts != 2 || v.Superseded == nil {
+		t.Fatalf("verdict = %+v, want two attempts and a stop", v)
+	}
+	if second.Fate == wire.FateSuperseded {
+		s.checkSends(t, 1)
+		r.replaceCharge(second, int(second.MaxCost["usd_cents"]))
+	}
 	s.checkSends(t, 2)
 	r.stop()
 	checkProjection(t, r)
