@@ -84,8 +84,9 @@ func TestCorrectionWithAnOutdatedIDStopsTheCurrentRequest(t *testing.T) {
 	k.do("pause", "-o", "pay", "--reason", "wrong amounts").want(t, 0)
 	second := k.request("a", 800, "--replaces", first)
 	k.submitAmount("a", "a", 700, "--replaces", first).want(t, 1).wantStderr(t, "the correction is recorded", "with --replaces "+second)
-	k.submitAmount("a", "a", 700, "--replace").want(t, 0).wantStdout(t, "a#3")
+	k.submitAmount("a", "a", 700, "--replaces", second).want(t, 1).wantStderr(t, "repeat the command after the pause")
 	k.do("resume", "-o", "pay").want(t, 0).wantStdout(t, "resumed")
+	k.submitAmount("a", "a", 700, "--replaces", second).want(t, 0).wantStdout(t, "a#3")
 }
 
 func TestCorrectionsDuringAPauseWin(t *testing.T) {
