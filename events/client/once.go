@@ -44,6 +44,13 @@ func WithCheck[T any](check func(context.Context) (value T, found bool, err erro
 	return func(o *onceCall) { o.check = check }
 }
 
+// WithNotConnected states that the function does nothing irreversible before its request. If it fails
+// to connect, [Once] then frees the key, and returns [ErrNotConnected].
+//
+// Once must have observed the failure, and no connection to any host. It observes only net/http, so
+// make every request with that package and the function's context, and wrap its error with %w.
+func WithNotConnected() OnceOption { return func(o *onceCall) { o.acceptsNotConnected = true } }
+
 // WithLogger selects the logger for warnings. The default is [slog.Default].
 func WithLogger(l *slog.Logger) OnceOption { return func(o *onceCall) { o.logger = l } }
 
@@ -59,6 +66,8 @@ type onceCall struct {
 	logger   *slog.Logger
 	snapshot *wire.Effect
 
+	acceptsNotConnected bool
+
 	node   *discoveredNode // nil if the call was given its client
 	effect *wire.Effect    // the effect in the most recent reply
 }
@@ -73,7 +82,8 @@ type onceCall struct {
 // The function runs in the caller's goroutine. Its error, panic or [runtime.Goexit] passes through,
 // and leaves the outcome unknown. Only an error that wraps [ErrNothingDone] or [ErrDeclined] lets a
 // later call try again, unless it also wraps a timeout, a lost connection or another sign that the
-// service may have acted. The function must pass its context to [IdempotencyKey] and to nested calls.
+// service may have acted. See also [WithNotConnected]. The function must pass its context to its
+// requests, to [IdempotencyKey] and to nested calls.
 //
 // If the function was not called, the error is a [*OnceError]. If the outcome cannot be reported
 // within 30 seconds, Once logs a warning and still returns the function's result. A done context

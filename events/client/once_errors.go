@@ -24,10 +24,14 @@ var (
 	// ErrNeedsApproval means that the effect is waiting for an approver.
 	ErrNeedsApproval = errors.New("needs approval")
 	// ErrTryLater is matched in addition by every error for which the same call may succeed later:
-	// [ErrInProgress], [ErrNeedsApproval], [ErrUnreachable], a pause, a limit that frees up in time,
-	// and an [ErrOutcomeUnknown] whose check came too early.
+	// [ErrInProgress], [ErrNeedsApproval], [ErrUnreachable], [ErrNotConnected], a pause, a limit that
+	// frees up in time, and an [ErrOutcomeUnknown] whose check came too early.
 	ErrTryLater = errors.New("try again later with the same key")
 )
+
+// ErrNotConnected means that the function of [Once] has failed to connect, and may run again. The
+// error also wraps the function's own, and [ErrTryLater]. See [WithNotConnected].
+var ErrNotConnected = errors.New("not connected")
 
 // A OnceError explains why [Once] did not call its function.
 type OnceError struct {
@@ -69,6 +73,9 @@ func isOverloadOrOutage(code wire.Code) bool {
 func (o *onceCall) newError(err error) error {
 	if err == nil {
 		return nil
+	}
+	if errors.Is(err, ErrOutcomeUnknown) && o.effect.State == wire.StateUnknown && !o.acceptsNotConnected {
+		err = fmt.Errorf("%w; if the function failed to connect, see WithNotConnected for future calls", err)
 	}
 	return &OnceError{Name: string(o.request.Operation), Key: o.request.Key, Effect: o.effect, Err: err}
 }

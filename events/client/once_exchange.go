@@ -106,6 +106,9 @@ func (o *onceCall) giveUp(err error, maybeProcessed bool) error {
 
 // sendForEffect sends one request that is safe to resend, and that the ledger answers without waiting.
 func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte) (*wire.Effect, error) {
+	if scopeOf(ctx) != nil {
+		ctx = unwatchedContext{ctx}
+	}
 	// A report must not queue behind requests for new work.
 	if verb != wire.EffectFinish {
 		select {

@@ -18,12 +18,12 @@ const maxReportedError = 4096
 // perform calls the function of a granted call, and reports how it ended (invariants C7 and C8).
 func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (T, error)) (value T, err error) {
 	if ctx.Err() != nil {
-		o.report(ctx, wire.FinishRequest{Outcome: events.OutcomeNoEffect, Error: "the call was canceled before it started"})
+		o.report(ctx, wire.FinishRequest{Outcome: events.OutcomeNoEffect, Error: describeError(fmt.Errorf("the call was canceled before it started: %w", ctx.Err()), false)})
 		return value, o.newError(ctx.Err())
 	}
 	scope := newScope(ctx, o)
 	scope.countInParents(1, 1)
-	r := wire.FinishRequest{Outcome: wire.FinishUnknown, Ending: events.EndingAbandoned, Error: "the function panicked, or ended its goroutine"}
+	r := wire.FinishRequest{Outcome: wire.FinishUnknown, Ending: events.EndingAbandoned}
 	stopSigns := o.startSigns(ctx)
 	defer func() {
 		scope.hasEnded.Store(true)
@@ -31,12 +31,15 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 		if r.Ending != events.EndingAbandoned {
 			scope.countInParents(0, -1)
 		}
+		if r.Outcome == wire.FinishUnknown && r.Error == "" {
+			r.Error = formatError("panic", scope.sends.hasSent(), "the function panicked, or ended its goroutine")
+		}
 		o.report(ctx, r)
 	}()
-	value, err = do(scope.attach(ctx))
+	value, err = do(scope.sends.attach(scope.attach(ctx)))
 	if err == nil && holdsLazy(reflect.ValueOf(value), map[[2]uintptr]bool{}) {
 		err = fmt.Errorf("%w: the function returned a %T, whose work may not have run yet", ErrOutcomeUnknown, value)
-		r.Error = err.Error()
+		r.Error = describeError(err, scope.sends.hasSent())
 		return value, err
 	}
 	if err == nil {
@@ -44,12 +47,20 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 		r.Result = storableResult(o, value)
 		return value, nil
 	}
-	text := err.Error()
-	r = wire.FinishRequest{Outcome: o.outcomeOf(err, scope), Error: strings.ToValidUTF8(text[:min(len(text), maxReportedError)], "?")}
+	outcome, isNotConnected, objection := o.judge(err, scope)
+	reported := err
+	if objection != "" {
+		o.warn("the outcome is unknown, because %s", objection)
+		reported = fmt.Errorf("%w (the outcome is unknown, because %s)", err, objection)
+	}
+	r = wire.FinishRequest{Outcome: outcome, Error: describeError(reported, scope.sends.hasSent())}
 	if r.Outcome == wire.FinishUnknown {
 		r.Ending = endingOf(ctx, err, scope)
 	} else {
 		scope.countInParents(-1, 0)
+	}
+	if isNotConnected {
+		return value, usedProofError{fmt.Errorf("%w: %w; %w", ErrNotConnected, err, ErrTryLater)}
 	}
 	if claimsNothingDone(err) {
 		err = usedProofError{err}
@@ -57,24 +68,42 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 	return value, err
 }
 
-// outcomeOf returns the outcome that a function's error proves, and warns if its claim is overruled.
-func (o *onceCall) outcomeOf(err error, scope *onceScope) events.Outcome {
-	const overruled = "the outcome is unknown although the function reported that it did nothing, because "
-	if !claimsNothingDone(err) {
-		return wire.FinishUnknown
+// judge returns the outcome that a function's error proves. If it overrules the author's statement,
+// objection has the reason.
+func (o *onceCall) judge(err error, scope *onceScope) (_ events.Outcome, isNotConnected bool, objection string) {
+	var doubt string
+	if o.acceptsNotConnected {
+		isNotConnected, doubt = judgeConnectFailure(err, &scope.sends)
 	}
-	isDecline := errors.Is(err, ErrDeclined)
-	switch doubt := findDoubt(err, isDecline); {
+	isDecline := !isNotConnected && errors.Is(err, ErrDeclined)
+	if !isNotConnected {
+		if !claimsNothingDone(err) {
+			return wire.FinishUnknown, false, ""
+		}
+		doubt = findDoubt(err, isDecline, &scope.sends)
+	}
+	switch {
 	case scope.nested.Load() > 0:
-		o.warn(overruled + "a nested call may have acted")
+		return wire.FinishUnknown, false, "a nested call may have acted"
 	case doubt != "":
-		o.warn(overruled+"its error shows %s", doubt)
+		return wire.FinishUnknown, false, "the function's error shows " + doubt
 	case isDecline:
-		return events.OutcomeFailed
-	default:
-		return events.OutcomeNoEffect
+		return events.OutcomeFailed, false, ""
 	}
-	return wire.FinishUnknown
+	return events.OutcomeNoEffect, isNotConnected, ""
+}
+
+func describeError(err error, hasSent bool) string {
+	return formatError(rootCauseType(err), hasSent, err.Error())
+}
+
+// formatError returns the `error` of a report, which begins with the call's group.
+func formatError(group string, hasSent bool, message string) string {
+	if hasSent {
+		group += "+sent"
+	}
+	text := group + ": " + message
+	return strings.ToValidUTF8(text[:min(len(text), maxReportedError)], "?")
 }
 
 // endingOf tells whether the work of a function that has returned err may go on. A canceled function

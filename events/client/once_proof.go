@@ -1,10 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"crypto/tls"
 	stdjson "encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -49,40 +48,57 @@ func claimsNothingDone(err error) bool {
 // findDoubt returns a phrase for the first cause of err that contradicts its claim, or "".
 //
 //nolint:errorlint // the function walks the tree of errors itself
-func findDoubt(err error, isDecline bool) string {
-	var causes []error
-	switch e := err.(type) {
+func findDoubt(err error, isDecline bool, sends *sendWatch) string {
+	if canBeConnectFailure(err) {
+		return sends.findDoubt(err)
+	}
+	switch err.(type) {
 	case nil, *OnceError: // a nested function that did not run
 		return ""
 	case *url.Error, *net.OpError:
-		if precedesRequest(err) {
+		if e, ok := err.(*url.Error); ok && e.Op == "parse" {
 			return ""
 		}
 		return "a request that got no response"
-	case interface{ Unwrap() []error }:
-		causes = e.Unwrap()
-	case interface{ Unwrap() error }:
-		causes = []error{e.Unwrap()}
 	}
 	doubt := describeDoubt(err, isDecline)
-	for i := 0; doubt == "" && i < len(causes); i++ {
-		doubt = findDoubt(causes[i], isDecline)
+	for _, cause := range causesOf(err) {
+		doubt = cmp.Or(doubt, findDoubt(cause, isDecline, sends))
 	}
 	return doubt
 }
 
-// precedesRequest reports whether a network error occurred before anything could be sent.
-func precedesRequest(err error) bool {
-	if e, ok := errors.AsType[*net.OpError](err); ok {
-		return e.Op == "dial" || e.Op == "proxyconnect"
+// judgeConnectFailure reports whether the root cause of err can be a failure to connect, whatever its
+// wrappers are, and returns a phrase as [findDoubt] does. Joined errors count as in [claimsNothingDone].
+//
+//nolint:errorlint // the function walks the tree of errors itself
+func judgeConnectFailure(err error, sends *sendWatch) (isFailure bool, doubt string) {
+	switch err.(type) {
+	case usedProofError, *OnceError:
+		return false, ""
 	}
-	if e, ok := errors.AsType[*url.Error](err); ok && e.Op == "parse" {
-		return true
+	if canBeConnectFailure(err) {
+		return true, sends.findDoubt(err)
 	}
-	return errors.As(err, new(*tls.CertificateVerificationError))
+	for _, cause := range causesOf(err) {
+		switch is, causeDoubt := judgeConnectFailure(cause, sends); {
+		case is:
+			isFailure, doubt = true, cmp.Or(doubt, causeDoubt)
+		case reflect.TypeOf(err) == multiWrapType:
+			doubt = cmp.Or(doubt, findDoubt(cause, false, sends))
+		default:
+			return false, ""
+		}
+	}
+	return isFailure, doubt
 }
 
-var lostConnectionErrors = []error{io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE}
+// lostConnectionErrors includes io.EOF, which net/smtp returns if the server hangs up after the data.
+var lostConnectionErrors = []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE}
+
+func isLostConnection(err error) bool {
+	return slices.Contains(lostConnectionErrors, err) || typeName(err) == "textproto.ProtocolError"
+}
 
 // describeDoubt is [findDoubt] without the causes of err.
 //
@@ -95,10 +111,13 @@ func describeDoubt(err error, isDecline bool) string {
 		return "a timeout"
 	case err == context.Canceled:
 		return "a cancellation"
-	case slices.Contains(lostConnectionErrors, err):
+	case isLostConnection(err), err == ErrNoAnswer:
 		return "a lost connection"
 	case isUnreadable:
 		return "a response that cannot be read"
+	}
+	if doubt, hasCode := describeCodeDoubt(err, isDecline); hasCode {
+		return doubt
 	}
 	for _, name := range []string{"Code", "Type"} {
 		if f := fieldOf(err, name); f.Kind() == reflect.String && slices.Contains([]string{"approval_required", "idempotency_error"}, f.String()) {

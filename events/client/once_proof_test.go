@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"os"
 	"syscall"
 	"testing"
@@ -55,9 +56,20 @@ func (e *describedError) Unwrap() (all []error) {
 	return all
 }
 
+var listedErrors = map[string]error{"nothing_done": ErrNothingDone, "declined": ErrDeclined}
+
 func wantOutcomeOf(t *testing.T, name string, err error, want events.Outcome) {
 	withGrantingLedger(t, name, func(t *testing.T, l *grantingLedger) {
-		l.call(t.Context(), "k", returning(err))
+		l.call(t.Context(), "k", func(ctx context.Context) error {
+			// The table's failures to connect count as observed.
+			trace := httptrace.ContextClientTrace(ctx)
+			for _, code := range []string{"ECONNREFUSED", "ENOTFOUND"} {
+				trace.GetConn("service:80")
+				trace.ConnectStart("", "")
+				trace.ConnectDone("", "", goEquivalents[code])
+			}
+			return err
+		})
 		l.wantOutcome("k", want)
 		if hasWarned := l.warnings.Len() > 0; hasWarned != (want == "unknown") {
 			t.Errorf("warnings = %q, want one only if the error was overruled", &l.warnings)
@@ -78,8 +90,7 @@ func TestOnceSharedErrorCases(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range table.Cases {
-		claim := map[string]error{"nothing_done": ErrNothingDone, "declined": ErrDeclined}[c.Listed]
-		wantOutcomeOf(t, c.Name, fmt.Errorf("%w: %w", claim, c.Error), c.Outcome)
+		wantOutcomeOf(t, c.Name, fmt.Errorf("%w: %w", listedErrors[c.Listed], c.Error), c.Outcome)
 	}
 }
 
@@ -103,5 +114,5 @@ func TestOnceJudgesErrorsOfNetHTTP(t *testing.T) {
 	wantOutcomeOf(t, "closed connection", post("/close"), "unknown")
 	wantOutcomeOf(t, "cut-off response", post("/cut"), "unknown")
 	service.Close()
-	wantOutcomeOf(t, "refused connection", post("/"), "no_effect")
+	wantOutcomeOf(t, "refused connection without the context", post("/"), "unknown")
 }

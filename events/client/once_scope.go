@@ -15,7 +15,8 @@ type onceScope struct {
 	idempotencyKey events.IdempotencyKey
 	nested         atomic.Int64 // nested calls, at any depth, that are running or may have acted
 	unfinished     atomic.Int64 // nested calls that are running, or were abandoned
-	hasEnded       atomic.Bool  // the context can outlive the function
+	sends          sendWatch
+	hasEnded       atomic.Bool // the context can outlive the function
 }
 
 type onceScopeKey struct{}

@@ -32,10 +32,14 @@ type grantingLedger struct {
 	isLost   func() bool // called for each request
 }
 
+func newGrantingLedger(t *testing.T) *grantingLedger {
+	return &grantingLedger{t: t, reports: map[events.EffectID]wire.FinishRequest{}, isLost: func() bool { return false }}
+}
+
 func withGrantingLedger(t *testing.T, name string, test func(*testing.T, *grantingLedger)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			test(t, &grantingLedger{t: t, reports: map[events.EffectID]wire.FinishRequest{}, isLost: func() bool { return false }})
+			test(t, newGrantingLedger(t))
 		})
 	})
 }
@@ -65,8 +69,8 @@ func (l *grantingLedger) use(o *onceCall) {
 	})
 }
 
-func (l *grantingLedger) call(ctx context.Context, key string, do func(context.Context) error) error {
-	_, err := Once(ctx, "mail", key, nil, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) }, l.use)
+func (l *grantingLedger) call(ctx context.Context, key string, do func(context.Context) error, options ...OnceOption) error {
+	_, err := Once(ctx, "mail", key, nil, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) }, append([]OnceOption{l.use}, options...)...)
 	return err
 }
 
@@ -82,7 +86,7 @@ func returning(err error) func(context.Context) error {
 }
 
 func TestOnceNeedsProofThatNothingWasDone(t *testing.T) {
-	marked := fmt.Errorf("%w: %w", ErrNothingDone, io.EOF)
+	marked := fmt.Errorf("%w: %w", ErrNothingDone, errors.New("no address"))
 	for name, c := range map[string]struct {
 		err  error
 		want events.Outcome

@@ -72,9 +72,12 @@ func (j Job) Authority(ctx context.Context) (wire.Authority, error) {
 // as response.json.result. The handler returns [ErrNothingDone] if the job had no effect, and
 // [ErrDeclined] if the service declined it. Any other error leaves the effect unknown. The node
 // stores an error's text as the effect's response, outside the log.
+//
+// Those two errors also leave it unknown if they wrap a lost connection, an inconclusive code of gRPC
+// or SMTP, or a failed dial or an HTTP timeout after the job's context has had a connection.
 func (c *Client) Serve(ctx context.Context, operation string, do func(context.Context, Job) (result any, err error)) error {
 	return c.execute(ctx, events.OperationName(operation), func(ctx context.Context, r wire.ExecRequest) any {
-		return runJob(r.EffectID, func() (any, error) { return do(ctx, Job{Key: string(r.IdempotencyKey), Request: r, client: c}) })
+		return runJob(ctx, Job{Key: string(r.IdempotencyKey), Request: r, client: c}, do)
 	})
 }
 
@@ -100,8 +103,10 @@ func newJobReply(id events.EffectID, err error) jobReply {
 }
 
 // runJob calls the handler and converts its result into a reply.
-func runJob(id events.EffectID, do func() (any, error)) jobReply {
-	result, err := do()
+func runJob(ctx context.Context, job Job, do func(context.Context, Job) (any, error)) jobReply {
+	var sends sendWatch
+	result, err := do(sends.attach(ctx), job)
+	id := job.Request.EffectID
 	reply := newJobReply(id, err)
 	var status int
 	switch {
@@ -114,6 +119,9 @@ func runJob(id events.EffectID, do func() (any, error)) jobReply {
 	default:
 		return reply
 	}
+	if doubt := findJobDoubt(err, &sends); doubt != "" {
+		return newJobReply(id, fmt.Errorf("%w (the outcome is unknown, because the error shows %s)", err, doubt))
+	}
 	if result != nil {
 		encoded, invalid := marshalExact("result", result)
 		if invalid != nil {
@@ -123,4 +131,21 @@ func runJob(id events.EffectID, do func() (any, error)) jobReply {
 	}
 	reply.Status = &status
 	return reply
+}
+
+// findJobDoubt is narrower than [findDoubt], because a handler may rightly wrap a failure that
+// precedes its action, such as a timeout of [Job.Authority].
+func findJobDoubt(err error, sends *sendWatch) string {
+	for _, cause := range flatten(err) {
+		if canBeConnectFailure(cause) && sends.hasSent() {
+			return sends.findDoubt(cause)
+		}
+		if isLostConnection(cause) {
+			return "a lost connection"
+		}
+		if doubt, _ := describeCodeDoubt(cause, false); doubt != "" {
+			return doubt
+		}
+	}
+	return ""
 }

@@ -60,7 +60,7 @@ func TestEveryViewNamesTheProcessOfALivingCall(t *testing.T) {
 	if r := do("get", id).wantStdout(t, "cents 1400", "no answer", "from the bank"); strings.Contains(r.out+r.err, "still be running") {
 		t.Errorf("get printed:\n%s%s\nwant no running function after its report", r.out, r.err)
 	}
-	do("get", id, "--json").wantStdout(t, `"arguments":{"cents":1400}`, `"exception":"no answer\nfrom the bank"`, `"state":"unknown"`)
+	do("get", id, "--json").wantStdout(t, `"arguments":{"cents":1400}`, `"exception":"errors.errorString: no answer\nfrom the bank"`, `"state":"unknown"`)
 	if r := do("get", id, "--as", "auditor").want(t, 3); strings.Contains(r.out+r.err, "no answer") || strings.Contains(r.err, "warning") {
 		t.Errorf("an auditor got:\n%s%s\nwant neither the exception nor a warning", r.out, r.err)
 	}

@@ -701,6 +701,41 @@ once runs an unknown key again:
   new: case e.Granted, e.State == wire.StateUnknown
   test: events/client.TestOnceSharedCases
 
+once overlooks a send on a kept connection:
+  guarantee: Go's `Once` trusts a failure to connect only if
+  file: events/client/sendwatch.go
+  old: w.hasConn = true
+  new: w.hasConn = false
+  test: events/client.TestRefusalAfterServiceActsAndDiesProvesNothing
+
+once trusts an unobserved dial:
+  guarantee: Go's `Once` trusts a failure to connect only if
+  file: events/client/sendwatch.go
+  old: return errors.Is(failure, err)
+  new: return err != nil
+  test: events/client.TestOnceSharedSendCases
+
+once overlooks a request that is connecting:
+  guarantee: Go's `Once` trusts a failure to connect only if
+  file: events/client/sendwatch.go
+  old: w.steps > 0 || len(w.failures) < w.tries
+  new: w.steps < 0
+  test: events/client.TestOnceSharedSendCases
+
+once trusts every code:
+  guarantee: In Go, no lost response of gRPC or SMTP
+  file: events/client/once_codes.go
+  old: slices.Contains(c.final, code)
+  new: code > 0
+  test: events/client.TestOnceSharedCodeCases
+
+executor trusts a lost connection:
+  guarantee: In Go, no lost response of gRPC or SMTP
+  file: events/client/serve.go
+  old: if isLostConnection(cause)
+  new: if cause == nil
+  test: events/client.TestLostResponsesOfGRPCAndSMTPProveNothing
+
 once overlooks a nested call:
   guarantee: Go's `Once` frees a key only if nothing was done
   file: events/client/once_perform.go
