@@ -1,15 +1,11 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { AlreadyDone, Declined, Found, InProgress, Mismatch, NeedsApproval, NotFound, NothingDone, once, OutcomeUnknown, Refusal, TryLater } from "@effectd/client";
 import { captureWarnings, fakeNode, setUp } from "./fakenode.js";
+import { listing, readTable } from "./tables.js";
 
 // Runs the cases that all clients share. The README.md next to once.json describes the format.
-const casesFile = process.env.EFFECTD_TEST_ONCE_CASES ?? fileURLToPath(new URL("../../testdata/cases/once.json", import.meta.url));
-const { call, cases } = JSON.parse(readFileSync(casesFile, "utf8"));
-const errorCases = JSON.parse(readFileSync(join(dirname(casesFile), "once_errors.json"), "utf8")).cases;
+const { call, cases } = readTable("once.json");
 
 const answers = { found: new Found("re_0"), conclusive: NotFound };
 const failures = { raises: new Error("boom"), nothing_done: new NothingDone("boom"), declined: new Declined("boom") };
@@ -61,10 +57,25 @@ test("an error proves what the shared table says", async (t) => {
   class Listed extends Error {}
   const build = (type, { cause, detail, errors, ...members }) =>
     Object.assign(new type(), members, { cause: cause && build(Error, cause), detail: detail && build(Error, detail), errors: errors?.map((part) => build(Error, part)) });
-  for (const [key, c] of errorCases.entries()) {
-    const option = c.listed === "declined" ? "declined" : "nothingDone";
-    await assert.rejects(node.call(key, () => Promise.reject(build(Listed, c.error)), { [option]: [Listed] }), Listed);
+  for (const [key, c] of readTable("once_errors.json").cases.entries()) {
+    await assert.rejects(node.call(key, () => Promise.reject(build(Listed, c.error)), listing(c, Listed)), Listed);
     assert.equal(node.reports[key].outcome, c.outcome, c.name);
+  }
+});
+
+test("a protocol's code proves what the shared table says", async (t) => {
+  const node = await setUp(t);
+  class Listed extends Error {}
+  const stages = { greeting: ["EPROTOCOL", "CONN", "Invalid greeting"], login: ["EAUTH", "AUTH PLAIN"], sender: ["EENVELOPE", "MAIL FROM"], recipients: ["EENVELOPE", "RCPT TO"], data: ["EMESSAGE", "DATA"], quit: ["EPROTOCOL", "CONN"] };
+  const build = ({ grpc, curl, smtp }) => {
+    if (grpc) return { code: grpc, details: "", metadata: {} };
+    if (curl) return { code: curl, message: "Command failed: curl -s" };
+    const [code, command, message] = smtp.reply ? stages[smtp.at] : ["ECONNECTION", "CONN"];
+    return { code, command, message, responseCode: smtp.reply || undefined };
+  };
+  for (const c of readTable("once_codes.json").cases) {
+    await assert.rejects(node.call(c.name, () => Promise.reject(new Listed("", { cause: build(c) })), listing(c, Listed)), Listed);
+    assert.equal(node.reports[c.name].outcome, c.outcome, c.name);
   }
 });
 

@@ -4,6 +4,7 @@
 // renames classes, so the evidence comes from the properties of the error and of its causes.
 
 const { Declined, InvalidRequest, NothingDone } = require("../errors.cjs");
+const { verdictOf } = require("./protocols.cjs");
 
 /** The classes with which Node and fetch report a lost connection, a timeout or a truncated response. */
 const generalClasses = new Set(["Object", "Error", "TypeError", "SyntaxError", "AggregateError", "DOMException"]);
@@ -89,7 +90,7 @@ function chainOf(error) {
 function mayHaveActed(link) {
   if (statusesOf(link).some((status) => !isRejection(status))) return true;
   if (labelsOf(link).some(isInconclusive) || matches(link.message, inconclusiveMessage)) return true;
-  if (followsAnotherRequest(link)) return true;
+  if (followsAnotherRequest(link) || verdictOf(link) === "open") return true;
   return isTransportFailure(link) && !chainOf(link).some(isNotConnected);
 }
 
@@ -109,6 +110,7 @@ function isRejection(status) {
  * @param {any} link
  */
 function isUnjudged(link) {
+  if (verdictOf(link) === "unjudged") return true;
   return statusesOf(link).some((status) => [401, 403, 429].includes(status)) || link.code === "rate_limit"; // Stripe can send it with 400
 }
 

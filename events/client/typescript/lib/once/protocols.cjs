@@ -1,0 +1,68 @@
+"use strict";
+
+// Reads the codes of gRPC, SMTP and curl from the properties of an error.
+
+/**
+ * The service has `refused` the action, has turned the request away `unjudged`, or the outcome is `open`.
+ *
+ * @typedef {"refused" | "unjudged" | "open"} Verdict
+ */
+
+/**
+ * The gRPC codes that precede an action. A client can produce RESOURCE_EXHAUSTED and UNIMPLEMENTED from a response.
+ *
+ * @type {Record<number, Verdict>}
+ */
+const grpcVerdicts = {
+  3: "refused", // INVALID_ARGUMENT
+  5: "refused", // NOT_FOUND
+  7: "unjudged", // PERMISSION_DENIED
+  9: "refused", // FAILED_PRECONDITION
+  11: "refused", // OUT_OF_RANGE
+  16: "unjudged", // UNAUTHENTICATED
+};
+
+const nodemailerCodes = new Set(["EAUTH", "EENVELOPE", "EMESSAGE", "EPROTOCOL", "ESTREAM", "ETLS"]);
+
+/**
+ * Returns nothing for an error of another protocol.
+ *
+ * @param {any} link
+ * @returns {Verdict | undefined}
+ */
+function verdictOf(link) {
+  if (isCurl(link)) return "open"; // even a failure to connect can follow a resend or a redirect
+  if (isGrpc(link)) return grpcVerdicts[link.code] ?? "open";
+  return isSmtp(link) ? smtpVerdict(link) : undefined;
+}
+
+/** @param {any} link */
+function isCurl({ isCurlError, name, message }) {
+  return isCurlError || /^Curl\w*Error$/.test(name) || /^Command failed.*\bcurl\b|\bcurl: \(\d+\)/.test(message);
+}
+
+/** @param {any} link */
+function isGrpc({ code, details, metadata }) {
+  const isStatus = Number.isInteger(code) && code >= 0 && code <= 16;
+  return isStatus && (typeof details === "string" || metadata !== undefined);
+}
+
+/** @param {any} link */
+function isSmtp({ code, command, responseCode, syscall, errors }) {
+  if (code === "ECONNECTION" || code === "ESOCKET") return (errors?.[0]?.syscall ?? syscall) !== "connect";
+  return typeof command === "string" && (nodemailerCodes.has(code) || responseCode !== undefined);
+}
+
+/**
+ * @param {any} link
+ * @returns {Verdict}
+ */
+function smtpVerdict({ command, message, recipient, responseCode }) {
+  const isRefusal = responseCode >= 400 && responseCode < 600;
+  if (!isRefusal || recipient) return "open"; // the other recipients may have the mail
+  if (/^(EHLO|HELO|LHLO|AUTH)\b/.test(command) || String(message).startsWith("Invalid greeting")) return "unjudged";
+  if (!["MAIL FROM", "RCPT TO", "DATA"].includes(command)) return "open";
+  return responseCode < 500 || responseCode === 530 ? "unjudged" : "refused"; // 530 asks for a login
+}
+
+module.exports = { verdictOf };
