@@ -314,8 +314,8 @@ export interface Executor {
 
 /**
  * The same call may succeed later. `instanceof TryLater` is true for {@link Unreachable}, {@link NoAnswer},
- * {@link InProgress} and {@link NeedsApproval}, for a temporary {@link Refusal}, and for an {@link OutcomeUnknown} that
- * a later `check` can resolve.
+ * {@link NotConnected}, {@link InProgress} and {@link NeedsApproval}, for a temporary {@link Refusal}, and for an
+ * {@link OutcomeUnknown} that a later `check` can resolve.
  */
 export class TryLater extends Error {}
 
@@ -324,6 +324,13 @@ export class Unreachable extends TryLater {}
 
 /** The reply was lost, so the effect may have happened. Retry with the same IDs. */
 export class NoAnswer extends TryLater {}
+
+/**
+ * List this class in `nothingDone` to state that the function does nothing irreversible before its request, and with
+ * nodemailer, that it does not retry. {@link once} then frees the key and throws this error if it saw the function fail
+ * to connect, and saw no send. `cause` is the function's error.
+ */
+export class NotConnected extends TryLater {}
 
 /** The server rejected the user's key or token, or denied permission. */
 export class Denied extends Error {}
@@ -402,7 +409,7 @@ export interface OnceOptions<T> {
   check?: (attempt: Attempt) => Found<T> | NotFound | null | void | PromiseLike<Found<T> | NotFound | null | void>;
   /**
    * The classes of errors that prove that nothing was done. A timeout, a lost connection, an unreadable response, 408, 409
-   * and a status outside 4xx never do.
+   * and a status outside 4xx never do. List {@link NotConnected} to get through an outage of the service.
    */
   nothingDone?: readonly (abstract new (...args: any[]) => unknown)[];
   /**

@@ -43,6 +43,11 @@ class NoAnswer extends TryLater {
   name = "NoAnswer";
 }
 
+/** The function of a `once` call could not connect to its service, and sent nothing. */
+class NotConnected extends TryLater {
+  name = "NotConnected";
+}
+
 /** The server rejected the user's key or token, or denied permission. */
 class Denied extends Error {
   name = "Denied";
@@ -165,4 +170,4 @@ class Mismatch extends Refusal {
   name = "Mismatch";
 }
 
-module.exports = { AlreadyDone, AlreadySent, asTryLater, Declined, Denied, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, NothingDone, OutcomeUnknown, Refusal, TryLater, Unreachable };
+module.exports = { AlreadyDone, AlreadySent, asTryLater, Declined, Denied, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, NotConnected, NothingDone, OutcomeUnknown, Refusal, TryLater, Unreachable };

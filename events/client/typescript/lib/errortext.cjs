@@ -1,5 +1,7 @@
 "use strict";
 
+const { chainOf } = require("./causes.cjs");
+
 const maxLength = 2000;
 const maxCauses = 4;
 
@@ -23,6 +25,31 @@ function errorText(error) {
 }
 
 /**
+ * Returns the text for the ledger. It begins with the type of the root cause, by which operators group unknown calls.
+ *
+ * @param {unknown} error
+ * @param {boolean} [hasSent] whether a send was observed
+ */
+function reportedText(error, hasSent = false) {
+  const type = rootType(error);
+  const text = errorText(error);
+  const rest = text.startsWith(`${type}: `) ? text.slice(type.length + 2) : text;
+  return `${type}${hasSent ? "+sent" : ""}: ${rest}`.slice(0, maxLength).toWellFormed();
+}
+
+/** @param {unknown} error */
+function rootType(error) {
+  try {
+    const root = chainOf(error).findLast((link) => isError(link) || typeof link.code === "string");
+    // nodemailer replaces the codes of both a refusal and a reset with ESOCKET. Many subclasses inherit the name "Error".
+    const labels = [root?.originalCode, root?.code, root?.name, root?.constructor?.name];
+    return labels.find((label) => typeof label === "string" && label !== "Error" && /^[\w.-]{1,64}$/.test(label)) ?? "Error";
+  } catch {
+    return "Error";
+  }
+}
+
+/**
  * Also recognizes the errors of another realm, as under Jest.
  *
  * @param {unknown} value
@@ -31,4 +58,4 @@ function isError(value) {
   return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
 }
 
-module.exports = { errorText };
+module.exports = { errorText, reportedText };

@@ -2,4 +2,4 @@
 
 import client from "./index.cjs";
 
-export const { AlreadyDone, Declined, Denied, Found, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, NotFound, NothingDone, once, open, OutcomeUnknown, Refusal, TryLater, Unreachable } = client;
+export const { AlreadyDone, Declined, Denied, Found, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, NotConnected, NotFound, NothingDone, once, open, OutcomeUnknown, Refusal, TryLater, Unreachable } = client;

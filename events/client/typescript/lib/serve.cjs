@@ -2,7 +2,7 @@
 
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Declined, Denied, NoAnswer, NothingDone, Refusal, Unreachable } = require("./errors.cjs");
-const { errorText } = require("./errortext.cjs");
+const { errorText, reportedText } = require("./errortext.cjs");
 const { encode } = require("./json.cjs");
 const { natsLibrary } = require("./load.cjs");
 const { Deadline } = require("./deadline.cjs");
@@ -84,7 +84,7 @@ async function execute(connection, message, work) {
   try {
     message.respond(encode("reply", { effect_id: request.effect_id, ...(await runJob(job, work)) }));
   } catch (error) {
-    const unproven = JSON.stringify({ effect_id: request.effect_id, error: errorText(error) });
+    const unproven = JSON.stringify({ effect_id: request.effect_id, error: reportedText(error) });
     const why = error instanceof Error ? error.stack : errorText(error);
     process.emitWarning(`the executor of ${request.binding.operation} cannot determine the outcome of effect ${request.effect_id}: ${why}`);
     if (!connection.nats.isClosed()) message.respond(unproven); // a reply without a status leaves the effect unknown
@@ -104,8 +104,8 @@ async function runJob(job, work) {
   try {
     return { status: status.done, result: await work(job) };
   } catch (error) {
-    if (error instanceof NothingDone) return { status: status.nothingDone, result: { message: error.message.toWellFormed() }, error: errorText(error) };
-    if (error instanceof Declined) return { status: status.declined, result: error.result, error: errorText(error) };
+    if (error instanceof NothingDone) return { status: status.nothingDone, result: { message: error.message.toWellFormed() }, error: reportedText(error) };
+    if (error instanceof Declined) return { status: status.declined, result: error.result, error: reportedText(error) };
     throw error;
   }
 }

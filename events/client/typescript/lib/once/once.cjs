@@ -8,7 +8,8 @@
 //  O2  Invalid arguments throw before any request. The payload is copied before the first await.
 //  O3  Every grant is reported. If the function has not started, the outcome is no_effect.
 //  O4  Once the function has started, the call ends as the function does. An abort or a failure to
-//      report never hides its value or its error. Only a lazy value is turned into an error.
+//      report never hides its value or its error. Only a lazy value is turned into an error, and
+//      only `NotConnected` wraps one.
 //  O5  An error proves that nothing was done only for the innermost call, and only if no nested
 //      call was performed or is still under way.
 //  O6  A value is stored only if it would come back equal. Neither it nor an error's text can cost
@@ -16,22 +17,25 @@
 //  O7  A call runs `check` at most once. It then runs the function only if the node has accepted
 //      `NotFound`, and has granted a new attempt.
 //  O8  Without a call in progress, nothing keeps the process alive.
+//  O9  A listed failure to connect frees no key after an observed send. `NotConnected` also requires
+//      that the failed try was observed.
 
-const { AlreadyDone, asTryLater, InProgress, Refusal } = require("../errors.cjs");
-const { errorText } = require("../errortext.cjs");
+const { AlreadyDone, asTryLater, InProgress, NotConnected, Refusal } = require("../errors.cjs");
+const { errorText, reportedText } = require("../errortext.cjs");
 const { readArguments } = require("./arguments.cjs");
 const { Begin, isDone } = require("./begin.cjs");
 const { report, resultMember } = require("./finish.cjs");
 const { openLink } = require("./link.cjs");
-const { outcomeOf } = require("./outcome.cjs");
+const { proofOf } = require("./outcome.cjs");
 const { Scope } = require("./scope.cjs");
 const { sendSigns } = require("./signs.cjs");
 const { resolveUnknown, unknownError } = require("./unknown.cjs");
 const { fromStored, isLazy } = require("./values.cjs");
-const { rememberFunction, warnOfSharedName } = require("./warnings.cjs");
+const { rememberFunction, warn, warnOfSharedName } = require("./warnings.cjs");
+const { unwatched, Watch } = require("./watch.cjs");
 
 /** @typedef {import("../../wire.js").Effect} Effect */
-/** @typedef {ReturnType<typeof readArguments> & { link: import("./link.cjs").Link, scope: Scope }} Call */
+/** @typedef {ReturnType<typeof readArguments> & { link: import("./link.cjs").Link, scope: Scope, watch: Watch }} Call */
 
 /**
  * @param {string} name
@@ -48,7 +52,7 @@ async function once(name, key, payload, fn, options = {}) {
     if (scope.isRecursive) throw new InProgress(`${given.label} was called from inside its own call, so it cannot wait for the result`);
     options.signal?.throwIfAborted();
     link = openLink(options.connect);
-    return await run({ ...given, link, scope });
+    return await run({ ...given, link: unwatched(link), scope, watch: new Watch() });
   } catch (error) {
     scope.markEscaped(error);
     throw error;
@@ -95,7 +99,7 @@ async function perform(call, effect, elapsed) {
     call.options.signal?.throwIfAborted();
     if (hasExpired(effect, elapsed)) throw asTryLater(new Refusal({ code: "expired", message: `${call.label}: the operation's timeout passed before the function could start; call again with the same key` }));
   } catch (error) {
-    await report(call, effect, "no_effect", { error: errorText(error) });
+    await report(call, effect, "no_effect", { error: reportedText(error) });
     throw error;
   }
   let value;
@@ -103,22 +107,35 @@ async function perform(call, effect, elapsed) {
   rememberFunction(call);
   const stopSigns = sendSigns(call, effect);
   try {
-    value = await call.scope.run(call.fn, effect).finally(stopSigns);
+    value = await runFunction(call, effect).finally(stopSigns);
   } catch (error) {
-    const outcome = call.scope.canProveNothingDone(error) ? outcomeOf(error, call.options) : "unknown";
+    const { outcome, isNotConnected, doubt } = proofOf(error, call);
     call.scope.isPerformed = outcome === "unknown";
     call.scope.isAbandoned = call.scope.isPerformed && wasInterrupted(call);
-    await reportError(call, effect, outcome, error);
+    if (doubt) warn(`${call.label} failed to connect, but its outcome is unknown, because ${doubt}`);
+    await reportError(call, effect, { outcome, doubt }, error);
+    if (isNotConnected) throw new NotConnected(`${call.label} could not connect, so nothing was done; call again later with the same key (${errorText(error)})`, { cause: error });
     throw error;
   }
   if (isLazy(value)) {
     const error = unknownError(call, effect, "the function returned an iterator, a function or promises, which it must run or await itself");
     call.scope.isAbandoned = true;
-    await reportError(call, effect, "unknown", error);
+    await reportError(call, effect, { outcome: "unknown" }, error);
     throw error;
   }
   await report(call, effect, "succeeded", resultMember(call, value));
   return call.options.discardResult ? undefined : value;
+}
+
+/**
+ * Any class in `nothingDone` can wrap a failure to connect, so any listing needs the observers (invariant O9).
+ *
+ * @param {Call} call
+ * @param {Effect} effect
+ */
+function runFunction({ fn, options, scope, watch }, effect) {
+  const start = () => scope.run(fn, effect);
+  return options.nothingDone?.length ? watch.run(start) : start();
 }
 
 /** @param {Call} call */
@@ -129,13 +146,14 @@ function wasInterrupted({ options, scope }) {
 /**
  * @param {Call} call
  * @param {Effect} grant
- * @param {"no_effect" | "failed" | "unknown"} outcome
+ * @param {import("./outcome.cjs").Proof} proof
  * @param {unknown} error
  */
-function reportError(call, grant, outcome, error) {
+function reportError(call, grant, { outcome, doubt }, error) {
   const needsEnding = outcome === "unknown" && grant.alive_after_ms; // an older node rejects the member
   const ending = call.scope.isAbandoned ? "abandoned" : "complete";
-  return report(call, grant, outcome, { error: errorText(error), ...(needsEnding && { ending }) });
+  const text = reportedText(error, call.watch.hasSent) + (doubt ? `; the outcome is unknown, because ${doubt}` : "");
+  return report(call, grant, outcome, { error: text, ...(needsEnding && { ending }) });
 }
 
 /**

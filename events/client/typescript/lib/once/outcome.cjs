@@ -3,8 +3,18 @@
 // Decides what an error of the caller's function proves. No HTTP library is imported, and a bundler
 // renames classes, so the evidence comes from the properties of the error and of its causes.
 
-const { Declined, InvalidRequest, NothingDone } = require("../errors.cjs");
+const { causesOf, chainOf, isConnectFailure } = require("../causes.cjs");
+const { Declined, InvalidRequest, NotConnected, NothingDone } = require("../errors.cjs");
 const { verdictOf } = require("./protocols.cjs");
+
+/** @typedef {import("./once.cjs").Call} Call */
+
+/**
+ * @typedef {object} Proof
+ * @property {"no_effect" | "failed" | "unknown"} outcome
+ * @property {boolean} [isNotConnected] whether the call throws `NotConnected`
+ * @property {string} [doubt] why a listed failure to connect leaves the outcome unknown
+ */
 
 /** The classes with which Node and fetch report a lost connection, a timeout or a truncated response. */
 const generalClasses = new Set(["Object", "Error", "TypeError", "SyntaxError", "AggregateError", "DOMException"]);
@@ -25,20 +35,12 @@ const inconclusive = [
 /** Matches the messages of the few such errors that have no code: node-fetch's, fetch's and stripe-node's. */
 const inconclusiveMessage = /^(Premature close|socket hang up|terminated$|Invalid JSON received from)/;
 
-/** Matches the codes of errors that precede a request. */
-const notConnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|ERR_INVALID_URL|ERR_TLS_CERT_ALTNAME_INVALID)$|^CERT_|^UNABLE_TO_(GET|VERIFY)_|SELF_SIGNED_CERT/;
-
-/** The properties in which libraries keep an underlying error. */
-const causeNames = ["cause", "detail", "errors", "raw", "exception", "originalError", "error", "suppressed"];
-
-/** A chain that is longer proves nothing. */
-const maxLinks = 1000;
-
 /**
  * @param {string} option
  * @param {readonly Function[]} [types]
  */
 function checkListed(option, types = []) {
+  if (option === "declined" && types.includes(NotConnected)) throw new InvalidRequest(option, "NotConnected is no refusal by the service; list it in nothingDone");
   for (const { name } of types) {
     if (generalClasses.has(name) || interruption.test(name)) {
       throw new InvalidRequest(option, `${name} can be thrown after the service has acted; list only errors that prove that it has not`);
@@ -47,43 +49,56 @@ function checkListed(option, types = []) {
 }
 
 /**
- * Returns the outcome that an error proves. It never throws.
+ * Returns what an error of the function proves. It never throws.
  *
  * @param {any} error
- * @param {import("../../index.js").OnceOptions<unknown>} options
+ * @param {Call} call
+ * @returns {Proof}
  */
-function outcomeOf(error, { nothingDone = [], declined = [] }) {
+function proofOf(error, call) {
   try {
-    if (error instanceof NothingDone) return "no_effect";
-    if (error instanceof Declined) return "failed";
-    const isNothingDone = nothingDone.some((type) => error instanceof type);
-    const isDeclined = declined.some((type) => Object.getPrototypeOf(error) === type.prototype);
-    if (!isNothingDone && !isDeclined) return "unknown";
+    const canProve = call.scope.canProveNothingDone(error);
+    if (error instanceof NothingDone) return { outcome: canProve ? "no_effect" : "unknown" };
+    if (error instanceof Declined) return { outcome: canProve ? "failed" : "unknown" };
     const chain = chainOf(error);
-    if (chain.length > maxLinks || chain.some(mayHaveActed)) return "unknown";
-    if (isDeclined && !chain.some(isUnjudged)) return "failed";
-    return isNothingDone ? "no_effect" : "unknown";
+    const outcome = canProve ? listedOutcome(chain, call.options) : "unknown";
+    const listsNotConnected = call.options.nothingDone?.includes(NotConnected);
+    if (outcome === "unknown" && !listsNotConnected) return { outcome };
+    if (listsNotConnected && canProve && hasNeverConnected(chain, call.watch)) return { outcome: "no_effect", isNotConnected: true };
+    if (!chain.some(isNotConnected) && !call.watch.hasFailedAfterSend) return { outcome };
+    const doubt = canProve ? describeSends(call.watch) : "the function made a nested call, or left work running";
+    if (!doubt && outcome !== "unknown") return { outcome };
+    return { outcome: "unknown", doubt: doubt ?? "the library did not observe the failed try, so it cannot rule out an earlier send" };
   } catch {
-    return "unknown"; // a getter has thrown
+    return { outcome: "unknown" }; // the causes cannot be read
   }
 }
 
 /**
- * Returns the error and all its causes. It does not use `instanceof`, because under Jest, Node's own errors come from
- * another realm.
- *
- * @param {any} error
- * @returns {any[]}
+ * @param {any[]} chain
+ * @param {Call["options"]} options
  */
-function chainOf(error) {
-  const chain = new Set([error]);
-  for (const link of chain) {
-    if (chain.size > maxLinks) break;
-    for (const cause of causeNames.flatMap((name) => link[name])) {
-      if (cause && typeof cause === "object") chain.add(cause);
-    }
-  }
-  return [...chain];
+function listedOutcome(chain, { nothingDone = [], declined = [] }) {
+  const [error] = chain;
+  if (chain.some(mayHaveActed)) return "unknown";
+  if (declined.some((type) => Object.getPrototypeOf(error) === type.prototype) && !chain.some(isUnjudged)) return "failed";
+  return nothingDone.some((type) => type !== NotConnected && error instanceof type) ? "no_effect" : "unknown";
+}
+
+/**
+ * @param {any[]} chain
+ * @param {Call["watch"]} watch
+ */
+function hasNeverConnected(chain, watch) {
+  const roots = chain.filter((link) => causesOf(link).length === 0);
+  if (roots.length === 0 || watch.hasSent || watch.mayStillSend) return false;
+  return roots.every((root) => watch.explains(root) && (isConnectFailure(root) || matches(root.code, /^(ETIMEDOUT|ECONNABORTED)$/)));
+}
+
+/** @param {Call["watch"]} watch */
+function describeSends({ hasSent, mayStillSend }) {
+  if (hasSent) return "the function also reached a host, and may have sent a request";
+  return mayStillSend ? "another request of the function may still be sent" : undefined;
 }
 
 /** @param {any} link */
@@ -110,13 +125,13 @@ function isRejection(status) {
  * @param {any} link
  */
 function isUnjudged(link) {
-  if (verdictOf(link) === "unjudged") return true;
+  if (verdictOf(link) === "unjudged" || isNotConnected(link)) return true;
   return statusesOf(link).some((status) => [401, 403, 429].includes(status)) || link.code === "rate_limit"; // Stripe can send it with 400
 }
 
 /** @param {any} link */
 function isNotConnected(link) {
-  return matches(link.code, notConnected) || ["connect", "getaddrinfo"].includes(link.syscall ?? link.erroredSysCall);
+  return isConnectFailure(link) || link.code === "ERR_INVALID_URL";
 }
 
 /**
@@ -171,4 +186,4 @@ function labelsOf(link) {
   return labels.filter((label) => typeof label === "string");
 }
 
-module.exports = { checkListed, outcomeOf };
+module.exports = { checkListed, proofOf };

@@ -2,6 +2,8 @@
 
 // Reads the codes of gRPC, SMTP and curl from the properties of an error.
 
+const { isConnectFailure } = require("../causes.cjs");
+
 /**
  * The service has `refused` the action, has turned the request away `unjudged`, or the outcome is `open`.
  *
@@ -33,7 +35,7 @@ const nodemailerCodes = new Set(["EAUTH", "EENVELOPE", "EMESSAGE", "EPROTOCOL", 
 function verdictOf(link) {
   if (isCurl(link)) return "open"; // even a failure to connect can follow a resend or a redirect
   if (isGrpc(link)) return grpcVerdicts[link.code] ?? "open";
-  return isSmtp(link) ? smtpVerdict(link) : undefined;
+  return isSmtp(link) && !isConnectFailure(link) ? smtpVerdict(link) : undefined;
 }
 
 /** @param {any} link */
@@ -48,8 +50,8 @@ function isGrpc({ code, details, metadata }) {
 }
 
 /** @param {any} link */
-function isSmtp({ code, command, responseCode, syscall, errors }) {
-  if (code === "ECONNECTION" || code === "ESOCKET") return (errors?.[0]?.syscall ?? syscall) !== "connect";
+function isSmtp({ code, command, responseCode }) {
+  if (code === "ECONNECTION" || code === "ESOCKET") return true;
   return typeof command === "string" && (nodemailerCodes.has(code) || responseCode !== undefined);
 }
 

@@ -2,7 +2,7 @@
 
 // Resolves an attempt whose outcome is unknown, with the caller's `check`.
 
-const { asTryLater, InvalidRequest, OutcomeUnknown, TryLater } = require("../errors.cjs");
+const { asTryLater, InvalidRequest, NotConnected, OutcomeUnknown, TryLater } = require("../errors.cjs");
 const { errorText } = require("../errortext.cjs");
 const { Found, NotFound } = require("./answers.cjs");
 const { addReasons, describeRunning } = require("./begin.cjs");
@@ -11,6 +11,8 @@ const { isLazy } = require("./values.cjs");
 
 /** @typedef {import("../../wire.js").Effect} Effect */
 /** @typedef {import("./once.cjs").Call} Call */
+
+const notConnectedHint = "If the function could not connect, nothingDone: [NotConnected] can free the keys of future calls";
 
 /**
  * Returns the value that `check` has found, or nothing if the node has accepted `NotFound` and the call should begin
@@ -95,6 +97,7 @@ function unconfirmedError(call, effect, finding, cause) {
 function unknownError(call, effect, why, options) {
   const sentences = [`${call.label} may have been performed: ${why}; do not use another key`];
   if (effect.may_be_running) sentences.push(describeRunning(effect));
+  if (effect.state === "unknown" && !call.options.nothingDone?.includes(NotConnected)) sentences.push(notConnectedHint);
   sentences.push(`An operator can check the service's records, and then run: ${settleCommand(effect, "OUTCOME")}`);
   return new OutcomeUnknown(sentences.join(". "), effect, options);
 }

@@ -1,0 +1,196 @@
+"use strict";
+
+// Observes whether a function sends anything, through Node's own hooks.
+//
+// Invariants:
+//
+//  W1  The hooks are installed only while a watched function runs.
+//  W2  They change no request, handle no error, and read no address, header or body.
+//  W3  A socket counts as a send from the moment that it can carry data.
+//  W4  A failure belongs to a call only if that call's own try produced it.
+
+const { AsyncLocalStorage, createHook } = require("node:async_hooks");
+const { channel } = require("node:diagnostics_channel");
+const { errorMonitor } = require("node:events");
+const { isConnectFailure } = require("../causes.cjs");
+
+/** The watches of the current call and of those that enclose it. @type {AsyncLocalStorage<Watch[]>} */
+const current = new AsyncLocalStorage();
+
+/** @type {Set<Watch>} */
+const running = new Set();
+
+/** The sockets that were seen at their creation, and have not connected since. */
+const unconnected = new WeakSet();
+
+/** undici reports on a request in the context of whichever call opened the connection. @type {WeakMap<object, Watch[]>} */
+const fetchWatches = new WeakMap();
+
+/** The network activity of one run of a function. */
+class Watch {
+  hasSent = false;
+  /** Whether a try failed to connect after a send, as a retry or a redirect does. */
+  hasFailedAfterSend = false;
+  #hasSocket = false;
+  /** The sockets and the requests of fetch that have yet to connect or fail. @type {Set<any>} */
+  #tries = new Set();
+  /** The errors of failed tries, and the requests of node:http. */
+  #seen = new WeakSet();
+
+  /**
+   * @template R
+   * @param {() => Promise<R>} fn
+   */
+  async run(fn) {
+    if (running.size === 0) installHooks();
+    running.add(this);
+    try {
+      return await current.run([this, ...currentWatches()], fn);
+    } finally {
+      running.delete(this);
+      if (running.size === 0) removeHooks();
+    }
+  }
+
+  get mayStillSend() {
+    return [...this.#tries].some((attempt) => !attempt.destroyed);
+  }
+
+  /**
+   * Reports whether a root cause ended one of the watched tries. That try never connected unless `hasSent` is set.
+   *
+   * @param {any} root
+   */
+  explains(root) {
+    if (this.#seen.has(root)) return true;
+    // For a timeout, axios and nodemailer close the socket, and create an error of their own.
+    if (root.isAxiosError) return this.#seen.has(root.request?._currentRequest ?? root.request);
+    return this.#hasSocket && root.command === "CONN" && root.message === "Connection timeout";
+  }
+
+  /** @param {object} attempt */
+  start(attempt) {
+    this.#tries.add(attempt);
+  }
+
+  /** @param {object} attempt */
+  send(attempt) {
+    this.#tries.delete(attempt);
+    this.hasSent = true;
+  }
+
+  /**
+   * @param {object} attempt
+   * @param {any} error
+   */
+  fail(attempt, error) {
+    if (!this.#tries.delete(attempt)) return;
+    this.hasFailedAfterSend ||= this.hasSent;
+    for (const part of [error].concat(error?.errors ?? [])) this.#seen.add(Object(part)); // one for each of a host's addresses
+  }
+
+  /** @param {any} socket */
+  addSocket(socket) {
+    if (!isUnconnected(socket)) return this.send(socket);
+    if (this.#tries.has(socket)) return;
+    this.#hasSocket = true;
+    this.start(socket);
+    const onError = (/** @type {unknown} */ error) => this.fail(socket, error);
+    socket.once(errorMonitor, onError).once(socket.encrypted ? "secure" : "connect", () => {
+      // Node checks the certificate in another listener, and destroys the socket before it has sent any data.
+      process.nextTick(() => {
+        if (socket.authorizationError && socket.secureConnecting) return;
+        socket.off(errorMonitor, onError);
+        this.send(socket);
+      });
+    });
+  }
+
+  /** @param {import("node:http").ClientRequest} request */
+  addRequest(request) {
+    if (this.#seen.has(request)) return;
+    this.#seen.add(request);
+    this.addSocket(request.socket);
+  }
+}
+
+/** @param {any} socket */
+function isUnconnected(socket) {
+  return socket?.encrypted ? socket._secureEstablished === false : unconnected.has(socket);
+}
+
+/** A timer or a socket keeps the context in which it was created, even after that call has ended. */
+function currentWatches() {
+  return current.getStore()?.filter((watch) => running.has(watch)) ?? [];
+}
+
+/** @param {any} message */
+function onSocket({ socket }) {
+  unconnected.add(socket); // an agent may give it to another call
+  socket.prependOnceListener("connect", () => unconnected.delete(socket));
+  for (const watch of currentWatches()) watch.addSocket(socket);
+}
+
+/** @param {any} message */
+function onRequest({ request }) {
+  for (const watch of currentWatches()) watch.addRequest(request);
+}
+
+/** @param {any} message */
+function onFetch({ request }) {
+  // A full pool queues a request, and creates it later in another's context. It may then belong to any call.
+  const wasQueued = /onDrain/i.test(String(new Error().stack));
+  const watches = wasQueued ? [...running] : currentWatches();
+  fetchWatches.set(request, watches);
+  for (const watch of watches) watch.start(request);
+}
+
+/** @param {any} message */
+function onFetchSent({ request }) {
+  for (const watch of fetchWatches.get(request) ?? []) watch.send(request);
+}
+
+/** @param {any} message */
+function onFetchError({ request, error }) {
+  if (!isConnectFailure(error)) return;
+  for (const watch of fetchWatches.get(request) ?? []) watch.fail(request, error);
+}
+
+const subscriptions = Object.entries({
+  "net.client.socket": onSocket,
+  "http.client.request.start": onRequest,
+  "undici:request:create": onFetch,
+  "undici:client:sendHeaders": onFetchSent,
+  "undici:request:error": onFetchError,
+}).map(([name, listener]) => ({ source: channel(name), listener }));
+
+/** Node 20's channels miss HTTP/2, and show a request only at its end, which axios delays until it has connected. */
+const resourceHook = createHook({
+  init(_id, type, _trigger, /** @type {any} */ resource) {
+    if (type === "HTTPCLIENTREQUEST" && resource.req) onRequest({ request: resource.req });
+    if (type === "HTTP2STREAM") for (const watch of currentWatches()) watch.send(resource);
+  },
+});
+
+function installHooks() {
+  for (const { source, listener } of subscriptions) source.subscribe(listener);
+  resourceHook.enable();
+}
+
+function removeHooks() {
+  for (const { source, listener } of subscriptions) source.unsubscribe(listener);
+  resourceHook.disable();
+}
+
+/**
+ * Hides a nested call's requests to the node from the enclosing calls.
+ *
+ * @param {import("./link.cjs").Link} link
+ * @returns {import("./link.cjs").Link}
+ */
+function unwatched(link) {
+  if (!current.getStore()) return link;
+  return { ...link, call: (verb, request, options) => current.run([], () => link.call(verb, request, options)) };
+}
+
+module.exports = { unwatched, Watch };

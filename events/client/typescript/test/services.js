@@ -1,0 +1,66 @@
+// Services on the loopback interface that fail in chosen ways.
+import { execFileSync, spawn } from "node:child_process";
+import dns from "node:dns";
+import { once } from "node:events";
+import http from "node:http";
+import https from "node:https";
+import net from "node:net";
+
+export const host = "127.0.0.1";
+
+/** A key and its self-signed certificate. */
+export const pem = execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-subj", "/CN=test", "-addext", `subjectAltName=IP:${host}`], { stdio: "pipe" });
+
+export async function listen(t, server, port = 0) {
+  const sockets = [];
+  await once(server.on("connection", (socket) => sockets.push(socket.on("error", () => {}))).listen(port, host), "listening");
+  const stop = () => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  };
+  t.after(stop);
+  return { port: server.address().port, sockets, stop };
+}
+
+export async function httpService(t, answer, scheme = "http", port = 0) {
+  const handle = (request, response) => request.resume().on("end", () => answer(response, request));
+  const server = scheme === "https" ? https.createServer({ key: pem, cert: pem }, handle) : http.createServer(handle);
+  const service = await listen(t, server, port);
+  return { ...service, url: `${scheme}://${host}:${service.port}/` };
+}
+
+export const accept = (response) => response.writeHead(200, { "content-type": "application/json" }).end("{}");
+
+/** Returns a port that refuses connections. An outgoing connection occupies it, so the system assigns it to no other test. */
+export async function closedPort(t) {
+  const { port } = await listen(t, net.createServer());
+  const socket = net.connect({ host, port, localAddress: host }).on("error", () => {});
+  await once(socket, "connect");
+  return socket.localPort;
+}
+
+/** Returns a port at which connecting hangs, because its process accepts nothing and its backlog is full. */
+export async function silentPort(t) {
+  const program = `const s = net.createServer().listen({ host: "${host}", port: 0, backlog: 1 }, () => { fs.writeSync(1, String(s.address().port)); fs.readFileSync(0); process.exit(); })`;
+  const child = spawn(process.execPath, ["--eval", program]);
+  t.after(() => child.kill());
+  const port = Number(await once(child.stdout, "data"));
+  for (let i = 0; i < 2; i++) await once(net.connect(port, host).on("error", () => {}).unref(), "connect");
+  return port;
+}
+
+/** Replaces the resolver. The name two.invalid has two addresses, and no other name exists. */
+export function fakeResolver(t) {
+  const { lookup } = dns;
+  t.mock.method(dns, "lookup", (name, ...rest) => {
+    if (net.isIP(name)) return lookup(name, ...rest);
+    if (name === "two.invalid") return setImmediate(rest.at(-1), null, [host, "127.0.0.2"].map((address) => ({ address, family: 4 })));
+    setImmediate(rest.at(-1), Object.assign(new Error(`getaddrinfo ENOTFOUND ${name}`), { code: "ENOTFOUND", syscall: "getaddrinfo" }));
+  });
+}
+
+/** Returns an undici `Agent` for fetch. Node does not export the class. */
+export function fetchAgent(options) {
+  void new Response(); // loads undici
+  return new globalThis[Symbol.for("undici.globalDispatcher.1")].constructor(options);
+}
