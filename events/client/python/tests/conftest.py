@@ -4,6 +4,7 @@ import pytest
 
 from harness import Bank, FakeLedger, Node, Project
 from once_harness import OnceLedger
+from peers import Http, Peer, forbid_lookups, make_certificate
 
 pytest_plugins = ["effectd.pytest_plugin"]
 
@@ -67,3 +68,25 @@ def bank():
 def node(binary, bank, tmp_path_factory):
     with Node(binary, tmp_path_factory.mktemp("node") / "data", bank.url) as node:
         yield node
+
+
+@pytest.fixture
+def up():
+    with Peer(Http).start() as peer:
+        yield peer
+
+
+@pytest.fixture
+def down():
+    with Peer(Http) as peer:
+        yield peer
+
+
+@pytest.fixture(scope="session")
+def certificate(tmp_path_factory):
+    return make_certificate(tmp_path_factory.mktemp("tls"))
+
+
+@pytest.fixture
+def no_lookups(monkeypatch):
+    forbid_lookups(monkeypatch)

@@ -5,6 +5,7 @@ import functools
 import json
 from dataclasses import dataclass
 from datetime import date
+from pathlib import Path
 from queue import SimpleQueue
 from types import SimpleNamespace
 
@@ -12,6 +13,14 @@ import httpx
 
 import effectd
 from harness import TOKEN, FakeLedger
+
+TABLES = Path(__file__).parents[2] / "testdata/cases"
+
+
+def load_cases(table, member="name"):
+    """Return the shared cases that have `member`."""
+    cases = json.loads((TABLES / f"{table}.json").read_text("utf-8"))["cases"]
+    return [case for case in cases if member in case]
 
 
 class OnceLedger(FakeLedger):

@@ -4,17 +4,15 @@ import json
 import os
 import pickle
 import re
-from pathlib import Path
 
 import pytest
 
 import effectd
 from harness import PATIENCE
-from once_harness import throw
+from once_harness import TABLES, load_cases, throw
 
-TABLES = Path(__file__).parents[2] / "testdata/cases"
 CASES = json.loads((TABLES / "once.json").read_text("utf-8"))
-ERROR_CASES = json.loads((TABLES / "once_errors.json").read_text("utf-8"))["cases"]
+ERROR_CASES = load_cases("once_errors")
 FINDINGS = {"found": effectd.Found("re_0"), "not_found": None, "conclusive": effectd.NotFound}
 RAISED = {"raises": KeyError, "nothing_done": effectd.NothingDone, "declined": effectd.Declined}
 ERRORS = {

@@ -22,6 +22,14 @@ class NoAnswer(TryLater):
     """
 
 
+class NotConnected(TryLater):
+    """A `once` function failed to connect and sent nothing, so the next call runs it again.
+
+    A call raises it only if it is listed in `nothing_done`. By listing it, you state that the
+    function does nothing irreversible before its request. `__cause__` is the function's exception.
+    """
+
+
 class Denied(EffectdError):
     """The token was rejected, so the call had no effect."""
 

@@ -135,6 +135,7 @@ def with_group(error):
 def offline(monkeypatch):
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     monkeypatch.setenv("no_proxy", "*")
+    monkeypatch.setattr(stripe, "enable_telemetry", False)
     monkeypatch.setattr("botocore.endpoint.time.sleep", lambda _: None)
 
 

@@ -2,6 +2,7 @@
 
 import inspect
 import os
+import re
 import secrets
 import sys
 import time
@@ -18,6 +19,7 @@ from .._errors import (
     InvalidRequest,
     InvalidType,
     NoAnswer,
+    NotConnected,
     OutcomeUnknown,
     OutcomeUnknownYet,
     Refusal,
@@ -25,6 +27,7 @@ from .._errors import (
     Unreachable,
 )
 from .._http import Reply
+from .causes import Causes
 from .claim import (
     OUTAGE_TIME,
     Claim,
@@ -40,7 +43,7 @@ from .evidence import Evidence
 from .function import Function
 from .misuse import warn_in_test
 from .node import Node
-from .outcome import find_pending
+from .outcome import Verdict, find_pending
 from .pulse import Pulse
 from .result import ResultType
 from .scope import Scope
@@ -55,6 +58,10 @@ MAX_ERROR = 2000  # characters
 
 _BAD_CONTENT = ("invalid_request", "invalid_payload", "record_too_large")
 _DETAILS = ("result", "error", "ending")  # a report is valid without these
+_OFFER_NOT_CONNECTED = (
+    "If the function does nothing irreversible before its request, "
+    "nothing_done=effectd.NotConnected lets future calls that fail to connect run again"
+)
 
 
 @dataclass(init=False)
@@ -100,6 +107,7 @@ class Call:
         self._effect: dict[str, Any] = {}
         # What to report if the call ends now (invariant O2).
         self._outcome: dict[str, Any] = {"outcome": "no_effect"}
+        self._verdict = Verdict("unknown")
         self._report_by: Deadline | None = None
         self._is_reported = False
 
@@ -141,6 +149,7 @@ class Call:
         for name in then:
             if now[name] != then[name]:
                 raise InvalidRequest(name, "changed before the function could start; pass a copy")
+        self.scope.has_sent = False  # the requests of a check only read
         self.scope.mark_performed()
         self._outcome = {"outcome": "unknown", "ending": "abandoned"}
         return self._function.run(*self._args, **self._kwargs)
@@ -161,19 +170,28 @@ class Call:
         self._report_by = Deadline(REPORT_TIME)
 
     def classify(self, error: Exception) -> None:
-        """Take the outcome from an exception of the function itself."""
+        """Take the outcome from an exception of the function itself. May raise NotConnected."""
         if self._outcome["outcome"] != "unknown":
             return
         with suppress(Exception):  # an error that cannot be examined proves nothing (invariant O3)
             evidence = Evidence(error, self._earlier_error)
             if has_running_work(evidence, self.scope, self._function.run.__module__):
                 return  # that work can still act, whatever the error says
-            outcome = self._function.rules.judge(error, evidence)
-            if outcome != "unknown" and self.scope.can_trust(error):
-                self._outcome = {"outcome": outcome}
+            if self.scope.can_trust(error):
+                causes = Causes(error, self._earlier_error)
+                self._verdict = self._function.rules.judge(error, evidence, causes, self.scope)
+            if self._verdict.outcome != "unknown":
+                self._outcome = {"outcome": self._verdict.outcome}
                 self.scope.mark_nothing_done()
             elif not was_interrupted(evidence):
                 self._outcome["ending"] = "complete"
+        if self._verdict.doubt:
+            self._warn(f"the outcome is unknown, because {self._verdict.doubt}")
+        if self._verdict.is_not_connected:
+            raise NotConnected(
+                f"{self._label}: the function could not connect, and sent nothing "
+                f"({self._describe_error(error)}); call again later with the same key"
+            ) from error
 
     def record_error(self, error: BaseException) -> None:
         """Prepare the report of a call that ends with `error`, wherever that was raised."""
@@ -184,8 +202,18 @@ class Call:
         is_first_report = self.is_granted and self._report_by is None
         self._report_by = Deadline(REPORT_TIME if is_first_report else INTERRUPTED_TIME)
         if self._outcome["outcome"] != "succeeded":
-            text = "".join(traceback.format_exception_only(error)).strip()[:MAX_ERROR]
-            self._outcome["error"] = text.encode(errors="replace").decode()
+            self._outcome["error"] = self._describe_error(error)
+
+    def _describe_error(self, error: BaseException) -> str:
+        """Begin with the type of the root cause, by which operators group unknown calls."""
+        root = error
+        with suppress(Exception):
+            root = Causes(error, self._earlier_error).root
+        kind = re.sub(r"\W", "_", type(root).__name__)
+        text = "".join(traceback.format_exception_only(error)).strip().removeprefix(f"{kind}: ")
+        text = f"{kind}{'+sent' if self.scope.has_sent else ''}: {text}"
+        doubt = self._verdict.doubt and f" (unknown, because {self._verdict.doubt})"
+        return (text[: MAX_ERROR - len(doubt)] + doubt).encode(errors="replace").decode()
 
     @property
     def needs_report(self) -> bool:
@@ -298,6 +326,8 @@ class Call:
         remedy = f"ask an operator to look at `effectd get {self._effect['effect_id']}`"
         if self._effect["state"] == "unknown":
             remedy = self._describe_settlement("unknown")
+            if not self._function.rules.lists_not_connected:
+                remedy += f". {_OFFER_NOT_CONNECTED}"
         return OutcomeUnknown(f"{problem}; {remedy}", self._effect)
 
     def _describe_settlement(self, outcome: str) -> str:

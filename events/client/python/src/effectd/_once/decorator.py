@@ -46,6 +46,9 @@ def once(
     unknown. After NothingDone, Declined or a listed class, the next call runs the function again,
     but a listed class never covers a timeout, a lost connection or a server's error.
 
+    List NotConnected in `nothing_done` if the function does nothing irreversible before its
+    request. A call that was seen to fail to connect, and to send nothing, then raises NotConnected.
+
     A call that neither runs the function nor has a value raises AlreadyDone, InProgress,
     OutcomeUnknown, Mismatch, NeedsApproval, or one of the errors of `Client.call`. The error is
     also a TryLater if you should make the same call again later.

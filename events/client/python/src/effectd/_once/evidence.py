@@ -11,6 +11,8 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
+from .codes import translate_code
+
 # `once` refuses a listed class with such a name, so additions belong in _DOUBTFUL.
 INTERRUPTED = re.compile(
     "Connection(Reset|Aborted|Closed|Lost)?Error|(Remote|Server)Disconnected|BrokenPipe|SSLEOF"
@@ -90,11 +92,15 @@ def is_cancellation(link: object) -> bool:
     return type(link).__name__ in ("CancelledError", "Cancelled")
 
 
+def find_wrapped(link: object) -> list[object]:
+    """Return the values in which `link` may keep the errors that it wraps."""
+    values = [_read(link, name) for name in _CAUSE_NAMES]
+    return [v for value in values for v in (value if isinstance(value, list | tuple) else [value])]
+
+
 def _find_causes(link: object, is_connecting: bool) -> Iterator[tuple[object, bool]]:
     """Yield the errors behind `link`, each with whether it is a part of a failure to connect."""
-    values = [_read(link, name) for name in _CAUSE_NAMES]
-    values += [_read(earlier, "error") for earlier in _find_earlier_tries(link)]
-    items = [v for value in values for v in (value if isinstance(value, list | tuple) else [value])]
+    items = find_wrapped(link) + [_read(earlier, "error") for earlier in _find_earlier_tries(link)]
     causes = [item for item in items if isinstance(item, BaseException | dict)]
     for cause in causes:
         yield cause, is_connecting
@@ -181,6 +187,8 @@ def _read_texts(link: object, *names: str) -> list[str]:
 
 
 def _read_statuses(link: object) -> list[int]:
+    if status := translate_code(link):
+        return [status]
     values = [_read(part, name) for part in _find_parts(link) for name in _STATUS_NAMES]
     # Most numeric codes are the service's own, but some libraries have the status there.
     return _select_statuses(values, 100) or _select_statuses([_read(link, "code")], 400)

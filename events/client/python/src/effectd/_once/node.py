@@ -12,6 +12,7 @@ from .._deadline import Deadline
 from .._errors import Denied, Unreachable
 from .._http import FAILURES, Endpoint, Misconfigured, Reply, Send
 from . import transport
+from .scope import outside_calls
 
 DIRECTORY = "effectd-data"
 
@@ -73,7 +74,7 @@ class Node:
             return error
         was_reached, self.was_reached = self.was_reached, True  # the request may be interrupted
         try:
-            reply = endpoint.read(send, transport.post(endpoint, send))
+            reply = endpoint.read(send, outside_calls().run(transport.post, endpoint, send))
         except Misconfigured as error:
             reply, self.was_reached = error, was_reached
         except FAILURES as error:

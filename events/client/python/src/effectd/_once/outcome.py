@@ -6,12 +6,15 @@ from collections import deque
 from collections.abc import AsyncGenerator, Generator, Iterable
 from concurrent.futures import Future
 from concurrent.futures import TimeoutError as FutureTimeout
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import httpx
 
-from .._errors import Declined, InvalidType, NothingDone
+from .._errors import Declined, InvalidType, NotConnected, NothingDone
+from . import observers
+from .causes import Causes, covers_connection_error
 from .evidence import INTERRUPTED, NOT_CONNECTED, Evidence
+from .scope import Scope
 
 ErrorTypes: TypeAlias = type[Exception] | Iterable[type[Exception]]
 
@@ -28,19 +31,57 @@ _NOT_FINAL = {401, 403, 429}  # the service has not considered the action
 _LAZY = (Generator, AsyncGenerator, Future, map, filter)
 
 
+class Verdict(NamedTuple):
+    outcome: str
+    is_not_connected: bool = False
+    doubt: str = ""  # why a failure to connect does not count
+
+
+_SENT = Verdict("unknown", doubt="the function had already sent something")
+_UNWATCHED = Verdict(
+    "unknown",
+    doubt="the function's sends could not be observed; that needs a supported HTTP or mail "
+    "library, a thread with the call's context, and Python 3.12 for httpx",
+)
+
+
 class ErrorRules:
     """The exception classes that the options `nothing_done` and `declined` list."""
 
     def __init__(self, nothing_done: ErrorTypes, declined: ErrorTypes) -> None:
-        self._nothing_done = _check_classes("nothing_done", nothing_done)
+        listed = _check_classes("nothing_done", nothing_done)
+        self.lists_not_connected = NotConnected in listed
+        self._nothing_done = tuple(kind for kind in listed if kind is not NotConnected)
         self._declined = _check_classes("declined", declined)
+        if NotConnected in self._declined:
+            raise InvalidType("declined", "NotConnected is not a decline; list it in nothing_done")
+        self._is_observed = self.lists_not_connected or any(
+            map(covers_connection_error, listed + self._declined)
+        )
+        if self._is_observed:
+            observers.install()
 
-    def judge(self, error: Exception, evidence: Evidence) -> str:
+    def judge(self, error: Exception, evidence: Evidence, causes: Causes, scope: Scope) -> Verdict:
         """Return the outcome that `error` proves."""
         if isinstance(error, Declined):
-            return "failed"
+            return Verdict("failed")
         if isinstance(error, NothingDone):
-            return "no_effect"
+            return Verdict("no_effect")
+        outcome = self._judge_class(error, evidence)
+        is_listed = outcome != "unknown" or self.lists_not_connected
+        if not is_listed or not causes.has_connection_error:
+            return Verdict(outcome)
+        if scope.has_sent:
+            return _SENT
+        if self.lists_not_connected and causes.are_watched_failures(scope):
+            return Verdict("no_effect", is_not_connected=True)
+        if self._is_observed and causes.has_unwatched_connection(scope):
+            return _UNWATCHED
+        if outcome == "unknown" and not causes.has_connection:
+            return _UNWATCHED
+        return Verdict(outcome)
+
+    def _judge_class(self, error: Exception, evidence: Evidence) -> str:
         # A listed class may also cover, or wrap, a timeout or a server's error.
         if evidence.may_have_acted:
             return "unknown"

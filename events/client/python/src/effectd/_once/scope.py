@@ -1,7 +1,8 @@
 """Tracks the `once` functions that are running in the current context, and their nesting."""
 
 from collections.abc import Iterator
-from contextvars import Context, ContextVar
+from contextvars import Context, ContextVar, copy_context
+from weakref import WeakValueDictionary
 
 from .._deadline import monotonic
 
@@ -23,6 +24,9 @@ class Scope:
         self._unfinished: set[object] = set()  # the nested calls whose work may go on
         self.is_running = False
         self.idempotency_key = ""
+        self.has_sent = False
+        # The connections that it has tried to open, and whose sends are observed, by their `id`.
+        self.watched: WeakValueDictionary[int, object] = WeakValueDictionary()
 
     def __enter__(self) -> None:
         _current.set(self)
@@ -59,9 +63,24 @@ class Scope:
         for outer in _running(self._parent):
             outer._performed.discard(self)
 
+    def mark_sent(self) -> None:
+        for scope in _running(self):
+            scope.has_sent = True
+
     def can_trust(self, error: BaseException) -> bool:
         """Report whether `error` can describe everything that the function did (invariant O2)."""
         return not self._performed and vars(error).get(_LEFT_AT, 0) < self.created_at
+
+
+def current_scope() -> Scope | None:
+    return _current.get()
+
+
+def outside_calls() -> Context:
+    """Return a context for the library's own requests, which are not sends of a function."""
+    context = copy_context()
+    context.run(_current.set, None)
+    return context
 
 
 def mark_leaving(error: BaseException) -> None:

@@ -1,0 +1,59 @@
+"""Translates the codes of gRPC, SMTP and curl to the HTTP statuses that prove the same."""
+
+import traceback
+from contextlib import suppress
+from typing import Any
+
+_REFUSED, _UNAUTHORIZED, _DEFERRED, _DOUBTFUL = 400, 401, 429, 500
+
+# A client produces RESOURCE_EXHAUSTED and UNIMPLEMENTED itself, for a response that it rejects.
+_GRPC = {
+    "INVALID_ARGUMENT": _REFUSED,
+    "NOT_FOUND": _REFUSED,
+    "FAILED_PRECONDITION": _REFUSED,
+    "OUT_OF_RANGE": _REFUSED,
+    "PERMISSION_DENIED": _UNAUTHORIZED,
+    "UNAUTHENTICATED": _UNAUTHORIZED,
+}
+_SMTP_SESSION = {"SMTPConnectError", "SMTPHeloError", "SMTPAuthenticationError"}
+_SMTP_MESSAGE = {"SMTPSenderRefused", "SMTPRecipientsRefused", "SMTPDataError"}
+_CURL_NOT_CONNECTED = (5, 6, 7, 60)  # two name lookups, the connection and the certificate
+
+
+def translate_code(error: object) -> int | None:
+    """Return None for an error of any other protocol."""
+    bases = type(error).__mro__
+    names = {base.__name__ for base in bases}
+    with suppress(Exception):  # a code that cannot be read proves nothing
+        if any(base.__module__ == "grpc" for base in bases):
+            return _translate_grpc(error)
+        if any(base.__module__ == "pycurl" for base in bases):
+            return _translate_curl(error)
+        return _translate_smtp(error, names) if "SMTPException" in names else None
+    return _DOUBTFUL
+
+
+def _translate_grpc(error: Any) -> int:
+    return _GRPC.get(error.code().name, _DOUBTFUL)
+
+
+def _translate_smtp(error: Any, names: set[str]) -> int:
+    if "SMTPRecipientsRefused" in names:
+        replies = [reply for reply, _ in error.recipients.values()]
+    else:
+        replies = [error.smtp_code]
+    if not all(400 <= reply < 600 for reply in replies):
+        return _DOUBTFUL
+    if names & _SMTP_MESSAGE:
+        return _REFUSED if all(reply >= 500 for reply in replies) else _DEFERRED
+    return _UNAUTHORIZED if names & _SMTP_SESSION else _DOUBTFUL
+
+
+def _translate_curl(error: Any) -> int:
+    """curl also fails to connect when it resends or redirects, which only an open handle shows."""
+    if error.args[0] not in _CURL_NOT_CONNECTED:
+        return _DOUBTFUL
+    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
+    handles = [value for value in frame.f_locals.values() if type(value).__name__ == "Curl"]
+    sizes = {handle.getinfo(handle.REQUEST_SIZE) for handle in handles}
+    return _DEFERRED if sizes == {0} else _DOUBTFUL

@@ -1,0 +1,103 @@
+"""What the errors of grpcio and pycurl prove."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import grpc
+import pycurl
+import pytest
+
+import effectd
+from harness import PATIENCE
+from once_harness import load_cases, throw
+from service import Service
+from test_libraries import AppError, call, listable, unwrapped, with_cause, with_context
+
+
+def outcomes(ledger, send, option="nothing_done"):
+    """Return the outcomes if every class of the error, or a wrapper, is listed."""
+    error, _ = call(ledger, send)
+    options = {"nothing_done": [effectd.NotConnected], "declined": []}
+    options[option] += [AppError, *listable(error)]
+    wraps = (unwrapped, with_cause, with_context)
+    return {call(ledger, send, wrap, **options)[1]["outcome"] for wrap in wraps}
+
+
+@pytest.fixture
+def rpc(flavor):
+    """Return a function that starts a server with a handler, and returns a call to it."""
+    servers = []
+
+    def start(handle, timeout=PATIENCE):
+        def serve():
+            method = grpc.unary_unary_rpc_method_handler(lambda _, context: handle(context, server))
+            handler = grpc.method_handlers_generic_handler("Bank", {"Pay": method})
+            servers.append(server := grpc.server(ThreadPoolExecutor(1), [handler]))
+            port = server.add_insecure_port("127.0.0.1:0")
+            server.start()
+            return f"ipv4:127.0.0.1:{port}", [("grpc.enable_http_proxy", 0)]
+
+        def send():
+            with grpc.insecure_channel(*serve()) as channel:
+                channel.unary_unary("/Bank/Pay")(b"", timeout=timeout)
+
+        async def send_async():
+            async with grpc.aio.insecure_channel(*serve()) as channel:
+                await channel.unary_unary("/Bank/Pay")(b"", timeout=timeout)
+
+        return send if flavor == "sync" else send_async
+
+    yield start
+    for server in servers:
+        server.stop(0)
+
+
+@pytest.mark.parametrize("case", load_cases("once_codes", "grpc"), ids=lambda case: case["name"])
+def test_grpc_case(case, plain, rpc):
+    (code,) = [code for code in grpc.StatusCode if code.value[0] == case["grpc"]]
+    send = rpc(lambda context, _: context.abort(code, "no"))
+    assert outcomes(plain, send, case["listed"]) == {case["outcome"]}
+
+
+def stall(context, _):
+    ended = threading.Event()
+    if context.add_callback(ended.set):
+        ended.wait(PATIENCE)
+
+
+def test_grpc_response_is_lost(plain, rpc):
+    assert outcomes(plain, rpc(stall, 0.2)) == {"unknown"}
+    assert outcomes(plain, rpc(lambda _, server: server.stop(0))) == {"unknown"}
+    assert outcomes(plain, rpc(lambda *_: bytes(5 << 20))) == {"unknown"}  # too large
+
+
+def with_curl(url, timeout=PATIENCE, handle=None):
+    handle = handle or pycurl.Curl()
+    options = {"URL": url, "POSTFIELDS": "pay", "TIMEOUT_MS": int(timeout * 1000), "PROXY": ""}
+    for name, value in {**options, "FOLLOWLOCATION": 1, "FAILONERROR": 1}.items():
+        handle.setopt(getattr(pycurl, name), value)
+    handle.perform_rb()
+
+
+@pytest.mark.parametrize("case", load_cases("once_codes", "curl"), ids=lambda case: case["name"])
+def test_curl_case(case, plain):
+    assert outcomes(plain, lambda: throw(pycurl.error(case["curl"], ""))) == {case["outcome"]}
+
+
+@pytest.mark.parametrize(
+    "fault", ["timeout", "reset", "close", "not HTTP", "cut off", "redirect to nowhere", 500]
+)
+def test_curl_response_is_lost(plain, fault):
+    with Service() as service:
+        service.script, timeout = [fault], 0.2 if fault == "timeout" else PATIENCE
+        assert outcomes(plain, lambda: with_curl(service.url, timeout)) == {"unknown"}
+
+
+def test_curl_refusal_counts_unless_it_is_a_resend(plain, up):
+    with_curl(up.url, handle=(warm := pycurl.Curl()))
+    up.fault = "die"
+    for want in ("unknown", "no_effect"):
+        error, report = call(
+            plain, lambda: with_curl(up.url, handle=warm), nothing_done=pycurl.error
+        )
+        assert (error.args[0], report["outcome"]) == (pycurl.E_COULDNT_CONNECT, want)
