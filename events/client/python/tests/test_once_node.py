@@ -88,3 +88,9 @@ def test_node_for_unittest(binary, monkeypatch):
         assert (node.data / "operations/send.yaml").exists()
     assert dict(os.environ) == before
     assert not node.data.exists()
+
+
+@pytest.mark.parametrize("size", [80_000, 3_000_000])
+def test_large_argument_is_named(dev, size):
+    with pytest.raises(effectd.EffectdError, match=r'record_too_large.*ignore=\["html"\]'):
+        effectd.once("mail", "{to}")(lambda to, html: pytest.fail("ran"))("anna", "x" * size)

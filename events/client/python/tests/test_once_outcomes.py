@@ -311,3 +311,32 @@ def test_forked_child_does_not_report(plain):
     finally:
         if os.getpid() != parent:
             os._exit(len(plain.finished))
+
+
+@pytest.mark.parametrize(("wait", "seconds"), [("0", 0), ("500ms", 0.5), ("1m1.5s", 61.5)])
+def test_node_wait(fake, monkeypatch, wait, seconds):
+    monkeypatch.setenv("EFFECTD_NODE_WAIT", wait)
+    fake.absent_until = 99
+    with pytest.raises(effectd.Unreachable):
+        fake.once()(lambda: pytest.fail("ran"))()
+    assert fake.now == pytest.approx(seconds, abs=1e-6)
+
+
+@pytest.mark.parametrize("verb", ["effect.begin", "effect.finish"])
+def test_node_wait_shortens_neither_a_claim_nor_a_report(fake, monkeypatch, verb):
+    def lose(sent):
+        if sent == verb and not fake.absent_until:
+            fake.absent_until = 20
+            raise httpx.ReadError("closed")
+
+    monkeypatch.setenv("EFFECTD_NODE_WAIT", "0")
+    fake.before_reply = lose
+    assert fake.once()(lambda: 1)() == 1
+    assert fake.now >= 20
+
+
+@pytest.mark.parametrize("wait", ["5", "-1s", "soon"])
+def test_invalid_node_wait(plain, monkeypatch, wait):
+    monkeypatch.setenv("EFFECTD_NODE_WAIT", wait)
+    with pytest.raises(effectd.InvalidRequest, match="EFFECTD_NODE_WAIT"):
+        plain.once()(lambda: pytest.fail("ran"))()

@@ -9,11 +9,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import httpcore
+import httpx
 import pytest
 
 import effectd
 from harness import PATIENCE, TOKEN, connect
 from once_harness import once
+from peers import Peer
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -115,3 +117,35 @@ def test_fork_without_hooks_gets_its_own_connection(server):
     subprocess.run([sys.executable, "-c", program], cwd=source, check=True, timeout=PATIENCE)
     _, (_, of_parent), (_, of_child), _ = server.requests
     assert of_parent is not of_child
+
+
+def test_private_ca_is_trusted_only_for_the_node(certificate, flavor, monkeypatch):
+    with Peer(Handler, certificate).start() as node:
+        node.requests, node.stray_ids = [], []
+        monkeypatch.setenv("EFFECTD_URL", node.url)
+        monkeypatch.setenv("EFFECTD_TOKEN", TOKEN)
+        function = once(flavor, "send", "k")(lambda: 1)
+        for file, advice in (("", "set"), ("missing.pem", "check")):
+            monkeypatch.setenv("EFFECTD_TLS_CA", file)
+            with pytest.raises(effectd.Unreachable, match=f"{advice} EFFECTD_TLS_CA"):
+                function()
+        monkeypatch.setenv("EFFECTD_TLS_CA", certificate)
+        assert function() == 1
+        with connect(flavor, node.url, TOKEN) as client:
+            assert client.call("effect.get")["effect_id"] == "e"
+        monkeypatch.setenv("no_proxy", "*")
+        with pytest.raises(httpx.ConnectError):
+            httpx.post(node.url)
+
+
+def test_node_wait_limits_the_time_to_connect(server, monkeypatch):
+    def ignore(address, timeout, *_):
+        timeouts.add(timeout)
+        raise TimeoutError
+
+    timeouts = set()
+    monkeypatch.setattr(socket, "create_connection", ignore)
+    monkeypatch.setenv("EFFECTD_NODE_WAIT", "0")
+    with pytest.raises(effectd.Unreachable):
+        effectd.once("send", "k")(lambda: pytest.fail("ran"))()
+    assert max(timeouts) <= 1

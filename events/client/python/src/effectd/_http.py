@@ -2,6 +2,7 @@
 
 import functools
 import ipaddress
+import math
 import os
 import re
 import secrets
@@ -29,6 +30,9 @@ Each request needs its own connection. Requests beyond this limit are queued.
 REQUEST_ID = "Effectd-Request-Id"
 """A header with a random value, which a node since 0.8.0 copies to its response."""
 
+TLS_CA = "EFFECTD_TLS_CA"
+"""A variable that names a file of further CA certificates, which are trusted only for the node."""
+
 FAILURES = (httpx.RequestError, ssl.SSLError)
 """The exceptions that a failed HTTP request can raise.
 
@@ -52,6 +56,7 @@ class Send:
     deadline: Deadline
     wait: float | None = None
     headers: dict[str, str] | None = None
+    connect_time: float = math.inf  # limits the seconds to connect, for `once`
     id: str = field(default_factory=lambda: secrets.token_hex(16))
 
 
@@ -83,7 +88,7 @@ class Endpoint:
         """Return the TLS settings. Plain HTTP must work without readable certificates."""
         if self.url.scheme == "http":
             return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        return httpx.create_ssl_context()
+        return create_tls(os.environ.get(TLS_CA))
 
     def post_options(self, send: Send) -> dict[str, Any]:
         """Return the keyword arguments for httpx's `post`. The request must be sent right away."""
@@ -138,7 +143,7 @@ class Endpoint:
         """
         problem = f"{self.url}: {str(error) or type(error).__name__}"
         if _is_certificate_error(error):
-            return Misconfigured(f"{problem}; to trust a private CA, set SSL_CERT_FILE")
+            return Misconfigured(f"{problem}; to trust a private CA, set {TLS_CA}")
         if isinstance(error, _BEFORE_REQUEST):
             return Unreachable(f"connect to {problem}")
         return NoAnswer(f"no response from {problem}")
@@ -155,6 +160,20 @@ _NOT_REFUSALS: dict[str, type[EffectdError]] = {
 
 # These failures occur before any part of the request has been sent.
 _BEFORE_REQUEST = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError)
+
+
+def create_tls(ca_file: str | None) -> ssl.SSLContext:
+    """Trust the usual roots and those in `ca_file`. Raises OSError."""
+    source = "SSL_CERT_FILE"
+    try:
+        context = httpx.create_ssl_context()
+        if ca_file:
+            source = TLS_CA
+            context.load_verify_locations(ca_file)
+    except OSError as error:
+        error.strerror = f"{error.strerror}; check {source}"
+        raise
+    return context
 
 
 def check_verb(verb: str) -> str:

@@ -1,5 +1,6 @@
 """One call of a protected function: its progress, and the report of its outcome."""
 
+import functools
 import inspect
 import os
 import re
@@ -97,7 +98,7 @@ class Call:
             raise InProgress(f"{self._label}: called inside its own call; remove the recursion")
         self._secret = secrets.token_hex(32)
         self._request = {**request, "claim": self._secret}
-        self._claim = Claim(self._request, self._label, function.wait)
+        self._claim = self._create_claim()
         self._result_type = ResultType(function.run, function.signature.return_annotation, args)
         self._node, self._pid = Node(), os.getpid()
         if self._node.discovered:
@@ -111,6 +112,11 @@ class Call:
         self._report_by: Deadline | None = None
         self._is_reported = False
 
+    def _create_claim(self) -> Claim:
+        build = self._function.build_request
+        build_zoned = functools.partial(build, self._args, self._kwargs, keep_zones=True)
+        return Claim(self._request, self._label, self._function.wait, build_zoned)
+
     def _check_process(self) -> None:
         """A fork copies a waiting greenlet or task with its secret, so both could get the grant."""
         if os.getpid() != self._pid:
@@ -123,7 +129,9 @@ class Call:
         self._claim.may_have_won = True
         if self._report_by:
             return Unreachable("the call has ended")
-        reply = self._node.send("effect.begin", self._claim.body, REQUEST_TIME)
+        reply = self._node.send(
+            "effect.begin", self._claim.body, REQUEST_TIME, self._claim.connect_time
+        )
         if isinstance(reply, dict) and is_granted(reply):
             self._pulse.start(reply)  # here, because the event loop may be blocked already
         return reply
@@ -144,7 +152,7 @@ class Call:
     def start(self) -> Any:
         """Call the function, unless its arguments have changed since `begin` (invariant O1)."""
         self._check_process()
-        then = self._claim.body["payload"]
+        then = self._request["payload"]
         now = self._function.build_request(self._args, self._kwargs)["payload"]
         for name in then:
             if now[name] != then[name]:
@@ -305,7 +313,7 @@ class Call:
             raise self.unknown(detail, can_pass="wait_ms" in terms)
         body = {"not_found_at": terms["at"], "outcome": "no_effect"}
         self._record_finding("check returned NotFound", body)
-        self._claim = Claim(self._request, self._label, self._function.wait)
+        self._claim = self._create_claim()
 
     def _record_finding(self, finding: str, members: dict[str, Any]) -> dict[str, Any]:
         reply = self._finish(members, Deadline(REPORT_TIME))

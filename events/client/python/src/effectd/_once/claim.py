@@ -1,8 +1,9 @@
 """Decides what each reply to effect.begin means for a call, without performing any I/O."""
 
+import math
 import random
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from .._advice import advice_of
@@ -22,10 +23,14 @@ from .._errors import (
 )
 from .._http import Misconfigured, Reply
 from .._results import Refused, result_of
+from .nodewait import read_node_wait
+from .values import describe_largest
 
 # For how many seconds requests may fail in a row.
 ABSENT_TIME = 2.0  # if the node is not known to exist, so that probably none is running
 OUTAGE_TIME = 30.0  # otherwise, which allows for a restart or a failover
+
+MIN_CONNECT_TIME = 1.0  # so that a short EFFECTD_NODE_WAIT still reaches a distant node
 
 _ENDED = ("settled", "refused")
 _TRANSIENT = ("quota_exceeded", "not_dispatching")
@@ -39,11 +44,21 @@ _AFTER_DECLINES = (
 class Claim:
     """One call's attempt to win its key. Send `body` until `interpret` returns an effect.
 
-    `request` has the call's secret as its `claim`.
+    `request` has the call's secret as its `claim`. `build_zoned` returns the request of a library
+    before 0.8.0, which kept the time zones in models, and whose keys must still match.
     """
 
-    def __init__(self, request: dict[str, Any], label: str, wait: float | None) -> None:
+    def __init__(
+        self,
+        request: dict[str, Any],
+        label: str,
+        wait: float | None,
+        build_zoned: Callable[[], dict[str, Any]],
+    ) -> None:
         self.body = request
+        self._payload = request["payload"]
+        self._build_zoned = build_zoned
+        self._node_wait = read_node_wait()
         self.may_have_won = False  # the key is granted, or a reply is missing
         self._label = label
         self._wait = Deadline(None if wait is None else max(wait, 1e-9))
@@ -53,6 +68,13 @@ class Claim:
         self._is_first = True  # the ledger has not described the key yet
         self._has_replaced_refusal = False
         self._waiting: str | None = None  # the attempt that was last seen unclaimed
+
+    @property
+    def connect_time(self) -> float:
+        """The seconds after which a node that ignores the connection counts as missing."""
+        if self._node_wait is None or self._was_lost:
+            return math.inf
+        return max(self._node_wait, MIN_CONNECT_TIME)
 
     def interpret(self, reply: Reply, is_expected: bool) -> dict[str, Any] | float:
         """Return an effect that is granted, done or in doubt, or the seconds to pause.
@@ -68,12 +90,21 @@ class Claim:
                 return self._handle_failure(failure, is_expected)
             case Refusal() if not (self._was_lost and is_transient(reply)):
                 self._note_answer({})
+                if reply.code == "binding_mismatch" and self._switch_spelling():
+                    return 0.0
                 effect, action = reply.effect or {}, self._handle_refusal(reply)
             case _:
                 return self._handle_failure(reply, is_expected)
         if not effect.get("alive"):
             self._is_first = False
         return action
+
+    def _switch_spelling(self) -> bool:
+        """Try the payload with its time zones and return True, or go back after that has failed."""
+        is_usual = self.body["payload"] == self._payload
+        payload = self._build_zoned()["payload"] if is_usual else self._payload
+        self.body = {**self.body, "payload": payload}
+        return bool(payload != self._payload)
 
     def _note_answer(self, effect: dict[str, Any]) -> None:
         self._outage, self._was_lost = None, False
@@ -144,9 +175,14 @@ class Claim:
     def _handle_failure(self, error: EffectdError, is_expected: bool) -> float:
         self._was_lost |= isinstance(error, NoAnswer)
         self.may_have_won = self._was_lost
-        self._outage = self._outage or (Deadline(ABSENT_TIME), Deadline(OUTAGE_TIME))
+        self._outage = self._outage or (
+            Deadline(self._node_wait or ABSENT_TIME),
+            Deadline(max(self._node_wait or 0, OUTAGE_TIME)),
+        )
         absent, outage = self._outage
-        deadline = outage if is_expected else absent
+        # EFFECTD_NODE_WAIT never shortens the wait for a claim that may have been made.
+        is_patient = self._was_lost if self._node_wait else is_expected
+        deadline = outage if is_patient else absent
         if is_transient(error) and deadline.left() > 0:
             return self._pause(deadline)
         problem = f"{self._label}: this call did not run the function: {error}"
@@ -172,6 +208,8 @@ class Claim:
         message = add_reasons(error.get("message", "refused"), error.get("effect") or {})
         if _KEYS_USED_UP.search(message):
             message += f"; {_AFTER_DECLINES}"
+        if error["code"] == "record_too_large" and self._payload:
+            message += f"; {describe_largest(self._payload)}"
         return refusal_of({**error, "message": f"{self._label}: {message}"})
 
     def _already_sent(self, error: dict[str, Any]) -> AlreadySent:

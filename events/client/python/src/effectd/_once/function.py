@@ -14,7 +14,7 @@ from .._request import check_size
 from .key import KeyTemplate
 from .misuse import register_name
 from .outcome import ErrorRules, ErrorTypes
-from .values import argument_to_json
+from .values import argument_to_json, describe_largest
 
 
 class Function:
@@ -47,7 +47,9 @@ class Function:
         if problem := register_name(name, run, self._key):
             self.warn(f"effectd.once: {problem}")
 
-    def build_request(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
+    def build_request(
+        self, args: tuple[Any, ...], kwargs: Mapping[str, Any], keep_zones: bool = False
+    ) -> dict[str, Any]:
         """Return the body of effect.begin, with copies of the arguments and without a secret."""
         bound = self.signature.bind(*args, **kwargs)
         bound.apply_defaults()
@@ -61,17 +63,21 @@ class Function:
                     raise InvalidRequest(min(twice), "names two arguments; rename the parameter")
                 named.update(keywords)
                 ignored.update(keywords if name in ignored else ())
-        body = {
+        body: dict[str, Any] = {
             "operation": self.name,
             "key": self._key.fill(named),
             "payload": {
-                name: argument_to_json(name, value)
+                name: argument_to_json(name, value, keep_zones)
                 for name, value in named.items()
                 if value is not None and name not in ignored
             },
             "task_id": self._task or os.environ.get("EFFECTD_TASK") or "default",
         }
-        return check_size("payload", body)
+        try:
+            return check_size("payload", body)
+        except InvalidRequest as error:
+            message = f"{error.message}; {describe_largest(body['payload'])}"
+            raise InvalidRequest(error.field, message, error.code) from None
 
     def warn(self, message: str) -> None:
         """Warn at the function's definition, without ever raising (invariant O3)."""

@@ -1,6 +1,7 @@
 """Finds the node, and sends single requests to it (invariant O7)."""
 
 import json
+import math
 import os
 import re
 import socket
@@ -45,12 +46,14 @@ class Node:
         """Whether the node is known to exist, so that its absence is an outage."""
         return bool(self._url) or self._directory in Node._reached
 
-    def send(self, verb: str, body: dict[str, object], timeout: float) -> Reply:
+    def send(
+        self, verb: str, body: dict[str, object], timeout: float, connect_time: float = math.inf
+    ) -> Reply:
         headers = {"Effectd-Process": _describe_process()} if verb == "effect.begin" else None
-        reply = self._try(Send(verb, body, Deadline(timeout), headers=headers))
+        reply = self._try(Send(verb, body, Deadline(timeout), None, headers, connect_time))
         can_move = not self._is_configured and not self.was_reached
         if can_move and self._search():
-            reply = self._try(Send(verb, body, Deadline(timeout), headers=headers))
+            reply = self._try(Send(verb, body, Deadline(timeout), None, headers, connect_time))
         if self.was_reached and not self._url:
             Node._reached.add(self._directory)
         if self.was_reached and not self._is_configured:

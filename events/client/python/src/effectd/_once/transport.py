@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 import httpx
 
 from .._deadline import monotonic
-from .._http import REQUEST_ID, Endpoint, Misconfigured, Send
+from .._http import REQUEST_ID, TLS_CA, Endpoint, Misconfigured, Send, create_tls
 
 MAX_IDLE = 32
 MAX_IDLE_TIME = 5.0  # seconds; a firewall may drop an older connection without notice
@@ -30,25 +30,25 @@ class _Direct:
     def __init__(self, url: httpx.URL) -> None:
         host = url.raw_host.decode()
         self._http = (
-            http.client.HTTPSConnection(host, url.port or 443, context=_load_tls(os.getpid()))
+            http.client.HTTPSConnection(host, url.port or 443, context=_get_tls())
             if url.scheme == "https"
             else http.client.HTTPConnection(host, url.port or 80)
         )
         self._used_at = 0.0
 
     def post(
-        self, url: str, content: bytes, headers: dict[str, str], timeout: float, **_: Any
+        self, url: str, content: bytes, headers: dict[str, str], timeout: httpx.Timeout, **_: Any
     ) -> httpx.Response:
         """Like the method of httpx, whose exceptions tell whether the request may have arrived."""
         try:
             if not self._is_open():
                 self._http.close()
-                self._http.timeout = timeout
+                self._http.timeout = timeout.connect
                 self._http.connect()
         except OSError as error:
             raise httpx.ConnectError(str(error)) from error
         try:
-            self._http.sock.settimeout(timeout)
+            self._http.sock.settimeout(timeout.read)
             self._http.request("POST", urlsplit(url).path, content, {**_AGENT, **headers})
             with self._http.getresponse() as response:
                 body = response.read()
@@ -90,7 +90,10 @@ def post(endpoint: Endpoint, send: Send) -> httpx.Response:
     except IndexError:
         connection = _create(endpoint)
     try:
-        response = connection.post(**endpoint.post_options(send))
+        options = endpoint.post_options(send)
+        timeout = options.pop("timeout")
+        limits = httpx.Timeout(timeout, connect=min(timeout, send.connect_time))
+        response = connection.post(**options, timeout=limits)
     except BaseException:
         connection.close()
         raise
@@ -106,9 +109,9 @@ def _create(endpoint: Endpoint) -> _Connection:
         if not _may_need_proxy(endpoint):
             return _Direct(endpoint.url)
         is_tls = endpoint.url.scheme == "https"
-        return httpx.Client(verify=_load_tls(os.getpid()) if is_tls else endpoint.load_tls())
+        return httpx.Client(verify=_get_tls() if is_tls else endpoint.load_tls())
     except OSError as error:
-        raise Misconfigured(f"load the certificates: {error}; check SSL_CERT_FILE") from error
+        raise Misconfigured(f"load the certificates: {error}") from error
     except (ImportError, ValueError) as error:
         raise Misconfigured(f"use the proxy in the environment: {error}") from error
 
@@ -122,10 +125,14 @@ def _may_need_proxy(endpoint: Endpoint) -> bool:
     return not urllib.request.proxy_bypass(endpoint.url.netloc.decode())
 
 
+def _get_tls() -> ssl.SSLContext:
+    return _load_tls(os.getpid(), os.environ.get(TLS_CA))
+
+
 @functools.cache
-def _load_tls(pid: int) -> ssl.SSLContext:
+def _load_tls(pid: int, ca_file: str | None) -> ssl.SSLContext:
     """A forked child needs its own context, because gevent may have patched `ssl` since."""
-    return httpx.create_ssl_context()
+    return create_tls(ca_file)
 
 
 @atexit.register

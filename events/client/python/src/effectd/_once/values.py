@@ -4,32 +4,42 @@ pydantic is never imported, so a payload does not depend on whether it is instal
 """
 
 import dataclasses
+import functools
 import json
 import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from datetime import date, datetime
+from datetime import date, datetime, timezone
 from decimal import Decimal
 from enum import Enum
 from typing import Any
 from uuid import UUID
 
 from .._errors import InvalidRequest, InvalidType
-from .._request import MAX_DEPTH, MAX_NUMBER, copy_json
+from .._request import MAX_DEPTH, MAX_NUMBER, copy_json, encode
 
 # In a result, an object with one of these as its only member stands for another value.
 BIG_INTEGER = "$bigint"  # the digits of an integer that the ledger's JSON cannot hold
 MODEL_FIELDS = "$fields"  # a model's fields by name, because it does not accept its own aliases
 
 
-def argument_to_json(name: str, value: object) -> Any:
+def argument_to_json(name: str, value: object, keep_zones: bool) -> Any:
     """Return a copy of an argument as JSON, or raise InvalidRequest with the path of the fault."""
-    return copy_json(name, _spell_integers(_convert(name, value, 0, is_result=False), str))
+    data = _convert(name, value, 0, is_result=False, keep_zones=keep_zones)
+    return copy_json(name, _spell_integers(data, str))
+
+
+def describe_largest(payload: dict[str, Any]) -> str:
+    size, name = max((len(encode(value)), name) for name, value in payload.items())
+    return (
+        f"the largest argument is {name}, with {size} bytes; pass an ID instead, or add "
+        f'ignore=["{name}"] if repeats need not compare it'
+    )
 
 
 def result_to_json(value: object) -> Any:
     """Like `argument_to_json`, but keep time zones, and accept sets and keys of other types."""
-    data = _convert("result", value, 0, is_result=True)
+    data = _convert("result", value, 0, is_result=True, keep_zones=True)
     return copy_json("result", _spell_integers(data, lambda n: {BIG_INTEGER: str(n)}))
 
 
@@ -71,14 +81,18 @@ def is_model(kind: object) -> bool:
     return isinstance(kind, type) and hasattr(kind, "model_validate_json")
 
 
-def _convert(path: str, value: Any, depth: int, *, is_result: bool) -> Any:
+def _convert(path: str, value: Any, depth: int, *, is_result: bool, keep_zones: bool) -> Any:
     def convert(name: object, item: object) -> Any:
-        return _convert(f"{path}.{name}", item, depth + 1, is_result=is_result)
+        return _convert(
+            f"{path}.{name}", item, depth + 1, is_result=is_result, keep_zones=keep_zones
+        )
 
     if depth > MAX_DEPTH:
         raise InvalidRequest(path, f"is circular, or nested more than {MAX_DEPTH} levels deep")
     if is_model(type(value)):
-        return _dump_result_model(path, value) if is_result else _dump_model(path, value)
+        return (
+            _dump_result_model(path, value) if is_result else _dump_model(path, value, keep_zones)
+        )
     match value:
         case Enum():
             return convert("value", value.value)
@@ -115,22 +129,29 @@ def _dump_result_model(path: str, model: Any) -> Any:
     return data if by_name == data else {MODEL_FIELDS: by_name}
 
 
-def _dump_model(path: str, model: Any, by_alias: bool = True) -> Any:
+def _dump_model(path: str, model: Any, keep_zones: bool = True, by_alias: bool = True) -> Any:
     options = {"by_alias": by_alias, "round_trip": True}
     try:
-        return _sort_sets(model.model_dump(mode="json", **options), model.model_dump(**options))
+        dumped = model.model_dump(mode="json", **options)
+        return _normalize(dumped, model.model_dump(**options), keep_zones)
     except (TypeError, ValueError) as error:
         raise InvalidType(path, f"the model cannot be converted to JSON: {error}") from error
 
 
-def _sort_sets(dumped: Any, original: Any) -> Any:
-    """Sort the lists that were sets, because the order of a set differs between processes."""
+def _normalize(dumped: Any, original: Any, keep_zones: bool) -> Any:
+    """Give equal values one spelling. The order of a set differs between processes."""
+    normalize = functools.partial(_normalize, keep_zones=keep_zones)
     match dumped, original:
+        case str(), datetime() if not keep_zones and original.utcoffset():
+            if dumped == original.isoformat():  # otherwise the model has its own format
+                with suppress(OverflowError):
+                    return original.astimezone(timezone.utc).isoformat().replace("+00:00", "Z")
         case list(), set() | frozenset():
-            return sorted(dumped, key=json.dumps)
+            times = {item.isoformat(): item for item in original if isinstance(item, datetime)}
+            return sorted((normalize(d, times.get(str(d))) for d in dumped), key=json.dumps)
         case list(), list() | tuple() if len(dumped) == len(original):
-            return list(map(_sort_sets, dumped, original))
+            return list(map(normalize, dumped, original))
         case dict(), dict() if len(dumped) == len(original):
-            items = map(_sort_sets, dumped.values(), original.values())
-            return dict(zip(dumped, items, strict=True))
+            items = map(normalize, dumped.values(), original.values())
+            return dict(zip(map(normalize, dumped, original), items, strict=True))
     return dumped
