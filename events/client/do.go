@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/effectd/effectd/events"
@@ -40,7 +41,15 @@ func (c *Client) Do(ctx context.Context, r Request) (Result, error) {
 			request.TimeoutMS, request.Retry = timeoutMS, r.Retry && !q.isOvertaken
 			return &request
 		}
-		return q.do(ctx)
+		result, err := q.do(ctx)
+		if refused, ok := result.(Refused); ok {
+			refused.Message += describeLargestField(refused.Code, request.Payload)
+			result = refused
+		}
+		if refusal, ok := errors.AsType[*wire.Error](err); ok {
+			err = fmt.Errorf("%w%s", err, describeLargestField(refusal.Code, request.Payload))
+		}
+		return result, err
 	}
 	if r.Retry {
 		return withRetries(ctx, r.MaxAttempts, submit)

@@ -67,6 +67,8 @@ type onceCall struct {
 	snapshot *wire.Effect
 
 	acceptsNotConnected bool
+	payload             any            // as the caller passed it
+	nodeWait            *time.Duration // $EFFECTD_NODE_WAIT, or nil
 
 	node   *discoveredNode // nil if the call was given its client
 	effect *wire.Effect    // the effect in the most recent reply
@@ -78,6 +80,7 @@ type onceCall struct {
 //
 // Without [WithClient], Once connects to $EFFECTD_URL with $EFFECTD_TOKEN, or to the node of
 // $EFFECTD_DATA or of the nearest directory effectd-data, which `effectd dev` creates.
+// $EFFECTD_NODE_WAIT, a duration, sets how long it waits for a missing node.
 //
 // The function runs in the caller's goroutine. Its error, panic or [runtime.Goexit] passes through,
 // and leaves the outcome unknown. Only an error that wraps [ErrNothingDone] or [ErrDeclined] lets a
@@ -109,7 +112,7 @@ func Once[T any](ctx context.Context, name, key string, payload any, do func(con
 // run begins a prepared call, and acts on the ledger's decision. check may be nil.
 func run[T any](ctx context.Context, o *onceCall, do func(context.Context) (T, error), check checkFunc[T]) (T, error) {
 	var zero T
-	if err := o.begin(ctx); err != nil {
+	if err := o.beginAcrossZones(ctx); err != nil {
 		return zero, o.newError(err)
 	}
 	switch e := o.effect; {
@@ -148,6 +151,10 @@ func (o *onceCall) prepare(ctx context.Context, payload any) (err error) {
 	if refusal := cmp.Or(wire.CheckToken("name", r.Operation), wire.CheckID("key", r.Key), wire.CheckID("task", r.TaskID)); refusal != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, refusal)
 	}
+	if o.nodeWait, err = readNodeWait(); err != nil {
+		return err
+	}
+	o.payload = payload
 	if r.Payload, err = marshalPayload(payload); err != nil {
 		return err
 	}
@@ -164,7 +171,7 @@ func (o *onceCall) prepare(ctx context.Context, payload any) (err error) {
 	case scopeOf(ctx).isInside(r):
 		return fmt.Errorf("%w: the function has called itself with its own key", ErrInProgress)
 	case o.client == nil:
-		return o.discover()
+		return o.awaitDiscovery(ctx)
 	}
 	return nil
 }

@@ -31,6 +31,9 @@ func (o *onceCall) begin(ctx context.Context) error {
 		e := o.effect
 		if refusal != nil {
 			e = refusal.Effect
+			if clause := describeLargestField(refusal.Code, o.request.Payload); clause != "" {
+				refusal.Message += clause + `; pass its digest instead, or leave it out of the comparison with the tag json:"-"`
+			}
 		}
 		o.request.Replaces = seen.chooseReplacement(e, refusal)
 		if o.request.Replaces != "" {

@@ -29,11 +29,21 @@ func (o *onceCall) exchange(ctx context.Context, verb wire.Verb, request any) (*
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	patience, cancel := context.WithTimeout(context.WithoutCancel(ctx), outagePatience)
+	var nodeWait time.Duration
+	hasNodeWait := o.nodeWait != nil && verb == wire.EffectBegin
+	if hasNodeWait {
+		nodeWait = *o.nodeWait
+	}
+	// A claim that gets no reply at the end of nodeWait still has all of outagePatience.
+	patience, cancel := context.WithTimeout(context.WithoutCancel(ctx), nodeWait+outagePatience)
 	defer cancel()
 	maybeProcessed := false
 	for pause := minBackoff; ; pause = min(2*pause, maxPollInterval) {
-		e, err := o.client.sendForEffect(patience, verb, body)
+		var connectTime time.Duration
+		if hasNodeWait && !maybeProcessed {
+			connectTime = max(minConnectTime, timeLeft(patience)-outagePatience)
+		}
+		e, err := o.client.sendForEffect(patience, verb, body, connectTime)
 		refusal, isRefusal := errors.AsType[*wire.Error](err)
 		switch {
 		case err == nil:
@@ -57,7 +67,9 @@ func (o *onceCall) exchange(ctx context.Context, verb wire.Verb, request any) (*
 		case maybeProcessed:
 		case ctx.Err() != nil:
 			return nil, o.giveUp(fmt.Errorf("%w: %w", ctx.Err(), err), false)
-		case !o.expectsNode() && outagePatience-left > absencePatience:
+		case hasNodeWait && left <= outagePatience:
+			return nil, o.giveUp(err, false)
+		case !hasNodeWait && !o.expectsNode() && outagePatience-left > absencePatience:
 			return nil, o.giveUp(fmt.Errorf("%w; %s", err, startNodeHint), false)
 		}
 	}
@@ -105,7 +117,8 @@ func (o *onceCall) giveUp(err error, maybeProcessed bool) error {
 }
 
 // sendForEffect sends one request that is safe to resend, and that the ledger answers without waiting.
-func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte) (*wire.Effect, error) {
+// Unless connectTime is 0, it limits the wait for an HTTP connection.
+func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte, connectTime time.Duration) (*wire.Effect, error) {
 	if scopeOf(ctx) != nil {
 		ctx = unwatchedContext{ctx}
 	}
@@ -128,6 +141,11 @@ func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte)
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyGrace)
 	defer cancel()
+	if _, isHTTP := c.link.(*httpTransport); isHTTP && connectTime > 0 {
+		var stop func() bool
+		ctx, stop = withConnectTimeout(ctx, connectTime)
+		defer stop()
+	}
 	m, err := c.sendAndWait(ctx, open, body)
 	if err != nil {
 		return nil, err

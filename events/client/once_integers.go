@@ -26,8 +26,8 @@ var (
 	storedInteger = regexp.MustCompile(`\{"\$bigint":"(-?[0-9]{16,})"\}`)
 )
 
-func marshalPayload(v any) (events.Raw, error) {
-	raw, err := json.Marshal(v, losslessOptions)
+func marshalPayload(v any, options ...json.Options) (events.Raw, error) {
+	raw, err := json.Marshal(v, append([]json.Options{losslessOptions}, options...)...)
 	return canonicalizeField("payload", spellLargeIntegers(raw, integerInPayload), err)
 }
 

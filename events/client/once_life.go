@@ -56,7 +56,7 @@ func (c *Client) sendSigns(ctx context.Context, sign []byte) {
 	defer ticker.Stop()
 	for ctx.Err() == nil {
 		sending, cancel := context.WithTimeout(ctx, signTimeout)
-		_, err := c.sendForEffect(sending, wire.EffectFinish, sign)
+		_, err := c.sendForEffect(sending, wire.EffectFinish, sign, 0)
 		cancel()
 		if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.InvalidRequest {
 			return

@@ -2,9 +2,14 @@ package client
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -141,4 +146,17 @@ func replacementAdvice(e *wire.Error) string {
 		return "a correction has stopped the step's request, and this request was not applied; see the error message, and do not submit the action under another step"
 	}
 	return ""
+}
+
+// minLargePayload is the size in bytes below which a payload is an unlikely cause of "record_too_large".
+const minLargePayload = 4096
+
+// describeLargestField returns a clause for the refusal of a payload that is too large, or else "".
+func describeLargestField(code wire.Code, payload events.Raw) string {
+	var fields map[string]events.Raw
+	if code != wire.RecordTooLarge || len(payload) < minLargePayload || json.Unmarshal(payload, &fields) != nil || len(fields) == 0 {
+		return ""
+	}
+	name := slices.MaxFunc(slices.Sorted(maps.Keys(fields)), func(a, b string) int { return len(fields[a]) - len(fields[b]) })
+	return fmt.Sprintf("; the payload's largest field is %.80q, with %d bytes", name, len(fields[name]))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/go-json-experiment/json"
 
@@ -97,6 +98,25 @@ func TestOnceCommand(t *testing.T) {
 	if got := readFile(t, filepath.Join(in.dir, "runs")); got != "abccd" {
 		t.Errorf("runs = %q, want abccd", got)
 	}
+}
+
+func TestOnceCommandWaitsForLocalNode(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	data, node := startOnceLedger(t)
+	stopNode(t, node)
+	once := func(wait string) cmdResult {
+		return runChildProgram(t, "env", "EFFECTD_NODE_WAIT="+wait, effectdBinaryPath(t), "once", "--data", data, "job", "k", "--", "true")
+	}
+	once("0").want(t, 4)
+	start := time.Now()
+	once("2s").want(t, 4)
+	if waited := time.Since(start); waited < 2*time.Second {
+		t.Errorf("waited %v, want at least 2s", waited)
+	}
+	serve(t, data)
+	once("soon").want(t, 2).wantStderr(t, "EFFECTD_NODE_WAIT")
+	once("0").want(t, 0)
 }
 
 func TestOnceCommandAcrossProcesses(t *testing.T) {

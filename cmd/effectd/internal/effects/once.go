@@ -12,11 +12,13 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/once"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/duration"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -104,7 +106,7 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 			return err
 		}
 	}
-	l, err := once.Dial(c.Resolver())
+	l, err := c.awaitNode(e)
 	if err != nil {
 		return err
 	}
@@ -133,6 +135,24 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 		c.noteRepeat(e, &x)
 	}
 	return err
+}
+
+// awaitNode dials until a local node has started, for at most $EFFECTD_NODE_WAIT.
+func (c *OnceCmd) awaitNode(e *cli.Env) (*client.Client, error) {
+	wait, _ := duration.Parse(e.Getenv("EFFECTD_NODE_WAIT")) // the call refuses an invalid value
+	for end := time.After(wait); ; {
+		l, err := once.Dial(c.Resolver())
+		if !errors.Is(err, client.ErrUnreachable) && !errors.Is(err, connect.ErrNotRunning) {
+			return l, err
+		}
+		select {
+		case <-time.After(time.Second / 4):
+		case <-end:
+			return nil, err
+		case <-e.Ctx.Done():
+			return nil, err
+		}
+	}
 }
 
 func (c *OnceCmd) noteRepeat(e *cli.Env, x *wire.Effect) {
