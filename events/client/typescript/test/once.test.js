@@ -6,8 +6,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
-import { AlreadyDone, Declined, Found, InProgress, NotFound, NothingDone, once, OutcomeUnknown, TryLater } from "@effectd/client";
+import { AlreadyDone, Declined, Found, InProgress, NoAnswer, NotFound, NothingDone, once, OutcomeUnknown, TryLater, Unreachable } from "@effectd/client";
+import { nkeys } from "@nats-io/transport-node";
 import { fakeNode, setUp } from "./fakenode.js";
+import { closedPort, host, silentPort } from "./services.js";
 
 const never = () => assert.fail("the function ran");
 const throwing = (error) => () => Promise.reject(error);
@@ -362,4 +364,46 @@ test("a response with the ID of another request counts as lost", async (t) => {
   const stray = [{ reply: { effect_id: "k", advice: "done", result: "other" }, headers: { "effectd-request-id": "other" } }];
   const { call } = await setUp(t, () => stray.pop());
   assert.equal(await call("k", () => "own"), "own");
+});
+
+function setNodeWait(t, text) {
+  process.env.EFFECTD_NODE_WAIT = text;
+  t.after(() => delete process.env.EFFECTD_NODE_WAIT);
+}
+
+test("EFFECTD_NODE_WAIT sets the wait for a missing node", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const call = async () => {
+    now += 20_000;
+    throw new Unreachable("away");
+  };
+  for (const [text, want] of Object.entries({ 0: 20_000, "500ms": 20_000, "": 40_000, "1m0.5s": 80_000 })) {
+    setNodeWait(t, text);
+    now = 0;
+    await assert.rejects(once("pay", 1, {}, never, { connect: { call } }), Unreachable);
+    assert.equal(now, want, text);
+  }
+  for (const text of ["2", "-1s", "soon", "1s2"]) {
+    setNodeWait(t, text);
+    await assert.rejects(once("pay", 1, {}, never, { connect: { call } }), { name: "InvalidRequest", field: "EFFECTD_NODE_WAIT" });
+  }
+});
+
+test("EFFECTD_NODE_WAIT also limits connecting", async (t) => {
+  setNodeWait(t, "0");
+  const call = (connect) => once("pay", 1, {}, never, { connect });
+  const silent = `${host}:${await silentPort(t)}`;
+  await assert.rejects(call({ url: `http://${host}:${await closedPort(t)}`, token: "t" }), Unreachable);
+  await assert.rejects(call({ url: `http://${silent}`, token: "t" }), /Unreachable.*the connection timed out/);
+  await assert.rejects(call({ url: `nats://${silent}`, user: "producer", seed: Buffer.from(nkeys.createUser().getSeed()).toString() }), /Unreachable.*NATS server timed out/);
+});
+
+test("EFFECTD_NODE_WAIT shortens neither an unanswered claim nor a report", async (t) => {
+  setNodeWait(t, "0");
+  const away = new Unreachable("away");
+  const answers = [new NoAnswer("lost"), away, away, { granted: true }, away, away, {}];
+  const call = () => (answers[0] instanceof Error ? Promise.reject(answers.shift()) : answers.shift());
+  assert.equal(await once("pay", 1, {}, () => "paid", { connect: { call } }), "paid");
+  assert.deepEqual(answers, []);
 });

@@ -46,6 +46,21 @@ describe("effectd dev", { skip: !data && "needs effectd dev: EFFECTD_TEST_DEV" }
     }
   });
 
+  test("names the member that is too large", async () => {
+    for (const connect of [{ data }, { data, user: "producer" }]) {
+      for (const size of [80_000, 3_000_000]) {
+        await assert.rejects(once("pay", "large", { cents: 1, html: "x".repeat(size) }, never, { connect }), { code: "record_too_large", message: /payload\.html.*Leave it out/ });
+      }
+    }
+  });
+
+  test("compares dates as instants, and explains a time with an offset", async () => {
+    const call = (at, fn) => once("pay", "zones", { cents: 1, order: { at } }, fn, { connect: { data } });
+    await call(new Date("2026-03-01T10:00:00Z"), () => 1);
+    assert.equal(await call(new Date("2026-03-01T11:00:00+01:00"), never), 1);
+    await assert.rejects(call("2026-03-01T11:00:00+01:00", never), /Mismatch.*every time zone/);
+  });
+
   test("runs again only if nothing was done", async () => {
     for (const [type, cents] of [[NothingDone, 1], [Declined, 2]]) {
       await assert.rejects(pay(type.name, 1, () => Promise.reject(new type("no"))), type);

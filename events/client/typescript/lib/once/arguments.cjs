@@ -7,6 +7,9 @@ const { copyPayload } = require("./values.cjs");
 
 const maxKeyBytes = 250;
 
+/** @type {Record<string, number>} */
+const milliseconds = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
+
 /** The valid values of each option. @type {Record<string, [string, (value: any) => boolean]>} */
 const optionTypes = {
   task: ["a non-empty string", (v) => typeof v === "string" && v !== ""],
@@ -40,7 +43,16 @@ function readArguments(name, key, payload, fn, options) {
     claim: randomBytes(32).toString("hex"),
     task_id: options.task || process.env.EFFECTD_TASK || "default",
   };
-  return { request, label: `${name} ${JSON.stringify(request.key)}`, fn, options: { ...options } };
+  return { request, label: `${name} ${JSON.stringify(request.key)}`, fn, options: { ...options }, nodeWait: readNodeWait() };
+}
+
+/** Returns `EFFECTD_NODE_WAIT` in milliseconds, if it is set. */
+function readNodeWait() {
+  const text = process.env.EFFECTD_NODE_WAIT;
+  if (!text) return undefined;
+  const part = /(\d+\.?\d*|\.\d+)(ns|us|µs|ms|s|m|h)/g;
+  if (text !== "0" && text.replace(part, "")) throw new InvalidRequest("EFFECTD_NODE_WAIT", "must be a duration, such as 500ms, 2s or 1m30s");
+  return [...text.matchAll(part)].reduce((sum, [, number, unit]) => sum + Number(number) * milliseconds[unit], 0);
 }
 
 /** @param {import("../../index.js").OnceOptions<unknown>} options */

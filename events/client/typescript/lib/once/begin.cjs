@@ -1,16 +1,20 @@
 "use strict";
 
 const { now } = require("../clock.cjs");
-const { AlreadySent, InProgress, Mismatch, NeedsApproval, NoAnswer, Refusal, Unreachable } = require("../errors.cjs");
+const { AlreadySent, InProgress, InvalidRequest, Mismatch, NeedsApproval, NoAnswer, Refusal, Unreachable } = require("../errors.cjs");
 const { resultOf } = require("../result.cjs");
 const { startNode } = require("./link.cjs");
 const { Backoff, isUndecided, patience, replyTimeout } = require("./resend.cjs");
+const { describeLargest } = require("./values.cjs");
 
 /** @typedef {import("../../wire.js").Effect} Effect */
 /** @typedef {import("../../wire.js").Code} Code */
 
 /** How long to look for a node that is not configured and has never answered, in milliseconds. */
 const firstContact = 2000;
+
+/** The time that a try has to connect, however short `EFFECTD_NODE_WAIT` is, in milliseconds. */
+const minConnectTimeout = 1000;
 
 const keysUsedUp = /used all \d+ idempotency keys/;
 const afterDeclines = "each decline uses one, so this key cannot run again, whatever the arguments. If customers may try more often, give each try its own ID, and use that as the key";
@@ -81,10 +85,11 @@ class Begin {
     for (let mayBeGranted = false; ; ) {
       if (!mayBeGranted) options.signal?.throwIfAborted();
       try {
-        return await link.call("effect.begin", { ...request, replaces: this.#replaces }, { timeout: replyTimeout });
+        return await link.call("effect.begin", { ...request, replaces: this.#replaces }, { timeout: replyTimeout, connectTimeout: this.#connectTimeout(mayBeGranted) });
       } catch (cause) {
         if (!isUndecided(cause)) {
           if (cause instanceof Refusal) return cause;
+          if (cause instanceof InvalidRequest && cause.code === "record_too_large") cause.message += describeLargest(request.payload);
           throw cause;
         }
         mayBeGranted ||= !(cause instanceof Unreachable);
@@ -96,9 +101,17 @@ class Begin {
   }
 
   /** @param {boolean} mayBeGranted */
+  #connectTimeout(mayBeGranted) {
+    const { nodeWait } = this.#call;
+    return mayBeGranted || nodeWait === undefined ? undefined : Math.max(minConnectTimeout, nodeWait - this.elapsed);
+  }
+
+  /** @param {boolean} mayBeGranted */
   #resendUntil(mayBeGranted) {
+    const { nodeWait, options } = this.#call;
+    if (!mayBeGranted && nodeWait !== undefined) return this.#askedAt + nodeWait;
     if (!mayBeGranted && !this.#isReached) return this.#askedAt + firstContact;
-    return Math.max(this.#askedAt + patience, this.#call.options.signal?.aborted ? 0 : this.#end);
+    return Math.max(this.#askedAt + patience, options.signal?.aborted ? 0 : Math.max(this.#end, this.#askedAt + (nodeWait ?? 0)));
   }
 
   /**
@@ -141,6 +154,7 @@ class Begin {
   #refusal(error) {
     let message = `${this.#call.label}: ${addReasons(error.message, error.effect)}`;
     if (keysUsedUp.test(message)) message += `; ${afterDeclines}`;
+    if (error.code === "record_too_large") message += describeLargest(this.#call.request.payload);
     return new Refusal({ ...error, message });
   }
 
@@ -234,6 +248,8 @@ function describeMismatch(message, { replaceable, advice, members }, payload) {
   else if (["stop", "new_step", "retry"].includes(advice)) return `${message}; the key is stopped, and you must not use another for the same action`;
   const hasSubtleValue = /:null|"-?\d+(\.\d+)?"/.test(JSON.stringify(payload));
   if (members?.includes("payload") && hasSubtleValue) message += '; payloads are compared as JSON, so "14" differs from "14.00", and null from a missing member';
+  const hasZonedTime = /T[\d:.]+[+-]\d\d:\d\d/.test(JSON.stringify(payload));
+  if (members?.includes("payload") && hasZonedTime) message += "; a time with an offset is compared as text, whereas a Date is the same in every time zone";
   return `${message}; pass the same arguments, and use another key only for a different action`;
 }
 

@@ -7,7 +7,7 @@ const { readFileSync } = require("node:fs");
 const http = require("node:http");
 const https = require("node:https");
 const { URL } = require("node:url");
-const { clearTimer, setTimer } = require("../clock.cjs");
+const { clearTimer, now, setTimer } = require("../clock.cjs");
 const { Denied, InvalidRequest, NoAnswer, Refusal, Unreachable } = require("../errors.cjs");
 const { processHeaders } = require("../process.cjs");
 const { Semaphore } = require("../semaphore.cjs");
@@ -15,6 +15,9 @@ const { isStray, strayReply } = require("../stray.cjs");
 const { ClientRequest, unmock } = require("./unmocked.cjs");
 
 const maxBodyBytes = 2 << 20;
+
+/** The time to connect for a request that has spent its own in waiting for a slot, in milliseconds. */
+const connectGrace = 250;
 
 /** It has a random value, which a node since 0.8.0 copies to its response. */
 const requestIdHeader = "effectd-request-id";
@@ -34,7 +37,7 @@ const slots = { reports: new Semaphore(64), others: new Semaphore(64) };
  * @param {string} address
  * @param {string} [token]
  * @param {import("../../index.js").Config} [tls]
- * @returns {import("../../index.js").Client["call"]}
+ * @returns {import("./link.cjs").Caller}
  */
 function httpCaller(address, token = "", { tlsCa, tlsCert, tlsKey } = {}) {
   if (!/^https?:\/\/[^@?#]+$/i.test(address) || !URL.canParse(address)) {
@@ -44,12 +47,13 @@ function httpCaller(address, token = "", { tlsCa, tlsCert, tlsKey } = {}) {
   const base = address.replace(/(\/v1)?\/*$/, "/v1/");
   const [ca, cert, key] = [tlsCa, tlsCert, tlsKey].map((file) => file && readFileSync(file));
   const headers = { authorization: `Bearer ${token.trim()}`, "content-type": "application/json" };
-  return async (verb, request, { timeout = 30_000 } = {}) => {
+  return async (verb, request, { timeout, connectTimeout }) => {
     const body = Buffer.from(JSON.stringify(request));
     if (body.length > maxBodyBytes) throw new InvalidRequest("payload", `the request exceeds the limit of ${maxBodyBytes} bytes`, "record_too_large");
     const url = new URL(base + verb);
     const options = { method: "POST", headers: { ...headers, ...processHeaders(verb) }, ca, cert, key };
-    const send = async (isBackground = false) => parseResponse(url, await post(url, body, options, { timeout, isBackground }), verb, request);
+    const connectBy = connectTimeout && now() + connectTimeout; // includes the wait for a slot
+    const send = async (isBackground = false) => parseResponse(url, await post(url, body, options, { timeout, connectBy, isBackground }), verb, request);
     if (Reflect.get(request, "outcome") === "running") return send(true);
     const queue = verb === "effect.finish" ? slots.reports : slots.others;
     await queue.acquire(new AbortController().signal);
@@ -65,15 +69,17 @@ function httpCaller(address, token = "", { tlsCa, tlsCert, tlsKey } = {}) {
  * @param {URL} url
  * @param {Buffer} body
  * @param {https.RequestOptions} options
- * @param {{ timeout: number, isBackground?: boolean }} limits a background request does not keep the process alive
+ * @param {{ timeout: number, connectBy?: number, isBackground?: boolean }} limits a background request does not keep the process alive
  */
-async function post(url, body, options, { timeout, isBackground }) {
+async function post(url, body, options, { timeout, connectBy, isBackground }) {
   const { agent, ready } = url.protocol === "https:" ? secure : plain;
   const id = randomUUID();
   const request = new ClientRequest(url, { ...options, agent }).setHeader(requestIdHeader, id);
   const timer = setTimer(() => request.destroy(new Error("the request timed out")), timeout);
   if (isBackground) timer.unref();
   let isConnected = false;
+  const giveUp = () => isConnected || request.destroy(new Error("the connection timed out"));
+  const connectTimer = connectBy && setTimer(giveUp, Math.max(connectGrace, connectBy - now()));
   request.on("socket", (socket) => {
     if (isBackground) socket.unref();
     if (socket.connecting) socket.once(ready, () => (isConnected = true));
@@ -95,6 +101,7 @@ async function post(url, body, options, { timeout, isBackground }) {
     throw isConnected ? new NoAnswer(`no reply from ${why}`, { cause }) : new Unreachable(`cannot connect to ${why}`, { cause });
   } finally {
     clearTimer(timer);
+    clearTimer(connectTimer);
   }
   return { status: response.statusCode, text };
 }

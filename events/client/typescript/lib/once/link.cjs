@@ -12,10 +12,12 @@ const { httpCaller } = require("./http.cjs");
 const { warnInTest } = require("./warnings.cjs");
 
 /** @typedef {import("../../index.js").Client} Client */
+/** @typedef {import("../../wire.js").Verbs} Verbs */
+/** @typedef {<V extends keyof Verbs>(verb: V, request: Verbs[V]["request"], limits: { timeout: number, connectTimeout?: number }) => Promise<Verbs[V]["reply"]>} Caller */
 
 /**
  * @typedef {object} Link
- * @property {Client["call"]} call
+ * @property {Caller} call
  * @property {boolean} isExpected whether the node is configured, or has answered this process before
  * @property {() => void} [release]
  */
@@ -86,7 +88,7 @@ function checkOwner(data) {
  *
  * @param {string} data
  * @param {string} [token] overrides the directory's token, which no other ledger accepts
- * @returns {Client["call"]}
+ * @returns {Caller}
  */
 function directoryCaller(data, token) {
   /** @type {string | undefined} */
@@ -151,7 +153,7 @@ function shareConnection(key, config) {
         shared.client = undefined;
         throw error;
       });
-      const client = await shared.client;
+      const client = await connectedWithin(shared.client, options.connectTimeout);
       reached.add(addressOf(config));
       return client.call(verb, request, options);
     },
@@ -159,6 +161,19 @@ function shareConnection(key, config) {
       if (--shared.calls === 0) shared.timer = setTimer(close, linger);
     },
   };
+}
+
+/**
+ * @param {Promise<Client>} client
+ * @param {number} [timeout]
+ * @returns {Promise<Client>}
+ */
+function connectedWithin(client, timeout) {
+  if (timeout === undefined) return client;
+  return new Promise((resolve, reject) => {
+    const timer = setTimer(() => reject(new Unreachable("the connection to the NATS server timed out")), timeout);
+    client.then(resolve, reject).finally(() => clearTimer(timer));
+  });
 }
 
 module.exports = { openLink, startNode };

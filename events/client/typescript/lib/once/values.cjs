@@ -19,6 +19,17 @@ function copyPayload(payload) {
 }
 
 /**
+ * Returns the end of the message for a payload that is too large.
+ *
+ * @param {object} payload
+ */
+function describeLargest(payload) {
+  const members = Object.entries(payload).map(([name, value]) => ({ name, bytes: Buffer.byteLength(JSON.stringify(value)) }));
+  const [largest] = members.sort((a, b) => b.bytes - a.bytes);
+  return largest ? `; the largest member is payload.${largest.name}, with ${largest.bytes} bytes. Leave it out, or pass its ID or digest; the function can still use it` : "";
+}
+
+/**
  * Refuses objects whose content JSON does not show, because different arguments would then look the same.
  *
  * @param {string} path
@@ -114,4 +125,4 @@ function isPlain(value) {
   return prototype === null || Array.isArray(prototype) || Object.getPrototypeOf(prototype) === null;
 }
 
-module.exports = { copyPayload, fromStored, isLazy, toStored };
+module.exports = { copyPayload, describeLargest, fromStored, isLazy, toStored };
