@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -36,6 +37,26 @@ func TestTypeScriptOnceWithRealLibraries(t *testing.T) {
 	t.Parallel()
 	env := typeScriptTestEnv(t, effectdBinaryPath(t), "EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"))
 	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/sdks.test.js", "test/bundles.test.js")
+}
+
+// Real libraries get through an outage without an operator, and free no key after a send.
+func TestTypeScriptOnceInOutages(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	_, err := exec.LookPath("redis-server")
+	skipUnless(t, err == nil, "redis-server")
+	repo, err := filepath.Abs(repoDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := typeScriptTestEnv(t, effectdBinaryPath(t),
+		"EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"),
+		"EFFECTD_TEST_MAILPIT="+installedInBin(t, "services/conda/bin/mailpit"),
+		"EFFECTD_TEST_ONCE_CASES="+filepath.Join(repo, "events/client/testdata/cases/once.json"),
+		"EFFECTD_TEST_MANUAL="+filepath.Join(repo, "docs/reference/once.md"))
+	client := setUpNodeJSProject(t)
+	runNodeJSTests(t, client, env, "test/transports.test.js")
+	runNodeJSTests(t, client, env, "test/outage.test.js")
 }
 
 // A check finishes the calls that timed out, and a function that outlives its timeout keeps its key.

@@ -11,9 +11,9 @@ export const host = "127.0.0.1";
 /** A key and its self-signed certificate. */
 export const pem = execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-subj", "/CN=test", "-addext", `subjectAltName=IP:${host}`], { stdio: "pipe" });
 
-export async function listen(t, server, port = 0) {
+export async function listen(t, server) {
   const sockets = [];
-  await once(server.on("connection", (socket) => sockets.push(socket.on("error", () => {}))).listen(port, host), "listening");
+  await once(server.on("connection", (socket) => sockets.push(socket.on("error", () => {}))).listen(0, host), "listening");
   const stop = () => {
     server.close();
     for (const socket of sockets) socket.destroy();
@@ -22,10 +22,11 @@ export async function listen(t, server, port = 0) {
   return { port: server.address().port, sockets, stop };
 }
 
-export async function httpService(t, answer, scheme = "http", port = 0) {
+export async function httpService(t, answer, scheme = "http") {
   const handle = (request, response) => request.resume().on("end", () => answer(response, request));
   const server = scheme === "https" ? https.createServer({ key: pem, cert: pem }, handle) : http.createServer(handle);
-  const service = await listen(t, server, port);
+  server.keepAliveTimeout = 0; // closing an idle connection would race with its reuse
+  const service = await listen(t, server);
   return { ...service, url: `${scheme}://${host}:${service.port}/` };
 }
 
