@@ -30,7 +30,7 @@ def kill_if(order, point):
     retry_backoff=True,
     acks_late=True,
     reject_on_worker_lost=True,
-    retry_backoff_max=2,  # the manual's recipe keeps the default
+    retry_backoff_max=2,
 )
 @effectd.once("refund", key="{order}", check=find_refund, wait=1)
 def refund(order: str) -> str:

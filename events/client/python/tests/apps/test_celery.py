@@ -1,11 +1,6 @@
-"""Celery with late acknowledgements, the prefork pool and Valkey."""
+"""Celery with late acknowledgements, the prefork pool and Redis."""
 
-import os
-import subprocess
-import sys
 import time
-from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
@@ -14,31 +9,9 @@ import effectd
 from harness import PATIENCE, wait_until
 
 
-@pytest.fixture(scope="module")
-def broker_directory(tmp_path_factory):
-    """The application keeps its connections, so every test's broker has the same address."""
-    return tmp_path_factory.mktemp("broker")
-
-
 @pytest.fixture
-def worker(project, broker_directory, tmp_path, monkeypatch):
-    for name in ("CELERY_BROKER_URL", "CELERY_RESULT_BACKEND"):
-        monkeypatch.setenv(name, f"redis+socket://{broker_directory}/s")
-    monkeypatch.setenv("PYTHONPATH", os.pathsep.join(sys.path))
-    with ExitStack() as stack:
-
-        def start(program, arguments, **options):
-            command = [Path(sys.prefix, "bin", program), *arguments.split()]
-            process = stack.enter_context(subprocess.Popen(command, cwd=tmp_path, **options))
-            stack.callback(process.terminate)
-            return process
-
-        broker = start(
-            "valkey-server", f"--port 0 --unixsocket {broker_directory}/s", stdout=subprocess.PIPE
-        )
-        assert any(b"Ready to accept" in line for line in broker.stdout)
-        start("celery", "-A celery_shop worker -c 3 --without-mingle --without-gossip")
-        yield
+def worker(project, start_worker):
+    start_worker("celery_shop")
 
 
 @pytest.mark.parametrize("seconds", [20, 35])

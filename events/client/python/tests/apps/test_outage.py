@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import socket
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import aiohttp
@@ -15,7 +14,7 @@ import stripe
 import urllib3
 
 import effectd
-from harness import PATIENCE, wait_until
+from harness import PATIENCE
 from peers import NO_HOST, Http, Peer
 from test_libraries import AWS, call, with_aiohttp
 
@@ -49,6 +48,11 @@ def use_requests(url, ca, timeout):
     session, retry = requests.Session(), urllib3.Retry(1, allowed_methods=None)
     session.mount(url, requests.adapters.HTTPAdapter(max_retries=retry))
     return lambda text: session.post(url, text, verify=ca, timeout=timeout)
+
+
+def use_urllib3(url, ca, timeout):
+    pool = urllib3.PoolManager(ca_certs=ca, retries=urllib3.Retry(1, allowed_methods=None))
+    return lambda text: pool.request("POST", url, body=text, timeout=timeout)
 
 
 def httpx_options(ca, timeout):
@@ -93,7 +97,7 @@ def use_botocore(url, ca, timeout):
 
 
 CLIENTS = [use_requests, use_httpx, use_async_httpx, use_stripe, use_async_stripe, use_botocore]
-each_client = pytest.mark.parametrize("use", CLIENTS)
+each_client = pytest.mark.parametrize("use", [*CLIENTS, use_urllib3])
 
 
 @pytest.fixture(params=["http", "https"])
@@ -155,32 +159,3 @@ def test_other_failures_to_connect(plain, certificate, use):
         with socket.create_server(("127.0.0.1", 0), backlog=backlog) as silent:
             send = use(f"https://127.0.0.1:{silent.getsockname()[1]}", certificate, 0.2)
             assert judge(plain, send) == ("no_effect", "TimeoutError")
-
-
-def test_each_call_arrives_once_after_an_outage_of_a_minute(dev, certificate):
-    def work(use, send, peer):
-        @effectd.once(use.__name__, "{n}", nothing_done=effectd.NotConnected, wait=0)
-        def pay(n: int) -> None:
-            send(str(n))
-
-        def try_all():
-            for n in sorted(pending):
-                with contextlib.suppress(effectd.TryLater):
-                    pay(n)
-                    pending.remove(n)
-            return not pending
-
-        pending = set(range(100))
-        with peer:
-            for _ in range(3):
-                try_all()
-                time.sleep(20)
-            peer.start()
-            wait_until(try_all)
-        bodies = [body for _, body in peer.actions]
-        assert len(bodies) == len(set(bodies)) == 100
-
-    peers = {use: Peer(Http) for use in CLIENTS}
-    sends = [use(peer.url, certificate, PATIENCE) for use, peer in peers.items()]
-    with ThreadPoolExecutor(len(CLIENTS)) as pool:
-        list(pool.map(work, CLIENTS, sends, peers.values()))

@@ -17,15 +17,25 @@ from harness import PATIENCE
 SOURCE = Path(effectd.__file__).parents[1]
 
 
-@pytest.mark.parametrize(("worker", "warm_up"), [("gevent", ""), ("gevent", "1"), ("sync", "1")])
-def test_preloaded_application(dev, worker, warm_up):
+@pytest.mark.parametrize(
+    ("worker", "warm_up"),
+    [
+        ("gevent --preload", ""),
+        ("gevent --preload", "1"),
+        ("sync --preload", "1"),
+        ("gevent", ""),
+        ("sync", ""),
+    ],
+)
+def test_application(dev, up, down, worker, warm_up):
+    peers = {"UP": f"127.0.0.1:{up.port}", "DOWN": f"127.0.0.1:{down.port}"}
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url, fd = f"http://127.0.0.1:{listener.getsockname()[1]}", listener.fileno()
-        flags = ["-k", worker, "--preload", "-w2", f"-bfd://{fd}", f"--pythonpath={SOURCE}"]
+        flags = ["-k", *worker.split(), "-w2", f"-bfd://{fd}", f"--pythonpath={SOURCE}"]
         server = subprocess.Popen(
             [sys.executable, "-m", "gunicorn", *flags, "preloaded:app"],
             cwd=Path(__file__).parent,
-            env={**os.environ, "WARM_UP": warm_up},
+            env={**os.environ, **peers, "WARM_UP": warm_up},
             pass_fds=[fd],
             start_new_session=True,
         )
@@ -35,7 +45,8 @@ def test_preloaded_application(dev, worker, warm_up):
     finally:
         os.killpg(server.pid, signal.SIGKILL)
         server.wait()
-    assert answers == [f"{n} succeeded" for n in range(24)]
+    failures = ("NotConnected", "ConnectionRefusedError")
+    assert answers == [f"{n} succeeded {failures[n % 2]}" for n in range(24)]
 
 
 def test_call_that_waits_in_a_greenlet_does_not_run_in_a_forked_child(dev):
