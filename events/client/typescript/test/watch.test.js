@@ -39,7 +39,7 @@ for (const [name, create] of Object.entries(clients)) {
     let release;
     const isQueued = new Promise((resolve) => (release = resolve));
     const { url } = await httpService(t, (response) => isQueued.then(() => accept(response)));
-    const post = create({ limit: 1 });
+    const post = create({ limit: 2 }); // with 1, undici uses no pool
     const others = [post(url), post(url)];
     const fn = async () => {
       setImmediate(release);
