@@ -88,7 +88,7 @@ type effectRow struct {
 	cells       string // the cells that precede the amounts, already encoded as CSV
 	lastCells   string // the cells that follow them
 	notDone     string // the cells about a step that is not done
-	sending     string // the cells of sendingColumns, and of the exposed fields
+	sending     string // the cells of sendingColumns, of the exposed fields and of unchanged_since
 	spent, held events.Amounts
 	requested   events.Amounts // the maximum cost
 	units       []events.Unit  // the units that the effect uses, sorted
@@ -109,7 +109,7 @@ func (e Effects) newRow(x *wire.Effect) effectRow {
 	if x.Completion != nil {
 		completion = *x.Completion
 	}
-	row := effectRow{spent: words.Charged(x), requested: x.MaxCost, sending: encodeSending(x) + e.encodeFields(x)}
+	row := effectRow{spent: words.Charged(x), requested: x.MaxCost, sending: encodeSending(x) + e.encodeFields(x) + "," + encodeReview(x)}
 	reason := x.Reason
 	if x.Unknown != nil {
 		reason = x.Unknown.Reason
@@ -194,6 +194,14 @@ func (e Effects) encodeFields(x *wire.Effect) string {
 	return string(f.bytes)
 }
 
+// encodeReview returns the cell with which `settle --from` detects that an unknown effect has changed.
+func encodeReview(x *wire.Effect) string {
+	if x.State != wire.StateUnknown {
+		return ""
+	}
+	return Quote(x.Position.String() + "@" + x.UpdatedAt.String())
+}
+
 func formatTime(at events.Instant) string {
 	if at.IsZero() {
 		return ""
@@ -269,6 +277,7 @@ func (e Effects) newHeader(l layout) *csvWriter {
 	for _, name := range e.Fields {
 		f.addText("field_" + name)
 	}
+	f.addUnquoted("unchanged_since")
 	f.endRow()
 	return f
 }

@@ -58,7 +58,7 @@ func TestEffectsExportHasColumnsPerUnit(t *testing.T) {
 	var all []*wire.Effect
 	add := func(x *wire.Effect) { all = append(all, x) }
 	reservation := []events.ReservationLine{{TaskID: "a", Unit: "effects", Amount: 1}, {TaskID: "a", Unit: "yen", Amount: 9}, {TaskID: "top", Unit: "yen", Amount: 9}}
-	add(&wire.Effect{EffectID: "E1", State: wire.StateUnknown, Unknown: &wire.Unknown{Reason: events.ReasonTimeout}, TaskID: "a", Reservation: reservation})
+	add(&wire.Effect{EffectID: "E1", Position: events.Position{Seq: 12, Index: 10}, UpdatedAt: events.InstantOf(time.Unix(1, 0)), State: wire.StateUnknown, Unknown: &wire.Unknown{Reason: events.ReasonTimeout}, TaskID: "a", Reservation: reservation})
 	add(&wire.Effect{EffectID: "E2", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, TaskID: "a", Resource: "=1+1", Reservation: reservation,
 		Cost: events.Amounts{"calls": 1}, Contradicted: []events.Contradicted{{Cost: events.Amounts{"calls": 2}}},
 		Completion: &wire.Completion{Outcome: events.OutcomeFailed, ProviderRef: "job", Cost: events.Amounts{"calls": 4}}})
@@ -66,10 +66,10 @@ func TestEffectsExportHasColumnsPerUnit(t *testing.T) {
 		Contradicted:       []events.Contradicted{{Differs: []events.Difference{events.DiffersInCost}}, {Differs: []events.Difference{events.DiffersInProviderRef}}},
 		ContradictionsOpen: 1, Corrections: make([]wire.Correction, 2)})
 	want := strings.Join(effectColumns, ",") + `,"spent_calls","held_calls","spent_yen","held_yen",contradicted,contradictions_open,corrections,token_id,` +
-		"approvers,evidence_reference,currency,amount_spent,amount_held,amount_requested,key_sent,sent_at,settled_at,corrected_at,fate" + "\r\n" +
-		`1970-01-01T00:00:00Z,"E1","unknown",,,"timeout",,,"a",,,,,,,0,0,0,9,,0,0,,,,,,,,,,,,` + "\r\n" +
-		`1970-01-01T00:00:00Z,"E2","settled","failed","failed",,,"'=1+1","a",,,,,"job",,7,0,0,0,"outcome",0,0,,,,,,,,,,,,` + "\r\n" +
-		`1970-01-01T00:00:00Z,"E3","settled",,,,,,,,,,,,,1,0,0,0,"provider_ref cost",1,2,"t1",,,,,,,,,,,` + "\r\n"
+		"approvers,evidence_reference,currency,amount_spent,amount_held,amount_requested,key_sent,sent_at,settled_at,corrected_at,fate,unchanged_since" + "\r\n" +
+		`1970-01-01T00:00:00Z,"E1","unknown",,,"timeout",,,"a",,,,,,,0,0,0,9,,0,0,,,,,,,,,,,,,"12.10@1970-01-01T00:00:01Z"` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E2","settled","failed","failed",,,"'=1+1","a",,,,,"job",,7,0,0,0,"outcome",0,0,,,,,,,,,,,,,` + "\r\n" +
+		`1970-01-01T00:00:00Z,"E3","settled",,,,,,,,,,,,,1,0,0,0,"provider_ref cost",1,2,"t1",,,,,,,,,,,,` + "\r\n"
 	if got := exportEffects(t, Effects{}, all...); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
@@ -101,9 +101,9 @@ func TestEffectsExportHasApproversAndDecimals(t *testing.T) {
 			Permit: &wire.Permit{Approver: "main/bob", Approvals: &[]events.Actor{"main/ann", "main/bob"}}},
 		&wire.Effect{State: wire.StateSettled, Cost: events.Amounts{"eur_cents": 5, "yen": 700}})
 	for i, want := range []string{
-		"approvers,evidence_reference,created_local,currency,amount_spent,amount_held,amount_requested,currency_2,amount_spent_2,amount_held_2,amount_requested_2,key_sent,sent_at,settled_at,corrected_at,fate",
-		`"ann bob","'=po_1",1970-01-01 01:00:00,"USD",1234.56,0.00,1400.00,,,,,,,,,`,
-		`,,,1970-01-01 01:00:00,"EUR",0.05,0.00,0.00,"JPY",700,0,0,,,,,`,
+		"approvers,evidence_reference,created_local,currency,amount_spent,amount_held,amount_requested,currency_2,amount_spent_2,amount_held_2,amount_requested_2,key_sent,sent_at,settled_at,corrected_at,fate,unchanged_since",
+		`"ann bob","'=po_1",1970-01-01 01:00:00,"USD",1234.56,0.00,1400.00,,,,,,,,,,`,
+		`,,,1970-01-01 01:00:00,"EUR",0.05,0.00,0.00,"JPY",700,0,0,,,,,,`,
 	} {
 		if line := strings.Split(got, "\r\n")[i]; !strings.HasSuffix(line, want) {
 			t.Errorf("line %d = %s, want it to end with %s", i+1, line, want)
@@ -123,7 +123,7 @@ func TestEffectsExportHasKeyAndTimes(t *testing.T) {
 			Evidence: evidence, Corrections: []wire.Correction{{At: at(4)}, {At: at(5)}}},
 	} {
 		x.IdempotencyKey = "k"
-		if got := exportEffects(t, Effects{}, x); !strings.HasSuffix(got, want+",\r\n") {
+		if got := exportEffects(t, Effects{}, x); !strings.HasSuffix(got, want+",,"+encodeReview(x)+"\r\n") {
 			t.Errorf("export = %s, want it to end with %s", got, want)
 		}
 	}

@@ -32,3 +32,13 @@ func ShellWord(value string) string {
 	}
 	return `"$(printf '` + format.String() + `')"`
 }
+
+// IsPlaceholder reports whether a value is one that effectd's suggested commands have in place of
+// the user's own text.
+func IsPlaceholder(value string) bool {
+	switch strings.TrimSpace(value) {
+	case "…", "...", "TEXT", "REF":
+		return true
+	}
+	return false
+}

@@ -116,7 +116,7 @@ func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {
 			}
 		}
 	}
-	b.do("list", "--csv").want(t, 0).wantStdout(t, "approvers,evidence_reference,currency,amount_spent,amount_held,amount_requested,key_sent,sent_at,settled_at,corrected_at,fate\r\n", `"approver",,"USD",50.00,0.00,50.00`, `"po_1279","USD",0.50,0.00,50.00`)
+	b.do("list", "--csv").want(t, 0).wantStdout(t, "approvers,evidence_reference,currency,amount_spent,amount_held,amount_requested,key_sent,sent_at,settled_at,corrected_at,fate,unchanged_since\r\n", `"approver",,"USD",50.00,0.00,50.00`, `"po_1279","USD",0.50,0.00,50.00`)
 	zone, err := cli.ParseZone("Pacific/Kiritimati")
 	if err != nil {
 		t.Fatal(err)

@@ -42,7 +42,7 @@ func TestEveryViewOfAnEarlierAttemptShowsThatItsStepIsDone(t *testing.T) {
 	}
 	k.do("list").wantStdout(t, "failed, retried (step done)")
 	for i, line := range strings.Fields(strings.ReplaceAll(k.do("list", "--csv").want(t, 0).out, " ", "_")) {
-		if want := map[bool]string{true: ",fate", false: `,"done"`}[i == 0]; !strings.HasSuffix(line, want) {
+		if want := map[bool]string{true: ",fate,unchanged_since", false: `,"done",`}[i == 0]; !strings.HasSuffix(line, want) {
 			t.Errorf("CSV line = %q, want it to end with %q", line, want)
 		}
 	}

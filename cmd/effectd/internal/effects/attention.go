@@ -30,7 +30,8 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 		if err != nil {
 			return err
 		}
-		e.Show(a, func(p *cli.Page) { printAttention(p, a, e.Now()) })
+		v := attentionView{a, groupUnknownCalls(e, l, a.Items)}
+		e.Show(v, func(p *cli.Page) { printAttention(p, v, e.Now()) })
 		if a.Restricted {
 			e.Note("warning: work that the policy does not let you observe needs attention")
 		}
@@ -44,7 +45,7 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 	})
 }
 
-func printAttention(p *cli.Page, a wire.Attention, now time.Time) {
+func printAttention(p *cli.Page, a attentionView, now time.Time) {
 	switch {
 	case len(a.Items) > 0:
 	case len(a.MayOmit) > 0:
@@ -59,12 +60,13 @@ func printAttention(p *cli.Page, a wire.Attention, now time.Time) {
 		name, what := cmp.Or(string(item.Operation), "-"), describeItem(p, item)+", since "+formatSince(item.Since, now)
 		if item.Remedy == "" {
 			p.Row(name, what, "→ "+p.AddConnectionFlags(item.Message))
-			continue
+		} else {
+			p.Row(name, what, "→ "+p.AddConnectionFlags(item.Remedy))
+			if !strings.HasSuffix(item.Message, " "+string(item.Cause)) { // otherwise it adds nothing
+				p.Row("", p.AddConnectionFlags(item.Message))
+			}
 		}
-		p.Row(name, what, "→ "+p.AddConnectionFlags(item.Remedy))
-		if !strings.HasSuffix(item.Message, " "+string(item.Cause)) { // otherwise it adds nothing
-			p.Row("", p.AddConnectionFlags(item.Message))
-		}
+		printGroups(p, item, a.Exceptions)
 	}
 }
 

@@ -37,6 +37,8 @@ type ListCmd struct {
 	Since      string          `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
 	Until      string          `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
 	Timezone   string          `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin. With --csv, it adds the local time of each effect (default: UTC)."`
+	// Exception is a pointer so that an empty value is rejected instead of selecting every effect.
+	Exception *string `placeholder:"TYPE" help:"Show only unknown calls whose exception has this type, as shown by effectd attention."`
 	// Token is a pointer so that an empty value is rejected instead of selecting every effect.
 	Token        *string             `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
 	Contradicted bool                `help:"Show only effects with an open contradiction."`
@@ -75,10 +77,15 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		var unknown []wire.Effect
 		contradicted := false
 		gap := c.newExportGap(ctx, l, r)
-		outcome, err := c.print(e, e.Now, func(cursor string) (wire.List[wire.Effect], error) {
+		exceptions := newExceptionReader(e, l)
+		outcome, err := c.print(e, e.Now, exceptions, func(cursor string) (wire.List[wire.Effect], error) {
 			list, err := readFullPage(cursor, c.Limit, func(cursor string, limit int64) (wire.List[wire.Effect], error) {
 				r.Cursor, r.Limit = cursor, limit
-				return l.List(ctx, r)
+				page, err := l.List(ctx, r)
+				if err == nil && c.Exception != nil {
+					err = exceptions.filter(&page, *c.Exception)
+				}
+				return page, err
 			})
 			for _, x := range list.Items {
 				gap.subtract(&x)
@@ -96,6 +103,9 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		c.noteOmissions(e, r, outcome)
 		if outcome.isEmpty {
 			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
+			if c.Exception != nil {
+				e.Note("note: --exception matches only the whole type; to see the types, run: effectd list --state unknown")
+			}
 		}
 		noteOmittedSubtasks(e, l, r)
 		noteRequestsWithoutEffects(e, l, r)
@@ -113,8 +123,9 @@ func (c *ListCmd) Run(e *cli.Env) error {
 // A pageReader reads one page of effects, from the node or from a past state.
 type pageReader func(cursor string) (wire.List[wire.Effect], error)
 
-// print prints the pages that the flags select. Ages are relative to `now`.
-func (c *ListCmd) print(e *cli.Env, now func() time.Time, read pageReader) (listOutcome, error) {
+// print prints the pages that the flags select. Ages are relative to `now`. A past state has no
+// exceptions, so their reader is nil.
+func (c *ListCmd) print(e *cli.Env, now func() time.Time, exceptions *exceptionReader, read pageReader) (listOutcome, error) {
 	outcome := listOutcome{isEmpty: c.Cursor == ""}
 	printTable, notes := view.PrintEffectTable, &stepsFooter{keyless: map[string]bool{}}
 	if c.selectsNotDone() || c.selectsAttention() {
@@ -148,6 +159,9 @@ func (c *ListCmd) print(e *cli.Env, now func() time.Time, read pageReader) (list
 		e.Show(list, func(p *cli.Page) {
 			if len(list.Items) > 0 {
 				printTable(p, list.Items, now(), c.ShowField...)
+				if exceptions != nil && !c.selectsNotDone() {
+					exceptions.addColumn(p, list.Items)
+				}
 			} else if isFirst {
 				p.Line(c.describeEmptyPage(list))
 			}
@@ -195,6 +209,12 @@ func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
 	if err := c.addTo(&r); err != nil {
 		return r, err
 	}
+	if c.Exception != nil {
+		if err := c.checkException(); err != nil {
+			return r, err
+		}
+		r.State = string(wire.StateUnknown)
+	}
 	if c.Token != nil {
 		r.TokenID = *c.Token
 		if _, _, isSecret := wire.UserOfToken(r.TokenID); isSecret || r.TokenID == "" {
@@ -230,6 +250,18 @@ func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
 	return r, err
 }
 
+func (c *ListCmd) checkException() error {
+	switch {
+	case *c.Exception == "":
+		return clierr.Usage("the value of --exception is empty", "specify a type, or omit the flag")
+	case c.AsOf != "":
+		return clierr.Usage("--exception cannot be used with --as-of, because the log does not record exceptions", "")
+	case c.State != "" && c.State != string(wire.StateUnknown):
+		return clierr.Usage("--exception selects only unknown calls", "omit --state")
+	}
+	return nil
+}
+
 // runAsOf lists the effects as of an earlier log position or time.
 func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
 	past, err := c.LoadState(e, c.Target)
@@ -240,7 +272,7 @@ func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
 	part.Search, part.Fields, part.ShowFields = aggregate.SearchFor(r.Search), r.Fields, r.ShowFields
 	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
 	part.Until, _ = events.ParseInstant(r.Until)
-	outcome, err := c.print(e, past.Then().Time.Time, func(cursor string) (wire.List[wire.Effect], error) {
+	outcome, err := c.print(e, past.Then().Time.Time, nil, func(cursor string) (wire.List[wire.Effect], error) {
 		var list *wire.List[*wire.Effect]
 		err := past.Ask(func() { list = past.Then().List(part, events.EffectID(cursor), int(c.Limit)) })
 		return wire.List[wire.Effect]{Items: cli.DerefAll(list.Items), Cursor: list.Cursor, Position: list.Position, MayOmit: list.MayOmit}, err

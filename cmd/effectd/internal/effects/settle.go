@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/go-json-experiment/json"
+
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -20,7 +22,7 @@ import (
 type SettleCmd struct {
 	cli.Target
 	optionalEffectRef
-	From        string            `type:"path" placeholder:"FILE" help:"Settle the effects in a file from \"effectd match --write-unknown\", except those that have changed since. Each settlement is signed."`
+	From        string            `type:"path" placeholder:"FILE" help:"Settle the unknown effects in a file from \"effectd list --csv\" or \"effectd match --write-unknown\". Skips those that have changed since, and frees no key of a call that may still be running. Each settlement is signed."`
 	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves. \"succeeded\", \"partial\" and \"failed\" all charge the maximum cost, unless you pass --cost. \"no_effect\" means that nothing happened, and charges nothing. Do not settle an effect if you are unsure of its outcome."`
 	Cost        cli.AmountsFlag   `sep:"none" placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\". Money can be written in its currency, as in USD=12.50."`
 	ProviderRef string            `name:"provider-ref" placeholder:"REF" help:"The service's ID for the action, such as a charge ID. Later evidence is compared with it."`
@@ -69,6 +71,11 @@ func (c *SettleCmd) buildRequest(e *cli.Env, operator events.Actor) (r wire.Sett
 	r = wire.SettleRequest{Outcome: events.Outcome(c.Outcome), Evidence: evidence.Document(), ProviderRef: c.ProviderRef}
 	if c.Evidence != "" {
 		if r.Evidence, err = e.ReadJSON("evidence", c.Evidence); err != nil {
+			return r, err
+		}
+		var cited map[string]any
+		_ = json.Unmarshal(r.Evidence, &cited) // the ledger refuses anything but an object
+		if err := cmp.Or(cli.CheckPlaceholder("evidence", cited["source"]), cli.CheckPlaceholder("evidence", cited["reference"])); err != nil {
 			return r, err
 		}
 	}

@@ -3,6 +3,8 @@ package effects
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -35,7 +37,10 @@ func (n *settleCounts) skip(e *cli.Env, row match.ListedReview, refusal *wire.Er
 func (c *SettleCmd) settleFrom(e *cli.Env, who connect.Identity, l *client.Client) error {
 	file, rows, err := match.ReadReviews(c.From)
 	if err != nil {
-		return clierr.Hint(err, "--from reads the file that effectd match writes with --write-unknown")
+		return clierr.Hint(err, "--from reads the output of effectd list --csv, or the file that effectd match writes with --write-unknown")
+	}
+	if match.IsList(file) && !c.hasEvidence() {
+		return clierr.Usage("a list is no evidence of an outcome", "provide the evidence with both --source and --reference")
 	}
 	status, err := l.Status(e.Ctx)
 	if err != nil {
@@ -80,7 +85,9 @@ func (c *SettleCmd) settleFrom(e *cli.Env, who connect.Identity, l *client.Clien
 // shows come from the ledger, because the file may have been edited.
 func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.ListedReview, r wire.SettleRequest, counts *settleCounts) (open []match.ListedReview, _ error) {
 	var held, charged batchTotals
-	var cautions []string
+	var groups exceptionGroups
+	exceptions := newExceptionReader(e, s.ledger)
+	cautions := map[string][]int{} // the lines to which each applies
 	for _, row := range rows {
 		x, err := s.ledger.Get(e.Ctx, wire.GetRequest{EffectID: row.ID})
 		if err != nil {
@@ -91,31 +98,61 @@ func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.Listed
 			counts.Already++
 			continue
 		}
-		if !isAsReviewed(&x, row.Review) {
-			counts.skip(e, row, wire.StaleReview())
+		forecast := words.ForecastSettlement(&x, r.Outcome, r.Cost)
+		if refusal := checkRow(&x, row.Review, r.Outcome, forecast); refusal != nil {
+			counts.skip(e, row, refusal)
 			continue
 		}
-		forecast := words.ForecastSettlement(&x, r.Outcome, r.Cost)
 		held.add(x.MaxCost, match.SentAt(&x))
 		charged.add(forecast.After, match.SentAt(&x))
+		if hasGroup(&x) {
+			groups.add(x.Operation, cmp.Or(exceptions.tryRead(&x), "not read"))
+		}
 		if open = append(open, row); forecast.Caution != "" {
-			cautions = append(cautions, citeLine(row.Line)+": "+forecast.Caution)
+			cautions[forecast.Caution] = append(cautions[forecast.Caution], row.Line)
 		}
 	}
 	if len(open) == 0 {
 		return nil, nil
 	}
-	if r.Outcome != events.OutcomeSucceeded && words.IsFree(charged.sum) {
-		cautions = append(cautions, "these actions may then be requested again; a missing row on a statement does not prove that one did not happen")
-	}
 	return open, s.confirm(c.Yes, func(p *cli.Page) {
 		held.print(p, r.Outcome)
+		for _, g := range groups {
+			p.Field("exceptions", string(g.Operation)+": "+g.String())
+		}
 		p.Field("charges", p.Cost(charged.sum))
 		p.Field("evidence", display.Fields(r.Evidence))
 		p.Field("ledger", string(s.status.LedgerID))
 		p.Field("signed by", string(s.operator()))
-		for _, caution := range cautions {
-			p.Field("WARNING", caution)
+		for _, caution := range slices.Sorted(maps.Keys(cautions)) {
+			p.Field("WARNING", citeLines(cautions[caution])+": "+caution)
+		}
+		if len(groups) > 0 {
+			p.Field("WARNING", "a group proves nothing: calls with the same exception can have different outcomes, so your evidence must cover each call")
+		}
+		if r.Outcome != events.OutcomeSucceeded && words.IsFree(charged.sum) {
+			p.Field("WARNING", "these actions may then be requested again; an error, or a missing row on a statement, does not prove that one did not happen")
 		}
 	})
+}
+
+// checkRow returns the reason why a batch must not settle x, or nil.
+func checkRow(x *wire.Effect, review match.Review, outcome events.Outcome, f words.Forecast) *wire.Error {
+	freesKey := outcome == events.OutcomeNoEffect || outcome == events.OutcomeFailed && words.IsFree(f.After)
+	switch {
+	case review.Position.IsZero():
+		return wire.NewError(wire.IllegalTransition, "the effect was not unknown when the file was written")
+	case !isAsReviewed(x, review):
+		return wire.StaleReview()
+	case freesKey && x.DescribeRunning() != "":
+		return wire.NewError(wire.IllegalTransition, x.RunningWarning()+"; then settle it by its ID")
+	}
+	return nil
+}
+
+func citeLines(lines []int) string {
+	if len(lines) == 1 {
+		return citeLine(lines[0])
+	}
+	return fmt.Sprintf("%s and %d more", citeLine(lines[0]), len(lines)-1)
 }

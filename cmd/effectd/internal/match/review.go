@@ -23,11 +23,15 @@ const (
 // token joins the position and the time, because a spreadsheet would save the position 12.10 as 12.1.
 func (r Review) token() string { return r.Position.String() + "@" + r.UpdatedAt.String() }
 
-// A ListedReview is a row of the file that [Result.UnknownCSV] returns.
+// A ListedReview is a row of the file that [Result.UnknownCSV] returns, or of `list --csv`. Its
+// position is zero if the effect was not unknown.
 type ListedReview struct {
 	Review
 	Line int
 }
+
+// IsList reports whether f was written by `list --csv`, so that no statement was compared with it.
+func IsList(f *table.File) bool { return f.Has("causal_id") }
 
 // ReadReviews reads a file of unknown effects. Its rows may have been sorted or removed.
 func ReadReviews(path string) (*table.File, []ListedReview, error) {
@@ -54,8 +58,8 @@ func ReadReviews(path string) (*table.File, []ListedReview, error) {
 		if r.Position, err = events.ParsePosition(position); err == nil {
 			r.UpdatedAt, err = events.ParseInstant(at)
 		}
-		if err != nil {
-			return nil, nil, f.CellErrorf(row, tokens, "is not a value that effectd match wrote")
+		if wasNotUnknown := row.Cells[tokens] == "" && IsList(f); err != nil && !wasNotUnknown {
+			return nil, nil, f.CellErrorf(row, tokens, "is not a value that effectd list or effectd match wrote")
 		}
 		if first, isRepeated := lines[r.ID]; isRepeated {
 			return nil, nil, f.CellErrorf(row, ids, "is also in line %d", first)

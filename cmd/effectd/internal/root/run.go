@@ -63,6 +63,9 @@ func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
 		return e.ReportError(cmp.Or(explainUnknownCommand(args), toUsageError(err)))
 	}
 	e.JSON = parser.Model.Target.FieldByName("JSON").Bool()
+	if err := checkPlaceholders(chosen); err != nil {
+		return e.ReportError(err)
+	}
 	return e.ReportError(e.Execute(ctx, chosen))
 }
 
