@@ -46,5 +46,6 @@ func (v *userRequest) reviewCorrection(x *wire.Effect, r wire.CorrectRequest) re
 	if r.JobFinished {
 		p.Command += " --job-finished"
 	}
+	p.Command += formatEvidenceFlags(p.Evidence)
 	return p
 }

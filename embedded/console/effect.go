@@ -32,6 +32,8 @@ type effectPage struct {
 	Fields         []fieldRow      // the part of the payload that the user may see
 	Call           *toolCall       // nil unless the effect is a tool call
 	Response       *wire.Response  // nil if none was stored or the user may not read it
+	Exception      string          // the error of a call, if the user may read it
+	ExceptionError *wire.Error     // the error from reading it
 	Step           stepSummary
 	Pending        *wire.Pending // set if this user can approve or deny the effect
 }
@@ -80,7 +82,9 @@ func (v *userRequest) serveEffect() {
 		body.Purpose, body.Audit, body.Cleanup = o.Contract.Description, o.Contract.Audit, o.Contract.Cleanup
 	}
 	body.Fields, body.Call = v.payloadRows(x, body.Payload()), v.newToolCall(x, body.Payload())
-	if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
+	if mayHaveException(x) && v.checkExceptionAccess() == nil {
+		body.Exception, body.ExceptionError = v.readException(x)
+	} else if x.Evidence != nil && x.Evidence.Status != 0 && x.Outcome != events.OutcomeSucceeded {
 		body.Response = v.loadStoredResponse(id)
 	}
 	v.showPage("effect", page{Title: policy.Legible(nameEffect(x).String()), Here: "/effects", Live: true, Body: body})

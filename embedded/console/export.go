@@ -20,6 +20,9 @@ const incompleteExport = "\r\nERROR: THIS EXPORT IS INCOMPLETE. Download it agai
 func (v *userRequest) exportEffects() {
 	q := v.r.URL.Query()
 	r, refusal := v.parseFilter(q)
+	if refusal == nil && q.Has("exception") {
+		refusal = v.checkExceptionAccess()
+	}
 	if refusal != nil {
 		v.renderRefusal(refusal)
 		return
@@ -29,7 +32,13 @@ func (v *userRequest) exportEffects() {
 		export.Zone, _ = parseZone(q) // parseFilter has checked it
 	}
 	out := &download{w: v.w, name: []string{"effects", q.Get("task"), q.Get("since"), q.Get("until")}}
+	if q.Has("exception") {
+		out.name = []string{nameGroupFile(r.Operation, q.Get("exception"))}
+	}
 	err := export.Write(out, func(add func(*wire.Effect) error) error {
+		if q.Has("exception") {
+			add = v.filterByException(q.Get("exception"), add)
+		}
 		return v.forEachEffect(r, func(x *wire.Effect) error { return add(walltime.Convert(v.clock(), x)) })
 	})
 	switch {

@@ -15,11 +15,13 @@ import (
 
 // An incident groups the current problems of one operation.
 type incident struct {
-	Operation events.OperationName
-	Failing   *monitor.Failure // set if the latest sends have all failed
-	Stalled   []wire.Held      // admitted effects that are waiting for the service
-	Unknown   effectGroup
-	Causes    []*unknownCause // largest first
+	Operation  events.OperationName
+	Failing    *monitor.Failure // set if the latest sends have all failed
+	Stalled    []wire.Held      // admitted effects that are waiting for the service
+	Unknown    effectGroup
+	Causes     []*unknownCause   // largest first
+	Exceptions []*exceptionGroup // largest first
+	Ungrouped  int               // the calls whose exceptions were not read
 }
 
 // IsOngoing reports whether the service is still failing.
@@ -91,6 +93,7 @@ func (v *userRequest) collectIncidents(failing []monitor.Failure) (all []*incide
 		}
 		unknown.add(x)
 		of(x.Operation).add(x, v.contractGuarantees(x))
+		v.groupByException(of(x.Operation), x)
 	})
 	all = slices.SortedFunc(maps.Values(byName), func(a, b *incident) int {
 		return cmp.Or(compareTrueFirst(a.IsOngoing(), b.IsOngoing()), b.Unknown.Count-a.Unknown.Count, cmp.Compare(a.Operation, b.Operation))
@@ -98,6 +101,7 @@ func (v *userRequest) collectIncidents(failing []monitor.Failure) (all []*incide
 	reads := 0
 	for _, i := range all {
 		slices.SortStableFunc(i.Causes, func(a, b *unknownCause) int { return b.Count - a.Count })
+		slices.SortStableFunc(i.Exceptions, func(a, b *exceptionGroup) int { return b.Count - a.Count })
 		for _, c := range i.Causes {
 			if c.Status != 0 && reads < maxResponsesPerPage {
 				reads++

@@ -99,6 +99,11 @@ func parseReviewForm(x *wire.Effect, form url.Values, units words.Units) (cost e
 	if strings.TrimSpace(form.Get("source")) == "" || strings.TrimSpace(form.Get("reference")) == "" {
 		return nil, errors.New("enter both a source and a reference for your evidence")
 	}
+	for field := range form {
+		if text := form.Get(field); words.IsPlaceholder(text) {
+			return nil, fmt.Errorf("%q is a placeholder; enter your own evidence", text)
+		}
+	}
 	for _, u := range costUnits(x) {
 		if text := strings.TrimSpace(form.Get("cost." + string(u))); text != "" {
 			n, err := units.Parse(u, text)
@@ -124,6 +129,25 @@ func parseEvidence(form url.Values) wire.OperatorEvidence {
 		}
 	}
 	return e
+}
+
+// formatFlag returns a space and a command-line flag, with its value quoted for a shell.
+func formatFlag(name, value string) string {
+	if strings.HasPrefix(value, "-") { // as a word of its own, it would be read as a flag
+		return " --" + name + "=" + words.ShellWord(value)
+	}
+	return " --" + name + " " + words.ShellWord(value)
+}
+
+// formatEvidenceFlags returns the command-line flags that state the evidence.
+func formatEvidenceFlags(e wire.OperatorEvidence) (flags string) {
+	for _, name := range slices.Sorted(maps.Keys(e.Audit)) {
+		flags += formatFlag("audit", name+"="+e.Audit[name])
+	}
+	for _, name := range e.Cleanup {
+		flags += formatFlag("cleanup", name)
+	}
+	return flags + formatFlag("source", e.Source) + formatFlag("reference", e.Reference)
 }
 
 // formatCostFlags returns the command-line flags that state a cost.

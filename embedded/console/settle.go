@@ -98,14 +98,9 @@ func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) set
 	p.Statement = s.Text()
 	p.Command = "effectd settle " + string(x.EffectID) + " --outcome " + string(r.Outcome) + v.formatCostFlags(r.Cost)
 	if r.ProviderRef != "" {
-		p.Command += " --provider-ref …"
+		p.Command += formatFlag("provider-ref", r.ProviderRef)
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.Evidence.Audit)) {
-		p.Command += " --audit " + name + "=…"
-	}
-	for _, name := range p.Evidence.Cleanup {
-		p.Command += " --cleanup " + name
-	}
+	p.Command += formatEvidenceFlags(p.Evidence)
 	return p
 }
 

@@ -28,6 +28,8 @@ type userRequest struct {
 
 	health    func() Health                       // computed at most once
 	supported map[contractVersion]map[string]bool // cache of [userRequest.contractGuarantees]
+
+	exceptionReads int // see [maxExceptionsPerPage]
 }
 
 // maxFormBytes limits the size of a form.
