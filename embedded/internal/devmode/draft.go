@@ -53,6 +53,8 @@ reconcile:
   # settling_window: 5m
 # If a decline is routine, this line keeps it from needing attention.
 # declines_expected: true
+# In an outage, this line refuses new calls after 5 unknown ones in a row, until effectd resume.
+# pause_after_unknown: 5
 # A call that has not reported after this time is unknown.
 %s
 # To charge each call to the task's budget, give a unit and a whole amount.

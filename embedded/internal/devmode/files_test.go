@@ -44,7 +44,7 @@ func TestDraftCompilesWithAndWithoutItsCost(t *testing.T) {
 
 func TestDraftCompilesWithItsCommentedSettings(t *testing.T) {
 	text := Draft("refund", events.Raw(`{}`))
-	for _, key := range []string{"not_found_is_conclusive: true", "settling_window: ", "declines_expected: true"} {
+	for _, key := range []string{"not_found_is_conclusive: true", "settling_window: ", "declines_expected: true", "pause_after_unknown: 5"} {
 		if !strings.Contains(text, "# "+key) {
 			t.Errorf("the file lacks the comment %q", key)
 		}

@@ -46,7 +46,7 @@ func cloneProject(t *testing.T, project string) string {
 
 // outageProgram leaves two refunds unknown. It also checks that the approval threshold has come along.
 const outageProgram = `import contextlib, os, effectd
-os.environ.update(SSL_CERT_FILE=%q, EFFECTD_URL=%q, EFFECTD_TOKEN=open("../producer.token").read())
+os.environ.update(EFFECTD_TLS_CA=%q, EFFECTD_URL=%q, EFFECTD_TOKEN=open("../producer.token").read())
 
 @effectd.once("refund", key="{refund_id}", wait=0)
 def refund(refund_id: str, cents: int) -> str:
