@@ -42,6 +42,7 @@ def test_life_of_a_key(dev, binary, flavor):
     with pytest.raises(effectd.OutcomeUnknown) as raised:
         refund("b", 1)
     command = str(raised.value).split("`")[1].replace("OUTCOME", "succeeded").split()
+    command = ["dashboard" if word == "TEXT" else word for word in command]
     subprocess.run([binary, *command[1:], "--data", dev.data], check=True, timeout=PATIENCE)
     with pytest.raises(effectd.AlreadyDone):
         refund("b", 1)
