@@ -12,6 +12,7 @@ from harness import PATIENCE
 from once_harness import load_cases, throw
 from service import Service
 from test_libraries import AppError, call, listable, unwrapped, with_cause, with_context
+from test_once_sends import post
 
 
 def outcomes(ledger, send, option="nothing_done"):
@@ -101,3 +102,11 @@ def test_curl_refusal_counts_unless_it_is_a_resend(plain, up):
             plain, lambda: with_curl(up.url, handle=warm), nothing_done=pycurl.error
         )
         assert (error.args[0], report["outcome"]) == (pycurl.E_COULDNT_CONNECT, want)
+
+
+def test_curl_refusal_after_an_observed_send(plain, up, down, no_lookups):
+    with pytest.warns(RuntimeWarning, match="already sent"):
+        _, report = call(
+            plain, lambda: post(up.url) or with_curl(down.url), nothing_done=pycurl.error
+        )
+    assert report["outcome"] == "unknown"

@@ -157,7 +157,7 @@ class Call:
         for name in then:
             if now[name] != then[name]:
                 raise InvalidRequest(name, "changed before the function could start; pass a copy")
-        self.scope.has_sent = False  # the requests of a check only read
+        self.scope.forget_sends()  # the requests of a check only read
         self.scope.mark_performed()
         self._outcome = {"outcome": "unknown", "ending": "abandoned"}
         return self._function.run(*self._args, **self._kwargs)

@@ -45,6 +45,8 @@ class Causes:
         return bool(_find_connections(self._links))
 
     def has_unwatched_connection(self, scope: Scope) -> bool:
+        if any(type(link).__name__.endswith("RemoteTraceback") for link in self._links):
+            return True  # the error comes from another process, without its frames
         return any(id(c) not in scope.watched for c in _find_connections(self._links))
 
     def are_watched_failures(self, scope: Scope) -> bool:
@@ -78,6 +80,11 @@ class Causes:
             yield from self._extend([*chain, cause])
 
 
+def may_wrap_connection_error(evidence: Evidence) -> bool:
+    """An error that was only being handled may be the cause, unless a service has answered."""
+    return not evidence.statuses and any(_is_connection_class(type(e)) for e in evidence.links)
+
+
 def covers_connection_error(kind: type) -> bool:
     """Report whether listing `kind` lists a failure to connect."""
     if _is_connection_class(kind):
@@ -88,8 +95,12 @@ def covers_connection_error(kind: type) -> bool:
 
 
 def _is_connection_class(kind: type) -> bool:
-    is_known = issubclass(kind, _REJECTED) or kind.__name__ in _CONNECTION_ERRORS
-    return is_known or bool(NOT_CONNECTED.fullmatch(kind.__name__))
+    if issubclass(kind, _REJECTED) or kind.__name__ in _CONNECTION_ERRORS:
+        return True
+    # curl has one class, which counts only for a failure to connect.
+    return any(
+        NOT_CONNECTED.fullmatch(b.__name__) or b.__module__ == "pycurl" for b in kind.__mro__
+    )
 
 
 def _is_connect_failure(chain: _Chain) -> bool:

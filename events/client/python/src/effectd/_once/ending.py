@@ -5,9 +5,13 @@ Python cannot list everything that a function has started, so these are the case
 
 import asyncio
 import os
+import sys
 import threading
 import time
+import traceback
 from concurrent.futures import Future
+from contextlib import suppress
+from contextvars import Context
 from itertools import pairwise
 from multiprocessing.process import BaseProcess
 from pathlib import Path
@@ -22,7 +26,9 @@ from .scope import Scope
 
 def has_running_work(evidence: Evidence, scope: Scope, module: str) -> bool:
     """Report whether the function, which is defined in `module`, has left something running."""
-    if scope.has_unfinished_call or _has_task(scope) or _has_child(scope.created_at):
+    if scope.has_unfinished_call or _has_task(scope) or _has_thread(scope):
+        return True
+    if _has_child(scope.created_at):
         return True
     frames = [frame for link in evidence.links for frame in frames_of(link)]
     return any(_holds_work(f) for f in frames if f.f_globals.get("__name__") == module)
@@ -79,13 +85,28 @@ def _is_running(value: Any) -> bool:
 
 
 def _has_task(scope: Scope) -> bool:
-    try:
-        tasks = asyncio.all_tasks() - {asyncio.current_task()}
-    except RuntimeError:  # no event loop is running
-        return False
+    loops = [loop for loop in scope.loops if not loop.is_closed()]
+    tasks = {task for loop in loops for task in asyncio.all_tasks(loop)}
+    with suppress(RuntimeError):  # no event loop is running
+        tasks = (tasks | asyncio.all_tasks()) - {asyncio.current_task()}
     # Before Python 3.12, a task does not reveal its context.
     contexts = [task.get_context() for task in tasks if hasattr(task, "get_context")]
     return any(map(scope.is_inherited_by, contexts))
+
+
+def _has_thread(scope: Scope) -> bool:
+    """Report whether a pool works in the call's context, as after a canceled `to_thread`."""
+    frames = [f for top in sys._current_frames().values() for f, _ in traceback.walk_stack(top)]
+    for frame in frames:
+        if (package_of(frame), frame.f_code.co_name) != ("concurrent", "run"):
+            continue
+        item = getattr(frame.f_locals.get("self"), "__dict__", {})
+        work = item["task"][0] if "task" in item else item.get("fn")  # Python 3.14 has `task`
+        context = getattr(getattr(work, "func", work), "__self__", None)
+        is_ours = isinstance(context, Context) and scope.is_inherited_by(context)
+        if is_ours and not item["future"].done():
+            return True
+    return False
 
 
 def _has_child(since: float) -> bool:

@@ -1,15 +1,18 @@
 """Watches a function connect and send, through the interpreter's own hooks (invariant O10).
 
 The hooks are permanent, run inside foreign code, and see secrets. So they never read what is sent,
-and keep only a flag and weak references to connections.
+and keep only flags, and weak references to connections and event loops.
 """
 
+import asyncio
 import functools
 import sys
+import threading
 import traceback
+from contextlib import suppress
 from types import CodeType, FrameType
 
-from .scope import current_scope
+from .scope import current_scope, nearest_scope
 
 _FREE_TOOL_IDS = (4, 3)  # the others are meant for debuggers, coverage, profilers and optimizers
 
@@ -33,6 +36,7 @@ def install() -> None:
             "AsyncHTTP11Connection.handle_async_request": _mark_sent,
             "AsyncHTTP2Connection.handle_async_request": _mark_sent,
             "ClientRequest.send": _mark_sent,  # aiohttp
+            "Thread.start": _adopt_thread,
         }
         disable = monitoring.DISABLE
 
@@ -71,11 +75,24 @@ def _audit(event: str, _: object) -> None:
         "socket.connect",
     }:
         _mark_connecting(_AUDITED)
+    elif event in {"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"}:
+        # The author vouches for what precedes the request, but not for a fallback such as sendmail.
+        scope = nearest_scope()
+        if scope and scope.has_tried:
+            scope.mark_may_have_sent()
+
+
+def _adopt_thread() -> None:
+    thread = sys._getframe(2).f_locals.get("self")  # of the frame that has raised the event
+    if isinstance(thread, threading.Thread) and (scope := nearest_scope()):
+        scope.adopt(thread)
 
 
 def _mark_sent() -> None:
     if scope := current_scope():
         scope.mark_sent()
+    elif scope := nearest_scope():  # a pool's thread may also be working for someone else
+        scope.mark_may_have_sent()
 
 
 def _mark_connecting(kinds: frozenset[str] = _AUDITED | _MONITORED) -> None:
@@ -83,4 +100,7 @@ def _mark_connecting(kinds: frozenset[str] = _AUDITED | _MONITORED) -> None:
         for frame, _ in traceback.walk_stack(sys._getframe()):
             if (connection := connection_of(frame, kinds)) is not None:
                 scope.watched[id(connection)] = connection
+                scope.has_tried = True
+                with suppress(RuntimeError):  # no event loop is running
+                    scope.loops.add(asyncio.get_running_loop())
                 return

@@ -12,7 +12,7 @@ import httpx
 
 from .._errors import Declined, InvalidType, NotConnected, NothingDone
 from . import observers
-from .causes import Causes, covers_connection_error
+from .causes import Causes, covers_connection_error, may_wrap_connection_error
 from .evidence import INTERRUPTED, NOT_CONNECTED, Evidence
 from .scope import Scope
 
@@ -38,6 +38,9 @@ class Verdict(NamedTuple):
 
 
 _SENT = Verdict("unknown", doubt="the function had already sent something")
+_DELEGATED = Verdict(
+    "unknown", doubt="a thread or a process that the function started may have sent something"
+)
 _UNWATCHED = Verdict(
     "unknown",
     doubt="the function's sends could not be observed; that needs a supported HTTP or mail "
@@ -68,11 +71,16 @@ class ErrorRules:
         if isinstance(error, NothingDone):
             return Verdict("no_effect")
         outcome = self._judge_class(error, evidence)
-        is_listed = outcome != "unknown" or self.lists_not_connected
-        if not is_listed or not causes.has_connection_error:
+        if outcome == "unknown":
+            depends_on_sends = self.lists_not_connected and causes.has_connection_error
+        else:
+            depends_on_sends = causes.has_connection_error or may_wrap_connection_error(evidence)
+        if not depends_on_sends:
             return Verdict(outcome)
         if scope.has_sent:
             return _SENT
+        if scope.may_have_sent:
+            return _DELEGATED
         if self.lists_not_connected and causes.are_watched_failures(scope):
             return Verdict("no_effect", is_not_connected=True)
         if self._is_observed and causes.has_unwatched_connection(scope):

@@ -1,8 +1,10 @@
 """Tracks the `once` functions that are running in the current context, and their nesting."""
 
+import threading
+from asyncio import AbstractEventLoop
 from collections.abc import Iterator
 from contextvars import Context, ContextVar, copy_context
-from weakref import WeakValueDictionary
+from weakref import WeakSet, WeakValueDictionary
 
 from .._deadline import monotonic
 
@@ -11,6 +13,7 @@ _current: ContextVar["Scope | None"] = ContextVar("effectd_once", default=None)
 # The time at which an exception last left a call. It is kept on the exception, which a future can
 # carry out of a thread that has no context.
 _LEFT_AT = "_effectd_left_at"
+_STARTED_BY = "_effectd_started_by"  # on a thread, the call that has started it
 
 
 class Scope:
@@ -25,6 +28,9 @@ class Scope:
         self.is_running = False
         self.idempotency_key = ""
         self.has_sent = False
+        self.has_tried = False  # to connect
+        self.may_have_sent = False  # from a process, or a thread without the context
+        self.loops: WeakSet[AbstractEventLoop] = WeakSet()  # those in which it has connected
         # The connections that it has tried to open, and whose sends are observed, by their `id`.
         self.watched: WeakValueDictionary[int, object] = WeakValueDictionary()
 
@@ -67,6 +73,16 @@ class Scope:
         for scope in _running(self):
             scope.has_sent = True
 
+    def mark_may_have_sent(self) -> None:
+        for scope in _running(self):
+            scope.may_have_sent = True
+
+    def forget_sends(self) -> None:
+        self.has_sent = self.has_tried = self.may_have_sent = False
+
+    def adopt(self, thread: threading.Thread) -> None:
+        vars(thread)[_STARTED_BY] = self
+
     def can_trust(self, error: BaseException) -> bool:
         """Report whether `error` can describe everything that the function did (invariant O2)."""
         return not self._performed and vars(error).get(_LEFT_AT, 0) < self.created_at
@@ -74,6 +90,12 @@ class Scope:
 
 def current_scope() -> Scope | None:
     return _current.get()
+
+
+def nearest_scope() -> Scope | None:
+    """Return the call of the context or, without a context, the one that started this thread."""
+    starter: Scope | None = vars(threading.current_thread()).get(_STARTED_BY)
+    return _current.get(starter)
 
 
 def outside_calls() -> Context:
