@@ -88,6 +88,7 @@ describe("real transports", { skip }, () => {
     await check("a timeout", await failing({ at: "data", reply: -1 }, { socketTimeout: 500 }), everything, "unknown");
     await check("a refused retry", () => lose().catch(refuse), everything, "unknown");
     assert.match(await check("a closed port", refuse, notConnected, "no_effect"), /^ECONNREFUSED: /);
+    await check("a closed port for TLS", mailer(await closedPort(t), { secure: true }), notConnected, "no_effect");
     await check("a listed closed port", refuse, { nothingDone: [Listed] }, "no_effect");
     await check("a timeout while connecting", mailer(await silentPort(t), { connectionTimeout: 500 }), notConnected, "no_effect");
 

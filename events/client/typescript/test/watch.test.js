@@ -6,10 +6,11 @@ import http2 from "node:http2";
 import https from "node:https";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import tls from "node:tls";
 import { InvalidRequest, NotConnected } from "@effectd/client";
 import { setUp } from "./fakenode.js";
 import { testSends } from "./sendcases.js";
-import { accept, closedPort, fetchAgent, host, httpService, listen } from "./services.js";
+import { accept, closedPort, fetchAgent, host, httpService, listen, pem } from "./services.js";
 
 const listed = { nothingDone: [NotConnected] };
 
@@ -40,6 +41,9 @@ for (const [name, create] of Object.entries(clients)) {
     const isQueued = new Promise((resolve) => (release = resolve));
     const { url } = await httpService(t, (response) => isQueued.then(() => accept(response)));
     const post = create({ limit: 2 }); // with 1, undici uses no pool
+    const { stackTraceLimit } = Error;
+    t.after(() => Object.assign(Error, { stackTraceLimit }));
+    Error.stackTraceLimit = 0; // as some programs set it, for speed
     const others = [post(url), post(url)];
     const fn = async () => {
       setImmediate(release);
@@ -49,7 +53,44 @@ for (const [name, create] of Object.entries(clients)) {
     await Promise.all([...others, assert.rejects(node.call("k", fn, listed))]);
     assert.equal(node.reports.k.outcome, "unknown");
   });
+
+  test(`${name}: a rejected retry frees the key only if the first try was rejected too`, async (t) => {
+    const node = await setUp(t);
+    const { url } = await httpService(t, (response, request) => (request.url === "/lost" ? response.destroy() : response.writeHead(Number(request.url.slice(1))).end()));
+    const post = create({});
+    for (const [first, want] of Object.entries({ lost: "unknown", 502: "unknown", 429: "no_effect" })) {
+      const fn = async () => {
+        await post(url + first).catch(() => {});
+        await post(url + 429);
+        throw Object.assign(new RangeError("slow down"), { status: 429 });
+      };
+      await assert.rejects(node.call(first, fn, { nothingDone: [RangeError] }), RangeError);
+      assert.equal(node.reports[first].outcome, want, first);
+    }
+  });
 }
+
+test("a request may still be sent while it waits for a full agent, but not after it has failed", async (t) => {
+  const node = await setUp(t);
+  const closed = `http://${host}:${await closedPort(t)}`;
+  const { url } = await httpService(t, () => {});
+  const post = clients["node:http"]({ limit: 1 });
+  post(url).catch(() => {});
+  await assert.rejects(node.call("waits", () => Promise.all([post(url), post(closed)]), listed));
+  assert.equal(node.reports.waits.outcome, "unknown");
+  await assert.rejects(node.call("failed", () => Promise.any([post(closed), post(closed)]), listed), NotConnected);
+});
+
+test("a TLS connection without HTTP is observed", async (t) => {
+  const node = await setUp(t);
+  const closed = await closedPort(t);
+  const open = await listen(t, tls.createServer({ key: pem, cert: pem }, (socket) => socket.end()));
+  const connect = (port, ca) => text(tls.connect({ host, port, ca }));
+  await assert.rejects(node.call("sent", () => connect(open.port, pem).then(() => fetch(`http://${host}:${closed}`)), listed), TypeError);
+  assert.equal(node.reports.sent.outcome, "unknown");
+  await assert.rejects(node.call("refused", () => connect(closed), listed), NotConnected);
+  await assert.rejects(node.call("untrusted", () => connect(open.port), listed), NotConnected);
+});
 
 test("a request on a warm HTTP/2 session is a send", async (t) => {
   const node = await setUp(t);

@@ -65,7 +65,9 @@ function proofOf(error, call) {
     const listsNotConnected = call.options.nothingDone?.includes(NotConnected);
     if (outcome === "unknown" && !listsNotConnected) return { outcome };
     if (listsNotConnected && canProve && hasNeverConnected(chain, call.watch)) return { outcome: "no_effect", isNotConnected: true };
-    if (!chain.some(isNotConnected) && !call.watch.hasFailedAfterSend) return { outcome };
+    if (!chain.some(isNotConnected) && !call.watch.hasFailedAfterSend) {
+      return { outcome: outcome === "no_effect" && call.watch.hasOpenRequest ? "unknown" : outcome };
+    }
     const doubt = canProve ? describeSends(call.watch) : "the function made a nested call, or left work running";
     if (!doubt && outcome !== "unknown") return { outcome };
     return { outcome: "unknown", doubt: doubt ?? "the library did not observe the failed try, so it cannot rule out an earlier send" };

@@ -23,16 +23,18 @@ const running = new Set();
 /** The sockets that were seen at their creation, and have not connected since. */
 const unconnected = new WeakSet();
 
-/** undici reports on a request in the context of whichever call opened the connection. @type {WeakMap<object, Watch[]>} */
-const fetchWatches = new WeakMap();
+/** A request can be reported on in the context of whichever call opened the connection. @type {WeakMap<object, Watch[]>} */
+const requestWatches = new WeakMap();
 
 /** The network activity of one run of a function. */
 class Watch {
   hasSent = false;
   /** Whether a try failed to connect after a send, as a retry or a redirect does. */
   hasFailedAfterSend = false;
+  /** Whether a request got a server error, or lost its response. The refusal of a retry does not undo that. */
+  hasOpenRequest = false;
   #hasSocket = false;
-  /** The sockets and the requests of fetch that have yet to connect or fail. @type {Set<any>} */
+  /** The sockets and the requests of fetch that have yet to connect or fail, and the IDs of queued requests. @type {Set<any>} */
   #tries = new Set();
   /** The errors of failed tries, and the requests of node:http. */
   #seen = new WeakSet();
@@ -68,9 +70,14 @@ class Watch {
     return this.#hasSocket && root.command === "CONN" && root.message === "Connection timeout";
   }
 
-  /** @param {object} attempt */
+  /** @param {object | number} attempt */
   start(attempt) {
     this.#tries.add(attempt);
+  }
+
+  /** @param {number} id */
+  dequeue(id) {
+    this.#tries.delete(id);
   }
 
   /** @param {object} attempt */
@@ -131,44 +138,77 @@ function onSocket({ socket }) {
   for (const watch of currentWatches()) watch.addSocket(socket);
 }
 
+/** @param {any} handle gets its socket only after its creation */
+function onTlsHandle(handle) {
+  const owner = Object.getOwnPropertySymbols(handle).find(({ description }) => description === "owner_symbol");
+  for (const watch of currentWatches()) watch.addSocket(owner && handle[owner]);
+}
+
 /** @param {any} message */
 function onRequest({ request }) {
-  for (const watch of currentWatches()) watch.addRequest(request);
+  const watches = currentWatches();
+  for (const watch of watches) watch.addRequest(request);
+  if (watches.length === 0 || requestWatches.has(request)) return;
+  requestWatches.set(request, watches);
+  request.once(errorMonitor, (/** @type {unknown} */ error) => onRequestError({ request, error }));
+}
+
+/** @param {any} message */
+function onResponse({ request, response }) {
+  for (const watch of requestWatches.get(request) ?? []) watch.hasOpenRequest ||= response.statusCode >= 500;
+  if (response.statusCode >= 400) requestWatches.delete(request); // the caller may discard a refusal's body
+}
+
+/** Returns the callers' names, even if the program has shortened its stack traces. */
+function currentStack() {
+  const limit = Error.stackTraceLimit;
+  Reflect.set(Error, "stackTraceLimit", 30);
+  const error = new Error();
+  Reflect.set(Error, "stackTraceLimit", limit);
+  return String(error.stack);
 }
 
 /** @param {any} message */
 function onFetch({ request }) {
   // A full pool queues a request, and creates it later in another's context. It may then belong to any call.
-  const wasQueued = /onDrain/i.test(String(new Error().stack));
+  const wasQueued = /onDrain/i.test(currentStack());
   const watches = wasQueued ? [...running] : currentWatches();
-  fetchWatches.set(request, watches);
+  requestWatches.set(request, watches);
   for (const watch of watches) watch.start(request);
 }
 
 /** @param {any} message */
 function onFetchSent({ request }) {
-  for (const watch of fetchWatches.get(request) ?? []) watch.send(request);
+  for (const watch of requestWatches.get(request) ?? []) watch.send(request);
 }
 
 /** @param {any} message */
-function onFetchError({ request, error }) {
-  if (!isConnectFailure(error)) return;
-  for (const watch of fetchWatches.get(request) ?? []) watch.fail(request, error);
+function onRequestError({ request, error }) {
+  for (const watch of requestWatches.get(request) ?? []) {
+    if (isConnectFailure(error)) watch.fail(request, error);
+    else watch.hasOpenRequest ||= watch.hasSent;
+  }
 }
 
 const subscriptions = Object.entries({
   "net.client.socket": onSocket,
   "http.client.request.start": onRequest,
+  "http.client.response.finish": onResponse,
   "undici:request:create": onFetch,
   "undici:client:sendHeaders": onFetchSent,
-  "undici:request:error": onFetchError,
+  "undici:request:headers": onResponse,
+  "undici:request:error": onRequestError,
 }).map(([name, listener]) => ({ source: channel(name), listener }));
 
-/** Node 20's channels miss HTTP/2, and show a request only at its end, which axios delays until it has connected. */
+/** Node 20's channels miss TLS and HTTP/2, and show a request only at its end, which axios delays until it has connected. */
 const resourceHook = createHook({
-  init(_id, type, _trigger, /** @type {any} */ resource) {
+  init(id, type, trigger, /** @type {any} */ resource) {
     if (type === "HTTPCLIENTREQUEST" && resource.req) onRequest({ request: resource.req });
     if (type === "HTTP2STREAM") for (const watch of currentWatches()) watch.send(resource);
+    if (type === "TLSWRAP") process.nextTick(onTlsHandle, resource);
+    // A full agent queues a request, and later gives it a socket in a tick that the queue's entry triggers.
+    if (type === "QueuedRequest") for (const watch of currentWatches()) watch.start(id);
+    if (type === "TickObject") for (const watch of currentWatches()) watch.dequeue(trigger);
   },
 });
 
