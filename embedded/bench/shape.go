@@ -41,6 +41,7 @@ func captureShape(ctx context.Context, r *ledgerPipeline) (effectTemplate, error
 	if len(entries) != 3 || len(entries[0]) != 3 || len(entries[1]) != 1 || len(entries[2]) != 1 {
 		return effectTemplate{}, fmt.Errorf("expected a settled effect to have 5 events in 3 entries, got %d entries", len(entries))
 	}
+	effect.CausalID = "" // every request gets this reply, and the client refuses one about another step
 	// Re-encoding the decoded effect yields the same JSON fields as the real reply.
 	return effectTemplate{entries[0], entries[1], entries[2], events.CanonicalOf(effect)}, nil
 }
