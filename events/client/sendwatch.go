@@ -27,18 +27,20 @@ type sendWatch struct {
 	failures    []error // the errors of those that have ended
 	sockets     int     // the established connections, except those in a handshake of net/http
 	hasConn     bool    // a request has got a connection
+	unanswered  int     // the requests that have got a connection, but no response
 }
 
 func (w *sendWatch) attach(ctx context.Context) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn:           w.beginTry,
-		GotConn:           w.recordConn,
-		DNSStart:          func(httptrace.DNSStartInfo) { w.beginStep(0) },
-		DNSDone:           func(info httptrace.DNSDoneInfo) { w.endStep(info.Err, 0) },
-		ConnectStart:      func(_, _ string) { w.beginStep(0) },
-		ConnectDone:       func(_, _ string, err error) { w.endStep(err, 1) },
-		TLSHandshakeStart: func() { w.beginStep(1) },
-		TLSHandshakeDone:  func(_ tls.ConnectionState, err error) { w.endStep(err, 1) },
+		GetConn:              w.beginTry,
+		GotConn:              w.recordConn,
+		GotFirstResponseByte: w.recordResponse,
+		DNSStart:             func(httptrace.DNSStartInfo) { w.beginStep(0) },
+		DNSDone:              func(info httptrace.DNSDoneInfo) { w.endStep(info.Err, 0) },
+		ConnectStart:         func(_, _ string) { w.beginStep(0) },
+		ConnectDone:          func(_, _ string, err error) { w.endStep(err, 1) },
+		TLSHandshakeStart:    func() { w.beginStep(1) },
+		TLSHandshakeDone:     func(_ tls.ConnectionState, err error) { w.endStep(err, 1) },
 	})
 }
 
@@ -55,6 +57,20 @@ func (w *sendWatch) recordConn(httptrace.GotConnInfo) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.hasConn = true
+	w.unanswered++
+}
+
+func (w *sendWatch) recordResponse() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unanswered--
+}
+
+// hasLostResponse reports whether a request may have acted, whatever the service answered to its retry.
+func (w *sendWatch) hasLostResponse() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.unanswered > 0
 }
 
 func (w *sendWatch) beginStep(takenSockets int) {

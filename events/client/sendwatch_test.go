@@ -265,6 +265,25 @@ func TestOnceFreesKeyOnlyForTimeoutWhileConnecting(t *testing.T) {
 	}
 }
 
+func TestRejectedRetryOfALostRequestProvesNothing(t *testing.T) {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/lost" {
+			panic(http.ErrAbortHandler)
+		}
+		w.WriteHeader(http.StatusTooManyRequests)
+	}))
+	defer service.Close()
+	for first, want := range map[string]events.Outcome{"/lost": "unknown", "/throttled": "no_effect"} {
+		l := newGrantingLedger(t)
+		l.call(t.Context(), "k", func(ctx context.Context) error {
+			_ = posting(service.Client(), service.URL+first)(ctx)
+			_ = posting(service.Client(), service.URL+"/throttled")(ctx)
+			return ErrNothingDone
+		})
+		l.wantOutcome("k", want)
+	}
+}
+
 func TestOnceReportsTypeOfRootCause(t *testing.T) {
 	for want, err := range map[string]error{
 		"^errors.errorString: pay: boom": fmt.Errorf("pay: %w", errors.New("boom")),
