@@ -218,6 +218,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	maps.Copy(writes, commands.ServeCalls(n.sending.effects))
 	writes[wire.EffectRetry] = n.deferToNewerRequest(writes[wire.EffectRetry])
 	writes[wire.LedgerResume] = n.readCorrectionsFirst(writes[wire.LedgerResume])
+	writes[wire.EffectSubmit] = n.readEarlierCorrections(writes[wire.EffectSubmit])
 	reads[wire.EffectList] = n.withOmissionsOfLog(reads[wire.EffectList])
 	reads[wire.EffectGet] = chain(reads[wire.EffectGet], n.addRequestToEffect, n.addRequestStatus)
 	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {

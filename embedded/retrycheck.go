@@ -1,7 +1,9 @@
 package embedded
 
 import (
+	"bytes"
 	"context"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/attention"
@@ -51,4 +53,38 @@ func (n *Node) readCorrectionsFirst(resume endpoint.Serve) endpoint.Serve {
 		}
 		return resume(ctx, r)
 	}
+}
+
+// earlierCorrectionsTimeout limits how long the queue delays a direct correction.
+const earlierCorrectionsTimeout = 2 * time.Second
+
+// readEarlierCorrections makes a direct replacement follow those that are already queued. Otherwise a return to the
+// current payload would pass for a repeat, and the correction that it takes back would be applied afterward.
+func (n *Node) readEarlierCorrections(submit endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		if !hasReplaces(r.Body) {
+			return submit(ctx, r)
+		}
+		reading, cancel := context.WithTimeout(ctx, earlierCorrectionsTimeout)
+		defer cancel()
+		err := n.queue.intake.LogStops(reading, r.Caller.Tenant)
+		reply, refusal := submit(ctx, r) // an unreadable queue must not keep a correction from stopping its request
+		e, _ := reply.(*wire.Effect)
+		if refusal != nil && refusal.Code == wire.WaitTimeout {
+			e = refusal.Effect
+		}
+		if err != nil && e != nil && e.Repeat && !e.State.Terminal() {
+			return nil, wire.NewError(wire.LedgerUnavailable, "the request has changed nothing, and has not taken back any queued "+
+				"correction, because the node has not read the request queue to its end; repeat the request")
+		}
+		return reply, refusal
+	}
+}
+
+func hasReplaces(body []byte) bool {
+	if !bytes.Contains(body, []byte("replaces")) && !bytes.Contains(body, []byte(`\u00`)) { // the usual case needs no decoding
+		return false
+	}
+	request, _ := wire.Decode[wire.SubmitRequest](body) // the handler refuses an invalid one
+	return request.Replaces != ""
 }

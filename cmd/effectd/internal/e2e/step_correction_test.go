@@ -89,6 +89,17 @@ func TestCorrectionWithAnOutdatedIDStopsTheCurrentRequest(t *testing.T) {
 	k.submitAmount("a", "a", 700, "--replaces", second).want(t, 0).wantStdout(t, "a#3")
 }
 
+func TestDirectReturnFollowsAQueuedCorrection(t *testing.T) {
+	t.Parallel()
+	k := openScriptedBank(t, "rate: 1/h\n")
+	k.request("first", 1, "--wait", "terminal")
+	first := k.request("a", 900)
+	k.do("pause", "--reason", "wrong amounts").want(t, 0)
+	k.submitAmount("new", "new", 2, "--queue").want(t, 0) // the correction is behind it
+	k.submitAmount("a", "a", 600, "--replaces", first, "--queue").want(t, 0)
+	k.submitAmount("a", "a", 900, "--replaces", first).want(t, 1).wantStderr(t, "the correction is recorded")
+}
+
 func TestCorrectionsDuringAPauseWin(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, "concurrency: 1\n")
