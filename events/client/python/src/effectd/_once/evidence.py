@@ -127,10 +127,10 @@ def _is_doubtful(link: object) -> bool:
         return True
     if any(code in _DOUBTFUL_CODES for code in _read_texts(link, "code", "type")):
         return True
-    return not all(map(_is_refusal, _read_statuses(link)))
+    return not all(map(is_refusal, _read_statuses(link)))
 
 
-def _is_refusal(status: int) -> bool:
+def is_refusal(status: int) -> bool:
     return 400 <= status < 500 and status not in (408, 409)
 
 

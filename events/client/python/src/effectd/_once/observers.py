@@ -12,6 +12,7 @@ import traceback
 from contextlib import suppress
 from types import CodeType, FrameType
 
+from . import responses
 from .scope import current_scope, nearest_scope
 
 _FREE_TOOL_IDS = (4, 3)  # the others are meant for debuggers, coverage, profilers and optimizers
@@ -38,19 +39,29 @@ def install() -> None:
             "ClientRequest.send": _mark_sent,  # aiohttp
             "Thread.start": _adopt_thread,
         }
-        disable = monitoring.DISABLE
+        # The callbacks also run while the interpreter exits, when the module's globals are gone.
+        readers, status_readers = responses.READERS, responses.STATUS_READERS
+        disable, events = monitoring.DISABLE, monitoring.events
 
         # A global event also finds code that is imported later, or that a tracer has wrapped. Any
         # other function raises it only once.
         def on_start(code: CodeType, _: int) -> object:
+            if code.co_qualname in status_readers:
+                monitoring.set_local_events(tool, code, events.PY_RETURN)
             hook = hooks.get(code.co_qualname)
             return hook() if hook else disable
+
+        def on_unwind(code: CodeType, _: int, error: BaseException) -> None:
+            if code.co_qualname in readers:
+                responses.on_failure(sys._getframe(1), error)
 
         for tool in _FREE_TOOL_IDS:
             if monitoring.get_tool(tool) is None:
                 monitoring.use_tool_id(tool, "effectd")
-                monitoring.register_callback(tool, monitoring.events.PY_START, on_start)
-                monitoring.set_events(tool, monitoring.events.PY_START)
+                monitoring.register_callback(tool, events.PY_START, on_start)
+                monitoring.register_callback(tool, events.PY_RETURN, responses.on_return)
+                monitoring.register_callback(tool, events.PY_UNWIND, on_unwind)
+                monitoring.set_events(tool, events.PY_START | events.PY_UNWIND)
                 break
 
 
@@ -68,6 +79,7 @@ def connection_of(frame: FrameType, kinds: frozenset[str] = _AUDITED | _MONITORE
 def _audit(event: str, _: object) -> None:
     if event in {"http.client.send", "smtplib.send"}:
         _mark_sent()
+        responses.inspect_stripe_retry()
     elif event in {
         "http.client.connect",
         "smtplib.connect",
@@ -75,6 +87,7 @@ def _audit(event: str, _: object) -> None:
         "socket.connect",
     }:
         _mark_connecting(_AUDITED)
+        responses.inspect_stripe_retry()
     elif event in {"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"}:
         # The author vouches for what precedes the request, but not for a fallback such as sendmail.
         scope = nearest_scope()

@@ -34,10 +34,11 @@ _LAZY = (Generator, AsyncGenerator, Future, map, filter)
 class Verdict(NamedTuple):
     outcome: str
     is_not_connected: bool = False
-    doubt: str = ""  # why a failure to connect does not count
+    doubt: str = ""  # why a listed error does not count
 
 
 _SENT = Verdict("unknown", doubt="the function had already sent something")
+_OPEN = Verdict("unknown", doubt="an earlier request got no response, or an inconclusive one")
 _DELEGATED = Verdict(
     "unknown", doubt="a thread or a process that the function started may have sent something"
 )
@@ -76,7 +77,7 @@ class ErrorRules:
         else:
             depends_on_sends = causes.has_connection_error or may_wrap_connection_error(evidence)
         if not depends_on_sends:
-            return Verdict(outcome)
+            return _OPEN if scope.has_open_request and outcome != "unknown" else Verdict(outcome)
         if scope.has_sent:
             return _SENT
         if scope.may_have_sent:

@@ -28,6 +28,7 @@ class Scope:
         self.is_running = False
         self.idempotency_key = ""
         self.has_sent = False
+        self.has_open_request = False  # one whose response was lost or inconclusive
         self.has_tried = False  # to connect
         self.may_have_sent = False  # from a process, or a thread without the context
         self.loops: WeakSet[AbstractEventLoop] = WeakSet()  # those in which it has connected
@@ -77,8 +78,12 @@ class Scope:
         for scope in _running(self):
             scope.may_have_sent = True
 
+    def mark_open_request(self) -> None:
+        for scope in _running(self):
+            scope.has_open_request = True
+
     def forget_sends(self) -> None:
-        self.has_sent = self.has_tried = self.may_have_sent = False
+        self.has_sent = self.has_tried = self.may_have_sent = self.has_open_request = False
 
     def adopt(self, thread: threading.Thread) -> None:
         vars(thread)[_STARTED_BY] = self

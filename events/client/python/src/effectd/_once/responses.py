@@ -1,0 +1,74 @@
+"""Notices a request that may have acted, although a retry then hides its failure (invariant O2).
+
+These hooks run inside foreign code. They keep one flag, and never read a response's content.
+"""
+
+import sys
+import traceback
+from types import CodeType, FrameType
+
+from .evidence import NOT_CONNECTED, Evidence, is_refusal, package_of
+from .scope import nearest_scope
+
+_PACKAGES = ("http", "urllib3", "httpcore", "aiohttp", "smtplib")
+
+# These return a response, or its status line.
+STATUS_READERS = frozenset(
+    {
+        "HTTPResponse._read_status",  # http.client
+        *("HTTP11Connection.handle_request", "AsyncHTTP11Connection.handle_async_request"),
+        *("HTTP2Connection.handle_request", "AsyncHTTP2Connection.handle_async_request"),
+        "ClientResponse.start",  # aiohttp
+    }
+)
+# These raise if a response is lost or cut off.
+READERS = STATUS_READERS | {
+    *("HTTPResponse.begin", "HTTPResponse.read", "HTTPResponse.read_chunked"),
+    *("PoolByteStream.__iter__", "PoolByteStream.__aiter__"),  # httpcore
+    *("ClientResponse.read", "StreamReader.read"),  # aiohttp
+    "SMTP.data",
+}
+# The caller stops reading, a pool chooses another connection, or a mail is refused.
+_HARMLESS = ("GeneratorExit", "ConnectionNotAvailable", "SMTPDataError")
+
+
+def on_return(_code: CodeType, _offset: int, value: object) -> None:
+    if package_of(sys._getframe(1)) in _PACKAGES and _is_inconclusive(value):
+        _mark_open_request()
+
+
+def on_failure(reader: FrameType, error: BaseException) -> None:
+    if package_of(reader) in _PACKAGES and type(error).__name__ not in _HARMLESS:
+        _mark_open_request()
+
+
+def inspect_stripe_retry() -> None:
+    """Without `sys.monitoring`, only Stripe's running loop shows how its previous try ended."""
+    if not nearest_scope():
+        return
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        if (package_of(frame), frame.f_code.co_name) == (
+            "stripe",
+            "_request_with_retries_internal",
+        ):
+            response, error = map(frame.f_locals.get, ("response", "connection_error"))
+            if _is_inconclusive(response) or _is_loss(error):
+                _mark_open_request()
+
+
+def _is_loss(error: object) -> bool:
+    return isinstance(error, Exception) and not any(
+        NOT_CONNECTED.fullmatch(type(link).__name__)
+        for link in Evidence(error, sys.exc_info()[1]).links
+    )
+
+
+def _is_inconclusive(response: object) -> bool:
+    """In the tuples of http.client and Stripe, the status is the second item."""
+    status = response[1] if isinstance(response, tuple) else getattr(response, "status", None)
+    return isinstance(status, int) and status >= 400 and not is_refusal(status)
+
+
+def _mark_open_request() -> None:
+    if scope := nearest_scope():
+        scope.mark_open_request()

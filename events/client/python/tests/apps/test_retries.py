@@ -1,0 +1,80 @@
+"""A refusal proves nothing about an earlier try, whose failure a retry has hidden."""
+
+import asyncio
+import contextlib
+import inspect
+
+import pytest
+import stripe
+
+import effectd
+import test_libraries as libraries
+from effectd._once import responses
+from harness import PATIENCE
+from service import Service
+from test_libraries import LIBRARIES, AppError, call, with_cause
+from test_outage import offline, use_async_stripe, use_stripe  # noqa: F401
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*the outcome is unknown, because:RuntimeWarning")
+
+LOSSES = ["close", "reset", "cut off", "cut chunk", 500]
+
+
+def judge(ledger, script, send, **options):
+    options = {"nothing_done": [effectd.NotConnected, AppError], **options}
+    with Service() as service:
+        service.script = [*script, "end"]
+        _, report = call(ledger, lambda: send(service.url), with_cause, **options)
+        assert service.script == ["end"]
+    return report["outcome"]
+
+
+@pytest.mark.parametrize("first", [*LOSSES, 200, 429])
+@pytest.mark.parametrize("library", LIBRARIES)
+def test_refusal_of_a_second_request(plain, library, first):
+    def send(url):
+        if inspect.iscoroutine(result := library(url, PATIENCE)):
+            asyncio.run(result)
+
+    def send_twice(url):
+        with contextlib.suppress(Exception):
+            send(url)
+        send(url)
+
+    assert judge(plain, [first, 429], send_twice) == ("unknown" if first in LOSSES else "no_effect")
+
+
+@pytest.mark.parametrize("first", ["close", 409, 500])
+@pytest.mark.parametrize(
+    ("use", "is_monitored"), [(use_stripe, True), (use_stripe, False), (use_async_stripe, True)]
+)
+def test_retry_by_stripe(plain, certificate, monkeypatch, use, is_monitored, first):
+    def send(url):
+        use(url, certificate, PATIENCE)("pay")
+
+    if not is_monitored:  # as before Python 3.12
+        monkeypatch.setattr(responses, "_PACKAGES", ())
+    assert judge(plain, [first, 429], send) == "unknown"
+    assert judge(plain, [first, 402], send, declined=AppError) == "unknown"
+    assert judge(plain, [429], send) == "no_effect"
+    assert judge(plain, [402], send, declined=AppError) == "failed"
+
+
+def test_stripe_retries_a_refused_connection(plain, certificate, monkeypatch, down):
+    request, closed = stripe.RequestsClient.request, [down.url]
+
+    def miss_once(self, method, url, *rest):
+        return request(self, method, closed.pop() if closed else url, *rest)
+
+    monkeypatch.setattr(stripe.RequestsClient, "request", miss_once)
+    outcome = judge(plain, [429], lambda url: use_stripe(url, certificate, PATIENCE)("pay"))
+    assert (outcome, closed) == ("no_effect", [])
+
+
+@pytest.mark.parametrize("first", ["close", 500])
+@pytest.mark.parametrize(
+    "library", [libraries.with_requests, libraries.with_urllib3, libraries.with_botocore]
+)
+def test_error_shows_the_retry_without_observers(plain, monkeypatch, library, first):
+    monkeypatch.setattr(responses, "_PACKAGES", ())
+    assert judge(plain, [first, 429], lambda url: library(url, PATIENCE, retries=1)) == "unknown"
