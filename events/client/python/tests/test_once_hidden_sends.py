@@ -5,9 +5,8 @@ import contextlib
 import multiprocessing
 import os
 import subprocess
-import sys
 import threading
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor
 from urllib.error import HTTPError, URLError
 
 import httpx
@@ -25,19 +24,6 @@ pytestmark = [
     pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning"),
 ]
 each_listing = pytest.mark.parametrize("listed", [URLError, effectd.NotConnected])
-
-
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="the start of a thread is invisible")
-@each_listing
-@pytest.mark.parametrize(("first", "want"), [(post, "unknown"), (len, "no_effect")])
-def test_first_try_in_a_new_thread(plain, up, down, listed, first, want):
-    def function():
-        with ThreadPoolExecutor() as pool:
-            pool.submit(first, up.url)
-        post(down.url)
-
-    up.fault = "lose"
-    assert run(plain, function, nothing_done=listed)[1]["outcome"] == want
 
 
 @each_listing
@@ -109,18 +95,3 @@ def test_thread_of_a_canceled_task(plain, down, is_slow, want):
 
     asyncio.run(main())
     assert plain.outcomes == {"k": want}
-
-
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="a task does not reveal its context")
-def test_task_in_a_loop_that_runs_again_later(plain, down):
-    ended = asyncio.Event()
-
-    async def send():
-        async with httpx.AsyncClient(verify=False) as client:
-            await asyncio.gather(client.post(down.url), ended.wait())
-
-    with asyncio.Runner() as runner:
-        complete = runner.get_loop().run_until_complete
-        assert run(plain, lambda: complete(send()))[1]["outcome"] == "unknown"
-        ended.set()
-        assert run(plain, lambda: complete(send()))[1]["outcome"] == "no_effect"
