@@ -87,10 +87,10 @@ func (o *onceCall) judge(err error, scope *onceScope) (_ events.Outcome, isNotCo
 		return wire.FinishUnknown, false, "a nested call may have acted"
 	case doubt != "":
 		return wire.FinishUnknown, false, "the function's error shows " + doubt
-	case isDecline:
-		return events.OutcomeFailed, false, ""
 	case scope.sends.hasLostResponse():
 		return wire.FinishUnknown, false, "an earlier request of the call got no response"
+	case isDecline:
+		return events.OutcomeFailed, false, ""
 	}
 	return events.OutcomeNoEffect, isNotConnected, ""
 }

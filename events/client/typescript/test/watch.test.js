@@ -66,6 +66,8 @@ for (const [name, create] of Object.entries(clients)) {
       };
       await assert.rejects(node.call(first, fn, { nothingDone: [RangeError] }), RangeError);
       assert.equal(node.reports[first].outcome, want, first);
+      await assert.rejects(node.call(`declined ${first}`, () => fn().catch(() => Promise.reject(new URIError("no funds"))), { ...listed, declined: [URIError] }));
+      assert.equal(node.reports[`declined ${first}`].outcome, want === "unknown" ? want : "failed", first);
     }
   });
 }

@@ -66,7 +66,7 @@ function proofOf(error, call) {
     if (outcome === "unknown" && !listsNotConnected) return { outcome };
     if (listsNotConnected && canProve && hasNeverConnected(chain, call.watch)) return { outcome: "no_effect", isNotConnected: true };
     if (!chain.some(isNotConnected) && !call.watch.hasFailedAfterSend) {
-      return { outcome: outcome === "no_effect" && call.watch.hasOpenRequest ? "unknown" : outcome };
+      return { outcome: call.watch.hasOpenRequest ? "unknown" : outcome };
     }
     const doubt = canProve ? describeSends(call.watch) : "the function made a nested call, or left work running";
     if (!doubt && outcome !== "unknown") return { outcome };
