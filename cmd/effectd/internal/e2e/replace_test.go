@@ -228,9 +228,10 @@ func payByHints(t *testing.T, unique string) {
 
 	r := match().want(t, 1)
 	r = match(slices.Concat(findHint(t, r, `succeeded, add (\S+)`), findHint(t, r, `service, add (\S+)`), []string{filepath.Join(files, "unknown.csv"), "--yes"})...)
-	runBinary(t, append(findHint(t, r, `run: effectd (settle .*)`), "--yes")...).want(t, 0)
+	settle := strings.ReplaceAll(strings.Join(findHint(t, r, `run: effectd (settle .*)`), " "), "TEXT", "bank")
+	runBinary(t, append(strings.Fields(settle), "--yes")...).want(t, 0)
 	for _, returned := range regexp.MustCompile(`(\w{26}) +a return that`).FindAllStringSubmatch(r.out, -1) {
-		hint := strings.NewReplacer("EFFECT", returned[1], "UNIT", "USD").Replace(strings.Join(findHint(t, r, `run: effectd (correct .*)`), " "))
+		hint := strings.NewReplacer("EFFECT", returned[1], "UNIT", "USD", "TEXT", "statement").Replace(strings.Join(findHint(t, r, `run: effectd (correct .*)`), " "))
 		runBinary(t, append(strings.Fields(hint), "--yes")...).want(t, 0)
 	}
 	flags := findHint(t, submit().want(t, 1), rerunHint)
