@@ -299,7 +299,7 @@ func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern 
 		c.Step.Since = min(at, e.endedAt())
 		s.addKeys(c.Step, e, s.step(e.causalRecord()))
 	}
-	if c.Cause == causeSuperseded {
+	if c.Cause == causeSuperseded && e.StepEnded != nil { // a replay can end between the two events of a stop
 		c.Step.Since = e.StepEnded.At
 	}
 	return c
