@@ -103,6 +103,41 @@ func TestFailedTestsDelayNoOtherResource(t *testing.T) {
 	}
 }
 
+// Many tests that are due together neither hold the version nor, if they hang, fill its slots.
+func TestSimultaneousTestsDelayNoOtherResource(t *testing.T) {
+	for _, took := range seconds(0, 9) {
+		runWithContract(t, accountContract("concurrency: 4\nhold_after: 2\nper_resource: {concurrency: 1}"), func(_ *testing.T, p *pacedHarness) {
+			p.respondByAccount(func(account string) operation.Response {
+				if account == "good" {
+					return operation.Response{Status: 200}
+				}
+				if time.Since(p.epoch) > 0 {
+					time.Sleep(took)
+				}
+				return operation.Response{Status: 500}
+			})
+			p.startDispatcher()
+			for i := range 6 {
+				p.submitTo(fmt.Sprint("bad", i), 4)
+				synctest.Wait()
+				p.assertServedAtOnce()
+			}
+			p.sleepAndGetRequests(firstTestDelay + time.Second)
+			p.assertServedAtOnce()
+		})
+	}
+}
+
+func TestHangingResourceKeepsToItsSlots(t *testing.T) {
+	runWithContract(t, accountContract("concurrency: 3\nper_resource: {concurrency: 2}"), func(t *testing.T, p *pacedHarness) {
+		p.breakAccounts(9*time.Second, operation.Response{Status: 200})
+		p.submitTo("bad", 5)
+		d, _ := p.startDispatcher()
+		assertBacklog(t, d, wire.HeldByConcurrency, 3)
+		p.assertServedAtOnce()
+	})
+}
+
 func TestBrokenResourcesBeginOnlyOneHold(t *testing.T) {
 	runWithContract(t, accountContract(""), func(t *testing.T, p *pacedHarness) {
 		p.breakAccounts(100*time.Millisecond, operation.Response{Status: 500})

@@ -62,7 +62,7 @@ resource test holds the version:
   file: aggregate/hold.go
   old: "case was.Claim.ResourceTest &&"
   new: "case false &&"
-  test: dispatcher.TestFailedTestsDelayNoOtherResource
+  test: dispatcher.TestSimultaneousTestsDelayNoOtherResource
 
 resource test delays the untried:
   guarantee: A failing resource does not hold the effects of others
@@ -76,7 +76,7 @@ resource tests fill the slots:
   file: dispatcher/resource.go
   old: "max(1, n.slots/slotsPerTest)"
   new: "n.slots"
-  test: dispatcher.TestFailedTestsDelayNoOtherResource
+  test: dispatcher.TestSimultaneousTestsDelayNoOtherResource
 
 resource counts twice:
   guarantee: A failing resource does not hold the effects of others
@@ -125,7 +125,7 @@ resource exceeds its concurrency:
   file: dispatcher/resource.go
   old: "p.running >= n.perResource.slots"
   new: "p.running > n.perResource.slots"
-  test: dispatcher.TestEachResourceKeepsItsPace
+  test: dispatcher.TestHangingResourceKeepsToItsSlots
 
 resource exceeds its rate:
   guarantee: Each resource keeps the pace
@@ -1670,7 +1670,7 @@ hold is ended by a success from before the outage:
   file: aggregate/hold.go
   old: h.clearBefore(claim)
   new: h, _ = Hold{}, claim
-  test: dispatcher.TestOutageCostsFewUnknownEffects
+  test: aggregate.TestEarlierSendsDoNotChangeHold
 
 versions share a hold:
   guarantee: A failing version does not hold a newer one
