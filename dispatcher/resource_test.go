@@ -75,7 +75,9 @@ func TestOthersDoNotEndTheHoldOfAResource(t *testing.T) {
 		if held, want := assertBacklog(t, d, wire.HeldByFailing, 11), events.InstantOf(p.currentTime().Add(35*time.Second)); held.Until != want {
 			t.Errorf("held until %s, want %s", held.Until, want)
 		}
+		p.lock.Lock() // a timer starts the next send
 		p.failAccount("nobody", 500)
+		p.lock.Unlock()
 		if p.sleepAndGetRequests(35 * time.Second); len(p.requestsTo("bad")) != 20 {
 			t.Errorf("requests at %v, want all 20 after the resource has answered", p.requestsTo("bad"))
 		}
