@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/effectd/effectd/aggregate"
@@ -33,7 +34,7 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 		return nil, refusal
 	}
 	cmd.Decided = true
-	v, refusal := o.effectReply()
+	v, refusal := o.awaitedReply(r.Wait)
 	if refusal != nil || o.Frozen {
 		return toHandlerResult(v, refusal)
 	}
@@ -53,6 +54,17 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 		return nil, refusal
 	}
 	return v, errorIfRefused(v)
+}
+
+// awaitedReply is like [Outcome.effectReply], but a wait for the result continues with the attempt that has
+// retried the effect. The entry of a repeat can also have the effect's result and its retry.
+func (o Outcome) awaitedReply(wait string) (*wire.Effect, *wire.Error) {
+	v, refusal := o.effectReply()
+	if refusal != nil || wait != wire.WaitTerminal || v.LatestAttempt == "" || o.Collected != nil {
+		return v, refusal
+	}
+	o.EffectID = cmp.Or(o.State.Reading().RetriedAs(v.Tenant, v.RunID, v.CausalID), o.EffectID)
+	return o.effectReply()
 }
 
 // await blocks until the effect satisfies the given condition.
