@@ -32,7 +32,10 @@ func (d *Dispatcher) HeldCohort(s *aggregate.State, c aggregate.Cohort) (wire.He
 func (d *Dispatcher) heldBy(state *aggregate.State, e *aggregate.Effect) (wire.Held, bool) {
 	// Expired, revoked and paused effects stay in the queue until they reach the front.
 	// So do paced ones on a node that no longer leads.
-	if !isClaimable(state, e) || !d.cfg.Last() && isPaced(state, e) {
+	if !isClaimable(state, e) {
+		return wire.Held{}, false
+	}
+	if !d.cfg.Last() && isPaced(state, e) {
 		return wire.Held{}, false
 	}
 	held, ok := d.scheduler.waitReason(d.newDelayedTask(state, e))

@@ -154,7 +154,9 @@ func (e *taskEntry) acquireResource(now time.Time) {
 		e.tested = e.service.health.records[key]
 		e.tested.isTesting = true
 		// One failure is too common to keep the next from the version's count.
-		e.isResourceTest = e.isResourceTest || len(e.tested.failed) > 1 && !e.isProbe
+		if len(e.tested.failed) > 1 && !e.isProbe {
+			e.isResourceTest = true
+		}
 	}
 	if e.isResourceTest {
 		e.service.tests++

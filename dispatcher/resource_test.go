@@ -326,7 +326,7 @@ func TestTasksTakeTurns(t *testing.T) {
 	}
 }
 
-// Whatever fails, ends unsent or changes its pacing, no effect is left aside for ever (invariant D21).
+// Every effect is eventually sent, despite failures, revocations and changes of pacing (invariant D21).
 func TestNoEffectIsLeftAside(t *testing.T) {
 	t.Parallel()
 	first := tiertest.Seed(t)

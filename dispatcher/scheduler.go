@@ -358,7 +358,8 @@ func (sch *scheduler) isDelayed(t dispatchTask) bool {
 	if h := n.service.health.records[key]; h != nil {
 		until = maxTime(until, h.retryAfter)
 	}
-	return sch.now().Before(until) || n.holdsResource(key) && !t.isResourceTest
+	isNewlyHeld := n.holdsResource(key) && !t.isResourceTest
+	return sch.now().Before(until) || isNewlyHeld
 }
 
 // reserve reserves a time at which a running effect can pass the given rate-limiting stage, and

@@ -27,7 +27,7 @@ outcomes:
 %s
 `
 
-// The audit accepts the ledger's claims with throttled probes, tests of resources and `per_resource`, also if a
+// The audit accepts the ledger's claims with throttled probes, tests of resources and `per_resource`, even if a
 // hold began before the upgrade.
 func TestAuditAgreesWithLedgerAboutProbesOfResources(t *testing.T) {
 	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
