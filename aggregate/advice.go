@@ -76,7 +76,7 @@ func (s *State) ownStanding(e *Effect, attempts step, at events.Instant) standin
 	st.inDoubt = st.Disputed || s.precedesGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
 	if e.isRevoked() {
 		st.reason = events.ReasonRevoked
-	} else if e.isStopped() && st.reason == events.ReasonPolicyDenied && !s.wasDeadEnd(e) {
+	} else if e.isStopped() && st.reason == events.ReasonPolicyDenied && !e.wasDeniedOutright() && !s.wasDeadEnd(e) {
 		st.reason = events.ReasonSuperseded // the policy has not seen the correction
 	} else if attempts != nil && s.canHaveNextAttempt(attempts, e, at) {
 		st.reason = s.sendRefusal(e, byRetry, at)

@@ -138,15 +138,6 @@ func (c Prepare) callMismatchError(s *State, attempts step, at events.Instant) *
 	return refusal
 }
 
-// isDeniedOnlyByPolicy reports whether nothing but the policy stops the key of the call e. A program cannot
-// choose another key, so its next request is put to the policy again.
-func (s *State) isDeniedOnlyByPolicy(e *Effect, st *standing, at events.Instant) bool {
-	if !e.IsCall() || st.advice() != wire.AdviceStop || st.reason != events.ReasonPolicyDenied || st.undone != "" {
-		return false
-	}
-	return !s.hasRival(e, forAdvice, at) && !s.mayBeOvertakenUnseen(e, at)
-}
-
 // callDelay returns how long the attempt with the given number still has to wait. From the third attempt
 // on, the delay doubles. It counts from the last event of the attempt before.
 func callDelay(number int, previous *Effect, at events.Instant) time.Duration {

@@ -29,6 +29,9 @@ type businessKey struct {
 	// LastUnadmitted is the latest request with this key that ended before its admission, although no rule
 	// had refused it outright. Its position is that of the request. It is recorded since log format 7.
 	LastUnadmitted *keyTaker `json:"last_unadmitted,omitzero"`
+	// LastForbidden is the latest request with this key that the policy denied outright. It is recorded since
+	// log format 8.
+	LastForbidden *keyTaker `json:"last_forbidden,omitzero"`
 	// Sent is set while the owner states that the key was already sent. Such a record has no tenant.
 	Sent    *sentKey `json:"sent,omitzero"`
 	changed uint64

@@ -100,7 +100,8 @@
 //	    replaced, revoked or dismissed. (Since log format 7.)
 //	A33 An operator reissues only a submitted step that its producer could replace apart from a gap or a later
 //	    policy, and has not withdrawn, corrected or requested again under another step. The payload, the resource
-//	    and the maximum cost stay the same. (Since log format 7.)
+//	    and the maximum cost stay the same. (Since log format 7.) The policy's denial closes only a step without a
+//	    business key. (Since log format 8.)
 //	A34 A revoked step gets no further attempt and no resubmission, whichever attempt was named.
 //	    (Since log format 7.)
 //	A35 No remedy in a verdict is refused because of its step's state.

@@ -165,17 +165,21 @@ func (c LoseTrack) decide(t *draft) *wire.Error {
 		if e == nil { // it cannot be read, so the decision is discarded
 			return nil
 		}
-		unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
-			Detail: "the effect may have been sent, because it was still open when a gap in the ledger's history began"}}
-		if e.Admission == nil {
-			unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.nextID())}
-			if !t.s.needsAmendment(e) {
-				unknown.Reservation.Lines = reservationLines(e, t.s.taskWithAncestors(e.Tenant, e.TaskID()))
-			}
-		}
-		t.emitEffectEvent(e, events.SystemActor, unknown)
+		t.loseTrack(e)
 	}
 	return nil
+}
+
+func (t *draft) loseTrack(e *Effect) *Effect {
+	unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
+		Detail: "the effect may have been sent, because it was still open when a gap in the ledger's history began"}}
+	if e.Admission == nil {
+		unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.nextID())}
+		if !t.s.needsAmendment(e) {
+			unknown.Reservation.Lines = reservationLines(e, t.s.taskWithAncestors(e.Tenant, e.TaskID()))
+		}
+	}
+	return t.emitEffectEvent(e, events.SystemActor, unknown)
 }
 
 // Never is an instant that is never reached.

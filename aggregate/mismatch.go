@@ -183,6 +183,9 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	m.Stopped, m.Reverts = e.isStopped(), m.Superseded && c.asksToRevert(s, attempts)
 	if c.hasLostToCorrection(s, e) {
 		m.Superseded, refusal.Message = true, c.describeLoss(s, e)
+		if m.Replaceable && c.isWithdrawn(e) {
+			refusal.Message += "; if it is right after all, " + howToRequestWithdrawn(e)
+		}
 		return refusal
 	}
 	if e != nil {
@@ -196,7 +199,9 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	switch {
 	case slices.Contains(m.Members, "operation"):
 		refusal.Message += "; a step cannot change its operation"
-		return s.ExplainUndecided(c, refusal, at)
+		if !m.Stopped {
+			return s.ExplainUndecided(c, refusal, at)
+		}
 	case m.Reverts && !c.NoRevert && !c.namesLatestAttempt(s, attempts):
 		refusal.Message += `; this payload has been superseded, and a return to it must name the step's latest attempt in "replaces", which is ` + effect
 	case m.Superseded:
@@ -227,7 +232,8 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 
 // describeLoss explains the refusal of a request for which [Prepare.hasLostToCorrection] is true.
 func (c Prepare) describeLoss(s *State, e *Effect) string {
-	if c.isWithdrawn(e) || e.isStopped() && e.Stop.IsWithdrawn && c.isOutdated(s, e) {
+	precedesWithdrawal := e.isStopped() && e.Stop.IsWithdrawn && c.isOutdated(s, e)
+	if c.isWithdrawn(e) || precedesWithdrawal {
 		return "this correction was withdrawn for effect " + string(e.ID) + ", so it is not applied"
 	}
 	text := "this payload has been superseded by a correction, and the step's latest attempt is effect " + string(e.ID)
@@ -235,4 +241,12 @@ func (c Prepare) describeLoss(s *State, e *Effect) string {
 		text += "; a return to a stopped payload requires log format 8 (effectd ledger upgrade)"
 	}
 	return text
+}
+
+// howToRequestWithdrawn tells how the withdrawn correction of the replaceable attempt e can still be applied.
+func howToRequestWithdrawn(e *Effect) string {
+	if e.Stop.IsWithdrawn {
+		return "have an operator revoke the step, and then request it under a new one"
+	}
+	return "send it through the queue (effectd submit --queue), where its order is known"
 }

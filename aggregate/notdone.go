@@ -298,7 +298,9 @@ func (s *State) isSettledAcrossGap(e *Effect) bool {
 // still may, if somebody decided against it, or if it is a read.
 func (s *State) notDoneReason(e *Effect, at events.Instant) events.Reason {
 	isReleased := e.isKeyReleasedByOperator()
-	if e.holdsReservation() || e.StepEnded != nil {
+	isStopped := s.Format() >= 8 && e.isStopped() // a correction is no decision against the work
+	isEnded := e.StepEnded != nil && !isStopped
+	if e.holdsReservation() || isEnded {
 		return ""
 	}
 	if e.finalOutcome() == events.OutcomeSucceeded && !isReleased {
@@ -308,6 +310,8 @@ func (s *State) notDoneReason(e *Effect, at events.Instant) events.Reason {
 	switch advice := st.advice(); {
 	case !st.State.Terminal(), advice == wire.AdviceAskOperator && !s.isSettledAcrossGap(e), advice == wire.AdviceAccepted, s.isReadOnly(e):
 		return ""
+	case isStopped && e.provablyDidNothing():
+		return events.ReasonSuperseded
 	case isDecision(st.reason):
 		return ""
 	case st.finalOutcome() == events.OutcomeFailed:

@@ -89,8 +89,9 @@ func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.E
 		return nil
 	}
 	if !isMatch && c.Sealing.lacksKey(t.s.head.Keys) {
-		return wire.FieldError(wire.Unsupported, "causal_id", "this step already has an effect, but the node cannot tell whether this "+
+		refusal := wire.FieldError(wire.Unsupported, "causal_id", "this step already has an effect, but the node cannot tell whether this "+
 			"request repeats it, because keys/payload.xk lacks one of the ledger's keys; look up the step's outcome, and do not use a new step")
+		return t.s.ExplainUndecided(c, refusal, t.in.At)
 	}
 	if refusal := c.checkNotWithdrawnSince(t.s, attempts); refusal != nil {
 		return refusal
@@ -101,7 +102,7 @@ func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.E
 	if !isMatch || c.revivesStoppedRequest(t.s, attempts, t.in.At) {
 		return c.mismatchError(t.s, attempts, t.in.At)
 	}
-	if e := t.s.attemptToStop(c, attempts, t.in.At); e != nil { // c returns to a stopped payload that cannot be replaced
+	if e := t.s.attemptToStop(c, attempts); e != nil { // c returns to a stopped payload that cannot be replaced
 		if t.stopRequest(c, e); e.State == wire.StateDispatched {
 			return c.mismatchError(t.s, attempts, t.in.At)
 		}
@@ -359,9 +360,10 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		return nil
 	}
 	if p.PayloadRef != "" {
-		// A denied effect is never sent, so its payload is not needed. An expired one can be retried.
-		denied := ends != "" && ends != events.ReasonExpired
-		if t.d.Seal = !c.Sealing.Stored && !denied; t.d.Seal {
+		// The payload of a refused effect is needed only if its request can still be sent.
+		canBeReissued := ends == events.ReasonPolicyDenied && !c.isBegin() && t.s.survivesPolicyDenial(about)
+		isNeeded := ends == "" || ends == events.ReasonExpired || canBeReissued
+		if t.d.Seal = !c.Sealing.Stored && isNeeded; t.d.Seal {
 			return nil
 		}
 	}

@@ -346,7 +346,9 @@ func (r *review) forProducer(remedy wire.Remedy) wire.Remedy {
 		remedy.After = append(remedy.After, wire.AfterRoom)
 	}
 	r.addGap(&remedy)
-	r.addPause(&remedy)
+	if !s.isReplaceableInPause(e) {
+		r.addPause(&remedy)
+	}
 	return remedy
 }
 

@@ -17,7 +17,7 @@ const olderThanGap = "it is older than a gap in the ledger's history, in which i
 // e can be. `attempts` is as in [State.standingOf], which has returned st.
 func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at events.Instant) string {
 	if why := st.replaceObstacle(); why != "" && !s.isDeniedOnlyByPolicy(e, st, at) {
-		return cmp.Or(s.callObstacle(e, st), why)
+		return cmp.Or(s.callObstacle(e, st), s.denialObstacle(e, st), why)
 	}
 	switch {
 	case s.precedesGap(e):
@@ -187,7 +187,7 @@ func (c Prepare) revivesStoppedRequest(s *State, attempts step, at events.Instan
 // replace prepares the attempt that replaces `previous`.
 func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Error {
 	name := AttemptName(previous.FirstCausalID(), previous.nextRetry().Number)
-	stopsAnyway := t.s.attemptToStop(c, t.s.step(previous.causalRecord()), t.in.At) != nil
+	stopsAnyway := t.s.attemptToStop(c, t.s.step(previous.causalRecord())) != nil
 	c.Request.CausalID, c.replaced = &name, t.recordLapse(previous)
 	// An open attempt's reservation and business key must be free for the new one, so its withdrawal comes
 	// first. A refusal rolls everything back, because a refused attempt would end the step for a typo.
@@ -197,6 +197,8 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 		c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
 		// If a pause refused the request, the open attempt would be sent when the pause ends.
 		c.ignoresPause = c.Queued != 0 || t.s.Format() >= 7
+	} else if c.Queued == 0 {
+		c.ignoresPause = t.s.isReplaceableInPause(previous)
 	}
 	refusal := c.create(t, user)
 	switch next := t.s.Effect(t.d.EffectID); {
@@ -226,6 +228,12 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 		explained.Message += ", and a retry can still send it unless you withdraw it"
 	}
 	return &explained
+}
+
+// isReplaceableInPause reports whether a pause only holds the direct replacement of the ended attempt e. A
+// correction with a typo must not keep the right one from being applied.
+func (s *State) isReplaceableInPause(e *Effect) bool {
+	return s.Format() >= 8 && e.loggedReason() == events.ReasonSuperseded
 }
 
 // linkReplacement makes b the binding of the attempt that replaces `previous`.

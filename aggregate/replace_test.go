@@ -98,7 +98,10 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 		"accepted":    {obstacle: "accepted", stops: true, then: func(w *billFixture, e id) { w.acceptJob(w.mustDo(w.Claim(e))) }},
 		"charged":     {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 1) }},
 		"revoked":     {obstacle: "revoked", then: func(w *billFixture, e id) { w.mustDo(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e}) }},
-		"open at gap": {obstacle: "gap", then: func(w *billFixture, _ id) { w.loseHistory() }},
+		"open at gap": {obstacle: "may have happened", stops: true, then: func(w *billFixture, _ id) {
+			w.loseHistory()
+			w.mustDo(aggregate.LoseTrack{Limit: 1})
+		}},
 		"declined before a gap": {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) {
 			w.end(e, events.OutcomeFailed, 0)
 			w.loseHistory()

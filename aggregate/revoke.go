@@ -112,13 +112,3 @@ func (e *Effect) loggedReason() events.Reason {
 	}
 	return ""
 }
-
-// isClosed reports whether e has ended in a way after which nobody can send its request.
-func (e *Effect) isClosed() bool {
-	return e.isRevoked() || e.hasEndedAs(events.ReasonApprovalDenied) || e.hasEndedAs(events.ReasonDuplicate) || e.wasDeniedOutright()
-}
-
-// wasDeniedOutright reports whether the policy denied e without ever having accepted it.
-func (e *Effect) wasDeniedOutright() bool {
-	return e.loggedReason() == events.ReasonPolicyDenied && e.Permit == nil && !e.IsUndecided
-}

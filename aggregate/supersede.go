@@ -10,7 +10,7 @@ import (
 
 // This file stops a request whose correction cannot be applied at once (invariant A32).
 
-// Supersede stops the request that a queued correction names, without deciding the correction. It does
+// Supersede stops the request that a correction names, without deciding the correction. It does
 // nothing for any other request. Like [Prepare], it can ask for the digests of a protected payload.
 type Supersede struct{ Prepare }
 
@@ -21,7 +21,8 @@ type stop struct {
 	// RequestedAt is the wall-clock time of the correction, or of its withdrawal.
 	RequestedAt events.Instant `json:"requested_at"`
 	IsWithdrawn bool           `json:"withdrawn,omitzero"`
-	// TakenBack is set for a return, to the payload of the correction before it (since log format 8).
+	// TakenBack is set for a return, to the payload of the correction before it (since log format 8). It
+	// remains if that correction is repeated; see [Prepare.contestsReturn].
 	TakenBack events.Digest `json:"taken_back,omitzero"`
 }
 
@@ -32,7 +33,8 @@ func (c Supersede) decide(t *draft) *wire.Error {
 	request := c.withLedgerTimes(t)
 	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
 	t.d.Repeat = true
-	if known == nil || known.Retry != nil || !t.s.IsRequester(c.Actor(), request.Queued) {
+	isFromFormerUser := c.Queued != 0 && !t.s.IsRequester(c.Actor(), request.Queued)
+	if known == nil || known.Retry != nil || isFromFormerUser {
 		return nil
 	}
 	e := t.s.stoppableAttempt(request, t.s.step(known))
@@ -55,9 +57,14 @@ func (e *Effect) isStopped() bool {
 	return e != nil && e.ReplacedBy == "" && e.StepEnded != nil && e.StepEnded.Reason == events.ReasonSuperseded
 }
 
+// hasReturn reports whether the latest request for the stopped attempt e has e's own payload.
+func (e *Effect) hasReturn() bool {
+	return e.Stop.TakenBack != "" && e.Stop.PayloadSHA256 != events.ZeroDigest
+}
+
 // isDoneAsWanted reports whether the stopped attempt e has succeeded, and its producer has returned to its payload.
 func (e *Effect) isDoneAsWanted() bool {
-	return e.Stop.TakenBack != "" && e.finalOutcome() == events.OutcomeSucceeded && !e.isKeyReleasedByOperator() && !e.isCorrectedToZero()
+	return e.hasReturn() && e.finalOutcome() == events.OutcomeSucceeded && !e.isKeyReleasedByOperator() && !e.isCorrectedToZero()
 }
 
 // correctedCost returns the maximum cost of the correction that has stopped e, or nil.
@@ -85,7 +92,7 @@ func (s *State) stoppableAttempt(c Prepare, attempts step) *Effect {
 	switch e := s.Effect(attempts.latest().EffectID); {
 	case e == nil, e.Actor() != c.Actor(), !s.Owned(e):
 		return nil
-	case e.IsCall(), s.isGuarded(e), s.isReadOnly(e), e.isClosed(), c.wasQueuedBeforeWithdrawal(e):
+	case e.IsCall(), s.isGuarded(e), s.isReadOnly(e), s.isClosed(e), c.wasQueuedBeforeWithdrawal(e):
 		return nil
 	default:
 		return e
@@ -104,7 +111,7 @@ func (c Prepare) lacksDigests(s *State, e *Effect) bool {
 // attempt e, or takes such a change back.
 func (c Prepare) corrects(s *State, e *Effect) bool {
 	switch attempts := s.step(e.causalRecord()); {
-	case c.wasApplied(s, attempts), c.isOutdated(s, e):
+	case c.wasApplied(s, attempts), c.isOutdated(s, e) && !c.contestsReturn(s, e):
 		return false
 	case !c.hasPayloadOf(s, e.causalRecord()):
 		return !c.NoRevert || !c.hasSupersededPayload(s, attempts)
@@ -112,7 +119,14 @@ func (c Prepare) corrects(s *State, e *Effect) bool {
 		return false
 	}
 	// Log format 7 has no return, and can only keep a waiting correction from being applied.
-	return s.Format() >= 8 || e.Stop.PayloadSHA256 != events.ZeroDigest && !e.Stop.IsWithdrawn && !s.isDone(e)
+	mayBeApplied := e.Stop.PayloadSHA256 != events.ZeroDigest && !e.Stop.IsWithdrawn && !s.isDone(e)
+	return s.Format() >= 8 || mayBeApplied
+}
+
+// contestsReturn reports whether c repeats a correction after a return that may still be applied. The ledger cannot
+// tell a client's repeat from a new request, so it applies neither.
+func (c Prepare) contestsReturn(s *State, e *Effect) bool {
+	return c.ReceivedAt == 0 && c.isWithdrawn(e) && e.hasReturn() && !s.isDone(e)
 }
 
 // isOutdated reports whether a later correction or a withdrawal has overtaken c. e is the step's latest attempt.
@@ -171,12 +185,9 @@ func (c Prepare) hasLostToCorrection(s *State, e *Effect) bool {
 }
 
 // attemptToStop returns the attempt that c stops if it is refused, or nil.
-func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effect {
+func (s *State) attemptToStop(c Prepare, attempts step) *Effect {
 	e := s.stoppableAttempt(c, attempts)
 	if e == nil || c.lacksDigests(s, e) || !c.corrects(s, e) {
-		return nil
-	}
-	if c.Queued == 0 && s.isWaiting(e, at) && s.precedesGap(e) { // a stop would deny that another copy may have sent it
 		return nil
 	}
 	return e
@@ -186,12 +197,12 @@ func (s *State) attemptToStop(c Prepare, attempts step, at events.Instant) *Effe
 // refusal with that news.
 func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) *wire.Error {
 	attempts := t.s.step(first)
-	e := t.s.attemptToStop(c, attempts, t.in.At)
+	e := t.s.attemptToStop(c, attempts)
 	if e == nil {
 		return refusal
 	}
 	t.stopRequest(c, e)
-	if e.State == wire.StateDispatched && c.namesLatestAttempt(t.s, attempts) {
+	if e.State == wire.StateDispatched && c.namesLatestAttempt(t.s, attempts) && !c.isWithdrawn(e) {
 		t.d.AwaitsResult = e.ID
 		return wire.NewError(wire.WaitTimeout, "the correction has not been decided, because effect "+string(e.ID)+" is being sent; "+
 			"that request will not be sent again; repeat the correction to keep waiting for its result")
@@ -200,12 +211,14 @@ func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) 
 	if refusal.Mismatch != nil {
 		explained = *c.mismatchError(t.s, attempts, t.in.At)
 	}
-	explained.Message += "; the correction is recorded, and the earlier request will not be sent from now on"
+	explained.Message += "; " + correctionIsRecorded
 	return &explained
 }
 
-// ExplainUndecided adds to the refusal of a direct correction, which was refused without being decided, that
-// it has not stopped the old request. It returns any other refusal unchanged.
+const correctionIsRecorded = "the correction is recorded, and the earlier request will not be sent from now on"
+
+// ExplainUndecided adds to the refusal of a direct correction, which was refused without being decided, whether
+// the old request is stopped. It returns any other refusal unchanged.
 func (s *State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Instant) *wire.Error {
 	if c.Replaces == "" || c.Queued != 0 {
 		return refusal
@@ -215,10 +228,17 @@ func (s *State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Insta
 		return refusal
 	}
 	e := s.stoppableAttempt(c, s.step(known))
-	if e == nil || e.isStopped() {
+	if e == nil {
 		return refusal
 	}
 	explained := *refusal
+	switch {
+	case c.hasStopped(e) && !e.hasReturn():
+		explained.Message += "; " + correctionIsRecorded
+		return &explained
+	case e.isStopped():
+		return refusal
+	}
 	explained.Message += "; effect " + string(e.ID) + " was not replaced"
 	if e.isBeforeClaim() && !s.HasLapsed(e, at) {
 		explained.NotReplaced = e.ID
@@ -234,6 +254,9 @@ func (t *draft) stopRequest(c Prepare, e *Effect) {
 	if c.hasStopped(e) {
 		return
 	}
+	if e.isBeforeClaim() && t.s.mayHaveBeenSentByCopy(e) {
+		e = t.loseTrack(e)
+	}
 	e = t.recordLapse(e)
 	if e.isBeforeClaim() {
 		e = t.terminateEffectWithDetail(e, c.Actor(), events.ReasonSuperseded, "stopped by a correction")
@@ -248,7 +271,7 @@ func (t *draft) stopRequest(c Prepare, e *Effect) {
 // stopDigest returns the digest that identifies c in the stop of e. No request matches [events.ZeroDigest].
 func (c Prepare) stopDigest(s *State, e *Effect) events.Digest {
 	switch isReturn := c.hasPayloadOf(s, e.causalRecord()); {
-	case isReturn && s.Format() < 8:
+	case isReturn && s.Format() < 8, c.contestsReturn(s, e):
 		return events.ZeroDigest
 	case isReturn:
 		return e.Prepared.Binding.PayloadSHA256
@@ -296,8 +319,12 @@ func (e *Effect) foldStepEnded(d events.StepEnded, at events.Instant, clock Cloc
 		return
 	}
 	next := &stop{PayloadSHA256: d.PayloadSHA256, RequestedAt: d.RequestedAt}
-	if e.Stop != nil && d.PayloadSHA256 == e.Prepared.Binding.PayloadSHA256 {
-		next.TakenBack, e.StepEnded.Detail = e.Stop.PayloadSHA256, "the correction was withdrawn"
+	switch {
+	case e.Stop == nil:
+	case d.PayloadSHA256 == e.Prepared.Binding.PayloadSHA256:
+		next.TakenBack, e.StepEnded.Detail = cmp.Or(e.Stop.TakenBack, e.Stop.PayloadSHA256), "the correction was withdrawn"
+	case d.PayloadSHA256 == events.ZeroDigest:
+		next.TakenBack = e.Stop.TakenBack
 	}
 	e.Stop, e.Dismissed = next, nil
 }

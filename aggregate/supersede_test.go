@@ -192,8 +192,8 @@ func TestFaultyCorrectionStopsTheOldRequest(t *testing.T) {
 			}
 			w.wantStop(correction, c.code, "")
 			w.wantStopped(first, c.corrected)
-			if v := w.view(first); v.Reason != events.ReasonSuperseded || !v.Replaceable || v.NotDone != nil {
-				t.Errorf("reason = %q, replaceable = %v, not_done = %v; want superseded, true and none", v.Reason, v.Replaceable, v.NotDone)
+			if v := w.view(first); v.Reason != events.ReasonSuperseded || !v.Replaceable || v.NotDone == nil {
+				t.Errorf("reason = %q, replaceable = %v, not_done = %v; want superseded, true and a record", v.Reason, v.Replaceable, v.NotDone)
 			}
 			w.wantStop(invoiceRequest(5, first, noTask), wire.UnknownTask, "was not replaced")
 			w.mustDo(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: first})
@@ -546,4 +546,50 @@ func TestReturnWithdrawsALateCorrection(t *testing.T) {
 	w.wantOldRequestNeverSent(paid)
 	w.wantCause(w.mustDo(invoiceRequest(9, paid)), aggregate.Wait{}, "")
 	checkAuditAndDigest(t, w.World)
+}
+
+func TestCorrectionAfterAWaitingReturnStopsBoth(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.mustDo(invoiceRequest(9, ""))
+	correction, back := w.queued(invoiceRequest(6, first)), w.queued(invoiceRequest(9, first))
+	w.mustDo(aggregate.Supersede{Prepare: correction})
+	w.mustDo(aggregate.Supersede{Prepare: back})
+	w.wantStop(invoiceRequest(6, first), wire.BindingMismatch, "through the queue")
+	w.wantUnchanged(invoiceRequest(6, first), wire.BindingMismatch, "was withdrawn")
+	w.wantUnchanged(back, wire.BindingMismatch, "superseded")
+	w.wantStopped(first, 6)
+	w.wantCharged(w.end(w.mustDo(w.queued(invoiceRequest(6, first))), events.OutcomeSucceeded, 6), 6)
+	checkAuditAndDigest(t, w.World)
+}
+
+func TestTypoDuringAPauseCanBeCorrected(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.mustDo(invoiceRequest(9, ""))
+	w.mustDo(aggregate.Pause{Caller: rehearsal.Operator, Reason: "amounts are wrong"})
+	w.wantStop(invoiceRequest(6, first, func(r *wire.PrepareRequest) { r.TaskID = "typo" }), wire.UnknownTask, "")
+	if n := w.view(first).NotDone; n == nil || n.Reason != events.ReasonSuperseded {
+		t.Errorf("not_done = %+v, want the reason superseded", n)
+	}
+	wantRefusal(t, w.Do(w.Claim(w.mustDo(invoiceRequest(6, first)))), wire.Paused)
+	if n := w.view(first).NotDone; n != nil {
+		t.Errorf("not_done = %+v after the replacement, want none", n)
+	}
+	checkAuditAndDigest(t, w.World)
+}
+
+func TestStopDoesNotDenyASendInAGap(t *testing.T) {
+	for _, isQueued := range []bool{false, true} {
+		w := newInvoiceFixture(t, billHasNoKey)
+		first := w.mustDo(invoiceRequest(9, ""))
+		w.mustDo(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.State.Head().Time, Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored"}})
+		c := invoiceRequest(6, first)
+		if isQueued {
+			c = w.queued(c)
+		}
+		w.wantStop(c, wire.BindingMismatch, "may have happened")
+		if got := w.view(first).State; got != wire.StateUnknown {
+			t.Errorf("state = %s, want unknown", got)
+		}
+		checkAuditAndDigest(t, w.World)
+	}
 }

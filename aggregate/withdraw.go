@@ -75,7 +75,13 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 
 // isOnlyReissuable reports whether an operator could send the request of e again, although it is not retryable.
 func (s *State) isOnlyReissuable(e *Effect, attempts step, at events.Instant) bool {
-	return !e.IsCall() && !s.canHaveNextAttempt(attempts, e, at) && s.reissueObstacle(e, at) == ""
+	switch {
+	case e.IsCall(), s.canHaveNextAttempt(attempts, e, at):
+		return false
+	case e.wasDeniedOutright() && s.survivesPolicyDenial(e): // an obstacle may not last
+		return e.StepEnded == nil
+	}
+	return s.reissueObstacle(e, at) == ""
 }
 
 // standsForItsStep reports whether cancelling any attempt of a step acts on the latest. A step is usually

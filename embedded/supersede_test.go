@@ -228,3 +228,59 @@ func TestReissueMovesAProtectedPayloadToTheNewestVersion(t *testing.T) {
 	r.stop()
 	checkProjection(t, r)
 }
+
+func TestMalformedDirectCorrectionStopsTheOldRequest(t *testing.T) {
+	t.Parallel()
+	r, s, first := startWithChargeInFlight(t)
+	producer, _ := r.dialRaw("producer")
+	for _, c := range []struct{ members, want string }{
+		{`"payload":` + string(newChargeRequest("run", "pay", 5).Payload) + `,"expires_in":5`, "was not stopped"},
+		{`"payload":{"amount":6,"account":"a-1"},"expires_in":5`, "the correction is recorded"},
+		{`"payload":{"amount":7,"account":"a-1"},"expires_at":"soon"`, "the correction is recorded"},
+	} {
+		reply, err := producer.RequestWithContext(t.Context(), wire.APISubject("main", "producer", wire.EffectSubmit),
+			[]byte(`{"task_id":"shop","operation":"charge","run_id":"run","causal_id":"pay","replaces":"`+string(first.EffectID)+`",`+c.members+`}`))
+		must(t, err)
+		if got := string(reply.Data); !strings.Contains(got, "invalid_request") || !strings.Contains(got, c.want) {
+			t.Errorf("the reply to %s is %s, want invalid_request with %q", c.members, got, c.want)
+		}
+	}
+	r.awaitStop(first.EffectID, 7)
+	s.open()
+	r.awaitFate(first.EffectID, wire.FateSuperseded)
+
+	_, err := r.userClient("operator").Revoke(t.Context(), wire.EffectReasonRequest{EffectID: first.EffectID})
+	must(t, err)
+	r.awaitFate(first.EffectID, wire.FateStopped)
+	for who, want := range map[string]bool{"operator": true, "producer": false} {
+		e, err := r.userClient(who).Get(t.Context(), wire.GetRequest{EffectID: first.EffectID})
+		must(t, err)
+		if got := strings.Contains(e.Verdict.Instead, "new step"); got != want {
+			t.Errorf("the %s is told %q about the closed step, want another way = %t", who, e.Verdict.Instead, want)
+		}
+	}
+	s.wantAmounts(t, 5)
+	r.stop()
+	checkProjection(t, r)
+}
+
+func TestProtectedPayloadIsReissuedAfterAMistakenPolicy(t *testing.T) {
+	t.Parallel()
+	s := newService(t)
+	r := newFixture(t, s, protectedPayloadEdits[0], protectedPayloadEdits[1]+"\nunique: {key: \"${payload.account}\"}")
+	r.writeFile("policy.cedar", largeChargePolicy+`forbid (principal in Role::"producer", action, resource);`)
+	r.start()
+	r.openTask("shop", 10_000)
+	if _, err := r.trySubmit(newChargeRequest("run", "pay", 5), wire.WaitNone); err == nil {
+		t.Fatal("the request was accepted, want a denial")
+	}
+	r.writeFile("policy.cedar", largeChargePolicy)
+	r.reload()
+	operator := r.userClient("operator")
+	e, err := operator.Get(t.Context(), wire.GetRequest{RunID: "run", CausalID: "pay"})
+	must(t, err)
+	e, err = operator.RetryEffect(t.Context(), wire.RetryRequest{EffectID: e.EffectID, Replace: true})
+	must(t, err)
+	r.awaitFate(e.EffectID, wire.FateDone)
+	s.checkSends(t, 1)
+}

@@ -77,7 +77,7 @@ func (a *Audit) checkCallClaim(e *effectRecord, d events.Dispatched) {
 
 // keepIfReplaceable keeps the record of a collected call that has left its key to a next attempt.
 func (a *Audit) keepIfReplaceable(e *effectRecord) {
-	if !e.isCall() || e.Retried || e.KeyOverride == overrideUndone || e.endingObstacle() != "" {
+	if !e.isCall() || e.Retried || e.KeyOverride == overrideUndone || a.endingObstacle(e) != "" {
 		return
 	}
 	e.Collected, e.Prepared.Payload, e.Prepared.Exposed, e.fields = true, nil, nil, nil

@@ -60,19 +60,19 @@ func (a *Audit) checkStepReopened(ev *events.Event, e *effectRecord, d events.St
 
 // checkReissuable checks that nothing in the log keeps an operator from continuing the step of the ended attempt e.
 func (a *Audit) checkReissuable(e *effectRecord) {
-	obstacle := cmp.Or(e.reissueObstacle(), a.historyObstacle(e), a.overruledObstacle(e))
+	obstacle := cmp.Or(a.reissueObstacle(e), a.historyObstacle(e), a.overruledObstacle(e))
 	a.requireOfAttempt(obstacle == "", "the step cannot be reissued, because "+obstacle)
 }
 
 // reissueObstacle explains why the way in which e ended rules out a reissue, or returns "".
-func (e *effectRecord) reissueObstacle() string {
+func (a *Audit) reissueObstacle(e *effectRecord) string {
 	switch {
 	case e.hasEndedAs(events.ReasonWithdrawn), e.hasEndedAs(events.ReasonSuperseded):
 		return "its producer has withdrawn or corrected it"
-	case e.DeniedLater && !e.isClosed():
+	case e.DeniedLater && !a.isClosed(e):
 		return e.outcomeObstacle()
 	}
-	return e.endingObstacle()
+	return a.endingObstacle(e)
 }
 
 // overruledObstacle explains why an operator cannot overrule a gap or a later policy for e, or returns "".

@@ -14,7 +14,7 @@ import (
 
 // checkReplacement checks that e may replace `previous`, and completes the link that e must have.
 func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) {
-	obstacle := cmp.Or(previous.endingObstacle(), a.historyObstacle(previous))
+	obstacle := cmp.Or(a.endingObstacle(previous), a.historyObstacle(previous))
 	if previous.isStopped() && previous.endReason() == events.ReasonPolicyDenied {
 		obstacle = cmp.Or(obstacle, a.overruledObstacle(previous))
 	}
@@ -39,12 +39,17 @@ func (a *Audit) followReplaceable(e, previous *effectRecord, want *events.Retry)
 }
 
 // replacesOpenAttempt reports whether e replaces an unclaimed attempt that has ended in the current entry.
+// Since log format 8, an attempt that an earlier correction has ended counts too.
 func (a *Audit) replacesOpenAttempt(e *effectRecord) bool {
 	if !e.link().Replaces {
 		return false
 	}
 	previous := a.effects.get(string(e.link().Previous))
-	return previous != nil && previous.Claim == nil && previous.EndedIn == a.at.Seq
+	if previous == nil || previous.Claim != nil {
+		return false
+	}
+	wasStopped := a.head.Format >= 8 && previous.endReason() == events.ReasonSuperseded
+	return previous.EndedIn == a.at.Seq || wasStopped
 }
 
 // attemptsUpTo yields e and the attempts before it, latest first, until one has been collected.
@@ -86,19 +91,24 @@ func (e *effectRecord) hasEndedAs(r events.Reason) bool {
 func (e *effectRecord) isStopped() bool { return e.StepEnded == events.ReasonSuperseded }
 
 // isClosed reports whether e has ended in a way after which not even an operator can request it again.
-func (e *effectRecord) isClosed() bool {
-	isDeniedOutright := e.endReason() == events.ReasonPolicyDenied && !e.DeniedLater
+func (a *Audit) isClosed(e *effectRecord) bool {
+	isDeniedOutright := e.endReason() == events.ReasonPolicyDenied && !e.DeniedLater && !a.survivesPolicyDenial(e)
 	return isDeniedOutright || slices.ContainsFunc([]events.Reason{events.ReasonApprovalDenied, events.ReasonRevoked, events.ReasonDuplicate}, e.hasEndedAs)
 }
 
+// survivesPolicyDenial reports whether e's step can continue although the policy has denied it.
+func (a *Audit) survivesPolicyDenial(e *effectRecord) bool {
+	return a.head.Format >= 8 && !a.lacksBusinessKey(e)
+}
+
 // endingObstacle explains why the way in which e ended rules out a replacement, or returns "".
-func (e *effectRecord) endingObstacle() string {
+func (a *Audit) endingObstacle(e *effectRecord) string {
 	switch isDenied := e.endReason() == events.ReasonPolicyDenied; {
 	case !e.hasEnded():
 		return "it has not ended"
 	case isDenied && e.isCall() && !e.hasEndedAs(events.ReasonRevoked): // a program cannot choose another key
 		return ""
-	case e.isClosed(), isDenied && !e.isStopped():
+	case a.isClosed(e), isDenied && !e.isStopped() && !a.survivesPolicyDenial(e):
 		return "it was denied, revoked or a duplicate"
 	}
 	return e.outcomeObstacle()

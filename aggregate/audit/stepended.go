@@ -44,7 +44,7 @@ func (a *Audit) canEndStep(e *effectRecord, reason events.Reason) bool {
 	case reason == events.ReasonRevoked:
 		return a.head.Format >= 5 && e.endReason() == events.ReasonExpired
 	}
-	return a.head.Format >= 7 && !e.isCall() && e.reissueObstacle() == ""
+	return a.head.Format >= 7 && !e.isCall() && a.reissueObstacle(e) == ""
 }
 
 // canBeStopped reports whether a correction can stop e's request.
@@ -52,7 +52,7 @@ func (a *Audit) canBeStopped(e *effectRecord) bool {
 	if e.isCall() || a.isGuarded(e) || a.isReadOnly(e) {
 		return false
 	}
-	return !e.isClosed()
+	return !a.isClosed(e)
 }
 
 // checkStopMembers checks that the event describes a correction exactly if one has stopped the request.

@@ -72,7 +72,7 @@ func (e *Endpoints) Serve() map[wire.Verb]endpoint.Serve {
 		wire.TaskCloseVerb:     endpoint.Decoded(e.closeTask),
 		wire.EffectPrepare:     endpoint.Decoded(e.prepare),
 		wire.EffectAdmit:       endpoint.Decoded(e.admit),
-		wire.EffectSubmit:      endpoint.Decoded(e.submit),
+		wire.EffectSubmit:      e.serveSubmit,
 		wire.EffectWithdraw:    endpoint.Decoded(e.withdraw),
 		wire.PermitApprove:     endpoint.Decoded(e.approve),
 		wire.PermitDeny:        endpoint.Decoded(e.deny),

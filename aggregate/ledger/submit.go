@@ -5,7 +5,9 @@ import (
 	"context"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
 // A watcher monitors the projection and waits until an effect satisfies a condition. It never
@@ -13,6 +15,19 @@ import (
 // the attempts that the ledger or an operator makes.
 type watcher interface {
 	Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error)
+}
+
+// serveSubmit is the handler of `effect.submit`.
+func (e *Endpoints) serveSubmit(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	isDecoded := false
+	reply, refusal := endpoint.Decoded(func(ctx context.Context, c aggregate.Caller, request wire.SubmitRequest) (any, *wire.Error) {
+		isDecoded = true
+		return e.submit(ctx, c, request)
+	})(ctx, r)
+	if !isDecoded {
+		return nil, e.stopAfterRefusal(ctx, aggregate.Caller(r.Caller), malformed.Correction(r.Body), refusal)
+	}
+	return reply, refusal
 }
 
 // submit prepares and admits an effect, and replies when the effect reaches the state that the
@@ -24,8 +39,7 @@ type watcher interface {
 func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest) (any, *wire.Error) {
 	cmd, refusal := e.buildPrepareCommand(ctx, c, r, true)
 	if refusal != nil {
-		now, _ := e.ledger.Now()
-		return nil, e.ledger.State().Reading().ExplainUndecided(cmd, refusal, now)
+		return nil, e.stopAfterRefusal(ctx, c, r, refusal)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()

@@ -91,9 +91,9 @@ type (
 		// are ignored, so a second copy of the request creates nothing. A queued request needs it to
 		// retry. It is not part of the request digest.
 		RetryOf events.EffectID `json:"retry_of,omitzero"`
-		// Replaces creates the step's next attempt, whose payload may differ, if this effect is the latest
-		// attempt and is replaceable. It is ignored for any other attempt of the step, so a second copy of
-		// the request creates nothing. It is not part of the request digest.
+		// Replaces makes the request a correction. It creates the step's next attempt if it names an attempt of the
+		// step's current request, and the step is replaceable. Otherwise a request with another payload still stops
+		// the step, unless it is a copy of a correction that was applied. It is not part of the request digest.
 		Replaces events.EffectID `json:"replaces,omitzero"`
 		// NoRevert refuses a replacement whose payload an earlier replacement has superseded. Set it if
 		// Replaces was looked up, and the request may be older than that attempt.

@@ -34,6 +34,8 @@ type StepVerdict struct {
 	// Remedies lists the commands that continue or close the step. The recommended one comes first.
 	Remedies  []Remedy   `json:"remedies,omitempty"`
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
+	// Instead tells an operator, in `effect.get`, how the work of a closed step can still be done.
+	Instead string `json:"instead,omitzero"`
 }
 
 // Superseded has the maximum costs of a request, and of the correction that has stopped it. Either is

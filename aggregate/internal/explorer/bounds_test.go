@@ -61,7 +61,7 @@ func TestEveryPlainHistoryOfAStep(t *testing.T) {
 func TestEveryShortHistoryOfAStep(t *testing.T) {
 	tiertest.System(t)
 	steps.cover(t, bounds{attempts: 2, rare: 1}.in(tryingWithoutKey), bounds{attempts: 2, changes: 1}.in(tryingWithoutKey),
-		bounds{attempts: 3}.in(inFormat6))
+		bounds{attempts: 3}.in(inFormat6, refusing))
 }
 
 func TestEveryLongHistoryOfAStep(t *testing.T) {
@@ -88,5 +88,16 @@ func TestSearchFindsTheFaultsOfLogFormat6(t *testing.T) {
 			continue
 		}
 		t.Logf("%s, after:%s", fault, s.faults[fault])
+	}
+}
+
+func TestSearchFindsTheDeadEndsOfLogFormat7(t *testing.T) {
+	s := search{subject: steps, configuration: configuration{unique: refusing.unique, format: 7}, t: t, limit: bounds{attempts: 1},
+		counts: map[string]int{}, faults: map[string]*history{}, staysInFormat: true}
+	s.run()
+	for _, fault := range []string{"a stopped amount can never be paid", "an operator alone cannot finish the work"} {
+		if s.faults[fault] == nil {
+			t.Errorf("the search did not find that %s, want a history", fault)
+		}
 	}
 }

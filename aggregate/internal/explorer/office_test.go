@@ -30,6 +30,7 @@ type office struct {
 	isRevoked, isDismissed       bool
 	isPaidByHand                 bool // and only dismissed
 	isOnlyPrepared, hasOwnExpiry bool
+	beganDenied                  bool
 	usesToken                    bool // only the first request does
 	// wasDeadEnd is set if the step had no business key, and only a new name could continue it at the upgrade.
 	wasDeadEnd bool
@@ -146,9 +147,14 @@ func (w *world) isCopy(o order) bool {
 // noteRefusal judges the refusal of correction n.
 func (w *world) noteRefusal(n int, refusal *wire.Error) {
 	o := w.orders[n]
-	w.noteRead(n)
 	isHidden := refusal.Mismatch != nil && refusal.Mismatch.Superseded // such a denial needs no attention
-	if isHidden && w.orders[n].counts && n == w.asked-1 && w.attempts[w.latest()].amount != o.amount {
+	// A client may still repeat a correction that a return has withdrawn, so it stays refused.
+	isWithdrawn := isHidden && n == 3 && !o.isQueued && o.amount == w.orders[1].amount
+	if isWithdrawn && w.paidAmount() != 0 && !w.isOutcomeOpen() {
+		return
+	}
+	w.noteRead(n)
+	if isHidden && !isWithdrawn && w.orders[n].counts && n == w.asked-1 && w.attempts[w.latest()].amount != o.amount {
 		w.fail("the last correction is refused as superseded")
 	}
 }
@@ -179,6 +185,7 @@ func judgeStep(w *world) {
 		return
 	}
 	w.tryToClose()
+	w.tryToReturn(v)
 	if w.isDismissed || w.isPaidByHand {
 		return
 	}
@@ -212,7 +219,8 @@ func (w *world) isCalledOff() bool {
 // judgeReport checks that somebody is told unless the wanted amount is paid or on its way.
 func (w *world) judgeReport() {
 	isUnderway := is(wire.StatePrepared, wire.StateAdmitted, wire.StateDispatched)(w, w.latest())
-	if isUnderway || w.paidAmount() == w.wanted() {
+	isOnlyDenied := w.beganDenied && w.latest() == 0 && !w.isStopped[0] // the producer has been told
+	if isUnderway || isOnlyDenied || w.paidAmount() == w.wanted() {
 		return
 	}
 	v := w.verdict(w.latest(), w.At.Add(2*aggregate.AttentionGrace))

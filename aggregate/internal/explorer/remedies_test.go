@@ -148,6 +148,23 @@ func (w *world) tryToClose() {
 	}
 }
 
+// tryToReturn checks that a producer who can correct a stopped request can also go back to it.
+func (w *world) tryToReturn(v *wire.StepVerdict) {
+	r := v.Remedy(wire.EffectSubmit, true)
+	if r == nil || !w.isStopped[w.latest()] {
+		return
+	}
+	trial := *w
+	for _, p := range r.After {
+		trial.meet(p)
+	}
+	c := trial.stepRequest(w.attempts[w.latest()].amount)
+	c.Replaces = w.ids[w.latest()]
+	if _, isCreated := trial.apply(c); !isCreated {
+		w.fail("a stopped amount can never be paid")
+	}
+}
+
 // isLeftToProducer lists every reason for which an operator alone may be unable to have an unpaid step sent.
 func (w *world) isLeftToProducer() bool {
 	latest := w.attempts[w.latest()]

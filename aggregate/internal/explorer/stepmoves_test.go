@@ -17,6 +17,7 @@ var stepMoves = []move{
 	{"the producer submits 900", free, isUnasked, begin(true, false)},
 	{"the producer submits 900 with its own expiry", rare, isUnasked, begin(true, true)},
 	{"an operator pauses, and the producer queues 900", change, canBeginInPause, beginInPause},
+	{"a policy denies everything, and the producer submits 900", free, canBeginDenied, beginDenied},
 	{"the producer only prepares 900", rare, isUnasked, begin(false, false)},
 	{"the producer corrects it to 600", free, canCorrect(1), correct(amounts[1])},
 	{"the producer queues a correction to 600", free, canCorrect(1), queue(amounts[1])},
@@ -25,6 +26,7 @@ var stepMoves = []move{
 	{"the producer goes back to 900", rare, canCorrect(2), correct(amounts[0])},
 	{"the producer queues a return to 900", rare, canCorrect(2), queue(amounts[0])},
 	{"the producer queues 600 again, with its first ID", free, canCorrectAReturn, queue(amounts[1])},
+	{"the producer corrects it to 600 again, with its first ID", free, canCorrectAReturn, correct(amounts[1])},
 	{"the producer corrects it to more than the budget", rare, canCorrect(1), correct(overBudget)},
 	{"the producer queues a correction to more than the budget", rare, canCorrect(1), queue(overBudget)},
 	{"the producer queues a correction to 600 behind a request that the pause holds", free, canQueueInPause, queueInPause},
@@ -187,6 +189,14 @@ func beginInPause(w *world, i int) {
 	c := w.stepRequest(amounts[0])
 	c.Queued = w.At
 	w.requestFirst(c)
+}
+
+func canBeginDenied(w *world, i int) bool { return isUnasked(w, i) && w.unique != "" }
+
+func beginDenied(w *world, i int) {
+	changePolicy(rehearsal.DenyAll)(w, i)
+	w.beganDenied = true
+	w.requestFirst(w.stepRequest(amounts[0]))
 }
 
 func (w *world) requestFirst(c aggregate.Prepare) {

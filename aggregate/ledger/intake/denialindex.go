@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wait"
@@ -115,7 +116,7 @@ func (x *denialIndex) isDecided(ctx context.Context, c aggregate.Caller, body []
 	if err := x.tail.catchUp(ctx); err != nil {
 		return false, err
 	}
-	run, step := parseStep(body)
+	run, step := malformed.Step(body)
 	return x.hasDenied(ctx, newStepKey(c, run, step), at, seq)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
@@ -86,7 +87,7 @@ func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 // the denial if too many are waiting to be stored (invariant I7).
 func (d *Denials) Note(r endpoint.Request, refusal *wire.Error) {
 	denial := newDenial(d.now(), aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
-	denial.RunID, denial.CausalID = parseStep(r.Body)
+	denial.RunID, denial.CausalID = malformed.Step(r.Body)
 	select {
 	case d.queue <- denial:
 	default:

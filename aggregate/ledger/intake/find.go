@@ -6,9 +6,6 @@ import (
 	"crypto/sha256"
 	"sync"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events"
@@ -36,26 +33,6 @@ func newStepKey(c aggregate.Caller, run events.RunID, step events.CausalID) step
 }
 
 func (q Query) key() stepKey { return newStepKey(q.Caller, q.RunID, q.CausalID) }
-
-// parseStep returns a request's run ID and causal ID, even if the rest of the request is invalid.
-// An ID that is missing or invalid is empty.
-func parseStep(body []byte) (run events.RunID, step events.CausalID) {
-	var ids struct {
-		RunID    any `json:"run_id"`
-		CausalID any `json:"causal_id"`
-	}
-	// After a syntax error, the members that precede it are kept.
-	_ = json.Unmarshal(body, &ids, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	return events.RunID(validID(ids.RunID)), events.CausalID(validID(ids.CausalID))
-}
-
-// validID returns v if it is a valid ID, and otherwise "".
-func validID(v any) string {
-	if id, _ := v.(string); wire.CheckID("id", id) == nil {
-		return id
-	}
-	return ""
-}
 
 // indexes contains a node's indexes of the two streams by step. They are only in memory, and are
 // brought up to date before each use, so any node can answer (invariant I10).

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -171,7 +172,7 @@ func TestStepOfInvalidRequestIsParsed(t *testing.T) {
 		`{"causal_id":"s","run_id":"\u0000"}`:                         "/s",
 		`[]`:                                                          "/",
 	} {
-		if run, step := parseStep([]byte(body)); string(run)+"/"+string(step) != want {
+		if run, step := malformed.Step([]byte(body)); string(run)+"/"+string(step) != want {
 			t.Errorf("%q: step = %s/%s, want %s", body, run, step, want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
@@ -41,7 +42,7 @@ func newQueueIndex(r *streamReader, c aggregate.Caller) *queueIndex {
 	x := &queueIndex{polling: make(chan struct{}, 1), byStep: map[stepKey][]*queuedRequest{}}
 	x.tail = tail{streamReader: r, stream: wire.RequestStream, subject: wire.RequestsSubject(c.Tenant, c.Principal), turn: make(chan struct{}, 1),
 		add: func(m *jetstream.RawStreamMsg) {
-			run, step := parseStep(m.Data)
+			run, step := malformed.Step(m.Data)
 			u := parseUndecided(c, m.Sequence, events.InstantOf(m.Time), m.Data)
 			request := &queuedRequest{m.Sequence, newStepKey(c, run, step), u.QueuedAt, make(chan struct{}), u.Operation, u.TaskID, u.ExpiresAt,
 				(&nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data}).Size()}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -23,7 +24,7 @@ type request struct {
 }
 
 func newRequest(c aggregate.Caller, header nats.Header, body []byte, at events.Instant, seq uint64) *request {
-	run, step := parseStep(body)
+	run, step := malformed.Step(body)
 	r := &request{QueuedRequest: ledger.QueuedRequest{Since: at, Header: header}, seq: seq, ackedSeq: seq, body: body, step: newStepKey(c, run, step)}
 	r.Request, r.refusal = wire.Decode[wire.SubmitRequest](body)
 	r.isMalformed = r.refusal != nil

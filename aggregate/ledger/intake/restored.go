@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
@@ -19,7 +20,7 @@ import (
 // until it is decided or [Intake.ClearRestored] is called. Requests must be added in order.
 func (i *Intake) AddRestored(m archive.Message) {
 	if c, ok := callerFromSubject(m.Subject); ok {
-		run, step := parseStep(m.Data)
+		run, step := malformed.Step(m.Data)
 		i.indexes.restored.Store(newStepKey(c, run, step), m.Time)
 	}
 }

@@ -6,11 +6,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -135,7 +133,7 @@ func (w *worker) scan(ctx context.Context, r *request) error {
 func (r *request) asCorrection() ledger.QueuedRequest {
 	correction := r.QueuedRequest
 	if r.isMalformed {
-		correction.Request = parseCorrection(r.body)
+		correction.Request = malformed.Correction(r.body)
 	}
 	return correction
 }
@@ -152,28 +150,4 @@ func (w *worker) logStop(ctx context.Context, r *request) *wire.Error {
 		return refusal
 	}
 	return nil
-}
-
-// parseCorrection returns the members of a malformed request that a stop needs, or the zero value.
-func parseCorrection(body []byte) (r wire.SubmitRequest) {
-	run, step := parseStep(body)
-	if run == "" || step == "" {
-		return r
-	}
-	var members struct {
-		Operation any            `json:"operation"`
-		Payload   jsontext.Value `json:"payload"`
-		Replaces  any            `json:"replaces"`
-		NoRevert  any            `json:"no_revert"`
-	}
-	_ = json.Unmarshal(body, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) // as in parseStep
-	r.RunID, r.CausalID, r.Replaces = &run, &step, events.EffectID(validID(members.Replaces))
-	r.NoRevert, _ = members.NoRevert.(bool)
-	payload, err := events.Canonicalize(members.Payload)
-	if err != nil {
-		r.Payload = body // it equals no earlier payload
-		return r
-	}
-	r.Operation, r.Payload = events.OperationName(validID(members.Operation)), payload
-	return r
 }

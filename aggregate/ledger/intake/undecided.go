@@ -9,6 +9,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
@@ -39,7 +40,7 @@ func parseUndecided(c aggregate.Caller, seq uint64, queued events.Instant, body 
 		ExpiresInMS any `json:"expires_in_ms"`
 	}
 	_ = json.Unmarshal(body, &r) // the members before an error are kept
-	u := Undecided{Caller: c, Seq: seq, QueuedAt: queued, Operation: events.OperationName(validID(r.Operation)), TaskID: events.TaskID(validID(r.TaskID))}
+	u := Undecided{Caller: c, Seq: seq, QueuedAt: queued, Operation: events.OperationName(malformed.ID(r.Operation)), TaskID: events.TaskID(malformed.ID(r.TaskID))}
 	text, _ := r.ExpiresAt.(string)
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		u.ExpiresAt = events.InstantOf(at)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -229,7 +230,7 @@ func (w *worker) acceptAlone(ctx context.Context, r *request) *wire.Error {
 func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Error, body []byte, at events.Instant, seq uint64) wire.Denial {
 	d := newDenial(now, c, wire.EffectSubmit, refusal)
 	d.RequestSeq, d.QueuedAt = seq, at
-	d.RunID, d.CausalID = parseStep(body)
+	d.RunID, d.CausalID = malformed.Step(body)
 	d.RetryOf, d.Replaces = parseNamedAttempts(body)
 	d.Operation = parseUndecided(c, d.RequestSeq, d.QueuedAt, body).Operation
 	if m := refusal.Mismatch; m != nil {

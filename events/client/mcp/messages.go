@@ -183,7 +183,8 @@ func adviceForMismatch(x *wire.Effect, isSameTool bool) string {
 	other, instead := " If you meant a different action, give it a different step name.", adviceAbandonEarlier
 	// A correction also stops a request that is in flight, although it cannot replace that at once.
 	canBeStopped := isSameTool && x.Fate == wire.FateUnderway
-	if x.Replaceable || canBeStopped {
+	isCorrectable := x.Replaceable && x.Advice != wire.AdviceStop // an agent must not search for a payload that the policy allows
+	if isCorrectable || canBeStopped {
 		other, instead = adviceCorrectEarlier(x.EffectID)+other, adviceReplaceUnsent(x.EffectID)
 	}
 	switch x.AdviceOrFallback() {

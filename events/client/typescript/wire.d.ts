@@ -1379,6 +1379,7 @@ export interface StepVerdict {
   superseded?: Superseded;
   remedies?: Remedy[];
   obstacles?: Obstacle[];
+  instead?: string;
 }
 
 export interface Store {

@@ -78,9 +78,10 @@ func describeAdvice(x *wire.Effect) string {
 	return text
 }
 
-// addressProducer introduces the advice `stop` if an operator can nevertheless continue the step.
+// addressProducer introduces the advice `stop` if an operator can nevertheless have the work done.
 func addressProducer(x *wire.Effect) string {
-	if x.Verdict.Remedy(wire.EffectRetry, true) == nil {
+	hasOtherWay := x.Verdict != nil && x.Verdict.Instead != ""
+	if !hasOtherWay && x.Verdict.Remedy(wire.EffectRetry, true) == nil {
 		return ""
 	}
 	return "advice for the producer: "
@@ -133,7 +134,7 @@ func describeEnd(x *wire.Effect) string {
 	case advice != wire.AdviceRetry && advice != wire.AdviceNewStep:
 		return advice.Meaning()
 	case x.Fate == wire.FateSuperseded:
-		text = "a correction has stopped this request, which is never sent again"
+		text = "a correction has stopped this request, which is not sent unless its producer returns to it"
 	case x.Undone:
 		text = "the action no longer stands"
 	case advice == wire.AdviceRetry:

@@ -35,7 +35,7 @@ func describeMismatch(m *wire.Mismatch) string {
 // AdviceForOutdatedID describes a correction that names an attempt from before the step's current request.
 func AdviceForOutdatedID(m wire.Mismatch) string {
 	text := "nothing was corrected; repeat this command with --replace instead of --replaces"
-	if !m.Replaceable {
+	if !m.Replaceable || m.Stopped {
 		return text
 	}
 	return text + "\n  → the step's current request can still be sent; to prevent that, run now: effectd withdraw " +

@@ -44,7 +44,10 @@ func (e *Env) PrintRemedies(x *wire.Effect) {
 
 func describeRemedies(x *wire.Effect) (lines []string) {
 	if isCorrectedTooLate(x) && x.Verdict.Remedy(wire.EffectDismiss, false) != nil {
-		lines = append(lines, "the old request was paid or performed with its old values; "+words.LateCorrection)
+		lines = append(lines, "the old request was paid or performed with its old values; confirm the right values with its producer, "+words.LateCorrection)
+	}
+	if x.Verdict != nil && x.Verdict.Instead != "" {
+		lines = append(lines, x.Verdict.Instead)
 	}
 	for _, r := range Remedies(x) {
 		lines = append(lines, DescribeRemedy(x, r))

@@ -94,7 +94,7 @@ var stagedSituations = []struct {
 	}},
 	{"Is a `once` that raised an error", func(s *stagedStep) { s.call(events.OutcomeUnknown) }},
 	{"Is a `once` that was declined", func(s *stagedStep) { s.call(events.OutcomeFailed) }},
-	{"Was denied by the policy", func(s *stagedStep) { s.submit(stagedRequest("charge", "forbidden", 9)) }},
+	{"Was [denied by the policy](#after-a-denial), without a business key", func(s *stagedStep) { s.submit(stagedRequest("charge", "forbidden", 9)) }},
 }
 
 // stoppingVerbs end a step or its report, and never lead to its action.

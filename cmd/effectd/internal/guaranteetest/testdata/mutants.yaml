@@ -1048,6 +1048,48 @@ overtaken correction stops its successor:
   new: "e = nil"
   test: aggregate.TestWaitingReturnWins
 
+denied step needs no business key:
+  guarantee: A step that the policy has denied
+  file: aggregate/policydenial.go
+  old: " && !s.lacksBusinessKey(e)"
+  new: ""
+  test: aggregate.TestDeniedStepIsReissuedOnlyIfItIsStillWanted
+
+denied step cannot be stopped:
+  guarantee: A step that the policy has denied
+  file: aggregate/policydenial.go
+  old: "e.wasDeniedOutright() && !s.survivesPolicyDenial(e)"
+  new: "e.wasDeniedOutright()"
+  test: aggregate.TestDeniedStepIsReissuedOnlyIfItIsStillWanted
+
+later denied step is overlooked:
+  guarantee: A step that the policy has denied
+  file: aggregate/laterstep.go
+  old: "wasNeverAccepted && s.Format() >= 8"
+  new: "false"
+  test: aggregate.TestDeniedStepIsReissuedOnlyIfItIsStillWanted
+
+return outlives a repeated correction:
+  guarantee: A return to the stopped payload
+  file: aggregate/supersede.go
+  old: "return c.ReceivedAt == 0 &&"
+  new: "return false &&"
+  test: aggregate.TestCorrectionAfterAWaitingReturnStopsBoth
+
+correction over the budget stops nothing:
+  guarantee: A direct correction stops the old request
+  file: aggregate/prepare.go
+  old: "return c.stopAfterRefusal(t, known, refusal)"
+  new: "if refusal.Code == wire.BudgetExceeded { return refusal }; return c.stopAfterRefusal(t, known, refusal)"
+  test: aggregate/internal/explorer.TestEveryPlainHistory
+
+malformed direct correction stops nothing:
+  guarantee: A direct correction stops the old request
+  file: aggregate/ledger/submit.go
+  old: "if !isDecoded {"
+  new: "if false && !isDecoded {"
+  test: embedded.TestMalformedDirectCorrectionStopsTheOldRequest
+
 correction outlives a return:
   guarantee: A return to the stopped payload
   file: aggregate/supersede.go
