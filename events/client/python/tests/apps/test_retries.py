@@ -9,7 +9,7 @@ import stripe
 
 import effectd
 import test_libraries as libraries
-from effectd._once import responses
+from effectd._once import observers, responses
 from harness import PATIENCE
 from service import Service
 from test_libraries import LIBRARIES, AppError, call, with_cause
@@ -78,3 +78,19 @@ def test_stripe_retries_a_refused_connection(plain, certificate, monkeypatch, do
 def test_error_shows_the_retry_without_observers(plain, monkeypatch, library, first):
     monkeypatch.setattr(responses, "_PACKAGES", ())
     assert judge(plain, [first, 429], lambda url: library(url, PATIENCE, retries=1)) == "unknown"
+
+
+@pytest.mark.parametrize(
+    "options", [{"nothing_done": stripe.RateLimitError}, {"declined": stripe.CardError}]
+)
+def test_class_of_stripe_installs_the_observers(plain, monkeypatch, options):
+    installed = []
+    monkeypatch.setattr(observers, "install", lambda: installed.append(True))
+    call(plain, lambda: None, **options)
+    assert installed
+
+
+@pytest.mark.parametrize("library", LIBRARIES)
+def test_own_wrapper_of_a_connection_error(plain, down, library):
+    _, report = call(plain, libraries.bind(library, down.url), with_cause, nothing_done=AppError)
+    assert report["outcome"] == "unknown"

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeAlias
 import httpx
 
 from .._errors import Declined, InvalidType, NotConnected, NothingDone
-from . import observers
+from . import observers, responses
 from .causes import Causes, covers_connection_error, may_wrap_connection_error
 from .evidence import INTERRUPTED, NOT_CONNECTED, Evidence
 from .scope import Scope
@@ -42,6 +42,11 @@ _OPEN = Verdict("unknown", doubt="an earlier request got no response, or an inco
 _DELEGATED = Verdict(
     "unknown", doubt="a thread or a process that the function started may have sent something"
 )
+_UNLISTED = Verdict(
+    "unknown",
+    doubt="a failure to connect can follow a try that acted; to have the function's sends "
+    "observed, list effectd.NotConnected in nothing_done",
+)
 _UNWATCHED = Verdict(
     "unknown",
     doubt="the function's sends could not be observed; that needs a supported HTTP or mail "
@@ -60,7 +65,8 @@ class ErrorRules:
         if NotConnected in self._declined:
             raise InvalidType("declined", "NotConnected is not a decline; list it in nothing_done")
         self._is_observed = self.lists_not_connected or any(
-            map(covers_connection_error, listed + self._declined)
+            covers_connection_error(kind) or responses.hides_retries(kind)
+            for kind in listed + self._declined
         )
         if self._is_observed:
             observers.install()
@@ -84,7 +90,9 @@ class ErrorRules:
             return _DELEGATED
         if self.lists_not_connected and causes.are_watched_failures(scope):
             return Verdict("no_effect", is_not_connected=True)
-        if self._is_observed and causes.has_unwatched_connection(scope):
+        if not self._is_observed and responses.comes_from_transport(evidence):
+            return _UNLISTED
+        if causes.has_unwatched_connection(scope):
             return _UNWATCHED
         if outcome == "unknown" and not causes.has_connection:
             return _UNWATCHED

@@ -7,7 +7,7 @@ import sys
 import traceback
 from types import CodeType, FrameType
 
-from .evidence import NOT_CONNECTED, Evidence, is_refusal, package_of
+from .evidence import NOT_CONNECTED, Evidence, frames_of, is_refusal, package_of
 from .scope import nearest_scope
 
 _PACKAGES = ("http", "urllib3", "httpcore", "aiohttp", "smtplib")
@@ -30,6 +30,16 @@ READERS = STATUS_READERS | {
 }
 # The caller stops reading, a pool chooses another connection, or a mail is refused.
 _HARMLESS = ("GeneratorExit", "ConnectionNotAvailable", "SMTPDataError")
+
+
+def hides_retries(kind: type) -> bool:
+    """Report whether `kind` belongs to an SDK whose errors do not show its earlier tries."""
+    return any(package_of(base) == "stripe" for base in kind.__mro__)
+
+
+def comes_from_transport(evidence: Evidence) -> bool:
+    """Report whether an error has passed through a library whose sends can be observed."""
+    return any(package_of(f) in _PACKAGES for link in evidence.links for f in frames_of(link))
 
 
 def on_return(_code: CodeType, _offset: int, value: object) -> None:
