@@ -1,11 +1,14 @@
 "use strict";
 
+const { AsyncResource } = require("node:async_hooks");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Declined, Denied, NoAnswer, NothingDone, Refusal, Unreachable } = require("./errors.cjs");
 const { errorText, reportedText } = require("./errortext.cjs");
 const { encode } = require("./json.cjs");
 const { natsLibrary } = require("./load.cjs");
 const { Deadline } = require("./deadline.cjs");
+const { isContradicted } = require("./once/outcome.cjs");
+const { Watch } = require("./once/watch.cjs");
 
 /** The status codes that an executor can reply with. The contract's rules read them as `response.status`. */
 const status = { done: 0, declined: 1, nothingDone: 2 };
@@ -101,9 +104,19 @@ async function execute(connection, message, work) {
  * @param {(job: import("../index.js").Job<P>) => unknown} work
  */
 async function runJob(job, work) {
+  const watch = new Watch();
+  /** @type {unknown[]} */
+  const harmless = [];
+  // Binding keeps this request to the ledger out of the watch.
+  const authority = AsyncResource.bind(() => job.authority().catch((error) => {
+    harmless.push(error);
+    throw error;
+  }));
   try {
-    return { status: status.done, result: await work(job) };
+    return { status: status.done, result: await watch.run(async () => await work({ ...job, authority })) };
   } catch (error) {
+    const isClaim = error instanceof NothingDone || error instanceof Declined;
+    if (isClaim && isContradicted(error, watch, harmless)) throw new Error("the error's cause or an earlier request leaves the outcome unknown", { cause: error });
     if (error instanceof NothingDone) return { status: status.nothingDone, result: { message: error.message.toWellFormed() }, error: reportedText(error) };
     if (error instanceof Declined) return { status: status.declined, result: error.result, error: reportedText(error) };
     throw error;

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { Declined, Denied, NothingDone, open, Refusal, Unreachable } from "@effectd/client";
+import { httpService } from "./services.js";
 import { nkeys } from "@nats-io/transport-node";
 
 // These tests use a running node. Its operation "charge" needs approval for 10.00 or more, and its
@@ -154,6 +155,19 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     assert.match((await warned)[0].message, /ship.*who knows/s);
     await executor.stop();
     assert.equal((await users.producer.do(ship("nobody"))).outcome, "no_effect");
+  });
+
+  test("doubts an executor whose service may have acted", async (t) => {
+    t.mock.method(process, "emitWarning", () => {});
+    const { url } = await httpService(t, (response, request) => response.writeHead(Number(request.url.slice(1))).end());
+    const executor = await users.executor.serve("ship", async ({ payload: { order } }) => {
+      if (order === "timeout") throw new NothingDone("", { cause: new DOMException("", "TimeoutError") });
+      for (const status of order.split("-")) await fetch(url + status);
+      throw new NothingDone("");
+    });
+    t.after(() => executor.stop());
+    assert.equal((await users.producer.do(ship("200-429"))).outcome, "no_effect");
+    for (const order of ["timeout", "500-429"]) assert.equal((await users.producer.do(ship(order))).kind, "unknown", order);
   });
 
   test("rejects a copied data directory", async (t) => {

@@ -95,6 +95,22 @@ describe("real transports", { skip }, () => {
     const partial = await smtpService(t, (_, line) => (line?.includes("b@") ? 550 : undefined));
     await check("one refused recipient", () => mailer(partial.port)().then((info) => Promise.reject(info.rejectedErrors[0])), everything, "unknown");
 
+    const coldPool = async (options) => mailer(await closedPort(t), { pool: true, ...options });
+    await check("a closed port for a pool", await coldPool(), notConnected, "no_effect");
+    await check("a closed port for a pool with TLS", await coldPool({ secure: true }), notConnected, "no_effect");
+    await check("a refusal in a cold pool", await failing({ at: "data", reply: 550 }, { pool: true }), everything, "failed");
+    const warmPool = async (...replies) => {
+      replies.unshift(250);
+      const send = mailer((await smtpService(t, (stage) => (stage === "data" ? replies.shift() : undefined))).port, { pool: true, maxConnections: 1 });
+      await send();
+      return send;
+    };
+    await check("a refusal in a warm pool", await warmPool(550), everything, "failed");
+    for (const [name, next] of Object.entries({ "a retry": undefined, "a fallback": refuse, "another pool": await coldPool() })) {
+      const send = await warmPool(0, 550);
+      await check(`${name} after a loss in a warm pool`, () => send().catch(next ?? send), everything, "unknown");
+    }
+
     let mails = 0;
     const dying = await smtpService(t, (stage) => void (stage === "data" && ++mails === 2 && dying.stop()));
     const pooled = mailer(dying.port, { pool: true, maxConnections: 1 });

@@ -58,7 +58,7 @@ for (const [name, create] of Object.entries(clients)) {
     const node = await setUp(t);
     const { url } = await httpService(t, (response, request) => (request.url === "/lost" ? response.destroy() : response.writeHead(Number(request.url.slice(1))).end()));
     const post = create({});
-    for (const [first, want] of Object.entries({ lost: "unknown", 502: "unknown", 429: "no_effect" })) {
+    for (const [first, want] of Object.entries({ lost: "unknown", 409: "unknown", 502: "unknown", 429: "no_effect" })) {
       const fn = async () => {
         await post(url + first).catch(() => {});
         await post(url + 429);
@@ -66,7 +66,7 @@ for (const [name, create] of Object.entries(clients)) {
       };
       await assert.rejects(node.call(first, fn, { nothingDone: [RangeError] }), RangeError);
       assert.equal(node.reports[first].outcome, want, first);
-      await assert.rejects(node.call(`declined ${first}`, () => fn().catch(() => Promise.reject(new URIError("no funds"))), { ...listed, declined: [URIError] }));
+      await assert.rejects(node.call(`declined ${first}`, () => fn().catch(() => Promise.reject(new URIError("no funds"))), { declined: [URIError] }));
       assert.equal(node.reports[`declined ${first}`].outcome, want === "unknown" ? want : "failed", first);
     }
   });
@@ -94,6 +94,16 @@ test("a TLS connection without HTTP is observed", async (t) => {
   await assert.rejects(node.call("untrusted", () => connect(open.port), listed), NotConnected);
 });
 
+test("a write to a warm TLS socket is a send", async (t) => {
+  const node = await setUp(t);
+  const closed = `http://${host}:${await closedPort(t)}`;
+  const { port } = await listen(t, tls.createServer({ key: pem, cert: pem }));
+  const socket = tls.connect({ host, port, ca: pem }).on("error", () => {});
+  await once(socket, "secureConnect");
+  await assert.rejects(node.call("k", () => socket.write("pay") && fetch(closed), listed), TypeError);
+  assert.equal(node.reports.k.outcome, "unknown");
+});
+
 test("a request on a warm HTTP/2 session is a send", async (t) => {
   const node = await setUp(t);
   const closed = `http://${host}:${await closedPort(t)}`;
@@ -117,12 +127,12 @@ test("an error alone proves nothing, and the call reports why", async (t) => {
   await assert.rejects(node.call(2, assert.fail, { declined: [NotConnected] }), InvalidRequest);
 });
 
-test("the observers exist only while a function with nothingDone runs", async (t) => {
+test("the observers exist only while a function with a listing runs", async (t) => {
   const node = await setUp(t);
   const isObserved = () => ["net.client.socket", "http.client.request.start", "undici:request:create"].some(hasSubscribers);
   assert.equal(await node.call(1, isObserved, listed), true);
   assert.equal(await node.call(2, isObserved), false);
-  assert.equal(await node.call(3, isObserved, { declined: [RangeError] }), false);
+  assert.equal(await node.call(3, isObserved, { declined: [RangeError] }), true);
 });
 
 test("a reported error begins with the type of its root cause", async (t) => {

@@ -128,14 +128,14 @@ async function perform(call, effect, elapsed) {
 }
 
 /**
- * Any class in `nothingDone` can wrap a failure to connect, so any listing needs the observers (invariant O9).
+ * Any class can wrap a failure to connect or the refusal of a retry, so any listing needs the observers (invariant O9).
  *
  * @param {Call} call
  * @param {Effect} effect
  */
 function runFunction({ fn, options, scope, watch }, effect) {
   const start = () => scope.run(fn, effect);
-  return options.nothingDone?.length ? watch.run(start) : start();
+  return options.nothingDone?.length || options.declined?.length ? watch.run(start) : start();
 }
 
 /** @param {Call} call */

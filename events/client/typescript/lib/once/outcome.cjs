@@ -93,14 +93,14 @@ function listedOutcome(chain, { nothingDone = [], declined = [] }) {
  */
 function hasNeverConnected(chain, watch) {
   const roots = chain.filter((link) => causesOf(link).length === 0);
-  if (roots.length === 0 || watch.hasSent || watch.mayStillSend) return false;
+  if (roots.length === 0 || describeSends(watch)) return false;
   return roots.every((root) => watch.explains(root) && (isConnectFailure(root) || matches(root.code, /^(ETIMEDOUT|ECONNABORTED)$/)));
 }
 
 /** @param {Call["watch"]} watch */
-function describeSends({ hasSent, mayStillSend }) {
-  if (hasSent) return "the function also reached a host, and may have sent a request";
-  return mayStillSend ? "another request of the function may still be sent" : undefined;
+function describeSends({ hasSent, hasOpenRequest, mayStillSend }) {
+  if (hasSent || hasOpenRequest) return "the function also reached a host, and may have sent a request";
+  return mayStillSend ? "another request of the function may have been sent, or may still be" : undefined;
 }
 
 /** @param {any} link */
@@ -188,4 +188,19 @@ function labelsOf(link) {
   return labels.filter((label) => typeof label === "string");
 }
 
-module.exports = { checkListed, proofOf };
+/**
+ * Reports whether an executor's job may have acted, although it has thrown `NothingDone` or `Declined`.
+ *
+ * @param {Error} error
+ * @param {Call["watch"]} watch
+ * @param {unknown[]} harmless the errors of the job's requests to the ledger
+ */
+function isContradicted(error, watch, harmless) {
+  const excused = harmless.flatMap(chainOf);
+  const causes = chainOf(error).slice(1).filter((link) => !excused.includes(link));
+  if (watch.hasOpenRequest || watch.hasFailedAfterSend || causes.some(mayHaveActed)) return true;
+  if (error instanceof Declined) return causes.some(isUnjudged);
+  return causes.some(isNotConnected) && Boolean(describeSends(watch));
+}
+
+module.exports = { checkListed, isContradicted, proofOf };

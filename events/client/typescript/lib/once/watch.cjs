@@ -9,7 +9,7 @@
 //  W3  A socket counts as a send from the moment that it can carry data.
 //  W4  A failure belongs to a call only if that call's own try produced it.
 
-const { AsyncLocalStorage, createHook } = require("node:async_hooks");
+const { AsyncLocalStorage, createHook, executionAsyncId } = require("node:async_hooks");
 const { channel } = require("node:diagnostics_channel");
 const { errorMonitor } = require("node:events");
 const { isConnectFailure } = require("../causes.cjs");
@@ -31,13 +31,15 @@ class Watch {
   hasSent = false;
   /** Whether a try failed to connect after a send, as a retry or a redirect does. */
   hasFailedAfterSend = false;
-  /** Whether a request got a server error, or lost its response. The refusal of a retry does not undo that. */
+  /** Whether a request got an inconclusive status, or lost its response. The refusal of a retry does not undo that. */
   hasOpenRequest = false;
   #hasSocket = false;
   /** The sockets and the requests of fetch that have yet to connect or fail, and the IDs of queued requests. @type {Set<any>} */
   #tries = new Set();
   /** The errors of failed tries, and the requests of node:http. */
   #seen = new WeakSet();
+  /** The async IDs of a nodemailer pool's work on a mail, until it opens a socket. On an open one, the send is invisible. @type {Set<number>} */
+  #pooledMail = new Set();
 
   /**
    * @template R
@@ -55,7 +57,7 @@ class Watch {
   }
 
   get mayStillSend() {
-    return [...this.#tries].some((attempt) => !attempt.destroyed);
+    return this.#pooledMail.size > 0 || [...this.#tries].some((attempt) => !attempt.destroyed);
   }
 
   /**
@@ -72,7 +74,25 @@ class Watch {
 
   /** @param {object | number} attempt */
   start(attempt) {
+    if (this.#pooledMail.has(executionAsyncId())) this.#pooledMail.clear();
+    this.#doubtPooledMail();
     this.#tries.add(attempt);
+  }
+
+  /** @param {number} id */
+  addPooledMail(id) {
+    this.#doubtPooledMail();
+    this.#pooledMail.add(id);
+  }
+
+  /** @param {number} id of a callback that the running code has scheduled */
+  addCallback(id) {
+    if (this.#pooledMail.has(executionAsyncId())) this.#pooledMail.add(id);
+  }
+
+  /** A try that follows an invisible mail may be its retry. */
+  #doubtPooledMail() {
+    this.hasOpenRequest ||= this.#pooledMail.size > 0;
   }
 
   /** @param {number} id */
@@ -117,6 +137,7 @@ class Watch {
   addRequest(request) {
     if (this.#seen.has(request)) return;
     this.#seen.add(request);
+    this.#doubtPooledMail();
     this.addSocket(request.socket);
   }
 }
@@ -138,10 +159,25 @@ function onSocket({ socket }) {
   for (const watch of currentWatches()) watch.addSocket(socket);
 }
 
+/** @param {any} handle */
+function socketOf(handle) {
+  const owner = Object.getOwnPropertySymbols(handle).find(({ description }) => description === "owner_symbol");
+  return owner && handle[owner];
+}
+
 /** @param {any} handle gets its socket only after its creation */
 function onTlsHandle(handle) {
-  const owner = Object.getOwnPropertySymbols(handle).find(({ description }) => description === "owner_symbol");
-  for (const watch of currentWatches()) watch.addSocket(owner && handle[owner]);
+  for (const watch of currentWatches()) watch.addSocket(socketOf(handle));
+}
+
+/** Without TLS, a write usually ends at once, and reaches no hook. @param {any} socket */
+function onWrite(socket) {
+  if (socket?.secureConnecting === false) for (const watch of currentWatches()) watch.send(socket);
+}
+
+/** Recognizes the callback that a nodemailer pool schedules for a new mail. Bundlers keep these names. @param {any} immediate */
+function isPooledMail({ _onImmediate }) {
+  return String(_onImmediate).includes("._processMessages()") && /setImmediate .*\n.*\bsend /.test(currentStack());
 }
 
 /** @param {any} message */
@@ -155,7 +191,7 @@ function onRequest({ request }) {
 
 /** @param {any} message */
 function onResponse({ request, response }) {
-  for (const watch of requestWatches.get(request) ?? []) watch.hasOpenRequest ||= response.statusCode >= 500;
+  for (const watch of requestWatches.get(request) ?? []) watch.hasOpenRequest ||= response.statusCode >= 500 || [408, 409].includes(response.statusCode);
   if (response.statusCode >= 400) requestWatches.delete(request); // the caller may discard a refusal's body
 }
 
@@ -203,6 +239,12 @@ const subscriptions = Object.entries({
 /** Node 20's channels miss TLS and HTTP/2, and show a request only at its end, which axios delays until it has connected. */
 const resourceHook = createHook({
   init(id, type, trigger, /** @type {any} */ resource) {
+    if (type === "PROMISE") return;
+    for (const watch of currentWatches()) {
+      if (type === "Immediate" && isPooledMail(resource)) watch.addPooledMail(id);
+      else watch.addCallback(id);
+    }
+    if (type === "WRITEWRAP" && resource.handle) onWrite(socketOf(resource.handle));
     if (type === "HTTPCLIENTREQUEST" && resource.req) onRequest({ request: resource.req });
     if (type === "HTTP2STREAM") for (const watch of currentWatches()) watch.send(resource);
     if (type === "TLSWRAP") process.nextTick(onTlsHandle, resource);
