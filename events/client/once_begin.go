@@ -16,10 +16,9 @@ const maxPollInterval = 250 * time.Millisecond
 
 // begin repeats `effect.begin` until o.effect is granted, done or in doubt. It returns an error if
 // the call is refused, or if the wait ends first.
-func (o *onceCall) begin(ctx context.Context) error {
+func (o *onceCall) begin(ctx context.Context, seen beginHistory) error {
 	waiting, cancel := context.WithTimeout(ctx, o.wait)
 	defer cancel()
-	var seen beginHistory
 	for pause := minBackoff; ctx.Err() == nil; pause = min(2*pause, maxPollInterval) {
 		refusal, err := o.exchange(ctx, wire.EffectBegin, &o.request)
 		if errors.Is(err, ErrNoAnswer) {

@@ -81,6 +81,8 @@ func TestOnceMatchesInstantInAnotherZone(t *testing.T) {
 		want          error
 	}{
 		"UTC":              {utc, &east, nil},
+		"UTC second":       {east, utc, nil},
+		"two other zones":  {utc.In(time.FixedZone("", 20700)), east, nil},
 		"local":            {utc.Local(), east, nil},
 		"stored spelling":  {"2026-03-01T14:00:00+02:00", east, nil},
 		"spelling is kept": {east, "2026-03-01T14:00:00+02:00", nil},

@@ -82,17 +82,24 @@ func (o *onceCall) judge(err error, scope *onceScope) (_ events.Outcome, isNotCo
 		}
 		doubt = findDoubt(err, isDecline, &scope.sends)
 	}
-	switch {
-	case scope.nested.Load() > 0:
-		return wire.FinishUnknown, false, "a nested call may have acted"
-	case doubt != "":
-		return wire.FinishUnknown, false, "the function's error shows " + doubt
-	case scope.sends.hasLostResponse():
-		return wire.FinishUnknown, false, "an earlier request of the call got no response"
-	case isDecline:
+	if objection = findObjection(scope, doubt); objection != "" {
+		return wire.FinishUnknown, false, objection
+	}
+	if isDecline {
 		return events.OutcomeFailed, false, ""
 	}
 	return events.OutcomeNoEffect, isNotConnected, ""
+}
+
+// findObjection returns why a function may have acted despite its error, or "". doubt is from [findDoubt].
+func findObjection(scope *onceScope, doubt string) string {
+	switch {
+	case scope.nested.Load() > 0:
+		return "a nested call may have acted"
+	case doubt != "":
+		return "the function's error shows " + doubt
+	}
+	return scope.sends.describeEarlierTry()
 }
 
 func describeError(err error, hasSent bool) string {

@@ -53,7 +53,7 @@ func findDoubt(err error, isDecline bool, sends *sendWatch) string {
 		return sends.findDoubt(err)
 	}
 	switch err.(type) {
-	case nil, *OnceError: // a nested function that did not run
+	case nil, *OnceError, authorityError: // a request to the ledger, and not to the service
 		return ""
 	case *url.Error, *net.OpError:
 		if e, ok := err.(*url.Error); ok && e.Op == "parse" {

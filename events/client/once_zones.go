@@ -10,31 +10,44 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// beginAcrossZones is [onceCall.begin], but repeats a mismatched call with its times in UTC and in the
-// local zone. A new key keeps the caller's zone, because business keys and policies may read it.
+// listZones returns UTC, the local zone, and a zone for each offset that is in use.
+func listZones() []*time.Location {
+	hours := []float64{-9.5, -3.5, -2.5, 3.5, 4.5, 5.5, 5.75, 6.5, 8.75, 9.5, 10.5, 12.75, 13.75}
+	for h := -12.0; h <= 14; h++ {
+		hours = append(hours, h)
+	}
+	zones := []*time.Location{time.UTC, time.Local}
+	for _, h := range slices.Backward(hours) {
+		zones = append(zones, time.FixedZone("", int(h*3600)))
+	}
+	return zones
+}
+
+// beginAcrossZones is [onceCall.begin], but repeats a mismatched call with its times in each other
+// zone. A new attempt keeps the caller's zone, because business keys and policies may read it.
 func (o *onceCall) beginAcrossZones(ctx context.Context) error {
-	err := o.begin(ctx)
+	err := o.begin(ctx, beginHistory{})
 	if !errors.Is(err, ErrMismatch) {
 		return err
 	}
 	tried, hasTime := []string{string(o.request.Payload)}, false
 	others, _ := json.GetOption(losslessOptions, json.WithMarshalers)
-	for _, zone := range []*time.Location{time.UTC, time.Local} {
+	for _, zone := range listZones() {
 		payload, invalid := marshalPayload(o.payload, json.WithMarshalers(json.JoinMarshalers(others, json.MarshalFunc(func(t time.Time) ([]byte, error) {
 			if !t.IsZero() {
 				t, hasTime = t.In(zone), true
 			}
 			return t.MarshalJSON()
 		}))))
-		if invalid == nil && hasTime && !slices.Contains(tried, string(payload)) {
+		if !hasTime {
+			return err
+		}
+		if invalid == nil && !slices.Contains(tried, string(payload)) {
 			o.request.Payload, tried = payload, append(tried, string(payload))
-			if err := o.begin(ctx); !errors.Is(err, ErrMismatch) {
+			if err := o.begin(ctx, beginHistory{replies: len(tried) - 1}); !errors.Is(err, ErrMismatch) {
 				return err
 			}
 		}
 	}
-	if hasTime {
-		return fmt.Errorf("%w; a time also differs if the first call had it in a zone other than this call's, UTC or the local one", err)
-	}
-	return err
+	return fmt.Errorf("%w; equal instants can also differ if the first call's times had several offsets from UTC", err)
 }

@@ -19,21 +19,25 @@ import (
 // A sendWatch observes the connections that are made with a function's context (invariant C12). An
 // error alone is not enough, because a resend can be refused after the first try has acted.
 type sendWatch struct {
-	mu          sync.Mutex
-	tries       int     // the requests for which net/http has sought a connection
-	host        string  // the address of all those tries, or "" if they differ
-	isExplained bool    // a step has failed since the last try began, other than by a timeout
-	steps       int     // the lookups, dials and handshakes in progress
-	failures    []error // the errors of those that have ended
-	sockets     int     // the established connections, except those in a handshake of net/http
-	hasConn     bool    // a request has got a connection
-	unanswered  int     // the requests that have got a connection, but no response
+	mu           sync.Mutex
+	tries        int     // the requests for which net/http has sought a connection
+	host         string  // the address of all those tries, or "" if they differ
+	isExplained  bool    // a step has failed since the last try began, other than by a timeout
+	steps        int     // the lookups, dials and handshakes in progress
+	failures     []error // the errors of those that have ended
+	sockets      int     // the established connections, except those in a handshake of net/http
+	hasConn      bool    // a request has got a connection
+	unanswered   int     // the requests that have got a connection, but no response
+	answered     int     // those that have got a response
+	bodies       int     // the requests with a body, even an empty one
+	endsWithBody bool    // the latest request is one of those
 }
 
 func (w *sendWatch) attach(ctx context.Context) context.Context {
 	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn:              w.beginTry,
 		GotConn:              w.recordConn,
+		WroteHeaderField:     w.recordHeader,
 		GotFirstResponseByte: w.recordResponse,
 		DNSStart:             func(httptrace.DNSStartInfo) { w.beginStep(0) },
 		DNSDone:              func(info httptrace.DNSDoneInfo) { w.endStep(info.Err, 0) },
@@ -57,20 +61,39 @@ func (w *sendWatch) recordConn(httptrace.GotConnInfo) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.hasConn = true
+	w.endsWithBody = false
 	w.unanswered++
+}
+
+func (w *sendWatch) recordHeader(name string, _ []string) {
+	if strings.EqualFold(name, "Content-Length") || strings.EqualFold(name, "Transfer-Encoding") {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.bodies++
+		w.endsWithBody = true
+	}
 }
 
 func (w *sendWatch) recordResponse() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.unanswered--
+	w.answered++
 }
 
-// hasLostResponse reports whether a request may have acted, whatever the service answered to its retry.
-func (w *sendWatch) hasLostResponse() bool {
+// describeEarlierTry returns why a request may have acted, whatever the last response was, or "". A trace
+// shows neither statuses nor methods, but the only request with a body cannot be a retry.
+func (w *sendWatch) describeEarlierTry() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.unanswered > 0
+	isFirstTry := w.bodies == 1 && w.endsWithBody
+	switch {
+	case w.unanswered > 0:
+		return "an earlier request of the call got no response"
+	case w.answered > 1 && !isFirstTry:
+		return "the call made several requests, and an earlier one may have acted"
+	}
+	return ""
 }
 
 func (w *sendWatch) beginStep(takenSockets int) {

@@ -270,18 +270,62 @@ func TestRejectedRetryOfALostRequestProvesNothing(t *testing.T) {
 		if r.URL.Path == "/lost" {
 			panic(http.ErrAbortHandler)
 		}
-		w.WriteHeader(http.StatusTooManyRequests)
+		w.WriteHeader(map[string]int{"/ok": 200, "/broken": 500, "/throttled": 429}[r.URL.Path])
 	}))
 	defer service.Close()
-	for first, want := range map[string]events.Outcome{"/lost": "unknown", "/throttled": "no_effect"} {
-		l := newGrantingLedger(t)
-		l.call(t.Context(), "k", func(ctx context.Context) error {
-			_ = posting(service.Client(), service.URL+first)(ctx)
-			_ = posting(service.Client(), service.URL+"/throttled")(ctx)
-			return ErrNothingDone
+	for requests, want := range map[string]events.Outcome{
+		"POST/throttled": "no_effect", "DELETE/throttled": "no_effect", "GET/ok GET/ok POST/throttled": "no_effect",
+		"POST/lost POST/throttled": "unknown", "POST/broken POST/throttled": "unknown",
+		"DELETE/broken DELETE/throttled": "unknown", "POST/ok GET/throttled": "unknown",
+	} {
+		t.Run(requests, func(t *testing.T) {
+			wantOutcomeOfCallAndJob(t, want, func(ctx context.Context) error {
+				for line := range strings.FieldsSeq(requests) {
+					method, path, _ := strings.Cut(line, "/")
+					request, _ := http.NewRequestWithContext(ctx, method, service.URL+"/"+path, nil)
+					if response, err := service.Client().Do(request); err == nil {
+						response.Body.Close()
+					}
+				}
+				return ErrNothingDone
+			})
 		})
-		l.wantOutcome("k", want)
 	}
+}
+
+func wantOutcomeOfCallAndJob(t *testing.T, want events.Outcome, do func(context.Context) error) {
+	t.Helper()
+	l := newGrantingLedger(t)
+	l.call(t.Context(), "k", do)
+	l.wantOutcome("k", want)
+	reply := runJob(t.Context(), Job{}, func(ctx context.Context, _ Job) (any, error) { return nil, do(ctx) })
+	if (reply.Status == nil) != (want == "unknown") {
+		t.Errorf("the job's reply = %+v, want %s", reply, want)
+	}
+}
+
+func TestServeDoubtsTheSameErrorsAsOnce(t *testing.T) {
+	type statusError struct {
+		error
+		StatusCode int
+	}
+	boom := errors.New("boom")
+	for err, want := range map[error]events.Outcome{
+		fmt.Errorf("%w: %w", ErrNothingDone, context.DeadlineExceeded):    "unknown",
+		fmt.Errorf("%w: %w", ErrNothingDone, syscall.ECONNREFUSED):        "unknown",
+		fmt.Errorf("%w: %w", ErrNothingDone, statusError{boom, 503}):      "unknown",
+		fmt.Errorf("%w: %w", ErrNothingDone, statusError{boom, 429}):      "no_effect",
+		fmt.Errorf("%w: %w", ErrNothingDone, authorityError{ErrNoAnswer}): "no_effect",
+		fmt.Errorf("%w: %w", ErrDeclined, statusError{boom, 429}):         "unknown",
+		fmt.Errorf("%w: %w", ErrDeclined, statusError{boom, 402}):         "failed",
+		errors.Join(ErrNothingDone, boom):                                 "unknown",
+	} {
+		wantOutcomeOfCallAndJob(t, want, returning(err))
+	}
+	wantOutcomeOfCallAndJob(t, "unknown", func(ctx context.Context) error {
+		newGrantingLedger(t).call(ctx, "inner", returning(nil))
+		return ErrNothingDone
+	})
 }
 
 func TestOnceReportsTypeOfRootCause(t *testing.T) {

@@ -61,8 +61,17 @@ func (j Job) Deadline() time.Time { return j.Request.Deadline.Time() }
 
 // Authority checks whether the job is still authorized. See [Client.Authority].
 func (j Job) Authority(ctx context.Context) (wire.Authority, error) {
-	return j.client.Authority(ctx, j.Request)
+	a, err := j.client.Authority(ctx, j.Request)
+	if findDoubt(err, false, new(sendWatch)) != "" {
+		err = authorityError{err}
+	}
+	return a, err
 }
+
+// An authorityError is a failure of [Job.Authority], which casts no doubt on [ErrNothingDone].
+type authorityError struct{ error }
+
+func (e authorityError) Unwrap() error { return e.error }
 
 // Serve runs an executor for an operation that uses the nats adapter. It is a higher-level form of
 // [Client.Execute], and returns after ctx is done and all started jobs have finished. Jobs run
@@ -73,8 +82,8 @@ func (j Job) Authority(ctx context.Context) (wire.Authority, error) {
 // [ErrDeclined] if the service declined it. Any other error leaves the effect unknown. The node
 // stores an error's text as the effect's response, outside the log.
 //
-// Those two errors also leave it unknown if they wrap a lost connection, an inconclusive code of gRPC
-// or SMTP, or a failed dial or an HTTP timeout after the job's context has had a connection.
+// As in [Once], those two errors also leave it unknown if their causes, or the requests that were made
+// with the job's context, show that the service may have acted.
 func (c *Client) Serve(ctx context.Context, operation string, do func(context.Context, Job) (result any, err error)) error {
 	return c.execute(ctx, events.OperationName(operation), func(ctx context.Context, r wire.ExecRequest) any {
 		return runJob(ctx, Job{Key: string(r.IdempotencyKey), Request: r, client: c}, do)
@@ -104,8 +113,8 @@ func newJobReply(id events.EffectID, err error) jobReply {
 
 // runJob calls the handler and converts its result into a reply.
 func runJob(ctx context.Context, job Job, do func(context.Context, Job) (any, error)) jobReply {
-	var sends sendWatch
-	result, err := do(sends.attach(ctx), job)
+	scope := &onceScope{request: &wire.BeginRequest{}}
+	result, err := do(scope.sends.attach(scope.attach(ctx)), job)
 	id := job.Request.EffectID
 	reply := newJobReply(id, err)
 	var status int
@@ -119,8 +128,10 @@ func runJob(ctx context.Context, job Job, do func(context.Context, Job) (any, er
 	default:
 		return reply
 	}
-	if doubt := findJobDoubt(err, &sends); doubt != "" {
-		return newJobReply(id, fmt.Errorf("%w (the outcome is unknown, because the error shows %s)", err, doubt))
+	if err != nil {
+		if objection := findObjection(scope, findJobDoubt(err, status == StatusDeclined, &scope.sends)); objection != "" {
+			return newJobReply(id, fmt.Errorf("%w (the outcome is unknown, because %s)", err, objection))
+		}
 	}
 	if result != nil {
 		encoded, invalid := marshalExact("result", result)
@@ -133,19 +144,13 @@ func runJob(ctx context.Context, job Job, do func(context.Context, Job) (any, er
 	return reply
 }
 
-// findJobDoubt is narrower than [findDoubt], because a handler may rightly wrap a failure that
-// precedes its action, such as a timeout of [Job.Authority].
-func findJobDoubt(err error, sends *sendWatch) string {
+// findJobDoubt is [findDoubt] for a claim that [errors.Is] has found, perhaps in only one of several errors.
+func findJobDoubt(err error, isDecline bool, sends *sendWatch) string {
 	for _, cause := range flatten(err) {
-		if canBeConnectFailure(cause) && sends.hasSent() {
-			return sends.findDoubt(cause)
-		}
-		if isLostConnection(cause) {
-			return "a lost connection"
-		}
-		if doubt, _ := describeCodeDoubt(cause, false); doubt != "" {
-			return doubt
+		hasClaim := errors.Is(cause, ErrNothingDone) || errors.Is(cause, ErrDeclined)
+		if hasClaim && len(causesOf(cause)) > 1 && !claimsNothingDone(cause) {
+			return "a joined error that proves nothing"
 		}
 	}
-	return ""
+	return findDoubt(err, isDecline, sends)
 }

@@ -732,8 +732,8 @@ once trusts every code:
 executor trusts a lost connection:
   guarantee: In Go, no lost response of gRPC or SMTP
   file: events/client/serve.go
-  old: if isLostConnection(cause)
-  new: if cause == nil
+  old: return findDoubt(err, isDecline, sends)
+  new: return findDoubt(nil, isDecline, sends)
   test: events/client.TestLostResponsesOfGRPCAndSMTPProveNothing
 
 once overlooks a nested call:
