@@ -10,8 +10,13 @@ import (
 // FreesKey describes what an operator's retry does for a call, which only its producer can perform.
 const FreesKey = "free its key, so that the next call with that key performs the action"
 
-// ConfirmEnded belongs to all advice to settle a call.
+// ConfirmEnded is [ConfirmCallEnded] for a process that makes only one call.
 const ConfirmEnded = "settle a call as not done only after confirming that its process and all its children have ended"
+
+// ConfirmCallEnded belongs to all advice to settle a call.
+const ConfirmCallEnded = ConfirmEnded + orInWorker
+
+const orInWorker = " or, in a worker that keeps running, the function and all work that it started"
 
 // CallRemedyPurpose is [RemedyPurpose] for a call.
 func CallRemedyPurpose(r wire.Remedy) string {
@@ -19,7 +24,7 @@ func CallRemedyPurpose(r wire.Remedy) string {
 	case wire.EffectRetry:
 		return FreesKey
 	case wire.EffectSettle:
-		return RemedyPurpose(r) + " (" + ConfirmEnded + ")"
+		return RemedyPurpose(r) + " (" + ConfirmCallEnded + ")"
 	}
 	return RemedyPurpose(r)
 }

@@ -76,7 +76,7 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	if x.ByCaller && x.State == wire.StateUnknown && outcome != events.OutcomeSucceeded {
 		f.NeedsSignature = f.NeedsSignature || outcome == events.OutcomeFailed // without a cost, that frees the key too
 		f.Caution = "the producer " + cmp.Or(x.DescribeRunning(), "has reported an error, but its request or a child may still act") +
-			"; confirm this outcome only if its process and all its children have ended, or the action can happen twice"
+			"; confirm this outcome only if its process and all its children have ended" + orInWorker + "; otherwise the action can happen twice"
 	}
 	for u, n := range stated {
 		f.NeedsSignature = f.NeedsSignature || n < max(x.MaxCost[u], f.Before[u])

@@ -138,15 +138,18 @@ func (a groupAdvice) describeRecommended() []string {
 	return append(all[:min(len(all), maxRecommendations)], risks.clauses(len(a.samples), "")...)
 }
 
+// lookUpEach is about a whole group, whereas the other remedies are about one step.
+const lookUpEach = "look each up at the service, and record the outcome with effectd settle"
+
 // describe describes the recommended remedy of x, and names an operator's alternatives to it.
 func (a groupAdvice) describe(x sample, r wire.Remedy) string {
 	switch {
 	case a.rejection != "" && slices.Contains(r.After, wire.AfterRepair):
 		return a.rejection
 	case r.Verb == wire.EffectSettle && x.isCall():
-		return "look each up at the service, and record the outcome with effectd settle; " + words.ConfirmEnded
+		return lookUpEach + "; " + words.ConfirmCallEnded
 	case r.Verb == wire.EffectSettle: // the ledger cannot ask the service
-		return "look each up at the service, and record the outcome with effectd settle"
+		return lookUpEach
 	}
 	purpose := words.RemedyPurpose
 	if x.isCall() {
@@ -195,11 +198,13 @@ func (t *tally) add(text string) {
 // clauses puts `lead` before the clauses that all samples have, and qualifies the others.
 func (t *tally) clauses(samples int, lead string) (all []string) {
 	for i, text := range t.texts {
-		if t.counts[i] == samples {
-			all = append(all, lead+text)
-		} else {
-			all = append(all, "for some, "+text)
+		switch {
+		case t.counts[i] != samples:
+			text = "for some, " + text
+		case !strings.HasPrefix(text, lookUpEach):
+			text = lead + text
 		}
+		all = append(all, text)
 	}
 	return all
 }

@@ -69,6 +69,10 @@ func (b *builder) describeDetail(g projector.ConcernGroup, samples []sample) str
 		return b.describeOldRequests(g, samples)
 	case wire.AttentionUnknown:
 		return b.describeRunningCalls(samples)
+	case wire.AttentionRejected:
+		if slices.ContainsFunc(samples, sample.isSettledByOperator) {
+			return "this includes work that an operator settled as not done"
+		}
 	case wire.AttentionExpiring:
 		return describePace(g)
 	case wire.AttentionCause(wire.HeldByPause):
@@ -89,6 +93,10 @@ func describePace(g projector.ConcernGroup) string {
 		}
 	}
 	return ""
+}
+
+func (x sample) isSettledByOperator() bool {
+	return x.effect != nil && x.effect.Settled != nil && x.effect.Settled.Reason == events.ReasonOperatorEstablished
 }
 
 func (x sample) isCall() bool { return x.effect != nil && x.effect.IsCall() }

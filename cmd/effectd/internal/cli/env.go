@@ -39,6 +39,7 @@ type Env struct {
 	Ledger   *client.Client
 	Producer events.Actor // the requesting producer, if any
 
+	role     events.Role                 // of the connected user, if it is known
 	target   *Target                     // selects the command's ledger; nil if the command has no connection flags
 	declared func() (words.Units, error) // the result of [Env.LoadUnits]; nil until it is needed
 

@@ -8,7 +8,7 @@ import (
 
 // SettleCallHint tells how to record the outcome of an effect that its producer performed.
 func SettleCallHint(x *wire.Effect) string {
-	return "an operator can find out what happened, and record succeeded or no_effect (" + words.ConfirmEnded + "): effectd settle " +
+	return "an operator can find out what happened, and record succeeded or no_effect (" + words.ConfirmCallEnded + "): effectd settle " +
 		display.ShellWord(string(x.EffectID)) + " --outcome OUTCOME --source TEXT --reference TEXT"
 }
 

@@ -93,8 +93,8 @@ var adviceByCode = map[wire.Code]HintTemplate{
 	wire.MethodNotAllowed: "check whether a proxy is changing the request's HTTP method",
 	wire.RequestTimeout:   "check the network connection, then retry the same command",
 
-	wire.IdempotencyWindowExpired: "check the service's records, then record the proven outcome: effectd settle EFFECT",
-	wire.ReconciliationUnsupported: "record the proven outcome with effectd settle EFFECT, or accept the risk with effectd " +
+	wire.IdempotencyWindowExpired: "check the service's records, then record the proven outcome: effectd settle EFFECT --outcome OUTCOME --source TEXT --reference TEXT",
+	wire.ReconciliationUnsupported: "record the proven outcome with effectd settle EFFECT --outcome OUTCOME --source TEXT --reference TEXT, or accept the risk with effectd " +
 		"acknowledge EFFECT",
 }
 

@@ -98,7 +98,7 @@ func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
 	if CanReconcile(events.MethodQuery, effects) {
 		text += "an operator can query the services: effectd reconcile --all"
 	} else {
-		text += "an operator can record the proven outcome: effectd settle EFFECT"
+		text += "an operator can record the proven outcome: effectd settle EFFECT --outcome OUTCOME --source TEXT --reference TEXT"
 	}
 	if CanReconcile(events.MethodResubmitSameKey, effects) {
 		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
@@ -106,6 +106,6 @@ func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
 	}
 	e.Note("  → %s", text)
 	if slices.ContainsFunc(effects, func(x wire.Effect) bool { return x.ByCaller }) {
-		e.Note("  → %s", words.ConfirmEnded)
+		e.Note("  → %s", words.ConfirmCallEnded)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Target holds the flags that select which ledger to connect to and which user to act as.
@@ -79,10 +80,14 @@ func (t *Target) CallWithIdentity(e *Env, role events.Role, f func(connect.Ident
 		return err
 	}
 	defer c.Close()
-	e.Ledger = c
+	e.Ledger, e.role = c, who.Role
 	defer func() { e.Ledger = nil }()
 	return t.Resolver().ExplainDenial(role, f(who, c))
 }
+
+// IsForbidden reports whether the connected user is known to lack a verb. An optional request is then
+// left out, because the NATS server would log it as a violation.
+func (e *Env) IsForbidden(v wire.Verb) bool { return e.role != "" && !v.Spec().Allows(e.role) }
 
 // MarkOutcomeUnknown wraps err with ErrOutcomeUnknown if a mutating request got no reply.
 func MarkOutcomeUnknown(err error) error {

@@ -26,6 +26,7 @@ type Identity struct {
 	SeedFile  string
 	Tenant    events.Tenant
 	Principal events.Principal
+	Role      events.Role       // known only for a user of the data directory
 	Dir       string            // the data directory from which the URL was read, if any
 	Trust     *tls.Config       // if nil, the system's roots are used
 	Settings  natsconn.Settings // includes only the TLS files that the user specified
@@ -45,7 +46,7 @@ func (i Identity) Dial() (*client.Client, error) {
 	case err == nil:
 		return c, nil
 	case i.Dir != "" && home.Unlocked(i.Dir) == nil:
-		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart the node: effectd serve")
+		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart the node: effectd serve%s", ConfigFlag(i.Dir))
 	}
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }
@@ -88,10 +89,19 @@ func (i Identity) DialPersistently(onUnreachable func(error)) (*client.Client, e
 	return c, nil
 }
 
+// CheckCanSign returns an error if the user has no key. Commands call it before they prompt.
+func (i Identity) CheckCanSign() error {
+	if i.SeedFile == "" {
+		return clierr.Hint(errors.New("this decision must be signed, and an API token cannot be used for signing"),
+			"pass the user's key with --nkey FILE, or run the command on the node's machine with --data DIR instead of the token")
+	}
+	return nil
+}
+
 // Sign signs a statement with the user's key.
 func (i Identity) Sign(text string) (policy.Signed, error) {
-	if i.SeedFile == "" {
-		return policy.Signed{}, clierr.Hint(errors.New("this decision must be signed, and an API token cannot be used for signing"), "pass the user's key with --nkey FILE")
+	if err := i.CheckCanSign(); err != nil {
+		return policy.Signed{}, err
 	}
 	key, err := home.LoadKey(i.SeedFile)
 	if err != nil {

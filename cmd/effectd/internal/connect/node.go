@@ -21,7 +21,16 @@ var ErrNotRunning = errors.New("no node is running in this data directory")
 func Node(h *home.Home) (nodefile.Info, error) {
 	node, err := nodefile.Read(h.Dir())
 	if errors.Is(err, os.ErrNotExist) {
-		return node, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning), "start a node: effectd serve --data %s", display.ShellWord(h.Dir()))
+		return node, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning), "start a node: effectd serve --data %s%s", display.ShellWord(h.Dir()), ConfigFlag(h.Dir()))
 	}
 	return node, err
+}
+
+// ConfigFlag returns " --config DIR" if the node of a data directory last ran with that flag, or else "".
+func ConfigFlag(data string) string {
+	h, err := home.Open(data, "")
+	if err != nil || h.LoadedConfigDir() == "" {
+		return ""
+	}
+	return " --config " + display.ShellWord(h.LoadedConfigDir())
 }

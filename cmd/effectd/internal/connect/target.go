@@ -135,7 +135,7 @@ func (t Target) resolveLocalIdentity(role events.Role) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	who := Identity{SeedFile: file, Tenant: u.Tenant, Principal: u.Principal, Dir: h.Dir()}
+	who := Identity{SeedFile: file, Tenant: u.Tenant, Principal: u.Principal, Role: u.Role, Dir: h.Dir()}
 	node, err := Node(h)
 	creds := natsconn.CredsFile(file)
 	if _, missing := os.Stat(creds); node.Creds != "" || err != nil && missing == nil {

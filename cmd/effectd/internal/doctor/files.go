@@ -29,10 +29,13 @@ import (
 func (doc *Doctor) checkDirectory() (*home.Home, Diagnosis) {
 	h, err := home.Open(doc.Data, doc.Config)
 	if err == nil && doc.Config == "" {
-		if node, readErr := connect.Node(h); readErr == nil && node.Config != node.Data && filepath.IsAbs(node.Config) {
+		switch node, readErr := connect.Node(h); {
+		case readErr != nil:
+			doc.Config = h.LoadedConfigDir()
+		case node.Config != node.Data && filepath.IsAbs(node.Config):
 			doc.Config = node.Config
-			h, err = home.Open(doc.Data, doc.Config)
 		}
+		h, err = home.Open(doc.Data, doc.Config)
 	}
 	if err != nil {
 		do := clierr.SpecifyDirectory + "; to create a new ledger: effectd init --data " + display.ShellWord(doc.Data)

@@ -191,7 +191,7 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 }
 
 func serveCommand(h *home.Home) string {
-	serve := "effectd serve --data " + display.ShellWord(h.Dir())
+	serve := "effectd serve --data " + display.ShellWord(h.Dir()) + connect.ConfigFlag(h.Dir())
 	if h.Elsewhere() {
 		serve += " --nats URL --nkey FILE"
 	}

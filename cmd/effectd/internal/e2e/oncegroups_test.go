@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/effectd/effectd/events"
@@ -22,13 +23,14 @@ type callOutage struct {
 	t        *testing.T
 	data     string
 	producer *client.Client
+	node     *backgroundCmd
 }
 
 func newCallOutage(t *testing.T) *callOutage {
-	data, _ := startOnceLedger(t)
+	data, node := startOnceLedger(t)
 	producer := mustGet(client.Dial(mustGet(nodefile.Read(data))(t).NATSURL, filepath.Join(data, "keys", "producer.nk"), "main", "producer"))(t)
 	t.Cleanup(func() { producer.Close() })
-	return &callOutage{t, data, producer}
+	return &callOutage{t, data, producer, node}
 }
 
 func (o *callOutage) do(args ...string) cmdResult {
@@ -138,4 +140,21 @@ func TestPlaceholdersAreNotRecorded(t *testing.T) {
 		o.do(strings.Fields(command)...).want(t, 2).wantStderr(t, "is a placeholder")
 	}
 	o.do("pause", "--operation", "job", "--reason", "TEXT").want(t, 0)
+}
+
+func TestAdviceForUnknownCallsFitsItsReader(t *testing.T) {
+	t.Parallel()
+	o := newCallOutage(t)
+	id := o.fail("1", refusedText, events.EndingComplete)
+	o.fail("2", refusedText, events.EndingComplete)
+	o.do("attention", "--as", "auditor").wantStdout(t, "; look each up", "in a worker that keeps running")
+	o.do("list", "--attention", "--as", "auditor").wantStderr(t, "EFFECT --outcome OUTCOME --source TEXT --reference TEXT")
+	o.do("get", id, "--as", "auditor")
+	o.do(withEvidence("r", "settle", id, "--outcome", "no_effect", "--yes")...)
+	o.do("attention").wantStdout(t, "settled as not done")
+	o.do("list", "--attention").wantStdout(t, "settled as not done")
+	o.node.signalAndWait(t, syscall.SIGTERM)
+	if log := o.node.errs.String(); strings.Contains(log, "Violation") {
+		t.Errorf("the node's log has a violation, want none:\n%s", log)
+	}
 }

@@ -95,6 +95,16 @@ func TestDevFollowsAProjectIntoProduction(t *testing.T) {
 	below.run(t, "list").want(t, 0).wantStdout(t, "mail")
 }
 
+func TestStoppedNodeKeepsItsConfigInHints(t *testing.T) {
+	t.Parallel()
+	data, config := filepath.Join(t.TempDir(), "ledger"), t.TempDir()
+	writeFileInDir(t, config, "policy.cedar", readFile(t, filepath.Join(newLedgerDir(t), "policy.cedar")))
+	invocation{}.start(t, "serve", "--data", data, "--config", config, "--bootstrap=create", "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0").
+		signalAndWait(t, syscall.SIGTERM)
+	effectd(t, "list", "--data", data).wantStderr(t, "--config "+config)
+	effectd(t, "doctor", "--data", data).want(t, 0).wantStdout(t, "--config "+config)
+}
+
 func TestTemporaryDevLeavesNothing(t *testing.T) {
 	t.Parallel()
 	named := filepath.Join(t.TempDir(), "named")

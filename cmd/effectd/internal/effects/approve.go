@@ -72,6 +72,9 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 			}
 		}
 		if len(offers) > 0 {
+			if err := who.CheckCanSign(); err != nil {
+				return err
+			}
 			if f.Yes && e.JSON { // the statements are not shown
 				for i := range offers {
 					p := e.NewPage(e.Err)

@@ -87,6 +87,9 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	if x.Repeat {
 		return showEffect(e, &x, nil, false)
 	}
+	if err := who.CheckCanSign(); err != nil {
+		return err
+	}
 	s := policy.NewCorrection(status.LedgerID, operator, 0, &x, r) // issued after the prompt
 	if err := e.Confirm(c.Yes, func(p *cli.Page) { printCorrection(p, &s, &x, r) }); err != nil {
 		return err

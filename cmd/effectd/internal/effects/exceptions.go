@@ -53,7 +53,7 @@ func (r *exceptionReader) read(x *wire.Effect) (string, error) {
 
 // tryRead is like read, but reads no further response after a failure or beyond [maxShownExceptions].
 func (r *exceptionReader) tryRead(x *wire.Effect) string {
-	if r.hasFailed || len(r.types) >= maxShownExceptions {
+	if r.hasFailed || r.env.IsForbidden(wire.EffectResponse) || len(r.types) >= maxShownExceptions {
 		return r.types[x.EffectID]
 	}
 	name, err := r.read(x)

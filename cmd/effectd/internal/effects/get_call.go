@@ -24,7 +24,7 @@ func showCall(e *cli.Env, l *client.Client, x *wire.Effect) {
 	var err error
 	v.Arguments, err = readArguments(e, l, x.EffectID)
 	warnIfUnread(e, "arguments", err)
-	if mayHaveException(x) {
+	if mayHaveException(x) && !e.IsForbidden(wire.EffectResponse) {
 		r, err := l.Response(e.Ctx, wire.ResponseRequest{EffectID: x.EffectID})
 		warnIfUnread(e, "exception", err)
 		if r.EffectID == x.EffectID { // a producer may get a later attempt's response

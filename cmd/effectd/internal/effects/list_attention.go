@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -22,7 +23,11 @@ func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time, fields
 }
 
 func describeConcern(x *wire.Effect) string {
-	return strings.TrimSuffix(string(concernOf(x).Cause)+view.MarkEarlierAttempt(x)+", "+x.DescribeRunning(), ", ")
+	detail := x.DescribeRunning()
+	if concernOf(x).Cause == wire.AttentionRejected && x.Reason == events.ReasonOperatorEstablished {
+		detail = "settled as not done"
+	}
+	return strings.TrimSuffix(string(concernOf(x).Cause)+view.MarkEarlierAttempt(x)+", "+detail, ", ")
 }
 
 // describeRequest formats the amount that x requested, and that of the correction that has stopped it.
@@ -51,7 +56,7 @@ func checkAttentionFilter(e *cli.Env, l *client.Client, r wire.ListRequest) erro
 // noteRequestsWithoutEffects points to the work that needs attention, but that no list of effects has.
 func noteRequestsWithoutEffects(e *cli.Env, l *client.Client, r wire.ListRequest) {
 	causes := map[wire.AttentionCause]bool{r.Cause: true}
-	if r.Attention && r.Cause == "" {
+	if r.Attention && r.Cause == "" && !e.IsForbidden(wire.LedgerAttention) {
 		a, _ := l.Attention(e.Ctx) // not every role may ask
 		for _, item := range a.Items {
 			if r.Operation == "" || r.Operation == item.Operation {

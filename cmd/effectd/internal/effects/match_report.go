@@ -160,7 +160,7 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, hasUnknown
 			"--outcome no_effect --source TEXT --reference TEXT", display.ShellWord(cmp.Or(c.WriteUnknown, "FILE")))
 	}
 	if hasUnknownCall {
-		e.Note("  → %s", words.ConfirmEnded)
+		e.Note("  → %s", words.ConfirmCallEnded)
 	}
 	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
 		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")

@@ -138,7 +138,7 @@ func (c *ReconcileCmd) printHintForUnknownEffects(e *cli.Env, items []reconcileR
 		}
 	}
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
-		"effectd settle EFFECT"
+		"effectd settle EFFECT --outcome OUTCOME --source TEXT --reference TEXT"
 	if events.Method(c.Method) == events.MethodQuery && cli.CanReconcile(events.MethodResubmitSameKey, remaining) {
 		text += "; or resend the request with the same key, if the contract allows it: effectd reconcile EFFECT --method " +
 			"resubmit_same_key"

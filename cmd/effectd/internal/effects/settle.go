@@ -169,6 +169,9 @@ func (c *SettleCmd) warnAboutDefaultCost(e *cli.Env, x *wire.Effect) {
 
 // sign shows the statement, prompts for confirmation, and adds the signature to r.
 func (c *SettleCmd) sign(e *cli.Env, l *client.Client, who connect.Identity, x *wire.Effect, r *wire.SettleRequest) error {
+	if err := who.CheckCanSign(); err != nil {
+		return err
+	}
 	status, err := l.Status(e.Ctx)
 	if err != nil {
 		return err
@@ -177,7 +180,7 @@ func (c *SettleCmd) sign(e *cli.Env, l *client.Client, who connect.Identity, x *
 	f := words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(status.Format)
 	show := func(p *cli.Page) { PrintSettlement(p, &s, x, r.Evidence, f) }
 	if x.ByCaller && f.Caution != "" {
-		err = e.RequireConsent(c.Yes, "Have the process and all its children ended, and do you sign this?", show)
+		err = e.RequireConsent(c.Yes, "Have the call and all work that it started ended, and do you sign this?", show)
 	} else {
 		err = e.Confirm(c.Yes, show)
 	}

@@ -115,6 +115,9 @@ func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.Listed
 	if len(open) == 0 {
 		return nil, nil
 	}
+	if err := s.who.CheckCanSign(); err != nil {
+		return nil, err
+	}
 	return open, s.confirm(c.Yes, func(p *cli.Page) {
 		held.print(p, r.Outcome)
 		for _, g := range groups {

@@ -11,7 +11,7 @@ import (
 // DoctorCmd runs the checks in package doctor and prints the results.
 type DoctorCmd struct {
 	cli.DataDirFlag
-	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the running node's configuration directory, or the data directory)."`
+	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the node's last configuration directory, or the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: inside the data directory)."`
 	Bisect bool   `help:"Instead of running the usual checks, find the first entry at which the projection differs from a replay of the log. If you pass a second data directory, the two directories' projections are compared instead."`
 	NATS   string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`

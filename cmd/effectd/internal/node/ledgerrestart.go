@@ -29,7 +29,7 @@ func (c *ledgerRestartCmd) Run(e *cli.Env) error {
 	}
 	if !isNodeRunning(h.Dir()) {
 		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: effectd serve --data %s; "+
-			"if the directory was replaced while a node was running, first stop that process", display.ShellWord(h.Dir()))
+			"if the directory was replaced while a node was running, first stop that process", display.ShellWord(h.Dir())+connect.ConfigFlag(h.Dir()))
 	}
 	if err := embedded.RestartWaiting(e.Ctx, c.Data); err != nil {
 		return err
