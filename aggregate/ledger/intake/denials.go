@@ -70,13 +70,19 @@ func shouldRecord(refusal *wire.Error) bool {
 	return slices.Contains(accessDenialCodes, refusal.Code) && !isRefusalLogged(refusal)
 }
 
+// isComparison reports whether a refusal only tells a producer how a request differs from its own step.
+// A client has no other way to compare payloads.
+func isComparison(verb wire.Verb, refusal *wire.Error) bool {
+	return verb == wire.EffectPrepare && refusal.Mismatch != nil
+}
+
 // Noting wraps a handler so that the requests it denies are recorded. A denial is skipped if the
 // log already shows the effect as refused. The reply is sent without waiting for the denial to be
 // stored (invariant I7).
 func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := serve(ctx, r)
-		if refusal != nil && shouldRecord(refusal) {
+		if refusal != nil && shouldRecord(refusal) && !isComparison(r.Verb, refusal) {
 			d.Note(r, refusal)
 		}
 		return reply, refusal
