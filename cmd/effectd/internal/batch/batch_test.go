@@ -155,7 +155,7 @@ func TestExampleContractsCanBeChecked(t *testing.T) {
 			t.Fatal(err)
 		}
 		visible := terms{Operation: wire.Operation{Name: contract.Name, Input: contract.Input, Cost: contract.BoundText(), Exposes: contract.Exposes}}
-		if _, err := visible.compile(visible.Cost); err != nil {
+		if _, err := visible.compile(visible.Cost, nil); err != nil {
 			t.Errorf("%s: got %v, want its schema and cost to compile", file, err)
 		}
 	}

@@ -20,6 +20,8 @@ type comparison struct {
 	absent  map[string]*attempt
 	byParts map[string][]*row // see [partsKey]
 	longer  map[*row][]longerStep
+	missing map[string]*attempt // see [comparison.noteMissing]
+	holders map[string]*attempt // has an entry for the business key of each row
 }
 
 type tracedStep struct {
@@ -48,10 +50,12 @@ func (p *Plan) compareWithLedger(ctx context.Context) error {
 }
 
 func (p *Plan) newComparison() *comparison {
-	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}, map[string][]*row{}, map[*row][]longerStep{}}
+	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}, map[string][]*row{}, map[*row][]longerStep{},
+		map[string]*attempt{}, map[string]*attempt{}}
 	for _, r := range p.rows {
 		c.noteSuccessor(successor{step: r.step})
 		c.indexParts(r)
+		c.holders[r.key] = nil
 		key := fold(r.step)
 		c.byFold[key] = append(c.byFold[key], r)
 		for _, t := range c.tracesOf(r.step) {
@@ -73,6 +77,9 @@ func (c *comparison) addObserved(x *wire.Effect) {
 }
 
 func (c *comparison) add(a *attempt) {
+	if _, isWanted := c.holders[a.key]; isWanted && a.operation == c.terms.Name && a.mayHappen() && !a.hasLaterAttempt {
+		c.holders[a.key] = a
+	}
 	named, isInRun := c.byStep[a.step], a.run == *c.options.Request.RunID
 	if named != nil && isInRun {
 		if named.found == nil || a.number >= named.found.number {
@@ -82,6 +89,9 @@ func (c *comparison) add(a *attempt) {
 	}
 	if !a.isCollected() && a.operation != c.terms.Name {
 		return
+	}
+	if isInRun {
+		c.noteMissing(a)
 	}
 	for _, r := range c.byFold[fold(a.step)] {
 		r.addLookalike(a)
@@ -144,8 +154,8 @@ func (c *comparison) check() error {
 		override = ""
 	}
 	for _, r := range c.rows {
-		c.problems.add(c.checkUnchanged(r))
-		if !c.maySend(r) {
+		c.problems.add(cmp.Or(c.checkFault(r), c.checkUnchanged(r)))
+		if !c.maySend(r) || r.fault != nil {
 			continue
 		}
 		if r.found != nil && r.found.isDismissed {
@@ -154,6 +164,8 @@ func (c *comparison) check() error {
 		}
 		switch doubt, remedy, other := c.describeDoubt(r); {
 		case doubt == "":
+		case r.isCorrection() && r.found.advice == wire.AdviceWait: // leaving it out would send the old values
+			c.warn("line %d corrects the step %q, which %s%s", r.line, r.step, doubt, other.describeAsOther())
 		case c.options.Replace && r.found != nil:
 			r.skip("the step " + doubt + other.describeAsOther())
 		case c.options.Again:
@@ -167,6 +179,8 @@ func (c *comparison) check() error {
 	if repeats > 0 {
 		c.warn("because of --again, %d of the rows may repeat another step", repeats)
 	}
+	c.findDuplicates()
+	c.nameMissingSteps()
 	return c.problems.err()
 }
 
@@ -220,7 +234,7 @@ func (c *comparison) checkUnchanged(r *row) error {
 }
 
 func (p *Plan) hasOtherCost(r *row) bool {
-	return r.found.version == p.terms.Version && !slices.Equal(r.found.cost, r.cost)
+	return r.cost != nil && r.found.version == p.terms.Version && !slices.Equal(r.found.cost, r.cost)
 }
 
 // describeDoubt returns why a row may repeat another step, or "". It also returns that step, if it is known.
@@ -259,7 +273,7 @@ func (a *attempt) describeAsOther() string {
 	case a.isReplaceable && a.isNotDone() && !a.isWithdrawn:
 		return "; use --replace with that step instead"
 	}
-	return ", and that step " + a.describeFate()
+	return ", and that step " + a.predicate()
 }
 
 func (a *attempt) describePlace() string {

@@ -126,6 +126,7 @@ const head = "invoice;amount\n"
 func (f *fixture) check(text string, options ...option) (*Plan, error) {
 	o := Options{Request: wire.PrepareRequest{TaskID: "jan", Operation: "pay"}, StepColumn: "invoice", Money: map[string]string{"amount": "EUR"}}
 	inRun("suppliers")(&o)
+	o.Command = func(_ wire.PrepareRequest, id events.EffectID) string { return "--replaces " + string(id) }
 	for _, change := range options {
 		change(&o)
 	}

@@ -24,6 +24,9 @@ type attempt struct {
 	operation events.OperationName
 	version   int64
 	advice    wire.Advice
+	fate      wire.Fate
+	key       string // the business key
+	next      string // see [nextStep]
 	cost      cost
 	resource  string
 	createdAt events.Instant
@@ -32,6 +35,7 @@ type attempt struct {
 
 	isReplaceable, isWithdrawn bool
 	isDismissed, isSuperseded  bool
+	hasLaterAttempt            bool
 	isReissuable               bool // an operator can request it again
 	isDuplicate                bool // refused because of its business key, and never sent
 }
@@ -54,7 +58,9 @@ func (t *terms) newAttempt(x *wire.Effect) *attempt {
 		resource: x.Resource, updatedAt: x.UpdatedAt, isDismissed: x.Dismissed != nil,
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
 	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent
-	a.isSuperseded, a.isReissuable = x.Fate == wire.FateSuperseded, x.Verdict.Remedy(wire.EffectRetry, true) != nil
+	a.fate, a.key, a.next, a.hasLaterAttempt = x.Fate, x.BusinessKey, nextStep(x), x.LatestAttempt != ""
+	isCorrectedTooLate := x.Verdict != nil && x.Verdict.Attention == wire.AttentionCause(events.ReasonSuperseded)
+	a.isSuperseded, a.isReissuable = x.Fate == wire.FateSuperseded || isCorrectedTooLate, x.Verdict.Remedy(wire.EffectRetry, true) != nil
 	if a.number > 0 {
 		a.step = strings.TrimSuffix(a.step, "#"+strconv.Itoa(a.number))
 	}

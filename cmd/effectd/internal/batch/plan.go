@@ -4,11 +4,12 @@
 // Invariants:
 //
 //	B1  A step is named by its cells, never by its position.
-//	B2  [Check] changes nothing, and returns a plan only if every row is valid.
+//	B2  [Check] changes nothing, and returns a plan only if every row is valid or is a correction.
 //	B3  Without Again, nothing is sent for a row that the ledger shows in another run or spelling.
 //	B4  A retry or replacement names the attempt that Check saw, so a plan creates at most one attempt for a row.
-//	B5  Even with Again, no row replaces its step if another step may have performed its action.
-//	B6  With Replace, a changed row is sent as a correction even if its step is in flight or done, and before new rows.
+//	B5  Even with Again, no row revives its step if another step may have performed its action.
+//	B6  With Replace, a changed row is sent as a correction even if it is invalid or too late, and before new rows.
+//	B7  With Replace, a plan that adds rows names the run's steps that the file lacks, unless they were decided against.
 package batch
 
 import (
@@ -36,7 +37,11 @@ type Options struct {
 	Decimal      string
 	Retry, Again bool
 	Replace      bool
+	DryRun       bool // compare the payloads of existing steps even without Replace
 	Units        words.Units
+	Contracts    string // the directory of the operation files, or ""
+	// Command returns the command line that submits one request with --replaces. Replace requires it.
+	Command func(r wire.PrepareRequest, replaces events.EffectID) string
 	// Patience is how long a correction waits for the result of an attempt in flight. Zero means a default.
 	Patience time.Duration
 	// Observer finds the steps of other producers. It may be nil.
@@ -56,7 +61,7 @@ type Plan struct {
 	rows        []*row
 	byStep      map[string]*row
 	problems    problems
-	canStop     bool // a correction that cannot be applied still stops the old request
+	format      int // of the log
 }
 
 // A Summary is what a person reviews before the rows are submitted.
@@ -74,6 +79,8 @@ type Summary struct {
 	Warnings []string       `json:"warnings,omitempty"`
 	Changed  []Change       `json:"changed,omitempty"`
 	Skipped  []Remark       `json:"not_replaced,omitempty"`
+	Faults   []Remark       `json:"faults,omitempty"` // rows that the ledger will refuse
+	Missing  []MissingStep  `json:"not_in_file,omitempty"`
 	// Repeated lists the rows that Again submits although another step has, or may have, performed them.
 	Repeated []Remark `json:"repeated,omitempty"`
 	// Done counts the rows whose step was done or accepted earlier, and DoneRows names some of them.
@@ -86,6 +93,9 @@ type row struct {
 	step       string
 	payload    events.Raw
 	cost       cost
+	key        string      // the business key, if it is known
+	fault      error       // why the row cannot become a new attempt
+	isInvalid  bool        // the fault concerns the schema or the cost
 	found      *attempt    // the step's latest attempt at the time of the check
 	lookalikes []*attempt  // the latest attempts of other steps that may be the same action
 	successors []successor // steps whose names extend this one
@@ -102,6 +112,11 @@ func Check(ctx context.Context, l *client.Client, f *table.File, o Options) (*Pl
 	if p.terms, err = fetchTerms(ctx, l, o.Request); err != nil {
 		return nil, err
 	}
+	status, err := l.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p.format, p.terms.recordBytes, p.terms.whole = status.Format, status.Limits.RecordBytes, p.terms.findContract(o.Contracts)
 	task, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: o.Request.TaskID})
 	if err != nil {
 		return nil, err
@@ -140,7 +155,11 @@ func (p *Plan) summarize(task wire.Task) {
 		}
 		if r.found == nil {
 			s.New++
-		} else if p.maySend(r) {
+		}
+		if r.fault != nil {
+			continue
+		}
+		if r.found != nil && p.maySend(r) {
 			s.Resumed++
 		}
 		if p.maySend(r) {
@@ -157,9 +176,10 @@ func (p *Plan) summarize(task wire.Task) {
 	for unit, budget := range task.Budgets {
 		s.Free[unit] = budget.Available
 	}
-	if slices.ContainsFunc(p.rows, func(r *row) bool { return r.cost == nil }) {
+	if slices.ContainsFunc(p.rows, func(r *row) bool { return r.cost == nil && r.fault == nil }) {
 		p.warn("the total is incomplete, because only the ledger can compute this operation's cost")
 	}
+	p.warnAboutTerms(task)
 	if missing := p.missingBudget(); len(missing) > 0 {
 		p.warn("the free budget lacks %s, so some rows may not be sent; an operator can raise it with effectd task amend", p.options.Units.FormatAll(missing))
 	}

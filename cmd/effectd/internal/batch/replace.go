@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -30,19 +31,14 @@ type Remark struct {
 	Message string `json:"message"`
 }
 
-const supersededNote = "the row has values that a correction has superseded, so this seems to be an old copy of the file; use the corrected file"
+const supersededNote = "a correction has superseded the row's values; to see the amount that applies and the way back, add --replace --dry-run"
 
 const dismissedNote = "an operator has given the step up, and may have done it in another way; remove the row, or submit it alone with --step"
 
 func (p *Plan) selectReplacements(ctx context.Context) error {
 	if !p.options.Replace {
-		return nil
+		return p.foreseeMismatches(ctx)
 	}
-	status, err := p.ledger.Status(ctx)
-	if err != nil {
-		return err
-	}
-	p.canStop = status.Format >= 7
 	return forEach(ctx, p.rows, concurrency, func(int, int) {}, func(r *row) error { return p.selectReplacement(ctx, r) })
 }
 
@@ -52,19 +48,15 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 		return nil
 	}
 	canBeSent := a.mayHappen() || a.isReissuable
-	isStoppable := p.canStop && canBeSent
-	if !isStoppable && !a.isReplaceable && a.obstacle == "" && !p.hasOtherCost(r) {
-		return nil
-	}
-	m, err := p.compareRequest(ctx, r)
+	refusal, err := Compare(ctx, p.ledger, p.requestOf(r))
 	if err != nil {
-		return err
+		return p.file.Errorf(r.line, "%w", err)
 	}
-	r.isChanged = slices.Contains(m.Members, "payload")
+	r.isChanged = refusal != nil && slices.Contains(refusal.Mismatch.Members, "payload")
 	switch {
-	case m.Superseded, a.isSuperseded && !r.isChanged:
-		r.skip(supersededNote)
-	case isStoppable && r.isChanged:
+	case refusal != nil && refusal.Mismatch.Superseded, a.isSuperseded && !r.isChanged:
+		return p.skipReturn(ctx, r, refusal)
+	case p.format >= 7 && canBeSent && r.isChanged: // it stops the old request even if it cannot be applied
 		r.replaces = true
 	case !a.isReplaceable:
 		if r.isChanged || p.hasOtherCost(r) {
@@ -73,21 +65,61 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	case r.isChanged:
 		r.replaces = true
 	case a.isWithdrawn:
-		r.skip("the step was withdrawn, and the row has not changed; remove the row")
+		r.skip("the step was withdrawn, and the row has not changed; remove the row, or submit it alone with --step and --replace")
 	case a.advice == wire.AdviceRepeat:
 		r.replaces = p.isInOtherTask(a)
 	default:
-		r.replaces = a.isNotDone()
+		r.replaces = !a.mayHappen()
 	}
 	return nil
+}
+
+// skipReturn leaves out a row that has gone back to earlier values, because an old file looks the same.
+func (p *Plan) skipReturn(ctx context.Context, r *row, refusal *wire.Error) error {
+	x, err := p.getAttempt(ctx, wire.GetRequest{EffectID: r.found.id})
+	if err != nil {
+		return err
+	}
+	text := Return{&x, refusal, p.format, p.options.Command(p.requestOf(r), x.EffectID)}.Describe(p.options.Units)
+	if len(r.cost) > 0 {
+		text = "the row has " + p.formatCost(r.cost) + ", but " + text
+	}
+	if other := r.lookalike(); other != nil && other.mayHappen() {
+		text = fmt.Sprintf("first check the similar step %q in %s, which %s; %s", other.step, other.describePlace(), other.predicate(), text)
+	}
+	r.skip(text)
+	return nil
+}
+
+// foreseeMismatches finds the changed rows in a dry run. A real run finds them by submitting them.
+func (p *Plan) foreseeMismatches(ctx context.Context) error {
+	if !p.options.DryRun {
+		return nil
+	}
+	err := forEach(ctx, p.rows, concurrency, func(int, int) {}, func(r *row) error {
+		if r.found == nil {
+			return nil
+		}
+		refusal, err := Compare(ctx, p.ledger, p.requestOf(r))
+		if refusal != nil && slices.Contains(refusal.Mismatch.Members, "payload") {
+			r.result.note = describeMismatch(refusal.Mismatch)
+		}
+		return err
+	})
+	for _, r := range p.rows {
+		if r.result.note != "" {
+			p.foresee(r, "%s", r.result.note)
+		}
+	}
+	return err
 }
 
 // describeChange explains why a changed row cannot take the place of its step's request.
 func (p *Plan) describeChange(r *row) string {
 	if !p.hasOtherCost(r) {
-		return "the row has changed, but the step " + r.found.describeFate()
+		return "the row has changed, but the step " + r.found.predicate()
 	}
-	return fmt.Sprintf("the row has %s, but the step exists with %s, and %s", p.formatCost(r.cost), p.formatCost(r.found.cost), r.found.describeFate())
+	return fmt.Sprintf("the row has %s, but the step exists with %s, and %s", p.formatCost(r.cost), p.formatCost(r.found.cost), r.found.predicate())
 }
 
 func (r *row) isCorrection() bool { return r.replaces && r.isChanged }
@@ -109,57 +141,51 @@ func (p *Plan) correct(ctx context.Context, r *row, request wire.SubmitRequest) 
 	if !m.Stopped || m.Superseded {
 		return x, err
 	}
-	r.found.advice = m.Advice
+	if x, err = p.getAttempt(ctx, wire.GetRequest{EffectID: m.LatestAttempt}); err != nil {
+		return x, err
+	}
+	r.found = p.terms.newAttempt(&x)
 	r.replaces, r.skipped = false, p.describeChange(r)+"; the correction is recorded, and the step needs attention"
 	if m.Replaceable {
 		r.skipped += "; to apply it, run the command again"
 	}
-	return p.getAttempt(ctx, wire.GetRequest{EffectID: m.LatestAttempt})
+	return x, nil
 }
 
 // correctionPatience is the default of [Options.Patience].
 const correctionPatience = 20 * time.Second
 
-// compareRequest has the ledger compare a row with its existing step, because replies contain no payload.
-// Unlike a repeated `effect.submit`, a repeated `effect.prepare` admits nothing.
-func (p *Plan) compareRequest(ctx context.Context, r *row) (wire.Mismatch, error) {
-	_, err := p.ledger.Prepare(ctx, p.requestOf(r))
-	switch refusal, isRefusal := errors.AsType[*wire.Error](err); {
-	case isRefusal && refusal.Mismatch != nil:
-		return *refusal.Mismatch, nil
-	case isRefusal && refusal.Effect != nil: // the stored refusal of the same request
-		return wire.Mismatch{}, nil
+// Compare has the ledger compare a request with its step, which must exist, because replies contain no payload.
+// It returns a refusal with a mismatch, or nil. Unlike `effect.submit`, a repeated `effect.prepare` admits nothing.
+func Compare(ctx context.Context, l *client.Client, r wire.PrepareRequest) (refusal *wire.Error, err error) {
+	_, err = l.Prepare(ctx, r)
+	switch reply, isRefusal := errors.AsType[*wire.Error](err); {
+	case !isRefusal:
+	case reply.Mismatch != nil:
+		return reply, nil
+	case reply.Effect != nil, reply.Code == wire.BindingMismatch: // a stored refusal, or one without details
+		err = nil
 	}
-	return wire.Mismatch{}, err
+	return nil, err
 }
 
 // skip leaves the row's step as it is.
 func (r *row) skip(reason string) {
-	if r.replaces && r.found.isUnderway() {
-		reason += "; its earlier request can still be sent, unless you run: effectd withdraw " + string(r.found.id)
+	if r.isCorrection() {
+		reason += "; the row has changed, but stops nothing"
+	}
+	if r.replaces {
+		reason += r.found.describeWithdrawal()
 	}
 	r.replaces, r.skipped = false, reason
 }
 
-// describeFate returns a predicate for the attempt's step.
-func (a *attempt) describeFate() string {
-	switch {
-	case a.advice == wire.AdviceDone:
-		return "is done"
-	case a.advice == wire.AdviceAccepted:
-		return "was accepted by the service"
-	case a.isUnderway():
-		return "is in progress"
-	case a.advice == wire.AdviceStop:
-		return "was stopped"
-	case a.obstacle != "":
-		return "cannot be replaced, because " + a.obstacle
-	case a.isWithdrawn:
-		return "was withdrawn"
-	case a.isNotDone():
-		return "was not done"
+// describeWithdrawal returns a clause about how to stop an unsent request, or "".
+func (a *attempt) describeWithdrawal() string {
+	if isUnsent := a.isUnderway() && a.isReplaceable; !isUnsent && !a.isReissuable {
+		return ""
 	}
-	return "may have been done"
+	return "; its request can still be sent, unless you run: effectd withdraw " + string(a.id)
 }
 
 // rulesOutReplacement reports whether a, which is another step for the same row, may have performed

@@ -33,7 +33,7 @@ func TestReplacePaysOnlyRowsThatNobodyPaidOrStopped(t *testing.T) {
 	f.must(err)
 
 	p := f.submit(strings.Replace(file, "PAID;1", "PAID;11", 1), "done:2 not_replaced:5 stop:1", replace, again, retry)
-	for step, want := range map[string]string{"PAID": "is done", "FIXED": "old copy", "MOVED": `run "other"`, "RENAMED": "RENAMED-b", "WITHDRAWN": "withdrawn"} {
+	for step, want := range map[string]string{"PAID": "is done", "FIXED": "for EUR 600.00, is not done; to go back to these values, run: --replaces", "MOVED": `run "other"`, "RENAMED": "RENAMED-b", "WITHDRAWN": "withdrawn"} {
 		if got := p.byStep[step].result.note; !strings.Contains(got, want) {
 			t.Errorf("%s: message = %q, want it to contain %q", step, got, want)
 		}

@@ -2,6 +2,7 @@ package batch
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -28,6 +29,7 @@ type result struct {
 	reason          events.Reason
 	code            wire.Code
 	reference, note string
+	next            string // see [nextStep]
 	shortfall       *events.Shortfall
 	isReplaceable   bool
 }
@@ -47,6 +49,25 @@ type Result struct {
 	Message     string            `json:"message,omitzero"`
 	Shortfall   *events.Shortfall `json:"shortfall,omitzero"`
 	Replaceable bool              `json:"replaceable,omitzero"`
+
+	next string
+}
+
+// describeNext falls back on the step's verdict unless the advice is the command's own.
+func (r Result) describeNext() string {
+	switch r.Advice {
+	case NotReplaced:
+		return "see the reason above"
+	case Replaced:
+		return "another request has taken its place; see effectd get"
+	case Refused:
+		return "remove the cause, then " + runAgain
+	case NoReply:
+		return "may have been submitted; " + runAgain
+	case NotSubmitted:
+		return runAgain
+	}
+	return r.next
 }
 
 // NeedsAttention reports whether the row is neither done nor on its way.
@@ -58,15 +79,16 @@ func (r Result) NeedsAttention() bool {
 func (p *Plan) Results(yield func(Result) bool) {
 	for _, r := range p.rows {
 		x := r.result
-		if x.advice == "" && r.found != nil { // an existing step must not look as if it had never been sent
-			x.advice, x.isReplaceable = r.found.advice, r.found.isReplaceable
+		// An existing step must not look as if it had never been sent, nor an unsent correction as if it were underway.
+		if x.advice == "" && r.found != nil && !r.isCorrection() {
+			x.advice, x.isReplaceable, x.next = r.found.advice, r.found.isReplaceable, r.found.next
 		}
 		if x.id == "" && r.found != nil {
 			x.id = r.found.id
 		}
 		if !yield(Result{Line: r.line, Step: r.step, Existing: r.found != nil, Advice: cmp.Or(x.advice, NotSubmitted), EffectID: x.id,
 			State: x.state, Outcome: x.outcome, ProviderRef: x.reference, MaxCost: p.terms.amounts(r.cost),
-			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note, Shortfall: x.shortfall, Replaceable: x.isReplaceable}) {
+			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note, Shortfall: x.shortfall, Replaceable: x.isReplaceable, next: x.next}) {
 			return
 		}
 	}
@@ -79,20 +101,20 @@ type Tally struct {
 	Sums   map[wire.Advice]events.Amounts `json:"sums"`
 
 	NeedApproval, NeedAttention, Unknown int `json:"-"`
-	// Replaceable has each advice that a replaceable row has.
-	Replaceable map[wire.Advice]bool `json:"-"`
+	// Next has the distinct next steps of the rows with each advice.
+	Next map[wire.Advice][]string `json:"-"`
 }
 
 // Tally sums up the results.
 func (p *Plan) Tally() Tally {
-	t := Tally{Summary: p.Summary, Counts: map[wire.Advice]int{}, Sums: map[wire.Advice]events.Amounts{}, Replaceable: map[wire.Advice]bool{}}
+	t := Tally{Summary: p.Summary, Counts: map[wire.Advice]int{}, Sums: map[wire.Advice]events.Amounts{}, Next: map[wire.Advice][]string{}}
 	for r := range p.Results {
 		if t.Counts[r.Advice]++; t.Sums[r.Advice] == nil {
 			t.Sums[r.Advice] = events.Amounts{}
 		}
 		p.terms.addTo(t.Sums[r.Advice], p.terms.costOf(r.MaxCost))
-		if r.Replaceable {
-			t.Replaceable[r.Advice] = true
+		if next := r.describeNext(); !slices.Contains(t.Next[r.Advice], next) {
+			t.Next[r.Advice] = append(t.Next[r.Advice], next)
 		}
 		if r.NeedsAttention() {
 			t.NeedAttention++

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -59,18 +60,33 @@ func (p *Plan) addRow(cells table.Row) error {
 	if r.payload, err = p.buildPayload(cells); err != nil {
 		return err
 	}
-	if r.cost, err = p.terms.evaluate(r.payload); err != nil {
+	payload, err := operation.ParsePayload(r.payload)
+	if err != nil {
 		return p.file.Errorf(r.line, "%w; correct the row", err)
 	}
-	for i, n := range r.cost {
-		if limit := p.options.Request.MaxCost; limit != nil && n > limit[p.terms.Units[i]] {
-			return p.file.Errorf(r.line, "the cost of %s exceeds --max-cost; correct the row or the flag", p.formatCost(r.cost))
-		}
+	r.cost, r.fault = p.evaluate(payload)
+	if r.isInvalid = r.fault != nil; !r.isInvalid {
+		r.key, r.fault = p.terms.bind(r, payload)
+	} else if !p.options.Replace {
+		return p.checkFault(r)
 	}
 	if p.rows = append(p.rows, r); len(p.rows) == 1 {
 		p.explainAmounts(cells, r.cost)
 	}
 	return nil
+}
+
+func (p *Plan) evaluate(payload operation.Payload) (cost, error) {
+	c, err := p.terms.evaluate(payload)
+	if err != nil {
+		return nil, err
+	}
+	for i, n := range c {
+		if limit := p.options.Request.MaxCost; limit != nil && n > limit[p.terms.Units[i]] {
+			return c, fmt.Errorf("the cost of %s exceeds --max-cost", p.formatCost(c))
+		}
+	}
+	return c, nil
 }
 
 func (p *Plan) formatCost(c cost) string { return p.options.Units.FormatCost(p.terms.amounts(c)) }

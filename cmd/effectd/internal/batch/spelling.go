@@ -5,6 +5,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/effectd/effectd/aggregate/operation"
 )
@@ -65,7 +68,27 @@ func tracesOf(step string) (all []trace) {
 		all = append(all, trace{"cut " + strings.TrimLeft(step, "0")[:14], isRound}, trace{"rounded " + strconv.FormatFloat(n, 'e', 13, 64), isRound})
 	}
 	if notASCII.MatchString(step) { // Müller becomes M?ller or MÃ¼ller
-		all = append(all, trace{"text " + fold(notASCII.ReplaceAllString(step, "?")), step})
+		all = append(all, trace{"text " + fold(notASCII.ReplaceAllString(step, "?")), encodingForm(step)})
 	}
 	return all
 }
+
+// encodingForm is the same for two intact names in one alphabet, and changes if a name is read in the wrong encoding.
+func encodingForm(step string) string {
+	if strings.ContainsAny(step, "?\uFFFD") {
+		return step
+	}
+	for _, page := range []*charmap.Charmap{charmap.Windows1250, charmap.Windows1251, charmap.Windows1252, charmap.Windows1253,
+		charmap.Windows1254, charmap.Windows1257, charmap.Macintosh, charmap.CodePage437, charmap.CodePage850} {
+		if raw, err := page.NewEncoder().String(step); err == nil && utf8.ValidString(raw) {
+			return step
+		}
+	}
+	// A file in any legacy encoding is read as Windows-1252. The letters of DOS and Mac OS then become rare characters.
+	if _, err := charmap.Windows1252.NewEncoder().String(step); err != nil {
+		return "unicode"
+	}
+	return "western " + commonWestern.ReplaceAllString(step, "")
+}
+
+var commonWestern = regexp.MustCompile(`[[:ascii:]À-ÿ]+`)

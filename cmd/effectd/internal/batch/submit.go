@@ -26,7 +26,8 @@ type Progress func(done, total int)
 
 // rowFaults are the refusals without an effect that say nothing about the other rows.
 var rowFaults = []wire.Code{wire.BindingMismatch, wire.InvalidPayload, wire.RecordTooLarge, wire.CostUnbounded, wire.ConditionUnmet,
-	wire.BudgetExceeded, wire.LimitExceeded, wire.ExposureExceeded, wire.DuplicateEffect, wire.UnknownEffect, wire.InvalidRequest}
+	wire.BudgetExceeded, wire.LimitExceeded, wire.ExposureExceeded, wire.DuplicateEffect, wire.UnknownEffect, wire.InvalidRequest,
+	wire.InputSchemaViolation, wire.PolicyDenied}
 
 // Submit requests every row. It stops at an error that would also affect the remaining rows.
 func (p *Plan) Submit(ctx context.Context, progress Progress) error {
@@ -84,13 +85,17 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 		}
 		request.TaskID = a.task
 	}
-	x, err := p.ledger.Submit(ctx, request)
+	if !a.isCollected() && a.advice != wire.AdviceDone {
+		return p.ledger.Submit(ctx, request)
+	}
+	// Nothing is left to admit, and a mismatch of `effect.prepare` is not listed as a denial.
+	x, err := p.ledger.Prepare(ctx, request.PrepareRequest)
 	switch {
 	case !hasCode(err, wire.BindingMismatch):
 	case a.isCollected():
 		r.result.note = "exists with another task or other values, which cannot be compared because the effect was collected"
 		return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
-	case a.advice == wire.AdviceDone:
+	default:
 		// A success is never retried, and with `retry_of` the ledger ignores flags such as --expires.
 		request.RetryOf = a.id
 		if same, err := p.ledger.Submit(ctx, request); err == nil {
@@ -126,7 +131,7 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 
 func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 	r.result = result{id: x.EffectID, state: x.State, outcome: x.Outcome, advice: x.AdviceOrFallback(), reason: x.Reason, reference: x.ProviderRef,
-		note: r.result.note, shortfall: r.result.shortfall, isReplaceable: x.Replaceable}
+		note: r.result.note, shortfall: r.result.shortfall, isReplaceable: x.Replaceable, next: nextStep(x)}
 	if r.skipped != "" {
 		r.result.advice, r.result.note = NotReplaced, r.skipped
 	} else if x.ReplacedBy != "" { // the ledger's advice concerns the other request

@@ -3,6 +3,8 @@ package batch
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/go-json-experiment/json"
@@ -19,6 +21,10 @@ type terms struct {
 	wire.Operation
 	contract *operation.Contract
 	hasCost  bool
+	keyed    *operation.Contract // computes the business key; nil if there is none, or it reads a hidden field
+	whole    *operation.Contract // see [terms.findContract]
+
+	recordBytes int64 // the ledger's limit
 }
 
 // A cost has one amount for each unit of the operation, and is nil if it is unknown. A map for each
@@ -40,14 +46,33 @@ func fetchTerms(ctx context.Context, l *client.Client, r wire.PrepareRequest) (*
 	if t.Name == "" {
 		return nil, wire.FieldError(wire.UnknownOperation, "operation", "no such operation or version is registered")
 	}
-	t.contract, err = t.compile(t.Cost)
+	t.contract, err = t.compile(t.Cost, nil)
 	if t.hasCost = err == nil; !t.hasCost { // the cost reads more than the payload
-		t.contract, err = t.compile(nil)
+		t.contract, err = t.compile(nil, nil)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot check rows against the schema of %s: %w", t.Name, err)
 	}
+	if t.Unique != nil {
+		t.keyed, _ = t.compile(nil, t.Unique) // the ledger still checks each row
+	}
 	return t, nil
+}
+
+// findContract returns the registered contract if dir has its file, because the ledger tells a producer
+// neither the resource nor the conditions. It returns nil if those may depend on other effects.
+func (t *terms) findContract(dir string) *operation.Contract {
+	entries, _ := os.ReadDir(dir) // a producer need not have access
+	for _, entry := range entries {
+		source, err := os.ReadFile(filepath.Join(dir, entry.Name()))
+		if err != nil || !strings.Contains(string(source), string(t.Name)) {
+			continue
+		}
+		if c, err := operation.Compile(entry.Name(), source); err == nil && c.Digest == t.Digest && len(c.ReferenceFields()) == 0 {
+			return c
+		}
+	}
+	return nil
 }
 
 func isPreferred(o, other wire.Operation) bool {
@@ -57,12 +82,15 @@ func isPreferred(o, other wire.Operation) bool {
 	return o.Version > other.Version
 }
 
-// compile wraps the schema and the cost in a contract, so that the ledger's own code evaluates them.
-func (t *terms) compile(costs map[events.Unit]string) (*operation.Contract, error) {
+// compile wraps the schema, the cost and the key in a contract, so that the ledger's own code evaluates them.
+func (t *terms) compile(costs map[events.Unit]string, unique *wire.Unique) (*operation.Contract, error) {
 	document := map[string]any{"name": t.Name, "version": 1, "input": t.Input, "resource": "row",
 		"exposes": t.Exposes, "adapter": map[string]string{"kind": "nats"}}
 	if len(costs) > 0 {
 		document["cost"] = costs
+	}
+	if unique != nil {
+		document["unique"] = map[string]string{"key": unique.Key}
 	}
 	source, err := json.Marshal(document, jsontext.WithIndent(" "))
 	if err != nil {
@@ -72,11 +100,7 @@ func (t *terms) compile(costs map[events.Unit]string) (*operation.Contract, erro
 }
 
 // evaluate validates a payload and returns its maximum cost.
-func (t *terms) evaluate(raw events.Raw) (cost, error) {
-	payload, err := operation.ParsePayload(raw)
-	if err != nil {
-		return nil, err
-	}
+func (t *terms) evaluate(payload operation.Payload) (cost, error) {
 	if err := t.contract.Validate(payload); err != nil || !t.hasCost {
 		return nil, err
 	}

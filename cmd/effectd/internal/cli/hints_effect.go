@@ -133,6 +133,9 @@ func describeEnd(x *wire.Effect) string {
 		return "the effect may have happened, so do not submit it as a new request"
 	case advice != wire.AdviceRetry && advice != wire.AdviceNewStep:
 		return advice.Meaning()
+	case x.Fate == wire.FateSuperseded && x.Replaceable:
+		text = "a correction has stopped this request; only its producer can go back to these or earlier values, with --replaces " +
+			display.ShellWord(string(x.EffectID)) + " (log format 8)"
 	case x.Fate == wire.FateSuperseded:
 		text = "a correction has stopped this request, which is not sent unless its producer returns to it"
 	case x.Undone:

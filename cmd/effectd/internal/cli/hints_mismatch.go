@@ -19,7 +19,8 @@ func describeMismatch(m *wire.Mismatch) string {
 	case slices.Contains(m.Members, "operation"):
 		return "check --operation; a different action needs its own --step"
 	case m.Superseded && m.Replaceable:
-		return "this request is out of date; use the corrected values with --replace, or --replaces EFFECT only to undo the correction"
+		return "this request is out of date; use the corrected values with --replace, or --replaces " +
+			display.ShellWord(string(m.LatestAttempt)) + " only to undo the correction"
 	case m.Superseded:
 		return "this request is out of date, so do not submit it under another step"
 	case m.Advice == wire.AdviceWait, m.Advice == wire.AdviceRepeat:
@@ -50,6 +51,12 @@ func AdviceForNewestRequest(x *wire.Effect) string {
 		return AdviceForRequest(r)
 	case isCorrectedTooLate(x):
 		return "this request had no effect"
+	case x.LatestAttempt != "":
+		return "this request had no effect; to see the step's current request, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
+	case !x.Replaceable && x.State.Terminal() && !x.Retryable:
+		return "this request had no effect, and the step cannot be replaced now; use a new --step only for a different action"
+	case r.Code == wire.BindingMismatch && x.Verdict != nil: // --replace would refuse an earlier payload
+		return "this request had no effect; if it has the latest values, submit it with --queue --replaces " + display.ShellWord(string(x.EffectID))
 	case r.Code == wire.BindingMismatch:
 		return AdviceForRequest(r)
 	}

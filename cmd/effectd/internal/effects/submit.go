@@ -95,6 +95,9 @@ type SubmitCmd struct {
 	Replaces string        `placeholder:"EFFECT" help:"Like --replace, but only if you have not replaced this attempt yet. It can also go back to an earlier payload."`
 	rowFlags
 	Payload string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
+
+	format       int  // of the log; see [SubmitCmd.checkReplaceSupport]
+	hasSubmitted bool // a request may have reached the ledger
 }
 
 // Validate checks that a new attempt names its step, and that a queued retry names its attempt. It is
@@ -133,6 +136,15 @@ func waitTimeoutMillis(wait string, timeout time.Duration) int64 {
 
 // Run implements the command.
 func (c *SubmitCmd) Run(e *cli.Env) error {
+	err := c.submit(e)
+	if err != nil && c.isReplacing() && !c.hasSubmitted && !c.DryRun {
+		e.Note("warning: no correction has reached the ledger, so nothing was stopped; an earlier request that is waiting can still be sent, "+
+			"unless you run: effectd withdraw %s", cli.Sanitize(cli.FormatStepFlags(c.RunID, cmp.Or(c.CausalID, "STEP"))))
+	}
+	return err
+}
+
+func (c *SubmitCmd) submit(e *cli.Env) error {
 	if c.From != "" {
 		return c.submitFile(e)
 	}
@@ -151,6 +163,7 @@ func (c *SubmitCmd) Run(e *cli.Env) error {
 		if c.Queue {
 			return c.enqueue(ctx, e, l, request)
 		}
+		c.hasSubmitted = true
 		x, err := c.submitAndWait(ctx, e, l, request)
 		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), true)
 	})

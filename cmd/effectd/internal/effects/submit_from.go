@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -79,10 +80,16 @@ func (c *SubmitCmd) submitFile(e *cli.Env) error {
 		if e.JSON {
 			e.PrintJSON(plan.Summary)
 		}
-		if err := c.confirmRows(ctx, e, plan, turn); err != nil || c.DryRun {
+		if err := c.confirmRows(ctx, e, plan, turn); err != nil {
 			return err
 		}
-		return c.submitRows(ctx, e, plan, turn)
+		if !c.DryRun {
+			return c.submitRows(ctx, e, plan, turn)
+		}
+		if len(plan.Summary.Faults) > 0 {
+			return cli.ExitRefused
+		}
+		return nil
 	})
 }
 
@@ -109,7 +116,18 @@ func (c *SubmitCmd) checkRows(ctx context.Context, e *cli.Env, l, observer *clie
 		return nil, err
 	}
 	o.Observer, o.Patience = observer, c.Timeout
+	o.DryRun, o.Command, o.Contracts = c.DryRun, c.formatReplacement, c.operationsDir()
 	return batch.Check(ctx, l, file, o)
+}
+
+// operationsDir returns "" if the user has no data directory.
+func (c *SubmitCmd) operationsDir() string {
+	if t := c.Resolver(); !t.IsRemote() {
+		if h, err := home.Open(t.Data, ""); err == nil {
+			return h.OperationsDir()
+		}
+	}
+	return ""
 }
 
 // dialObserver connects as the data directory's operator, who sees the steps of other producers. It
@@ -163,6 +181,7 @@ func (c *SubmitCmd) submitRows(ctx context.Context, e *cli.Env, plan *batch.Plan
 			return noteNothingSubmitted(err)
 		}
 	}
+	c.hasSubmitted = true
 	isComplete, err := c.submitAndFollow(ctx, e, plan, turn)
 	if out != nil {
 		err = errors.Join(err, plan.WriteCSV(out), out.Close())
@@ -172,6 +191,9 @@ func (c *SubmitCmd) submitRows(ctx context.Context, e *cli.Env, plan *batch.Plan
 	switch {
 	case err != nil:
 		e.Note("the command stopped early; to continue, run it again with the same --run-id and --as")
+		if c.Replace {
+			e.Note("a changed row that was not submitted has stopped nothing")
+		}
 		if tally.Counts[batch.NoReply] > 0 {
 			return fmt.Errorf("%w: %w", cli.ErrOutcomeUnknown, err)
 		}

@@ -16,6 +16,7 @@ import (
 // enqueue adds the request to the durable queue, where it stays until the ledger processes it.
 func (c *SubmitCmd) enqueue(ctx context.Context, e *cli.Env, l *client.Client, r wire.SubmitRequest) error {
 	q, err := c.queueWithBackPressure(ctx, l, r)
+	c.hasSubmitted = err == nil || errors.Is(err, client.ErrNoAnswer)
 	if errors.Is(err, client.ErrNoIntake) {
 		return clierr.Hint(err, "submit without --queue, or diagnose the problem by running: effectd doctor")
 	}

@@ -4,11 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -23,7 +28,7 @@ func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) (
 		return false, nil
 	}
 	status, err := l.Status(ctx)
-	if err != nil || status.Format >= 6 {
+	if c.format = status.Format; err != nil || status.Format >= 6 {
 		return status.Format >= 7, err
 	}
 	return false, clierr.Hint(wire.NewError(wire.Unsupported, "replacements require log format 6, so nothing was submitted"),
@@ -58,6 +63,11 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	if err != nil || x.EffectID == "" {
 		return request, err
 	}
+	if c.Queue && x.Verdict != nil { // the denial of a queued return would go unnoticed
+		if refusal, _ := batch.Compare(ctx, l, r); refusal != nil && refusal.Mismatch.Superseded {
+			e.Note("warning: %s", c.describeReturn(e, r, &x, refusal))
+		}
+	}
 	if x.Replaceable || !c.Retry {
 		return asCorrectionOf(x.EffectID, request), nil
 	}
@@ -89,7 +99,45 @@ func (c *SubmitCmd) submitOnce(ctx context.Context, e *cli.Env, l *client.Client
 	if m := mismatchOf(err); c.namesOutdatedAttempt(m) {
 		return x, clierr.Hint(err, "%s", cli.AdviceForOutdatedID(m))
 	}
+	if refusal, isRefusal := errors.AsType[*wire.Error](err); isRefusal && r.NoRevert && mismatchOf(err).Superseded {
+		if latest, lookup := l.Get(ctx, wire.GetRequest{EffectID: refusal.Mismatch.LatestAttempt}); lookup == nil {
+			return x, clierr.Hint(err, "this request may be out of date: %s", c.describeReturn(e, r.PrepareRequest, &latest, refusal))
+		}
+	}
 	return x, explainUnapplied(e, l, r.Replaces, err)
+}
+
+func (c *SubmitCmd) describeReturn(e *cli.Env, r wire.PrepareRequest, latest *wire.Effect, refusal *wire.Error) string {
+	back := batch.Return{Latest: latest, Refusal: refusal, Format: c.format, Command: c.formatReplacement(r, latest.EffectID)}
+	return cli.Sanitize(back.Describe(e.Units()))
+}
+
+// formatReplacement returns the command that submits r in place of an attempt, with this command's terms.
+func (c *SubmitCmd) formatReplacement(r wire.PrepareRequest, replaces events.EffectID) string {
+	parts := []string{"effectd submit", cli.FormatStepFlags(c.RunID, string(*r.CausalID)), "--replaces", string(replaces)}
+	flags := map[string]*string{"task": &c.Task, "operation": &c.Operation, "expires": &c.Expires, "service": c.Service, "session": c.Session,
+		"process": c.Process, "host-binding": c.HostBinding, "subject": c.Subject, "require": new(strings.Join(c.Require, ",")),
+		"precondition": new(string(r.Precondition))}
+	for _, name := range slices.Sorted(maps.Keys(flags)) {
+		if value := flags[name]; value != nil && *value != "" {
+			parts = append(parts, "--"+name+"="+display.ShellWord(*value))
+		}
+	}
+	if c.Queue {
+		parts = append(parts, "--queue")
+	} else if c.From != "" || c.Wait == wire.WaitNone { // a file does not wait for approvals either
+		parts = append(parts, "--wait=none")
+	}
+	if r.Version != 0 {
+		parts = append(parts, fmt.Sprintf("--version=%d", r.Version))
+	}
+	for _, unit := range slices.Sorted(maps.Keys(r.MaxCost)) {
+		parts = append(parts, fmt.Sprintf("--max-cost %s=%d", unit, r.MaxCost[unit]))
+	}
+	if strings.HasPrefix(c.Payload, "@") {
+		return strings.Join(append(parts, display.ShellWord(c.Payload)), " ")
+	}
+	return strings.Join(append(parts, display.ShellWord(string(r.Payload))), " ")
 }
 
 // namesOutdatedAttempt reports whether --replaces has missed a later request, which can still be sent.

@@ -15,36 +15,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-var nextStepByRowAdvice = map[wire.Advice]string{
-	wire.AdviceDone:        "-",
-	wire.AdviceAccepted:    "the service has the job, which can still fail",
-	wire.AdviceWait:        "in progress; run the command again to see the outcome",
-	wire.AdviceRepeat:      "not sent yet; remove the cause, then run the command again",
-	wire.AdviceRetry:       "did not happen; run the command again with --retry",
-	wire.AdviceNewStep:     "cannot be replaced; see the next step with effectd get",
-	batch.NotReplaced:      "left as it was, for the reason above",
-	batch.Replaced:         "another request has taken its place; see effectd get",
-	wire.AdviceStop:        "do not try another way",
-	wire.AdviceAskOperator: "may have happened; an operator must resolve it",
-	wire.AdviceCheckFirst:  "check what the tool did",
-	batch.Refused:          "remove the cause, then run the command again",
-	batch.NoReply:          "may have been submitted; run the command again",
-	batch.NotSubmitted:     "run the command again",
-}
-
-func nextStepForRows(t batch.Tally, advice wire.Advice) string {
-	switch {
-	case t.Replaceable[advice] && advice == wire.AdviceNewStep:
-		return "not done; fix the cause, then run the command again with --replace"
-	case t.Replaceable[advice] && advice == wire.AdviceRetry:
-		return nextStepByRowAdvice[advice] + ", or with --replace if a row has changed"
-	}
-	return nextStepByRowAdvice[advice]
-}
-
 func printRowSummary(p *cli.Page, s batch.Summary) {
 	remark := func(label string, line int, step, text string) {
-		p.Field(label, fmt.Sprintf("line %d, step %q: %s", line, step, text))
+		p.Field(label, fmt.Sprintf("line %d, step %q: %s", line, step, p.AddConnectionFlags(text)))
 	}
 	for _, c := range s.Changed {
 		switch {
@@ -59,6 +32,10 @@ func printRowSummary(p *cli.Page, s batch.Summary) {
 	for _, r := range s.Skipped {
 		remark("not replaced", r.Line, r.Step, r.Message)
 	}
+	for _, r := range s.Faults {
+		remark("will be refused", r.Line, r.Step, r.Message)
+	}
+	printMissingSteps(p, s)
 	for _, r := range s.Repeated {
 		remark("ONCE MORE", r.Line, r.Step, r.Message)
 	}
@@ -84,6 +61,18 @@ func printRowSummary(p *cli.Page, s batch.Summary) {
 	}
 }
 
+func printMissingSteps(p *cli.Page, s batch.Summary) {
+	for _, m := range s.Missing[:min(len(s.Missing), view.MaxRowsShown)] {
+		p.Field("not in the file", fmt.Sprintf("step %q: %s", m.Step, p.AddConnectionFlags(m.Message)))
+	}
+	if more := len(s.Missing) - view.MaxRowsShown; more > 0 {
+		p.Field("not in the file", fmt.Sprintf("and %d more, which --dry-run --json lists", more))
+	}
+	if len(s.Missing) > 0 && s.New > 0 {
+		p.Field("warning", "a renamed row is a new step, so it is paid twice unless its old step is withdrawn in time")
+	}
+}
+
 func showRowResults(e *cli.Env, plan *batch.Plan, t batch.Tally) {
 	if e.JSON {
 		for r := range plan.Results {
@@ -95,7 +84,7 @@ func showRowResults(e *cli.Env, plan *batch.Plan, t batch.Tally) {
 		p.Line("")
 		p.Row("ADVICE", "ROWS", "SUM", "NEXT")
 		for _, advice := range slices.Sorted(maps.Keys(t.Counts)) {
-			p.Row(string(advice), strconv.Itoa(t.Counts[advice]), p.Cost(t.Sums[advice]), nextStepForRows(t, advice))
+			p.Row(string(advice), strconv.Itoa(t.Counts[advice]), p.Cost(t.Sums[advice]), p.AddConnectionFlags(strings.Join(t.Next[advice], "; for other rows: ")))
 		}
 	})
 	if t.Counts[wire.AdviceNewStep] > 0 {
@@ -115,7 +104,8 @@ func printNotableRows(p *cli.Page, plan *batch.Plan) {
 		case r.NeedsAttention():
 			if n++; n <= view.MaxRowsShown {
 				cause := cmp.Or(r.Reason, string(r.Outcome), string(r.State), "existing")
-				p.Line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, p.AllUnits().Refusal("", r.Message, r.Shortfall)), ": "))
+				message := p.AddConnectionFlags(p.AllUnits().Refusal("", r.Message, r.Shortfall))
+				p.Line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, message), ": "))
 			}
 		case r.Message != "":
 			remarks[r.Message]++

@@ -1944,6 +1944,41 @@ excluded row is missing:
   new: "StillUnknown"
   test: cmd/effectd/internal/match.TestExcludedRowIsNotListedAsMissing
 
+mistyped row stops nothing:
+  guarantee: "A changed row with an invalid value stops its step"
+  file: cmd/effectd/internal/batch/faults.go
+  old: "case r.isCorrection() && p.format >= 8:"
+  new: "case r.isCorrection() && p.format < 0:"
+  test: cmd/effectd/internal/e2e.TestMistypedRowStopsItsStepOrSaysThatItHasNot
+
+renamed row is not named:
+  guarantee: "`submit --from --replace` names the steps that the file lacks"
+  file: cmd/effectd/internal/batch/missing.go
+  old: "if len(c.missing) == 0 {"
+  new: "if len(c.missing) != 0 {"
+  test: cmd/effectd/internal/e2e.TestRenamedRowIsNamedBeforeItIsAdded
+
+return has no way back:
+  guarantee: "A row that has gone back to earlier values gets the way back"
+  file: cmd/effectd/internal/batch/verdict.go
+  old: "case x.Replaceable:"
+  new: "case !x.Replaceable:"
+  test: cmd/effectd/internal/batch.TestReplacePaysOnlyRowsThatNobodyPaidOrStopped
+
+dry run ignores the key:
+  guarantee: "A dry run computes each row's business key"
+  file: cmd/effectd/internal/batch/faults.go
+  old: "if t.keyed == nil {"
+  new: "if t.keyed == nil || r.line > 0 {"
+  test: cmd/effectd/internal/e2e.TestDryRunFindsTheRowsThatTheLedgerRefuses
+
+denied row is left out:
+  guarantee: "`--replace` finishes a row that the policy has denied"
+  file: cmd/effectd/internal/batch/replace.go
+  old: "r.replaces = !a.mayHappen()"
+  new: "r.replaces = a.isNotDone()"
+  test: cmd/effectd/internal/e2e.TestRowThatAMistakenPolicyDeniedIsFinished
+
 replaced row is done:
   guarantee: A waiting `submit` does not report the success of the request that has replaced its own
   file: cmd/effectd/internal/batch/submit.go

@@ -1,0 +1,122 @@
+package batch
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file puts a step's verdict into the terms of a file.
+
+const runAgain = "run the command again"
+
+// predicateOf returns the ledger's words for a fate, so that they can follow "the step".
+func predicateOf(fate wire.Fate, advice wire.Advice) string {
+	switch text := words.Fate(&wire.Effect{Fate: fate}); fate {
+	case "": // a node before 0.7.0
+		return "has the advice " + string(advice)
+	case wire.FateUnknown:
+		return text
+	default:
+		return "is " + text
+	}
+}
+
+func (a *attempt) predicate() string {
+	if a.obstacle != "" {
+		return "cannot be replaced, because " + a.obstacle
+	}
+	return predicateOf(a.fate, a.advice)
+}
+
+// nextStep describes how the row of x continues. It prefers the remedies of the producer, who has the file.
+func nextStep(x *wire.Effect) string {
+	advice := x.AdviceOrFallback()
+	switch {
+	case advice == wire.AdviceDone:
+		return "-"
+	case advice == wire.AdviceWait:
+		return "in progress; " + runAgain + " to see the outcome"
+	case x.Verdict == nil:
+		return advice.Meaning()
+	}
+	remedies := x.Verdict.Remedies
+	if i := slices.IndexFunc(remedies, func(r wire.Remedy) bool { return r.Verb == wire.EffectSubmit }); i >= 0 {
+		return describeRerun(x, remedies[i])
+	}
+	text := advice.Meaning()
+	if x.NotReplaceable != "" {
+		text = "cannot be replaced"
+	}
+	if len(remedies) > 0 {
+		text += "; " + words.RemedySentence(remedies[0]) + " (see effectd get)"
+	}
+	return text
+}
+
+func describeRerun(x *wire.Effect, r wire.Remedy) string {
+	text := runAgain
+	switch {
+	case x.Dismissed != nil:
+		return dismissedNote
+	case r.Retry && x.Replaceable:
+		text += " with --retry, or with --replace if a row has changed"
+	case r.Retry:
+		text += " with --retry"
+	case r.Replace && len(r.After) == 0:
+		text = "fix the cause, then " + text + " with --replace"
+	case r.Replace:
+		text += " with --replace"
+	}
+	return strings.TrimPrefix(words.Prerequisites(r)+", "+text, ", ")
+}
+
+// A Return is a request that --replace leaves out, because a correction has superseded its payload.
+type Return struct {
+	Latest  *wire.Effect // the step's latest attempt
+	Refusal *wire.Error  // nil if the request repeats that attempt
+	Format  int          // of the log
+	Command string       // submits the request with --replaces
+}
+
+// Describe states the amount that applies, and the way back if there is one.
+func (r Return) Describe(units words.Units) string {
+	x, current := r.Latest, "the step's current request"
+	if len(x.MaxCost) > 0 {
+		current += ", for " + units.FormatCost(x.MaxCost) + ","
+	}
+	switch {
+	case x.Fate == wire.FateSuperseded:
+		current += " is stopped, so nothing will be paid or sent"
+	case x.State == wire.StatePrepared:
+		current += " will be paid or sent once it is approved"
+	case x.State == wire.StateAdmitted:
+		current += " will be paid or sent"
+	default:
+		current += " " + predicateOf(x.Fate, x.AdviceOrFallback())
+	}
+	return "a correction has superseded these values, and --replace never goes back; " + current + r.describeWayBack()
+}
+
+func (r Return) describeWayBack() string {
+	x := r.Latest
+	isStoppedPayload := r.Refusal == nil || !slices.Contains(r.Refusal.Mismatch.Members, "payload")
+	switch {
+	case r.Refusal != nil && strings.HasPrefix(r.Refusal.Message, "this correction was withdrawn"): // no member reports that
+		return "; these values were withdrawn, and stay refused"
+	case isStoppedPayload && r.Format < 8:
+		return "; going back requires log format 8, and so version 0.8.0 on every node"
+	case x.Replaceable:
+		return "; to go back to these values, run: " + r.Command
+	case x.Fate == wire.FateStopped, r.Format < 7:
+		return ""
+	case isStoppedPayload:
+		return "; to withdraw the correction, run: " + r.Command
+	case x.Outcome == events.OutcomeSucceeded:
+		return "; if these values are right, pay or recover the difference separately"
+	}
+	return "; to record these values as a correction, so that the request is not sent again, run: " + r.Command
+}
