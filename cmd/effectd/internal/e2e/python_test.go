@@ -31,10 +31,11 @@ func findPythonInterpreter(t *testing.T, environment string) string {
 // runPython runs an interpreter in dir, and fails the test if it exits with an error.
 func runPython(t *testing.T, interpreter, dir string, args ...string) string {
 	t.Helper()
+	binary := effectdBinaryPath(t) // the build does not count against the timeout
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, interpreter, args...)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHONPATH=", "EFFECTD_TEST_BINARY="+effectdBinaryPath(t))
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "PYTHONPATH=", "EFFECTD_TEST_BINARY="+binary)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("python %s: %v\n%s", strings.Join(args, " "), err, out)

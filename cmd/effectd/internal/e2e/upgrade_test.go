@@ -476,6 +476,11 @@ func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 
 func (r release) runClientTests(t *testing.T) {
 	clients := filepath.Join(r.extract(t), "events", "client")
+	// One test runs a hint with the placeholder TEXT as its evidence, which `settle` now refuses.
+	if name := "python/tests/test_once_node.py"; exists(filepath.Join(clients, name)) {
+		const fill = `.replace("OUTCOME", "succeeded")`
+		writeFileInDir(t, clients, name, strings.ReplaceAll(readFile(t, filepath.Join(clients, name)), fill, fill+`.replace("TEXT", "dashboard")`))
+	}
 	t.Run("Python", func(t *testing.T) { runPytestIn(t, filepath.Join(clients, "python"), "client", "tests") })
 	t.Run("TypeScript", func(t *testing.T) {
 		modules := filepath.Join(filepath.Dir(setUpNodeJSProject(t)), "node_modules")
