@@ -188,7 +188,7 @@ func (n *Node) newRuleSyncer() *rulesync.Syncer {
 		JetStream: n.js, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d.Options.Config, d.Config, isNeverRenewed, n.logger), Logger: n.logger,
 		ReloadTLS:        func() error { return n.connections.Cert.Load(d.Config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile,
-		ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules}
+		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules}
 	if d.Options.Dev != nil { // the assistant loads the files, and an invalid one does not stop the node
 		cfg.KeepRules = true
 	}

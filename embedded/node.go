@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,6 +58,7 @@ type Node struct {
 	member      *leadership.Member    // switches this node between the leader and standby roles
 	incarnation *incarnation
 	store       *store
+	foldOnce    sync.Once
 	marks       *markGuard
 	payloads    *sealed.Store
 	capacity    *capacityMonitor
@@ -222,11 +224,33 @@ func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
 	}
 }
 
+// startProjection makes the projection follow the log, unless it already does.
+func (n *Node) startProjection(ctx context.Context) {
+	n.foldOnce.Do(func() { n.spawn(ctx, n.untilLastEntry(n.store.foldLog)) })
+}
+
+// finishPolicyCheck completes the check that an earlier leader has left unfinished. The node neither
+// sends nor decides requests meanwhile, because the policy in the log is no longer the owner's.
+func (n *Node) finishPolicyCheck(ctx context.Context) error {
+	writer := n.ledger.Writer()
+	if writer.ConfirmPolicyIsApplied(ctx) {
+		return nil
+	}
+	n.logger.Warn("ending the waiting effects that the previous policy does not allow, before the changed policy is loaded; " +
+		"to list them afterward, run: effectd list --cause policy_denied")
+	n.startProjection(ctx) // the ended effects stay in memory until it has stored them
+	if err := n.sending.Replay(ctx); err != nil {
+		return err
+	}
+	return writer.FinishPolicyCheck(ctx)
+}
+
 // startFollowers starts the components that tail the log.
 func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places, lock := watchedPaths(n.dir, !n.connections.IsShared()), watchPaths(filepath.Join(n.dir.Home.Dir(), "lock"))
-	n.spawn(ctx, n.untilLastEntry(n.store.foldLog), n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys,
+	n.startProjection(ctx)
+	n.spawn(ctx, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys,
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places, lock) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -112,5 +113,33 @@ func TestReloadIsAtomicAndRejectsOutdatedFiles(t *testing.T) {
 	}
 	if now, _, _ := s.ledger.State().Policy(); !strings.HasSuffix(now, "by another node") {
 		t.Errorf("the policy is now\n%s", now)
+	}
+}
+
+// The partial node has no sweeper, so it stops before the mistaken policy has ended any effect.
+func TestStartWithTheEarlierPolicyFinishesTheCheck(t *testing.T) {
+	t.Parallel()
+	data := initLedgerDir(t)
+	s, end := startLeader(t, data)
+	waiting := admitNotes(t, s, 3)
+	earlier, _, _ := s.ledger.State().Policy()
+	mistake := earlier + `forbid (principal, action == Action::"commit", resource);`
+	if err := errors.Join(writeFile(data, "policy.cedar", mistake), s.rules.Reload(t.Context()), writeFile(data, "policy.cedar", earlier)); err != nil {
+		t.Fatal(err)
+	}
+	end()
+	n, err := Start(t.Context(), Options{Data: data, Listen: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatalf("the start failed with %v, want a running node", err)
+	}
+	defer n.Stop(context.Background())
+	state := n.ledger.State()
+	if text, _, revision := state.Policy(); text != earlier {
+		t.Errorf("revision %d is in force, want the file's policy", revision)
+	}
+	for _, e := range waiting {
+		if got := state.Effect(e.ID); !got.State.Terminal() || got.Claim != nil || !got.IsUndecided {
+			t.Errorf("effect %s is %s, want it ended by the policy and left to an operator", e.ID, got.State)
+		}
 	}
 }

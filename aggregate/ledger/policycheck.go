@@ -2,6 +2,8 @@ package ledger
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -27,15 +29,37 @@ func policyRevision(s *aggregate.State) int64 {
 	return revision
 }
 
+// hasInheritedForbidden reports whether an earlier writer has left an effect in memory that the policy ends. A
+// backlog that has shrunk during its check is no longer evicted after a restart.
+func (l *Ledger) hasInheritedForbidden(s *aggregate.State) bool {
+	if l.appliedPolicy.Load() > 0 {
+		return false
+	}
+	now, _ := l.Now()
+	s = s.Reading()
+	return slices.ContainsFunc(s.RecheckSamples(), func(id events.EffectID) bool {
+		if !s.NeedsRecheck(id, now) {
+			return false
+		}
+		_, isFound := s.NextForbidden(id, 1, now)
+		return isFound
+	})
+}
+
 // checkPolicyIsApplied refuses another policy while the current one is being applied.
 func (l *Ledger) checkPolicyIsApplied(c aggregate.Command, s *aggregate.State) *wire.Error {
 	change, isChange := c.(aggregate.ChangePolicy)
-	if !isChange || !l.isApplyingPolicy(s) {
+	if !isChange {
+		return nil
+	}
+	if !l.isApplyingPolicy(s) && !l.hasInheritedForbidden(s) {
+		l.appliedPolicy.CompareAndSwap(0, policyRevision(s))
 		return nil
 	}
 	if _, digest, _ := s.Policy(); digest == events.DigestBytes([]byte(change.Text)) {
 		return nil
 	}
+	// A standby recognizes this refusal by its text.
 	return wire.NewError(wire.IllegalTransition, "the policy was not changed, because the waiting effects are still being checked "+
 		"against the current one; apply it again once effectd ledger status no longer warns of that; to stop sending meanwhile, run effectd pause")
 }
@@ -46,7 +70,7 @@ func (l *Ledger) checkPolicyIsApplied(c aggregate.Command, s *aggregate.State) *
 func (l *Ledger) ConfirmPolicyIsApplied(ctx context.Context) bool {
 	current := l.State()
 	if !l.isApplyingPolicy(current) {
-		return true
+		return !l.hasInheritedForbidden(current)
 	}
 	var from events.EffectID
 	for hasFailed := false; ctx.Err() == nil; {
@@ -67,4 +91,16 @@ func (l *Ledger) ConfirmPolicyIsApplied(ctx context.Context) bool {
 		}
 	}
 	return false
+}
+
+// FinishPolicyCheck ends the waiting effects that the current rules do not allow, so that the ledger accepts another
+// policy. Call it after the spool has been replayed, and before [Ledger.Sweep].
+func (l *Ledger) FinishPolicyCheck(ctx context.Context) error {
+	if _, err := l.sweepFrom(ctx, aggregate.Sweep{}, 0); err != nil {
+		return err
+	}
+	if !l.ConfirmPolicyIsApplied(ctx) {
+		return errors.New("some of the waiting effects could not be read or ended")
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,7 +96,7 @@ func TestPolicyStaysUntilTheBacklogIsChecked(t *testing.T) {
 				t.Fatal(refusal)
 			}
 		}
-		if refusal := changePolicy(t, l, rehearsal.Policy); refusal == nil || !l.IsApplyingPolicy() {
+		if refusal := changePolicy(t, l, rehearsal.Policy); refusal == nil || !strings.Contains(refusal.Message, "are still being checked") || !l.IsApplyingPolicy() {
 			t.Fatal("the earlier policy was accepted before the search, want a refusal")
 		}
 		sweepForASecond(t, l)
@@ -127,6 +128,28 @@ func TestNewWriterFinishesThePolicyCheck(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestStartingWriterFinishesThePolicyCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mistake := aggregate.ChangePolicy{Text: forbidAccount("rare")}
+		w := rehearsal.New()
+		w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"common"}`, "r", "a"))
+		w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"rare"}`, "r", "b"))
+		w.Do(mistake)
+		inMemory := runWriter(t, newWriterWithFrozenClock(w.At, newMemoryLog(t, w), w.State))
+		for want, l := range map[int]*Ledger{1: inMemory, 297: runWithEvictedBacklog(t, mistake)} {
+			if l.ConfirmPolicyIsApplied(t.Context()) || changePolicy(t, l, rehearsal.Policy) == nil {
+				t.Fatalf("with %d effects, the policy counts as applied, want an unfinished check", l.State().AdmittedCount())
+			}
+			if err := l.FinishPolicyCheck(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if refusal, waiting := changePolicy(t, l, rehearsal.Policy), l.State().AdmittedCount(); refusal != nil || waiting != want {
+				t.Errorf("after the check, the refusal is %v and %d effects wait, want none and %d", refusal, waiting, want)
+			}
+		}
+	})
 }
 
 func TestBacklogOfTheCurrentPolicyNeedsNoCheck(t *testing.T) {

@@ -93,12 +93,6 @@ func (a *Authority) HasTakenOver() bool { return a.takenOver.Load() }
 // taken over.
 func (a *Authority) IsLeader() bool { return a.HasWriter() && a.HasTakenOver() }
 
-// ConfirmPolicyIsApplied calls [ledger.Ledger.ConfirmPolicyIsApplied]. A standby returns true, and leaves the check to the leader.
-func (a *Authority) ConfirmPolicyIsApplied(ctx context.Context) bool {
-	w := a.Writer()
-	return w == nil || w.ConfirmPolicyIsApplied(ctx)
-}
-
 // Do submits a command to the leader. A standby forwards only commands issued by
 // [events.SystemActor].
 func (a *Authority) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {

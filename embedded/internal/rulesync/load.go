@@ -1,7 +1,6 @@
 package rulesync
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,9 +91,10 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) (e
 			return err
 		}
 	}
-	if s.isStarting && policy.isChanged() && !s.cfg.Ledger.ConfirmPolicyIsApplied(ctx) {
-		return cmp.Or(ctx.Err(), fmt.Errorf("%s has changed, but the policy in the log may not yet have ended all the waiting effects that it does not allow; "+
-			"start with the previous file, wait until effectd ledger status no longer warns that they are being checked, and then apply this one", policy.file))
+	if s.isStarting && !s.wasStandby && policy.isChanged() {
+		if err := s.cfg.FinishPolicyCheck(ctx); err != nil {
+			return fmt.Errorf("%s: check the waiting effects against the previous policy: %w", policy.file, err)
+		}
 	}
 	for _, older := range []source{users, policy, files.limits} {
 		if older.isBehind() {

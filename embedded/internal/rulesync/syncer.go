@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,6 +43,9 @@ type Config struct {
 	// RestartServers, if set, restarts the wrapped MCP servers of the operations that a request
 	// names, because an upgrade of a server need not change any operation.
 	RestartServers func([]events.OperationName)
+	// FinishPolicyCheck ends the waiting effects that the policy in the log does not allow. It is called
+	// before a node that starts as the leader replaces that policy.
+	FinishPolicyCheck func(context.Context) error
 	// GrowLog raises the size limit of the log's stream.
 	GrowLog func(ctx context.Context, bytes int64)
 	// Announce publishes the result of the last load. It is never called concurrently.
@@ -65,8 +69,6 @@ type Ledger interface {
 	Now() (at events.Instant, trusted bool)
 	Distrusted() string
 	HasWriter() bool
-	// ConfirmPolicyIsApplied reports whether the current policy has ended all the waiting effects that it does not allow.
-	ConfirmPolicyIsApplied(context.Context) bool
 }
 
 // Log reads the ledger's entries.
@@ -100,6 +102,7 @@ type Syncer struct {
 
 	isAnnounced bool // [Syncer.Announce] has been called
 	isStarting  bool // the current load is that of [Syncer.LoadAtStart]
+	wasStandby  bool // the node started as a standby
 }
 
 // New returns a Syncer. It does not load any files.
@@ -222,9 +225,12 @@ func (s *Syncer) LoadLate(ctx context.Context) {
 // LoadOnStandby is like [Syncer.LoadAtStart], for a standby. It retries until a leader has accepted
 // or refused the changes, and then announces the result.
 func (s *Syncer) LoadOnStandby(ctx context.Context) {
+	s.mu.Lock()
+	s.wasStandby = true
+	s.mu.Unlock()
 	for first := true; ctx.Err() == nil && s.cfg.Ledger.Distrusted() == ""; first = false {
 		err := s.LoadAtStart(ctx)
-		if !isUndecided(err) {
+		if !isUndecided(err) && !isCheckingPolicy(err) {
 			s.announceInitialLoad(err)
 			return
 		}
@@ -285,4 +291,11 @@ func (s *Syncer) submit(ctx context.Context, c aggregate.Command) error {
 func isUndecided(err error) bool {
 	var e *wire.Error
 	return errors.As(err, &e) && (e.Code == wire.LedgerUnavailable || e.Code == wire.CommitUnknown)
+}
+
+// isCheckingPolicy reports whether the leader has refused a policy only until it has checked the waiting
+// effects against the current one. That refusal has no code of its own.
+func isCheckingPolicy(err error) bool {
+	e, isRefusal := errors.AsType[*wire.Error](err)
+	return isRefusal && e.Code == wire.IllegalTransition && strings.Contains(e.Message, "are still being checked")
 }

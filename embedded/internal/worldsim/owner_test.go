@@ -231,6 +231,10 @@ func (w *world) changePolicy() {
 }
 
 func (w *world) applyPolicy(p policyTerms) {
+	// A restarted node refuses another policy until its first sweep.
+	for end := w.now().Add(time.Minute); w.now().Before(end) && !w.node.ledger.ConfirmPolicyIsApplied(w.node.ctx); {
+		w.pass(sweepEvery)
+	}
 	w.tell("the owner applies the policy %+v", p)
 	w.rules.authorityChanged = w.nextMoment()
 	w.mustCommand(aggregate.ChangePolicy{Text: p.text()})
