@@ -96,6 +96,8 @@ func TestPolicyCheckApplyAndShow(t *testing.T) {
 		t.Errorf("exit code %d\n%s", code, node.errs)
 	}
 	do("policy", "apply").want(t, 1).wantStderr(t, "policy.cedar:5")
+	writeFileInDir(t, dir, "policy.cedar", policy.Default)
+	do("policy", "apply").want(t, 0).wantStderr(t, "revision 2 denied no requests")
 	do("verify").want(t, 0)
 }
 

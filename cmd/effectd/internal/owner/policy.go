@@ -364,6 +364,11 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 			p.Field("needs restart", datadir.DescribePending(h, node))
 		}
 	})
+	if known && nodeErr == nil && node.PolicyRevision > before.PolicyRevision {
+		noteDeniedRequests(e, h, node.PolicyRevision-1, true)
+	} else if b, _ := h.Basis(); !known && b.Policy.Number > 0 && b.Policy.SHA256 != digest {
+		noteDeniedRequests(e, h, b.Policy.Number, false)
+	}
 	return nil
 }
 
