@@ -194,6 +194,16 @@ func (v *userRequest) newDecisionNotice(verb wire.Verb, x *wire.Effect, refusal 
 	return &notice{Good: is.IsGood, Text: text, Next: v.nextApproval()}
 }
 
+// HasCorrectable reports whether any item is not a guarded call, which its agent cannot correct.
+func (p signPage) HasCorrectable() bool {
+	for _, item := range p.Items {
+		if !item.Pending.Guarded {
+			return true
+		}
+	}
+	return false
+}
+
 // Verb returns the label of the submit button, either "Approve" or "Deny".
 func (p signPage) Verb() string {
 	if p.Deny {

@@ -243,10 +243,10 @@ func formatPermitTime(x *wire.Pending) string {
 }
 
 // approvalWarnings returns what an approver must know before approving x: that it would not be
-// sent, and which of its words can be mistaken for others.
+// sent, and which of its words can be mistaken for others. A denial has its own warning.
 func approvalWarnings(p *cli.Page, decision string, x *wire.Pending) (warnings []string) {
 	if decision != policy.DecisionApprove {
-		return nil
+		return []string{describeDenial(x)}
 	}
 	warnings = append(guardedCallWarnings(x), rivalWarnings(p, x)...)
 	if d := x.Denied; d != nil {

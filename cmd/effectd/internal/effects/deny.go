@@ -23,3 +23,12 @@ func (c *DenyCmd) Run(e *cli.Env) error {
 			return l.Deny(ctx, r)
 		})
 }
+
+// describeDenial returns what an approver must know before denying x.
+func describeDenial(x *wire.Pending) string {
+	if x.Guarded { // an agent cannot correct a call, but makes another one
+		return "a denial is permanent for this call"
+	}
+	return "a denial is permanent, so nobody can retry or correct this step afterward; if only the amount or another " +
+		"detail is wrong, leave it pending, and ask its producer to correct it instead"
+}

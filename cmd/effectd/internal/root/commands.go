@@ -55,7 +55,7 @@ type Commands struct {
 	Dismiss     effects.DismissCmd     `cmd:"" group:"people" help:"Silence work that needs attention, by effect ID, step or --cause. For work that was done by hand, use revoke."`
 	Pending     effects.PendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
 	Approve     effects.ApproveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
-	Deny        effects.DenyCmd        `cmd:"" group:"people" help:"Deny a pending effect with your signature, so that it is never sent."`
+	Deny        effects.DenyCmd        `cmd:"" group:"people" help:"Deny a pending effect permanently, with your signature. Have a wrong amount corrected instead."`
 	Task        tasks.Cmd              `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
 	Report      tasks.ReportCmd        `cmd:"" group:"people" users:"operator, auditor" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       effects.PauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
