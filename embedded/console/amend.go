@@ -90,19 +90,22 @@ type amendReview struct {
 	*wire.Task
 	Changes  changes
 	Warnings []string
+	Waiting  [][]string   // the lines of each warning about waiting work
 	Fields   []queryParam // the operator's input, which the confirmation posts again
 }
 
-// reviewOrAmend submits the posted form's changes to task t. If they include an amount, it shows them
-// first, unless the form is the confirmation. It writes a response unless it returns an error.
+// reviewOrAmend submits the posted form's changes to task t. If they include an amount or leave out waiting
+// work, it shows them first, unless the form is the confirmation. It writes a response unless it returns an error.
 func (v *userRequest) reviewOrAmend(t *wire.Task) *wire.Error {
 	r, refusal := parseAmendment(walltime.Convert(v.clock(), t), v.r.PostForm, v.units)
 	if refusal != nil {
 		return refusal
 	}
-	if !v.r.PostForm.Has("sure") && (len(r.Budgets)+len(r.Exposure) > 0 || r.Limits != nil) {
-		v.showPage("amendreview", page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", Body: v.reviewAmendment(t, r)})
-		return nil
+	if !v.r.PostForm.Has("sure") {
+		if review := v.reviewAmendment(t, r); len(r.Budgets)+len(r.Exposure)+len(review.Waiting) > 0 || r.Limits != nil {
+			v.showPage("amendreview", page{Title: "Amend " + escapeForDisplay(t.TaskID), Here: "/tasks", Body: review})
+			return nil
+		}
 	}
 	amended, refusal := call[*wire.Task](v, wire.TaskAmend, r)
 	switch {
@@ -134,7 +137,23 @@ func (v *userRequest) reviewAmendment(t *wire.Task, r wire.TaskAmendRequest) ame
 			p.Warnings = append(p.Warnings, warning)
 		}
 	}
+	for _, warning := range v.units.AmendmentWarnings(walltime.Convert(v.clock(), t), &r, v.listInWallTime) {
+		p.Waiting = append(p.Waiting, strings.Split(warning, "\n"))
+	}
 	return p
+}
+
+// listInWallTime returns a page of effects as a client receives it.
+func (v *userRequest) listInWallTime(r wire.ListRequest) (page wire.List[wire.Effect], _ error) {
+	list, refusal := v.listEffects(r)
+	if refusal != nil {
+		return page, refusal
+	}
+	page.Cursor, page.MayOmit = list.Cursor, list.MayOmit
+	for _, x := range list.Items {
+		page.Items = append(page.Items, *walltime.Convert(v.clock(), x))
+	}
+	return page, nil
 }
 
 func limitsOf(t *wire.Task) (all []events.TaskLimit) {

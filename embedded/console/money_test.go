@@ -186,3 +186,18 @@ func TestMistypedBudgetInBrowser(t *testing.T) {
 	b.waitForText("The task was amended.")
 	w.assertBudget("invoices", 150_000)
 }
+
+func TestAmendmentAndDenialExplainWhatHappensToWaitingWork(t *testing.T) {
+	t.Parallel()
+	w := newFixture(t)
+	w.openSubtask("shop", "child", 9000)
+	x := w.pay("child", "r", "1", "alice", 6000)
+	b := w.newSignedInBrowser("operator")
+	review := b.submitForm("/task/amend", b.amendForm("shop", "expires", "2099-01-31T08:00"))
+	for _, want := range []string{"so 1 waiting effect for USD 60.00 will still expire", "effectd retry --cause expired --task shop", "subtasks, such as child"} {
+		w.assertText(review, `id="review"`, "%s", want)
+	}
+	path := "/approvals/sign?effect=" + string(x.EffectID)
+	w.newSignedInBrowser("approver").assertPage(path, "A denial is permanent", "correct it instead")
+	w.newPasskeyApprover("approver").assertPage(path+"&do=deny", "A denial is permanent", "correct it instead")
+}

@@ -147,7 +147,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the {{ $labels.unit }} budget of task {{ $labels.task }} has been used."
       # A root task that is in use expires soon.
-      # Action: Extend it with `effectd task amend` before it expires, or close it.
+      # Action: Extend it with `effectd task amend` before it expires, or close it. Waiting work keeps its expiry.
       - alert: EffectdTaskExpires
         expr: effectd_tasks_expiring > 0
         labels: {severity: ticket}

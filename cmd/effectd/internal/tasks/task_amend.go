@@ -75,6 +75,7 @@ func (c *taskAmendCmd) Run(e *cli.Env) error {
 		}
 		t, err := l.TaskAmend(ctx, r)
 		if err == nil {
+			defer warnAboutWaitingWork(e, l, &before, &t, r)
 			defer warnAboutAmendment(e, &before, &t, expires)
 			defer warnAboutTask(ctx, e, l, &c.Target, &t)
 		}
@@ -191,6 +192,19 @@ func warnAboutAmendment(e *cli.Env, before, after *wire.Task, expires string) {
 	}
 	if wanted, err := events.ParseTime(expires); err == nil && after.ExpiresAt < wanted {
 		e.Note("warning: the task cannot expire later than its parent; to set a later expiry, amend the parent task %s first", cli.Sanitize(string(after.Parent)))
+	}
+}
+
+// warnAboutWaitingWork counts the work after the amendment, so that an urgent limit is not delayed.
+func warnAboutWaitingWork(e *cli.Env, l *client.Client, before, after *wire.Task, r wire.TaskAmendRequest) {
+	r.ExpiresAt = after.ExpiresAt.String() // the parent may have capped it
+	list := func(r wire.ListRequest) (wire.List[wire.Effect], error) { return l.List(e.Ctx, r) }
+	for _, warning := range e.Units().AmendmentWarnings(before, &r, list) {
+		prefix := "warning: "
+		for line := range strings.SplitSeq(warning, "\n") {
+			e.Note("%s%s", prefix, cli.Sanitize(line))
+			prefix = "  → "
+		}
 	}
 }
 

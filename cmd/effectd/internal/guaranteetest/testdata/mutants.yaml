@@ -2020,3 +2020,54 @@ kept queue counts as current:
   old: "min(q.AsOf, m.Seq)"
   new: "max(q.AsOf, m.Seq)"
   test: embedded/internal/backupstore.TestLogIsWrittenWhileQueueIsUnreadable
+
+# Changes of the rules while work waits
+
+start skips the policy check:
+  guarantee: An unfinished policy check survives a restart or a failover
+  file: embedded/node.go
+  old: "if writer.ConfirmPolicyIsApplied(ctx) {"
+  new: "if writer != nil {"
+  test: embedded.TestStartWithTheEarlierPolicyFinishesTheCheck
+
+small backlog loses its policy check:
+  guarantee: An unfinished policy check survives a restart or a failover
+  file: aggregate/ledger/policycheck.go
+  old: "l.appliedPolicy.Load() > 0"
+  new: "l.appliedPolicy.Load() >= 0"
+  test: aggregate/ledger.TestStartingWriterFinishesThePolicyCheck
+
+standby gives up its policy:
+  guarantee: An unfinished policy check survives a restart or a failover
+  file: embedded/internal/rulesync/syncer.go
+  old: "!isUndecided(err) && !isCheckingPolicy(err)"
+  new: "!isUndecided(err)"
+  test: embedded/internal/rulesync.TestStandbyLoadsItsPolicyAfterTheLeadersCheck
+
+lower limit is silent:
+  guarantee: An amendment, a new policy and a denial state their consequences
+  file: aggregate/words/amendment.go
+  old: "old.SameCounter(l) && old.Max <= l.Max"
+  new: "old.SameCounter(l)"
+  test: cmd/effectd/internal/e2e.TestLimitNamesTheAdmittedWorkAndHowToHoldIt
+
+extension is silent:
+  guarantee: An amendment, a new policy and a denial state their consequences
+  file: aggregate/words/amendment.go
+  old: "x.ExpiresAt < until"
+  new: "x.ExpiresAt > until"
+  test: embedded/console.TestAmendmentAndDenialExplainWhatHappensToWaitingWork
+
+denials of another revision:
+  guarantee: An amendment, a new policy and a denial state their consequences
+  file: cmd/effectd/internal/owner/policydenials.go
+  old: "change.Revision <= c.revision"
+  new: "change.Revision < c.revision"
+  test: cmd/effectd/internal/e2e.TestPolicyApplyCountsWhatTheOutgoingRevisionDenied
+
+denial names no correction:
+  guarantee: An amendment, a new policy and a denial state their consequences
+  file: cmd/effectd/internal/effects/deny.go
+  old: "if x.Guarded {"
+  new: "if !x.Guarded {"
+  test: cmd/effectd/internal/e2e.TestDenySaysBeforehandThatItIsPermanent
