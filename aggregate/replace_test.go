@@ -92,12 +92,12 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 			w.report(w.end(e, events.OutcomeSucceeded, 9), events.OutcomeFailed, "", 0)
 			w.release(e)
 		}},
-		"in flight":   {obstacle: "being sent", stops: true, then: func(w *billFixture, e id) { w.mustDo(w.Claim(e)) }},
-		"unknown":     {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.lose(e) }},
-		"paid":        {obstacle: "has happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeSucceeded, 9) }},
-		"accepted":    {obstacle: "accepted", stops: true, then: func(w *billFixture, e id) { w.acceptJob(w.mustDo(w.Claim(e))) }},
-		"charged":     {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 1) }},
-		"revoked":     {obstacle: "revoked", then: func(w *billFixture, e id) { w.mustDo(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e}) }},
+		"in flight": {obstacle: "being sent", stops: true, then: func(w *billFixture, e id) { w.mustDo(w.Claim(e)) }},
+		"unknown":   {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.lose(e) }},
+		"paid":      {obstacle: "has happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeSucceeded, 9) }},
+		"accepted":  {obstacle: "accepted", stops: true, then: func(w *billFixture, e id) { w.acceptJob(w.mustDo(w.Claim(e))) }},
+		"charged":   {obstacle: "may have happened", stops: true, then: func(w *billFixture, e id) { w.end(e, events.OutcomeFailed, 1) }},
+		"revoked":   {obstacle: "revoked", then: func(w *billFixture, e id) { w.mustDo(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e}) }},
 		"open at gap": {obstacle: "may have happened", stops: true, then: func(w *billFixture, _ id) {
 			w.loseHistory()
 			w.mustDo(aggregate.LoseTrack{Limit: 1})

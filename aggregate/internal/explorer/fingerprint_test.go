@@ -119,10 +119,20 @@ func (w *world) appendOffice(b []byte) []byte {
 		b = fmt.Appendln(b, e.PreparedIn.Less(gap.Position), isAfterList(e.Position), w.list.isOpen && e.Unknown != nil)
 		b = fmt.Appendln(b, e.PreparedIn.Less(w.State.Head().Format7From) && !e.OpenInFormat7)
 		if e.Stop != nil {
-			b = fmt.Appendln(b, e.Stop.PayloadSHA256, e.Stop.TakenBack)
+			b = fmt.Appendln(b, e.Stop.PayloadSHA256, e.Stop.TakenBack, w.isLaterThanOrders(e.Stop.RequestedAt))
 		}
 	}
 	return b
+}
+
+// isLaterThanOrders compares the time of a stop with that of each order that can still be decided.
+func (w *world) isLaterThanOrders(at events.Instant) (isLater [maxOrders]bool) {
+	for n, o := range w.orders {
+		if o.isQueued || o.progress == waiting {
+			isLater[n] = w.askedAt[n] <= at
+		}
+	}
+	return isLater
 }
 
 // A mention is an effect in the stored record of a business key.

@@ -38,6 +38,7 @@ type office struct {
 	policy                       string // a mistaken policy that is in force
 	isPaused                     bool
 	hasNewVersion, hasLostToken  bool
+	lostTokenInFormat6           bool // which keeps no list of removed tokens
 	hasWaited                    bool
 	isTaskClosed                 bool
 	hasTaskEnded, hasLongTask    bool
@@ -144,6 +145,16 @@ func (w *world) isCopy(o order) bool {
 	})
 }
 
+// noteOvertaken records that the outdated order n has stopped the latest attempt, if the ledger could not know that
+// it was old: it had corrected nothing at the time, or the attempt that it had stopped has been collected.
+func (w *world) noteOvertaken(n int) {
+	o, i := w.orders[n], w.latest()
+	hasNoTrace := o.amount == w.attempts[o.replaces].amount || w.effect(o.replaces) == nil
+	if hasNoTrace && !o.isApplied && o.replaces != i && w.verdict(i, w.At).Superseded != nil {
+		w.isStopped[i] = true
+	}
+}
+
 // noteRefusal judges the refusal of correction n.
 func (w *world) noteRefusal(n int, refusal *wire.Error) {
 	o := w.orders[n]
@@ -154,6 +165,7 @@ func (w *world) noteRefusal(n int, refusal *wire.Error) {
 		return
 	}
 	w.noteRead(n)
+	w.noteOvertaken(n)
 	if isHidden && !isWithdrawn && w.orders[n].counts && n == w.asked-1 && w.attempts[w.latest()].amount != o.amount {
 		w.fail("the last correction is refused as superseded")
 	}

@@ -442,7 +442,7 @@ func addVersion(w *world, _ int) {
 }
 
 func removeToken(w *world, _ int) {
-	w.hasLostToken = true
+	w.hasLostToken, w.lostTokenInFormat6 = true, !w.isPromised()
 	w.must(aggregate.RemoveToken{User: rehearsal.Producer.Actor(), ID: tokenID})
 	w.must(aggregate.Sweep{Limit: maxAttempts, Recheck: true})
 }

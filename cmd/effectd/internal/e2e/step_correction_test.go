@@ -84,8 +84,6 @@ func TestCorrectionWithAnOutdatedIDStopsTheCurrentRequest(t *testing.T) {
 	k.do("pause", "-o", "pay", "--reason", "wrong amounts").want(t, 0)
 	second := k.request("a", 800, "--replaces", first)
 	k.submitAmount("a", "a", 700, "--replaces", first).want(t, 1).wantStderr(t, "the correction is recorded", "with --replaces "+second)
-	k.submitAmount("a", "a", 700, "--replaces", second).want(t, 1).wantStderr(t, "repeat the command after the pause")
-	k.do("resume", "-o", "pay").want(t, 0).wantStdout(t, "resumed")
 	k.submitAmount("a", "a", 700, "--replaces", second).want(t, 0).wantStdout(t, "a#3")
 }
 
@@ -97,7 +95,7 @@ func TestDirectReturnFollowsAQueuedCorrection(t *testing.T) {
 	k.do("pause", "--reason", "wrong amounts").want(t, 0)
 	k.submitAmount("new", "new", 2, "--queue").want(t, 0) // the correction is behind it
 	k.submitAmount("a", "a", 600, "--replaces", first, "--queue").want(t, 0)
-	k.submitAmount("a", "a", 900, "--replaces", first).want(t, 1).wantStderr(t, "the correction is recorded")
+	k.submitAmount("a", "a", 900, "--replaces", first).want(t, 0).wantStdout(t, "a#2") // not a repeat, which the correction would follow
 }
 
 func TestCorrectionsDuringAPauseWin(t *testing.T) {
