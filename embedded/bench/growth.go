@@ -164,9 +164,16 @@ func (g *growthRun) measureFreshLedger(ctx context.Context, sum *sample) error {
 	return errors.Join(err, other.close(), os.RemoveAll(other.data))
 }
 
-// open creates the ledger, starts an HTTP service that responds immediately, and starts the
-// ledger's node.
+// open creates the ledger and serves it.
 func (g *growthRun) open(ctx context.Context) error {
+	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: g.data}); err != nil {
+		return err
+	}
+	return g.serve(ctx)
+}
+
+// serve starts an HTTP service that responds immediately, and the node of a new ledger.
+func (g *growthRun) serve(ctx context.Context) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -180,9 +187,6 @@ func (g *growthRun) open(ctx context.Context) error {
 	go func() { _ = g.service.Serve(l) }()
 	if g.archives {
 		g.settings += archiveSetting
-	}
-	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: g.data}); err != nil {
-		return err
 	}
 	for name, text := range map[string]string{"effectd.yaml": unlimitedConfigYAML + "compression: " + cmp.Or(g.Compression, "none") + "\n" + g.settings,
 		"operations/charge.yaml": strings.Replace(cmp.Or(g.contract, contract), "127.0.0.1:8099", l.Addr().String(), 1)} {

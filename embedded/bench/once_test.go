@@ -79,14 +79,7 @@ func openOncePipeline(b *testing.B, service, api string) (*ledgerPipeline, func(
 
 func compareOnce(b *testing.B, lp *ledgerPipeline, act func() error, inFlight int) {
 	ctx, round := b.Context(), 100+16*inFlight
-	load := workload{name: "submit", wait: wire.WaitTerminal}
-	submits := timedCalls{clients: lp.producers, call: func(c *client.Client, n int) error {
-		e, err := c.Submit(ctx, load.newRequest(0, n))
-		if err != nil {
-			return err
-		}
-		return load.checkReply(&e)
-	}}
+	submits := newSubmitCalls(ctx, lp.producers)
 	firsts, repeats := newOnceCalls(ctx, lp.producers, act), newOnceCalls(ctx, lp.producers, nil)
 	for b.Loop() {
 		stopOn(b, alternate(func() error { return submits.run(round, inFlight) }, func() error { return firsts.run(round, inFlight) }))
@@ -141,6 +134,18 @@ func measureOnceMemory(b *testing.B, g *growthRun, name string, keys int, act fu
 	stopOn(b, err)
 	b.ReportMetric(float64(peak>>20), name+"-peak-MiB")
 	b.ReportMetric(calls.perSecond(), name+"/s")
+}
+
+// newSubmitCalls returns calls that submit an effect, which must succeed.
+func newSubmitCalls(ctx context.Context, clients []*client.Client) *timedCalls {
+	load := workload{name: "submit", wait: wire.WaitTerminal}
+	return &timedCalls{clients: clients, call: func(c *client.Client, n int) error {
+		e, err := c.Submit(ctx, load.newRequest(0, n))
+		if err != nil {
+			return err
+		}
+		return load.checkReply(&e)
+	}}
 }
 
 // newOnceCalls returns calls that must run act, or that must be repeats if act is nil.
