@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -57,10 +58,28 @@ func (c Prepare) actionDifferences(e *Effect) (members []string) {
 	return members
 }
 
-// hasSupersededPayload reports whether a replaced attempt had c's payload, and the latest has another.
+// hasSupersededPayload reports whether a replaced attempt or its withdrawn correction had c's payload, and the
+// latest has another.
 func (c Prepare) hasSupersededPayload(s *State, p step) bool {
 	hasPayload := func(attempt *Causal) bool { return c.hasPayloadOf(s, attempt) }
-	return !p.latest().Collected && !hasPayload(p.latest()) && slices.ContainsFunc(p.superseded(), hasPayload)
+	if p.latest().Collected || hasPayload(p.latest()) {
+		return false
+	}
+	return slices.ContainsFunc(p.superseded(), hasPayload) || c.wasTakenBack(s, p)
+}
+
+// wasTakenBack reports whether a correction with c's payload has stopped an attempt, to whose payload the
+// producer has then returned.
+func (c Prepare) wasTakenBack(s *State, p step) bool {
+	return slices.ContainsFunc(p.superseded(), func(attempt *Causal) bool {
+		e := s.Effect(attempt.EffectID)
+		if e == nil || e.Stop == nil {
+			return false
+		}
+		next := s.Effect(e.ReplacedBy)
+		isReturn := next != nil && next.Prepared.Binding.PayloadSHA256 == e.Prepared.Binding.PayloadSHA256
+		return isReturn && slices.Contains(c.payloadDigests(), cmp.Or(e.Stop.TakenBack, e.Stop.PayloadSHA256))
+	})
 }
 
 // mayRevert reports whether c is a correction even if it has a superseded payload.

@@ -26,6 +26,16 @@ func (s *State) survivesPolicyDenial(e *Effect) bool {
 	return s.Format() >= 8 && !s.lacksBusinessKey(e)
 }
 
+// wasDeniedBeforeFormat8 reports whether e was denied outright, and its key has no record of that. If the record
+// has a later denial, [State.laterStepObstacle] applies instead.
+func (s *State) wasDeniedBeforeFormat8(e *Effect) bool {
+	if !e.wasDeniedOutright() {
+		return false
+	}
+	k := s.keyRecord(e, e.BusinessKey())
+	return k == nil || k.LastForbidden == nil || k.LastForbidden.Position.Less(e.PreparedIn)
+}
+
 // isDeniedOnlyByPolicy reports whether e's step is replaceable in spite of the advice `stop`. A call needs no
 // business key for that, because a program cannot choose another key.
 func (s *State) isDeniedOnlyByPolicy(e *Effect, st *standing, at events.Instant) bool {
@@ -47,7 +57,7 @@ func (s *State) denialObstacle(e *Effect, st *standing) string {
 	case s.lacksBusinessKey(e):
 		return "it was denied by the policy, and has no business key"
 	case s.Format() < 8:
-		return "it was denied by the policy, and continuing such a step requires log format 8 (effectd ledger upgrade)"
+		return "it was denied by the policy, and a replacement by its producer requires log format 8 (effectd ledger upgrade)"
 	}
 	return "another effect with its business key may have performed its action, or was denied by an approver"
 }

@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -31,11 +32,8 @@ func TestStepWithABusinessKeySurvivesThePolicy(t *testing.T) {
 		"reissued": func(id events.EffectID) aggregate.Command { return reissue(id) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newBillFixtureInFormat(t, 7)
-			w.govern(billRefusesDuplicates)
+			w := newInvoiceFixture(t, billRefusesDuplicates)
 			denied := w.denyByMistake(invoiceRequest(9, ""))
-			w.wantNotReissued(denied, "requires log format 8")
-			w.upgradeLog()
 			if v := w.view(denied); v.Advice != wire.AdviceStop || !v.Replaceable || v.Verdict.Attention != "" {
 				t.Errorf("view = %+v, want the advice stop, replaceable, and no attention", v)
 			}
@@ -79,6 +77,22 @@ func TestDeniedRequestDoesNotBlockAnAcceptedOne(t *testing.T) {
 	w := newInvoiceFixture(t, billRefusesDuplicates)
 	declined := w.declineInvoice()
 	denied := w.denyByMistake(invoiceUnderAnotherName(9))
-	w.mustDo(reissue(declined))
+	again := w.mustDo(reissue(declined))
 	w.wantNotReissued(denied, "may have performed")
+	v := w.view(denied)
+	w.State.ExplainClosed(rehearsal.Operator, w.State.Effect(denied), v, w.At)
+	if got := v.Verdict.Instead; !strings.Contains(got, string(again)) || strings.Contains(got, "new step") {
+		t.Errorf("instead = %q, want effect %s, and no new step", got, again)
+	}
+}
+
+func TestOnlyTheProducerContinuesADenialOfLogFormat7(t *testing.T) {
+	w := newBillFixtureInFormat(t, 7)
+	w.govern(billRefusesDuplicates)
+	denied := w.denyByMistake(invoiceRequest(9, ""))
+	w.wantUnchanged(invoiceRequest(6, denied), wire.BindingMismatch, "requires log format 8")
+	w.upgradeLog()
+	w.wantNotReissued(denied, "only its producer")
+	w.mustDo(invoiceRequest(6, denied))
+	checkAuditAndDigest(t, w.World)
 }

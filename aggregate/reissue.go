@@ -248,6 +248,8 @@ func (s *State) reissueObstacle(e *Effect, at events.Instant) string {
 		return ""
 	case e.IsCall():
 		return onlyByCallingAgain
+	case s.wasDeniedBeforeFormat8(e):
+		return "it was denied before log format 8, when no correction or withdrawal of it was recorded, so only its producer can replace it"
 	case !e.wasSubmitted():
 		return onlyPrepared
 	case producer.Role != events.RoleProducer, producer.Expired(at):

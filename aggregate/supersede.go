@@ -211,7 +211,11 @@ func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) 
 	if refusal.Mismatch != nil {
 		explained = *c.mismatchError(t.s, attempts, t.in.At)
 	}
-	explained.Message += "; " + correctionIsRecorded
+	if t.s.isDone(e) {
+		explained.Message += "; the correction is recorded, but came too late"
+	} else {
+		explained.Message += "; " + correctionIsRecorded
+	}
 	return &explained
 }
 
@@ -237,7 +241,8 @@ func (s *State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Insta
 		explained.Message += "; " + correctionIsRecorded
 		return &explained
 	case e.isStopped():
-		return refusal
+		explained.Message += "; the request of effect " + string(e.ID) + " is stopped, and was not replaced"
+		return &explained
 	}
 	explained.Message += "; effect " + string(e.ID) + " was not replaced"
 	if e.isBeforeClaim() && !s.HasLapsed(e, at) {

@@ -593,3 +593,12 @@ func TestStopDoesNotDenyASendInAGap(t *testing.T) {
 		checkAuditAndDigest(t, w.World)
 	}
 }
+
+func TestOldScriptDoesNotRepeatAWithdrawnCorrection(t *testing.T) {
+	w := newInvoiceFixture(t, billHasNoKey)
+	first := w.mustDo(invoiceRequest(9, ""))
+	w.wantStop(invoiceRequest(1, first, func(r *wire.PrepareRequest) { r.TaskID = "typo" }), wire.UnknownTask, "")
+	back := w.mustDo(invoiceRequest(9, first))
+	w.wantUnchanged(noRevert(invoiceRequest(1, back)), wire.BindingMismatch, "superseded")
+	w.mustDo(invoiceRequest(1, back))
+}

@@ -119,7 +119,7 @@ func (q *Queries) getVisibleEffect(ctx context.Context, c aggregate.Caller, id e
 		at := q.projection.now(state)
 		v := state.View(e, at)
 		v.DuplicateOf = state.DuplicateOf(c, e, at)
-		addInstead(state, c, v)
+		state.ExplainClosed(c, e, v, at)
 		return v, nil
 	}
 	left, err := q.projection.findCollectedRecord(state, id)

@@ -62,6 +62,8 @@ func (a *Audit) checkStepReopened(ev *events.Event, e *effectRecord, d events.St
 func (a *Audit) checkReissuable(e *effectRecord) {
 	obstacle := cmp.Or(a.reissueObstacle(e), a.historyObstacle(e), a.overruledObstacle(e))
 	a.requireOfAttempt(obstacle == "", "the step cannot be reissued, because "+obstacle)
+	isDeniedOutright := e.endReason() == events.ReasonPolicyDenied && !e.DeniedLater && !e.isCall()
+	a.requireOfAttempt(!isDeniedOutright || e.EndedInFormat >= 8, "the step cannot be reissued, because it was denied before log format 8")
 }
 
 // reissueObstacle explains why the way in which e ended rules out a reissue, or returns "".

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 
@@ -25,7 +26,11 @@ func (e *Endpoints) serveSubmit(ctx context.Context, r endpoint.Request) (any, *
 		return e.submit(ctx, c, request)
 	})(ctx, r)
 	if !isDecoded {
-		return nil, e.stopAfterRefusal(ctx, aggregate.Caller(r.Caller), malformed.Correction(r.Body), refusal)
+		correction := malformed.Correction(r.Body)
+		if correction.Replaces == "" && bytes.Contains(r.Body, []byte(`"replaces"`)) {
+			return nil, wire.FieldError(refusal.Code, refusal.Field, refusal.Message+"; nothing was replaced or stopped")
+		}
+		return nil, e.stopAfterRefusal(ctx, aggregate.Caller(r.Caller), correction, refusal)
 	}
 	return reply, refusal
 }

@@ -110,8 +110,13 @@ func canCorrectAReturn(w *world, i int) bool {
 	return i == 0 && w.asked == 3 && w.orders[2].isQueued && w.orders[2].amount == amounts[0]
 }
 
+// wasDelivered excludes a correction that was denied in log format 6, once a later one counts. If it were still in
+// the queue, the leader would have read it again before that one.
 func wasDelivered(n int) func(*world) bool {
-	return func(w *world) bool { return w.orders[n].isQueued && w.orders[n].progress == decided }
+	return func(w *world) bool {
+		hasLeft := w.format == 6 && !w.orders[n].counts && slices.ContainsFunc(w.orders[n+1:], func(o order) bool { return o.counts })
+		return w.orders[n].isQueued && w.orders[n].progress == decided && !hasLeft
+	}
 }
 
 func awaitsResult(n int) func(*world) bool {

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -59,6 +60,8 @@ func (s *Server) handleToolCall(ctx context.Context, r *sdk.CallToolRequest, o c
 	}
 	var a toolArgs
 	switch argErr := a.parse(r.Params.Arguments); {
+	case argErr != nil && bytes.Contains(r.Params.Arguments, []byte(`"replaces"`)):
+		return newUnreadCorrectionResult(a.Step, argErr).toToolResult()
 	case argErr != nil:
 		return newRefusedResult(a.Step, argErr).toToolResult()
 	case !known:
@@ -86,10 +89,7 @@ func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolA
 		a.version = x.Version
 		return s.submit(ctx, o.Name, a)
 	case a.Replaces != "":
-		r := newRefusedResult(a.Step, unsupported)
-		r.Next += " The earlier request has not been stopped, so do not request the action under another step."
-		r.failed = false // invariant T4
-		return r
+		return newUnreadCorrectionResult(a.Step, unsupported)
 	case x.Retryable && a.Retry:
 		return newRefusedResult(a.Step, unsupported)
 	case wasAdmitted(x.State):

@@ -118,3 +118,11 @@ func (r *Result) dropReplacement() {
 		adviceCorrectEarlier(id), "", adviceContinueCorrection(id), "").Replace(r.Next)
 	r.Earlier.dropReplacement()
 }
+
+// newUnreadCorrectionResult is the refusal of a correction that has not reached the ledger.
+func newUnreadCorrectionResult(step events.CausalID, refusal *wire.Error) Result {
+	r := newRefusedResult(step, refusal)
+	r.Next += " The earlier request has not been stopped, so do not request the action under another step."
+	r.failed = false // invariant T4
+	return r
+}

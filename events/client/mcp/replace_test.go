@@ -136,3 +136,14 @@ func TestMismatchAdvisesCorrectingARequestInFlight(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedCorrectionSaysThatNothingIsStopped(t *testing.T) {
+	session, _ := newSessionWithLedger(t)
+	r, err := session.CallTool(t.Context(), &sdk.CallToolParams{Name: "charge", Arguments: object{"step": "a", "payload": object{}, "replaces": "E", "note": 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := r.Content[0].(*sdk.TextContent).Text; !strings.Contains(text, "has not been stopped") {
+		t.Errorf("text = %q, want a warning that the earlier request stands", text)
+	}
+}

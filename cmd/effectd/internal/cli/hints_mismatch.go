@@ -27,7 +27,7 @@ func describeMismatch(m *wire.Mismatch) string {
 		return "the earlier request is underway; if this one corrects it, submit it with --replace"
 	case m.Replaceable:
 		return "if this request corrects the step, submit it with --replace"
-	case m.Advice == wire.AdviceDone, m.Advice == wire.AdviceAccepted, m.Advice == wire.AdviceAskOperator:
+	case m.Advice == wire.AdviceDone, m.Advice == wire.AdviceAccepted, m.Advice == wire.AdviceAskOperator, m.Advice == wire.AdviceStop:
 		return "for the step's earlier request, " + m.Advice.Meaning()
 	}
 	return "to repeat the step, submit the original request unchanged"
