@@ -29,9 +29,8 @@ type outboxSetup struct {
 // newOutboxSetup prepares everything, but starts no relay.
 func newOutboxSetup(t *testing.T) *outboxSetup {
 	t.Helper()
-	docs := must(filepath.Abs("../../../../docs"))(t)
-	s := &outboxSetup{t: t, dir: t.TempDir(), guide: string(must(os.ReadFile(docs + "/guides/outbox.md"))(t)), postgres: startDebianPostgres(t),
-		service: &invoiceService{requests: map[string]int{}, answers: map[string]func() int{}}}
+	s := newOutboxDatabase(t)
+	s.service = &invoiceService{requests: map[string]int{}, answers: map[string]func() int{}}
 	server := httptest.NewServer(s.service)
 	t.Cleanup(server.Close)
 	// Without a business key or an idempotency key, only the step prevents a second payment.
@@ -39,7 +38,14 @@ func newOutboxSetup(t *testing.T) *outboxSetup {
 		"    - {when: response.status == 404, not_found: true}\n  not_found_is_conclusive: true\n  settling_window: 1s\n  auto: true\n"
 	s.node = &testNode{t: t, dir: filepath.Join(s.dir, "effectd-data")}
 	s.createLedger()
+	return s
+}
 
+// newOutboxDatabase creates the tables and builds the relay. The result has no node and no service.
+func newOutboxDatabase(t *testing.T) *outboxSetup {
+	t.Helper()
+	docs := must(filepath.Abs("../../../../docs"))(t)
+	s := &outboxSetup{t: t, dir: t.TempDir(), guide: string(must(os.ReadFile(docs + "/guides/outbox.md"))(t)), postgres: startDebianPostgres(t)}
 	s.database = s.postgres.createDatabase("shop")
 	s.query("create table orders (id int primary key, cents int not null)")
 	check(t, os.Symlink(docs, filepath.Join(s.dir, "docs")))

@@ -21,10 +21,12 @@ import (
 // An office is an operator who knows only what needs attention, the verdicts, and the bank's statement.
 type office struct {
 	*testNode
-	operator *client.Client
-	bank     *payablesBank
-	seen     *tally
-	mayClose bool // the producer has gone, so no correction is to be expected
+	operator   *client.Client
+	bank       *payablesBank
+	seen       *tally
+	tasks      []events.TaskID
+	operations []events.OperationName
+	mayClose   bool // the producer has gone, so no correction is to be expected
 
 	lastRound time.Time
 	declines  map[int]map[events.EffectID]bool
@@ -36,7 +38,7 @@ type office struct {
 const mostDeclines = 3
 
 func newOffice(n *testNode, operator *client.Client, bank *payablesBank) *office {
-	return &office{testNode: n, operator: operator, bank: bank, seen: bank.seen,
+	return &office{testNode: n, operator: operator, bank: bank, seen: bank.seen, tasks: []events.TaskID{"bills"}, operations: []events.OperationName{"pay"},
 		declines: map[int]map[events.EffectID]bool{}, reported: map[int]wire.Superseded{}, closed: map[int]bool{}}
 }
 
@@ -82,7 +84,9 @@ func (o *office) workUntil(what string, holds func() bool) {
 
 func (o *office) workOneRound() {
 	// The bank is known to work, so the operator ends every hold and delay.
-	_, _ = o.operator.Resume(o.t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{Operation: "pay"}})
+	for _, name := range o.operations {
+		_, _ = o.operator.Resume(o.t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{Operation: name}})
+	}
 	effects, _ := o.list(wire.EffectFilter{Attention: true})
 	for _, e := range effects {
 		o.attendTo(&e)
@@ -167,18 +171,25 @@ func (o *office) finish(last int) {
 }
 
 func (o *office) agreesWithBank() bool {
-	var paid int64
+	var paid, spent int64
 	for _, amount := range o.bank.statement() {
 		paid += amount
 	}
-	task, err := o.operator.TaskGet(o.t.Context(), wire.TaskGetRequest{TaskID: "bills"})
-	return err == nil && task.Budgets["usd_cents"].Spent == paid && task.Budgets["usd_cents"].Reserved == 0
+	for _, id := range o.tasks {
+		task, err := o.operator.TaskGet(o.t.Context(), wire.TaskGetRequest{TaskID: id})
+		if err != nil || task.Budgets["usd_cents"].Reserved != 0 {
+			return false
+		}
+		spent += task.Budgets["usd_cents"].Spent
+	}
+	return spent == paid
 }
 
 // hasNoItems also dismisses the denials of the queue, if nothing else is left.
 func (o *office) hasNoItems() bool {
 	attention, err := o.operator.Attention(o.t.Context())
-	if err == nil && len(attention.Items) == 1 && attention.Items[0].Cause == wire.AttentionDenied {
+	hasOthers := slices.ContainsFunc(attention.Items, func(item wire.AttentionItem) bool { return item.Cause != wire.AttentionDenied })
+	if err == nil && len(attention.Items) > 0 && !hasOthers {
 		item := attention.Items[0]
 		_, err := o.operator.DismissDenials(o.t.Context(), wire.DenialDismissRequest{Operation: item.Operation, Through: item.Through, Reason: "reviewed"})
 		o.seen.add("office: dismiss denials: " + describeAnswer(err))
@@ -193,6 +204,7 @@ type loggedStep struct {
 	isRevoked bool
 	// readAt has the entry in which the ledger first applied a correction, or logged its stop, by amount.
 	readAt map[int64]uint64
+	claims map[uint64]int64 // the amounts, by entry
 }
 
 // A loggedHistory is the result of [office.auditLog].
@@ -240,14 +252,14 @@ func (o *office) auditLog() loggedHistory {
 				amounts[e.EffectID] = e.Data.Payload.Amount
 			}
 			if h.steps[invoice] == nil {
-				h.steps[invoice] = &loggedStep{amount: amounts[e.EffectID], readAt: map[int64]uint64{}}
+				h.steps[invoice] = &loggedStep{amount: amounts[e.EffectID], readAt: map[int64]uint64{}, claims: map[uint64]int64{}}
 			}
 			step := h.steps[invoice]
 			step.apply(t, &e, entry.Seq)
 			if e.Type != events.TypeDispatched {
 				continue
 			}
-			writers[string(entry.Writer)] = true
+			writers[string(entry.Writer)], step.claims[entry.Seq] = true, amounts[e.EffectID]
 			if step.isStopped || step.isRevoked || amounts[e.EffectID] != step.amount {
 				t.Errorf("entry %d claims %d for invoice %d, want no such claim in a step that is %+v", entry.Seq, amounts[e.EffectID], invoice, *step)
 			}

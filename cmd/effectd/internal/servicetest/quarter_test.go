@@ -59,12 +59,16 @@ type quarter struct {
 	producer   *client.Client
 	correctors map[string]corrector
 	mistakes   map[int]*mistake
+	revisions  map[int]*revision
+	outbox     *outboxSetup
+	isPaused   bool
 	ctx        context.Context
 	producing  sync.WaitGroup
 }
 
-// 900 invoices meet throttling, declines, lost responses, returns, a wrong URL, a pause, a mistaken policy and
-// kill -9. The producer corrects 100 with the first ID, and an operator does everything else.
+// 900 invoices meet throttling, declines, lost responses, returns, a wrong URL, a full budget, a pause, a mistaken
+// policy and kill -9. The producer corrects 100 with the first ID, and takes 60 through the [stories]. An operator
+// does everything else.
 func TestQuarterWithCorrections(t *testing.T) {
 	tiertest.Soak(t)
 	q := startQuarter(t)
@@ -72,15 +76,16 @@ func TestQuarterWithCorrections(t *testing.T) {
 	q.submitWave(1)
 	eventually(t, "sends to the wrong URL", func() bool { return q.seen.count("bank: wrong URL") >= 5 })
 	q.moveToVersion2()
-	q.submitWave(2)
+	q.submitWave(budgetWave)
+	q.exceedBudget()
 	q.workUntilPaid(waveSize)
 
-	q.submitWave(3)
-	beforeResume := q.correctDuringPause(3 * waveSize)
+	q.submitWave(pauseWave)
+	beforeResume := q.correctDuringPause(pauseWave * waveSize)
 	q.workUntilPaid(2 * waveSize)
 
-	q.submitWave(4)
-	q.applyMistakenPolicy(4)
+	q.submitWave(policyWave)
+	q.applyMistakenPolicy(policyWave)
 	q.workUntilPaid(3 * waveSize)
 
 	q.submitWave(5)
@@ -95,6 +100,7 @@ func TestQuarterWithCorrections(t *testing.T) {
 		q.workUntil(fmt.Sprint("the correction of invoice ", m.invoice, " to be decided"), func() bool { return m.isFinished.Load() && !q.isQueued(m.invoice) })
 	}
 	q.finish(quarterInvoices)
+	q.outbox.awaitRows(0, "status <> 'done'")
 	history := q.auditLog()
 	for _, m := range beforeResume {
 		if read := history.steps[m.invoice].readAt[payableOf(m.invoice, 1).Amount]; read > history.resumeAt {
@@ -102,26 +108,36 @@ func TestQuarterWithCorrections(t *testing.T) {
 		}
 	}
 	for invoice := 1; invoice <= quarterInvoices; invoice++ {
-		q.judge(invoice, history.steps[invoice])
+		if r := q.revisions[invoice]; r != nil {
+			q.judgeRevision(r, history.steps[invoice])
+		} else {
+			q.judge(invoice, history.steps[invoice])
+		}
 	}
 	q.seen.report(t, "bank: 402", "bank: lost response", "bank: returned", "end: paid as corrected", "end: paid before its correction", "end: closed after declines",
 		"office: retry, replace=true: ok", "office: settle as succeeded", "office: settle as no_effect",
+		"printed: the way back", "printed: repeat after the pause", "printed: replace a step that is superseded", "printed: replace a step that is stopped",
 		"go: applied", "python: applied", "typescript: applied", "go: too late", "python: too late", "typescript: too late")
 }
 
 func startQuarter(t *testing.T) *quarter {
-	q := &quarter{mistakes: map[int]*mistake{}}
+	q := &quarter{mistakes: map[int]*mistake{}, revisions: map[int]*revision{}, outbox: newOutboxDatabase(t)}
 	ways := []string{"go", "python", "typescript", "queue"}
 	for n := 1; n*correctEvery <= quarterInvoices; n++ {
 		m := &mistake{invoice: n * correctEvery, via: ways[n%len(ways)], moment: moment(n / len(ways) % 4), noticed: make(chan struct{})}
 		m.notice = sync.OnceFunc(func() { close(m.noticed) })
 		q.mistakes[m.invoice] = m
 	}
+	q.planRevisions()
 	bank := startPayablesBank(t, tiertest.Seed(t), &tally{}, q.answer)
-	n, listen, api := newNode(t, nil, fmt.Sprintf(payablesContract, 1, bank.url+"/old")), freeAddress(), freeAddress()
+	// Only a step with a business key continues after the policy has denied its first request.
+	keyed := editContract(t, fmt.Sprintf(payablesContract, 1, bank.url), "name: pay", "name: pay-keyed") + "unique: {key: 'invoice/${payload.invoice}'}\n"
+	n, listen, api := newNode(t, nil, fmt.Sprintf(payablesContract, 1, bank.url+"/old"), keyed), freeAddress(), freeAddress()
 	q.flags = []string{"--listen", listen, "--api", api}
 	q.kill = n.serve(q.flags...)
 	n.mustRun("task", "open", "bills", "--holder", "main/producer", "--expires", "24h", "--budget", "usd_cents=1000000000", "--budget", "effects=100000")
+	n.mustRun("task", "open", "capped", "--holder", "main/producer", "--expires", "24h", "--budget", fmt.Sprint("usd_cents=", 8*firstAmount), "--budget", "effects=100000")
+	q.outbox.startRelay("relay", "-data", n.dir)
 	var issued struct {
 		Token string `json:"token"`
 	}
@@ -131,7 +147,9 @@ func startQuarter(t *testing.T) *quarter {
 	q.correctors = map[string]corrector{"go": newGoCorrector(q.producer), "queue": newQueueCorrector(q.producer),
 		"python":     startPythonCorrector(t, "http://"+api, issued.Token),
 		"typescript": startTypeScriptCorrector(t, "nats://"+listen, filepath.Join(n.dir, "keys", "producer.nk"))}
+	q.tasks, q.operations = append(q.tasks, "capped"), append(q.operations, "pay-keyed")
 	q.ctx = t.Context()
+	t.Cleanup(q.logUnpaidRevisions)
 	t.Cleanup(q.producing.Wait)
 	return q
 }
@@ -146,6 +164,9 @@ func (q *quarter) answer(p payable, n int, random *rand.Rand) bankAnswer {
 		a.status = http.StatusTooManyRequests
 	case isAccountClosed(p.Invoice), random.IntN(100) < 4:
 		a.status = http.StatusPaymentRequired
+	}
+	if r := q.revisions[p.Invoice]; r != nil {
+		return r.adjust(a)
 	}
 	m := q.mistakes[p.Invoice]
 	switch {
@@ -167,11 +188,12 @@ func (q *quarter) answer(p payable, n int, random *rand.Rand) bankAnswer {
 
 // submitWave submits the invoices of a wave, every second one through the queue, and waits until all have an effect.
 func (q *quarter) submitWave(wave int) {
+	q.beginStories(wave)
 	var lastQueued int
 	for invoice := (wave-1)*waveSize + 1; invoice <= wave*waveSize; invoice++ {
 		m := q.mistakes[invoice]
 		switch {
-		case invoice == pausedInvoice:
+		case invoice == pausedInvoice, q.revisions[invoice] != nil:
 		case m != nil:
 			first := submitOriginal(q.ctx, q.t, q.producer, invoice)
 			q.producing.Go(func() { q.correct(m, first) })
@@ -252,8 +274,16 @@ func (q *quarter) moveToVersion2() {
 	}
 }
 
+// exceedBudget raises a full budget only after the stories have met it.
+func (q *quarter) exceedBudget() {
+	q.continueStories(budgetWave)
+	q.workOneRound()
+	q.mustRun("task", "amend", "capped", "--budget", "usd_cents=1000000000")
+	q.finishStories(budgetWave)
+}
+
 // pausedInvoice is an ordinary request that waits in the queue, ahead of the corrections.
-const pausedInvoice = 3*waveSize - 1
+const pausedInvoice = pauseWave*waveSize - 1
 
 // correctDuringPause returns the corrections that were sent before the pause was lifted.
 func (q *quarter) correctDuringPause(last int) []*mistake {
@@ -261,7 +291,11 @@ func (q *quarter) correctDuringPause(last int) []*mistake {
 	queueRequest(q.ctx, q.producer, payableOf(pausedInvoice, 0).toRequest(""))
 	started := q.correctHeldInvoices(last)
 	q.awaitFirstAnswers(started)
+	q.isPaused = true
+	q.continueStories(pauseWave)
+	q.isPaused = false
 	q.mustRun("resume")
+	q.finishStories(pauseWave)
 	return started
 }
 
@@ -280,8 +314,10 @@ func (q *quarter) applyMistakenPolicy(wave int) {
 	for range ended {
 		q.seen.add("ledger: ended by the mistaken policy")
 	}
+	q.continueStories(wave)
 	writeFile(q.t, q.dir, "policy.cedar", policy)
 	q.mustRun("policy", "apply")
+	q.finishStories(wave)
 }
 
 // recordReturns lets the bank return some payments that the ledger has as done, and records that.
