@@ -51,9 +51,11 @@ func (s *State) attentionFrom(e *Effect, wait Wait, at events.Instant) events.In
 		return e.UpdatedAt
 	case e.awaitsCorrection():
 		return e.StepEnded.At
-	case s.isDone(e), s.isExempt(e, at), s.isDecided(e, at):
+	case s.isDone(e):
 		return Never
-	case e.State.Terminal() && !e.StandsForStep && s.step(e.causalRecord()).latest().EffectID != e.ID: // that attempt stands for the step
+	case e.State.Terminal() && !e.StandsForStep && s.hasNextAttempt(e): // the latest attempt stands for the step
+		return Never
+	case s.isExempt(e, at), s.isDecided(e, at):
 		return Never
 	}
 	return s.underwayUntil(e, wait, at)

@@ -41,6 +41,13 @@ func (s *State) step(c *Causal) step {
 	return all
 }
 
+// hasNextAttempt reports whether e is not its step's latest attempt, without reading the whole step.
+func (s *State) hasNextAttempt(e *Effect) bool {
+	link := e.nextRetry()
+	next := s.Causal(e.Tenant, e.Prepared.Context.RunID, AttemptName(link.FirstCausalID, link.Number))
+	return next != nil && next.Retry != nil && next.Retry.FirstEffectID == link.FirstEffectID
+}
+
 func (st step) latest() *Causal { return st[len(st)-1] }
 
 // LatestAttempt returns the latest attempt of the step that has an attempt with the given name, or "".

@@ -60,7 +60,11 @@ func AdviceForNewestRequest(x *wire.Effect) string {
 	case r.Code == wire.BindingMismatch:
 		return AdviceForRequest(r)
 	}
-	return "this request had no effect; remove the cause of the denial, and publish it again with the same run and step, " +
+	result := "this request had no effect"
+	if x.Fate == wire.FateSuperseded {
+		result = "this request was not applied, and the step is stopped"
+	}
+	return result + "; remove the cause of the denial, and publish it again with the same run and step, " +
 		`and with --replace (in a message, "replaces") if it is a correction; never use a new step`
 }
 
