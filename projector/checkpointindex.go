@@ -91,11 +91,14 @@ func stepBackTo(it *pebble.Iterator, key []byte) ([]byte, error) {
 		it.Prev()
 	}
 	isAtKey := func() bool { return it.Valid() && bytes.Equal(it.Key(), key) }
-	if !isAtKey() {
+	if !isAtKey() && it.Error() == nil { // a seek would clear the error
 		it.SeekGE(key)
 	}
+	if err := it.Error(); err != nil {
+		return nil, err
+	}
 	if !isAtKey() {
-		return nil, errors.Join(errors.New("an effect is missing from the index by creation"), it.Error())
+		return nil, errors.New("an effect is missing from the index by creation")
 	}
 	return it.ValueAndErr()
 }

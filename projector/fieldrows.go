@@ -20,6 +20,9 @@ type fieldRows struct {
 
 // newestBefore returns the greatest effect ID below the bound, or "" if there is none.
 func (r *fieldRows) newestBefore(bound string) string {
+	if r.it.Error() != nil { // a seek would clear it
+		return ""
+	}
 	if bound <= r.bound && r.head >= bound {
 		r.head = currentEffectID(r.it, r.prefix, r.it.Prev())
 	}
@@ -131,7 +134,7 @@ func (all fieldConditions) rowOf(id events.EffectID) (row []byte) {
 func (all fieldConditions) close() (err error) {
 	for _, c := range all {
 		for _, r := range c {
-			err = errors.Join(err, r.it.Close())
+			err = errors.Join(err, r.it.Error(), r.it.Close())
 		}
 	}
 	return err

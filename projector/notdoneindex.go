@@ -145,6 +145,9 @@ func (p *Projection) addDependents(rows pebble.Reader, ids map[events.EffectID]s
 			_, id, err = cutName(it.Key()[2:])
 			ids[events.EffectID(id)] = struct{}{}
 		}
+		if it.Error() != nil { // the next seek would clear it
+			break
+		}
 	}
 	return errors.Join(err, it.Error(), it.Close())
 }
