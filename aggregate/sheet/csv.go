@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/effectd/effectd/events"
 )
 
 // A csvWriter builds a CSV file in memory. Invariant S1 requires every text cell to be quoted, and
@@ -58,18 +60,31 @@ func Quote(text string) string {
 	if isFormula(text) {
 		b.WriteByte('\'')
 	}
+	var previous rune
 	for _, r := range text {
 		switch {
 		case r == '"':
 			b.WriteString(`""`)
-		case unicode.IsControl(r):
-			fmt.Fprintf(&b, `\u%04x`, r)
-		default:
+		case !needsEscape(previous, r):
 			b.WriteRune(r)
+		case r > 0xffff:
+			fmt.Fprintf(&b, `\U%08x`, r)
+		default:
+			fmt.Fprintf(&b, `\u%04x`, r)
 		}
+		previous = r
 	}
 	b.WriteByte('"')
 	return b.String()
+}
+
+// needsEscape reports whether r could hide or reorder text (invariant S4). Joiners and variation
+// selectors are part of the spelling of emoji, and of scripts such as Persian.
+func needsEscape(previous, r rune) bool {
+	if previous >= utf8.RuneSelf && unicode.In(r, unicode.Join_Control, unicode.Variation_Selector) {
+		return false
+	}
+	return events.IsInvisible(r) || r == '\u2028' || r == '\u2029'
 }
 
 // isFormula reports whether a spreadsheet may evaluate text as a formula. Some spreadsheets ignore

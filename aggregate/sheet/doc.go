@@ -9,6 +9,7 @@
 //	S2  Amounts are exact.
 //	S3  A file that contains non-ASCII text starts with a byte order mark, because some
 //	    spreadsheets would otherwise assume a legacy encoding.
-//	S4  The output contains no control characters that a terminal would interpret.
+//	S4  The output contains no control characters that a terminal would interpret, and none
+//	    that change the direction of text.
 //	S5  The memory that an export of effects uses does not grow with the number of effects.
 package sheet

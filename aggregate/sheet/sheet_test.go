@@ -46,6 +46,8 @@ func TestTextCellsAreNotInterpreted(t *testing.T) {
 	for text, want := range map[events.TaskID]string{
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@SUM(A1)": "'@SUM(A1)", " =1": "' =1", "＝1": "'＝1", "\t=1": `'\u0009=1`,
 		`a",=1+1,"b`: `a",=1+1,"b`, "a\n=1": `a\u000a=1`, "\x1b[2J": `\u001b[2J`, "a=1": "a=1", "日本語": "日本語",
+		"a\u202eb": `a\u202eb`, "é\u2067\u200f\u061c": `é\u2067\u200f\u061c`, "a\u200b\ufeff\u2028": `a\u200b\ufeff\u2028`,
+		"a\U000e0041": `a\U000e0041`, "a\u200db": `a\u200db`, "می\u200cرود": "می\u200cرود", "❤\ufe0f\u200d🔥": "❤\ufe0f\u200d🔥",
 	} {
 		rows, err := csv.NewReader(bytes.NewReader(buildReportCSV(text))).ReadAll()
 		if err != nil || len(rows) != 2 || rows[1][1] != want {

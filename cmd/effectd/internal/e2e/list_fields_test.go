@@ -30,7 +30,7 @@ func TestListFindsAndShowsExposedFields(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, want := range map[int][]string{0: {"field_invoice", "field_amount", "field_memo", "unchanged_since"}, 2: {"'=SUM(A1),\u202ex", "5000", "", ""}} {
+		for i, want := range map[int][]string{0: {"field_invoice", "field_amount", "field_memo", "unchanged_since"}, 2: {`'=SUM(A1),\u202ex`, "5000", "", ""}} {
 			if got := rows[i][len(rows[i])-4:]; !slices.Equal(got, want) {
 				t.Errorf("CSV %v: row %d ends with %q, want %q", source, i, got, want)
 			}
