@@ -40,8 +40,8 @@ func TestReleaseArtifactsBuildAndRun(t *testing.T) {
 		t.Fatalf("wheels = %v (%v), want one for Linux and two for macOS", wheels, err)
 	}
 	t.Run("macOS", func(t *testing.T) {
-		checkMacWheel(t, dist, "macosx_12_0_arm64", macho.CpuArm64)
-		checkMacWheel(t, dist, "macosx_12_0_x86_64", macho.CpuAmd64)
+		checkMacWheel(t, dist, "macosx_*_0_arm64", macho.CpuArm64)
+		checkMacWheel(t, dist, "macosx_*_0_x86_64", macho.CpuAmd64)
 	})
 	t.Run("reproducible", func(t *testing.T) {
 		run(t, exec.Command("./build", again))
@@ -101,14 +101,31 @@ func findOne(t *testing.T, in fs.FS, pattern string) string {
 	return names[0]
 }
 
+func TestWheelNamesTheMacOSThatItsProgramRequires(t *testing.T) {
+	for major, tag := range map[uint32]string{12: "macosx_12_0_arm64", 13: "macosx_13_0_arm64"} {
+		dist := t.TempDir()
+		program, _ := binary.Append(nil, binary.LittleEndian, []uint32{
+			macho.Magic64, uint32(macho.CpuArm64), 0, uint32(macho.TypeExec), 1, 24, 0, 0,
+			loadBuildVersion, 24, 1, major << 16, 26 << 16, 0})
+		p := releaseBinary{binary: filepath.Join(dist, "effectd"), os: "darwin", arch: "arm64", version: "1.2.3"}
+		if err := os.WriteFile(p.binary, program, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.writeWheel("../../../events/client/python", dist); err != nil {
+			t.Fatal(err)
+		}
+		checkMacWheel(t, dist, tag, macho.CpuArm64)
+	}
+}
+
 // PyPI reads a wheel's members in order, so each header must have the member's size.
 func TestWheelCanBeReadAsAStream(t *testing.T) {
 	dist := t.TempDir()
-	p := releaseBinary{binary: "build", os: "darwin", arch: "arm64", version: "1.2.3", created: time.Unix(1_800_000_000, 0).UTC()}
+	p := releaseBinary{binary: "build", os: "linux", arch: "arm64", version: "1.2.3", created: time.Unix(1_800_000_000, 0).UTC()}
 	if err := p.writeWheel("../../../events/client/python", dist); err != nil {
 		t.Fatal(err)
 	}
-	rest := readFile(t, dist, "effectd-1.2.3-py3-none-macosx_12_0_arm64.whl")
+	rest := readFile(t, dist, findOne(t, os.DirFS(dist), "effectd-1.2.3-py3-none-*_aarch64.whl"))
 	wheel, err := zip.NewReader(bytes.NewReader(rest), int64(len(rest)))
 	if err != nil {
 		t.Fatal(err)

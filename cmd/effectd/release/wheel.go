@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bytes"
 	"crypto/sha256"
+	"debug/macho"
 	"encoding/base64"
 	"fmt"
 	"io/fs"
@@ -13,13 +14,38 @@ import (
 	"strings"
 )
 
-// wheelPlatforms maps GOOS/GOARCH to a wheel's platform tags. The binary for Linux is static, so it
-// runs with any C library. Go 1.26 requires macOS 12.
-var wheelPlatforms = map[string][]string{
-	"linux/amd64":  {"manylinux2014_x86_64", "manylinux_2_17_x86_64", "musllinux_1_1_x86_64"},
-	"linux/arm64":  {"manylinux2014_aarch64", "manylinux_2_17_aarch64", "musllinux_1_1_aarch64"},
-	"darwin/amd64": {"macosx_12_0_x86_64"},
-	"darwin/arm64": {"macosx_12_0_arm64"},
+// wheelPlatforms returns the wheel's platform tags, or none for an unsupported platform. The binary for
+// Linux is static, so it runs with any C library.
+func (p releaseBinary) wheelPlatforms() ([]string, error) {
+	switch p.os + "/" + p.arch {
+	case "linux/amd64":
+		return []string{"manylinux2014_x86_64", "manylinux_2_17_x86_64", "musllinux_1_1_x86_64"}, nil
+	case "linux/arm64":
+		return []string{"manylinux2014_aarch64", "manylinux_2_17_aarch64", "musllinux_1_1_aarch64"}, nil
+	case "darwin/amd64":
+		return p.macPlatforms("x86_64")
+	case "darwin/arm64":
+		return p.macPlatforms("arm64")
+	}
+	return nil, nil
+}
+
+// loadBuildVersion is Mach-O's LC_BUILD_VERSION, whose fourth word is the oldest supported macOS.
+const loadBuildVersion = 0x32
+
+// macPlatforms reads the oldest supported macOS from the binary, because it depends on the version of Go.
+func (p releaseBinary) macPlatforms(processor string) ([]string, error) {
+	program, err := macho.Open(p.binary)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = program.Close() }()
+	for _, load := range program.Loads {
+		if raw := load.Raw(); len(raw) >= 16 && program.ByteOrder.Uint32(raw) == loadBuildVersion {
+			return []string{fmt.Sprintf("macosx_%d_0_%s", program.ByteOrder.Uint32(raw[12:])>>16, processor)}, nil
+		}
+	}
+	return nil, fmt.Errorf("%s does not state which macOS it requires", p.binary)
 }
 
 // dataDescriptorFlag marks a ZIP member whose sizes and checksum follow its content.
@@ -35,8 +61,11 @@ type wheelFile struct {
 // writeWheel writes a wheel with the binary and the Python client in `project` to the directory `out`.
 // It needs no Python, so the release depends only on the commit and on the version of Go.
 func (p releaseBinary) writeWheel(project, out string) error {
-	platforms, ok := wheelPlatforms[p.os+"/"+p.arch]
-	if !ok {
+	platforms, err := p.wheelPlatforms()
+	if err != nil {
+		return err
+	}
+	if len(platforms) == 0 {
 		fmt.Fprintf(os.Stderr, "skipping the wheel, which has no platform tag for %s/%s\n", p.os, p.arch)
 		return nil
 	}
