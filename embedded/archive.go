@@ -11,7 +11,6 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/archiver"
 	"github.com/effectd/effectd/embedded/internal/offline"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/wait"
 )
 
@@ -19,7 +18,7 @@ func (n *Node) newArchiver() *archiver.Archiver {
 	d := n.dir
 	return archiver.New(archiver.Config{Home: d.Home, Settings: d.Config.Archive, Logger: n.logger, Ledger: n.ledger, Log: n.store.log,
 		Segments: n.store.segments, Projection: n.store.projection,
-		Problems: &n.monitor.Problems, Step: site.PrivateOf(&d.Options).Step, Mark: n.store.Mark,
+		Problems: &n.monitor.Problems, Step: d.Options.Private.Step, Mark: n.store.Mark,
 		Signer: n.checkpoints.CurrentSigningKey, AwaitFeedAndBackup: n.awaitFeedAndBackup,
 		AwaitPeerBackups: n.awaitPeerBackups,
 		ForgottenArchive: n.marks.forgottenArchive,

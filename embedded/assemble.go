@@ -37,7 +37,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n := &Node{dir: d, logger: d.Options.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(site.NewID())}
 	n.monitor = monitor.New(n.healthSnapshot)
-	n.ledger = leadership.NewAuthority(site.PrivateOf(&d.Options).Clock, newDecisionObserver(d.Options, n.monitor))
+	n.ledger = leadership.NewAuthority(d.Options.Private.Clock, newDecisionObserver(d.Options, n.monitor))
 	if err := n.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (n *Node) timers() leadership.Timers {
 
 func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
 	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store, &n.monitor.Appends}, Projection: n.store.projection,
-		Writer: ledger.Config{Read: site.PrivateOf(&n.dir.Options).Clock, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
+		Writer: ledger.Config{Read: n.dir.Options.Private.Clock, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
 		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending,
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
 		FlushRequests: n.connections.Replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}

@@ -100,7 +100,7 @@ type Node struct {
 // An untrusted log does not cause Start to fail, unless the log is completely unreadable. Instead,
 // the node serves only reads, and [Node.Ready] reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
-	o := site.WithDefaults(site.Options(opts))
+	o := site.WithDefaults(opts.toSite())
 	if err := awaitDirectory(ctx, o); err != nil {
 		return nil, err
 	}
@@ -256,7 +256,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
 	if c := n.dir.Config; c.Backup != "" {
 		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, state: n.ledger.State, guard: n.marks, due: n.marks.backUpNow,
-			finalTimeout: cmp.Or(site.PrivateOf(&n.dir.Options).FinalBackupTimeout, finalWriteTimeout)}
+			finalTimeout: cmp.Or(n.dir.Options.Private.FinalBackupTimeout, finalWriteTimeout)}
 		n.backup.objects = n.newObjectBackup(n.backup)
 		n.backup.markWritten()
 		_ = os.Remove(site.NeedsBackupFile(n.dir.Home)) // it causes no warning while there is a backup

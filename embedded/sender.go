@@ -73,7 +73,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store, results)
 	s.reconciler = reconciler.New(reconciler.Config{
-		WallClock: func() events.Instant { return site.PrivateOf(&n.dir.Options).Clock().Wall },
+		WallClock: func() events.Instant { return n.dir.Options.Private.Clock().Wall },
 		Self:      n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Asker: outside, Pacer: s.effects, Logger: n.logger, Tracer: tracer(d.Options),

@@ -24,7 +24,7 @@ import (
 // Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
 // were not restored, and the last one records the recovery. No node writes before then.
 func Adopt(ctx context.Context, opts Options) (Recovered, error) {
-	r, err := offline.Adopt(ctx, site.Options(opts))
+	r, err := offline.Adopt(ctx, opts.toSite())
 	return Recovered(r), err
 }
 
@@ -32,13 +32,13 @@ func Adopt(ctx context.Context, opts Options) (Recovered, error) {
 // seen. Nothing is written until the owner confirms the loss, and all open effects then become
 // unknown.
 func AdoptWithLoss(ctx context.Context, opts Options) (Recovered, error) {
-	r, err := offline.AdoptWithLoss(ctx, site.Options(opts))
+	r, err := offline.AdoptWithLoss(ctx, opts.toSite())
 	return Recovered(r), err
 }
 
 // ArchiveStatus returns the status of the archive of a node that is not running.
 func ArchiveStatus(ctx context.Context, opts Options) (s wire.Archive, err error) {
-	return offline.ArchiveStatus(ctx, site.Options(opts))
+	return offline.ArchiveStatus(ctx, opts.toSite())
 }
 
 // OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first checks the
@@ -77,7 +77,7 @@ var ErrPayload = site.ErrPayload
 // LetsIn checks that the ledger's NATS server accepts the key in o. It returns [ErrServer] if the
 // server does not.
 func LetsIn(ctx context.Context, o Options) error {
-	return site.LetsIn(ctx, site.Options(o))
+	return site.LetsIn(ctx, o.toSite())
 }
 
 // Exposed reports whether other machines can connect to natsURL without TLS, so that requests and
@@ -143,7 +143,7 @@ func ForgetMark(data, mark string) (isPending func() bool, err error) {
 // All nodes must be stopped. If EnableArchive is interrupted, call it again to finish the migration
 // (invariant M13).
 func EnableArchive(ctx context.Context, opts Options) (Migration, error) {
-	r, err := offline.EnableArchive(ctx, site.Options(opts))
+	r, err := offline.EnableArchive(ctx, opts.toSite())
 	return Migration(r), err
 }
 
@@ -157,7 +157,7 @@ var ErrMigrating = offline.ErrMigrating
 // manually, and the tombstone proves that the copy contains the whole history. If Move is
 // interrupted, calling it again resumes the move.
 func Move(ctx context.Context, opts Options, to, dir string) (MoveResult, error) {
-	r, err := offline.Move(ctx, site.Options(opts), to, dir)
+	r, err := offline.Move(ctx, opts.toSite(), to, dir)
 	return MoveResult(r), err
 }
 
@@ -174,32 +174,32 @@ const Program = site.Program
 // If the log is damaged, reading it returns the entries that survived, followed by an error of type
 // [*eventlog.Distrust].
 func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
-	return offline.OpenLog(ctx, site.Options(opts))
+	return offline.OpenLog(ctx, opts.toSite())
 }
 
 // Rebuild deletes the projection of a stopped node and rebuilds it from the log. It first verifies
 // the log against the anchor, so that a damaged log cannot replace a good projection.
 func Rebuild(ctx context.Context, opts Options) (err error) {
-	return offline.Rebuild(ctx, site.Options(opts))
+	return offline.Rebuild(ctx, opts.toSite())
 }
 
 // CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It is intended for
 // read-only callers, since the anchor may be stored elsewhere.
 func CheckSeen(ctx context.Context, opts Options, log eventlog.Log) error {
-	return offline.CheckSeen(ctx, site.Options(opts), log)
+	return offline.CheckSeen(ctx, opts.toSite(), log)
 }
 
 // CheckAnchor verifies a log against the anchor of a data directory, whether or not a node is
 // running there. It returns a *eventlog.Distrust error that describes any mismatch.
 func CheckAnchor(ctx context.Context, opts Options, log eventlog.Log) error {
-	return offline.CheckAnchor(ctx, site.Options(opts), log)
+	return offline.CheckAnchor(ctx, opts.toSite(), log)
 }
 
 // CheckMarks compares a log with the backup and the archive of a data directory, and with the marks
 // that have conflicted with it before. It returns a conflict as a *eventlog.Distrust that includes
 // the next step. It skips marks that it cannot read, and works whether or not a node is running.
 func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error) {
-	return offline.CheckMarks(ctx, site.Options(opts), log)
+	return offline.CheckMarks(ctx, opts.toSite(), log)
 }
 
 // CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
@@ -210,7 +210,7 @@ func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error)
 // The probe messages are harmless even if they are delivered. Each denied probe appears in the
 // server's log.
 func CheckPermissions(ctx context.Context, o Options) (PermissionReport, error) {
-	r, err := offline.CheckPermissions(ctx, site.Options(o))
+	r, err := offline.CheckPermissions(ctx, o.toSite())
 	return PermissionReport(r), err
 }
 
@@ -275,7 +275,7 @@ var ErrLeaderRunning = offline.ErrLeaderRunning
 // CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
 // the entries of a large log only if `contents` is true.
 func CheckServers(ctx context.Context, o Options, contents bool) (ServerReport, error) {
-	r, err := offline.CheckServers(ctx, site.Options(o), contents)
+	r, err := offline.CheckServers(ctx, o.toSite(), contents)
 	return ServerReport(r), err
 }
 
@@ -299,14 +299,14 @@ var ErrRestoreUnfinished = offline.ErrRestoreUnfinished
 // Nothing proves that the backup is complete, so the ledger waits for [ConfirmPlace]. It does not
 // write to the original's backup or archive without [PlaceOptions.TakeBackup].
 func Restore(ctx context.Context, opts Options, location string) (Restored, error) {
-	r, err := offline.Restore(ctx, site.Options(opts), location)
+	r, err := offline.Restore(ctx, opts.toSite(), location)
 	return newRestored(r), err
 }
 
 // RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from
 // which external servers can be configured before Restore copies the log to them.
 func RestoreFiles(ctx context.Context, opts Options, location string) error {
-	return offline.RestoreFiles(ctx, site.Options(opts), location)
+	return offline.RestoreFiles(ctx, opts.toSite(), location)
 }
 
 // RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
@@ -320,7 +320,7 @@ func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (
 // server's store. Unlike [OpenLog], it works while a node is running, and returns the copy as a
 // [LogSnapshot]. The caller must call `release`.
 func OpenLogAsOwner(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
-	log, release, err = offline.OpenLogAsOwner(ctx, site.Options(opts))
+	log, release, err = offline.OpenLogAsOwner(ctx, opts.toSite())
 	if copied, ok := log.(offline.LogSnapshot); ok {
 		log = LogSnapshot(copied)
 	}
@@ -337,7 +337,7 @@ type Verdict = trust.Verdict
 // Inspect does not read every entry. A caller that has the log open passes it, together with any
 // damage that it has found. Both may be nil.
 func Inspect(ctx context.Context, opts Options, log eventlog.Log, damage error) (Verdict, error) {
-	return offline.Inspect(ctx, site.Options(opts), log, damage)
+	return offline.Inspect(ctx, opts.toSite(), log, damage)
 }
 
 // RestartWaiting makes a running node that is not writing stop with [ErrConfirmed].
@@ -349,18 +349,21 @@ var ErrForked = offline.ErrForked
 // KeepFork continues with this directory's log after another copy of the ledger has taken its backup.
 // It records that copy's sends as already sent, and a gap, which needs [ConfirmPlace].
 func KeepFork(ctx context.Context, opts Options) (Recovered, error) {
-	r, err := offline.KeepFork(ctx, site.Options(opts))
+	r, err := offline.KeepFork(ctx, opts.toSite())
 	return Recovered(r), err
 }
 
 // RetireFork gives up this directory after another copy of the ledger has taken its backup. Its node
 // never starts again.
 func RetireFork(ctx context.Context, opts Options) (RetiredFork, error) {
-	return offline.RetireFork(ctx, site.Options(opts))
+	return offline.RetireFork(ctx, opts.toSite())
 }
 
-// RetiredFork is the result of [RetireFork].
+// RetiredFork is the result of [RetireFork]. Shared is the last entry that both histories have, Sends
+// counts this copy's sends after it, and Lists has their keys. KeysDiscarded is set if this copy was
+// given keys that it never logged, which Lists lacks.
 type RetiredFork = offline.RetiredFork
 
-// A SentKeyList has the keys of a retired copy's sends, which the other copy must record.
+// A SentKeyList has the Keys of a retired copy's sends of one Operation, and the File that lists them.
+// The other copy must record them.
 type SentKeyList = offline.SentKeyList

@@ -2,18 +2,28 @@ package embedded
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/embedded/internal/sentkeys"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
-// These types were released as types of this package, so they cannot be aliases. Those that contain
-// another of them repeat their fields.
+// These types were released as types of this package, so they cannot be aliases. They repeat the
+// fields of the internal types, which `go doc` would not show.
 
 // A BackupReport describes a backup that [CheckBackup] has accepted.
-type BackupReport offline.BackupReport
+type BackupReport struct {
+	// Seq and Time are those of the backup's last entry.
+	Seq  uint64         `json:"seq"`
+	Time events.Instant `json:"time"`
+	// Keyring is "verified", "absent", or "encrypted" if there is no root key to decrypt it.
+	Keyring string `json:"keyring"`
+	// Archived is the last entry of the ledger's archive, if that is ahead of the backup.
+	Archived uint64 `json:"archived,omitzero"`
+}
 
 // BootstrapOptions configures [Bootstrap].
 type BootstrapOptions struct {
@@ -25,7 +35,7 @@ type BootstrapOptions struct {
 }
 
 func (o BootstrapOptions) toOffline() offline.BootstrapOptions {
-	return offline.BootstrapOptions{Options: site.Options(o.Options), Create: o.Create, Waiting: o.Waiting}
+	return offline.BootstrapOptions{Options: o.toSite(), Create: o.Create, Waiting: o.Waiting}
 }
 
 // An Existing describes the ledger that an earlier [Init] or [Join] has left in a data directory.
@@ -36,34 +46,105 @@ type Existing struct {
 }
 
 // InitOptions configures [Init]. Data is the new data directory.
-// [offline.InitOptions] describes all fields.
-type InitOptions offline.InitOptions
+type InitOptions struct {
+	Data    string
+	NATSURL string // if set, the log is stored on the external NATS server at this URL
+	// NKeyFile is the seed file of the ledger's NATS user. By default, it is created in Data.
+	NKeyFile string
+	NATS     natsconn.Settings // additional settings for the external server
+	// Profile selects a preset of limits: [home.ProfileService], or "local" (the default).
+	Profile string
+	Logger  *slog.Logger
+}
 
 // InitResult describes the ledger that [Init] created.
-type InitResult offline.InitResult
+type InitResult struct {
+	LedgerID string `json:"ledger_id"`
+	Data     string `json:"data"`
+	// Keys lists the key files. There is one for each role, and one for the ledger itself.
+	Keys []string `json:"keys"`
+	// NKeyFile is the key file that the ledger uses to connect to an external server.
+	NKeyFile string `json:"nkey,omitzero"`
+}
 
 // JoinOptions configures [Join].
-type JoinOptions offline.JoinOptions
+type JoinOptions struct {
+	Data     string
+	NATSURL  string // the server that stores the log
+	NKeyFile string // seed file of the ledger's NATS user
+	// CA is the CA file that verifies the server's certificate. If empty, the system roots are
+	// used.
+	CA   string
+	NATS natsconn.Settings // additional connection settings
+	// Archive is the archive directory on this machine. If it is empty, the node reads segments
+	// from the directory recorded in the log, and does not archive entries while it is the leader.
+	Archive string
+	Logger  *slog.Logger
+	// Progress is called periodically while the log is verified.
+	Progress func(what string, done, total uint64)
+}
 
 // JoinResult describes the ledger that [Join] joined.
-type JoinResult offline.JoinResult
+type JoinResult struct {
+	LedgerID string `json:"ledger_id"`
+	Data     string `json:"data"`
+	// Checked is the position up to which the log was verified. It is also recorded in the anchor.
+	Checked events.Position `json:"checked"`
+}
 
 // Migration describes the result of [EnableArchive].
-type Migration offline.Migration
+type Migration struct {
+	LedgerID string `json:"ledger_id"`
+	Dir      string `json:"dir"` // the archive's directory
+	// Repeat is true if the stream already allowed purges, so no migration was needed.
+	Repeat         bool          `json:"repeat"`
+	OldFingerprint events.Digest `json:"old_fingerprint,omitzero"` // empty if Repeat is set
+	NewFingerprint events.Digest `json:"new_fingerprint"`
+	// Former is the path of the previous store, if an interruption prevented its removal.
+	Former string `json:"former,omitzero"`
+}
 
 // MoveResult describes a completed [Move].
-type MoveResult offline.MoveResult
-
-// Options configures a node. Zero values select the defaults. Most programs set only Data, which is the
-// data directory, Listen, which is the embedded server's HOST:PORT, and Logger. [site.Options]
-// describes all fields.
-type Options site.Options
+type MoveResult struct {
+	LedgerID string `json:"ledger_id"`
+	From     string `json:"from"`
+	To       string `json:"to"`
+	Seq      uint64 `json:"seq"`    // sequence number of the log's last entry
+	Copied   bool   `json:"copied"` // the ledger was copied to the destination
+}
 
 // A PermissionReport is the result of [CheckPermissions].
-type PermissionReport offline.PermissionReport
+type PermissionReport struct {
+	Users   int      // number of users in the user list
+	Checked int      // number of users for which every check ran
+	Excess  []string // actions that the server should have denied but allowed
+	Failed  []string // errors that prevented a user's checks from running
+}
 
 // PlaceOptions configures [ConfirmPlace].
-type PlaceOptions offline.PlaceOptions
+type PlaceOptions struct {
+	Data, Config string
+	// External is true if the log is on a NATS server that all nodes share. In that case, a copy of
+	// this directory cannot have a diverging log.
+	External bool
+	// Allow lists the operations that should accept new effects anyway, even though part of the
+	// history is missing and their services do not deduplicate requests.
+	Allow []events.OperationName
+	Show  bool // dry run: only report what a confirmation would do
+	// AlreadySent is the path of a file with the keys under which the services of the operations in
+	// Allow have acted, one on each line. No effect with such a key is sent.
+	AlreadySent string
+	// NotSent lists keys that were recorded as already sent by mistake. A name can begin with "TENANT/".
+	NotSent map[events.OperationName][]string
+	// TakeBackup lets a restored or copied ledger write to the original's backup and archive.
+	TakeBackup bool
+	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
+	// hold where they differ after a recovery. It does not apply to outdated files.
+	Rules string
+	// EachEntry calls its argument for each entry of the log. It is used to recognize outdated
+	// files. If it is nil, every file that differs requires Rules.
+	EachEntry func(func(*events.Stored)) error
+}
 
 // ConfirmedPlace is the result of [ConfirmPlace].
 type ConfirmedPlace struct {
@@ -112,7 +193,16 @@ func newConfirmedPlace(r offline.ConfirmedPlace) ConfirmedPlace {
 }
 
 // A RuleDifference describes a configuration file that differs from a recovered log.
-type RuleDifference offline.RuleDifference
+type RuleDifference struct {
+	File string `json:"file"`
+	// Change lists the lines that loading the file would remove (-) and add (+).
+	Change string `json:"change"`
+	// Outdated is true if the file matches an earlier revision in the log. It is never loaded.
+	Outdated bool `json:"outdated"`
+	// ByRevision is true if the revision in effectd.yaml decides, and not [PlaceOptions.Rules]. The
+	// file is then outdated unless that revision is higher than the last one that was applied.
+	ByRevision bool `json:"by_revision,omitzero"`
+}
 
 // RecoverOptions configures [Recover].
 type RecoverOptions struct {
@@ -131,14 +221,52 @@ type RecoverOptions struct {
 }
 
 func (o RecoverOptions) toOffline() offline.RecoverOptions {
-	return offline.RecoverOptions{Options: site.Options(o.Options), From: o.From, AcceptLoss: o.AcceptLoss, Entries: o.Entries, Beside: o.Beside}
+	return offline.RecoverOptions{Options: o.toSite(), From: o.From, AcceptLoss: o.AcceptLoss, Entries: o.Entries, Beside: o.Beside}
 }
 
 // Recovered describes a completed recovery.
-type Recovered offline.Recovered
+type Recovered struct {
+	LedgerID string          `json:"ledger_id"`
+	Data     string          `json:"data"`
+	From     string          `json:"from"`
+	LastGood events.Position `json:"last_good"`
+	// number of entries that were found only in the damaged store
+	Own     uint64 `json:"own"`
+	Damaged string `json:"damaged,omitzero"` // where the damaged store was moved
+	// Fresh lists the auxiliary streams that were missing and were recreated empty.
+	Fresh []string      `json:"fresh,omitzero"`
+	Store events.Digest `json:"store_fingerprint"` // fingerprint of the new store
+	// DeniedRequests is the number of requests that will not be processed, because they were only in
+	// a copy of the queue that is older than the log. Each has a denial.
+	DeniedRequests int `json:"denied_requests,omitzero"`
+	// Unconfirmed is true if the owner must confirm that the ledger continues without the missing
+	// history.
+	Unconfirmed bool `json:"unconfirmed,omitzero"`
+	// Awaits names the nodes, separated by commas, whose anchors have not been compared with the log
+	// yet. No node writes until each of them has run recover, or the owner has accepted the loss.
+	Awaits string `json:"awaits,omitzero"`
+	// Unread describes the required marks with which the log could not be compared, and what to do.
+	// The node waits for them.
+	Unread string `json:"unread,omitzero"`
+	// BackupWithheld is true if the ledger does not write to the original's backup and archive until
+	// [PlaceOptions.TakeBackup].
+	BackupWithheld bool `json:"backup_withheld,omitzero"`
+	// Verdict is why the node will not write yet, if there is a reason.
+	Verdict
+	// AlreadySent is the number of another copy's sends that were recorded as already sent.
+	AlreadySent int `json:"already_sent,omitzero"`
+	// MissingKey is the file of the payload key, if the ledger needs that key and no keyring supplied it.
+	MissingKey string `json:"missing_key,omitzero"`
+}
 
 // A ServerReport is the result of [CheckServers].
-type ServerReport offline.ServerReport
+type ServerReport struct {
+	Limits   error // why the account's limits are too low, or nil
+	Replicas []eventlog.Replica
+	// Contents is true if the check read every entry from each server, and false if it only
+	// compared entry counts.
+	Contents bool
+}
 
 // Restored describes a ledger that [Restore] has restored.
 type Restored struct {
@@ -172,4 +300,4 @@ func newRestored(r offline.Restored) Restored {
 }
 
 // A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.
-type LogSnapshot offline.LogSnapshot
+type LogSnapshot struct{ eventlog.Log }

@@ -36,15 +36,12 @@ func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	return store.Log(ctx)
 }
 
-// A BackupReport describes a backup that [CheckBackup] has accepted.
+// BackupReport is documented as embedded.BackupReport.
 type BackupReport struct {
-	// Seq and Time are those of the backup's last entry.
-	Seq  uint64         `json:"seq"`
-	Time events.Instant `json:"time"`
-	// Keyring is "verified", "absent", or "encrypted" if there is no root key to decrypt it.
-	Keyring string `json:"keyring"`
-	// Archived is the last entry of the ledger's archive, if that is ahead of the backup.
-	Archived uint64 `json:"archived,omitzero"`
+	Seq      uint64         `json:"seq"`
+	Time     events.Instant `json:"time"`
+	Keyring  string         `json:"keyring"`
+	Archived uint64         `json:"archived,omitzero"`
 }
 
 // CheckBackup implements embedded.CheckBackup.

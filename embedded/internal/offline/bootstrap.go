@@ -220,7 +220,7 @@ func (b *bootstrapAttempt) restore(ctx context.Context, end backupstore.End) err
 			"sure that none of its nodes is running, and use an empty data directory", b.home.Dir(), begun, b.backup, end.LedgerID)}
 	}
 	opts := b.Options
-	site.PrivateOf(&opts).IsUnattended, site.PrivateOf(&opts).KeepsConfig = true, b.home.HasOwnConfigDir() && site.PathExists(b.home.PolicyFile())
+	opts.Private.IsUnattended, opts.Private.KeepsConfig = true, b.home.HasOwnConfigDir() && site.PathExists(b.home.PolicyFile())
 	r, err := Restore(ctx, opts, b.backup)
 	if err == nil {
 		b.Logger.Warn("restored the ledger from its backup; if it replaces the original, review it, and run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning,

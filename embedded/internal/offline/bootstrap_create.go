@@ -33,7 +33,7 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 	if err := b.checkNoEarlierLedger(ctx); err != nil {
 		return refuse(b.yield(ctx, b.home, err))
 	}
-	if err := site.PrivateOf(&b.Options).Step.CallAfter("look for an earlier ledger", nil); err != nil {
+	if err := b.Private.Step.CallAfter("look for an earlier ledger", nil); err != nil {
 		return finalError{err}
 	}
 	setup := home.SetupOptions{InitOptions: newLedgerFiles(b.Data, home.ProfileService, b.server != nil), Config: b.Config, Unattended: true}
@@ -218,7 +218,7 @@ func (b *bootstrapAttempt) claimLog(ctx context.Context) (*keyring.Keyring, erro
 		} else if s.ledger != id {
 			return nil, errOtherNodesTurn
 		}
-		if err := site.PrivateOf(&b.Options).Step.CallAfter("create the log", nil); err != nil {
+		if err := b.Private.Step.CallAfter("create the log", nil); err != nil {
 			return nil, finalError{err}
 		}
 	}

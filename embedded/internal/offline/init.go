@@ -30,26 +30,22 @@ import (
 // replicas.
 var ErrReplicas = errors.New("the NATS server cannot provide the configured number of log replicas")
 
-// InitOptions configures [Init].
+// InitOptions is documented as embedded.InitOptions.
 type InitOptions struct {
-	Data    string
-	NATSURL string // if set, the log is stored on the external NATS server at this URL
-	// NKeyFile is the seed file of the ledger's NATS user. By default, it is created in Data.
+	Data     string
+	NATSURL  string
 	NKeyFile string
-	NATS     natsconn.Settings // additional settings for the external server
-	// Profile selects a preset of limits: [home.ProfileService], or "local" (the default).
-	Profile string
-	Logger  *slog.Logger
+	NATS     natsconn.Settings
+	Profile  string
+	Logger   *slog.Logger
 }
 
-// InitResult describes the ledger that [Init] created.
+// InitResult is documented as embedded.InitResult.
 type InitResult struct {
-	LedgerID string `json:"ledger_id"`
-	Data     string `json:"data"`
-	// Keys lists the key files. There is one for each role, and one for the ledger itself.
-	Keys []string `json:"keys"`
-	// NKeyFile is the key file that the ledger uses to connect to an external server.
-	NKeyFile string `json:"nkey,omitzero"`
+	LedgerID string   `json:"ledger_id"`
+	Data     string   `json:"data"`
+	Keys     []string `json:"keys"`
+	NKeyFile string   `json:"nkey,omitzero"`
 }
 
 // Init implements embedded.Init.
@@ -125,7 +121,7 @@ func initLedger(ctx context.Context, o site.Options, h *home.Home, firstPolicy s
 		return err
 	}
 	if err = conns.CheckMaxPayload(natsserver.MaxPayload); err == nil {
-		err = establishLedger(ctx, conns, h, cfg, firstPolicy, site.PrivateOf(&o).Step)
+		err = establishLedger(ctx, conns, h, cfg, firstPolicy, o.Private.Step)
 	}
 	return errors.Join(err, conns.Close(ctx))
 }

@@ -25,29 +25,23 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// JoinOptions configures [Join].
+// JoinOptions is documented as embedded.JoinOptions.
 type JoinOptions struct {
 	Data     string
-	NATSURL  string // the server that stores the log
-	NKeyFile string // seed file of the ledger's NATS user
-	// CA is the CA file that verifies the server's certificate. If empty, the system roots are
-	// used.
-	CA   string
-	NATS natsconn.Settings // additional connection settings
-	// Archive is the archive directory on this machine. If it is empty, the node reads segments
-	// from the directory recorded in the log, and does not archive entries while it is the leader.
-	Archive string
-	Logger  *slog.Logger
-	// Progress is called periodically while the log is verified.
+	NATSURL  string
+	NKeyFile string
+	CA       string
+	NATS     natsconn.Settings
+	Archive  string
+	Logger   *slog.Logger
 	Progress func(what string, done, total uint64)
 }
 
-// JoinResult describes the ledger that [Join] joined.
+// JoinResult is documented as embedded.JoinResult.
 type JoinResult struct {
-	LedgerID string `json:"ledger_id"`
-	Data     string `json:"data"`
-	// Checked is the position up to which the log was verified. It is also recorded in the anchor.
-	Checked events.Position `json:"checked"`
+	LedgerID string          `json:"ledger_id"`
+	Data     string          `json:"data"`
+	Checked  events.Position `json:"checked"`
 }
 
 // Join implements embedded.Join.

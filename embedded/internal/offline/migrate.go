@@ -15,16 +15,14 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// Migration describes the result of [EnableArchive].
+// Migration is documented as embedded.Migration.
 type Migration struct {
-	LedgerID string `json:"ledger_id"`
-	Dir      string `json:"dir"` // the archive's directory
-	// Repeat is true if the stream already allowed purges, so no migration was needed.
+	LedgerID       string        `json:"ledger_id"`
+	Dir            string        `json:"dir"`
 	Repeat         bool          `json:"repeat"`
-	OldFingerprint events.Digest `json:"old_fingerprint,omitzero"` // empty if Repeat is set
+	OldFingerprint events.Digest `json:"old_fingerprint,omitzero"`
 	NewFingerprint events.Digest `json:"new_fingerprint"`
-	// Former is the path of the previous store, if an interruption prevented its removal.
-	Former string `json:"former,omitzero"`
+	Former         string        `json:"former,omitzero"`
 }
 
 // EnableArchive implements embedded.EnableArchive.
@@ -83,7 +81,7 @@ func makeArchiveDir(dir string, stream eventlog.Status) error {
 // (invariant M10), and then deletes the old store. If the old store is not deleted, migrateStore
 // returns its path.
 func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former string, err error) {
-	n, step := rec.node, site.PrivateOf(&rec.node.dir.Options).Step
+	n, step := rec.node, rec.node.dir.Options.Private.Step
 	dirs := &storeDirs{current: n.dir.Home.NATSDir(), next: n.dir.Home.NATSDir() + ".new"}
 	// If the directory swap was interrupted between its two renames, complete it now.
 	if !site.PathExists(dirs.current) && site.PathExists(filepath.Join(dirs.next, recoveryMarker)) {

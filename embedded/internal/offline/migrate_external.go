@@ -59,7 +59,7 @@ func (rec *recovery) migrateStream(ctx context.Context, mark anchor.Mark) error 
 		return err
 	}
 	plan := n.dir.Home.MigrationFile()
-	m := &streamMigration{recovery: rec, js: js, step: site.PrivateOf(&n.dir.Options).Step, plan: plan,
+	m := &streamMigration{recovery: rec, js: js, step: n.dir.Options.Private.Step, plan: plan,
 		copyFile: filepath.Join(n.dir.Home.Dir(), "archive-enable.jsonl.zst")}
 	if err := m.run(ctx, mark); err != nil {
 		if site.PathExists(plan) {

@@ -19,13 +19,13 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// MoveResult describes a completed [Move].
+// MoveResult is documented as embedded.MoveResult.
 type MoveResult struct {
 	LedgerID string `json:"ledger_id"`
 	From     string `json:"from"`
 	To       string `json:"to"`
-	Seq      uint64 `json:"seq"`    // sequence number of the log's last entry
-	Copied   bool   `json:"copied"` // the ledger was copied to the destination
+	Seq      uint64 `json:"seq"`
+	Copied   bool   `json:"copied"`
 }
 
 // Move implements embedded.Move.

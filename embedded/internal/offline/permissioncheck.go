@@ -33,12 +33,12 @@ const (
 
 var errIsolated = errors.New("the user's requests do not reach the ledger's NATS account")
 
-// A PermissionReport is the result of [CheckPermissions].
+// PermissionReport is documented as embedded.PermissionReport.
 type PermissionReport struct {
-	Users   int      // number of users in the user list
-	Checked int      // number of users for which every check ran
-	Excess  []string // actions that the server should have denied but allowed
-	Failed  []string // errors that prevented a user's checks from running
+	Users   int
+	Checked int
+	Excess  []string
+	Failed  []string
 }
 
 // CheckPermissions implements embedded.CheckPermissions.

@@ -18,29 +18,17 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// PlaceOptions configures [ConfirmPlace].
+// PlaceOptions is documented as embedded.PlaceOptions.
 type PlaceOptions struct {
 	Data, Config string
-	// External is true if the log is on a NATS server that all nodes share. In that case, a copy of
-	// this directory cannot have a diverging log.
-	External bool
-	// Allow lists the operations that should accept new effects anyway, even though part of the
-	// history is missing and their services do not deduplicate requests.
-	Allow []events.OperationName
-	Show  bool // dry run: only report what a confirmation would do
-	// AlreadySent is the path of a file with the keys under which the services of the operations in
-	// Allow have acted, one on each line. No effect with such a key is sent.
-	AlreadySent string
-	// NotSent lists keys that were recorded as already sent by mistake. A name can begin with "TENANT/".
-	NotSent map[events.OperationName][]string
-	// TakeBackup lets a restored or copied ledger write to the original's backup and archive.
-	TakeBackup bool
-	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
-	// hold where they differ after a recovery. It does not apply to outdated files.
-	Rules string
-	// EachEntry calls its argument for each entry of the log. It is used to recognize outdated
-	// files. If it is nil, every file that differs requires Rules.
-	EachEntry func(func(*events.Stored)) error
+	External     bool
+	Allow        []events.OperationName
+	Show         bool
+	AlreadySent  string
+	NotSent      map[events.OperationName][]string
+	TakeBackup   bool
+	Rules        string
+	EachEntry    func(func(*events.Stored)) error
 }
 
 // ConfirmedPlace is the result of [ConfirmPlace].

@@ -113,18 +113,18 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 		return nil, nil, fmt.Errorf("the keyring in %s belongs to ledger %s, but the log belongs to ledger %s", location, ring.LedgerID, rules.ledger)
 	}
 	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{site.AbsoluteLocation(location)}, External: isExternal, Now: site.Now().Wall,
-		KeepConfig: site.PrivateOf(&opts).KeepsConfig}
+		KeepConfig: opts.Private.KeepsConfig}
 	if ring != nil && ring.Settings != nil {
 		begin.Backups = append(begin.Backups, ring.Settings.Backup)
-		if site.PrivateOf(&opts).KeepsConfig {
+		if opts.Private.KeepsConfig {
 			ring.Settings = nil
 		}
 	}
 	h, err := home.BeginRestore(begin, func(h *home.Home) error {
-		if err := fillRestoredHome(h, ring, rules, site.PrivateOf(&opts).KeepsConfig); err != nil {
+		if err := fillRestoredHome(h, ring, rules, opts.Private.KeepsConfig); err != nil {
 			return err
 		}
-		if !site.PathExists(h.ConfigFile()) && !site.PrivateOf(&opts).KeepsConfig {
+		if !site.PathExists(h.ConfigFile()) && !opts.Private.KeepsConfig {
 			r.Settings = h.ConfigFile()
 			if err := atomicfile.Write(h.ConfigFile(), rules.minimalSettings(site.AbsoluteLocation(location)), 0o600); err != nil {
 				return err
@@ -162,7 +162,7 @@ func readKeyring(ctx context.Context, opts site.Options, store backupstore.Store
 	keys := filepath.Join(opts.Data, "keys")
 	isSupplied := hasOwnersFiles(keys)
 	// A mounted directory may have nothing but the credentials for NATS.
-	if site.PrivateOf(&opts).IsUnattended && !site.PathExists(filepath.Join(keys, "heads.key")) {
+	if opts.Private.IsUnattended && !site.PathExists(filepath.Join(keys, "heads.key")) {
 		isSupplied = false
 	}
 	text, err := store.Keyring(ctx)

@@ -9,12 +9,10 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// A ServerReport is the result of [CheckServers].
+// ServerReport is documented as embedded.ServerReport.
 type ServerReport struct {
-	Limits   error // why the account's limits are too low, or nil
+	Limits   error
 	Replicas []eventlog.Replica
-	// Contents is true if the check read every entry from each server, and false if it only
-	// compared entry counts.
 	Contents bool
 }
 
