@@ -15,6 +15,9 @@ input:
     subject: {type: string, minLength: 1, maxLength: 200}
     text: {type: string, minLength: 1, maxLength: 20000}
 resource: mailbox/${payload.to}
+# The text is encrypted outside the log, and "effectd payload shred" erases it. The resource and the exposed
+# fields stay in the log permanently, so remove "subject" if it can be private.
+payload: protected
 exposes: [to, subject]
 cost: {emails: "1"}
 expires: 24h # The idempotency key's retention would end a longer permit.

@@ -23,6 +23,9 @@ input:
   examples:
     - {to: delivered@resend.dev, subject: Your order, text: It has shipped.}
 resource: mailbox/${payload.to}
+# The text is encrypted outside the log, and "effectd payload shred" erases it. The resource and the exposed
+# fields stay in the log permanently, so remove "subject" if it can be private.
+payload: protected
 exposes: [to, subject]
 cost: {emails: "1"}
 expires: 24h # The idempotency key's retention would end a longer permit.

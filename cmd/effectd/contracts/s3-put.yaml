@@ -19,6 +19,8 @@ input:
   examples:
     - {key: reports/2026.txt, content: Revenue rose.}
 resource: object/${payload.key}
+# The log keeps the content permanently. If it can be private, uncomment the next line.
+# payload: protected
 exposes: [key]
 cost: {objects: "1"}
 expires: 24h

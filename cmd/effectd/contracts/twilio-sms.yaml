@@ -19,6 +19,9 @@ input:
   examples:
     - {to: "+15555550123", text: Your order has shipped.}
 resource: phone/${payload.to}
+# Approvers see the text, and the log keeps it permanently. If it can be private, remove "text" from
+# "exposes", and uncomment the next line. "effectd payload shred" can then erase it.
+# payload: protected
 exposes: [to, text]
 cost: {messages: "1"} # Twilio bills a long message as several segments. [api]
 expires: 4h # A text message that is a day late does more harm than good.

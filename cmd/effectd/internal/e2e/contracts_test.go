@@ -409,3 +409,35 @@ func TestContractsClassifyWebhooks(t *testing.T) {
 		}
 	}
 }
+
+// The text of a mail never enters the log, so it can be erased.
+func TestMailContractsProtectTheText(t *testing.T) {
+	t.Parallel()
+	const text = "a private diagnosis"
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), text) {
+			t.Errorf("request = %s, want the text", body)
+		}
+		http.Error(w, "cannot send "+text, http.StatusUnprocessableEntity)
+	}))
+	defer service.Close()
+	dir, names := newLedgerDir(t), []string{"email", "resend-email"}
+	for _, name := range names {
+		writeFileInDir(t, dir, "operations/"+name+".yaml", regexp.MustCompile(`https://[a-z.]+`).ReplaceAllString(contractText(t, name), service.URL))
+	}
+	os.Mkdir(filepath.Join(dir, "secrets"), 0o700)
+	for _, secret := range []string{"MAIL_KEY", "RESEND_KEY"} {
+		writeFileInDir(t, dir, "secrets/"+secret, "key-of-the-test")
+	}
+	serve(t, dir)
+	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	do("task", "open", "mail", "-b", "emails=2", "--holder", "main/producer").want(t, 0)
+	for _, name := range names {
+		do("submit", "-t", "mail", "-o", name, "--run-id", "r", "--step", name, "--wait", "terminal", "--json",
+			`{"to":"erin@example.com","subject":"Results","text":"`+text+`"}`).wantStdout(t, "no_effect", "classified")
+		do("payload", "shred", "--run-id", "r", "--step", name).want(t, 0)
+	}
+	if log := do("export").wantStdout(t, "Results").out; strings.Contains(log, text) {
+		t.Error("the log has the text, want only the exposed fields")
+	}
+}
