@@ -58,7 +58,7 @@ func (e *Entry) decode(name string, into any) error {
 // Launch returns what the client would start or connect to. An error gives the reason why effectd
 // cannot take the client's place (invariant F2).
 func (e *Entry) Launch(getenv func(string) string) (*Launch, error) {
-	if err := cmp.Or(e.checkSupported(), e.CheckLoaded(getenv), e.CheckAccepted(getenv), e.CheckServerRules(getenv)); err != nil {
+	if err := cmp.Or(e.checkSupported(), e.CheckLoaded(getenv), e.CheckAccepted(getenv), e.CheckServerRules(nil, getenv)); err != nil {
 		return nil, err
 	}
 	x := e.newExpander(getenv)

@@ -24,6 +24,7 @@ type clientSettings struct {
 		Allowed  []string `json:"allowed"`
 		Excluded []string `json:"excluded"`
 	} `json:"mcp"`
+	IsOnlyAllowlist bool `json:"allowManagedMcpServersOnly"` // applies only in managed settings
 }
 
 // CheckAccepted returns an error if the client's settings turn the server off by name, or cannot

@@ -74,7 +74,7 @@ func Guard(f *clientconfig.File, o Options) ([]byte, []Report) {
 		}
 		if isGuarded(d) {
 			o.applyChoices(e, d)
-			return nil
+			return e.CheckServerRules(d.Command(), o.Getenv)
 		}
 		if layer, ok := o.findDefinition(e); ok {
 			return fmt.Errorf("it has only settings for the server in %s; guard that file", layer.Path)
@@ -93,6 +93,12 @@ func Guard(f *clientconfig.File, o Options) ([]byte, []Report) {
 		o.applyChoices(e, d)
 		if back := d.Clone(); restore(e, back) != nil || back.Text() != original {
 			return errors.New("--undo could not restore its exact text; write its member names without escapes") // invariant E1
+		}
+		if err := e.CheckServerRules(d.Command(), o.Getenv); err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(urlMembers, e.Draft().Has); i >= 0 {
+			return o.connect(e, e.Draft(), urlMembers[i])
 		}
 		return nil
 	})
@@ -208,7 +214,7 @@ func (o *Options) guardEntry(e *clientconfig.Entry, d clientconfig.Draft) error 
 	if err := guard.CheckName(e.Name); err != nil {
 		return fmt.Errorf("its name %w; rename it", err)
 	}
-	if err := cmp.Or(o.checkLayers(e), e.CheckServerRules(o.Getenv)); err != nil {
+	if err := o.checkLayers(e); err != nil {
 		return err
 	}
 	prefix := append([]string{o.programFor(e, d), "guard"}, flagWords("--name", e.Name)...)

@@ -175,6 +175,30 @@ func TestUndoRestoresOpencodeServerInVSCodesForm(t *testing.T) {
 	}
 }
 
+const (
+	guardRule    = `{"serverCommand": ["effectd", "guard", "--name", "s", "--", "x", "a"]}`
+	guardedEntry = `{"command": "effectd", "args": ["guard", "--name", "s", "--", "x", "a"]}`
+)
+
+func TestSuggestedRuleAllowsTheGuard(t *testing.T) {
+	l := layout{"shop/.mcp.json": fileOf(`{"type": "http", "url": "https://h.test"}`), ".claude/settings.json": `{"allowedMcpServers": [{"serverUrl": "*"}]}`}
+	_, words, _ := strings.Cut(l.guard(t), "exactly these words: ")
+	l["shop/.claude/settings.json"] = `{"allowedMcpServers": [{"serverCommand": [` + words + `]}]}`
+	if got, want := l.guard(t), "shop/.mcp.json: guarded\n"; got != want || words == "" {
+		t.Errorf("report with the rule [%s] = %q, want %q", words, got, want)
+	}
+}
+
+func TestChoicesDoNotBreakAnAllowedCommand(t *testing.T) {
+	home, o := t.TempDir(), newOptions()
+	os.WriteFile(home+"/settings.json", []byte(`{"allowedMcpServers": [`+guardRule+`]}`), 0o600)
+	o.Hold, o.Getenv = "5s", func(name string) string { return map[string]string{"CLAUDE_CONFIG_DIR": home}[name] }
+	got, r := Guard(parseAt(t, home+"/.claude.json", []byte(fileOf(guardedEntry))), o)
+	if string(got) != fileOf(guardedEntry) || !strings.Contains(r[0].Reason, `"--hold", "5s"`) || strings.Contains(r[0].Reason, `"x"`) {
+		t.Errorf("Guard = %s (%s), want no change, and the rule to add without the server's arguments", got, r[0].Reason)
+	}
+}
+
 func TestClaudeCodesServerRulesAreKept(t *testing.T) {
 	const local, remote = `{"command": "x", "args": ["${UNSET:-a}"]}`, `{"type": "http", "url": "https://mcp.h.test/v1"}`
 	const denied, notAllowed = `it is disabled by "deniedMcpServers"`, `"allowedMcpServers" in`
@@ -187,7 +211,13 @@ func TestClaudeCodesServerRulesAreKept(t *testing.T) {
 		"allowed command":  {local, "allowed", `{"serverCommand": ["x", "a"]}`, notAllowed},
 		"allowed URL":      {remote, "allowed", `{"serverUrl": "https://mcp.h.test/*"}`, notAllowed},
 		"allowed name":     {local, "allowed", `{"serverName": "s"}, {"serverUrl": "*"}`, "guarded"},
-		"effectd is known": {local, "allowed", `{"serverCommand": ["x", "a"]}, {"serverCommand": ["/bin/effectd", "guard"]}`, "guarded"},
+		"effectd is known": {local, "allowed", `{"serverCommand": ["x", "a"]}, {"serverCommand": ["/bin/effectd", "guard"]}`, notAllowed},
+		"exact command":    {local, "allowed", `{"serverCommand": ["y"]}, ` + guardRule, "guarded"},
+		"other argument":   {local, "allowed", strings.Replace(guardRule, `"a"`, `"b"`, 1), notAllowed},
+		"other program":    {local, "allowed", strings.Replace(guardRule, `effectd`, `/bin/effectd`, 1), notAllowed},
+		"name and command": {local, "allowed", `{"serverName": "s"}, {"serverCommand": ["effectd"]}`, notAllowed},
+		"denied guard":     {local, "denied", guardRule, "its guard would be disabled"},
+		"guarded earlier":  {guardedEntry, "allowed", `{"serverCommand": ["effectd", "guard"]}`, notAllowed},
 	} {
 		got := layout{".claude.json": fileOf(c.entry), ".claude/settings.json": `{"` + c.list + `McpServers": [` + c.rules + `]}`}.guard(t)
 		if want := ".claude.json: " + c.want; !strings.HasPrefix(got, want) {

@@ -37,9 +37,6 @@ func (o *Options) guardRemote(e *clientconfig.Entry, d clientconfig.Draft, words
 	if err := cmp.Or(e.CheckAccepted(o.Getenv), checkRemote(e.Dialect, d, member)); err != nil {
 		return err
 	}
-	if err := o.connect(e, d, member); err != nil {
-		return err
-	}
 	words = append(words, undoFlag, strings.TrimSuffix(member+":"+d.Scalar("type"), ":"))
 	oauth := d.Child("oauth") // it stays, and clients ignore it beside a command
 	words = slices.Concat(words, flagWords("--oauth-client-id", oauth.Scalar("clientId")),
