@@ -16,6 +16,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/pgbouncertest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/tiertest"
@@ -117,8 +118,8 @@ func TestDuckDBRecipeTotalsEachRecipient(t *testing.T) {
 	wantTotals("main,cus_7")
 }
 
-// startPostgres starts Debian's server, and returns the variables with which psql reaches it.
-func startPostgres(t *testing.T) (env []string) {
+// startPostgres starts Debian's server, and returns its port.
+func startPostgres(t *testing.T) string {
 	t.Helper()
 	bin, port := findInstalled(t, "/usr/lib/postgresql/*/bin", "PostgreSQL"), strconv.Itoa(porttest.Free(t))
 	dir := mustGet(os.MkdirTemp("", "effectd-postgres-"))(t) // another user cannot enter t.TempDir
@@ -136,15 +137,32 @@ func startPostgres(t *testing.T) (env []string) {
 	run("initdb", "-D", "data", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-sync")
 	run("pg_ctl", "start", "-D", "data", "-l", "log", "-t", "300", "-o", "-h 127.0.0.1 -k '' -F -p "+port)
 	t.Cleanup(func() { run("pg_ctl", "stop", "-D", "data", "-m", "immediate") })
+	return port
+}
+
+func postgresEnv(port string) []string {
 	return []string{"PGHOST=127.0.0.1", "PGPORT=" + port, "PGUSER=postgres", "PGDATABASE=postgres"}
 }
 
 func TestPostgreSQLRecipeHasEveryEventOnce(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	env, in, dir := startPostgres(t), stageIncident(t), t.TempDir()
+	port := startPostgres(t)
+	checkPostgreSQLRecipe(t, port, port)
+}
+
+func TestPostgreSQLRecipeWorksBehindPgBouncer(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	port := startPostgres(t)
+	checkPostgreSQLRecipe(t, port, pgbouncertest.Start(t, port))
+}
+
+func checkPostgreSQLRecipe(t *testing.T, serverPort, recipePort string) {
+	in, dir := stageIncident(t), t.TempDir()
+	env := append(postgresEnv(recipePort), "PSQLRC="+writeFileInDir(t, dir, ".psqlrc", "\\timing on\n\\set AUTOCOMMIT off\n"))
 	query := func(statement string) string {
-		return mustOutput(t, in.recipeCommand(dir, env, "psql", "-Atc", statement))
+		return mustOutput(t, in.recipeCommand(dir, postgresEnv(serverPort), "psql", "-XAtc", statement))
 	}
 	load := func(before string) *exec.Cmd {
 		return in.recipeCommand(dir, env, "bash", "-c", before+readAuditRecipe(t, "bash", 0))
