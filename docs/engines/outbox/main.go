@@ -18,6 +18,8 @@
 //	O6  The relay continues past a row that is denied, or that waits for room in the queue.
 //	O7  Of the rows that wait in the queue, or for room in it, only the oldest is polled. The
 //	    queue is decided in order, so the work depends on the changes and not on the backlog.
+//	O8  A new row is not due before its send_at, and the relay never brings it forward.
+//	O9  No session state outlasts a transaction, so the relay works behind a transaction pooler.
 package main
 
 import (
@@ -42,7 +44,12 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	pool, err := pgxpool.New(context.Background(), *database)
+	config, err := pgxpool.ParseConfig(*database)
+	if err != nil {
+		log.Fatal(err)
+	}
+	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // no named statements (invariant O9)
+	pool, err := pgxpool.NewWithConfig(context.Background(), config)
 	if err != nil {
 		log.Fatal(err)
 	}

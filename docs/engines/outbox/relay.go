@@ -1,10 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math/big"
 	"strings"
 	"time"
 
@@ -54,11 +57,11 @@ func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error)
 	if _, err := tx.Exec(ctx, `update outbox_cursor set cursor = $1 where cursor <> $1`, page.Cursor); err != nil {
 		return false, err
 	}
-	if page.Incomplete || cursor == "" { // invariant O5
+	if page.Incomplete || cursor == "" { // invariants O5 and O8
 		_, err := tx.Exec(ctx, `
 			update outbox set status = 'ask_operator', reason = 'the ledger may have lost this step, whose status was ' || status
 			where status not in ('new', 'conflict', 'done', 'ask_operator');
-			update outbox set due = now(), entry = 0 where status <> 'conflict' and (due > now() or entry > 0)`)
+			update outbox set due = now(), entry = 0 where status not in ('new', 'conflict') and (due > now() or entry > 0)`)
 		return false, err
 	}
 
@@ -69,7 +72,7 @@ func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error)
 			changed = append(changed, step)
 		}
 	}
-	if _, err := tx.Exec(ctx, `update outbox set due = '-infinity' where step = any($1) and status <> 'conflict'`, changed); err != nil {
+	if _, err := tx.Exec(ctx, `update outbox set due = '-infinity' where step = any($1) and status not in ('new', 'conflict')`, changed); err != nil {
 		return false, err
 	}
 	for _, status := range []string{"queued", "sending"} { // invariant O7
@@ -129,6 +132,9 @@ func (r relay) advance(ctx context.Context, tx pgx.Tx, o *row, entry uint64) (er
 func (r relay) publish(ctx context.Context, o *row) error {
 	// The ledger cannot report the denial of a request whose step it cannot read, so check that here.
 	request, refusal := wire.Decode[wire.SubmitRequest](o.Request)
+	if refusal == nil {
+		refusal = checkNumbers(o.Request)
+	}
 	if refusal != nil {
 		o.Status, o.Reason = "denied", refusal.Error()
 		return nil //nolint:nilerr // the row has the refusal
@@ -142,6 +148,27 @@ func (r relay) publish(ctx context.Context, o *row) error {
 		o.Status, o.Reason = "denied", refusal.Error()
 	default: // the queue is full
 		o.Reason = refusal.Error()
+	}
+	return nil
+}
+
+// checkNumbers refuses valid JSON with a number that the ledger would round. PostgreSQL keeps every
+// digit, but the ledger keeps the shortest decimal of the nearest float64.
+func checkNumbers(request []byte) *wire.Error {
+	d := json.NewDecoder(bytes.NewReader(request))
+	d.UseNumber()
+	for token, err := d.Token(); err == nil; token, err = d.Token() {
+		number, ok := token.(json.Number)
+		if !ok {
+			continue
+		}
+		nearest, _ := number.Float64() // an overflow is infinite, which SetString rejects
+		written, _ := new(big.Rat).SetString(number.String())
+		kept, _ := new(big.Rat).SetString(fmt.Sprint(nearest))
+		if written == nil || kept == nil || written.Cmp(kept) != 0 {
+			return wire.FieldError(wire.InvalidPayload, "payload",
+				fmt.Sprintf("the number %.40s would be rounded to %v; round it yourself, or write it as a string", number, nearest))
+		}
 	}
 	return nil
 }

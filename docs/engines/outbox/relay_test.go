@@ -52,3 +52,15 @@ func TestDescribeReportsWhatFollowedSuccess(t *testing.T) {
 		}
 	}
 }
+
+func TestNumbersAreNeverRounded(t *testing.T) {
+	for number, want := range map[string]bool{
+		"19.99": true, "19.990000000000000000000": true, "0.30000000000000004": true, "-0.0": true, "9007199254740991": true,
+		`"0.1234567890123456789"`: true, "0.1234567890123456789": false, "4200.0000000000000001": false,
+		"90071992547409.993": false, "1e-400": false, "1e400": false,
+	} {
+		if refusal := checkNumbers([]byte(`{"payload": {"a": [1, ` + number + `]}}`)); (refusal == nil) != want {
+			t.Errorf("refusal of %s = %v, want accepted = %v", number, refusal, want)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/pgbouncertest"
 	"github.com/effectd/effectd/cmd/effectd/internal/queuetest"
 	"github.com/effectd/effectd/events/tiertest"
 )
@@ -71,7 +72,7 @@ func TestOutboxRowsFollowTheLedger(t *testing.T) {
 
 	commitFirst()
 	s.openTask("later", 4200)
-	s.query(s.block("update outbox set", "1042", "3"))
+	s.query(s.block("update outbox set status", "1042", "3"))
 	s.correct(4)
 	s.node.mustRun("task", "amend", "small", "--budget", "usd_cents=4200")
 	s.node.mustRun("retry", "--operation", "charge", "--cause", "budget_exceeded", "--yes")
@@ -160,12 +161,15 @@ func TestOutboxSurvivesFullAndLostQueue(t *testing.T) {
 	}
 }
 
-// Neither a restored ledger nor a new one gets a request that the lost ledger may have sent.
+// Neither a restored ledger nor a new one gets a request that the lost ledger may have sent, or one whose
+// time has not come.
 func TestOutboxPublishesNothingAgainAfterLostHistory(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	s := newOutboxSetup(t)
 	r := s.startRelay("relay")
+	s.query(s.block("insert into outbox", "1042", "7"))
+	s.query(s.block("insert into outbox", "1042", "8", "send_at", "due")) // which no trigger protects
 	s.query(s.orderSQL(1))
 	s.await(1, "done")
 	s.killNode()
@@ -212,4 +216,54 @@ func TestOutboxPublishesNothingAgainAfterLostHistory(t *testing.T) {
 	s.await(3, "ask_operator")
 	s.await(5, "ask_operator")
 	s.wantCharges(1, 1, 2, 3, 4, 5, 6)
+	s.awaitRows(2, "status = 'new' and due > now() + interval '29 days'")
+	s.wantCharges(0, 7, 8)
+}
+
+// The released tables are upgraded with their rows, each row waits for its time, and a restarted relay
+// continues on the pooled connection of the first.
+func TestUpgradedOutboxSendsLaterBehindPgBouncer(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	s := newOutboxSetup(t)
+	s.query("drop table outbox, outbox_cursor; drop function outbox_refuse_edit, outbox_schedule;" + readTestdata(t, "outbox-0.7.0.sql"))
+	s.query(s.orderSQL(1))
+	_, port, _ := strings.Cut(s.postgres.address, ":")
+	s.pooler = strings.Replace(s.database, port, pgbouncertest.Start(t, port), 1)
+	s.install()
+	s.query(s.block("insert into outbox", "1042", "2") + s.block("insert into outbox", "1042", "3"))
+	s.query("update outbox set due = now()") // as the released relay does after a restore
+	r := s.startRelay("relay")
+	s.await(1, "done")
+
+	// PgBouncer closes the connection of a client that dies in a transaction, so hold it during the kill.
+	hold := s.postgres.command("psql", "-XqAt", s.pooler)
+	input, output := must(hold.StdinPipe())(t), must(hold.StdoutPipe())(t)
+	check(t, hold.Start())
+	must(io.WriteString(input, "begin; select count(*) from pg_prepared_statements;\n"))(t)
+	var statements int
+	if must(fmt.Fscan(output, &statements))(t); statements != 0 {
+		t.Errorf("prepared statements on the pooled connection = %d, want 0", statements)
+	}
+	r.kill()
+	must(io.WriteString(input, "commit;\n"))(t)
+	input.Close()
+	check(t, hold.Wait())
+	s.install()
+	if got := s.query("select count(*) from outbox_cursor where cursor <> ''"); got != "1" {
+		t.Errorf("cursors after a second upgrade = %s, want 1", got)
+	}
+	s.startRelay("restarted")
+	s.query(s.block("update outbox set send_at", "1042", "2", "45 days", "2 seconds"))
+	s.query(s.orderSQL(4, "4200}", "4200.0000000000000001}"))
+	s.await(4, "denied|invalid_payload")
+	s.awaitRows(1, "status = 'done' and since >= send_at")
+	s.await(3, "new")
+	s.wantCharges(1, 1, 2)
+	s.wantCharges(0, 3, 4)
+
+	move := s.postgres.command("psql", "-c", "update outbox set send_at = 'infinity' where step = 'charge-2'", s.database)
+	if out, err := move.CombinedOutput(); err == nil || !strings.Contains(string(out), "cannot be edited") {
+		t.Errorf("moving a published row printed %q, want a refusal", out)
+	}
 }

@@ -1,6 +1,7 @@
 package servicetest
 
 import (
+	"cmp"
 	"fmt"
 	"net/http/httptest"
 	"os"
@@ -20,6 +21,7 @@ type outboxSetup struct {
 	guide    string
 	postgres *postgres
 	database string
+	pooler   string // if set, the URL that the guide's commands use
 	service  *invoiceService
 	contract string
 	node     *testNode
@@ -49,11 +51,17 @@ func newOutboxDatabase(t *testing.T) *outboxSetup {
 	s.database = s.postgres.createDatabase("shop")
 	s.query("create table orders (id int primary key, cents int not null)")
 	check(t, os.Symlink(docs, filepath.Join(s.dir, "docs")))
+	s.install()
+	return s
+}
+
+// install builds the relay, and creates or upgrades the tables.
+func (s *outboxSetup) install() {
+	s.t.Helper()
 	preparation, _, _ := strings.Cut(s.block("go build"), "./relay ")
 	cmd := exec.Command("sh", "-euc", preparation)
-	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), "DATABASE_URL="+s.database, "PATH="+s.postgres.bin+":"+os.Getenv("PATH"))
+	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), "DATABASE_URL="+cmp.Or(s.pooler, s.database), "PATH="+s.postgres.bin+":"+os.Getenv("PATH"))
 	s.postgres.run(cmd)
-	return s
 }
 
 func (s *outboxSetup) createLedger() {
@@ -133,7 +141,7 @@ func (s *outboxSetup) startRelay(name string, flags ...string) outboxRelay {
 	log := must(os.CreateTemp(s.dir, name))(t)
 	defer log.Close()
 	cmd := newServerCommand(s.dir, "sh", "-euc", "exec ./relay "+arguments+" "+strings.Join(flags, " ")+" 2>&1")
-	cmd.Env, cmd.Stdout = append(cmd.Env, "DATABASE_URL="+s.database, "PGAPPNAME="+name), log
+	cmd.Env, cmd.Stdout = append(cmd.Env, "DATABASE_URL="+cmp.Or(s.pooler, s.database), "PGAPPNAME="+name), log
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("output of relay %s:\n%.3000s", name, must(os.ReadFile(log.Name()))(t))
