@@ -14,8 +14,7 @@ import (
 )
 
 // Confirm prints the statement to standard error (invariant M3) and prompts for confirmation,
-// unless --yes is set. If standard input is empty and is not a terminal, confirm assumes that the
-// answer is yes, because scripts for released versions rely on that.
+// unless --yes is set. Empty input is not consent.
 func (e *Env) Confirm(yes bool, show func(*Page)) error {
 	if yes && e.JSON {
 		return nil
@@ -25,10 +24,8 @@ func (e *Env) Confirm(yes bool, show func(*Page)) error {
 		return nil
 	}
 	answer, err := e.Prompt("Sign this?")
-	if answer == "" && errors.Is(err, io.EOF) && !IsTerminal(e.In) {
-		e.Note("yes (assumed, because standard input is empty and is not a terminal)")
-		e.Note("warning: signing without confirmation although --yes is missing; in a script, pass --yes")
-		return nil
+	if err != nil {
+		e.Note("")
 	}
 	return CheckAnswer(answer, "nothing was signed")
 }

@@ -107,7 +107,7 @@ func (m *machine) checkLostResult() {
 		}
 		return strings.HasPrefix(m.read("opened"), ":test http://")
 	})
-	m.run("effectd", "deny", "--run-id", "guard-"+serverName, "--step", "second-try")
+	m.run("effectd", "deny", "--yes", "--run-id", "guard-"+serverName, "--step", "second-try")
 	c.wantResult("denied")
 	c.appendNote("first-try", "lost")
 	c.wantResult("Not performed now")

@@ -107,7 +107,7 @@ func TestFinanceFindsAndExportsApprovedPayments(t *testing.T) {
 	lost := b.pay("a", "a", http.StatusBadGateway)
 	b.do(withEvidence("po_1279", "settle", lost, "--outcome", "failed", "--cost", "USD=0.50", "--yes")...).want(t, 0)
 	approved := b.ask("b", "b")
-	b.do("approve", approved).want(t, 0).wantStderr(t, "warning: signing without confirmation although --yes is missing")
+	b.do("approve", approved, "--yes").want(t, 0)
 	b.do("get", approved, "--wait", "terminal", "--timeout", "1m").want(t, 0)
 	for flags, want := range map[string]string{"--approved-by main/approver": approved, "--min-cost USD=0.51": approved, "--search PO_1279": lost} {
 		for _, asOf := range []string{"", " --as-of 0s"} {

@@ -111,7 +111,11 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	}()
 	eventually(t, "an effect waits for approval", func() bool { return len(pending()) > 0 })
 	// Approve without a terminal, as a script would.
-	do("approve", string(pending()[0].EffectID)).want(t, 0).wantStderr(t, "dave", "standard input is empty and is not a terminal")
+	for _, decision := range []string{"approve", "deny"} {
+		do(decision, string(pending()[0].EffectID)).want(t, 1).wantStderr(t, "dave", "nothing was signed", "--yes")
+		do(decision, string(pending()[0].EffectID), "--json").want(t, 1)
+	}
+	do("approve", string(pending()[0].EffectID), "--yes").want(t, 0).wantStderr(t, "dave")
 	if e := decodeJSON[wire.Effect](t, (<-done).want(t, 0)); e.Outcome != events.OutcomeSucceeded {
 		t.Errorf("%+v", e)
 	}

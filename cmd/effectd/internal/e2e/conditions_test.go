@@ -89,7 +89,7 @@ func TestRefundConditions(t *testing.T) {
 	waiting := invocation{}.startInBackground(t, strings.NewReader(""), nopWriteCloser{io.Discard},
 		refund("submit", paid, 500, "--wait", "terminal", "--timeout", "5m", "--data", dir)...)
 	eventually(t, "the refund waits for approval", func() bool { return strings.Contains(do("pending", "--json").out, "effect_id") })
-	do(withEvidence("return 1", "correct", string(paid), "--cost", "usd_cents=0")...).want(t, 0)
+	do(withEvidence("return 1", "correct", "--yes", string(paid), "--cost", "usd_cents=0")...).want(t, 0)
 	cmdResult{code: waiting.wait(t), err: waiting.errs.String()}.want(t, 1).wantStderr(t, "condition_unmet", "contradicted or corrected")
 	if n := refunds.Load(); n != 0 {
 		t.Errorf("the service received %d refunds, want 0", n)

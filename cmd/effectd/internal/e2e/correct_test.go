@@ -47,7 +47,8 @@ func TestContradictionIsShownAndCorrected(t *testing.T) {
 	b.do("history", first).want(t, 0).wantStdout(t, "corrected", "cost now")
 
 	// Repeating the first command does not undo a later correction.
-	b.do(withEvidence("fee 2", "correct", first, "--cost", "usd_cents=30")...).want(t, 0).wantStdout(t, "correction 2")
+	b.do(withEvidence("fee 2", "correct", first, "--cost", "usd_cents=31")...).want(t, 1).wantStderr(t, "nothing was signed")
+	b.do(withEvidence("fee 2", "correct", "--yes", first, "--cost", "usd_cents=30")...).want(t, 0).wantStdout(t, "correction 2")
 	effectd(t, returned...).want(t, 1).wantStderr(t, "revision_mismatch", "correction 1", "new --reference")
 	b.wantSpent(5030)
 	b.close(1)
@@ -88,7 +89,7 @@ payload: protected
 	id := b.pay("first", "a", 500)
 	b.do(withEvidence("1", "settle", id, "--outcome", "failed")...).want(t, 0)
 	release := func(reference string) cmdResult {
-		return b.do(withEvidence(reference, "correct", id, "--cost", "usd_cents=0", "--release-key")...)
+		return b.do(withEvidence(reference, "correct", "--yes", id, "--cost", "usd_cents=0", "--release-key")...)
 	}
 	release("2").want(t, 0)
 	release("2").want(t, 0).wantStdout(t, "repeat")
@@ -110,10 +111,10 @@ func TestHintsNameKeyOfCorrectedJob(t *testing.T) {
 	b := openBooks(t, uniqueInvoice, "")
 	charged, free := b.pay("a1", "a", 202), b.pay("b1", "b", 202)
 	b.do(withEvidence("1", "settle", charged, "--outcome", "failed")...).want(t, 0)
-	b.do(withEvidence("2", "correct", charged, "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "until an operator releases it", "--release-key")
+	b.do(withEvidence("2", "correct", "--yes", charged, "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "until an operator releases it", "--release-key")
 	b.do(payArgs("a2", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
 	b.notify(free, "returned", "", "recorded")
-	if r := b.do(withEvidence("3", "correct", free, "--cost", "usd_cents=0")...).want(t, 0); strings.Contains(r.err, "--release-key") {
+	if r := b.do(withEvidence("3", "correct", "--yes", free, "--cost", "usd_cents=0")...).want(t, 0); strings.Contains(r.err, "--release-key") {
 		t.Errorf("the hint is %q, want no mention of a key that is already released", r.err)
 	}
 	b.pay("b2", "b", 201)
@@ -129,7 +130,7 @@ func TestHintFinishesLateJob(t *testing.T) {
 	b.do(withEvidence("1", "settle", id, "--outcome", "succeeded")...).want(t, 0)
 	b.notify(id, "queued", "job_1", "recorded")
 	b.do("get", id).want(t, 0).wantStderr(t, "effectd correct "+id+" --job-finished --source TEXT --reference TEXT")
-	b.do(withEvidence("2", "correct", id, "--job-finished")...).want(t, 0)
+	b.do(withEvidence("2", "correct", "--yes", id, "--job-finished")...).want(t, 0)
 	if r := b.do("get", id).want(t, 0); b.get(id).LateJob || strings.Contains(r.err, "--job-finished") {
 		t.Errorf("the job is still reported as running, want it finished:\n%s%s", r.out, r.err)
 	}
@@ -147,27 +148,27 @@ func TestSettlementStatesCostAndKey(t *testing.T) {
 
 	// Without --cost, a failure is charged in full and keeps its key, until it is corrected.
 	full := b.pay("a1", "a", 500)
-	b.do(withEvidence("1", "correct", full, "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "illegal_transition", "effectd settle "+full)
+	b.do(withEvidence("1", "correct", "--yes", full, "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "illegal_transition", "effectd settle "+full)
 	effectdWithStdin(t, "no\n", withEvidence("1", "settle", full, "--outcome", "failed", "--data", b.dir)...).want(t, 0).
 		wantStderr(t, "USD 50.00 (the maximum cost)", "a stays held", "effectd correct "+full)
-	b.do(withEvidence("1", "settle", full, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "effectd correct")
+	b.do(withEvidence("1", "settle", "--yes", full, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 1).wantStderr(t, "effectd correct")
 	b.wantSpent(5000)
 	b.do(payArgs("a2", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
-	b.do(withEvidence("1", "correct", full, "--cost", "usd_cents=1", "--release-key")...).want(t, 1).wantStderr(t, "cannot be released", "release_key")
-	b.do(withEvidence("1", "correct", full, "--cost", "usd_cent=0")...).want(t, 1).wantStderr(t, "cost.usd_cent")
-	b.do(withEvidence("1", "correct", full, "--cost", "usd_cents=0", "--release-key")...).want(t, 0).wantStdout(t, "business key released")
+	b.do(withEvidence("1", "correct", "--yes", full, "--cost", "usd_cents=1", "--release-key")...).want(t, 1).wantStderr(t, "cannot be released", "release_key")
+	b.do(withEvidence("1", "correct", "--yes", full, "--cost", "usd_cent=0")...).want(t, 1).wantStderr(t, "cost.usd_cent")
+	b.do(withEvidence("1", "correct", "--yes", full, "--cost", "usd_cents=0", "--release-key")...).want(t, 0).wantStdout(t, "business key released")
 	b.pay("a3", "a", 201)
 	b.wantSpent(5000)
 
 	// A lower cost is signed, and a failure at no cost releases the key.
 	free := withEvidence("2", "settle", b.pay("b1", "b", 500), "--outcome", "failed", "--cost", "usd_cents=0", "--data", b.dir)
 	effectdWithStdin(t, "no\n", free...).want(t, 1).wantStderr(t, "USD 0.00", "b is released", "nothing was signed")
-	effectd(t, free...).want(t, 0)
+	effectdWithStdin(t, "yes\n", free...).want(t, 0)
 	b.pay("b2", "b", 201)
 	b.wantSpent(10000)
 
 	found := b.pay("c1", "c", 500)
-	b.do(withEvidence("3", "settle", found, "--outcome", "succeeded", "--cost", "usd_cents=4000", "--provider-ref", "ch_77")...).want(t, 0).wantStdout(t, "ch_77")
+	b.do(withEvidence("3", "settle", "--yes", found, "--outcome", "succeeded", "--cost", "usd_cents=4000", "--provider-ref", "ch_77")...).want(t, 0).wantStdout(t, "ch_77")
 	b.notify(found, "paid", "ch_77", "ignored")
 	b.wantSpent(14000)
 
@@ -176,7 +177,7 @@ func TestSettlementStatesCostAndKey(t *testing.T) {
 	b.notify(job, "returned", "", "recorded")
 	b.do("get", job).want(t, 0).wantStdout(t, "released USD 50.00", "first settled at USD 50.00")
 	job = b.pay("d2", "d", 202)
-	b.do(withEvidence("4", "settle", job, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "instead of USD 50.00", "d is released")
+	b.do(withEvidence("4", "settle", "--yes", job, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 0).wantStderr(t, "instead of USD 50.00", "d is released")
 	b.pay("d3", "d", 201)
 	b.wantSpent(19000)
 	b.close(3)
@@ -196,7 +197,7 @@ func TestCorrectionNamesMissingPolicyAction(t *testing.T) {
 	replace(`Action::"correct", Action::"acknowledge", Action::"observe"]`, `Action::"acknowledge"]`)
 	b.do(withEvidence("1", "settle", id, "--outcome", "succeeded")...).want(t, 0)
 	replace(`Action::"acknowledge"]`, `Action::"acknowledge", Action::"observe"]`)
-	correct := withEvidence("2", "correct", id, "--cost", "usd_cents=0")
+	correct := withEvidence("2", "correct", "--yes", id, "--cost", "usd_cents=0")
 	b.do(correct...).want(t, 1).wantStderr(t, "policy_denied", `add Action::"correct"`, "operators-oversee", "effectd policy apply")
 	replace(`Action::"observe"]`, `Action::"observe", Action::"correct"]`)
 	b.do(correct...).want(t, 0)

@@ -69,7 +69,7 @@ forbid (principal, action == Action::"commit", resource) when { context.max_cost
 	b.do("user", "rotate", "producer").want(t, 0)
 	held := jsonField(t, b.do(payArgs("held", "A-2", "--wait", "none", "--json")...).want(t, 0), "effect_id")
 	b.do("pause", "--operation", "pay", "--reason", "=1+1 \x1b[2J", "--as", "omar").want(t, 0)
-	b.do("approve", held).want(t, 0)
+	b.do("approve", held, "--yes").want(t, 0)
 	b.do("resume", "--operation", "pay", "--as", "omar").want(t, 0)
 	b.do(payArgs("held", "A-2", "--wait", "terminal")...).want(t, 0)
 	b.do("task", "close", "shop", "--reason", "=SUM(A1)", "--as", "omar").want(t, 0)

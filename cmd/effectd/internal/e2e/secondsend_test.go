@@ -16,7 +16,7 @@ func TestResubmissionNeedsItsApprovers(t *testing.T) {
 	b.status.Store(500)
 	for _, name := range []string{"ann", "ben"} {
 		b.do("user", "add", name, "--role", "approver", "--group", "finance").want(t, 0)
-		b.do("approve", id, "--as", name).want(t, 0)
+		b.do("approve", "--yes", id, "--as", name).want(t, 0)
 	}
 	b.do("get", id, "--wait", "terminal").want(t, 3).wantStderr(t, "resubmit_same_key")
 	b.status.Store(201)
@@ -30,7 +30,7 @@ func TestReplacedEffectIsNotResubmitted(t *testing.T) {
 	b := openBooks(t, approvableInvoice, "")
 	lost := b.pay("first", "a", 500)
 	replacement := b.ask("second", "a")
-	b.do("approve", replacement).want(t, 0)
+	b.do("approve", "--yes", replacement).want(t, 0)
 	b.do("get", replacement, "--wait", "terminal").want(t, 0)
 	if r := b.do("get", lost).want(t, 3); strings.Contains(r.err, "resubmit_same_key") {
 		t.Errorf("the hint suggests a resubmission, want none after the replacement was paid: %s", r.err)
@@ -62,10 +62,10 @@ func TestApprovingTwoDuplicatesSendsOne(t *testing.T) {
 	for invoice, how := range map[string]struct {
 		stdin string
 		flags []string
-	}{"script": {}, "prompt": {stdin: "y\n"}, "yes": {flags: []string{"--yes"}}, "json": {flags: []string{"--yes", "--json"}}} {
+	}{"script": {stdin: "yes"}, "prompt": {stdin: "y\n"}, "yes": {flags: []string{"--yes"}}, "json": {flags: []string{"--yes", "--json"}}} {
 		original := b.pay(invoice+"1", invoice, 201)
 		second, third := b.ask(invoice+"2", invoice), b.ask(invoice+"3", invoice)
-		b.do("approve", second, "--as", "approver").want(t, 1).wantStderr(t, "group finance")
+		b.do("approve", "--yes", second, "--as", "approver").want(t, 1).wantStderr(t, "group finance")
 		effectdWithStdin(t, how.stdin, append([]string{"approve", second, third, "--as", "ann", "--data", b.dir}, how.flags...)...).want(t, 1).
 			wantStderr(t, "approval_invalid", third+" was not approved, because "+second+" acquired the same business key")
 		b.do("get", second, "--wait", "terminal").want(t, 0)
@@ -96,10 +96,10 @@ func TestSoftLimitNamesItsApprovers(t *testing.T) {
 
 	b.pay("1", "a", 201)
 	above := b.ask("2", "b")
-	b.do("approve", above, "--as", "approver").want(t, 1).wantStderr(t, "group finance")
+	b.do("approve", "--yes", above, "--as", "approver").want(t, 1).wantStderr(t, "group finance")
 	b.do("pending", "--as", "ann").want(t, 0).wantStdout(t, "lifts the soft limit USD 50.00 in any 24h of task shop; needs "+who)
-	b.do("approve", above, "--as", "ann").want(t, 0).wantStderr(t, who).wantStdout(t, "waiting for approval")
-	b.do("approve", above, "--as", "ben").want(t, 0)
+	b.do("approve", "--yes", above, "--as", "ann").want(t, 0).wantStderr(t, who).wantStdout(t, "waiting for approval")
+	b.do("approve", "--yes", above, "--as", "ben").want(t, 0)
 	b.do("get", above, "--wait", "terminal").want(t, 0)
 
 	// The usage survives when the limit is made hard.

@@ -61,6 +61,7 @@ func TestSettleAndRunCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	partial := []string{"settle", string(third.EffectID), "--data", dir, "--outcome", "partial", "--sign", "--evidence", "@" + file}
+	effectd(t, partial...).want(t, 1).wantStderr(t, "nothing was signed")
 	effectdWithStdin(t, "no\n", partial...).want(t, 1).wantStderr(t, "partially succeeded", "charges", "USD 5.00", `said ["half","of it"]`, "Sign this?")
 	x := decodeJSON[wire.Effect](t, effectd(t, append(partial, "--yes", "--json")...).want(t, 0))
 	if x.Outcome != events.OutcomePartial || string(x.Evidence.Named) != `{"reference":"ticket 12","said":["half","of it"],"source":"a call","who":"Anna"}` {

@@ -29,7 +29,7 @@ type batchSettler struct {
 
 func (s *batchSettler) operator() events.Actor { return events.ActorOf(s.who.Tenant, s.who.Principal) }
 
-// confirm is like [cli.Env.Confirm], but never takes empty input for consent.
+// confirm is like [cli.Env.Confirm], but shows the batch even with --yes and --json.
 func (s *batchSettler) confirm(yes bool, show func(*cli.Page)) error {
 	s.env.NotePage(show)
 	if yes {
