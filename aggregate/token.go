@@ -126,8 +126,13 @@ func (s *State) isTokenRemoved(e *Effect) bool {
 	if _, exists := s.Token(id); id == "" || exists || s.Format() < 7 {
 		return false
 	}
+	return s.HasRemovedToken(id) || e.PreparedIn.Less(s.head.Format7From)
+}
+
+// HasRemovedToken reports whether the token with the given ID was revoked in log format 7 or later.
+func (s *State) HasRemovedToken(id string) bool {
 	_, isRemoved := slices.BinarySearch(s.rules.removedTokens, id)
-	return isRemoved || e.PreparedIn.Less(s.head.Format7From)
+	return isRemoved
 }
 
 // withToken returns a copy of the rules that includes the new token. Any expired tokens that belong

@@ -125,6 +125,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: tracer(d.Options),
 		denials: denials.Noting, dropped: n.denyUnanswerable, replied: newReplyObserver(n.monitor), log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
+	n.formerTokens = newFormerTokens()
 	n.archiver = n.newArchiver()
 	n.assistant = n.newAssistant(commands.Serve()[wire.TaskOpen])
 	n.handlers = n.newHandlers(commands)

@@ -85,11 +85,13 @@ type Node struct {
 	tokens      tokenWatch
 	webCert     atomic.Pointer[site.ServerCert] // nil unless the API or the console uses TLS and the NATS server is external
 
+	formerTokens *formerTokens
+
 	stopLeading context.CancelFunc // stops the leader's tasks
 	leadingDone chan struct{}      // closed when the leader's tasks have stopped
 	cancel      context.CancelFunc // stops the dispatcher and everything that follows the log
 	group       errgroup.Group
-	isStopping  atomic.Bool   // [Node.Stop] has been called
+	isStopping  atomic.Bool   // the node is stopping or restarting on request
 	writesDone  chan struct{} // closed when the node has appended its last entry
 	done        chan struct{}
 	err         error // the error that stopped the node unexpectedly; valid once done is closed
@@ -412,6 +414,7 @@ func (n *Node) restartIfConfirmed() (restarts bool, err error) {
 		}
 	}
 	if restarts = waits || hasTakenBackup(n.dir); restarts {
+		n.isStopping.Store(true)
 		n.restart()
 	}
 	return restarts, nil

@@ -74,6 +74,8 @@ func Topics(ev *events.Event) []string {
 		return []string{topicChanges, pauseTopic(ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal})}
 	case events.Resumed:
 		return []string{topicChanges, pauseTopic(ev.Tenant, wire.PauseScope{Operation: ev.Operation, TaskID: ev.TaskID, Principal: d.Principal})}
+	case events.TokenAdded: // a store lacks this topic for the entries that version 0.7.0 has applied
+		return []string{topicChanges, tokenTopic(d.Token.SHA256)}
 	case events.LedgerOpened:
 		if !d.Standby {
 			return []string{topicChanges, topicStarts}
@@ -102,6 +104,18 @@ func revisionOf(ev *events.Event) (topic string, revision int64) {
 		return "", 0
 	}
 }
+
+// TokenUser returns the user to whom the token with the given digest was issued, or "".
+func (l Lookup) TokenUser(token events.Digest) (events.Actor, error) {
+	found, err := l(tokenTopic(token), events.Position{}, endOfLog)
+	if found == nil {
+		return "", err
+	}
+	added, _ := found.Event.Data.(events.TokenAdded)
+	return added.Token.User, err
+}
+
+func tokenTopic(token events.Digest) string { return "token " + string(token) }
 
 func operationTopic(name events.OperationName) string { return "operation " + string(name) }
 

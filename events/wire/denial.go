@@ -7,8 +7,8 @@ import (
 )
 
 // A Denial is a message in the EFFECT_DENIALS stream. It records a request that was denied without
-// any event being written to the log. A Denial may contain field names, but never contains values
-// from the payload.
+// any event being written to the log, or any refused request of a bearer token. A Denial may contain
+// field names, but never contains values from the payload.
 type Denial struct {
 	V         int              `json:"v"`
 	Time      events.Instant   `json:"time"`
@@ -18,6 +18,8 @@ type Denial struct {
 	Code      Code             `json:"code"`
 	Field     string           `json:"field,omitzero"`
 	Message   string           `json:"message"`
+	// TokenID identifies the request's bearer token. Versions before 0.8.0 did not set it.
+	TokenID string `json:"token_id,omitzero"`
 	// EffectID is set if the request refers to a known effect.
 	EffectID events.EffectID `json:"effect_id,omitzero"`
 	// RequestSeq is the request's sequence number in EFFECT_REQUESTS, if it was queued.

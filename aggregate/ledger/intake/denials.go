@@ -35,14 +35,20 @@ type Denials struct {
 	js      jetstream.JetStream
 	now     func() events.Instant
 	stream  *beside.Availability
-	queue   chan wire.Denial
+	queue   chan queuedDenial
+	tokens  tokenAllowances
 	dropped atomic.Uint64
+}
+
+type queuedDenial struct {
+	wire.Denial
+	needsRoom bool // it is dropped if the stream is nearly full
 }
 
 // NewDenials returns a Denials that writes to the denial stream. If the stream does not exist or is
 // misconfigured, denials are not stored, and [Denials.Off] reports why.
 func NewDenials(ctx context.Context, js jetstream.JetStream, c Config, now func() events.Instant, log *slog.Logger) *Denials {
-	return &Denials{js: js, now: now, stream: beside.Attach(ctx, js, c.DenialStream(), log), queue: make(chan wire.Denial, maxQueuedDenials)}
+	return &Denials{js: js, now: now, stream: beside.Attach(ctx, js, c.DenialStream(), log), queue: make(chan queuedDenial, maxQueuedDenials)}
 }
 
 // Off returns the reason why denials are not stored, or "" if they are.
@@ -78,22 +84,34 @@ func isComparison(verb wire.Verb, refusal *wire.Error) bool {
 
 // Noting wraps a handler so that the requests it denies are recorded. A denial is skipped if the
 // log already shows the effect as refused. The reply is sent without waiting for the denial to be
-// stored (invariant I7).
+// stored (invariant I7). The requests of a bearer token are left to the HTTP API, which calls [Denials.Note].
 func (d *Denials) Noting(serve endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := serve(ctx, r)
-		if refusal != nil && shouldRecord(refusal) && !isComparison(r.Verb, refusal) {
+		if refusal != nil && r.TokenID == "" && shouldRecord(refusal) && !isComparison(r.Verb, refusal) {
 			d.Note(r, refusal)
 		}
 		return reply, refusal
 	}
 }
 
-// Note records the refusal of a direct request, whatever its code. It does not block, and only counts
-// the denial if too many are waiting to be stored (invariant I7).
+// Note records the refusal of a direct request, unless it is a routine reply to a bearer token. It does
+// not block, and only counts the denial if there are too many (invariants I7 and I16).
 func (d *Denials) Note(r endpoint.Request, refusal *wire.Error) {
-	denial := newDenial(d.now(), aggregate.Caller{Tenant: r.Caller.Tenant, Principal: r.Caller.Principal}, r.Verb, refusal)
-	denial.RunID, denial.CausalID = malformed.Step(r.Body)
+	run, step := malformed.Step(r.Body)
+	if r.TokenID != "" && isRoutine(r.Verb, step, refusal) {
+		return
+	}
+	denial := queuedDenial{Denial: newDenial(d.now(), aggregate.Caller(r.Caller), r.Verb, refusal)}
+	denial.TokenID, denial.RunID, denial.CausalID = r.TokenID, redact(run), redact(step)
+	denial.Field, denial.Message = redact(denial.Field), redact(denial.Message)
+	explainsStep := step != "" && shouldRecord(refusal) && refusal.Code != wire.Forbidden
+	if r.TokenID != "" && !explainsStep {
+		if len(d.queue) >= maxQueuedDenials/2 || !d.tokens.spend(&denial) {
+			d.dropped.Add(1)
+			return
+		}
+	}
 	select {
 	case d.queue <- denial:
 	default:
@@ -125,7 +143,8 @@ func (d *Denials) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case n := <-d.queue:
-			if err := d.put(ctx, n); err != nil {
+			lacksRoom := n.needsRoom && !d.hasRoom(ctx)
+			if lacksRoom || d.put(ctx, n.Denial) != nil {
 				d.dropped.Add(1)
 			}
 		}

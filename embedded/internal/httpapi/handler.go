@@ -29,7 +29,13 @@ type Node interface {
 	// Serve handles a request on behalf of the user who owns the token, and records that user as
 	// the request's caller. The context is canceled when the client disconnects.
 	Serve(ctx context.Context, token events.Digest, r endpoint.Request) (any, *wire.Error)
+	// NoteRefusal is called for each refused request with a well-formed token. The request's caller is
+	// only the user whom the token names.
+	NoteRefusal(ctx context.Context, token events.Digest, r endpoint.Request, refusal *wire.Error)
 }
+
+// unknownVerb stands for a path that is no verb, and may contain anything.
+const unknownVerb wire.Verb = "unknown"
 
 // A response repeats this header of its request, so that a client can detect a response to another one.
 const (
@@ -44,14 +50,17 @@ func Handler(node Node) http.Handler {
 		if id := r.Header.Get(requestIDHeader); id != "" && len(id) <= maxRequestID {
 			w.Header().Set(requestIDHeader, id)
 		}
-		token, refusal := hashBearerToken(r.Header)
+		token, named, refusal := hashBearerToken(r.Header)
 		if refusal == nil {
 			refusal = node.Authenticate(r.Context(), token)
 		}
 		verb := wire.Verb(strings.TrimPrefix(r.URL.Path, wire.HTTPPrefix))
+		if !slices.Contains(verbs, verb) {
+			verb = unknownVerb
+		}
 		switch {
 		case refusal != nil:
-		case !slices.Contains(verbs, verb):
+		case verb == unknownVerb:
 			refusal = wire.NewError(wire.UnknownVerb, "the path must be /v1/ followed by a verb, such as /v1/effect.submit; "+
 				"to list the verbs, run effectd schema --openapi")
 		case verb.Spec().ExposesLog:
@@ -65,25 +74,34 @@ func Handler(node Node) http.Handler {
 		if refusal == nil {
 			body, refusal = ReadBody(w, r, wire.MaxHTTPBody)
 		}
+		note := func(refusal *wire.Error) {
+			if refusal != nil && named.Principal != "" {
+				node.NoteRefusal(r.Context(), token, endpoint.Request{Caller: named, Verb: verb, Body: body}, refusal)
+			}
+		}
 		if refusal != nil {
+			note(refusal)
 			RefuseUnread(w, r, refusal)
 			return
 		}
 		reply, refusal := node.Serve(r.Context(), token, endpoint.Request{Verb: verb, Body: body, Header: extractHeaders(r.Header)})
+		note(refusal)
 		Respond(w, reply, refusal)
 	})
 }
 
-// hashBearerToken returns the digest of the bearer token in a request's Authorization header
-// (invariants A1 and A2).
-func hashBearerToken(h http.Header) (events.Digest, *wire.Error) {
+// hashBearerToken returns the digest of the bearer token in a request's Authorization header, and the
+// user whom the token names, if any (invariants A1 and A2).
+func hashBearerToken(h http.Header) (events.Digest, endpoint.Caller, *wire.Error) {
 	scheme, token, _ := strings.Cut(h.Get("Authorization"), " ")
 	if token = strings.TrimSpace(token); len(h["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") || token == "" {
-		return "", wire.NewError(wire.Unauthenticated, "the request must have exactly one \"Authorization: Bearer TOKEN\" header; the ledger's owner "+
+		return "", endpoint.Caller{}, wire.NewError(wire.Unauthenticated, "the request must have exactly one \"Authorization: Bearer TOKEN\" header; the ledger's owner "+
 			"can create a token with effectd user token NAME")
 	}
 	// Strip any byte-order mark, because a token file may start with one.
-	return events.DigestBytes(events.WithoutMark([]byte(token))), nil
+	text := events.WithoutMark([]byte(token))
+	tenant, principal, _ := wire.UserOfToken(string(text))
+	return events.DigestBytes(text), endpoint.Caller{Tenant: tenant, Principal: principal}, nil
 }
 
 // extractHeaders returns a request's trace context and stated process. No other headers are passed on to

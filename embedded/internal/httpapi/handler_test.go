@@ -38,6 +38,8 @@ func (n *fakeNode) Serve(ctx context.Context, _ events.Digest, r endpoint.Reques
 	}
 }
 
+func (*fakeNode) NoteRefusal(context.Context, events.Digest, endpoint.Request, *wire.Error) {}
+
 // A pipeListener accepts in-memory connections, whose deadlines use fake time.
 type pipeListener chan net.Conn
 

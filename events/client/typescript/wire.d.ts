@@ -399,6 +399,7 @@ export interface Denial {
   code: Code;
   field?: string;
   message: string;
+  token_id?: string;
   effect_id?: string;
   request_seq?: number;
   run_id?: string;

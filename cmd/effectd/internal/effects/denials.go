@@ -1,12 +1,16 @@
 package effects
 
 import (
+	"cmp"
 	"context"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -16,19 +20,29 @@ import (
 // DenialsCmd lists denied requests, newest first, with pagination.
 type DenialsCmd struct {
 	cli.Target
+	// Token is a pointer so that an empty value is rejected instead of selecting every denial.
+	Token *string `placeholder:"ID" help:"Show only the requests of this bearer token, including those after its removal."`
 	pagingFlags
 }
 
+var tokenIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
 // Run implements the command.
 func (c *DenialsCmd) Run(e *cli.Env) error {
+	if c.Token != nil && !tokenIDPattern.MatchString(*c.Token) {
+		return clierr.Usage("--token takes the ID of a token, which has 16 hexadecimal characters", "to list the IDs, run: effectd history --type token-added")
+	}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var omissions []wire.Omission
 		err := c.forEachPage(e, func(cursor string) (string, error) {
 			list, err := readFullPage(cursor, c.Limit, func(cursor string, limit int64) (wire.List[wire.Denial], error) {
-				return l.Denials(ctx, wire.DenialListRequest{Cursor: cursor, Limit: limit})
+				return c.read(ctx, l, wire.DenialListRequest{Cursor: cursor, Limit: limit})
 			})
 			if err != nil {
 				return "", err
+			}
+			if c.Token != nil && cursor == "" && len(list.Items) == 0 {
+				e.Note("note: versions before 0.8.0 did not record the token of a denial")
 			}
 			omissions = mergeOmissions(omissions, list.MayOmit)
 			e.Show(list, func(p *cli.Page) {
@@ -47,13 +61,29 @@ func (c *DenialsCmd) Run(e *cli.Env) error {
 	})
 }
 
+// read returns one of the node's pages, without the denials that --token excludes.
+func (c *DenialsCmd) read(ctx context.Context, l *client.Client, r wire.DenialListRequest) (wire.List[wire.Denial], error) {
+	page, err := l.Denials(ctx, r)
+	if c.Token != nil {
+		page.Items = slices.DeleteFunc(page.Items, func(d wire.Denial) bool { return d.TokenID != *c.Token })
+	}
+	return page, err
+}
+
 // PrintDenials prints a table of denied requests.
 func PrintDenials(p *cli.Page, denials []wire.Denial) {
 	if len(denials) == 0 {
 		p.Line("no denials")
 		return
 	}
-	p.Row("TIME", "USER", "VERB", "CODE", "ABOUT", "MESSAGE")
+	hasTokens := slices.ContainsFunc(denials, func(d wire.Denial) bool { return d.TokenID != "" })
+	row := func(cells ...string) {
+		if !hasTokens {
+			cells = slices.Delete(cells, 2, 3)
+		}
+		p.Row(cells...)
+	}
+	row("TIME", "USER", "TOKEN", "VERB", "CODE", "ABOUT", "MESSAGE")
 	for i := range denials {
 		d := &denials[i]
 		message := d.Message
@@ -66,7 +96,7 @@ func PrintDenials(p *cli.Page, denials []wire.Denial) {
 		if d.Advice != "" {
 			message = "(may have taken effect; check the service's records) " + message
 		}
-		p.Row(display.Time(d.Time), string(d.Principal), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d), message)
+		row(display.Time(d.Time), string(d.Principal), cmp.Or(d.TokenID, "-"), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d), message)
 	}
 }
 

@@ -37,7 +37,7 @@ func (o *tokenOwnerArgs) open() (*home.Home, error) {
 // userTokenCmd creates a bearer token for the HTTP API.
 type userTokenCmd struct {
 	tokenOwnerArgs
-	Expires string `placeholder:"30d|TIME" help:"When the token expires, as a duration or a time (default: never)."`
+	Expires string `placeholder:"30d|TIME" help:"When the token expires, as a duration or a time (default: never). Work that was accepted before then can still be sent: only a user's expiry bounds accepted work."`
 	attributionFlags
 }
 
@@ -91,6 +91,9 @@ func (c *userTokenCmd) Run(e *cli.Env) error {
 	}{token, t.ID, t.User, t.ExpiresAt, known}, func(*cli.Page) { e.Printf("%s", token) })
 	if !e.JSON {
 		e.Note("This token authenticates as %s and will not be shown again. To revoke it, run: effectd user remove-token %s %s", t.User, c.formatArgs(), t.ID)
+	}
+	if !e.JSON && t.ExpiresAt != 0 {
+		e.Note("The token's expiry stops only new requests. Only a user's expiry bounds accepted work.")
 	}
 	if !known {
 		e.Note("The token takes effect when the node next starts.")
