@@ -42,6 +42,8 @@ type (
 		// Upgrade switches the log to the newest format that this program writes. Older programs
 		// can then no longer read the log. A new log always starts in the newest format.
 		Upgrade bool
+		// HandedOverBy is the leader that asked this node to take over, if any.
+		HandedOverBy events.Incarnation
 	}
 	// EnterStandby records that a new incarnation of a node has started as a standby. The record
 	// proves that the node's earlier incarnations have exited, because the new process holds the

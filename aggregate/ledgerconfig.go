@@ -35,6 +35,7 @@ func (c OpenLedger) decide(t *draft) *wire.Error {
 	if format >= 2 {
 		opened.Store = c.Store
 	}
+	opened.Handover = h.Format >= 8 && c.HandedOverBy != "" && c.HandedOverBy == h.Writer().Incarnation
 	t.emit(systemSubject, opened)
 	return nil
 }

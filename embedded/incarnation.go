@@ -36,8 +36,9 @@ type incarnation struct {
 }
 
 // Open implements [leadership.Opener]. It leaves the limits unchanged.
-func (inc *incarnation) Open(ctx context.Context, l *ledger.Ledger, upgrade bool) error {
-	return inc.open(ctx, l, l.State().Head().Limits, upgrade && !inc.keepsFormat)
+func (inc *incarnation) Open(ctx context.Context, l *ledger.Ledger, c aggregate.OpenLedger) error {
+	c.Limits, c.Upgrade = l.State().Head().Limits, c.Upgrade && !inc.keepsFormat
+	return inc.open(ctx, l, c)
 }
 
 // reopenWithLimits changes the limits by reopening the ledger, because a format 1 log records
@@ -47,17 +48,17 @@ func (inc *incarnation) reopenWithLimits(ctx context.Context, limits events.Limi
 	if l == nil {
 		return leadership.StandbyError()
 	}
-	return inc.open(ctx, l, limits, false)
+	return inc.open(ctx, l, aggregate.OpenLedger{Limits: limits})
 }
 
-func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, limits events.Limits, upgrade bool) error {
+func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, c aggregate.OpenLedger) error {
 	status, err := inc.log.Status(ctx)
 	if err != nil {
 		return err
 	}
 	id := inc.home.LedgerID()
 	open := aggregate.OpenLedger{LedgerID: id, Writer: inc.self.Incarnation, Node: inc.self.Node, Program: Program,
-		Limits: limits, Fingerprint: status.Fingerprint(id), Store: inc.describe(status), Upgrade: upgrade}
+		Limits: c.Limits, Fingerprint: status.Fingerprint(id), Store: inc.describe(status), Upgrade: c.Upgrade, HandedOverBy: c.HandedOverBy}
 	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
 		return err
 	}
@@ -88,7 +89,7 @@ func (inc *incarnation) upgrade(ctx context.Context, r endpoint.Request) (any, *
 			return nil, wire.NewError(wire.Unsupported, "the ledger was not upgraded, because these nodes run an older version and could no longer take over: "+
 				strings.Join(older, ", ")+"; upgrade or stop them first")
 		}
-		if err := inc.open(context.WithoutCancel(ctx), l, l.State().Head().Limits, true); err != nil {
+		if err := inc.open(context.WithoutCancel(ctx), l, aggregate.OpenLedger{Limits: l.State().Head().Limits, Upgrade: true}); err != nil {
 			return nil, wire.NewError(wire.LedgerUnavailable, "the ledger was not upgraded: "+err.Error())
 		}
 	}

@@ -9,7 +9,9 @@ import "github.com/go-json-experiment/json/jsontext"
 // event also implies that all earlier incarnations of the node have ended.
 type LedgerOpened struct {
 	// Format is the log format used from this entry onward. Zero means format 1.
-	Format   int      `json:"format,omitzero"`
+	Format int `json:"format,omitzero"`
+	// Handover is set if the previous leader asked this node to take over. It was added in log format 8.
+	Handover bool     `json:"handover,omitzero"`
 	LedgerID LedgerID `json:"ledger_id"`
 	Limits   Limits   `json:"limits"`
 	Node     string   `json:"node"`

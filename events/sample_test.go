@@ -231,6 +231,10 @@ var sampleDataWithNewerFields = map[string]Data{
 		Limits: Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,
 			PreparedPerPrincipal: 1000, RequestsInFlight: 1024, PermitTTLMS: 600_000},
 	},
+	"ledger-opened.handover": LedgerOpened{
+		Format: 8, Handover: true, LedgerID: sampleLedgerID, Writer: sampleWriter, Node: "node-b", Program: "effectd/1.0.0", StoreFingerprint: digestString("store"),
+		Limits: Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30},
+	},
 	"ledger-opened.standby": LedgerOpened{
 		Format: 2, LedgerID: sampleLedgerID, Writer: sampleWriter, Node: "node-b", Program: "effectd/1.0.0", Standby: true, StoreFingerprint: digestString("store"),
 		Limits: Limits{Profile: "local", EffectRecords: 10_000, LiveBytes: 64 << 20, RecordBytes: 64 << 10, LogBytes: 8 << 30,

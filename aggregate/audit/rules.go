@@ -135,6 +135,9 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 		"by the leader, and only in log format 2 or later")
 	a.check(ruleLedger, a.head.Format < 2 || d.Limits == a.rules.limits, RulesInvalid, "the ledger's limits must not be changed by "+
 		"the event that opens the ledger")
+	if d.Handover {
+		a.check(ruleLedger, a.head.Format >= 8 && !d.Standby, UnknownVersion, "a handover can be recorded only by a leader, and not before log format 8")
+	}
 	if a.head.Format < 6 && format >= 6 {
 		a.countEarlierToolErrors()
 	}

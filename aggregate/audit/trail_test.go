@@ -34,6 +34,10 @@ func TestAuditDetectsForgedTrail(t *testing.T) {
 		{"a payload that is in the log", audit.EnvelopeMismatch, "responses_only", shred(operator, events.PayloadShredded{By: operator})},
 		{"stopped by an operator", audit.Unauthorized, "stop", func(p *payouts) (*tamperedLog, events.Position) { return p.force(operator, "", stop(p)) }},
 		{"another incarnation stopped", audit.IllegalTransition, "incarnation", byLedger(func(*payouts) events.Data { return events.NodeStopped{Node: rehearsal.Node, Writer: "other"} })},
+		{"a handover", audit.UnknownVersion, "before log format 8", byLedger(func(p *payouts) events.Data {
+			h := p.State.Head()
+			return events.LedgerOpened{Format: 7, Handover: true, LedgerID: h.LedgerID, Limits: h.Limits, Node: rehearsal.Node, StoreFingerprint: h.Fingerprint, Writer: h.Writer().Incarnation}
+		})},
 		{"a reason without an author", audit.RulesInvalid, `"by"`, changeLimits(events.Attribution{Reason: "why"})},
 		{"a long reason", audit.RulesInvalid, `"reason"`, changeLimits(events.Attribution{By: "ana", Reason: strings.Repeat("x", 1025)})},
 	})

@@ -253,6 +253,39 @@ func TestStartTellsOnlyWhatTheLogProvesAboutThePreviousStop(t *testing.T) {
 	}
 }
 
+func TestHandoverDoesNotReadAsCrash(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		format         int
+		isAsked, stops bool
+		want           string
+	}{
+		"a handover":                        {8, true, false, "handed over cleanly"},
+		"the request of an earlier leader":  {8, false, false, "may have crashed"},
+		"a handover and a stop in format 7": {7, true, true, "stopped cleanly afterward"},
+		"a handover in format 7":            {7, true, false, "unless it handed over"},
+	} {
+		w := rehearsal.NewInFormat(c.format)
+		leader := w.Dispatcher()
+		open := w.Takeover().(aggregate.OpenLedger)
+		open.Node, open.Store.Kind, open.HandedOverBy = "successor", events.StoreExternal, "earlier"
+		if c.isAsked {
+			open.HandedOverBy = leader.Incarnation
+		}
+		mustDo(t, w, open)
+		for range 200 {
+			mustDo(t, w, aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: open.Node, Incarnation: open.Writer}})
+		}
+		if c.stops {
+			mustDo(t, w, aggregate.RecordStop{Dispatcher: leader})
+		}
+		starts := selectAll(t, w, replay.Filter{Types: []events.Type{events.TypeLedgerOpened}})
+		if got := starts[len(starts)-1].Summary; !strings.Contains(got, c.want) {
+			t.Errorf("after %s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 // explain returns an effect's history as the node does.
 func explain(w *rehearsal.World, id events.EffectID) (items []wire.HistoryItem) {
 	var own []replay.Record

@@ -114,9 +114,9 @@ type Projection interface {
 // An Opener records the node as the leader.
 type Opener interface {
 	// Open submits [aggregate.OpenLedger] to writer, followed by any commands that must run before
-	// the first request is served. If upgrade is true, Open also upgrades the log to the newest
-	// format.
-	Open(ctx context.Context, writer *ledger.Ledger, upgrade bool) error
+	// the first request is served. Only the command's Upgrade and HandedOverBy are set, and Open
+	// supplies the rest.
+	Open(ctx context.Context, writer *ledger.Ledger, c aggregate.OpenLedger) error
 }
 
 // Rules loads the node's configuration files into the log when the node starts as the leader.

@@ -151,7 +151,7 @@ func (p *process) recordStandbys(ctx context.Context) {
 	}
 }
 
-func (p *process) Open(ctx context.Context, writer *ledger.Ledger, _ bool) error {
+func (p *process) Open(ctx context.Context, writer *ledger.Ledger, _ aggregate.OpenLedger) error {
 	return AsError(writer.Do(ctx, events.SystemActor, aggregate.OpenLedger{LedgerID: p.self.LedgerID, Writer: p.self.Incarnation,
 		Node: p.self.Node, Program: p.self.Program, Fingerprint: rehearsal.Fingerprint}))
 }

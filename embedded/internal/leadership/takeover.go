@@ -65,7 +65,7 @@ func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
 
 // openLedger brings a running writer up to date with the log and records this node as the leader.
 // It returns errTakeOverPreempted if `replaces` is set and that node is no longer the leader.
-func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggregate.Life, upgrade bool) error {
+func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggregate.Life, c aggregate.OpenLedger) error {
 	log.replaces.Store(replaces)
 	defer log.replaces.Store(nil)
 	err := log.writer.CatchUp(ctx)
@@ -82,7 +82,7 @@ func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggre
 	if err := m.startAnsweringProbes(); err != nil {
 		return err
 	}
-	if err = m.cfg.Opener.Open(ctx, log.writer, upgrade); err == nil {
+	if err = m.cfg.Opener.Open(ctx, log.writer, c); err == nil {
 		return nil
 	}
 	m.stopAnsweringProbes()
@@ -98,7 +98,7 @@ func (m *Member) openWithFirstWriter(ctx context.Context, replaces *aggregate.Li
 	// Upgrade the log format automatically only if no other node can share the log. Otherwise an
 	// operator decides when to upgrade, because nodes that are still running an earlier version
 	// cannot read the new format.
-	err = m.openLedger(ctx, m.firstLog, replaces, !m.isShared())
+	err = m.openLedger(ctx, m.firstLog, replaces, aggregate.OpenLedger{Upgrade: !m.isShared()})
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):
 		return false, nil
@@ -161,7 +161,11 @@ func (m *Member) completeTakeOver(ctx context.Context) bool {
 func (m *Member) becomeLeader(ctx context.Context, t takeOverReason) {
 	log := m.newWriter(m.ledger.State().Branch())
 	stopWriter := spawn(log.writer.Run)
-	if err := m.openLedger(ctx, log, t.silent, false); err != nil {
+	var open aggregate.OpenLedger
+	if t.handOver != nil {
+		open.HandedOverBy = t.handOver.From
+	}
+	if err := m.openLedger(ctx, log, t.silent, open); err != nil {
 		m.cfg.Logger.Warn("cannot become the leader; this node remains a standby", "error", err)
 		stopWriter()
 		m.newestLeader = log.writer.State().Head().Writer()
