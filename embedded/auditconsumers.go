@@ -49,7 +49,7 @@ func measureAuditConsumers(ctx context.Context, js jetstream.JetStream, users []
 func sampleConsumer(ctx context.Context, stream jetstream.Stream, user aggregate.Caller, info *jetstream.ConsumerInfo) monitor.ConsumerSample {
 	state, config := stream.CachedInfo().State, stream.CachedInfo().Config
 	s := monitor.ConsumerSample{User: user, Stream: config.Name, Created: info.Created, First: state.FirstSeq, Last: state.LastSeq,
-		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Deliveries: info.Delivered.Consumer}
+		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Deliveries: info.Delivered.Consumer, Pending: uint64(info.NumAckPending)}
 	oldest := max(s.AckFloor+1, s.First)
 	if config.Name != wire.FeedStream || !s.IsInUse() || oldest > s.Last {
 		return s

@@ -26,6 +26,7 @@ type ConsumerSample struct {
 	// First, Last, Delivered and AckFloor are sequence numbers in the stream.
 	First, Last, Delivered, AckFloor uint64
 	Deliveries                       uint64 // including redeliveries
+	Pending                          uint64 // the number of messages that are delivered, but not acknowledged
 	// Retention is how much of the stream's size or age limit the unacknowledged messages use, from 0 to 1.
 	Retention float64
 }
@@ -36,6 +37,9 @@ type AuditConsumer struct {
 	ConsumerSample
 	Lost   uint64 // a lower bound
 	LostAt time.Time
+	// LostPending is the part of Lost that was pending in the last sample before its removal. The server treats
+	// a removal as an acknowledgement, so a real one between those two samples is invisible.
+	LostPending uint64
 }
 
 // IsInUse reports whether the consumer has ever delivered a message.
@@ -45,6 +49,19 @@ func (s ConsumerSample) IsInUse() bool { return s.Deliveries > 0 }
 func (s ConsumerSample) passed() uint64 { return max(s.Delivered, max(s.First, 1)-1) }
 
 func (s ConsumerSample) lag() uint64 { return max(s.Last, s.AckFloor) - s.AckFloor }
+
+// pendingBefore returns how many of the pending messages, at least, are retained and precede a sequence number.
+func (s ConsumerSample) pendingBefore(seq uint64) uint64 {
+	oldest, end := max(s.AckFloor+1, s.First), min(seq, s.Delivered+1)
+	if s.Pending == 0 || end <= oldest {
+		return 0
+	}
+	n := s.Pending - min(s.Pending, s.Delivered+1-end)
+	if s.AckFloor+1 >= s.First { // the message after the floor is pending
+		n = max(n, 1)
+	}
+	return min(n, end-oldest)
+}
 
 // With returns c after a further sample. The zero AuditConsumer has had none.
 func (c AuditConsumer) With(s ConsumerSample, now time.Time) AuditConsumer {
@@ -57,7 +74,13 @@ func (c AuditConsumer) With(s ConsumerSample, now time.Time) AuditConsumer {
 		lost = max(s.passed(), expected) - expected
 	}
 	if isSame && now.Sub(c.LostAt) < consumerLossTTL {
-		next.Lost, next.LostAt = c.Lost, c.LostAt
+		next.Lost, next.LostAt, next.LostPending = c.Lost, c.LostAt, c.LostPending
+	}
+	if isSame {
+		pending := c.pendingBefore(s.First)
+		lost, next.LostPending = lost+pending, next.LostPending+pending
+	} else { // more can be pending than are retained if they expired while the server was stopped
+		lost += s.Pending - min(s.Pending, s.Delivered+1-min(s.First, s.Delivered+1))
 	}
 	if s.IsInUse() && lost > 0 {
 		next.Lost, next.LostAt = next.Lost+lost, now
@@ -76,13 +99,17 @@ func (v *View) consumerFindings(r Reader) (all []Finding) {
 
 func (c AuditConsumer) describeProblem() string {
 	name := "the consumer of " + string(events.ActorOf(c.User.Tenant, c.User.Principal)) + " on " + c.Stream
+	caveat := ""
+	if c.LostPending > 0 {
+		caveat = fmt.Sprintf(" (its reader had fetched %d, and may have acknowledged some in the last seconds)", c.LostPending)
+	}
 	switch {
 	case c.Lost > 0 && c.Stream == wire.LogStream:
-		return fmt.Sprintf("%s has lost at least %s to archiving; to read archived entries, that auditor runs effectd export",
-			name, words.Count(c.Lost, "entry", "entries"))
+		return fmt.Sprintf("%s has lost at least %s to archiving%s; to read archived entries, that auditor runs effectd export",
+			name, words.Count(c.Lost, "entry", "entries"), caveat)
 	case c.Lost > 0:
-		return fmt.Sprintf("%s has lost at least %s, which the feed dropped before they were read; the log has them, "+
-			"and that auditor can read them with effectd watch --from 1", name, words.Count(c.Lost, "event", "events"))
+		return fmt.Sprintf("%s has lost at least %s, which the feed dropped before they were acknowledged%s; the log has them, "+
+			"and that auditor can read them with effectd watch --from 1", name, words.Count(c.Lost, "event", "events"), caveat)
 	case c.IsInUse() && c.Retention >= consumerWarningRatio:
 		return fmt.Sprintf("%s is %s behind, and is about to lose events: it has reached %.0f%% of the feed's retention; "+
 			"restart its reader, or raise feed_bytes or feed_age", name, words.Count(c.lag(), "event", "events"), 100*min(c.Retention, 1))

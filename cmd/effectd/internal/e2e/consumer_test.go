@@ -77,7 +77,7 @@ func TestStatusWarnsOfConsumerThatLosesEvents(t *testing.T) {
 	editFile(t, filepath.Join(b.dir, "effectd.yaml"), func(text string) string { return text + "\nfeed_bytes: 1MiB\n" })
 	b.do("user", "add", "idle", "--role", "auditor").want(t, 0)
 	serve(t, b.dir)
-	for _, m := range fetchAsAuditor(t, b.dir, 2) {
+	for _, m := range fetchAsAuditor(t, b.dir, 4)[:2] {
 		if err := m.DoubleAck(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -97,6 +97,7 @@ func TestStatusWarnsOfConsumerThatLosesEvents(t *testing.T) {
 	awaitWarning("about to lose events")
 	fill(6)
 	awaitWarning("has lost at least")
+	awaitWarning("had fetched 2,")
 	if out := b.do("ledger", "status").want(t, 0).out; !strings.Contains(out, "main/auditor") || strings.Contains(out, "main/idle") {
 		t.Errorf("the status should warn of the consumer in use, and of no other:\n%s", out)
 	}
