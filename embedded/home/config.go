@@ -35,7 +35,8 @@ type Config struct {
 	// Values: one line, up to 256 bytes.
 	// Default: the machine and path.
 	Place string `yaml:"place"`
-	// ShutdownBudget is how long a node that is shutting down waits for sends in progress.
+	// ShutdownBudget is how long a node that is shutting down waits for sends in progress. The default
+	// covers the longest possible `timeout`.
 	// Values: duration, 1ms to 1h.
 	ShutdownBudget Duration `yaml:"shutdown_budget"`
 	// FailoverTimeout is how long the leader may be silent before a standby takes over. Other
@@ -349,7 +350,7 @@ func (c Config) WithDefaults() Config {
 	setDefault(&l.LogBytes, 1*gib)
 	setDefault(&l.PreparedPerPrincipal, 1000)
 	setDefault(&l.RequestsInFlight, 1024)
-	setDefault(&c.ShutdownBudget, Duration(30*time.Second))
+	setDefault(&c.ShutdownBudget, Duration(10*time.Minute))
 	setDefault(&c.FailoverTimeout, Duration(DefaultFailoverTimeout))
 	setDefault(&c.BackupEvery, Duration(time.Minute))
 	setDefault(&c.ScrubEvery, Duration(24*time.Hour))

@@ -48,7 +48,7 @@ func TestParseConfig(t *testing.T) {
 	if got := c.LedgerLimits(); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if c.Node != "n1" || time.Duration(c.ShutdownBudget) != 30*time.Second {
+	if c.Node != "n1" || time.Duration(c.ShutdownBudget) != 10*time.Minute {
 		t.Errorf("%+v", c)
 	}
 	for _, empty := range []string{"", "\n", "# only comments\n", "---\n", "limits:\n"} {

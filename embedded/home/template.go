@@ -43,7 +43,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # The maximum lifetime of a permit. Without it, each operation's expires decides.
 # permit_ttl:                      # default: unlimited
 # How long shutdown waits for in-flight sends to finish.
-# shutdown_budget: 30s
+# shutdown_budget: 10m
 # How often the whole log is read and checked in the background.
 # scrub_every: 24h
 # A signed log head is published after every checkpoint_events events, and also at the

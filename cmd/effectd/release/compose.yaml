@@ -17,7 +17,7 @@ services:
     hostname: effectd
     command: [serve, --config, /etc/effectd, --listen, "127.0.0.1:4222", --console, "127.0.0.1:8222"]
     restart: unless-stopped
-    stop_grace_period: 60s
+    stop_grace_period: 630s
     volumes:
       - ledger:/var/lib/effectd
       - ./effectd-config:/etc/effectd:ro

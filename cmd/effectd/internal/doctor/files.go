@@ -246,9 +246,9 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 			all = append(all, newWarningDiagnosis("operations", w, ""))
 		}
 	}
-	ttlWarnings := datadir.PermitTTLWarnings(ctx, h, contracts)
+	deadlineWarnings := datadir.DeadlineWarnings(ctx, h, contracts)
 	for _, c := range contracts {
-		for _, w := range ttlWarnings[c.File] {
+		for _, w := range deadlineWarnings[c.File] {
 			all = append(all, newWarningDiagnosis("operations", fmt.Sprintf("%s:%d:%d: %s: %s", c.File, w.Line, w.Column, w.Key, w.Says), w.Next))
 		}
 	}

@@ -83,14 +83,14 @@ var GuaranteeDescriptions = map[events.Guarantee][2]string{
 
 // Run implements the command. It checks every file, and the exit code is 1 if any file is invalid.
 func (c *operationCheckCmd) Run(e *cli.Env) error {
-	bad, keyWarnings, ttlWarnings := false, c.checkBusinessKeys(e), c.checkPermitTTL(e)
+	bad, keyWarnings, deadlineWarnings := false, c.checkBusinessKeys(e), c.checkDeadlines(e)
 	for i, file := range c.Files {
 		source, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
 		k := checkOperationFile(file, source, c.newLookupFunc(file))
-		for _, d := range slices.Concat(keyWarnings[file], ttlWarnings[file], c.checkReferences(file, source)) {
+		for _, d := range slices.Concat(keyWarnings[file], deadlineWarnings[file], c.checkReferences(file, source)) {
 			k.Found = append(k.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
 		}
 		bad = bad || !k.Good
@@ -111,8 +111,8 @@ func (c *operationCheckCmd) Run(e *cli.Env) error {
 	return nil
 }
 
-// checkPermitTTL compares the files with the permit TTL of their ledger, if there is one.
-func (c *operationCheckCmd) checkPermitTTL(e *cli.Env) map[string][]operation.Doubt {
+// checkDeadlines compares the files with the settings of their ledger, if there is one.
+func (c *operationCheckCmd) checkDeadlines(e *cli.Env) map[string][]operation.Doubt {
 	data := c.Data
 	if dir, err := filepath.Abs(filepath.Dir(c.Files[0])); err == nil && filepath.Base(dir) == "operations" {
 		data = cmp.Or(data, filepath.Dir(dir))
@@ -129,7 +129,7 @@ func (c *operationCheckCmd) checkPermitTTL(e *cli.Env) map[string][]operation.Do
 			}
 		}
 	}
-	return datadir.PermitTTLWarnings(e.Ctx, h, contracts)
+	return datadir.DeadlineWarnings(e.Ctx, h, contracts)
 }
 
 // checkReferences compares a file's conditions with the operations that they name. It looks for

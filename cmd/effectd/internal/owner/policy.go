@@ -333,7 +333,7 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 		e.Note("warning: %s", cli.Sanitize(w))
 	}
 	printContractWarnings(e, contracts, keyWarnings)
-	printContractWarnings(e, contracts, datadir.PermitTTLWarnings(e.Ctx, h, contracts))
+	printContractWarnings(e, contracts, datadir.DeadlineWarnings(e.Ctx, h, contracts))
 	e.Show(struct {
 		PolicySHA256 events.Digest `json:"policy_sha256"`
 		Revision     int64         `json:"revision,omitzero"`

@@ -33,7 +33,7 @@ settings:
     log_bytes: 4GiB
 
 # Sets shutdown_budget. A pod gets 30 seconds more to stop.
-shutdownBudgetSeconds: 30
+shutdownBudgetSeconds: 600
 
 # The content of the other configuration files. Pass each with --set-file.
 rules:
