@@ -220,11 +220,11 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	r.writeFile("effectd.yaml", fmt.Sprintf("replicas: 1\nbackup: %q\nbackup_every: 100ms\n", away))
 	r.start()
 	p = startPrometheus(t, r)
-	p.Fires("the backup cannot be written", "EffectdBackupFails")
+	p.Fires("the backup cannot be written", "EffectdBackupFails", "EffectdWarning") // the node has no root key
 	if err := os.Remove(away); err != nil {
 		t.Fatal(err)
 	}
-	p.Fires("the backup is writable again")
+	p.Fires("the backup is writable again", "EffectdWarning")
 
 	other := newFixture(t, s)
 	certtest.New(t).Issue(t, other.dir, "ledger.test", time.Now().Add(72*time.Hour))

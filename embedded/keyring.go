@@ -36,6 +36,8 @@ type keyringKeeper struct {
 	// mayWrite is false on a standby whose backup is in object storage.
 	mayWrite func() bool
 
+	warnOnce sync.Once
+
 	writing sync.Mutex
 	stored  atomic.Pointer[[]string] // see [keyring.ReadStored]
 	failure atomic.Pointer[error]    // why the last update failed, or nil
@@ -84,10 +86,13 @@ func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
 	limited, cancel := context.WithTimeout(ctx, site.KeyringTimeout)
 	defer cancel()
 	if !k.isEnabled() {
+		message := "this node has no root key, so it does not back up the ledger's keys, which a restore needs"
 		if _, _, err := k.read(limited); err == nil {
-			k.problems.Raise(monitor.Problem{Check: keyringProblem, Warning: true, Message: "the backup has a keyring, which this node " +
-				"cannot keep up to date; set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE, and restart the node"})
+			message = "the backup has a keyring, which this node cannot keep up to date"
 		}
+		message += "; set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE, and restart the node"
+		k.problems.Raise(monitor.Problem{Check: keyringProblem, Warning: true, Message: message})
+		k.warnOnce.Do(func() { k.dir.Options.Logger.Warn(message) })
 		return
 	}
 	if end := b.guard.backup.Load(); end.Seq == 0 { // the backup may have returned since it was last read

@@ -22,6 +22,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector"
 )
 
 // requestTimeout is the timeout for requests to a node.
@@ -178,6 +179,7 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		found = append(found, newWarningDiagnosis("backup", "this copied or restored ledger has no backup, because it does not write to the original's",
 			"if it replaces the original, run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning))
 	}
+	found = slices.Concat(found, doc.checkKeyring(h), checkStoppedProjection(h))
 	o := embedded.Options{Data: doc.Data, Config: cmp.Or(doc.Config, h.LoadedConfigDir()), Anchor: doc.Anchor, Backup: doc.Backup}
 	if !h.Elsewhere() {
 		return append(found, checkStoppedLog(ctx, h, o, contracts)...)
@@ -190,12 +192,36 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 	return append(found, inspect(ctx, o, nil, nil)...)
 }
 
-func serveCommand(h *home.Home) string {
-	serve := "effectd serve --data " + display.ShellWord(h.Dir()) + connect.ConfigFlag(h.Dir())
-	if h.Elsewhere() {
-		serve += " --nats URL --nkey FILE"
+// checkKeyring warns if a stopped node has a backup, but there is no sign of a root key.
+func (doc *Doctor) checkKeyring(h *home.Home) []Diagnosis {
+	cfg, _ := h.LoadConfig() // checkConfig reports an error
+	root, _ := home.ReadRootKeys(doc.Getenv)
+	hasKeyring := embedded.KeyringLacks(h, "") // every keyring lacks the empty key
+	if cmp.Or(doc.Backup, cfg.Backup) == "" || cfg.WithheldBackup() != "" || root.Current != "" || hasKeyring {
+		return nil
 	}
-	return serve
+	return []Diagnosis{newWarningDiagnosis("backup", "no root key is set here, and without one the node does not back up the ledger's keys",
+		"start the node with EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE; see docs/operations/backups.md")}
+}
+
+// checkStoppedProjection reports a damaged projection. A running node does that itself.
+func checkStoppedProjection(h *home.Home) []Diagnosis {
+	damage := projector.Check(h.ProjectionDir())
+	if damage == nil || home.Unlocked(h.Dir()) != nil { // a node may have started meanwhile
+		return nil
+	}
+	cause, _, _ := strings.Cut(damage.Error(), "\n")
+	return []Diagnosis{newFaultDiagnosis("projection", cause, "to derive it from the log again, run: "+nodeCommand(h, "rebuild"))}
+}
+
+func serveCommand(h *home.Home) string { return nodeCommand(h, "serve") }
+
+func nodeCommand(h *home.Home, name string) string {
+	command := "effectd " + name + " --data " + display.ShellWord(h.Dir()) + connect.ConfigFlag(h.Dir())
+	if h.Elsewhere() {
+		command += " --nats URL --nkey FILE"
+	}
+	return command
 }
 
 // checkStoppedLog reads the whole log in an embedded store. It does not take the operation versions
