@@ -61,7 +61,7 @@ type Options struct {
 	// NoMetrics disables metrics and the detection of failing operations, so that benchmarks can
 	// measure their cost.
 	NoMetrics bool
-	// ShutdownBudget is how long a stopping node waits for sends in flight. The default is 30 s.
+	// ShutdownBudget is how long a stopping node waits for sends in flight. It overrides shutdown_budget.
 	ShutdownBudget time.Duration
 	// FailoverTimeout is how long the leader may be silent before a standby takes over. It
 	// overrides failover_timeout in effectd.yaml.
