@@ -124,6 +124,7 @@ func (c Prepare) callMismatchError(s *State, attempts step, at events.Instant) *
 	message += "; effect " + string(latest.EffectID)
 	switch obstacle := s.latestReplaceObstacle(attempts, at); {
 	case obstacle != "":
+		m.KeysUsedUp = obstacle == callKeysUsedUp
 		message += " cannot be replaced, because " + s.withGapRemedy(obstacle, e, at)
 	case c.NoRevert && !s.MaySee(c.Caller, e):
 		message += " is still open, and only its own producer can replace it"

@@ -201,7 +201,7 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	e := s.Effect(latest.EffectID)
 	m.Stopped, m.Reverts = e.isStopped(), m.Superseded && c.asksToRevert(s, attempts)
 	if c.hasLostToCorrection(s, e) {
-		m.Superseded, refusal.Message = true, c.describeLoss(s, e)
+		m.Superseded, m.Withdrawn, refusal.Message = true, c.hasLostToWithdrawal(s, e), c.describeLoss(s, e)
 		if m.Replaceable && c.isWithdrawn(e) {
 			refusal.Message += "; if it is right after all, " + howToRequestWithdrawn(e)
 		}
@@ -249,10 +249,14 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	return refusal
 }
 
+func (c Prepare) hasLostToWithdrawal(s *State, e *Effect) bool {
+	precedesWithdrawal := e.isStopped() && e.Stop.IsWithdrawn && c.isOutdated(s, e)
+	return c.isWithdrawn(e) || precedesWithdrawal
+}
+
 // describeLoss explains the refusal of a request for which [Prepare.hasLostToCorrection] is true.
 func (c Prepare) describeLoss(s *State, e *Effect) string {
-	precedesWithdrawal := e.isStopped() && e.Stop.IsWithdrawn && c.isOutdated(s, e)
-	if c.isWithdrawn(e) || precedesWithdrawal {
+	if c.hasLostToWithdrawal(s, e) {
 		return "this correction was withdrawn for effect " + string(e.ID) + ", so it is not applied"
 	}
 	text := "this payload has been superseded by a correction, and the step's latest attempt is effect " + string(e.ID)

@@ -48,6 +48,9 @@ func (s *State) hasEndedRun(e *Effect) bool {
 	return run == nil || run.Cancelled || run.Outcome != ""
 }
 
+var callKeysUsedUp = fmt.Sprintf("its step has used all %d idempotency keys, one for each attempt that was declined or undone; "+
+	"if customers may try more often, give each try its own ID, and use that as the key", events.MaxStepKeys)
+
 // numberingObstacle is the part of [State.replaceObstacle] that concerns the next attempt's name and key.
 func (s *State) numberingObstacle(e *Effect, attempts step) string {
 	next := e.nextRetry()
@@ -55,7 +58,7 @@ func (s *State) numberingObstacle(e *Effect, attempts step) string {
 	case next.Number > events.MaxAttemptNumber:
 		return fmt.Sprintf("its step has used all %d attempts", events.MaxAttemptNumber)
 	case next.KeyChanges+1 == events.MaxStepKeys && s.hasSpentKey(e, attempts) && e.IsCall():
-		return fmt.Sprintf("its step has used all %d idempotency keys, one for each attempt that was declined or undone", events.MaxStepKeys)
+		return callKeysUsedUp
 	case next.KeyChanges+1 == events.MaxStepKeys && s.hasSpentKey(e, attempts):
 		return fmt.Sprintf("its step has used all %d idempotency keys", events.MaxStepKeys)
 	case len(name) > events.MaxID:

@@ -59,9 +59,10 @@ func (l *Ledger) checkPolicyIsApplied(c aggregate.Command, s *aggregate.State) *
 	if _, digest, _ := s.Policy(); digest == events.DigestBytes([]byte(change.Text)) {
 		return nil
 	}
-	// A standby recognizes this refusal by its text.
-	return wire.NewError(wire.IllegalTransition, "the policy was not changed, because the waiting effects are still being checked "+
+	refusal := wire.NewError(wire.IllegalTransition, "the policy was not changed, because the waiting effects are still being checked "+
 		"against the current one; apply it again once effectd ledger status no longer warns of that; to stop sending meanwhile, run effectd pause")
+	refusal.RetryAfterMS = 1000 // a standby then waits for the check
+	return refusal
 }
 
 // ConfirmPolicyIsApplied reads the backlog, and reports whether an earlier writer has ended all effects that the current

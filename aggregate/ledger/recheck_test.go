@@ -96,7 +96,7 @@ func TestPolicyStaysUntilTheBacklogIsChecked(t *testing.T) {
 				t.Fatal(refusal)
 			}
 		}
-		if refusal := changePolicy(t, l, rehearsal.Policy); refusal == nil || !strings.Contains(refusal.Message, "are still being checked") || !l.IsApplyingPolicy() {
+		if refusal := changePolicy(t, l, rehearsal.Policy); refusal == nil || refusal.RetryAfterMS == 0 || !strings.Contains(refusal.Message, "are still being checked") || !l.IsApplyingPolicy() {
 			t.Fatal("the earlier policy was accepted before the search, want a refusal")
 		}
 		sweepForASecond(t, l)

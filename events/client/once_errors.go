@@ -159,8 +159,10 @@ func newMismatchError(refusal *wire.Error) error {
 	next := "pass the same arguments, and use another key only for a different action"
 	switch m := refusal.Mismatch; {
 	case m == nil:
-	case m.Replaceable:
-		refusal.Message, _, _ = strings.Cut(refusal.Message, "; effect ") // the rest explains the protocol
+	case m.KeysUsedUp:
+		next = "this key cannot run again, whatever the arguments"
+	case m.Replaceable: // the node's message explains the protocol
+		refusal.Message = "the key has already been used with another " + strings.Join(m.Members, " and ")
 	case slices.Contains([]wire.Advice{wire.AdviceStop, wire.AdviceNewStep, wire.AdviceRetry}, m.Advice):
 		next = "the key is stopped whatever the arguments, and you must not use another for the same action"
 	case slices.Contains(m.Members, "payload"):

@@ -54,6 +54,20 @@ type AttentionItem struct {
 	Remedy    string         `json:"remedy,omitzero"` // a command that an operator can run as it is
 	// Through is the time of the newest denial, if the cause is [AttentionDenied].
 	Through events.Instant `json:"through,omitzero"`
+	// Summary, Details and Choices are the parts of Message, which also has the risks of the choices. Versions
+	// before 0.8.0 omit them.
+	Summary string            `json:"summary,omitzero"`
+	Details []string          `json:"details,omitempty"`
+	Choices []AttentionChoice `json:"choices,omitempty"`
+}
+
+// An AttentionChoice is one way to continue, close or inspect the work of an [AttentionItem].
+type AttentionChoice struct {
+	Text    string `json:"text"`
+	Command string `json:"command,omitzero"` // words in capitals are placeholders
+	// Verb and Replace are as in [Remedy], if the choice is a remedy for the item's own work.
+	Verb    Verb `json:"verb,omitzero"`
+	Replace bool `json:"replace,omitzero"`
 }
 
 // Concern describes why one effect needs attention, and what the two commands of an operator would do.

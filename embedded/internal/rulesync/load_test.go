@@ -76,7 +76,7 @@ type checkingLeader struct {
 
 func (l checkingLeader) DoSystem(context.Context, aggregate.Command) error {
 	if time.Now().Before(l.until) {
-		return wire.NewError(wire.IllegalTransition, "the policy was not changed, because the waiting effects are still being checked against the current one")
+		return &wire.Error{Code: wire.IllegalTransition, Message: "the waiting effects are still being checked", RetryAfterMS: 1000}
 	}
 	return errSubmitted
 }

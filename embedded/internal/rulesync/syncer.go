@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -297,5 +296,5 @@ func isUndecided(err error) bool {
 // effects against the current one. That refusal has no code of its own.
 func isCheckingPolicy(err error) bool {
 	e, isRefusal := errors.AsType[*wire.Error](err)
-	return isRefusal && e.Code == wire.IllegalTransition && strings.Contains(e.Message, "are still being checked")
+	return isRefusal && e.Code == wire.IllegalTransition && e.RetryAfterMS > 0
 }

@@ -88,6 +88,13 @@ export interface Attention {
   position: string;
 }
 
+export interface AttentionChoice {
+  text: string;
+  command?: string;
+  verb?: string;
+  replace?: boolean;
+}
+
 export interface AttentionItem {
   cause: string;
   operation?: string;
@@ -98,6 +105,9 @@ export interface AttentionItem {
   message: string;
   remedy?: string;
   through?: string;
+  summary?: string;
+  details?: string[];
+  choices?: AttentionChoice[];
 }
 
 export interface Auth {
@@ -896,6 +906,8 @@ export interface Mismatch {
   replaceable?: boolean;
   stopped?: boolean;
   reverts?: boolean;
+  withdrawn?: boolean;
+  keys_used_up?: boolean;
 }
 
 export interface NodeStatus {

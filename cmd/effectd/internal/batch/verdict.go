@@ -91,6 +91,8 @@ func (r Return) Describe(units words.Units) string {
 	switch {
 	case x.Fate == wire.FateSuperseded:
 		current += " is stopped, so nothing will be paid or sent"
+	case x.State == wire.StatePrepared && x.BlockedBy != nil:
+		current += " awaits approval, but could not be admitted now (" + string(x.BlockedBy.Code) + ")"
 	case x.State == wire.StatePrepared:
 		current += " will be paid or sent once it is approved"
 	case x.State == wire.StateAdmitted:
@@ -105,7 +107,7 @@ func (r Return) describeWayBack() string {
 	x := r.Latest
 	isStoppedPayload := r.Refusal == nil || !slices.Contains(r.Refusal.Mismatch.Members, "payload")
 	switch {
-	case r.Refusal != nil && strings.HasPrefix(r.Refusal.Message, "this correction was withdrawn"): // no member reports that
+	case r.Refusal != nil && r.Refusal.Mismatch.Withdrawn:
 		return "; these values were withdrawn, and stay refused"
 	case isStoppedPayload && r.Format < 8:
 		return "; going back requires log format 8, and so version 0.8.0 on every node"
@@ -114,7 +116,7 @@ func (r Return) describeWayBack() string {
 	case x.Fate == wire.FateStopped, r.Format < 7:
 		return ""
 	case isStoppedPayload:
-		return "; to withdraw the correction, run: " + r.Command
+		return "; to request these values instead, run: " + r.Command
 	case x.Outcome == events.OutcomeSucceeded:
 		return "; if these values are right, pay or recover the difference separately"
 	}

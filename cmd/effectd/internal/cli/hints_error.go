@@ -179,7 +179,7 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 	if errors.Is(err, home.ErrNotLedger) {
 		// The error from `serve` already suggests running `effectd init`, because the ledger may
 		// not have been created yet.
-		if strings.Contains(refusal.Message, "effectd init") {
+		if p["COMMAND"] == "serve" {
 			return "if the ledger already exists elsewhere, " + clierr.SpecifyDirectory
 		}
 		return clierr.SpecifyDirectory

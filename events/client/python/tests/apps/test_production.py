@@ -114,7 +114,7 @@ def test_eleventh_card_gives_the_cause(project):
             if raised.type is effectd.InProgress:
                 project.cli("resume", "--operation=charge")  # ends the delay between attempts
     for card, error in ((10, effectd.Mismatch), (9, effectd.Refusal)):
-        with pytest.raises(error, match="each decline uses one"):
+        with pytest.raises(error, match="give each try its own ID"):
             charge(card)
 
 

@@ -16,8 +16,6 @@ const firstContact = 2000;
 /** The time that a try has to connect, however short `EFFECTD_NODE_WAIT` is, in milliseconds. */
 const minConnectTimeout = 1000;
 
-const keysUsedUp = /used all \d+ idempotency keys/;
-const afterDeclines = "each decline uses one, so this key cannot run again, whatever the arguments. If customers may try more often, give each try its own ID, and use that as the key";
 
 /** Repeats `effect.begin` until the key is granted, done or in doubt. */
 class Begin {
@@ -153,7 +151,6 @@ class Begin {
   /** @param {import("../../wire.js").Error} error */
   #refusal(error) {
     let message = `${this.#call.label}: ${addReasons(error.message, error.effect)}`;
-    if (keysUsedUp.test(message)) message += `; ${afterDeclines}`;
     if (error.code === "record_too_large") message += describeLargest(this.#call.request.payload);
     return new Refusal({ ...error, message });
   }
@@ -242,9 +239,9 @@ function bareMessage({ code, field, message }) {
  * @param {import("../../wire.js").Mismatch} mismatch
  * @param {unknown} payload
  */
-function describeMismatch(message, { replaceable, advice, members }, payload) {
-  if (keysUsedUp.test(message)) return `${message}; ${afterDeclines}`;
-  if (replaceable) message = message.split("; effect ")[0]; // the rest explains the protocol
+function describeMismatch(message, { replaceable, advice, members, keys_used_up }, payload) {
+  if (keys_used_up) return `${message}; this key cannot run again, whatever the arguments`;
+  if (replaceable) message = `the key has already been used with another ${members?.join(" and ") ?? "payload"}`; // the node's message explains the protocol
   else if (["stop", "new_step", "retry"].includes(advice)) return `${message}; the key is stopped, and you must not use another for the same action`;
   const hasSubtleValue = /:null|"-?\d+(\.\d+)?"/.test(JSON.stringify(payload));
   if (members?.includes("payload") && hasSubtleValue) message += '; payloads are compared as JSON, so "14" differs from "14.00", and null from a missing member';

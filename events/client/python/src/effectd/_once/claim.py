@@ -34,11 +34,6 @@ MIN_CONNECT_TIME = 1.0  # so that a short EFFECTD_NODE_WAIT still reaches a dist
 
 _ENDED = ("settled", "refused")
 _TRANSIENT = ("quota_exceeded", "not_dispatching")
-_KEYS_USED_UP = re.compile(r"used all \d+ idempotency keys")
-_AFTER_DECLINES = (
-    "each decline uses one, so this key cannot run again, whatever the arguments. If customers may "
-    "try more often, give each try its own ID, and use that as the key"
-)
 
 
 class Claim:
@@ -206,8 +201,6 @@ class Claim:
 
     def _refusal(self, error: dict[str, Any]) -> Refusal:
         message = add_reasons(error.get("message", "refused"), error.get("effect") or {})
-        if _KEYS_USED_UP.search(message):
-            message += f"; {_AFTER_DECLINES}"
         if error["code"] == "record_too_large" and self._payload:
             message += f"; {describe_largest(self._payload)}"
         return refusal_of({**error, "message": f"{self._label}: {message}"})
@@ -282,10 +275,11 @@ def add_reasons(message: str, effect: dict[str, Any]) -> str:
 
 
 def _describe_mismatch(message: str, mismatch: dict[str, Any], payload: dict[str, Any]) -> str:
-    if _KEYS_USED_UP.search(message):
-        return f"{message}; {_AFTER_DECLINES}"
-    if mismatch.get("replaceable"):  # the rest explains the protocol
-        message = message.partition("; effect ")[0]
+    if mismatch.get("keys_used_up"):
+        return f"{message}; this key cannot run again, whatever the arguments"
+    if mismatch.get("replaceable"):  # the node's message explains the protocol
+        members = " and ".join(mismatch.get("members", ["payload"]))
+        message = f"the key has already been used with another {members}"
     elif mismatch.get("advice") in ("stop", "new_step", "retry"):
         return f"{message}; the key is stopped, and you must not use another for the same action"
     if "payload" in mismatch.get("members", ()):
