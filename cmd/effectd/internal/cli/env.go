@@ -11,6 +11,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 )
@@ -40,6 +41,7 @@ type Env struct {
 	Producer events.Actor // the requesting producer, if any
 
 	role     events.Role                 // of the connected user, if it is known
+	tenancy  *connect.Tenancy            // nil until the command has selected a user
 	target   *Target                     // selects the command's ledger; nil if the command has no connection flags
 	declared func() (words.Units, error) // the result of [Env.LoadUnits]; nil until it is needed
 

@@ -90,8 +90,8 @@ func (p Placeholders) Expand(hint HintTemplate) string {
 // placeholderByField maps the fields of a request to their placeholders.
 var placeholderByField = map[string]string{"effect_id": "EFFECT", "task_id": "TASK", "under": "TASK", "parent": "PARENT", "operation": "OPERATION", "run_id": "RUN"}
 
-// addMissingObjectName appends the name of the missing object to a not-found error.
-func (p Placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
+// addMissingObjectName adds the name of the missing object to a not-found error.
+func (p Placeholders) addMissingObjectName(refusal *wire.Error, isReplacement bool) *wire.Error {
 	switch refusal.Code {
 	case wire.UnknownEffect, wire.UnknownTask, wire.UnknownOperation, wire.UnknownRun:
 	default:
@@ -112,9 +112,9 @@ func (p Placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 		name = strings.TrimSpace(name + " " + p["VERSION"])
 	}
 	detailed := *refusal
-	missing, rest, _ := strings.Cut(refusal.Message, "; effect ") // the refusal of a correction goes on about the old request
-	if detailed.Message = missing + ": " + name; rest != "" {
-		detailed.Message += "; effect " + rest
+	detailed.Message += ": " + name
+	if isReplacement { // the message can go on about the old request
+		detailed.Message = name + ": " + refusal.Message
 	}
 	return &detailed
 }
@@ -122,7 +122,7 @@ func (p Placeholders) addMissingObjectName(refusal *wire.Error) *wire.Error {
 // PrintErrorWithHint prints an error followed by the suggested next step.
 func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	n := e.CollectPlaceholders(refusal.Effect)
-	detailed := n.addMissingObjectName(refusal)
+	detailed := n.addMissingObjectName(refusal, e.hasFlag("replace") || e.hasFlag("replaces"))
 	short := cmp.Or(refusal.Shortfall, &events.Shortfall{}) // an older node sends none
 	n["OWN"] = cmp.Or(n["TASK"], "TASK")                    // its holder may be unable to read the ancestor that lacks the amount
 	if short.Kind == events.ShortfallParent {
@@ -157,6 +157,11 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 		}
 	}
 	e.printError(detailed, !errors.As(err, new(*wire.Error)), next)
+}
+
+// hasFlag reports whether one of the command's flags has a value.
+func (e *Env) hasFlag(name string) bool {
+	return e.Command != nil && slices.ContainsFunc(e.Command.Flags, func(f *kong.Flag) bool { return f.Name == name && !f.Target.IsZero() })
 }
 
 // isRemote reports whether the command connects as a user who may have no data directory.
@@ -257,7 +262,9 @@ func (e *Env) formatInheritedFlags(command *kong.Node, follows string) (flags st
 	for _, f := range e.ConnectionFlags {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		switch {
-		case strings.Contains(follows, " --"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag) || f.Name == "as" && needsOtherRole:
+		case strings.Contains(follows, " --"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag):
+		case f.Name == "as" && needsOtherRole:
+			flags += e.selectRoleInTenant(role, f.Target.String())
 		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
 			// Omit the flag, because auditor commands read the log itself instead of using the HTTP
 			// API.

@@ -92,7 +92,7 @@ func TestHintNamesOnlyTheCommandsOfTheVerdict(t *testing.T) {
 
 func TestMissingObjectIsNamedBeforeNewsOfTheOldRequest(t *testing.T) {
 	refusal := wire.FieldError(wire.UnknownTask, "task_id", "no such task; effect E was not replaced")
-	got, want := Placeholders{"TASK": "hr"}.addMissingObjectName(refusal).Message, "no such task: hr; effect E was not replaced"
+	got, want := Placeholders{"TASK": "hr"}.addMissingObjectName(refusal, true).Message, "hr: no such task; effect E was not replaced"
 	if got != want {
 		t.Errorf("message = %q, want %q", got, want)
 	}

@@ -29,6 +29,7 @@ func (a *AsOfFlag) LoadState(e *Env, t Target) (*Past, error) {
 	if err != nil {
 		return nil, err
 	}
+	e.enterTenant(&t, t.Tenant(), events.RoleAuditor)
 	return a.LoadPast(e, &LogSourceFlags{Target: t}, point)
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,7 @@ func (t *Target) CallWithIdentity(e *Env, role events.Role, f func(connect.Ident
 	defer c.Close()
 	e.Ledger, e.role = c, who.Role
 	defer func() { e.Ledger = nil }()
+	e.enterTenant(t, who.Tenant, cmp.Or(who.Role, role))
 	return t.Resolver().ExplainDenial(role, f(who, c))
 }
 

@@ -41,6 +41,7 @@ func (c *ledgerStatusCmd) Run(e *cli.Env) error {
 			return err
 		}
 		e.Show(s, func(p *cli.Page) {
+			p.Field("tenant", string(e.Tenant()))
 			PrintStatus(p, &s)
 			for _, older := range c.describeOutdatedFiles(&s) {
 				p.Field("outdated file", older)

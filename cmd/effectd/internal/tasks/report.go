@@ -42,7 +42,12 @@ func (c *ReportCmd) Run(e *cli.Env) error {
 		case c.CSV:
 			_, _ = e.Out.Write(sheet.Report(&report, c.By)) // e.out records any write error
 		case e.JSON || !isEmptyRange(r):
-			e.Show(report, func(p *cli.Page) { printReportRows(p, &report, c.By) })
+			e.Show(report, func(p *cli.Page) {
+				printReportRows(p, &report, c.By)
+				if e.Tenant() != "" { // a saved report lacks the note
+					p.Line("(only" + e.InTenant() + ")")
+				}
+			})
 		}
 		if isEmptyRange(r) {
 			e.Note("the time range is empty, because --until is not later than --since. The --until time is exclusive, so to report on a single " +

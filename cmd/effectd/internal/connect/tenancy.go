@@ -1,0 +1,45 @@
+package connect
+
+import (
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+)
+
+// A Tenancy is what a command may tell its user about tenants.
+type Tenancy struct {
+	// Own is the user's tenant, or "" if nothing suggests that the ledger has another.
+	Own events.Tenant
+	// Others has the other tenants of which the data directory has a key. The value is a user with the
+	// requested role, or "" if no such user has a key.
+	Others map[events.Tenant]events.Principal
+}
+
+// Tenancy never asks the node, so it reveals no tenant whose key the user lacks.
+func (t Target) Tenancy(own events.Tenant, role events.Role) Tenancy {
+	found := Tenancy{Others: map[events.Tenant]events.Principal{}}
+	if t.IsRemote() {
+		if own != home.DefaultTenant {
+			found.Own = own
+		}
+		return found
+	}
+	h, err := home.Open(t.Data, "")
+	if err != nil {
+		return found
+	}
+	users, _ := h.Users() // selecting the user reports the error
+	for _, u := range users {
+		if u.Tenant == own {
+			continue
+		}
+		found.Own = own
+		if found.Others[u.Tenant] != "" || h.SeedFile(u) == "" {
+			continue
+		}
+		found.Others[u.Tenant] = ""
+		if u.Role == role {
+			found.Others[u.Tenant] = u.Principal
+		}
+	}
+	return found
+}
