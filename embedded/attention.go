@@ -98,12 +98,10 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 	reply := report.Reply()
 	reply.MayOmit = n.omissionsOfLog()
 	if usage := n.describeStorageAbove(1); usage != "" {
-		reply.Items = append(reply.Items, wire.AttentionItem{Cause: wire.AttentionCause(wire.CapacityExhausted), Since: s.Head().Time,
-			Message: "storage is full, so new effects can be refused: " + usage, Remedy: "effectd ledger usage"})
+		reply.Items = append(reply.Items, attention.FullStorage(s.Head().Time, usage))
 	}
 	if usage := n.describeFullQueue(c.Tenant); usage != "" {
-		reply.Items = append(reply.Items, wire.AttentionItem{Cause: wire.AttentionCause(wire.CapacityExhausted), Since: s.Head().Time,
-			Message: "the queue is full, and refuses new requests: " + usage, Remedy: "effectd ledger status"})
+		reply.Items = append(reply.Items, attention.FullQueue(s.Head().Time, usage))
 	}
 	if outage = cmp.Or(outage, n.queue.outage.Load()); outage != nil {
 		reply.Items = append(reply.Items, outage.item())

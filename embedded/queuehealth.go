@@ -1,13 +1,13 @@
 package embedded
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
@@ -20,7 +20,21 @@ type queueOutage struct {
 	since  events.Instant
 	isLost bool // only a recovery ends it
 	// fault is set if the stream responds, but it or the denial stream is unfit for use.
-	fault *monitor.Problem
+	fault *queueFault
+}
+
+// A queueFault tells why the queue is off, or will be at the node's next start.
+type queueFault struct {
+	consequence, cause string
+	repair             wire.AttentionChoice
+}
+
+func (f *queueFault) problem() monitor.Problem {
+	p := monitor.Problem{Check: queueOffCheck, Remedy: f.repair.Command, Message: f.consequence + ": " + f.cause + "; " + f.repair.Text}
+	if p.Remedy != "" {
+		p.Message += " " + p.Remedy
+	}
+	return p
 }
 
 // checkQueue reports the faults of the queue that no repair on this node reports. It returns the current
@@ -35,14 +49,14 @@ func (n *Node) checkQueue(ctx context.Context) *queueOutage {
 	}
 	isLost := state.IsMissing && !state.HasCopy
 	n.reportLostQueue(isLost)
-	var fault *monitor.Problem
+	var fault *queueFault
 	if state.IsInService && n.ledger.Distrusted() == "" {
 		fault = n.findQueueFault(ctx)
 	}
 	if fault == nil {
 		n.monitor.Clear(queueOffCheck)
 	} else {
-		n.monitor.Raise(*fault)
+		n.monitor.Raise(fault.problem())
 	}
 	if state.IsInService && fault == nil {
 		n.queue.outage.Store(nil)
@@ -59,11 +73,11 @@ func (n *Node) checkQueue(ctx context.Context) *queueOutage {
 const queueOffCheck = "queue_off"
 
 // findQueueFault returns why the queue is off, or will be at the node's next start. It returns nil otherwise.
-func (n *Node) findQueueFault(ctx context.Context) *monitor.Problem {
-	const isOff = "the request queue is off, so its requests are not decided, although publishes may still be acknowledged: "
+func (n *Node) findQueueFault(ctx context.Context) *queueFault {
+	const isOff = "the request queue is off, so its requests are not decided, although publishes may still be acknowledged"
 	off, consequence := n.queue.intake.Off(), isOff
 	if off == "" {
-		consequence = "the request queue is unsafe, and will be off after this node's next start: "
+		consequence = "the request queue is unsafe, and will be off after this node's next start"
 	}
 	unchanged := intake.Config{RequestBytes: beside.AsItIs, DenialBytes: beside.AsItIs}
 	for _, want := range []jetstream.StreamConfig{unchanged.RequestStream(), unchanged.DenialStream()} {
@@ -74,18 +88,18 @@ func (n *Node) findQueueFault(ctx context.Context) *monitor.Problem {
 		}
 		first, recovery := n.describeRecovery()
 		if _, err := n.js.Stream(ctx, want.Name); errors.Is(err, jetstream.ErrStreamNotFound) {
-			return &monitor.Problem{Check: queueOffCheck, Remedy: recovery,
-				Message: consequence + "the stream " + want.Name + " is missing; to recreate it, " + first + " and run " + recovery}
+			return &queueFault{consequence, "the stream " + want.Name + " is missing",
+				wire.AttentionChoice{Text: "to recreate it, " + first + " and run", Command: recovery}}
 		}
-		p := &monitor.Problem{Check: queueOffCheck, Message: consequence + err.Error() + "; undo that change to the stream"}
+		repair := wire.AttentionChoice{Text: "undo that change to the stream"}
 		if n.connections.Server == nil {
-			p.Remedy = "nats stream edit " + want.Name + " --interactive"
-			p.Message += " as the NATS administrator, with " + p.Remedy + ", and the node continues without a restart"
+			repair.Text += " (the node needs no restart) as the NATS administrator, with"
+			repair.Command = "nats stream edit " + want.Name + " --interactive"
 		}
-		return p
+		return &queueFault{consequence, err.Error(), repair}
 	}
 	if off != "" {
-		return &monitor.Problem{Check: queueOffCheck, Message: isOff + off + "; if this lasts, check the NATS servers, and restart the node"}
+		return &queueFault{isOff, off, wire.AttentionChoice{Text: "if this lasts, check the NATS servers, and restart the node"}}
 	}
 	return nil
 }
@@ -116,11 +130,11 @@ func (n *Node) reportLostQueue(isLost bool) {
 // item returns what `ledger.attention` lists in place of the queued requests, which cannot be counted.
 func (o *queueOutage) item() wire.AttentionItem {
 	if o.fault != nil {
-		return wire.AttentionItem{Cause: wire.AttentionQueued, Since: o.since, Remedy: cmp.Or(o.fault.Remedy, "effectd ledger status"), Message: o.fault.Message}
+		return attention.QueueOutage(o.since, o.fault.consequence, o.fault.cause, o.fault.repair)
 	}
 	state := "has no leader or is being repaired, so any queued requests are held up"
 	if o.isLost {
 		state = "is missing, with any requests that were queued in it"
 	}
-	return wire.AttentionItem{Cause: wire.AttentionQueued, Since: o.since, Remedy: "effectd ledger status", Message: "the stream " + wire.RequestStream + " " + state}
+	return attention.QueueOutage(o.since, "the stream "+wire.RequestStream+" "+state, "", wire.AttentionChoice{})
 }

@@ -49,6 +49,9 @@ var causes = map[wire.AttentionCause]string{
 
 // Cause describes why work needs attention, in words that follow "1 effect" or "2 effects".
 func Cause(c wire.AttentionCause) string {
+	if wire.HeldBy(c) == wire.HeldByFailing { // the words of that hold do not fit on a line
+		return "waiting: the latest sends failed"
+	}
 	if hold, isHold := holds[wire.HeldBy(c)]; isHold {
 		return "waiting: " + hold
 	}

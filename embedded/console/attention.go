@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events/wire"
@@ -23,8 +22,6 @@ type unfinishedWork struct {
 type attentionItem struct {
 	wire.AttentionItem
 	Examples []*wire.Effect
-	// fillsQuota is set if the remedy is to revoke the work, so that no button offers to send it.
-	fillsQuota bool
 }
 
 // Only the first items have examples, because each needs a query.
@@ -63,9 +60,6 @@ func (v *userRequest) loadUnfinishedWork() (w unfinishedWork) {
 		if hasOwnCard(it.Cause) {
 			continue
 		}
-		item.fillsQuota = slices.ContainsFunc(a.Items, func(other wire.AttentionItem) bool {
-			return other.Cause == causeQuota && other.Remedy == it.Remedy
-		})
 		if item.HasEffects() && len(w.Items) < maxItemsWithExamples {
 			r.Operation, r.Cause = it.Operation, it.Cause
 			item.Examples, _ = v.latestEffects(r, min(int(it.Count), examplesPerItem)) // the linked list reports an error
@@ -131,31 +125,19 @@ func (i attentionItem) URL(path string) string {
 // OffersRetry reports whether the given form of a retry is recommended for some of the item's work. The
 // confirmation decides that for each effect.
 func (i attentionItem) OffersRetry(replace bool) bool {
-	if i.fillsQuota {
-		return false
-	}
-	if flags, isRetry := strings.CutPrefix(i.Remedy, "effectd retry "); isRetry && strings.HasPrefix(flags, "--replace") == replace {
-		return true
-	}
-	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool {
-		r := firstRetry(x.Verdict)
-		return r != nil && r.Replace == replace
-	})
+	return i.offers(wire.EffectRetry, replace)
 }
 
 // OffersDismissal is like [attentionItem.OffersRetry].
 func (i attentionItem) OffersDismissal() bool {
-	if len(i.Examples) == 0 {
-		isWaiting := wire.HeldBy(i.Cause) == wire.HeldByRetryAfter || wire.HeldBy(i.Cause) == wire.HeldByFailing
-		return i.HasEffects() && !isWaiting || i.Cause == wire.AttentionDenied
-	}
-	return slices.ContainsFunc(i.Examples, func(x *wire.Effect) bool { return x.Verdict.Remedy(wire.EffectDismiss, false) != nil })
+	return i.offers(wire.EffectDismiss, false) || i.offers(wire.DenialDismiss, false)
 }
 
-// OtherRemedy returns the item's command, unless its message or a link has the same.
-func (i attentionItem) OtherRemedy() string {
-	if strings.HasPrefix(i.Remedy, "effectd list") || strings.Contains(i.Message, i.Remedy) {
-		return ""
-	}
-	return i.Remedy
+func (i attentionItem) offers(verb wire.Verb, replace bool) bool {
+	return slices.ContainsFunc(i.Choices, func(c wire.AttentionChoice) bool { return c.Verb == verb && c.Replace == replace })
+}
+
+// ListedChoices omits the list of the effects, to which the card links.
+func (i attentionItem) ListedChoices() []wire.AttentionChoice {
+	return slices.DeleteFunc(slices.Clone(i.Choices), func(c wire.AttentionChoice) bool { return c.Verb == wire.EffectList })
 }

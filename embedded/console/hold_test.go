@@ -52,3 +52,18 @@ func TestConsoleShowsAndEndsHold(t *testing.T) {
 	}
 	b.assertPage("/pause?scope=task:shop", "older version", "effectd retry --replace --operation parcel")
 }
+
+func TestHoldOfOneResourceIsNoOutage(t *testing.T) {
+	t.Parallel()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
+	defer service.Close()
+	w := newFixture(t, func(w *fixture) {
+		w.writeFile("operations/parcel.yaml", fmt.Sprintf(parcelContract, service.URL)+"hold_after: 3\nper_resource: {concurrency: 1}\n")
+	})
+	var last wire.Effect
+	for i := range 20 { // more than the tests of any run that does not time out
+		last, _ = w.submit("shop", "parcel", fmt.Sprint(i), map[string]any{}, wire.WaitAdmitted)
+	}
+	w.awaitHeldBy(last, wire.HeldByFailing)
+	w.newSignedInBrowser("operator").assertPage("/", "has failing resources", "! is failing")
+}

@@ -22,6 +22,8 @@ type incident struct {
 	Causes     []*unknownCause   // largest first
 	Exceptions []*exceptionGroup // largest first
 	Ungrouped  int               // the calls whose exceptions were not read
+	// HoldsOnlyResources is set if single resources are held, while the others are served.
+	HoldsOnlyResources bool
 }
 
 // IsOngoing reports whether the service is still failing.
@@ -86,6 +88,7 @@ func (v *userRequest) collectIncidents(failing []monitor.Failure) (all []*incide
 	for _, h := range v.stalledOperations() {
 		i := of(h.Operation)
 		i.Stalled = append(i.Stalled, h)
+		i.HoldsOnlyResources = !v.state().HoldOf(h.Operation).InForce() && hasOnlyResourceHolds(i.Stalled)
 	}
 	v.forEachOpenEffect(wire.StateUnknown, func(x *wire.Effect) {
 		if isToolError(x) {
@@ -110,6 +113,17 @@ func (v *userRequest) collectIncidents(failing []monitor.Failure) (all []*incide
 		}
 	}
 	return all, unknown
+}
+
+// hasOnlyResourceHolds judges the waits of an operation whose newest version is not held.
+func hasOnlyResourceHolds(waits []wire.Held) (isHeld bool) {
+	for _, h := range waits {
+		if h.OlderVersion || h.HeldBy == wire.HeldByUnreachable || h.HeldBy == wire.HeldByCredential {
+			return false
+		}
+		isHeld = isHeld || h.HeldBy == wire.HeldByFailing
+	}
+	return isHeld
 }
 
 func compareTrueFirst(a, b bool) int {

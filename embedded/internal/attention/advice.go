@@ -3,6 +3,7 @@ package attention
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -65,8 +66,8 @@ func command(r wire.Remedy, target string) string {
 type groupAdvice struct {
 	group   projector.ConcernGroup
 	samples []sample
-	// rejection explains a hold after a 401, and the command that follows its repair.
-	rejection string
+	// isRejected is set if the operation is held after a 401.
+	isRejected bool
 }
 
 func (a groupAdvice) flags() string {
@@ -96,7 +97,7 @@ func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
 		return false
 	}
 	for _, p := range r.After {
-		isCredential := p == wire.AfterRepair && a.rejection != ""
+		isCredential := p == wire.AfterRepair && a.isRejected
 		if p != wire.AfterRoom && !isCredential {
 			return false
 		}
@@ -104,107 +105,130 @@ func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
 	return r.Verb == wire.EffectRetry || r.Verb == wire.LedgerResume
 }
 
-// runnableCommand returns the first recommended remedy that is runnable, or else the command that lists the group.
+// runnableCommand returns the first recommended remedy that is runnable, or "".
 func (a groupAdvice) runnableCommand() string {
 	for _, x := range a.samples {
 		if r := recommended(x.StepVerdict); a.isRunnable(r) {
 			return a.command(x, *r)
 		}
 	}
-	return fmt.Sprintf("effectd list --attention --cause %s --operation %s", a.group.Cause, a.group.Operation)
+	return ""
 }
 
-// maxRecommendations limits the length of a message. The list has the remedies of each step.
-const maxRecommendations = 3
+// maxContinuations limits the length of an item. The list has the remedies of each step.
+const maxContinuations = 6
 
-// describeRecommended returns a clause for each different recommendation, and for each risk of one.
-func (a groupAdvice) describeRecommended() []string {
-	var remedies, risks tally
+// continuations returns a choice for each different way to continue the samples.
+func (a groupAdvice) continuations() (all []choice) {
+	counts := map[choice]int{}
 	for _, x := range a.samples {
-		r := recommended(x.StepVerdict)
-		if r == nil {
-			continue
-		}
-		remedies.add(a.describe(x, *r))
-		for _, risk := range r.Risks {
-			risks.add(words.Risk(risk))
+		for _, r := range x.continuations() {
+			c := a.describe(x, r)
+			if counts[c]++; counts[c] == 1 {
+				all = append(all, c)
+			}
 		}
 	}
-	lead := ""
-	if a.group.Count > 1 {
-		lead = "for such a step, "
+	for i, c := range all {
+		if counts[c] < len(a.samples) {
+			all[i].Text = "for some, " + c.Text
+		}
 	}
-	all := remedies.clauses(len(a.samples), lead)
-	return append(all[:min(len(all), maxRecommendations)], risks.clauses(len(a.samples), "")...)
+	return all[:min(len(all), maxContinuations)]
 }
 
-// lookUpEach is about a whole group, whereas the other remedies are about one step.
-const lookUpEach = "look each up at the service, and record the outcome with effectd settle"
-
-// describe describes the recommended remedy of x, and names an operator's alternatives to it.
-func (a groupAdvice) describe(x sample, r wire.Remedy) string {
-	switch {
-	case a.rejection != "" && slices.Contains(r.After, wire.AfterRepair):
-		return a.rejection
-	case r.Verb == wire.EffectSettle && x.isCall():
-		return lookUpEach + "; " + words.ConfirmCallEnded
-	case r.Verb == wire.EffectSettle: // the ledger cannot ask the service
-		return lookUpEach
-	}
-	purpose := words.RemedyPurpose
-	if x.isCall() {
-		purpose = words.CallRemedyPurpose
-	}
-	text, named := strings.Replace(describeRemedy(r, a.command(x, r)), words.RemedyPurpose(r), purpose(r), 1), []wire.Verb{r.Verb}
-	for _, other := range x.Remedies {
-		if other.Who != events.RoleOperator || isClosing(other) || slices.Contains(named, other.Verb) || len(other.After) > 0 {
-			continue
-		}
-		text, named = text+", or "+purpose(other)+": "+a.command(x, other), append(named, other.Verb)
-	}
-	return text
-}
-
-// describeClosings describes the ways to give up work that has ended.
-func (a groupAdvice) describeClosings() (all []string) {
-	if !a.offers(wire.EffectDismiss) {
+// continuations returns the recommended remedy, and an operator's alternatives to it.
+func (x sample) continuations() []wire.Remedy {
+	first := recommended(x.StepVerdict)
+	if first == nil {
 		return nil
 	}
-	all = append(all, "to only silence this, run effectd dismiss "+a.flags()+" --reason TEXT")
-	if a.offers(wire.PermitRevoke) {
-		all = append(all, "work that was done by hand must be closed permanently, with effectd revoke EFFECT")
+	all := []wire.Remedy{*first}
+	for _, other := range x.Remedies {
+		isNamed := slices.ContainsFunc(all, func(r wire.Remedy) bool { return r.Verb == other.Verb })
+		if other.Who == events.RoleOperator && !isClosing(other) && !isNamed && len(other.After) == 0 {
+			all = append(all, other)
+		}
 	}
 	return all
 }
+
+func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
+	c := choice{Text: words.RemedyPurpose(r), Command: a.command(x, r), Verb: r.Verb, Replace: r.Replace}
+	switch {
+	case slices.Equal(r.After, []wire.Prerequisite{wire.AfterCorrection}):
+		return choice{Text: "its producer can correct it: submit the request again with --replace", Verb: r.Verb, Replace: r.Replace}
+	case r.Who == events.RoleProducer:
+		return choice{Text: words.Remedy(r, ""), Verb: r.Verb, Replace: r.Replace}
+	case r.Who != events.RoleOperator:
+		c.Text = words.RemedySentence(r)
+		return c
+	case a.awaitsCredential(r):
+		c.Text = "after you replace the credential, send the backlog"
+		return c
+	case r.Verb == wire.EffectSettle:
+		c.Text = "look each up at the service, and record the outcome"
+	case r.ReleaseKey && len(r.After) > 0:
+		c.Text = "allow it to be done again"
+	case x.isCall():
+		c.Text = words.CallRemedyPurpose(r)
+	}
+	if first := words.Prerequisites(r); first != "" {
+		c.Text = first + ", " + c.Text
+	}
+	return c
+}
+
+func (a groupAdvice) awaitsCredential(r wire.Remedy) bool {
+	return a.isRejected && slices.Contains(r.After, wire.AfterRepair)
+}
+
+// recommends reports whether the recommended remedy of any sample satisfies the predicate.
+func (a groupAdvice) recommends(matches func(wire.Remedy) bool) bool {
+	return slices.ContainsFunc(a.samples, func(x sample) bool {
+		r := recommended(x.StepVerdict)
+		return r != nil && matches(*r)
+	})
+}
+
+// describeRisks returns a clause for each different risk of the recommended remedies.
+func (a groupAdvice) describeRisks() (all []string) {
+	counts := map[string]int{}
+	for _, x := range a.samples {
+		r := cmp.Or(recommended(x.StepVerdict), &wire.Remedy{})
+		for _, risk := range r.Risks {
+			counts[words.Risk(risk)]++
+		}
+		if r.Verb == wire.EffectSettle && x.isCall() {
+			counts[words.ConfirmCallEnded]++
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(counts)) {
+		if counts[text] < len(a.samples) {
+			text = "for some, " + text
+		}
+		all = append(all, text)
+	}
+	return all
+}
+
+// closings returns the ways to give up work that has ended.
+func (a groupAdvice) closings() (all []choice) {
+	if !a.offers(wire.EffectDismiss) {
+		return nil
+	}
+	if a.offers(wire.PermitRevoke) {
+		all = append(all, choice{Text: "if it was done by hand, close it permanently", Command: "effectd revoke EFFECT", Verb: wire.PermitRevoke})
+	}
+	return append(all, choice{Text: onlySilence, Command: "effectd dismiss " + a.flags() + " --reason TEXT", Verb: wire.EffectDismiss})
+}
+
+const onlySilence = "only silence this"
 
 func (a groupAdvice) offers(verb wire.Verb) bool {
 	return slices.ContainsFunc(a.samples, func(x sample) bool { return x.Remedy(verb, false) != nil })
 }
 
-// A tally counts clauses, in the order of their first appearance.
-type tally struct {
-	texts  []string
-	counts []int
-}
-
-func (t *tally) add(text string) {
-	if i := slices.Index(t.texts, text); i >= 0 {
-		t.counts[i]++
-		return
-	}
-	t.texts, t.counts = append(t.texts, text), append(t.counts, 1)
-}
-
-// clauses puts `lead` before the clauses that all samples have, and qualifies the others.
-func (t *tally) clauses(samples int, lead string) (all []string) {
-	for i, text := range t.texts {
-		switch {
-		case t.counts[i] != samples:
-			text = "for some, " + text
-		case !strings.HasPrefix(text, lookUpEach):
-			text = lead + text
-		}
-		all = append(all, text)
-	}
-	return all
+func listing(cause wire.AttentionCause, name events.OperationName) choice {
+	return choice{Text: "list the effects", Command: fmt.Sprintf("effectd list --attention --cause %s --operation %s", cause, name), Verb: wire.EffectList}
 }

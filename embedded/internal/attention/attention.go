@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -47,14 +46,26 @@ type Item struct {
 	IsDropped bool              // all of its effects count as dropped steps
 	IsOverdue bool              // some of its requests expired in the queue
 	Samples   []events.EffectID // some of its effects
+	// IsRunnable is set if Remedy continues its effects, and does not only list them.
+	IsRunnable bool
+	HasQuota   bool     // it reports a full quota
+	risks      []string // of the recommended choices
 }
 
-// Describe returns the item's message, followed by its remedy unless the message has that.
-func (i Item) Describe() string {
-	if strings.Contains(i.Message, i.Remedy) {
-		return i.Message
+type choice = wire.AttentionChoice
+
+// composeMessage joins the item's parts. It adds the risks, because a program sees no prompt.
+func (i *Item) composeMessage() {
+	i.Details = dropEmpty(i.Details)
+	parts := append([]string{i.Summary}, i.Details...)
+	for _, c := range i.Choices {
+		if c.Command == "" {
+			parts = append(parts, c.Text)
+		} else if c.Verb != wire.EffectList {
+			parts = append(parts, c.Text+": "+c.Command)
+		}
 	}
-	return i.Message + "; next, run " + i.Remedy
+	i.Message = joinClauses(append(parts, i.risks...))
 }
 
 // DescribeAmounts returns the item's amounts and those of its corrections, or "" if it has neither.
@@ -103,6 +114,9 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 		if l.isReported(s, x.Now, denied) && b.maySeeRequests(c, scope{l.Tenant, l.Operation}) {
 			b.report.Losses = append(b.report.Losses, l)
 		}
+	}
+	for i := range b.report.Items {
+		b.report.Items[i].composeMessage()
 	}
 	slices.SortFunc(b.report.Items, func(a, b Item) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))

@@ -68,7 +68,7 @@ func (b *builder) deniedItems() (all []Item) {
 func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	item := Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionDenied, Operation: in.operation,
 		Count: int64(len(denials)), Since: aggregate.Never, Remedy: "effectd denials"}}
-	codes, next := map[string]bool{}, "the producer has to correct and publish such a request again"
+	codes := map[string]bool{}
 	head, isBeforeGap := b.state.Head(), false
 	for _, d := range denials {
 		item.Since, item.Through, codes[string(d.Code)] = min(item.Since, d.Time), max(item.Through, d.Time), true
@@ -79,21 +79,29 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 			isBeforeGap = true
 		}
 	}
+	item.Summary = fmt.Sprintf("%s %s (%s)", words.Count(len(denials), "queued request was", "queued requests were"),
+		words.Cause(item.Cause), strings.Join(slices.Sorted(maps.Keys(codes)), ", "))
+	if item.IsOverdue {
+		item.Summary += "; a queued request expired before it was decided"
+	}
+	next := "its producer can correct such a request, and publish it again"
 	switch {
 	case isBeforeGap:
-		next = "the log has a gap, so check what the service did before anything is requested again"
+		next = checkAfterGap
 	case codes[string(wire.BindingMismatch)]:
-		next += ", and a step that has a different request changes only if its producer can replace it (effectd submit --replace)"
+		item.Details = []string{"a step that has a different request changes only if it is replaced (effectd submit --replace)"}
 	case len(codes) == 1 && codes[string(wire.LimitExceeded)] && !slices.ContainsFunc(denials, isCorrection):
-		next = "such a request has no effect; if it is wanted, its producer has to publish it again once the limit has room"
+		next = "if such a request is wanted, its producer can publish it again once the limit has room"
 	case item.IsOverdue:
-		next = "a queued request expired before it was decided, and only its producer can publish it again"
+		next = "only its producer can publish it again"
 	case slices.ContainsFunc(denials, isCorrection):
-		next += `, and a correction needs --replace (in a message, "replaces") again`
+		item.Details = []string{`a correction needs --replace (in a message, "replaces") again`}
 	}
-	item.Message = fmt.Sprintf("%s %s (%s); %s; to only silence this, run effectd dismiss --cause denied --reason TEXT",
-		words.Count(len(denials), "queued request was", "queued requests were"), words.Cause(item.Cause),
-		strings.Join(slices.Sorted(maps.Keys(codes)), ", "), next)
+	dismiss := "effectd dismiss --cause denied --reason TEXT"
+	if in.operation != "" {
+		dismiss += formatFlag("operation", string(in.operation))
+	}
+	item.Choices = []choice{{Text: next}, {Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss}, {Text: "list the requests", Command: item.Remedy}}
 	return item
 }
 

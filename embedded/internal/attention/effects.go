@@ -1,6 +1,7 @@
 package attention
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -47,40 +48,61 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 
 func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 	samples := b.review(g)
-	advice := groupAdvice{group: g, samples: samples, rejection: b.state.RejectedCredential(g.Operation)}
-	parts := slices.Concat([]string{words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause), b.nameResources(g), b.describeDetail(g, samples)},
-		advice.describeRecommended(), []string{b.describeExpiry(g)}, advice.describeClosings())
-	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, Samples: g.Samples, AttentionItem: wire.AttentionItem{Cause: g.Cause,
-		Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since, Message: joinClauses(parts), Remedy: advice.runnableCommand()}}
+	advice := groupAdvice{group: g, samples: samples, isRejected: b.state.RejectedCredential(g.Operation) != ""}
+	runnable, list := advice.runnableCommand(), listing(g.Cause, g.Operation)
+	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, IsRunnable: runnable != "", Samples: g.Samples, risks: advice.describeRisks()}
+	item.AttentionItem = wire.AttentionItem{Cause: g.Cause, Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since,
+		Remedy:  cmp.Or(runnable, list.Command),
+		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
+		Details: slices.Concat([]string{b.nameResources(g)}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
+		Choices: slices.Concat(adviseOnCorrections(g, samples), advice.continuations(), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}
 	return item
 }
 
-func joinClauses(parts []string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
+func dropEmpty(parts []string) []string {
+	return slices.DeleteFunc(parts, func(part string) bool { return part == "" })
 }
 
-// describeDetail returns what else the ledger knows about a group's cause, or "".
-func (b *builder) describeDetail(g projector.ConcernGroup, samples []sample) string {
+func joinClauses(parts []string) string { return strings.Join(dropEmpty(parts), "; ") }
+
+// describeDetails returns what else the ledger knows about a group's cause. A detail can be empty.
+func (b *builder) describeDetails(a groupAdvice) []string {
+	g := a.group
+	if a.recommends(a.awaitsCredential) {
+		return []string{"the service responded with 401 to the credential in " + strings.Join(b.state.Operation(g.Operation, 0).Contract.SentSecrets(), ", ")}
+	}
 	switch g.Cause {
 	case causeSuperseded:
-		return b.describeOldRequests(g, samples)
+		return b.describeOldRequests(g, a.samples)
 	case wire.AttentionUnknown:
-		return b.describeRunningCalls(samples)
+		return b.describeRunningCalls(a.samples)
 	case wire.AttentionRejected:
-		if slices.ContainsFunc(samples, sample.isSettledByOperator) {
-			return "this includes work that an operator settled as not done"
+		if slices.ContainsFunc(a.samples, sample.isSettledByOperator) {
+			return []string{"this includes work that an operator settled as not done"}
 		}
 	case wire.AttentionExpiring:
-		return describePace(g)
+		return []string{describePace(g)}
 	case wire.AttentionCause(wire.HeldByPause):
-		return "the ledger paused the operation after unknown outcomes (pause_after_unknown), so find their cause first"
+		return []string{"the ledger paused the operation after unknown outcomes (pause_after_unknown); find their cause"}
+	case wire.AttentionCause(wire.HeldByFailing):
+		return []string{words.DuringHold}
 	case wire.AttentionRetrying:
-		return b.describeLatestFailure(g)
+		return []string{b.describeLatestFailure(g)}
 	case wire.AttentionCause(wire.HeldByCredential):
-		return b.nameSecrets(samples)
+		return []string{b.nameSecrets(a.samples)}
+	}
+	return nil
+}
+
+const checkAfterGap = "check what the service did during the log's gap before anything is requested again"
+
+// describeGap states the only risk that cannot wait for a prompt, because a producer can take it too.
+func describeGap(a groupAdvice) string {
+	if a.recommends(func(r wire.Remedy) bool { return slices.Contains(r.Risks, wire.RiskGap) }) {
+		return checkAfterGap
 	}
 	return ""
 }
@@ -105,8 +127,7 @@ func (x sample) isCall() bool { return x.effect != nil && x.effect.IsCall() }
 const maxRunningCalls = 3
 
 // describeRunningCalls names the stated processes of the samples that have not reported their end.
-func (b *builder) describeRunningCalls(samples []sample) string {
-	var all []string
+func (b *builder) describeRunningCalls(samples []sample) (all []string) {
 	for _, x := range samples {
 		if !x.isCall() {
 			continue
@@ -116,9 +137,12 @@ func (b *builder) describeRunningCalls(samples []sample) string {
 		}
 	}
 	if len(all) > maxRunningCalls {
-		all = append(all[:maxRunningCalls], "so may others, which effectd list --state unknown shows")
+		all = append(all[:maxRunningCalls], "so may others, which the list shows")
 	}
-	return joinClauses(all)
+	if len(all) > 0 {
+		all = append(all, words.ConfirmEnded)
+	}
+	return all
 }
 
 func (b *builder) describeExpiry(g projector.ConcernGroup) string {
@@ -138,31 +162,36 @@ const (
 )
 
 // describeOldRequests tells which of the superseded requests were performed before their corrections came.
-func (b *builder) describeOldRequests(g projector.ConcernGroup, samples []sample) string {
+func (b *builder) describeOldRequests(g projector.ConcernGroup, samples []sample) (all []string) {
 	counts := map[string]int64{mayBeDone: g.Count - int64(len(samples))} // nothing is known about the others
 	for _, x := range samples {
 		counts[b.describeOldRequest(x)]++
 	}
-	switch counts[wasPerformed] {
-	case 0:
-		return describeCounts(counts, g.Count)
-	case g.Count:
-		return describeCounts(counts, g.Count) + " with its old values; " + words.LateCorrection
-	}
-	return describeCounts(counts, g.Count) + "; where the old amount was paid, " + words.LateCorrection
-}
-
-func describeCounts(counts map[string]int64, total int64) string {
-	var parts []string
 	for _, text := range []string{wasPerformed, wasAccepted, mayBeDone, wasTakenBack, wasNotDone} {
-		if counts[text] == total {
-			return "the old request " + text
+		if counts[text] == g.Count {
+			return []string{"the old request " + text}
 		}
 		if counts[text] > 0 {
-			parts = append(parts, fmt.Sprintf("%s for %d of them", text, counts[text]))
+			all = append(all, fmt.Sprintf("the old request %s for %d of them", text, counts[text]))
 		}
 	}
-	return "the old request " + strings.Join(parts, ", and ")
+	return all
+}
+
+// adviseOnCorrections begins with the producer, because a correction can itself be out of date.
+func adviseOnCorrections(g projector.ConcernGroup, samples []sample) []choice {
+	if g.Cause != causeSuperseded {
+		return nil
+	}
+	confirm := choice{Text: "first confirm the right amount with its producer"}
+	paid := slices.DeleteFunc(slices.Clone(samples), func(x sample) bool { return x.Fate != wire.FateDone })
+	switch int64(len(paid)) {
+	case 0:
+		return []choice{confirm}
+	case g.Count:
+		return []choice{confirm, {Text: "then pay or recover any difference separately (a refund, or another operation or business key)"}}
+	}
+	return []choice{confirm, {Text: "where the old amount was paid, pay or recover any difference separately"}}
 }
 
 func (b *builder) describeOldRequest(x sample) string {

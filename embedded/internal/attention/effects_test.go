@@ -98,6 +98,12 @@ func (w *ledger) forbidBills() {
 	w.Do(w.Claim(id))
 }
 
+func (w *ledger) loseHistory() {
+	w.end(w.submit(9), events.OutcomeFailed, 0)
+	w.do(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.State.Head().Time,
+		Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"bill"}}})
+}
+
 func (w *ledger) holdBacklog() {
 	w.register(8, "hold_after: 1\n")
 	failed := w.submit(9)
@@ -130,11 +136,7 @@ func TestItemHasTheRemedyOfTheVerdict(t *testing.T) {
 			w.forbidBills()
 			w.do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 		}, reissue + "policy_denied", []string{"!once", "!new step"}},
-		"history is missing": {func(w *ledger) {
-			w.end(w.submit(9), events.OutcomeFailed, 0)
-			w.do(aggregate.ConfirmPlace{HistoryMissing: true, Since: w.State.Head().Time,
-				Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"bill"}}})
-		}, list, []string{reissue, "gap"}},
+		"history is missing": {(*ledger).loseHistory, list, []string{reissue, "gap"}},
 		"its task has expired": {func(w *ledger) {
 			w.end(w.submit(9), events.OutcomeFailed, 0)
 			w.At = w.State.Task("main", "t").ExpiresAt
@@ -147,7 +149,7 @@ func TestItemHasTheRemedyOfTheVerdict(t *testing.T) {
 		"unknown": {func(w *ledger) { w.end(w.submit(9), events.OutcomeUnknown, 0) }, list,
 			[]string{"effectd reconcile", "effectd settle", "effectd acknowledge", "!dismiss", "!revoke"}},
 		"superseded and paid": {func(w *ledger) { w.supersede(events.OutcomeSucceeded, 9) }, list,
-			[]string{"the old request was already paid", "recover any difference separately", "!effectd retry", "!submit", "!revoke"}},
+			[]string{"the old request was already paid", "first confirm the right amount with its producer; then pay or recover any difference", "!effectd retry", "!submit", "!revoke"}},
 		"superseded and declined": {func(w *ledger) { w.supersede(events.OutcomeFailed, 0) }, list,
 			[]string{"the old request was not paid", "!difference", "submit the request again with --replace", "!effectd retry"}},
 		"superseded and returned": {func(w *ledger) {

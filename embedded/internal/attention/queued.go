@@ -135,30 +135,35 @@ func (b *builder) queuedItems() (all []Item) {
 	}
 	for in, requests := range groups {
 		first := slices.MinFunc(requests, func(a, b Stuck) int { return cmp.Compare(a.Seq, b.Seq) })
-		why, remedy := b.explainStop(first)
+		why, choices := b.explainStop(first)
 		all = append(all, Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionQueued, Operation: in.operation,
-			Count: int64(len(requests)), Since: queuedAt(b.state, first.Undecided, b.Now), Remedy: remedy,
-			Message: words.Count(len(requests), "request is", "requests are") + " " + words.Cause(wire.AttentionQueued) + ": " + why}})
+			Count: int64(len(requests)), Since: queuedAt(b.state, first.Undecided, b.Now), Remedy: choices[len(choices)-1].Command,
+			Summary: words.Count(len(requests), "request is", "requests are") + " " + words.Cause(wire.AttentionQueued), Details: why, Choices: choices}})
 	}
 	return all
 }
 
-// explainStop tells why a request's queue does not move, as far as every node can know that.
-func (b *builder) explainStop(r Stuck) (why, remedy string) {
-	inOrder := fmt.Sprintf("the requests of %s are decided in order, and ", r.Principal)
+// explainStop tells why a request's queue does not move, as far as every node can know that. The last choice
+// is the item's remedy.
+func (b *builder) explainStop(r Stuck) (why []string, _ []choice) {
+	inOrder := fmt.Sprintf("the requests of %s are decided in order", r.Principal)
 	latest := latestAttempt(b.state, r.oldest)
 	quota := slices.IndexFunc(b.fullQuotas, func(q fullQuota) bool { return q.producer == r.Caller })
 	switch p := r.Behind; {
-	case p != nil && r.IsExpiring:
-		return p.Describe() + " is paused, and the expiry is near or has passed", words.ResumeCommand(p.PauseScope)
 	case p != nil:
-		return inOrder + "an earlier one waits because " + p.Describe() + " is paused", words.ResumeCommand(p.PauseScope)
+		why = []string{inOrder, "an earlier one waits because " + p.Describe() + " is paused"}
+		if r.IsExpiring {
+			why = []string{p.Describe() + " is paused, and the expiry is near or has passed"}
+		}
+		return why, []choice{{Text: "lift the pause", Command: words.ResumeCommand(p.PauseScope)}}
 	case r.oldest.IsCorrection && latest != nil && latest.State == wire.StateDispatched:
-		return inOrder + "the oldest corrects an effect that is being sent, so it waits for the result or the timeout", "effectd list --state dispatched"
+		return []string{inOrder, "the oldest corrects an effect that is being sent, so it waits for the result or the timeout"},
+			[]choice{{Text: "list the sends", Command: "effectd list --state dispatched"}}
 	case quota >= 0:
-		return inOrder + joinClauses([]string{b.LowStorage, b.fullQuotas[quota].describe()}), b.fullQuotas[quota].command()
+		q := b.fullQuotas[quota]
+		return []string{inOrder, b.LowStorage, q.summarize(), q.describeEffects()}, q.choices()
 	case b.LowStorage != "":
-		return inOrder + b.LowStorage, "effectd ledger usage"
+		return []string{inOrder, b.LowStorage}, []choice{seeUsage}
 	}
-	return "the ledger has not decided the oldest request of " + string(r.Principal) + "; the leader's log output has the reason", "effectd ledger usage"
+	return []string{"the ledger has not decided the oldest request of " + string(r.Principal), "the leader's log output has the reason"}, []choice{seeUsage}
 }

@@ -108,88 +108,117 @@ func exceedsResourceLimit(e *aggregate.Effect) bool {
 
 // command returns the command that revokes the group, or else one that tells more.
 func (q fullQuota) command() string {
-	switch {
-	case len(q.effects) == 0:
-		return "effectd ledger usage"
-	case q.isOneResource && q.hidesResource:
+	if q.isOneResource && q.hidesResource {
 		return "effectd attention"
 	}
 	e := q.effects[0]
-	line := "effectd revoke --state " + string(e.State) + flag("operation", string(e.Operation())) + flag("principal", string(e.Principal)) +
-		flag("task", string(e.TaskID()))
+	line := "effectd revoke --state " + string(e.State) + formatFlag("operation", string(e.Operation())) + formatFlag("principal", string(e.Principal)) +
+		formatFlag("task", string(e.TaskID()))
 	if q.isOneResource {
-		line += flag("resource", resourceOf(e))
+		line += formatFlag("resource", resourceOf(e))
 	}
 	return line
 }
 
-// flag formats a flag whose value is not empty.
-func flag(name, value string) string {
+// formatFlag formats a flag whose value is not empty.
+func formatFlag(name, value string) string {
 	if value[0] == '-' {
 		return " --" + name + "=" + words.ShellWord(value)
 	}
 	return " --" + name + " " + words.ShellWord(value)
 }
 
-func (q fullQuota) describe() string {
-	text := "the quota prepared_per_principal of " + string(q.producer.Principal) + " is full"
+func (q fullQuota) summarize() string {
+	return "the quota prepared_per_principal of " + string(q.producer.Principal) + " is full"
+}
+
+// describeEffects tells which effects fill the quota and why they wait, or returns "".
+func (q fullQuota) describeEffects() string {
 	if len(q.effects) == 0 {
-		return text
+		return ""
 	}
 	e := q.effects[0]
-	owner, remedy := "task "+string(e.TaskID()), "to free it without sending them, close them permanently: "
+	owner := "task " + string(e.TaskID())
 	if q.isOneResource && q.hidesResource {
-		owner, remedy = "one resource in "+owner, "to see how to free it without sending them, run "
+		owner = "one resource in " + owner
 	} else if q.isOneResource {
 		owner = "resource " + words.ShellWord(resourceOf(e)) + " in " + owner
 	}
-	wait := describeWait(e)
-	if q.hasRoomNow {
-		wait = "that did not fit at the time; there is room again, so effectd retry EFFECT sends one that is wanted"
-	}
-	return fmt.Sprintf("%s, with %s of %s %s; %s%s", text, words.Count(len(q.effects), "effect", "effects"), owner, wait, remedy, q.command())
+	wait, _ := q.describeWait()
+	return fmt.Sprintf("the quota has %s of %s %s", words.Count(len(q.effects), "effect", "effects"), owner, wait)
 }
 
-// describeWait tells why an effect has not been admitted, and how work that is wanted goes on.
-func describeWait(e *aggregate.Effect) string {
+// describeWait tells why the effects have not been admitted, and how work that is wanted goes on.
+func (q fullQuota) describeWait() (string, []choice) {
+	e := q.effects[0]
 	switch {
+	case q.hasRoomNow:
+		return "that did not fit at the time", []choice{{Text: "there is room again, so send one that is wanted", Command: "effectd retry EFFECT"}}
 	case e.State == wire.StatePrepared:
-		return "awaiting approval; an approver can decide them with effectd pending"
+		return "awaiting approval", []choice{{Text: "an approver can decide them", Command: "effectd pending"}}
 	case e.NotAdmitted == nil:
-		return "that the producer has not admitted"
+		return "that the producer has not admitted", nil
 	case exceedsResourceLimit(e):
-		return "over a limit per resource"
+		return "over a limit per resource", nil
 	}
-	return "that did not fit (" + e.NotAdmitted.Code + "); work that is wanted needs more room"
+	return "that did not fit (" + e.NotAdmitted.Code + ")", []choice{{Text: "make room for work that is wanted (effectd task amend)"}}
 }
 
-// addQuotaItems adds an item for the operation that fills each quota.
+// choices ends with the way to free the quota.
+func (q fullQuota) choices() []choice {
+	if len(q.effects) == 0 {
+		return []choice{seeUsage}
+	}
+	free := choice{Text: "to free the quota without sending them, close them permanently", Command: q.command()}
+	if q.isOneResource && q.hidesResource {
+		free.Text = "see how to free the quota without sending them"
+	}
+	_, all := q.describeWait()
+	return append(all, free)
+}
+
+const causeQuota = wire.AttentionCause(wire.QuotaExceeded)
+
+// addQuotaItems reports each full quota in one item of the operation that fills it.
 func (b *builder) addQuotaItems() {
 	for _, q := range b.fullQuotas {
 		if len(q.effects) == 0 {
 			continue
 		}
 		e := q.effects[0]
-		// The usual remedy would send the work of a runaway program.
-		if over := b.findItem(e, wire.LimitExceeded); over != nil && exceedsResourceLimit(e) {
-			over.Message = words.Count(int(over.Count), "effect", "effects") + " " + words.Cause(over.Cause) + "; " + q.describe()
-			over.Remedy = q.command()
+		item := b.findItem(e, wire.AttentionCause(wire.LimitExceeded))
+		if item == nil || !exceedsResourceLimit(e) {
+			item = b.countInQuotaItem(q)
+		} else if !item.HasQuota { // the usual remedy would send the work of a runaway program
+			item.Choices, item.Remedy, item.IsRunnable, item.risks = []choice{listing(item.Cause, item.Operation)}, "", false, nil
 		}
-		item := b.findItem(e, wire.QuotaExceeded)
-		if item == nil {
-			b.report.Items = append(b.report.Items, Item{Tenant: e.Tenant, AttentionItem: wire.AttentionItem{
-				Cause: wire.AttentionCause(wire.QuotaExceeded), Operation: e.Operation(), Since: e.CreatedAt}})
-			item = &b.report.Items[len(b.report.Items)-1]
-		}
-		item.Count, item.Since = item.Count+int64(len(q.effects)), min(item.Since, e.CreatedAt)
-		item.Message, item.Remedy = joinClauses([]string{item.Message, q.describe()}), cmp.Or(item.Remedy, q.command())
+		item.Summary, item.Details = joinClauses([]string{item.Summary, q.summarize()}), append(item.Details, q.describeEffects())
+		item.Choices, item.Remedy, item.HasQuota = append(q.choices(), item.Choices...), cmp.Or(item.Remedy, q.command()), true
 	}
 }
 
+// countInQuotaItem returns the quota's own item, which counts only the effects that no other item has.
+func (b *builder) countInQuotaItem(q fullQuota) *Item {
+	first := q.effects[0]
+	item := b.findItem(first, causeQuota)
+	if item == nil {
+		b.report.Items = append(b.report.Items, Item{Tenant: first.Tenant, AttentionItem: wire.AttentionItem{
+			Cause: causeQuota, Operation: first.Operation(), Since: first.CreatedAt}})
+		item = &b.report.Items[len(b.report.Items)-1]
+	}
+	item.Since = min(item.Since, first.CreatedAt)
+	for _, e := range q.effects {
+		if b.state.ConcernAt(e.ID, aggregate.Wait{}, b.Now) == nil {
+			item.Count++
+		}
+	}
+	return item
+}
+
 // findItem returns the item of e's tenant and operation that has the given cause, or nil.
-func (b *builder) findItem(e *aggregate.Effect, cause wire.Code) *Item {
+func (b *builder) findItem(e *aggregate.Effect, cause wire.AttentionCause) *Item {
 	for i, item := range b.report.Items {
-		if item.Tenant == e.Tenant && item.Operation == e.Operation() && item.Cause == wire.AttentionCause(cause) {
+		if item.Tenant == e.Tenant && item.Operation == e.Operation() && item.Cause == cause {
 			return &b.report.Items[i]
 		}
 	}

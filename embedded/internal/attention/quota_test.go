@@ -31,11 +31,11 @@ func TestFullQuotaIsReportedUntilItIsFreed(t *testing.T) {
 	w.Tick(aggregate.AttentionGrace)
 	const remedy = "effectd revoke --state permitted --operation bill --principal producer --task t --resource 'account/ann lee'"
 	items := w.report(Sources{}, &rehearsal.Operator).Items
-	if len(items) != 2 || items[0].Remedy != remedy || items[1].Remedy != remedy || strings.Contains(fmt.Sprint(items), "retry") {
-		t.Errorf("items = %+v, want the limit and the quota, each with only the remedy %q", items, remedy)
+	if len(items) != 1 || items[0].Count != 2 || items[0].Remedy != remedy || strings.Contains(fmt.Sprint(items), "retry") {
+		t.Errorf("items = %+v, want one for the limit and the quota, with only the remedy %q", items, remedy)
 	}
-	if got := w.report(Sources{}, nil).Items; len(got) != 2 || strings.Contains(fmt.Sprint(got), "ann lee") {
-		t.Errorf("items for notifications = %+v, want two without the resource", got)
+	if got := w.report(Sources{}, nil).Items; len(got) != 1 || strings.Contains(fmt.Sprint(got), "ann lee") {
+		t.Errorf("items for notifications = %+v, want one without the resource", got)
 	}
 	w.do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &[]events.TaskLimit{}}))
 	if got := fmt.Sprint(w.report(Sources{}, &rehearsal.Operator).Items); !strings.Contains(got, "there is room again") {
@@ -54,6 +54,17 @@ func TestFullQuotaIsReportedUntilItIsFreed(t *testing.T) {
 	w.do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: ids[0]})
 	if got := w.report(Sources{}, nil).Items; len(got) > 0 {
 		t.Errorf("items = %+v, want none once the quota has room", got)
+	}
+}
+
+func TestFullQuotaCountsNoEffectTwice(t *testing.T) {
+	w := newLedger(t)
+	w.setQuota(1)
+	w.exceedLimit(events.TaskLimit{})
+	w.Tick(aggregate.AttentionGrace)
+	items := w.report(Sources{}, &rehearsal.Operator).Items
+	if len(items) != 2 || items[0].Count != 1 || !items[0].IsRunnable || items[1].Cause != causeQuota || items[1].Count != 0 {
+		t.Errorf("items = %+v, want the effect with its retry, and the quota without a count", items)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/attention"
@@ -47,19 +46,15 @@ func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
 
 // adopt makes the finding stand for an item, and gives it the item's remedy.
 func (f *Finding) adopt(item attention.Item, description string) {
-	isNews := !strings.HasPrefix(item.Remedy, "effectd list") && !strings.Contains(f.Message, item.Remedy)
-	if f.hasNoAdvice() || isNews {
-		f.Message += "; " + description
+	switch {
+	case f.HasItem:
+		return
+	case f.brief != "":
+		f.Message = f.brief + "; " + description
+	case item.IsRunnable && f.Name() != "sends_held": // a hold names its own remedy
+		f.Message += seeAttention
 	}
-	if !f.HasItem {
-		f.HasItem, f.Remedy = true, item.Remedy
-	}
-}
-
-// hasNoAdvice reports whether the finding leaves the next step to an item. It stands for only one item,
-// which keeps its message short.
-func (f Finding) hasNoAdvice() bool {
-	return f.Name() == "steps_dropped" || f.Name() == "unknown_for_long"
+	f.HasItem, f.Remedy = true, item.Remedy
 }
 
 // reports reports whether the finding is about the work of an item.
@@ -67,7 +62,7 @@ func (f Finding) reports(item attention.Item) bool {
 	if f.Local || cmp.Or(f.Tenant, item.Tenant) != item.Tenant || cmp.Or(f.Operation, item.Operation) != item.Operation {
 		return false
 	}
-	if f.HasItem && f.hasNoAdvice() {
+	if f.HasItem && f.brief != "" {
 		return false
 	}
 	switch f.Name() {
@@ -89,12 +84,14 @@ func (f Finding) reports(item attention.Item) bool {
 	return false
 }
 
+const seeAttention = "; run effectd attention"
+
 func (v *View) describeItem(item attention.Item) string {
 	about := cmp.Or(string(item.Operation), "no registered operation")
 	if amounts := item.DescribeAmounts(v.Units); amounts != "" {
 		about += " (" + amounts + ")"
 	}
-	return about + ": " + item.Describe()
+	return about + ": " + item.Summary + seeAttention
 }
 
 func (v *View) itemFinding(item attention.Item) Finding {

@@ -13,8 +13,8 @@ import (
 func TestDroppedStepsHaveTheRemediesOfTheirItems(t *testing.T) {
 	w := rehearsal.New()
 	items := []attention.Item{
-		{Tenant: "main", IsDropped: true, AttentionItem: wire.AttentionItem{Operation: "charge", Message: "first advice", Remedy: "effectd list --attention"}},
-		{Tenant: "main", IsDropped: true, AttentionItem: wire.AttentionItem{Operation: "wire", Message: "second advice", Remedy: "effectd retry"}},
+		{Tenant: "main", IsDropped: true, AttentionItem: wire.AttentionItem{Operation: "charge", Summary: "first cause", Message: "revoke it", Remedy: "effectd list --attention"}},
+		{Tenant: "main", IsDropped: true, AttentionItem: wire.AttentionItem{Operation: "wire", Summary: "second cause", Message: "revoke it", Remedy: "effectd retry"}},
 	}
 	v := View{State: w.State, Now: w.At, ClockTrusted: true,
 		FindAttention: func(*aggregate.Caller) (attention.Report, error) { return attention.Report{Items: items}, nil },
@@ -26,8 +26,8 @@ func TestDroppedStepsHaveTheRemediesOfTheirItems(t *testing.T) {
 		t.Fatalf("findings = %+v, want steps_dropped and one more", all)
 	}
 	for i, f := range all {
-		if f.Remedy != items[i].Remedy || !strings.Contains(f.Message, items[i].Message) || strings.Contains(f.Message, "revoke") {
-			t.Errorf("finding = %q with the remedy %q, want only the advice of %+v", f.Message, f.Remedy, items[i])
+		if f.Remedy != items[i].Remedy || !strings.HasSuffix(f.Message, items[i].Summary+seeAttention) || strings.Contains(f.Message, "revoke") {
+			t.Errorf("finding = %q with the remedy %q, want only the summary of %+v", f.Message, f.Remedy, items[i])
 		}
 	}
 }

@@ -33,7 +33,8 @@ func (v *View) droppedFindings(r Reader) (all []Finding) {
 		f := Finding{Tenant: d.Tenant, Alert: "EffectdStepsDropped", Warning: true}
 		switch d.HasOthers = d.HasOthers && r.oversees(d.Tenant); {
 		case d.Count > 0:
-			f.Message, f.Listed, f.Dropped = v.describeDropped(d), true, &d
+			f.brief, f.Listed, f.Dropped = v.describeDropped(d)+" (effectd list --not-done --dropped)", true, &d
+			f.Message = v.describeDropped(d) + "; a dropped step expired or was not retried, so its action did not happen; run effectd list --not-done --dropped"
 		case d.HasOthers:
 			f.Message = "steps were dropped that you may not be allowed to read; an operator who may read them can run effectd list --not-done --dropped"
 		default:
@@ -52,5 +53,5 @@ func (v *View) describeDropped(d aggregate.DroppedSteps) string {
 	if !words.IsFree(d.Requested) {
 		text += ", for " + v.Units.FormatCost(d.Requested)
 	}
-	return text + "; a dropped step expired or was not retried, so its action did not happen; run effectd list --not-done --dropped"
+	return text
 }

@@ -33,6 +33,8 @@ type Finding struct {
 	Failure   *Failure                // set if the problem is a failing operation
 	Dropped   *aggregate.DroppedSteps // set if the problem is that steps were dropped
 	Notice    *Notice                 // set if a notification is sent for as long as the problem lasts
+	// brief replaces the message if an item has the next step. The finding then stands for only that item.
+	brief string
 }
 
 // A Notice is a finding's wording for a notification. Unlike the finding's message, it omits error
@@ -291,8 +293,9 @@ func (v *View) waitFindings(r Reader) (all []Finding) {
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdNothingSent", Message: "an effect was admitted at least " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
 	}
 	if age, tenant := v.oldestAge(r, wire.StateUnknown); age > maxUnknownAge {
+		brief := "the outcome of an effect has been unknown for " + formatDuration(age)
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true, Remedy: "effectd list --state unknown",
-			Message: "the outcome of an effect has been unknown for " + formatDuration(age) + ", and its budget is still reserved; run effectd list --state unknown"})
+			brief: brief, Message: brief + ", and its budget is still reserved; run effectd list --state unknown"})
 	}
 	if age, tenant := v.oldestAge(r, wire.StatePrepared); age > maxApprovalWait {
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Remedy: "effectd pending", Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})

@@ -70,6 +70,8 @@ func describeItem(item attention.Item) string {
 // isItemReported reports whether another of the receiver's kinds is known to report all of an item.
 func (n *subscriber) isItemReported(v *monitor.View, item attention.Item, findings []monitor.Finding) bool {
 	switch {
+	case item.HasQuota: // no other kind reports the quota
+		return false
 	case item.IsDropped && n.isEnabled(home.NotifyDropped):
 		return true
 	case item.Cause == wire.AttentionCause(events.ReasonSuperseded): // no other kind reports the correction

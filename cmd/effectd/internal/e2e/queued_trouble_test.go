@@ -20,9 +20,9 @@ func (k *scriptedBank) setQuota(n int) {
 // freeQuota runs the remedy of the item for a full quota, whose message must contain the text.
 func (k *scriptedBank) freeQuota(text string) cmdResult {
 	k.t.Helper()
-	a := decodeJSON[wire.Attention](k.t, k.awaitOutput("quota_exceeded", "attention", "--json"))
+	a := decodeJSON[wire.Attention](k.t, k.awaitOutput("prepared_per_principal", "attention", "--json"))
 	for _, item := range a.Items {
-		if item.Cause == "quota_exceeded" && strings.Contains(item.Message, text) {
+		if strings.Contains(item.Summary, "prepared_per_principal") && strings.Contains(item.Message, text) {
 			return k.do(strings.Fields(item.Remedy)[1:]...).want(k.t, 0)
 		}
 	}
@@ -43,7 +43,7 @@ func TestLoopPastOneResourcesLimitDoesNotStopTheQueue(t *testing.T) {
 	k.awaitOutput("succeeded", "get", "--run-id", "r", "--step", "healthy")
 	k.awaitSuccess("0")
 	k.submitAmount("direct", "loop", 10).want(t, 1).wantStderr(t, "limit_exceeded", "no effect was created")
-	k.do("attention").want(t, 1).wantStdout(t, "2 denied", "3 quota_exceeded")
+	k.do("attention").want(t, 1).wantStdout(t, "2 denied", "the quota has 3 effects")
 
 	for _, flags := range [][]string{{"--state", "permitted"}, {"--state", "admitted", "-t", "shop"}, {"--dropped", "--resource", "a"},
 		{"--state", "permitted", "-t", "shop", "--resource", ""}} {

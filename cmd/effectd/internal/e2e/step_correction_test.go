@@ -183,6 +183,7 @@ func TestDeniedCorrectionStaysReportedAfterARedelivery(t *testing.T) {
 	k.awaitOutput("succeeded", "get", "--run-id", "r", "--step", "last")
 
 	k.do("attention").want(t, 1).wantStdout(t, "1 superseded")
+	k.do("list", "--attention").wantStdout(t, "  replace  ")
 	k.do("retry", "--replace", id, "--yes").want(t, 1).wantStdout(t, "its producer has corrected it")
 	k.submitAmount("a", "a", 900, "--replace").want(t, 1).wantStderr(t, "out of date")
 	k.submitAmount("a", "a", 600, "--replaces", id, "--wait", "terminal").want(t, 0)

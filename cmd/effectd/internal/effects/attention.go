@@ -31,7 +31,7 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 			return err
 		}
 		v := attentionView{a, groupUnknownCalls(e, l, a.Items)}
-		e.Show(v, func(p *cli.Page) { printAttention(p, v, e.Now()) })
+		e.Show(v, func(p *cli.Page) { printAttention(p, v, e.InTenant(), e.Now()) })
 		if a.Restricted {
 			e.Note("warning: work that the policy does not let you observe needs attention")
 		}
@@ -45,28 +45,40 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 	})
 }
 
-func printAttention(p *cli.Page, a attentionView, now time.Time) {
+func printAttention(p *cli.Page, a attentionView, inTenant string, now time.Time) {
 	switch {
 	case len(a.Items) > 0:
 	case len(a.MayOmit) > 0:
-		p.Line("no item was found, but the answer may be incomplete")
+		p.Line("no item was found" + inTenant + ", but the answer may be incomplete")
 	case a.Restricted:
-		p.Line("nothing that you may see needs attention")
+		p.Line("nothing that you may see needs attention" + inTenant)
 	default:
-		p.Line("nothing needs attention")
+		p.Line("nothing needs attention" + inTenant)
 	}
-	p.Width = 0 // a wrapped command could not be copied
-	for _, item := range a.Items {
-		name, what := cmp.Or(string(item.Operation), "-"), describeItem(p, item)+", since "+formatSince(item.Since, now)
-		if item.Remedy == "" {
-			p.Row(name, what, "→ "+p.AddConnectionFlags(item.Message))
-		} else {
-			p.Row(name, what, "→ "+p.AddConnectionFlags(item.Remedy))
-			if !strings.HasSuffix(item.Message, " "+string(item.Cause)) { // otherwise it adds nothing
-				p.Row("", p.AddConnectionFlags(item.Message))
-			}
+	for i, item := range a.Items {
+		if i > 0 {
+			p.Line("")
 		}
+		p.Heading(strings.TrimSpace(string(item.Operation) + "  " + describeItem(p, item) + ", since " + formatSince(item.Since, now) + inTenant))
+		printItem(p, item)
 		printGroups(p, item, a.Exceptions)
+	}
+}
+
+func printItem(p *cli.Page, item wire.AttentionItem) {
+	if item.Summary == "" { // an older node's message has commands, so it is not wrapped
+		p.Line("  " + p.AddConnectionFlags(item.Message))
+		if item.Remedy != "" {
+			p.Choice("next", item.Remedy)
+		}
+		return
+	}
+	p.Fact(item.Summary)
+	for _, detail := range item.Details {
+		p.Fact(detail)
+	}
+	for _, c := range item.Choices {
+		p.Choice(c.Text, c.Command)
 	}
 }
 

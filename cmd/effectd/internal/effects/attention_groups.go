@@ -44,16 +44,16 @@ func printGroups(p *cli.Page, item wire.AttentionItem, groups exceptionGroups) {
 	for _, g := range groups {
 		if item.Cause == wire.AttentionUnknown && g.Operation == item.Operation {
 			grouped += g.Count
-			p.Row("", g.String(), "→ "+p.AddConnectionFlags(fmt.Sprintf("effectd list --operation %s --cause unknown --exception %s --csv > unknown.csv",
-				display.ShellWord(string(g.Operation)), display.ShellWord(g.Type))))
+			p.Choice("export the "+g.String()+" to a file", fmt.Sprintf("effectd list --operation %s --cause unknown --exception %s --csv > unknown.csv",
+				display.ShellWord(string(g.Operation)), display.ShellWord(g.Type)))
 		}
 	}
 	if grouped == 0 {
 		return
 	}
 	if grouped < item.Count {
-		p.Row("", fmt.Sprintf("the exceptions of %d more were not read, so a file can have more calls than its group", item.Count-grouped))
+		p.Fact(fmt.Sprintf("the exceptions of %d more were not read, so a file can have more calls than its group", item.Count-grouped))
 	}
-	p.Row("", p.AddConnectionFlags("a group proves nothing; once the service's records show the outcome, run: "+
-		"effectd settle --from unknown.csv --outcome OUTCOME --source TEXT --reference TEXT"))
+	p.Choice("a group proves nothing, so settle its file once the service's records show the outcome",
+		"effectd settle --from unknown.csv --outcome OUTCOME --source TEXT --reference TEXT")
 }

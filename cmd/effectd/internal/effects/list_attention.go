@@ -17,9 +17,17 @@ func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time, fields
 	for i := range items {
 		x := &items[i]
 		p.Row(string(x.EffectID), describeConcern(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
-			describeRequest(p, x), string(x.Advice), view.FormatAge(x.CreatedAt, now))
+			describeRequest(p, x), describeAdvice(x), view.FormatAge(x.CreatedAt, now))
 	}
 	view.AddFieldColumns(p, items, fields)
+}
+
+// describeAdvice avoids "new_step" for a stopped step, which its producer continues with a replacement.
+func describeAdvice(x *wire.Effect) string {
+	if x.Fate == wire.FateSuperseded && x.Replaceable {
+		return "replace"
+	}
+	return string(x.Advice)
 }
 
 func describeConcern(x *wire.Effect) string {

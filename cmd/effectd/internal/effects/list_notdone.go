@@ -20,7 +20,7 @@ func printNotDoneTable(p *cli.Page, items []wire.Effect, now time.Time, fields .
 	for i := range items {
 		x := &items[i]
 		p.Row(string(x.EffectID), describeNotDone(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
-			describeRequest(p, x), string(x.Advice), view.FormatAge(x.CreatedAt, now), abbreviateFirstRemedy(x))
+			describeRequest(p, x), describeAdvice(x), view.FormatAge(x.CreatedAt, now), abbreviateFirstRemedy(x))
 		totals.add(x.MaxCost, x.CreatedAt)
 	}
 	view.AddFieldColumns(p, items, fields)

@@ -1,0 +1,41 @@
+package e2e
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestTotalsNameTheirTenant(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "\npermit (principal, action, resource);")
+	wantEverywhere := func(text string, want bool) {
+		t.Helper()
+		for _, command := range []string{"attention", "attention --json", "report", "report --csv", "list", "list --as-of 0s", "pending",
+			"denials", "task tree", "ledger status", "reconcile --all", "retry --cause expired", "resume"} {
+			if r := b.do(strings.Fields(command)...); strings.Contains(r.out+r.err, text) != want {
+				t.Errorf("%s printed:\n%s%s\nwant %q in it: %t", command, r.out, r.err, text, want)
+			}
+		}
+	}
+	wantEverywhere("tenant main", false)
+	b.do("user", "add", "boss", "--role", "operator", "--tenant", "acme").want(t, 0)
+	b.do("user", "add", "till", "--role", "producer", "--tenant", "acme").want(t, 0)
+	b.do("task", "open", "shop", "-b", "USD=100", "--holder", "till", "--as", "boss").want(t, 0)
+	b.pay("a", "A", http.StatusPaymentRequired, "--as", "till")
+	wantEverywhere("only tenant main; you also have keys of other tenants: acme", true)
+
+	r := b.do("attention").want(t, 0).wantStdout(t, "nothing needs attention in tenant main")
+	r = b.do(append([]string{"attention"}, findHint(t, r, `(--as acme/\w+)`)...)...).want(t, 1).wantStdout(t, "in tenant acme")
+	effectd(t, append(findHint(t, r, `effectd (retry .*)`), "--yes")...).want(t, 0).wantStdout(t, "1 step").wantStderr(t, "a final answer")
+
+	for _, user := range []string{"boss", "till"} {
+		keys, _ := filepath.Glob(filepath.Join(b.dir, "keys", "*"+user+".*"))
+		for _, key := range keys {
+			os.Remove(key)
+		}
+	}
+	wantEverywhere("acme", false)
+}
