@@ -68,6 +68,9 @@ func canonicalize(raw []byte, maxDepth int) (Raw, error) {
 	if isPlainJSON(raw) {
 		return bytes.Clone(raw), nil
 	}
+	if sorted, ok := sortPlainObject(raw); ok {
+		return sorted, nil
+	}
 	if problem, offset := findBoundsViolation(raw, maxDepth); problem != "" {
 		return nil, newErrorAtOffset(raw, problem, offset)
 	}

@@ -13,6 +13,8 @@ type member struct {
 	offset uintptr
 	// whether the field is a string; strings are the most common and have a fast path
 	text bool
+	// whether the field is omitted if its first word is zero, which saves calling absent
+	hasZeroWord bool
 	// reports whether to omit the field; if nil, the field is never omitted
 	absent func(unsafe.Pointer) bool
 	encode encoder
@@ -31,6 +33,9 @@ func newStructEncoder(t reflect.Type, within codecBuildContext) encoder {
 		for i := range members {
 			m := &members[i]
 			field := unsafe.Add(p, m.offset)
+			if m.hasZeroWord && isZero[uintptr](field) {
+				continue
+			}
 			if m.text {
 				if s := *(*string)(field); s != "" || m.absent == nil {
 					dst, before = appendJSONString(append(append(dst, before), m.prefix...), s), ','
@@ -95,7 +100,7 @@ func collectStructMembers(t reflect.Type, at uintptr, within codecBuildContext) 
 			return nil, false
 		}
 		all = append(all, member{name: name, prefix: string(appendJSONString(nil, name)) + ":", offset: offset, typ: f.Type,
-			text: f.Type.Kind() == reflect.String, absent: absent, encode: encode})
+			text: f.Type.Kind() == reflect.String, hasZeroWord: absent != nil && beginsWithPointer(f.Type), absent: absent, encode: encode})
 	}
 	return all, true
 }
@@ -128,11 +133,19 @@ func newZeroPredicate(t reflect.Type) func(unsafe.Pointer) bool {
 		return isZero[int]
 	case reflect.Int64, reflect.Uint64:
 		return isZero[uint64]
-	case reflect.Pointer, reflect.Map, reflect.Slice:
-		// Values of these kinds begin with a pointer, which is nil in the zero value.
+	}
+	if beginsWithPointer(t) {
 		return isZero[unsafe.Pointer]
 	}
+	if t == positionType {
+		return isZero[Position]
+	}
 	return func(p unsafe.Pointer) bool { return reflect.NewAt(t, p).Elem().IsZero() }
+}
+
+// beginsWithPointer reports whether the first word of a value is nil exactly in the zero value.
+func beginsWithPointer(t reflect.Type) bool {
+	return t.Kind() == reflect.Pointer || t.Kind() == reflect.Map || t.Kind() == reflect.Slice
 }
 
 func isZero[T comparable](p unsafe.Pointer) bool {

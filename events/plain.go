@@ -1,6 +1,9 @@
 package events
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // isPlainJSON is a quick check for JSON that is already canonical. It reports whether b is a single
 // canonical value without white space, in which all strings are unescaped ASCII and all numbers are
@@ -9,6 +12,37 @@ import "bytes"
 func isPlainJSON(b []byte) bool {
 	rest, ok := skipPlainValue(b, MaxDepth)
 	return ok && len(rest) == 0
+}
+
+// sortPlainObject returns the canonical form of an object that would pass [isPlainJSON] if its own
+// members were sorted, as most requests would. It returns false for any other input.
+func sortPlainObject(b []byte) (Raw, bool) {
+	type member struct{ name, text []byte }
+	members := make([]member, 0, 16)
+	rest, more := cutByte(b, '{')
+	for more {
+		name, after, hasName := cutPlainString(rest)
+		after, hasColon := cutByte(after, ':')
+		after, hasValue := skipPlainValue(after, MaxDepth-1)
+		if !hasName || !hasColon || !hasValue {
+			return nil, false
+		}
+		members = append(members, member{name, rest[:len(rest)-len(after)]})
+		rest, more = cutByte(after, ',')
+	}
+	if len(members) == 0 || string(rest) != "}" {
+		return nil, false
+	}
+	slices.SortFunc(members, func(x, y member) int { return bytes.Compare(x.name, y.name) })
+	sorted := append(make(Raw, 0, len(b)), '{')
+	for i, m := range members {
+		if i > 0 && bytes.Equal(m.name, members[i-1].name) {
+			return nil, false
+		}
+		sorted = append(append(sorted, m.text...), ',')
+	}
+	sorted[len(sorted)-1] = '}'
+	return sorted, true
 }
 
 func skipPlainValue(b []byte, depth int) (rest []byte, ok bool) {

@@ -196,13 +196,13 @@ func callSubject[Req, Reply any](ctx context.Context, c *Client, verb, subject s
 	if err != nil {
 		return reply, fmt.Errorf("%s: %w", verb, err)
 	}
-	return parseReplyTo[Reply](wire.Verb(verb), body, m)
+	return parseReplyTo[Reply](wire.Verb(verb), namesIn(req, body), m)
 }
 
 // parseReplyTo is like parseReply, but treats a reply about another request as lost.
-func parseReplyTo[Reply any](verb wire.Verb, request []byte, m *nats.Msg) (Reply, error) {
+func parseReplyTo[Reply any](verb wire.Verb, asked requestNames, m *nats.Msg) (Reply, error) {
 	reply, err := parseReply[Reply](string(verb), m)
-	if isStray(verb, request, effectIn(&reply, err)) {
+	if isStray(verb, asked, effectIn(&reply, err)) {
 		var none Reply
 		return none, errStrayReply
 	}

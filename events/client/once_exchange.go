@@ -150,6 +150,6 @@ func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte,
 	if err != nil {
 		return nil, err
 	}
-	e, err := parseReplyTo[wire.Effect](verb, body, m)
+	e, err := parseReplyTo[wire.Effect](verb, namesIn(nil, body), m)
 	return &e, err
 }

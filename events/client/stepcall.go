@@ -141,7 +141,7 @@ func (sc *stepCall) sendOnce(ctx context.Context, wait time.Duration) (*wire.Eff
 	if err != nil {
 		return nil, err
 	}
-	e, err := parseReplyTo[wire.Effect](verb, body, m)
+	e, err := parseReplyTo[wire.Effect](verb, namesIn(request, body), m)
 	if isOfOtherStep(effectIn(&e, err), events.RunID(sc.run), events.CausalID(sc.step)) { // a poll names only an ID
 		return nil, errStrayReply
 	}

@@ -30,16 +30,29 @@ func effectIn(reply any, err error) *wire.Effect {
 	return nil
 }
 
-// isStray reports whether e, which may be nil, contradicts the names in the encoded request.
-func isStray(verb wire.Verb, request []byte, e *wire.Effect) bool {
-	var asked struct {
-		EffectID  events.EffectID      `json:"effect_id"`
-		RunID     events.RunID         `json:"run_id"`
-		CausalID  events.CausalID      `json:"causal_id"`
-		Operation events.OperationName `json:"operation"`
-		Key       string               `json:"key"`
+// requestNames has the members by which a request identifies an effect.
+type requestNames struct {
+	EffectID  events.EffectID      `json:"effect_id"`
+	RunID     events.RunID         `json:"run_id"`
+	CausalID  events.CausalID      `json:"causal_id"`
+	Operation events.OperationName `json:"operation"`
+	Key       string               `json:"key"`
+}
+
+// namesIn returns the names in a request. It decodes the body unless the request is a submission.
+func namesIn(request any, body []byte) (names requestNames) {
+	if r, ok := request.(wire.SubmitRequest); ok && r.RunID != nil && r.CausalID != nil {
+		return requestNames{RunID: *r.RunID, CausalID: *r.CausalID}
 	}
-	if e == nil || e.EffectID == "" || json.Unmarshal(request, &asked) != nil {
+	if json.Unmarshal(body, &names) != nil {
+		return requestNames{}
+	}
+	return names
+}
+
+// isStray reports whether e, which may be nil, contradicts the names in the request.
+func isStray(verb wire.Verb, asked requestNames, e *wire.Effect) bool {
+	if e == nil || e.EffectID == "" {
 		return false
 	}
 	switch {

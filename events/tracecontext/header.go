@@ -2,7 +2,6 @@ package tracecontext
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 
@@ -20,11 +19,15 @@ const maxStateBytes = 512
 // Value returns the value of a NATS message header, matching its name case-insensitively. It joins
 // multiple values with commas.
 func Value(header map[string][]string, name string) string {
-	var values []string
-	for _, key := range slices.Sorted(maps.Keys(header)) {
+	var keys, values []string
+	for key := range header {
 		if strings.EqualFold(key, name) {
-			values = append(values, header[key]...)
+			keys = append(keys, key)
 		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
+		values = append(values, header[key]...)
 	}
 	return strings.Join(slices.Compact(values), ",")
 }

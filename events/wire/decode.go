@@ -33,7 +33,7 @@ func Decode[T any](raw []byte) (T, *Error) {
 	if body[0] != '{' {
 		return req, NewError(InvalidRequest, "the request must be a JSON object")
 	}
-	if err := json.Unmarshal(body, &req, strictOptions); err != nil {
+	if err := events.ReadCanonical(body, &req); err != nil {
 		return req, newInvalidFieldError(err)
 	}
 	if refusal := rejectExplicitZero(body); refusal != nil {
@@ -47,10 +47,6 @@ func Decode[T any](raw []byte) (T, *Error) {
 
 // request is implemented by requests that normalize and validate themselves.
 type request interface{ check() *Error }
-
-// strictOptions makes the decoder reject unknown members. It turns off the check for duplicate
-// names, because [events.Canonicalize] has already rejected those.
-var strictOptions = json.JoinOptions(json.RejectUnknownMembers(true), jsontext.AllowDuplicateNames(true))
 
 func newInvalidJSONError(err error) *Error {
 	var jsonErr *events.InvalidJSON
