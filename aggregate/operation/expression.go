@@ -108,6 +108,7 @@ type program struct {
 	// converted to a JSON value. This can happen only in log format 3 and later. convertDeep is
 	// true if such values might also be nested inside lists or maps.
 	convert, convertDeep bool
+	selection            fieldSelection // zero unless the whole expression is one
 }
 
 // check parses and type-checks an expression. The returned program describes the expression but
@@ -170,6 +171,7 @@ func (l *exprCompiler) compile(source string, s varSet, results ...types.Kind) (
 	options := programOptions(maxEvalCost, maxEvalMemory)
 	if l.format >= 3 {
 		options = append(options, cel.MemoryTracking(types.MemoryTrackerSizeCalculator(deepSizeCalculator)))
+		p.selection = parseFieldSelection(source)
 	}
 	p.Program, err = e.Program(checked, options...)
 	if err != nil {
@@ -256,6 +258,9 @@ func issuesToError(issues *cel.Issues) error {
 // fails because of a limit, or because it depends on a part of the response that has no value.
 func (p *program) eval(v *scope) (ref.Val, error) {
 	v.defect = ""
+	if out := p.selection.read(v); out != nil {
+		return out, nil
+	}
 	out, _, err := p.Eval(v)
 	if err != nil && p.large != nil && isOverLimit(err) {
 		if large, invalid := p.large(); invalid == nil {

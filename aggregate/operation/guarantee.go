@@ -37,7 +37,7 @@ func (c *Contract) Classifies() bool {
 // canProveCompletion reports whether there is any response that would prove that the effect has
 // completed.
 func (c *Contract) canProveCompletion() bool {
-	return c.Kind == KindFile || c.Kind == KindCaller || slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.means == events.MeansCompleted })
+	return c.Kind == KindFile || c.Kind == KindCaller || c.findRule(func(r *rule) bool { return r.means == events.MeansCompleted }) != nil
 }
 
 // Guarantees returns the guarantees that the contract provides, in a fixed order. The result is

@@ -251,24 +251,41 @@ func defaultResubmitRules(outcomes []rule) []rule {
 // allRules returns all of the contract's rules, including those for resubmissions, queries and
 // webhooks. The result may contain duplicates.
 func (c *Contract) allRules() []rule {
-	rules := slices.Concat(c.outcomes, c.resubmitRules)
+	lists := c.ruleLists()
+	return slices.Concat(lists[:]...)
+}
+
+func (c *Contract) ruleLists() [4][]rule {
+	lists := [4][]rule{c.outcomes, c.resubmitRules}
 	if c.Reconcile != nil {
-		rules = append(rules, c.Reconcile.rules...)
+		lists[2] = c.Reconcile.rules
 	}
 	if c.Webhook != nil {
-		rules = append(rules, c.Webhook.rules...)
+		lists[3] = c.Webhook.rules
 	}
-	return rules
+	return lists
+}
+
+// findRule returns the first match among [Contract.allRules], or nil, without copying the rules.
+func (c *Contract) findRule(matches func(*rule) bool) *rule {
+	for _, rules := range c.ruleLists() {
+		for i := range rules {
+			if matches(&rules[i]) {
+				return &rules[i]
+			}
+		}
+	}
+	return nil
 }
 
 // RuleRetries reports whether the named rule, such as "outcomes[2]", sets `retry: true`.
 func (c *Contract) RuleRetries(name string) bool {
-	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.retry })
+	return c.findRule(func(r *rule) bool { return r.name == name && r.retry }) != nil
 }
 
 // RuleIsExpected reports whether the named rule sets `expected: true`.
 func (c *Contract) RuleIsExpected(name string) bool {
-	return slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.name == name && r.expected })
+	return c.findRule(func(r *rule) bool { return r.name == name && r.expected }) != nil
 }
 
 // CanConfirmJob reports whether a query or a webhook can prove that an accepted job has succeeded.
@@ -282,9 +299,8 @@ func (c *Contract) CanConfirmJob() bool {
 
 // StatedUnits returns the units for which the named rule states a cost.
 func (c *Contract) StatedUnits(name string) (units []events.Unit) {
-	rules := c.allRules()
-	if i := slices.IndexFunc(rules, func(r rule) bool { return r.name == name }); i >= 0 {
-		for _, term := range rules[i].cost {
+	if r := c.findRule(func(r *rule) bool { return r.name == name }); r != nil {
+		for _, term := range r.cost {
 			units = append(units, term.unit)
 		}
 	}
@@ -293,5 +309,5 @@ func (c *Contract) StatedUnits(name string) (units []events.Unit) {
 
 // HasResult reports whether any rule has a result expression, or the producer reports the result.
 func (c *Contract) HasResult() bool {
-	return c.Kind == KindCaller || slices.ContainsFunc(c.allRules(), func(r rule) bool { return r.result != nil })
+	return c.Kind == KindCaller || c.findRule(func(r *rule) bool { return r.result != nil }) != nil
 }

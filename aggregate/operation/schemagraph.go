@@ -17,12 +17,13 @@ import (
 type subschema struct {
 	*jsonschema.Schema
 	assertions *jsonschema.Schema // a copy of Schema without the keywords that apply subschemas
-	uses       int                // number of keywords that refer to this schema
-	steps      int64              // fixed cost of applying this schema, whatever the value
-	patternLen int64              // size of the compiled `pattern` regular expression
-	patterns   []patternProperty  // sorted by regular expression
-	dependents []string           // keys of dependentSchemas, sorted
-	resource   *schemaResource    // enclosing schema resource; nil if it has no $dynamicAnchor
+	plain      plainAssertions
+	uses       int               // number of keywords that refer to this schema
+	steps      int64             // fixed cost of applying this schema, whatever the value
+	patternLen int64             // size of the compiled `pattern` regular expression
+	patterns   []patternProperty // sorted by regular expression
+	dependents []string          // keys of dependentSchemas, sorted
+	resource   *schemaResource   // enclosing schema resource; nil if it has no $dynamicAnchor
 }
 
 type patternProperty struct {
@@ -116,7 +117,7 @@ func (g *schemaGraph) add(s *jsonschema.Schema) {
 		known.uses++
 		return
 	}
-	n := &subschema{Schema: s, assertions: stripSubschemas(s), uses: 1, steps: countFixedSteps(s),
+	n := &subschema{Schema: s, assertions: stripSubschemas(s), plain: newPlainAssertions(s), uses: 1, steps: countFixedSteps(s),
 		dependents: slices.Sorted(maps.Keys(s.DependentSchemas))}
 	g.nodes[s] = n
 	g.tracksEvaluated = g.tracksEvaluated || s.UnevaluatedProperties != nil || s.UnevaluatedItems != nil

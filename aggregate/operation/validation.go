@@ -257,6 +257,9 @@ func (val *validation) evaluate(a schemaApplication) *schemaResult {
 // checkAssertions checks the keywords that have no subschemas. It returns false if the value fails
 // in a way that makes the remaining keywords irrelevant.
 func (v schemaEvaluation) checkAssertions() bool {
+	if v.schema.plain.accepts(v.schemaResult.value.value) {
+		return true
+	}
 	err := v.schema.assertions.Validate(v.schemaResult.value.value)
 	if err == nil {
 		return true
