@@ -174,15 +174,16 @@ func spentAmounts(o events.Outcome, cost events.Amounts) events.Amounts {
 
 // addReserved adds a reservation to the accounts, or releases it if sign is -1.
 func (s *State) addReserved(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
-	s.forEachReservationLine(tenant, lines, func(a *Account, amount int64) { a.Reserved += sign * amount })
+	s.addLines(tenant, lines, sign, 0)
 }
 
 // addUnknown adds a reservation to the accounts' Unknown amounts, or subtracts it if sign is -1.
 func (s *State) addUnknown(tenant events.Tenant, lines []events.ReservationLine, sign int64) {
-	s.forEachReservationLine(tenant, lines, func(a *Account, amount int64) { a.Unknown += sign * amount })
+	s.addLines(tenant, lines, 0, sign)
 }
 
-func (s *State) forEachReservationLine(tenant events.Tenant, lines []events.ReservationLine, f func(*Account, int64)) {
+// addLines adds multiples of each line to the Reserved and Unknown amounts of its account.
+func (s *State) addLines(tenant events.Tenant, lines []events.ReservationLine, reserved, unknown int64) {
 	for len(lines) > 0 {
 		n := 1
 		for n < len(lines) && lines[n].TaskID == lines[0].TaskID {
@@ -193,7 +194,8 @@ func (s *State) forEachReservationLine(tenant events.Tenant, lines []events.Rese
 		s.updateTask(tenant, task[0].TaskID, func(t *Task) {
 			for _, l := range task {
 				a := t.Accounts[l.Unit]
-				f(&a, l.Amount)
+				a.Reserved += reserved * l.Amount
+				a.Unknown += unknown * l.Amount
 				t.Accounts[l.Unit] = a
 			}
 		})

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"maps"
 	"strings"
+	"sync/atomic"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -50,12 +51,25 @@ func traitsOf(e *Effect) groupTraits {
 
 const groupIDBytes = 16
 
+type identifiedGroup struct {
+	traits groupTraits
+	id     string
+}
+
+// lastGroup caches the latest result of [groupTraits.id], which each effect needs four times.
+var lastGroup atomic.Pointer[identifiedGroup]
+
 func (t groupTraits) id() string {
+	if last := lastGroup.Load(); last != nil && last.traits == t {
+		return last.id
+	}
 	b := make(traceBuffer, 0, 256).appendString(string(t.Tenant)).appendString(string(t.Principal)).appendString(t.UserID).
 		appendString(string(t.Operation)).appendString(string(t.Credential)).appendString(string(t.TaskID)).
 		appendString(t.PermitKind).appendInts(t.Version, t.DelayMS)
 	sum := sha256.Sum256(b)
-	return string(sum[:groupIDBytes])
+	id := string(sum[:groupIDBytes])
+	lastGroup.Store(&identifiedGroup{t, id})
+	return id
 }
 
 // isGrouped reports whether e is an admitted effect that only waits. The others stay in memory: calls, the

@@ -165,7 +165,7 @@ func (t *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
 		ev.Tenant, ev.EffectID, ev.RunID, ev.CausalID = c.Tenant, c.EffectID, c.RunID, c.CausalID
 	}
 	if a, ok := data.(events.Admitted); ok {
-		ev.IntentSHA256 = events.DigestOf(&a.Intent)
+		ev.IntentSHA256 = events.DigestOf(a.Intent) // a pointer would allocate `a` for every event
 	}
 	return ev
 }

@@ -72,7 +72,8 @@ func (s *State) permitExpiry(e *Effect, chain []*Task, approver events.Actor, at
 
 // policyContext returns the policy's view of an effect, which includes only exposed payload fields.
 func (s *State) policyContext(e *Effect, contract *operation.Contract) policy.Context {
-	b, versions := &e.Prepared.Binding, s.versions(contract.Name)
+	p := e.Prepared // e need not escape
+	b, versions := &p.Binding, s.versions(contract.Name)
 	return policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
-		Exposed: func() map[string]any { return contract.ExposedOf(e.Prepared) }, Lacks: versions.Lack, Free: versions.Free, Supports: contract.GuaranteesIn(s.Format())}
+		Exposed: func() map[string]any { return contract.ExposedOf(p) }, Lacks: versions.Lack, Free: versions.Free, Supports: contract.GuaranteesIn(s.Format())}
 }

@@ -214,7 +214,7 @@ func (s *State) readSnapshot(k Key) []byte {
 
 // findRecord returns a record from memory or the snapshot, or nil if there is none.
 func findRecord[T any](s *State, held sortedMap[*T], kind Kind, id string) *T {
-	if v, ok := held.Get(id); ok {
+	if v, ok := treeOf(held).Get(id); ok {
 		return v
 	}
 	// Only the copy escapes, so callers can build the ID on the stack.

@@ -306,11 +306,15 @@ func (s *State) Effect(id events.EffectID) *Effect {
 }
 
 // Task returns the record of a task, or nil. The record must not be modified.
+//
+//go:noinline
 func (s *State) Task(tenant events.Tenant, id events.TaskID) *Task {
 	return findRecord(s, s.tasks, KindTask, taskKey(tenant, id))
 }
 
 // Run returns the record of a run, or nil. The record must not be modified.
+//
+//go:noinline
 func (s *State) Run(tenant events.Tenant, id events.RunID) *Run {
 	return findRecord(s, s.runs, KindRun, runKey(tenant, id))
 }
@@ -322,7 +326,7 @@ func (s *State) Causal(tenant events.Tenant, run events.RunID, causal events.Cau
 	if c, held := s.causal.Get(key); held {
 		return c
 	}
-	if r, held := s.runs.Get(runKey(tenant, run)); held && r.hints.isDefinitelyUnused(causal) {
+	if r, held := treeOf(s.runs).Get(runKey(tenant, run)); held && r.hints.isDefinitelyUnused(causal) {
 		return nil
 	}
 	id := s.readSnapshot(Key{KindName, key})

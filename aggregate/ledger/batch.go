@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -123,9 +124,9 @@ func (b *batch) seal(writer events.Incarnation) events.Stored {
 		id = opened.LedgerID
 	}
 	entry := events.SealEncoded(events.Entry{V: b.branch.Format(), LedgerID: id, Seq: head.Seq + 1, Prev: head.SHA256, Time: b.at,
-		Writer: writer, Events: b.events}, b.encoded)
+		Writer: writer, Events: slices.Clone(b.events)}, b.encoded)
 	b.branch.Seal(entry.Seq, entry.SHA256, b.at)
-	b.encoded, b.buffer = nil, nil
+	b.buffer = nil
 	b.size = int64(len(entry.Body)) + entryOverheadBytes
 	return entry
 }
@@ -138,3 +139,10 @@ func (b *batch) sendReplies() {
 		b.commands[i].reply <- b.outcomes[i]
 	}
 }
+
+// recycle returns an empty batch with the slices of b, which must not be used afterwards.
+func (b *batch) recycle() *batch {
+	return &batch{commands: emptied(b.commands), outcomes: emptied(b.outcomes), events: emptied(b.events), encoded: emptied(b.encoded)}
+}
+
+func emptied[T any](s []T) []T { return slices.Delete(s, 0, len(s)) }

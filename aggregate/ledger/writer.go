@@ -42,8 +42,7 @@ type writeLoop struct {
 	// sealed.
 	buffer []byte
 
-	// lastSize is the size of the previous batch, used to preallocate the next.
-	lastSize struct{ commands, events int }
+	spares []*batch // empty batches, whose slices are reused
 
 	appending workers.Workers
 }
@@ -168,9 +167,12 @@ func (w *writeLoop) beginBatch() *batch {
 		base = w.inFlight.branch
 	}
 	w.buffer = w.buffer[:0]
-	t := &batch{base: base, branch: base.Branch(), buffer: &w.buffer,
-		events: make([]events.Event, 0, w.lastSize.events), encoded: make([][]byte, 0, w.lastSize.events),
-		commands: make([]*pendingCommand, 0, w.lastSize.commands), outcomes: make([]Outcome, 0, w.lastSize.commands)}
+	if len(w.spares) == 0 {
+		w.spares = append(w.spares, new(batch))
+	}
+	t := w.spares[0]
+	w.spares = slices.Delete(w.spares, 0, 1)
+	t.base, t.branch, t.buffer = base, base.Branch(), &w.buffer
 	w.evict(t.branch)
 	t.at, _ = w.clock.now() // last, so that no preparation ages the batch (invariant W14)
 	return t
@@ -212,7 +214,7 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 		w.requeued = slices.Concat(t.commands, w.requeued)
 		return
 	}
-	w.inFlight, w.lastSize.commands, w.lastSize.events = t, len(t.commands), len(t.events)
+	w.inFlight = t
 	t.result = make(chan error, 1)
 	offered := w.cfg.Read()
 	w.appendStarted.Store(&offered)
@@ -235,6 +237,7 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 	w.inFlight = nil
 	started := w.appendStarted.Swap(nil)
 	if err == nil {
+		defer func() { w.spares = append(w.spares, t.recycle()) }()
 		w.publishState(t.branch)
 		t.sendReplies()
 		w.gather(ctx, len(t.commands), w.cfg.Read().Mono-started.Mono)

@@ -178,13 +178,13 @@ type principalEntity struct{ types.Entity }
 func (p principalEntity) Get(uid types.EntityUID) (types.Entity, bool) { return p.Entity, uid == p.UID }
 
 func newPrincipalEntity(r Request) principalEntity {
-	return principalEntity{types.Entity{
-		UID: types.NewEntityUID(typePrincipal, types.String(events.ActorOf(r.Tenant, r.Principal))),
-		Parents: types.NewEntityUIDSet(
-			types.NewEntityUID(typeRole, types.String(r.Role)),
-			types.NewEntityUID(typeTenant, types.String(r.Tenant)),
-		),
-	}}
+	principal, role, tenant := principalAndParents(&r)
+	return principalEntity{types.Entity{UID: principal, Parents: types.NewEntityUIDSet(role, tenant)}}
+}
+
+func principalAndParents(r *Request) (principal, role, tenant types.EntityUID) {
+	return types.NewEntityUID(typePrincipal, types.String(events.ActorOf(r.Tenant, r.Principal))),
+		types.NewEntityUID(typeRole, types.String(r.Role)), types.NewEntityUID(typeTenant, types.String(r.Tenant))
 }
 
 // Fields returns the exposed fields of the payload.

@@ -132,7 +132,10 @@ func (x *evaluation) evalIn(n ast.BinaryNode) (types.Value, *evalError) {
 		return nil, f
 	}
 	within := func(parent types.EntityUID) bool {
-		return uid == parent || uid == x.principal.UID && x.principal.Parents.Contains(parent)
+		if uid == x.principal {
+			return parent == uid || parent == x.role || parent == x.tenant
+		}
+		return parent == uid
 	}
 	switch of := of.(type) {
 	case types.EntityUID:

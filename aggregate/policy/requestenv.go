@@ -38,7 +38,7 @@ func (r *requestViews) forEach(f func(*requestEnv) bool) {
 type requestEnv struct {
 	request                        *Request
 	conv                           *converter
-	principal                      principalEntity
+	principal, role, tenant        types.EntityUID
 	principalUID, action, resource types.Value
 	// lacks reports whether the operation's schema rules out the given payload field.
 	lacks func(field string) bool
@@ -55,11 +55,12 @@ type requestEnv struct {
 
 func newEnv(r *Request, as *converter) *requestEnv {
 	q := &requestEnv{
-		request: r, conv: as, principal: newPrincipalEntity(*r), lacks: r.Context.Lacks, free: r.Context.Free, folded: as.folded,
+		request: r, conv: as, lacks: r.Context.Lacks, free: r.Context.Free, folded: as.folded,
 		action:   types.NewEntityUID(typeAction, types.String(r.Action)),
 		resource: types.NewEntityUID(typeOperation, types.String(r.Operation)),
 	}
-	q.principalUID = q.principal.UID
+	q.principal, q.role, q.tenant = principalAndParents(r)
+	q.principalUID = q.principal
 	return q
 }
 
