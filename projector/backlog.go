@@ -88,7 +88,9 @@ func (p *Projection) takeBacklog() (*aggregate.State, backlog) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
 	pending := p.backlog
-	p.backlog = backlog{}
+	// The next backlog is probably as large as this one.
+	p.backlog = backlog{touched: make(map[aggregate.Key]struct{}, len(pending.touched)), prepared: make(map[events.EffectID]struct{}, len(pending.prepared)),
+		changes: make([]ownedChange, 0, len(pending.changes))}
 	return p.State(), pending
 }
 

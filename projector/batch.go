@@ -15,8 +15,9 @@ func (p *Projection) moveBacklogToBatch() (*aggregate.State, error) {
 	state, pending := p.takeBacklog()
 	if p.gathered == 0 {
 		p.batch.Reset()
-		p.changed, p.fresh, p.positions = map[aggregate.Key]struct{}{}, map[events.EffectID]struct{}{}, positionsByEffect{}
-		p.charges, p.lastChanges = map[events.EffectID]charge{}, map[events.EffectID]ownedChange{}
+		n := len(pending.touched)
+		p.changed, p.fresh, p.positions = make(map[aggregate.Key]struct{}, n), make(map[events.EffectID]struct{}, n), make(positionsByEffect, n)
+		p.charges, p.lastChanges = make(map[events.EffectID]charge, n), make(map[events.EffectID]ownedChange, n)
 		p.suspects = newSuspects()
 	}
 	p.suspects.addEntries(pending.entries)

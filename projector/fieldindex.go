@@ -38,11 +38,12 @@ func appendValuePrefix(b []byte, tenant events.Tenant, value string) []byte {
 // writeFieldRows adds the rows of the effects that the entries create. s must include the entries.
 func writeFieldRows(b *pebble.Batch, s *aggregate.State, entries []events.Stored) error {
 	var key, row []byte
+	var d events.Prepared // escapes, so it is allocated only once
 	for i := range entries {
 		for j := range entries[i].Events {
 			ev := &entries[i].Events[j]
-			d, isPrepared := ev.Data.(events.Prepared)
-			if !isPrepared {
+			var isPrepared bool
+			if d, isPrepared = ev.Data.(events.Prepared); !isPrepared {
 				continue
 			}
 			row = spendingGroup{operation: d.Binding.Operation, version: d.Binding.OperationVersion, principal: d.Context.Principal}.append(row[:0])

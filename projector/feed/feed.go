@@ -75,7 +75,7 @@ const (
 	// At rates of up to 5,000 events per second, it uses the minimum pause to keep latency low. At
 	// higher rates the pause grows to the maximum, because large batches cost about 25% less per
 	// event.
-	minPause      = 5 * time.Millisecond
+	minPause      = 20 * time.Millisecond
 	maxPause      = 40 * time.Millisecond
 	pausePerEvent = time.Second / 5000
 

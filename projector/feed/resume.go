@@ -52,7 +52,7 @@ func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, err
 func (f *Feed) awaitLogEvents(ctx context.Context, last uint64) error {
 	timeout := time.NewTimer(2 * f.cfg.Wait)
 	defer timeout.Stop()
-	tick := time.NewTicker(minPause)
+	tick := time.NewTicker(minPause / 4)
 	defer tick.Stop()
 	for f.cfg.End().Events < last {
 		select {
