@@ -18,7 +18,10 @@ const (
 	runtimeOverhead = 20 << 20 // allowance for stacks and the runtime's own data
 )
 
-var memoryFloor atomic.Int64
+var (
+	memoryFloor     atomic.Int64
+	isMemoryLimited atomic.Bool
+)
 
 func init() { memoryFloor.Store(172 << 20) }
 
@@ -35,6 +38,7 @@ func StartMemoryLimiter() {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
+	isMemoryLimited.Store(true)
 	debug.SetGCPercent(gcPercent)
 	debug.SetMemoryLimit(memoryFloor.Load())
 	go func() {
@@ -49,6 +53,15 @@ func StartMemoryLimiter() {
 			}
 		}
 	}()
+}
+
+// UseHugePages saves a node page faults and TLB misses, which are costly in a virtual machine. It covers
+// only the bottom of the heap, which the runtime fills first and releases last, so a busy node needs no
+// more memory. It does nothing unless [StartMemoryLimiter] manages the memory.
+func UseHugePages() {
+	if isMemoryLimited.Load() {
+		adviseHugePages(min(memoryFloor.Load()*2/3, 384<<20))
+	}
 }
 
 // memoryLimitForHeap returns a memory limit that leaves enough headroom for garbage between

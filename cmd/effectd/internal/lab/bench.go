@@ -62,6 +62,7 @@ func (c *BenchCmd) Run(e *cli.Env) error {
 		return clierr.Usage(err.Error(), "effectd bench --help")
 	}
 	cli.SetMemoryFloor(2 << 30) // producers, servers and nodes all run in this process
+	cli.UseHugePages()
 	if c.Queue {
 		return c.runQueueBench(e, o)
 	}

@@ -61,6 +61,7 @@ type ServeCmd struct {
 
 // Run implements the command.
 func (c *ServeCmd) Run(e *cli.Env) error {
+	cli.UseHugePages()
 	level := slog.LevelInfo
 	if c.Verbose {
 		level = slog.LevelDebug
