@@ -198,9 +198,9 @@ func (t *timedCalls) run(count, inFlight int) error {
 
 func (t *timedCalls) perSecond() float64 { return float64(t.calls) / t.elapsed.Seconds() }
 
-func stopOn(b *testing.B, err error) {
-	b.Helper()
+func stopOn(t testing.TB, err error) {
+	t.Helper()
 	if err != nil {
-		b.Fatal(err)
+		t.Fatal(err)
 	}
 }
