@@ -45,6 +45,9 @@ func checkAPIAddress(d *site.Directory) error {
 const apiNeedsTLSMessage = "other machines would be able to reach this address without TLS; either configure \"tls\" in " +
 	"effectd.yaml or listen on 127.0.0.1. If a proxy terminates TLS, set api.url to the proxy's https:// URL instead"
 
+// ErrAPIListen is wrapped by the error from [Start] if the node cannot listen on the address of the HTTP API.
+var ErrAPIListen = errors.New("listen for the HTTP API")
+
 // serveAPI starts the listener that serves only the API and health checks.
 func (n *Node) serveAPI() error {
 	d := n.dir
@@ -60,6 +63,10 @@ func (n *Node) serveAPI() error {
 		c.TLS = n.certificate().Config()
 	}
 	s, err := web.Start(c)
+	var cause *net.OpError
+	if errors.As(err, &cause) {
+		return fmt.Errorf("%w: %w", ErrAPIListen, cause)
+	}
 	if err != nil {
 		return err
 	}

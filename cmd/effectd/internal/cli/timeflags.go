@@ -46,7 +46,8 @@ func ParseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 	text = toRFC3339(text)
 	at, err := events.ParseTime(text)
 	if err != nil {
-		return "", clierr.Usage("--"+flag+": "+explainBadTime(text, err), "for example, --"+flag+" 1h or --"+flag+" "+now.UTC().Format(time.RFC3339))
+		forms := err.Error() + ", a date such as 2026-01-31"
+		return "", clierr.Usage("--"+flag+": "+explainBadTime(text, forms), "for example, --"+flag+" 1h or --"+flag+" "+now.UTC().Format(time.RFC3339))
 	}
 	if datePattern.MatchString(text) {
 		return at.String(), nil // older nodes do not accept a date without a time
@@ -92,7 +93,7 @@ func ParseReplayPoint(name, text string, now time.Time) (replay.Point, error) {
 	}
 	p, err := replay.ParsePoint(toRFC3339(text))
 	if err != nil {
-		return p, clierr.Usage(name+": "+explainBadTime(text, err), "for example, "+name+" 1042.0, "+name+" 1h, or "+name+" "+now.UTC().Format(time.RFC3339))
+		return p, clierr.Usage(name+": "+explainBadTime(text, err.Error()), "for example, "+name+" 1042.0, "+name+" 1h, or "+name+" "+now.UTC().Format(time.RFC3339))
 	}
 	return p, nil
 }
@@ -114,8 +115,9 @@ var (
 	quantityPattern        = regexp.MustCompile(`^[0-9][0-9.,]* *[a-zA-Zµ]*$`)
 )
 
-// explainBadTime explains why text is neither a time nor a duration.
-func explainBadTime(text string, err error) string {
+// explainBadTime explains why text is neither a time nor a duration. `forms` lists the accepted
+// forms other than a duration.
+func explainBadTime(text, forms string) string {
 	switch {
 	case datePattern.MatchString(text):
 		return text + " is not a valid date: expected a date in YYYY-MM-DD format, after 1970-01-01 and before the year 2201"
@@ -129,10 +131,7 @@ func explainBadTime(text string, err error) string {
 			return err.Error()
 		}
 	}
-	if strings.Contains(err.Error(), "a date") {
-		return err.Error() + ", or a duration such as 12h or 30d"
-	}
-	return err.Error() + ", a date such as 2026-01-31, or a duration such as 12h or 30d"
+	return forms + ", or a duration such as 12h or 30d"
 }
 
 // DurationMapper decodes a duration flag.

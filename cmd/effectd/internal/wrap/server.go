@@ -273,10 +273,12 @@ func (s *Server) choose(c Choices) {
 func (s *Server) generate(secrets map[string]string) error {
 	candidates, tools := s.candidates, s.tools
 	s.candidates, s.tools = nil, nil
+	var dropped error
 	for i, c := range candidates {
 		file, err := c.File()
 		if err != nil {
-			s.warnings = append(s.warnings, fmt.Sprintf("the agent will not see the tool %s: %v", c.Source, err))
+			dropped = fmt.Errorf("the tool %s: %w", c.Source, err)
+			s.warnings = append(s.warnings, "the agent will not see "+dropped.Error())
 			continue
 		}
 		if name := findSecret(string(file.Text), secrets); name != "" {
@@ -291,7 +293,7 @@ func (s *Server) generate(secrets map[string]string) error {
 	case len(candidates) == 0:
 		return errors.New("it has no tools")
 	case len(s.candidates) == 0:
-		return errors.New("none of its tools can be imported: " + strings.TrimPrefix(s.warnings[len(s.warnings)-1], "the agent will not see "))
+		return errors.New("none of its tools can be imported: " + dropped.Error())
 	}
 	return nil
 }
