@@ -16,7 +16,16 @@ const alertNeedsAttention = "EffectdNeedsAttention"
 // Assess returns the result of [View.Findings], and the items that need the reader's attention. Each item
 // has a finding, unless a more specific one reports it.
 func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
-	all := v.specificFindings(r)
+	all, items := v.addItems(r, v.specificFindings(r))
+	if r.isOwner {
+		for i := range all {
+			all[i].selectTenant()
+		}
+	}
+	return all, items
+}
+
+func (v *View) addItems(r Reader, all []Finding) ([]Finding, []attention.Item) {
 	mayAsk := r.isOwner || r.user.Role == events.RoleOperator || r.user.Role == events.RoleAuditor
 	if v.FindAttention == nil || v.State.Format() < 6 || !mayAsk {
 		return all, nil

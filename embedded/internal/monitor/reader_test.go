@@ -105,6 +105,9 @@ func TestEachTenantSeesItsOwnOldestEffect(t *testing.T) {
 	if got, want := findingsOf(*w.view(), rehearsal.Operator), "unknown for 2h0m"; !strings.Contains(got, want) {
 		t.Errorf("the operator sees %q, want %q", got, want)
 	}
+	if got, want := joinLines(w.view().Findings(monitor.Owner())), "effectd list --as side/operator --state unknown"; !strings.Contains(got, want) {
+		t.Errorf("the owner's findings = %q, want %q in them", got, want)
+	}
 	if got, want := joinLines(w.view().Findings(monitor.Owner())), "in tenant side, the outcome of an effect has been unknown for 3h0m"; !strings.Contains(got, want) {
 		t.Errorf("the owner sees %q, want %q", got, want)
 	}

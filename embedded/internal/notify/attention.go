@@ -64,7 +64,7 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 }
 
 func describeItem(item attention.Item) string {
-	return fmt.Sprintf("%s: %s. Run: %s", cmp.Or(item.Operation, "no registered operation"), item.Message, item.Remedy)
+	return monitor.SelectTenant(item.Tenant, fmt.Sprintf("%s: %s. Run: %s", cmp.Or(item.Operation, "no registered operation"), item.Message, item.Remedy))
 }
 
 // isItemReported reports whether another of the receiver's kinds is known to report all of an item.
@@ -149,6 +149,7 @@ func (n *subscriber) findingCondition(v *monitor.View, f monitor.Finding) condit
 	case f.Local, f.Name() == "task_refuses" && !n.Details: // the message can have an error's text, or an amount (invariant N3)
 		notice.Title = cmp.Or(findingTitles[f.Name()], notice.Title)
 		notice.Text = fmt.Sprintf("%s. Node %s reports this as the %s %q. To see the cause, run \"effectd ledger status\".", notice.Title, n.Node, level, f.Name())
+		notice.Text = monitor.SelectTenant(f.Tenant, notice.Text)
 	}
 	return condition{notice: notice, key: fmt.Sprintf("%s %s %s %s", level, f.Name(), f.Tenant, notice.Operation), after: pollInterval, every: attentionInterval}
 }
