@@ -16,6 +16,10 @@ import (
 const (
 	gcPercent       = 400
 	runtimeOverhead = 20 << 20 // allowance for stacks and the runtime's own data
+	// Hundreds of requests in flight have stacks that would leave the heap no room for garbage. Stacks
+	// beyond usualStacks therefore raise the limit, by at most maxExtraStacks.
+	usualStacks    = 12 << 20
+	maxExtraStacks = 20 << 20
 )
 
 var (
@@ -42,12 +46,13 @@ func StartMemoryLimiter() {
 	debug.SetGCPercent(gcPercent)
 	debug.SetMemoryLimit(memoryFloor.Load())
 	go func() {
-		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
+		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
 		for limit := memoryFloor.Load(); ; time.Sleep(wait.UntilTick(time.Second)) {
 			metrics.Read(heap)
 			needed := memoryLimitForHeap(int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64()))
-			// Changing the limit briefly stops the world. The live heap changes only with a collection.
-			if want := max(memoryFloor.Load(), needed); want != limit {
+			extraStacks := min(max(int64(heap[2].Value.Uint64())-usualStacks, 0), maxExtraStacks)
+			// Changing the limit briefly stops the world. In an idle process, the inputs do not change.
+			if want := max(memoryFloor.Load(), needed) + extraStacks; want != limit {
 				limit = want
 				debug.SetMemoryLimit(limit)
 			}
