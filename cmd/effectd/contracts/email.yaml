@@ -23,6 +23,9 @@ cost: {emails: "1"}
 expires: 24h # The idempotency key's retention would end a longer permit.
 keep_trying: true
 timeout: 30s
+# This allows about 128 sends a second if each takes 0.5 s.
+# An outage can leave 68 effects unknown before the rest are held, and one more for each test.
+concurrency: 64
 adapter:
   kind: http
   method: POST

@@ -26,6 +26,9 @@ cost: {}
 expires: 8h # The precondition protects the head, but the base branch moves on.
 keep_trying: true
 timeout: 30s
+# GitHub asks for one request at a time.
+# An outage can leave 5 effects unknown before the rest are held, and one more for each test.
+concurrency: 1
 adapter:
   kind: http
   method: PUT

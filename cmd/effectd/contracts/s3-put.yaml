@@ -26,6 +26,9 @@ cost: {objects: "1"}
 expires: 24h
 keep_trying: true
 timeout: 60s
+# This allows about 128 sends a second if each takes 0.5 s.
+# An outage can leave 68 effects unknown before the rest are held, and one more for each test.
+concurrency: 64
 adapter:
   kind: http
   method: PUT

@@ -28,6 +28,9 @@ cost: {usd_millionths: payload.amount}
 expires: 10m # A signed authorization is short-lived. If it ends sooner, give the request that expiry.
 keep_trying: true
 timeout: 90s
+# This is low, because only an operator can settle a lost response.
+# An outage can leave 8 effects unknown before the rest are held, and one more for each test.
+concurrency: 4
 adapter:
   kind: http
   method: POST

@@ -118,6 +118,10 @@ func TestShippedContractsCanWait(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		price := fmt.Sprintf("An outage can leave %d effects unknown", int64(c.Concurrency)+c.HoldAfter-1)
+		if name != "note" && !strings.Contains(text, price) {
+			t.Errorf("%s does not state the price of its concurrency, want %q", name, price)
+		}
 		if i := c.Idempotency; i != nil && i.Retention > 0 && i.Retention < c.Expires {
 			t.Errorf("%s expires after %s, want at most the key's retention of %s", name, c.Expires, i.Retention)
 		}

@@ -20,6 +20,10 @@ const (
 `
 	overwriteComment = `# The node does not retry this request, because a late retry could overwrite a newer write.
 `
+	concurrencySetting = `# This allows about 32 sends a second if each takes 0.5 s. Raise it if the service accepts more.
+# An outage can fail every send in flight and, without "keep_trying" or "hold_after", the later ones too.
+concurrency: 16
+`
 	acceptedOutcomeComment = `  # If this response proves that the work is finished, set "means" to "completed".
 `
 	errorOutcomeComment = `  # An error alone does not prove what happened, so the effect stays unknown. Add a rule with the
@@ -80,7 +84,7 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 		default:
 			w.WriteString("keep_trying: true\n")
 		}
-		w.WriteString("timeout: 30s\nadapter:\n")
+		w.WriteString("timeout: 30s\n" + concurrencySetting + "adapter:\n")
 	}
 	w.writeMembers(1, d.adapter)
 	if len(d.secrets) > 0 {
