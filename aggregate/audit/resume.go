@@ -17,7 +17,7 @@ import (
 
 // savedAuditVersion is the format version of a saved audit. Increment the version whenever the
 // checks or the saved data change, so that logs are verified again from the beginning.
-const savedAuditVersion = 16
+const savedAuditVersion = 17
 
 // savedAudit contains the part of an audit's progress that is not kept in the [Store].
 type savedAudit struct {

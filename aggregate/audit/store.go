@@ -172,12 +172,16 @@ func (r *recordCache[T]) evict() {
 	r.idle = r.idle[:0]
 }
 
-// compact removes the event data from a settled effect's record if the ledger's state also has that
+// compact removes the event data from a settled or waiting effect's record if the ledger's state also has that
 // data. It removes only data that was copied from the log, and never values that were computed from
 // it. Once the audit has a finding, compact does nothing, because the audit's copy and the state's
 // copy might differ.
 func (a *Audit) compact(e *effectRecord) {
-	if a.report.First == nil && e.Permit != nil && e.Claim != nil && e.Settled != nil && e.Receipt == e.Claim.Receipt {
+	switch {
+	case a.report.First != nil, e.Permit == nil:
+	case e.isWaiting():
+		e.Prepared, e.Permit, e.Light = events.Prepared{}, nil, true
+	case e.Claim != nil && e.Settled != nil && e.Receipt == e.Claim.Receipt:
 		e.Prepared, e.Permit, e.Claim, e.Settled, e.Receipt, e.Light = events.Prepared{}, nil, nil, nil, events.Receipt{}, true
 	}
 }
@@ -190,6 +194,10 @@ func (a *Audit) restore(e *effectRecord) error {
 		return nil
 	}
 	kept := a.before.state.Effect(e.ID)
+	if e.isWaiting() && kept != nil && kept.Permit != nil {
+		e.Prepared, e.Permit, e.Light = *kept.Prepared, kept.Permit, false
+		return nil
+	}
 	if kept == nil || kept.Permit == nil || kept.Claim == nil || kept.Settled == nil {
 		return cmp.Or(a.before.state.Unread(), fmt.Errorf("the record of effect %s is missing", e.ID))
 	}
