@@ -10,7 +10,7 @@ import (
 
 // An effectCache has the effects that were last read from one snapshot. A send or a verdict reads its effect
 // many times, and decoding it each time would cost more than the rest of the work.
-type effectCache [256]atomic.Pointer[Effect]
+type effectCache [512]atomic.Pointer[Effect]
 
 var effectCacheSeed = maphash.MakeSeed()
 

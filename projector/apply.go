@@ -69,6 +69,7 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {
 		last, unread := computeCollectedRecords(p.base, &entries[i])
+		p.backlog.noteEvictedClaims(p.base, &entries[i])
 		touched, err := p.applyNext(&entries[i])
 		charged := appendChargedEffects(append(p.backlog.charged, last...), p.base, touched)
 		changes := appendChanges(p.backlog.changes, p.base, &entries[i])

@@ -50,6 +50,7 @@ type backlog struct {
 	// order.
 	charged []*aggregate.Effect
 	changes []ownedChange // in log order
+	claims  map[events.EffectID]evictedClaim
 	events  int
 	// total size of the entry bodies; the decoded entries take several times more memory
 	bytes int

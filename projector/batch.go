@@ -2,6 +2,7 @@ package projector
 
 import (
 	"errors"
+	"maps"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/effectd/effectd/aggregate"
@@ -18,8 +19,9 @@ func (p *Projection) moveBacklogToBatch() (*aggregate.State, error) {
 		n := len(pending.touched)
 		p.changed, p.fresh, p.positions = make(map[aggregate.Key]struct{}, n), make(map[events.EffectID]struct{}, n), make(positionsByEffect, n)
 		p.charges, p.lastChanges = make(map[events.EffectID]charge, n), make(map[events.EffectID]ownedChange, n)
-		p.suspects = newSuspects()
+		p.suspects, p.claims = newSuspects(), map[events.EffectID]evictedClaim{}
 	}
+	maps.Copy(p.claims, pending.claims)
 	p.suspects.addEntries(pending.entries)
 	for _, c := range pending.changes {
 		p.lastChanges[c.effect] = c
@@ -75,6 +77,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 	p.unflushed += p.gathered
 	p.unviewed += p.gathered
 	p.gathered, p.changed, p.positions, p.charges, p.lastChanges, p.suspects = 0, nil, nil, nil, nil, suspects{}
+	p.claims = nil
 	flush := tables || p.unflushed >= maxUnflushedEvents
 	if flush {
 		p.unflushed = 0
@@ -161,10 +164,7 @@ func (p *Projection) updateIndexes(b *pebble.Batch, from, to *aggregate.State) e
 		var leads []aggregate.Key
 		var old *aggregate.Effect
 		if !p.isCreatedInBatch(k) {
-			leads = from.Leads(k)
-			if k.Kind == aggregate.KindEffect {
-				old = from.Effect(events.EffectID(k.ID))
-			}
+			leads, old = p.storedRecord(from, k)
 		}
 		if err := updateSecondaryRows(b, leads, to.Leads(k)); err != nil {
 			return err

@@ -69,7 +69,9 @@ func changeKey(c aggregate.Caller, at events.Position) []byte {
 func (p *Projection) writeChanges(rows pebble.Reader, b *pebble.Batch, from *aggregate.State) error {
 	for id, c := range p.lastChanges {
 		var former []events.Position
-		if _, fresh := p.fresh[id]; !fresh {
+		if claim, isKnown := p.claims[id]; isKnown {
+			former = []events.Position{claim.effect.Position}
+		} else if _, fresh := p.fresh[id]; !fresh {
 			var err error
 			if former, err = findChangeRow(rows, from, id); err != nil {
 				return err

@@ -87,7 +87,8 @@ type Projection struct {
 	// charges contains the latest charge of each effect that has changed in the pending batch.
 	charges       map[events.EffectID]charge
 	lastChanges   map[events.EffectID]ownedChange // the last change of each effect in the batch
-	positions     positionsByEffect               // positions of the batch's events, by effect
+	claims        map[events.EffectID]evictedClaim
+	positions     positionsByEffect // positions of the batch's events, by effect
 	suspects      suspects
 	window        int           // defaults to catchUpWindow; smaller in tests
 	windowEffects int           // defaults to catchUpEffects; smaller in tests

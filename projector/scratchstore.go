@@ -24,19 +24,19 @@ type scratchStore struct {
 	monitor *storeMonitor
 	db      *pebble.DB
 	views   *viewRegistry
-	stored  *aggregate.State           // the state as of the last completed write
-	dirty   map[aggregate.Key]struct{} // records changed since the last write
-	puts    *pebble.Batch              // uncommitted writes from Put, or nil
+	stored  *aggregate.State                  // the state as of the last write, which may still be running
+	dirty   map[aggregate.Key]struct{}        // records changed since then
+	leads   map[aggregate.Key][]aggregate.Key // their index rows in that write
+	puts    *pebble.Batch                     // uncommitted writes from Put, or nil
 	// storing receives the result of the background write. It is nil if no write is running.
 	storing        chan error
-	next           *aggregate.State
 	writeThreshold int // defaults to scratchRecords
 	resident       int // defaults to aggregate.Resident
 }
 
 func newScratchStore(in func() (Directory, error)) *scratchStore {
 	return &scratchStore{newDir: in, monitor: newStoreMonitor(Options{}.withDefaults()), views: newViews(), stored: aggregate.New(),
-		dirty: map[aggregate.Key]struct{}{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
+		dirty: map[aggregate.Key]struct{}{}, leads: map[aggregate.Key][]aggregate.Key{}, writeThreshold: scratchRecords, resident: aggregate.Resident}
 }
 
 func (s *scratchStore) LimitRecords(n int) { s.writeThreshold, s.resident = n, n }
@@ -48,8 +48,8 @@ const scratchRecords = storeThresholdEvents
 func (s *scratchStore) Relieve(state *aggregate.State) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, k := range state.Touched() {
-		s.dirty[k] = struct{}{}
+	if err := s.markDirty(state, state.Touched()); err != nil {
+		return err
 	}
 	state.ClearTouched()
 	if len(s.dirty) < s.writeThreshold {
@@ -66,10 +66,25 @@ func (s *scratchStore) Relieve(state *aggregate.State) error {
 	if err := s.open(); err != nil {
 		return err
 	}
-	changed := s.dirty
-	s.dirty, s.next, s.storing = map[aggregate.Key]struct{}{}, state.Branch(), make(chan error, 1)
-	go func() { s.storing <- s.writeChangedRecords(s.next, changed) }()
+	changed, leads := s.dirty, s.leads
+	s.dirty, s.leads = map[aggregate.Key]struct{}{}, map[aggregate.Key][]aggregate.Key{}
+	s.stored, s.storing = state.Branch(), make(chan error, 1)
+	go func() { s.storing <- s.writeChangedRecords(s.stored, changed, leads) }()
 	return nil
+}
+
+// markDirty looks up the stored index rows at a record's first change, while its decoded form is still cached.
+func (s *scratchStore) markDirty(state *aggregate.State, keys []aggregate.Key) error {
+	for _, k := range keys {
+		if _, isDirty := s.dirty[k]; isDirty {
+			continue
+		}
+		s.dirty[k] = struct{}{}
+		if leads := s.storedSecondaryKeys(state, k); leads != nil {
+			s.leads[k] = leads
+		}
+	}
+	return s.stored.Unread()
 }
 
 // waitAndEvict blocks until the background write finishes, and then evicts the written records from
@@ -79,33 +94,30 @@ func (s *scratchStore) waitAndEvict(state *aggregate.State) error {
 	if s.storing = nil; err != nil {
 		return fmt.Errorf("%s: %w", s.dir.Dir(), err)
 	}
-	head := s.next.Head()
-	is := s.views.openView(s.db, s.monitor, head.Seq, head.SHA256)
-	state.Evict(is, s.resident)
-	s.next.Evict(is, 0)
-	s.stored = s.next
+	head := s.stored.Head()
+	state.Evict(s.views.openView(s.db, s.monitor, head.Seq, head.SHA256), s.resident)
 	return nil
 }
 
 // writeChangedRecords writes the records listed in `changed` to the scratch store, taking their
 // values from `state`.
-func (s *scratchStore) writeChangedRecords(state *aggregate.State, changed map[aggregate.Key]struct{}) error {
+func (s *scratchStore) writeChangedRecords(state *aggregate.State, changed map[aggregate.Key]struct{}, leads map[aggregate.Key][]aggregate.Key) error {
 	b := s.db.NewBatchWithSize(2 * initialBatchBytes)
 	if err := s.views.dicts.maybeAddDictionary(b, state, changed); err != nil {
 		return err
 	}
 	// Visit the keys in ID order to improve locality, both in memory and in the store.
 	for _, k := range slices.SortedFunc(maps.Keys(changed), func(a, b aggregate.Key) int { return strings.Compare(a.ID, b.ID) }) {
-		err := errors.Join(updateSecondaryRows(b, s.storedSecondaryKeys(state, k), state.Leads(k)), writeRecord(b, state, k, s.views.dicts), writeNameRow(b, state, k))
+		err := errors.Join(updateSecondaryRows(b, leads[k], state.Leads(k)), writeRecord(b, state, k, s.views.dicts), writeNameRow(b, state, k))
 		if err != nil {
 			return err
 		}
 	}
-	return errors.Join(s.stored.Unread(), state.Unread(), s.commit(b))
+	return errors.Join(state.Unread(), s.commit(b))
 }
 
-// storedSecondaryKeys returns the secondary index keys of the version of a record that is currently
-// on disk. It skips the lookup for an effect that was created after the last write, because such an
+// storedSecondaryKeys returns the secondary index keys of the version of a record that the last
+// write has. It skips the lookup for an effect that was created after the last write, because such an
 // effect has not been stored yet.
 func (s *scratchStore) storedSecondaryKeys(state *aggregate.State, k aggregate.Key) []aggregate.Key {
 	if k.Kind == aggregate.KindEffect {
@@ -217,13 +229,13 @@ func (s *scratchStore) Leave(state *aggregate.State) error {
 			return err
 		}
 	}
-	for _, k := range append(state.Touched(), aggregate.Key{Kind: aggregate.KindHead}, aggregate.Key{Kind: aggregate.KindRules}) {
-		s.dirty[k] = struct{}{}
+	if err := s.markDirty(state, append(state.Touched(), aggregate.Key{Kind: aggregate.KindHead}, aggregate.Key{Kind: aggregate.KindRules})); err != nil {
+		return err
 	}
 	if err := s.open(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.commitPuts(), s.writeChangedRecords(state, s.dirty), s.db.Set(formatVersionKey(), []byte(scratchFormat.current), pebble.NoSync), s.monitor.runGuarded(s.db.Flush)); err != nil {
+	if err := errors.Join(s.commitPuts(), s.writeChangedRecords(state, s.dirty, s.leads), s.db.Set(formatVersionKey(), []byte(scratchFormat.current), pebble.NoSync), s.monitor.runGuarded(s.db.Flush)); err != nil {
 		return err
 	}
 	s.closed = true

@@ -30,9 +30,10 @@ type storeConfig struct {
 	openTables int
 	// borders lists the one-byte key prefixes at which sstables are split, in ascending order. An
 	// sstable never contains keys from both sides of a border.
-	borders      []byte
-	uncompressed bool // disables file compression
-	isReadOnly   bool
+	borders         []byte
+	uncompressed    bool // disables file compression
+	keepsTombstones bool // no compaction runs only to remove them
+	isReadOnly      bool
 }
 
 var (
@@ -43,8 +44,8 @@ var (
 		borders: []byte{tableNameByEffect, tableIntent, tableName, tableOperation, tableFormat, tableFormat + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1,
 			byte(aggregate.KindBusinessKey), byte(aggregate.KindBusinessKey) + 1, byte(aggregate.KindCounter), byte(aggregate.KindCounter) + 1}}
 	// A scratch store does not compress its files, because it is written as fast as the log can be
-	// read and its large rows are already compressed.
-	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, openTables: 512, uncompressed: true,
+	// read and its large rows are already compressed. A replay hardly scans, so tombstones cost it little.
+	scratchConfig = storeConfig{memTable: 16 << 20, cache: 44 << 20, openTables: 512, uncompressed: true, keepsTombstones: true,
 		borders: []byte{byte(aggregate.KindHorizon), tableName, tableUser, tableUser + 1, byte(aggregate.KindEffect), byte(aggregate.KindEffect) + 1}}
 	// A checkpoint is only read.
 	checkpointConfig = storeConfig{memTable: 1 << 20, cache: 16 << 20, openTables: 64, isReadOnly: true}
@@ -124,6 +125,9 @@ func openPebble(dir string, files vfs.FS, lock *pebble.Lock, f *storeMonitor, si
 	}
 	if size.uncompressed {
 		o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
+	}
+	if size.keepsTombstones {
+		o.Experimental.TombstoneDenseCompactionThreshold = -1
 	}
 	o.Experimental.SpanPolicyFunc = size.spanPolicy
 	o.Experimental.ReadSamplingMultiplier = -1 // disables read-triggered compactions
