@@ -43,7 +43,7 @@ type clusterServer struct {
 // stockServerBinary returns the path of an unmodified nats-server binary, which it builds on first
 // use.
 var stockServerBinary = sync.OnceValues(func() (string, error) {
-	if _, err := buildEffectdOnce(); err != nil {
+	if err := createBinDir(); err != nil {
 		return "", err
 	}
 	file := filepath.Join(binDir, "nats-server")

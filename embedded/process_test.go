@@ -63,11 +63,7 @@ func findLeaks(ignored ...goleak.Option) (err error) {
 
 // buildEffectdOnce builds effectd once and returns its path.
 var buildEffectdOnce = sync.OnceValues(func() (string, error) {
-	if tiertest.Pick(true, false, false) {
-		return "", errors.New("a test that runs the program must call tiertest.System first")
-	}
-	var err error
-	if binDir, err = os.MkdirTemp("", "embedded-test-"); err != nil {
+	if err := createBinDir(); err != nil {
 		return "", err
 	}
 	file := filepath.Join(binDir, "effectd")
@@ -75,6 +71,14 @@ var buildEffectdOnce = sync.OnceValues(func() (string, error) {
 		return "", fmt.Errorf("build: %w\n%s", err, out)
 	}
 	return file, nil
+})
+
+var createBinDir = sync.OnceValue(func() (err error) {
+	if tiertest.Pick(true, false, false) {
+		return errors.New("a test that runs the program must call tiertest.System first")
+	}
+	binDir, err = os.MkdirTemp("", "embedded-test-")
+	return err
 })
 
 // A process is one run of "effectd serve".

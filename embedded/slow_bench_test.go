@@ -32,17 +32,20 @@ const (
 // BenchmarkSlowNetwork runs two nodes on three servers with a delay between them. The producer is
 // connected to the leader's server.
 func BenchmarkSlowNetwork(b *testing.B) {
-	for _, fault := range []string{"steady", "node-killed", "server-killed"} {
+	for _, fault := range []string{"steady", "16-slots", "node-killed", "server-killed"} {
 		b.Run(fault, func(b *testing.B) {
 			roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("EFFECTD_BENCH_ROUND_TRIP"), "40ms"))
 			must(b, err)
 			b.Setenv("EFFECTD_BENCH_ROUND_TRIP", roundTrip.String())
 			l := newProgramLedger(b)
+			if fault == "16-slots" {
+				l.slots = 16
+			}
 			servers := newCluster(b, l.begin(), [3]string{})
 			leader, _ := l.serveTwoNodes(servers.url(0), servers.url(1))
 			time.Sleep(settleTime)
 			url := servers.url(0)
-			if fault != "steady" {
+			if strings.HasSuffix(fault, "-killed") {
 				leader.kill()
 				if fault == "server-killed" { // along with its node
 					servers.kill(0)
@@ -149,11 +152,15 @@ type programLedger struct {
 
 func newProgramLedger(b *testing.B) *programLedger {
 	tiertest.System(b)
-	program, err := buildEffectdOnce()
-	must(b, err)
+	program := os.Getenv("EFFECTD_BENCH_PROGRAM")
+	if program == "" {
+		var err error
+		program, err = buildEffectdOnce()
+		must(b, err)
+	}
 	b.ReportMetric(0, "ns/op")
 	return &programLedger{fixture: &fixture{TB: b, dir: filepath.Join(b.TempDir(), "data")}, b: b,
-		program: cmp.Or(os.Getenv("EFFECTD_BENCH_PROGRAM"), program), service: newService(b), slots: 64}
+		program: program, service: newService(b), slots: 64}
 }
 
 func (l *programLedger) run(args ...string) error {
