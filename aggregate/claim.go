@@ -35,6 +35,11 @@ func (c ClaimEffect) decide(t *draft) *wire.Error {
 	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
+	if c.AfterResultOf != "" {
+		if earlier := t.s.Effect(c.AfterResultOf); earlier != nil && earlier.State == wire.StateDispatched {
+			return wire.NewError(wire.WaitTimeout, "the result of the previous send is not recorded yet")
+		}
+	}
 	isResourceTest := c.ResourceTest && t.s.Format() >= 8 && t.s.holdAfter(e) > 0
 	if refusal := cmp.Or(t.s.delayRefusal(e, t.in.At), t.s.holdRefusal(e, isResourceTest, t.in.At)); refusal != nil {
 		return refusal

@@ -292,6 +292,8 @@ type (
 		CredentialSHA256 events.Digest
 		Process          *events.Process // stated by the producer of a call
 		ResourceTest     bool            // see [events.Dispatched]
+		// AfterResultOf, if set, refuses the claim with `wait_timeout` while that effect awaits its result.
+		AfterResultOf events.EffectID
 	}
 	// Abandon settles an admitted effect as no_effect because it was found to be unsendable before
 	// it was claimed.

@@ -122,6 +122,7 @@ type renderedSend struct {
 	seal           func(events.Raw) string // encrypts the result of a protected effect; may be nil
 	process        *events.Process         // stated by the producer of a call; may be nil
 	isResourceTest bool
+	afterResultOf  events.EffectID // see [handover]
 }
 
 // render builds the request for an effect. It runs before the effect is claimed, so that an effect
@@ -203,7 +204,7 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause err
 // claimAndSend claims the exclusive right to send the effect, and sends it if the claim succeeds.
 func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
-	ready.isResourceTest = t.isResourceTest
+	ready.isResourceTest, ready.afterResultOf = t.isResourceTest, t.handover.unreported()
 	began := d.cfg.Now()
 	// The timeout starts before the claim is requested (invariant D3).
 	deadline := began.Add(c.Timeout)
@@ -213,6 +214,12 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		// The claim may already be in the log, or may still be appended, so do not send the effect.
 		// The next dispatch attempt recognizes the claim by its nonce and resolves it.
 		return actionRetry
+	}
+	if ready.afterResultOf != "" && won.Refusal != nil && won.Refusal.Code == wire.WaitTimeout {
+		if !d.awaitHandover(t, c.Timeout/4) {
+			return actionRequeue
+		}
+		return d.claimAndSend(ctx, t, e, ready, slot)
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
 		isOvertaken := won.State.HoldOfVersion(t.operation, t.route.version).Untried.Probe != ""
@@ -238,7 +245,11 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		d.judgeHelp(t, ready, x.Result)
 	}
 	d.storeResponse(e, ready, x)
-	d.report(e, nonce, ready.sanitizeResult(x.Result), slot)
+	result := ready.sanitizeResult(x.Result)
+	if result.Outcome == events.OutcomeSucceeded && d.cfg.Last() {
+		d.scheduler.offerSlot(t)
+	}
+	d.report(e, nonce, result, slot)
 	d.awaitLateReply(e, ready, x.late)
 	return actionDone
 }
@@ -254,8 +265,8 @@ func (d *Dispatcher) anchorClaim(ctx context.Context, s *aggregate.State) error 
 func (d *Dispatcher) claim(ctx context.Context, e *aggregate.Effect, nonce string, ready renderedSend) (ledger.Outcome, error) {
 	o, err := d.ledger.Do(ctx, events.SystemActor, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
 		Dispatcher: d.cfg.Self, NonceSHA256: aggregate.DigestNonce(nonce), DeadlineMS: ready.contract.Timeout.Milliseconds(),
-		CredentialSHA256: ready.credential, Process: ready.process, ResourceTest: ready.isResourceTest})
-	if err == nil && o.Refusal != nil && o.Refusal.Code != wire.Paused {
+		CredentialSHA256: ready.credential, Process: ready.process, ResourceTest: ready.isResourceTest, AfterResultOf: ready.afterResultOf})
+	if err == nil && o.Refusal != nil && o.Refusal.Code != wire.Paused && o.Refusal.Code != wire.WaitTimeout {
 		d.cfg.Logger.Error("claim refused", "effect_id", e.ID, "code", o.Refusal.Code)
 	}
 	return o, err

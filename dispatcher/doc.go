@@ -54,4 +54,6 @@
 //	    answer or a resume ends that.
 //	D21 An effect that waits for its resource occupies no slot and delays no other resource. It costs
 //	    the memory of a position, and a send costs no more than the logarithm of their number.
+//	D22 A claim is logged only after the previous result of its slot is in the log or the spool. The
+//	    two may share an entry. So a crash leaves at most `concurrency` effects of an operation unknown.
 package dispatcher

@@ -28,6 +28,7 @@ type pacing struct {
 type settings struct {
 	isPaced         bool          // see [aggregate.Pacing]
 	interval        time.Duration // minimum time between sends; zero if there is no rate limit
+	concurrency     int           // can exceed the version's own
 	perResource     resourceLimits
 	holdAfter       int // for each resource
 	waitsForService bool
@@ -51,7 +52,7 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) pacing {
 	}
 	of := state.PacingOf(o.Contract)
 	p := pacing{settings: settings{isPaced: of.IsPaced, interval: sendInterval(of.Rate), waitsForService: of.WaitsForService,
-		serviceID: serviceIDOf(state, version)}}
+		concurrency: of.Concurrency, serviceID: serviceIDOf(state, version)}}
 	if r := of.PerResource; r != nil {
 		p.perResource = resourceLimits{isSet: true, interval: sendInterval(r.Rate), slots: r.Concurrency}
 	}
@@ -155,7 +156,13 @@ func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 	if delay := d.scheduler.reserve(t, stageClaim); delay > 0 {
 		wait.For(d.intake, delay)
 	}
-	return d.intake.Err() == nil && !d.scheduler.isDelayed(t) && d.cfg.Last()
+	return d.mayStillClaim(t)
+}
+
+// mayStillClaim reports whether the leader can claim an effect that has waited in its slot.
+func (d *Dispatcher) mayStillClaim(t dispatchTask) bool {
+	isDelayed := t.paced && d.scheduler.isDelayed(t)
+	return d.intake.Err() == nil && !isDelayed && d.cfg.Last()
 }
 
 func (d *Dispatcher) markUnreachable(t dispatchTask, ready renderedSend, cause string) {

@@ -52,6 +52,7 @@ type dispatchTask struct {
 	delayedUntil events.Instant  // the end of that delay on the ledger's clock
 	resumedIn    events.Position // not zero if an operator has ended its delay
 	isHelping    bool            // the current attempt began on a standby
+	handover     *handover       // set if the effect has taken an offered slot
 	// The scheduler copies these from the lane's [pacing] when it assigns a slot.
 	paced           bool
 	interval        time.Duration
@@ -78,6 +79,7 @@ type taskEntry struct {
 	arrival uint64
 	rest    *backlogRange // set if the entry is a range
 	running bool
+	offer   *handover       // set once it has offered its slot
 	service *service        // as of the latest slot; nil before the first
 	pace    *resourcePace   // set while the effect runs under `per_resource`
 	tested  *resourceHealth // set while it runs for a resource that is held or suspected
@@ -93,7 +95,8 @@ type operationQueue struct {
 	candidates  []*taskEntry // see [scheduler.candidates]
 	services    map[serviceID]*service
 	paces       resourceTable[resourcePace]
-	running     int
+	running     int         // the slots in use, including the offered ones
+	offers      []*handover // those that no effect has taken
 	rate        rateLimiter
 	secretCheck time.Time   // when the lanes that lack a secret look for it again
 	timer       *time.Timer // calls [scheduler.assignFreeSlots] when a delay expires
@@ -288,7 +291,7 @@ func (e *taskEntry) release() {
 		e.releaseResource()
 	}
 	e.running, e.stage = false, stageStart
-	e.queue.running--
+	e.returnSlot()
 	e.lane.running--
 }
 
@@ -403,7 +406,7 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 	for !sch.stopped {
 		candidates := sch.candidates(l)
 		e := choose(candidates)
-		canStart := e != nil && l.running < e.slots
+		canStart := e != nil && e.canTakeSlot()
 		if (!canStart || !l.turnWasLast) && sch.grantTurn(l) {
 			continue
 		}
@@ -435,7 +438,7 @@ func (sch *scheduler) acquire(e *taskEntry) {
 		e.acquireResource(sch.now())
 	}
 	e.running = true
-	q.running++
+	e.takeSlot()
 	n.running++
 }
 

@@ -3,6 +3,8 @@ package ledger
 import (
 	"context"
 	"time"
+
+	"github.com/effectd/effectd/aggregate"
 )
 
 // Most commands are followed by another: an admission by its claim, and a claim by its result. If the next
@@ -14,15 +16,35 @@ const (
 	maxGatherTime     = 20 * time.Millisecond
 )
 
-// gather fills the open batch with the commands that follow those of an append, which took the given time.
-// It returns when as many have arrived, or after a part of that time.
-func (w *writeLoop) gather(ctx context.Context, appended int, took time.Duration) {
-	if took < minGatherAppend || appended < minGatherCommands {
-		return
+// maxBacklogGatherTime limits the wait after a fast append. While a backlog drains, larger entries cost less for each send.
+const maxBacklogGatherTime = 5 * time.Millisecond
+
+// countHandovers counts the claims that have waited for a send slot. Each is likely to be followed by its result and
+// another claim.
+func (b *batch) countHandovers() (n int) {
+	for i, p := range b.commands {
+		if c, isClaim := p.command.(aggregate.ClaimEffect); isClaim && c.AfterResultOf != "" && b.outcomes[i].Claimed {
+			n++
+		}
 	}
-	timer := time.NewTimer(min(took/2, maxGatherTime))
+	return n
+}
+
+// gather fills the open batch with the commands that follow those of an append, which took the given time.
+// It returns when as many have arrived, or after a time that depends on that of the append.
+func (w *writeLoop) gather(ctx context.Context, appended, handovers int, took time.Duration) {
+	switch {
+	case took >= minGatherAppend && appended >= minGatherCommands:
+		w.awaitCommands(ctx, appended, min(took/2, maxGatherTime))
+	case handovers > 0 && w.Asking() == 0:
+		w.awaitCommands(ctx, 2*handovers, min(2*took, maxBacklogGatherTime))
+	}
+}
+
+func (w *writeLoop) awaitCommands(ctx context.Context, count int, limit time.Duration) {
+	timer := time.NewTimer(limit)
 	defer timer.Stop()
-	for want := w.openCommands() + appended; ; {
+	for want := w.openCommands() + count; ; {
 		w.fill(w.cfg.MaxEvents)
 		if w.openCommands() >= want || len(w.requeued) > 0 || !w.hasRoom(w.cfg.MaxEvents) {
 			return

@@ -240,7 +240,7 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 		defer func() { w.spares = append(w.spares, t.recycle()) }()
 		w.publishState(t.branch)
 		t.sendReplies()
-		w.gather(ctx, len(t.commands), w.cfg.Read().Mono-started.Mono)
+		w.gather(ctx, len(t.commands), t.countHandovers(), w.cfg.Read().Mono-started.Mono)
 		return
 	}
 	w.appended.Add(-t.size)

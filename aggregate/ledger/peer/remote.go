@@ -134,6 +134,9 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 	id := r.State().Head().LedgerID
 	switch c := c.(type) {
 	case aggregate.ClaimEffect:
+		if c.AfterResultOf != "" { // the request cannot carry that condition
+			return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "this node is no longer the leader; nothing was written")
+		}
 		return r.claim(ctx, id, c)
 	case aggregate.Report:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeResult), events.CanonicalOf(newResultRequest(id, c)))

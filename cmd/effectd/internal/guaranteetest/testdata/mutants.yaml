@@ -127,6 +127,20 @@ resource exceeds its concurrency:
   new: "p.running > n.perResource.slots"
   test: dispatcher.TestHangingResourceKeepsToItsSlots
 
+claim overtakes a result:
+  guarantee: A claim never overtakes the previous result of its send slot
+  file: dispatcher/handover.go
+  old: return h.from
+  new: return ""
+  test: dispatcher.TestClaimCannotOvertakeTheResultOfItsSlot
+
+slot is freed before its result:
+  guarantee: A claim never overtakes the previous result of its send slot
+  file: dispatcher/handover.go
+  old: q.offers = append(q.offers, e.handover)
+  new: q.running--
+  test: dispatcher.TestClaimCannotOvertakeTheResultOfItsSlot
+
 resource exceeds its rate:
   guarantee: Each resource keeps the pace
   file: dispatcher/scheduler.go
