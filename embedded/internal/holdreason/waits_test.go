@@ -146,6 +146,27 @@ func TestForecastUsesObservedPace(t *testing.T) {
 	}
 }
 
+// 99 effects have 47 s left, and the last must start after 98 sends of 2 s: 6 slots need 33 s, and 5 leave no margin.
+func TestAdviceNamesTheConcurrencyThatClearsTheBacklog(t *testing.T) {
+	for settings, want := range map[string]string{
+		"concurrency: 2\nexpires: 49s":            `set "concurrency: 6" in a new version`,
+		"concurrency: 2\nexpires: 49s\nrate: 2/s": `set "concurrency: 6" and a higher "rate"`,
+		"concurrency: 1\nexpires: 49s":            "retry --replace --operation note --cause paused",
+		"concurrency: 2\nexpires: 2100ms":         `no "concurrency" would`,
+	} {
+		b := newBacklog(t, 100, settings)
+		b.send(2*time.Second, 200)
+		if got := monitor.AdviseOnPace(b.State, "note", b.At); !strings.Contains(got, want) || !b.hasFinding(want) {
+			t.Errorf("%q: advice = %q, want %q in it and in the status", settings, got, want)
+		}
+	}
+	b := newBacklog(t, 100, "concurrency: 2\nexpires: 49s")
+	raised := strings.NewReplacer("version: 2", "version: 3", "concurrency: 2", "concurrency: 6").Replace(b.State.Operation("note", 0).Contract.Text)
+	b.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(raised)})
+	b.send(2*time.Second, 200)
+	b.want("")
+}
+
 // A held resource is reported and counted while the others make progress, also in an evicted backlog.
 func TestHeldResourceIsReportedBesideHealthyOnes(t *testing.T) {
 	b := newBacklog(t, 0, "hold_after: 5\nexposes: [to]")

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
 )
 
 // backlogFindings reports the operations that are too slow to send the reader's admitted effects
@@ -29,9 +31,9 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 		if late == 0 {
 			continue
 		}
-		pace, advice := b.describeLimit()
+		pace, advice := b.describeLimit(name, v.Now)
 		f := Problem{Check: "backlog", Warning: true, Message: fmt.Sprintf("operation %s cannot clear its backlog at %s, so about %d of %d "+
-			"waiting effects will expire; %s in a new version of the operation and run effectd policy apply%s",
+			"waiting effects will expire; %s%s",
 			name, pace, late, effects, advice, v.pointToAttention("those that expire"))}.toFinding()
 		f.Tenant, f.Operation = tenant, name
 		all = append(all, f)
@@ -39,20 +41,60 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 	return all
 }
 
-// describeLimit names the setting that limits the pace, and what to change. Only a new rate applies to
-// the effects that are already waiting.
-func (b *backlog) describeLimit() (pace, advice string) {
-	const raiseRate = `to send them in time, raise "rate"`
+const inNewVersion = " in a new version of the operation and run effectd policy apply"
+
+// AdviseOnPace returns what would send an operation's backlog before it expires, or "" if none of it is late.
+func AdviseOnPace(s *aggregate.State, name events.OperationName, now events.Instant) string {
+	b := collectBacklogs(s, Owner(), now)[name]
+	if b == nil || b.clearsAt(b.interval, now) {
+		return ""
+	}
+	_, advice := b.describeLimit(name, now)
+	return advice
+}
+
+// describeLimit names the setting that limits the pace, and what to change.
+func (b *backlog) describeLimit(name events.OperationName, now events.Instant) (pace, advice string) {
+	const raiseRate = `to send them in time, raise "rate"` + inNewVersion
 	byRate, observed := b.rate.Interval(), "one send every "+b.interval.Round(time.Millisecond).String()
 	switch {
 	case b.pacesResources && b.interval > max(byRate, b.byConcurrency)*5/4:
-		return "its current pace of " + observed, `if the service allows it, raise the limits in "per_resource"`
+		return "its current pace of " + observed, `if the service allows it, raise the limits in "per_resource"` + inNewVersion
 	case b.interval > 3*max(byRate, b.byConcurrency):
-		return "its current pace of " + observed + `, which is slower than "rate" and "concurrency" allow`, `for later effects, raise "expires"`
+		return "its current pace of " + observed + `, which is slower than "rate" and "concurrency" allow`, `for later effects, raise "expires"` + inNewVersion
 	case byRate < b.byConcurrency:
-		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), `for later effects, raise "concurrency" or "expires"`
+		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), b.adviseOnConcurrency(name, now)
 	case b.interval > byRate*5/4:
 		return fmt.Sprintf("its rate of %s, toward which polls and retries count (%s)", b.rate, observed), raiseRate
 	}
 	return fmt.Sprintf("its rate of %s", b.rate), raiseRate
+}
+
+// maxConcurrency is the highest value that an operation file accepts.
+const maxConcurrency = 1024
+
+// adviseOnConcurrency names the lowest value that leaves a fifth of the remaining time for making the change.
+func (b *backlog) adviseOnConcurrency(name events.OperationName, now events.Instant) string {
+	intervalWith := func(slots int) time.Duration { return b.interval * time.Duration(b.concurrency) / time.Duration(slots) }
+	needed := 1 + sort.Search(maxConcurrency, func(i int) bool { return b.clearsAt(intervalWith(i+1)*5/4, now) })
+	if needed > maxConcurrency {
+		return `no "concurrency" would send all of them in time; for later effects, raise it or "expires"` + inNewVersion
+	}
+	advice := fmt.Sprintf(`to send them in time, if the service allows it, set "concurrency: %d"`, needed)
+	if intervalWith(needed) < b.rate.Interval() {
+		advice += ` and a higher "rate"`
+	}
+	advice += inNewVersion
+	if b.keepsOrder {
+		advice += fmt.Sprintf("; then, to give up their order, pause the operation, run effectd retry --replace --operation %s --cause paused, and resume it", name)
+	}
+	return advice
+}
+
+// clearsAt reports whether no effect would expire with the given time between sends.
+func (b *backlog) clearsAt(interval time.Duration, now events.Instant) bool {
+	trial, clears := *b, true
+	trial.interval = interval
+	trial.forecast(now, func(_ aggregate.Cohort, isLate bool) { clears = clears && !isLate })
+	return clears
 }
