@@ -66,7 +66,7 @@ func (e *Endpoints) buildQueuedCommands(ctx context.Context, c aggregate.Caller,
 			return commands, nil //nolint:nilerr // the request is built again when it is the first
 		}
 		commands = append(commands, cmd)
-		if now, _ := e.ledger.Now(); now.Sub(began) > maxDecideTime { // costly payloads must not delay the first
+		if now, _ := e.ledger.Now(); now.Sub(began) > maxDecideBudget { // costly payloads must not delay the first
 			break
 		}
 	}

@@ -13,8 +13,16 @@ import (
 const maxBatchAge = 500 * time.Millisecond
 
 // maxDecideTime is the maximum time that the writer spends deciding the commands in one batch
-// (invariant W12).
+// (invariant W12), unless appends are slow.
 const maxDecideTime = 25 * time.Millisecond
+
+const maxDecideBudget = 100 * time.Millisecond
+
+// decideBudget is maxDecideTime, or up to maxDecideBudget if the last append took as long. Ending a batch early would
+// then cost the remaining commands more than it saves the others.
+func (l *Ledger) decideBudget() time.Duration {
+	return min(max(time.Duration(l.appendTook.Load()), maxDecideTime), maxDecideBudget)
+}
 
 // A batch is a group of commands whose events are appended to the log as a single entry.
 type batch struct {
@@ -56,7 +64,7 @@ func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 	}
 	preceding := make([]Outcome, 0, len(rest))
 	for _, next := range rest {
-		hasTime := t.deciding+l.cfg.Read().Mono-began <= maxDecideTime
+		hasTime := t.deciding+l.cfg.Read().Mono-began <= l.decideBudget()
 		if !o.isPlainlyAccepted() || !hasTime || !l.canFitInBatch(t, next) {
 			break
 		}

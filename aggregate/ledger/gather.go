@@ -19,6 +19,14 @@ const (
 // maxBacklogGatherTime limits the wait after a fast append. While a backlog drains, larger entries cost less for each send.
 const maxBacklogGatherTime = 5 * time.Millisecond
 
+// countDecisions counts each request of a sequence, because each is followed by its own claim.
+func (b *batch) countDecisions() (n int) {
+	for i := range b.outcomes {
+		n += 1 + len(b.outcomes[i].preceding)
+	}
+	return n
+}
+
 // countHandovers counts the claims that have waited for a send slot. Each is likely to be followed by its result and
 // another claim.
 func (b *batch) countHandovers() (n int) {

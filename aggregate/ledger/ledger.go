@@ -83,6 +83,7 @@ type Ledger struct {
 	// number of commands from principals that are waiting for a decision
 	pendingCount  atomic.Int64
 	appendStarted atomic.Pointer[Reading] // start time of the append in flight; nil if none
+	appendTook    atomic.Int64            // duration of the last successful append
 
 	canceledRuns chan aggregate.CancelRun // for the sweeper
 	fullSweeps   []uint64                 // the entries of the latest ones; only the sweeper uses it

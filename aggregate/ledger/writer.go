@@ -72,7 +72,7 @@ func (w *writeLoop) step(ctx context.Context) bool {
 }
 
 // fill decides queued commands until the open batch reaches the given number of events or commands,
-// or until maxDecideTime has elapsed.
+// or until [Ledger.decideBudget] has elapsed.
 func (w *writeLoop) fill(limit int) {
 	for w.hasRoom(limit) {
 		p := w.next()
@@ -109,7 +109,7 @@ func (w *writeLoop) hasRoom(limit int) bool {
 	if w.open == nil {
 		return true
 	}
-	return max(len(w.open.events), len(w.open.commands)) < limit && w.open.deciding <= maxDecideTime
+	return max(len(w.open.events), len(w.open.commands)) < limit && w.open.deciding <= w.decideBudget()
 }
 
 // refuseUnreadable refuses a command because a stored record could not be read. It discards the
@@ -238,9 +238,11 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 	started := w.appendStarted.Swap(nil)
 	if err == nil {
 		defer func() { w.spares = append(w.spares, t.recycle()) }()
+		took := w.cfg.Read().Mono - started.Mono
+		w.appendTook.Store(int64(took))
 		w.publishState(t.branch)
 		t.sendReplies()
-		w.gather(ctx, len(t.commands), t.countHandovers(), w.cfg.Read().Mono-started.Mono)
+		w.gather(ctx, t.countDecisions(), t.countHandovers(), took)
 		return
 	}
 	w.appended.Add(-t.size)

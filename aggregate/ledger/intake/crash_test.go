@@ -161,3 +161,43 @@ func preparedSteps(t *testing.T, log *eventlog.Memory) (steps string) {
 	}
 	return steps
 }
+
+// A narrowLedger accepts at most 40 requests at once, and only one in its fifth call.
+type narrowLedger struct {
+	*ledger.Endpoints
+	accepted []int
+}
+
+func (l *narrowLedger) AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []ledger.QueuedRequest) (int, *wire.Error) {
+	room := 40
+	if len(l.accepted) == 4 {
+		room = 1
+	}
+	accepted, refusal := l.Endpoints.AcceptInOrder(ctx, c, requests[:min(room, len(requests))])
+	l.accepted = append(l.accepted, accepted)
+	return accepted, refusal
+}
+
+// Neither the rest of a batch nor a short entry leads to further short ones, and the order holds (invariant I2).
+func TestQueueFillsItsEntries(t *testing.T) {
+	js := startServer(t, Config{})
+	stream, err := js.Stream(t.Context(), wire.RequestStream)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const steps, runs = "abcdefghijklmnopqrst", 9
+	for run := range runs {
+		publishSteps(t, js, events.RunID(fmt.Sprint("run-", run)), steps)
+	}
+	l, log := startLedger(t)
+	narrow := &narrowLedger{Endpoints: ledger.NewEndpoints(l, nil, nil, nil, events.Dispatcher{})}
+	denials := NewDenials(t.Context(), js, Config{}, func() events.Instant { return 1 }, discardLogger)
+	w := &worker{Intake: New(t.Context(), js, Config{}, narrow, denials, discardLogger), caller: rehearsal.Producer, requests: stream}
+	w.drain(t.Context(), t.Context())
+	if want := []int{1, 4, 16, 40, 1, 32, 40, 40, 6}; !slices.Equal(narrow.accepted, want) {
+		t.Errorf("the entries have %v requests, want %v", narrow.accepted, want)
+	}
+	if got, want := preparedSteps(t, log), strings.Repeat(steps, runs); got != want {
+		t.Errorf("prepared %q, want %q", got, want)
+	}
+}

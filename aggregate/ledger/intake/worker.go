@@ -3,6 +3,7 @@ package intake
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -66,18 +67,20 @@ func (w *worker) drain(ctx, removal context.Context) {
 // processBatches decides requests until it finds the principal's queue empty. A batch starts with one
 // request and grows, so a principal that is blocked or denied causes few reads in vain.
 func (w *worker) processBatches(ctx context.Context, removals *remover) error {
-	var batch []*request
+	var rest, batch []*request
 	for plan := firstPlan(w.decided); ; {
-		if len(batch) == 0 {
+		if len(rest)+len(batch) == 0 {
 			var err error
 			if batch, err = w.readBatch(ctx, plan); len(batch) == 0 {
 				return err
 			}
 		}
-		plan = plan.following(batch)
+		if len(batch) > 0 {
+			plan = plan.following(batch)
+		}
 		following := w.readAhead(ctx, plan)
-		refused, err := w.acceptBatch(ctx, batch, removals)
-		batch = <-following
+		left, refused, err := w.acceptBatch(ctx, slices.Concat(rest, batch), removals)
+		rest, batch = left, <-following
 		if err != nil {
 			return err
 		}
@@ -95,39 +98,44 @@ func (w *worker) processBatches(ctx context.Context, removals *remover) error {
 }
 
 // acceptBatch submits requests to the ledger in order, and stops at the first one that is refused. It
-// returns that request, or nil if all were accepted.
-func (w *worker) acceptBatch(ctx context.Context, batch []*request, removals *remover) (*request, error) {
+// returns that request, if any. It returns the last few requests undecided, so that they share the next batch's entry.
+func (w *worker) acceptBatch(ctx context.Context, batch []*request, removals *remover) (rest []*request, refused *request, _ error) {
 	if err := w.markDenied(ctx, batch); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if err := w.orderCorrections(ctx, batch); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	for size := len(batch); len(batch) > 0; {
+	for size := min(len(batch), maxBatchRequests); len(batch) > 0; {
 		switch first := batch[0]; {
 		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
+			return nil, nil, context.Cause(ctx)
 		case first.wasDenied:
 			w.finish(first, "", removals)
 			batch = batch[1:]
 			continue
 		case first.isMalformed:
-			return first, nil
+			return nil, first, nil
 		}
 		accepted, refusal := w.ledger.AcceptInOrder(ctx, w.caller, leadingRequests(batch[:min(size, len(batch))]))
-		size = 2 * accepted // the ledger evaluates in vain the requests after one that ends the batch
+		// The ledger evaluates in vain the requests after one that ends the entry. But a single short entry may only
+		// have been full of other commands.
+		size = min(max(2*accepted, size/2), maxBatchRequests)
 		for _, r := range batch[:accepted] {
 			if err := w.recordAcceptance(ctx, r.step); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			w.finish(r, r.Request.Operation, removals)
 		}
 		if batch = batch[accepted:]; refusal != nil {
 			batch[0].refusal = refusal
-			return batch[0], nil //nolint:nilerr // the refusal is the request's result
+			return nil, batch[0], nil //nolint:nilerr // the refusal is the request's result
+		}
+		if len(batch) < accepted {
+			break
 		}
 	}
-	return nil, nil
+	return batch, nil, nil
 }
 
 // markDenied finds the requests that must not be decided again (invariant I11).
