@@ -30,6 +30,8 @@ type Sources struct {
 	// Waits tells why admitted effects wait, and Fingerprint with which secrets they would be sent.
 	Waits       func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
 	Fingerprint func(*operation.Contract) events.Digest
+	// Concurrency, if set, tells how a higher `concurrency` would send an operation's backlog in time.
+	Concurrency func(*aggregate.State, events.OperationName, events.Instant) []wire.AttentionChoice
 	// Denials are the retained denials of queued requests. Close is called for those that will never count.
 	Denials []*wire.Denial
 	Close   func(*wire.Denial)

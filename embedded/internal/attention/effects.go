@@ -55,7 +55,7 @@ func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 		Remedy:  cmp.Or(runnable, list.Command),
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
 		Details: slices.Concat([]string{b.nameResources(g)}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
-		Choices: slices.Concat(adviseOnCorrections(g, samples), advice.continuations(), advice.closings(), []choice{list})}
+		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), advice.continuations(), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}
@@ -115,6 +115,13 @@ func describePace(g projector.ConcernGroup) string {
 		}
 	}
 	return ""
+}
+
+func (b *builder) adviseOnPace(g projector.ConcernGroup) []choice {
+	if g.Cause != wire.AttentionExpiring || b.Concurrency == nil || describePace(g) == "" {
+		return nil
+	}
+	return b.Concurrency(b.state, g.Operation, b.Now)
 }
 
 func (x sample) isSettledByOperator() bool {

@@ -156,7 +156,7 @@ func TestAdviceNamesTheConcurrencyThatClearsTheBacklog(t *testing.T) {
 	} {
 		b := newBacklog(t, 100, settings)
 		b.send(2*time.Second, 200)
-		if got := monitor.AdviseOnPace(b.State, "note", b.At); !strings.Contains(got, want) || !b.hasFinding(want) {
+		if got := fmt.Sprint(monitor.AdviseOnConcurrency(b.State, "note", b.At)); !strings.Contains(got, want) || !b.hasFinding(want) {
 			t.Errorf("%q: advice = %q, want %q in it and in the status", settings, got, want)
 		}
 	}

@@ -5,10 +5,12 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // backlogFindings reports the operations that are too slow to send the reader's admitted effects
@@ -43,14 +45,22 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 
 const inNewVersion = " in a new version of the operation and run effectd policy apply"
 
-// AdviseOnPace returns what would send an operation's backlog before it expires, or "" if none of it is late.
-func AdviseOnPace(s *aggregate.State, name events.OperationName, now events.Instant) string {
+// AdviseOnConcurrency returns the steps that would send an operation's backlog before it expires, or nil unless its
+// `concurrency` makes it late.
+func AdviseOnConcurrency(s *aggregate.State, name events.OperationName, now events.Instant) []wire.AttentionChoice {
 	b := collectBacklogs(s, Owner(), now)[name]
-	if b == nil || b.clearsAt(b.interval, now) {
-		return ""
+	if b == nil || !b.isLimitedByConcurrency() || b.clearsAt(b.interval, now) {
+		return nil
 	}
-	_, advice := b.describeLimit(name, now)
-	return advice
+	return b.adviseOnConcurrency(name, now)
+}
+
+func (b *backlog) isLimitedByConcurrency() bool {
+	return b.rate.Interval() < b.byConcurrency && b.interval <= 3*b.byConcurrency && !b.isLimitedByResources()
+}
+
+func (b *backlog) isLimitedByResources() bool {
+	return b.pacesResources && b.interval > max(b.rate.Interval(), b.byConcurrency)*5/4
 }
 
 // describeLimit names the setting that limits the pace, and what to change.
@@ -58,12 +68,16 @@ func (b *backlog) describeLimit(name events.OperationName, now events.Instant) (
 	const raiseRate = `to send them in time, raise "rate"` + inNewVersion
 	byRate, observed := b.rate.Interval(), "one send every "+b.interval.Round(time.Millisecond).String()
 	switch {
-	case b.pacesResources && b.interval > max(byRate, b.byConcurrency)*5/4:
+	case b.isLimitedByResources():
 		return "its current pace of " + observed, `if the service allows it, raise the limits in "per_resource"` + inNewVersion
 	case b.interval > 3*max(byRate, b.byConcurrency):
 		return "its current pace of " + observed + `, which is slower than "rate" and "concurrency" allow`, `for later effects, raise "expires"` + inNewVersion
-	case byRate < b.byConcurrency:
-		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), b.adviseOnConcurrency(name, now)
+	case b.isLimitedByConcurrency():
+		var steps []string
+		for _, step := range b.adviseOnConcurrency(name, now) {
+			steps = append(steps, step.Text+": "+step.Command)
+		}
+		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), strings.Join(steps, "; ")
 	case b.interval > byRate*5/4:
 		return fmt.Sprintf("its rate of %s, toward which polls and retries count (%s)", b.rate, observed), raiseRate
 	}
@@ -74,21 +88,27 @@ func (b *backlog) describeLimit(name events.OperationName, now events.Instant) (
 const maxConcurrency = 1024
 
 // adviseOnConcurrency names the lowest value that leaves a fifth of the remaining time for making the change.
-func (b *backlog) adviseOnConcurrency(name events.OperationName, now events.Instant) string {
+func (b *backlog) adviseOnConcurrency(name events.OperationName, now events.Instant) []wire.AttentionChoice {
+	const apply = "effectd policy apply"
 	intervalWith := func(slots int) time.Duration { return b.interval * time.Duration(b.concurrency) / time.Duration(slots) }
 	needed := 1 + sort.Search(maxConcurrency, func(i int) bool { return b.clearsAt(intervalWith(i+1)*5/4, now) })
 	if needed > maxConcurrency {
-		return `no "concurrency" would send all of them in time; for later effects, raise it or "expires"` + inNewVersion
+		return []wire.AttentionChoice{{Text: `no "concurrency" would be enough; for later effects, raise "expires"`, Command: apply}}
 	}
-	advice := fmt.Sprintf(`to send them in time, if the service allows it, set "concurrency: %d"`, needed)
+	settings := fmt.Sprintf(`"concurrency: %d"`, needed)
 	if intervalWith(needed) < b.rate.Interval() {
-		advice += ` and a higher "rate"`
+		settings += ` and a higher "rate"`
 	}
-	advice += inNewVersion
-	if b.keepsOrder {
-		advice += fmt.Sprintf("; then, to give up their order, pause the operation, run effectd retry --replace --operation %s --cause paused, and resume it", name)
+	steps := []wire.AttentionChoice{{Text: "to send them in time, set " + settings + " in a new version", Command: apply}}
+	if !b.keepsOrder {
+		return steps
 	}
-	return advice
+	flag := " --operation " + string(name)
+	return append(steps, []wire.AttentionChoice{
+		{Text: "then, if their order does not matter, pause them", Command: "effectd pause" + flag + " --reason TEXT"},
+		{Text: "move them to that version", Command: "effectd retry --replace" + flag + " --cause paused"},
+		{Text: "and send them", Command: "effectd resume" + flag},
+	}...)
 }
 
 // clearsAt reports whether no effect would expire with the given time between sends.
