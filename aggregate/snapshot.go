@@ -196,7 +196,7 @@ func (s *State) Unread() error {
 // [State.Unread] on the view does not report errors that other readers have encountered.
 func (s *State) Reading() *State {
 	r := *s
-	r.readErr = new(readFailure)
+	r.readErr, r.memo = new(readFailure), new(stepMemo)
 	return &r
 }
 

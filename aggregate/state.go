@@ -59,8 +59,9 @@ type State struct {
 	decoded   *effectCache
 	decodedAt uint64 // the sequence number of the snapshot that `decoded` belongs to
 	readErr   *readFailure
-	floor     int    // number of records left in memory by the last eviction
-	evicted   uint64 // the snapshot's sequence number at the last eviction
+	memo      *stepMemo // only in a view from [State.Reading]
+	floor     int       // number of records left in memory by the last eviction
+	evicted   uint64    // the snapshot's sequence number at the last eviction
 }
 
 // Head contains the ledger's identity and settings, and the state's position in the log.
@@ -271,7 +272,7 @@ func (s *State) Branch() *State {
 	b.notDone = copyTree(&to.notDone, s.notDone)
 	b.cohorts = copyTree(&to.cohorts, s.cohorts)
 	b.members = copyTree(&to.members, s.members)
-	b.touched, b.readErr = map[Key]struct{}{}, new(readFailure)
+	b.touched, b.readErr, b.memo = map[Key]struct{}{}, new(readFailure), nil
 	return &b
 }
 

@@ -24,6 +24,13 @@ func AttemptName(first events.CausalID, n int) events.CausalID {
 
 // step returns all attempts of the step that c belongs to.
 func (s *State) step(c *Causal) step {
+	if c.Retry == nil {
+		return s.readStep(c)
+	}
+	return recall(s, stepFact{name: "attempts", attempt: c.Retry.FirstEffectID}, func() step { return slices.Clip(s.readStep(c)) })
+}
+
+func (s *State) readStep(c *Causal) step {
 	first := c
 	if c.Retry != nil {
 		if first = s.Causal(c.Tenant, c.RunID, c.Retry.FirstCausalID); first == nil {
@@ -155,7 +162,13 @@ func (c *Causal) keyChanges() int {
 
 // isContradicted reports whether later evidence disputes any attempt of step p.
 func (s *State) isContradicted(p step) bool {
-	return slices.ContainsFunc(p, func(c *Causal) bool { return s.putsInDoubt(c, p.latest()) })
+	check := func() bool {
+		return slices.ContainsFunc(p, func(c *Causal) bool { return s.putsInDoubt(c, p.latest()) })
+	}
+	if len(p) < 2 || p[0].Retry != nil { // a part of a step can have another answer
+		return check()
+	}
+	return recall(s, stepFact{name: "doubt", attempt: p.latest().EffectID}, check)
 }
 
 // outlastsKey reports whether step p would still be in doubt under its next idempotency key.

@@ -161,7 +161,8 @@ func (s *State) addVerdict(e *Effect, v *wire.Effect, attempts step, st *standin
 	if attempts == nil {
 		attempts = step{e.causalRecord()}
 	}
-	v.Verdict = s.review(attempts, Conditions{}, at).verdict(e.ID)
+	r := recall(s, stepFact{"review", attempts.latest().EffectID, at}, func() *review { return s.review(attempts, Conditions{}, at) })
+	v.Verdict = r.verdict(e.ID)
 	v.Fate = v.Verdict.Fate
 }
 

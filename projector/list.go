@@ -52,6 +52,7 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	}
 	var out *page[*wire.Effect]
 	refusal = q.fillPage(ctx, &f, before, func(s *aggregate.State) pageBuilder {
+		s = s.Reading()
 		at := q.projection.now(s)
 		out = newPage(s, &f, limit, func(e *aggregate.Effect) (*wire.Effect, int64) {
 			if f.excludesRecord(e) {
@@ -79,6 +80,9 @@ func (q *Queries) list(ctx context.Context, c aggregate.Caller, r wire.ListReque
 	})
 	if refusal != nil {
 		return nil, refusal
+	}
+	if err := out.state.Unread(); err != nil {
+		return nil, newUnavailableError(err)
 	}
 	out.MayOmit = f.omissions(out.state, out.isStopped)
 	return &out.List, nil
