@@ -31,8 +31,8 @@ func (s *State) PacingOf(own *operation.Contract) Pacing {
 		newest = o.Contract
 	}
 	p := Pacing{Rate: cmp.Or(newest.Rate, own.Rate), HoldAfter: cmp.Or(newest.HoldAfter, own.HoldAfter),
-		PerResource: cmp.Or(newest.PerResource, own.PerResource), Concurrency: 1}
-	if own.Concurrency > 1 {
+		PerResource: cmp.Or(newest.PerResource, own.PerResource), Concurrency: own.Concurrency}
+	if own.Concurrency > 1 && newest.SetsConcurrency {
 		p.Concurrency = max(own.Concurrency, newest.Concurrency)
 	}
 	p.IsPaced = own.HonorsRetryAfter() || p.Rate.Count > 0 || p.HoldAfter > 0 || p.PerResource != nil

@@ -112,3 +112,15 @@ func TestHigherConcurrencyAppliesToTheBacklog(t *testing.T) {
 		})
 	}
 }
+
+func TestDefaultConcurrencyLeavesTheBacklogAlone(t *testing.T) {
+	runWithPacedHarness(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
+		p.failBetween(0, 0, 0, 2*time.Second)
+		p.submitNotes("n", 20)
+		p.startDispatcher()
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, ""))})
+		if requests, _ := p.sleepAndGetRequests(time.Second); len(requests) != 2 {
+			t.Errorf("%d requests, want 2", len(requests))
+		}
+	})
+}
