@@ -47,6 +47,8 @@ func (w *world) isNotDone(e *effect) answer {
 		return open // it is listed with a warning if it was settled after the gap
 	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e), e.isForgotten:
 		return no
+	case e.wasCorrected && w.format() >= 8:
+		return w.isStoppedAndNotDone(e)
 	case e.isCorrected: // it needs attention instead
 		return no
 	case e.isRefused(), e.reason == events.ReasonDuplicate, w.advice(e) == wire.AdviceAskOperator:
@@ -57,6 +59,17 @@ func (w *world) isNotDone(e *effect) answer {
 		return open // it may have run out of attempts before that
 	case w.isCalledOff(e):
 		return no
+	}
+	return w.isResponsible(e)
+}
+
+// isStoppedAndNotDone is [world.isNotDone] for an attempt that a correction has stopped.
+func (w *world) isStoppedAndNotDone(e *effect) answer {
+	switch {
+	case e.step.wasSentElsewhere(), w.advice(e) == wire.AdviceAskOperator:
+		return no
+	case !e.isCorrected, w.isCollected(e): // a revocation removes it, and so does its collection in log format 7
+		return open
 	}
 	return w.isResponsible(e)
 }
@@ -133,6 +146,8 @@ func (w *world) isDropped(e *effect) answer {
 	switch {
 	case e.isDismissed: // until there is news
 		return open
+	case e.wasCorrected:
+		return no
 	case e.reason == events.ReasonExpired:
 		return yes
 	case !e.isInterrupted, w.now().Sub(e.endedAt) < time.Minute:
