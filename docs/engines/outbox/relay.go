@@ -90,7 +90,7 @@ func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error)
 			isBusy = true
 		}
 	}
-	rows, err := selectRows(ctx, tx, `due <= now() order by due`)
+	rows, err := selectRows(ctx, tx, `due <= now() and (status <> 'new' or send_at is null or send_at <= now()) order by due`)
 	if err != nil {
 		return false, err
 	}
