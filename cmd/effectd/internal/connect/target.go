@@ -163,7 +163,11 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 		return clierr.Hint(err, "this command requires the %s role; also make sure that --as TENANT/NAME specifies the owner of the key, "+
 			"and that an external server has the permissions from this version's effectd nats-config", role)
 	}
-	return clierr.Hint(err, "this command requires the %s role; pass --as %s", role, role)
+	user := string(role)
+	if tenant, _, isQualified := strings.Cut(t.As, "/"); isQualified && events.Tenant(tenant) != home.DefaultTenant {
+		user = tenant + "/" + user
+	}
+	return clierr.Hint(err, "this command requires the %s role; pass --as %s", role, display.ShellWord(user))
 }
 
 // OpenLog opens the log through the NATS server or the running node. If no node is running, it

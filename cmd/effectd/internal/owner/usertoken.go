@@ -208,7 +208,7 @@ func (c *userRemoveTokenCmd) Run(e *cli.Env) error {
 func (c *userRemoveTokenCmd) noteRequests(e *cli.Env, h *home.Home, id string) {
 	text := "the node makes no further attempts for this token's requests"
 	if status, err := askStatus(e, h); err != nil || status.Format < 7 {
-		text = "in log format 7, " + text
+		text = "since log format 7, " + text
 	}
 	list := "effectd list --token " + id
 	if events.Tenant(c.Tenant) != home.DefaultTenant {
