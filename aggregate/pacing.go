@@ -13,7 +13,6 @@ type Pacing struct {
 	Rate        operation.Rate
 	HoldAfter   int64                     // 0 if failed sends never hold the effect
 	PerResource *operation.ResourcePacing // nil if the resources are not paced separately
-	Concurrency int
 	// IsPaced is true if the effect can wait for the rate, a hold, a connection or a delay that the
 	// service requests. Only the leader sends such an effect.
 	IsPaced bool
@@ -23,18 +22,14 @@ type Pacing struct {
 
 // PacingOf returns the pacing of the effects that are bound to the contract version `own`. The
 // `rate`, `hold_after` and `per_resource` of the newest unretired version take precedence, where that
-// version sets them, so that a correction applies to the whole backlog. So does a higher `concurrency`,
-// unless the effects were promised their order by `concurrency: 1`.
+// version sets them, so that a correction applies to the whole backlog.
 func (s *State) PacingOf(own *operation.Contract) Pacing {
 	newest := own
 	if o := s.Operation(own.Name, 0); o != nil {
 		newest = o.Contract
 	}
 	p := Pacing{Rate: cmp.Or(newest.Rate, own.Rate), HoldAfter: cmp.Or(newest.HoldAfter, own.HoldAfter),
-		PerResource: cmp.Or(newest.PerResource, own.PerResource), Concurrency: own.Concurrency}
-	if own.Concurrency > 1 && newest.SetsConcurrency {
-		p.Concurrency = max(own.Concurrency, newest.Concurrency)
-	}
+		PerResource: cmp.Or(newest.PerResource, own.PerResource)}
 	p.IsPaced = own.HonorsRetryAfter() || p.Rate.Count > 0 || p.HoldAfter > 0 || p.PerResource != nil
 	p.WaitsForService = own.WaitsIfUnreachable || p.HoldAfter > 0
 	return p

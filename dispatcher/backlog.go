@@ -109,7 +109,7 @@ func (sch *scheduler) waitReason(t dispatchTask) (wire.Held, bool) {
 		return wire.Held{}, false
 	case own != "":
 		held.HeldBy, held.Detail, until = own, resourceLimitDetail, ownUntil
-	case e.queue.running >= e.slotLimit():
+	case e.queue.running >= e.slots:
 		held.HeldBy = wire.HeldByConcurrency
 	case e.lane.interval > 0:
 		held.HeldBy, until = wire.HeldByRate, e.queue.rate.next(stageStart, e.queue.interval())

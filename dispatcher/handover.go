@@ -40,17 +40,14 @@ func (sch *scheduler) offerSlot(t dispatchTask) {
 	})
 }
 
-// slotLimit returns the `concurrency` that applies to the effect now.
-func (e *taskEntry) slotLimit() int { return max(e.slots, e.lane.concurrency) }
-
 func (e *taskEntry) canTakeSlot() bool {
-	return e.queue.running-min(len(e.queue.offers), 1) < e.slotLimit()
+	return e.queue.running-min(len(e.queue.offers), 1) < e.slots
 }
 
 // takeSlot prefers a free slot to an offered one.
 func (e *taskEntry) takeSlot() {
 	q := e.queue
-	if q.running < e.slotLimit() {
+	if q.running < e.slots {
 		q.running++
 		return
 	}

@@ -98,8 +98,9 @@ func TestOnlyTheLeadersSuccessPassesItsSlotOn(t *testing.T) {
 	}
 }
 
-func TestHigherConcurrencyAppliesToTheBacklog(t *testing.T) {
-	for _, tc := range []struct{ own, newest, want int }{{2, 6, 6}, {4, 2, 4}, {1, 6, 1}} {
+// A newer version may have another service, so its limit says nothing about the backlog.
+func TestBacklogKeepsItsConcurrency(t *testing.T) {
+	for _, tc := range []struct{ own, newest, want int }{{2, 6, 2}, {4, 2, 4}, {1, 6, 1}} {
 		runWithPacedHarness(t, fmt.Sprint("concurrency: ", tc.own), func(t *testing.T, p *pacedHarness) {
 			p.failBetween(0, 0, 0, 2*time.Second)
 			p.submitNotes("n", 20)
@@ -111,16 +112,4 @@ func TestHigherConcurrencyAppliesToTheBacklog(t *testing.T) {
 			assertBacklog(t, d, wire.HeldByConcurrency, int64(20-tc.want))
 		})
 	}
-}
-
-func TestDefaultConcurrencyLeavesTheBacklogAlone(t *testing.T) {
-	runWithPacedHarness(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
-		p.failBetween(0, 0, 0, 2*time.Second)
-		p.submitNotes("n", 20)
-		p.startDispatcher()
-		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, ""))})
-		if requests, _ := p.sleepAndGetRequests(time.Second); len(requests) != 2 {
-			t.Errorf("%d requests, want 2", len(requests))
-		}
-	})
 }

@@ -28,7 +28,6 @@ type pacing struct {
 type settings struct {
 	isPaced         bool          // see [aggregate.Pacing]
 	interval        time.Duration // minimum time between sends; zero if there is no rate limit
-	concurrency     int           // can exceed the version's own
 	perResource     resourceLimits
 	holdAfter       int // for each resource
 	waitsForService bool
@@ -52,7 +51,7 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) pacing {
 	}
 	of := state.PacingOf(o.Contract)
 	p := pacing{settings: settings{isPaced: of.IsPaced, interval: sendInterval(of.Rate), waitsForService: of.WaitsForService,
-		concurrency: of.Concurrency, serviceID: serviceIDOf(state, version)}}
+		serviceID: serviceIDOf(state, version)}}
 	if r := of.PerResource; r != nil {
 		p.perResource = resourceLimits{isSet: true, interval: sendInterval(r.Rate), slots: r.Concurrency}
 	}

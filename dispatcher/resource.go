@@ -77,9 +77,7 @@ const (
 // The tests of held resources get one slot in slotsPerTest, so that those that hang leave the rest to others.
 const slotsPerTest = 4
 
-func (n *lane) hasSlotForTest() bool {
-	return n.service.tests < max(1, max(n.slots, n.concurrency)/slotsPerTest)
-}
+func (n *lane) hasSlotForTest() bool { return n.service.tests < max(1, n.slots/slotsPerTest) }
 
 // standingOf returns the standing of a resource. The time is the end of a delay, or else that of the latest failure.
 func (n *lane) standingOf(key resourceKey, now time.Time) (standing, time.Time) {

@@ -63,9 +63,7 @@ type Contract struct {
 	Expires     time.Duration // maximum lifetime of a binding
 	Timeout     time.Duration // timeout for sending one effect
 	Concurrency int           // maximum number of concurrent sends
-	// SetsConcurrency is false if Concurrency is only the default.
-	SetsConcurrency bool
-	Payload         string // [PayloadPlain] or [PayloadProtected]
+	Payload     string        // [PayloadPlain] or [PayloadProtected]
 
 	Rate               Rate // rate limit for sends, shared by all nodes
 	WaitsIfUnreachable bool // whether the contract sets `on_unreachable: wait`
@@ -337,7 +335,6 @@ func (c *compiler) parseContract(root *node) *Contract {
 		Exposes:     c.parseNameList(s.get("exposes"), maxListItems, func(string) bool { return true }, ""),
 		Secrets:     c.parseNameList(s.get("secrets"), maxListItems, secretNamePattern.MatchString, "a name such as CHARGE_TOKEN"),
 	}
-	out.SetsConcurrency = s.get("concurrency") != nil
 	c.parseTimes(out, s)
 	c.refuseSenderKeys(s)
 	if n := s.get("description"); n != nil {

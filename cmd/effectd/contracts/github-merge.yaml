@@ -27,7 +27,7 @@ expires: 8h # The precondition protects the head, but the base branch moves on.
 keep_trying: true
 timeout: 30s
 # GitHub asks for one request at a time.
-# An outage can leave 5 effects unknown before the rest are held, and one more for each test.
+# An outage can leave 5 effects unknown before the rest are held, and one more for each test of the service.
 concurrency: 1
 adapter:
   kind: http

@@ -29,7 +29,7 @@ expires: 72h # A payout can wait through a weekend for its approval or for PayPa
 keep_trying: true
 timeout: 60s
 # This allows about 32 sends a second if each takes 0.5 s.
-# An outage can leave 20 effects unknown before the rest are held, and one more for each test.
+# An outage can leave 20 effects unknown before the rest are held, and one more for each test of the service.
 concurrency: 16
 adapter:
   kind: http

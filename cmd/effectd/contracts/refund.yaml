@@ -27,7 +27,7 @@ expires: 24h # The idempotency key's retention would end a longer permit.
 keep_trying: true
 timeout: 30s
 # This allows about 32 sends a second if each takes 0.5 s.
-# An outage can leave 20 effects unknown before the rest are held, and one more for each test.
+# An outage can leave 20 effects unknown before the rest are held, and one more for each test of the service.
 concurrency: 16
 adapter:
   kind: http

@@ -32,7 +32,7 @@ expires: 24h # The idempotency key's retention would end a longer permit.
 keep_trying: true
 timeout: 30s
 # This is enough for the rate below, so raise both together.
-# An outage can leave 8 effects unknown before the rest are held, and one more for each test.
+# An outage can leave 8 effects unknown before the rest are held, and one more for each test of the service.
 concurrency: 4
 rate: 2/s # This is Resend's default rate limit. Raise it to match your account's limit. [guide]
 adapter:

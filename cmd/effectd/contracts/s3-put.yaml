@@ -27,7 +27,7 @@ expires: 24h
 keep_trying: true
 timeout: 60s
 # This allows about 128 sends a second if each takes 0.5 s.
-# An outage can leave 68 effects unknown before the rest are held, and one more for each test.
+# An outage can leave 68 effects unknown before the rest are held, and one more for each test of the service.
 concurrency: 64
 adapter:
   kind: http

@@ -28,7 +28,7 @@ expires: 4h # A text message that is a day late does more harm than good.
 keep_trying: true
 timeout: 30s
 # This is low, because only an operator can settle a lost response.
-# An outage can leave 12 effects unknown before the rest are held, and one more for each test.
+# An outage can leave 12 effects unknown before the rest are held, and one more for each test of the service.
 concurrency: 8
 adapter:
   kind: http

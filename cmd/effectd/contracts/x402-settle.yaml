@@ -29,7 +29,7 @@ expires: 10m # A signed authorization is short-lived. If it ends sooner, give th
 keep_trying: true
 timeout: 90s
 # This is low, because only an operator can settle a lost response.
-# An outage can leave 8 effects unknown before the rest are held, and one more for each test.
+# An outage can leave 8 effects unknown before the rest are held, and one more for each test of the service.
 concurrency: 4
 adapter:
   kind: http

@@ -160,9 +160,7 @@ func TestAdviceNamesTheConcurrencyThatClearsTheBacklog(t *testing.T) {
 			t.Errorf("%q: advice = %q, want %q in it and in the status", settings, got, want)
 		}
 	}
-	b := newBacklog(t, 100, "concurrency: 2\nexpires: 49s")
-	raised := strings.NewReplacer("version: 2", "version: 3", "concurrency: 2", "concurrency: 6").Replace(b.State.Operation("note", 0).Contract.Text)
-	b.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(raised)})
+	b := newBacklog(t, 100, "concurrency: 6\nexpires: 49s")
 	b.send(2*time.Second, 200)
 	b.want("")
 }

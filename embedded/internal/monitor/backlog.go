@@ -99,16 +99,16 @@ func (b *backlog) adviseOnConcurrency(name events.OperationName, now events.Inst
 	if intervalWith(needed) < b.rate.Interval() {
 		settings += ` and a higher "rate"`
 	}
-	steps := []wire.AttentionChoice{{Text: "to send them in time, set " + settings + " in a new version", Command: apply}}
-	if !b.keepsOrder {
-		return steps
+	pause, flag := "then pause the waiting effects", " --operation "+string(name)
+	if b.concurrency == 1 {
+		pause = "then, if their order does not matter, pause them"
 	}
-	flag := " --operation " + string(name)
-	return append(steps, []wire.AttentionChoice{
-		{Text: "then, if their order does not matter, pause them", Command: "effectd pause" + flag + " --reason TEXT"},
+	return []wire.AttentionChoice{
+		{Text: "to send them in time, if the service allows it, set " + settings + " in a new version", Command: apply},
+		{Text: pause, Command: "effectd pause" + flag + " --reason TEXT"},
 		{Text: "move them to that version", Command: "effectd retry --replace" + flag + " --cause paused"},
 		{Text: "and send them", Command: "effectd resume" + flag},
-	}...)
+	}
 }
 
 // clearsAt reports whether no effect would expire with the given time between sends.

@@ -19,7 +19,6 @@ const minObservedSends = 6
 type backlog struct {
 	rate           operation.Rate
 	concurrency    int
-	keepsOrder     bool // some effects are bound to `concurrency: 1`
 	pacesResources bool // `per_resource` sets a limit
 	// The time from one send to the next that the concurrency allows, and the one that is expected.
 	byConcurrency, interval time.Duration
@@ -46,8 +45,7 @@ func (b *backlog) add(effects aggregate.Cohort, c *operation.Contract, p aggrega
 		b.queueOf[who], b.queues = i, append(b.queues, nil)
 	}
 	b.queues[i] = append(b.queues[i], effects)
-	b.rate, b.concurrency = p.Rate, p.Concurrency
-	b.keepsOrder = b.keepsOrder || p.Concurrency == 1
+	b.rate, b.concurrency = p.Rate, max(1, c.Concurrency)
 	b.pacesResources = p.PerResource != nil && *p.PerResource != operation.ResourcePacing{}
 }
 

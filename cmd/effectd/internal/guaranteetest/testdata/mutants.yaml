@@ -74,7 +74,7 @@ resource test delays the untried:
 resource tests fill the slots:
   guarantee: A failing resource does not hold the effects of others
   file: dispatcher/resource.go
-  old: "max(1, max(n.slots, n.concurrency)/slotsPerTest)"
+  old: "max(1, n.slots/slotsPerTest)"
   new: "n.slots"
   test: dispatcher.TestSimultaneousTestsDelayNoOtherResource
 
