@@ -3,6 +3,7 @@ package embedded
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/offline"
@@ -11,7 +12,7 @@ import (
 func TestRepeatedTypesHaveEveryField(t *testing.T) {
 	fields := func(v any) (all []string) {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(v)) {
-			all = append(all, f.Name+" "+string(f.Tag))
+			all = append(all, strings.ToLower(f.Name)+" "+string(f.Tag)) // Options does not export Private
 		}
 		return all
 	}
