@@ -83,7 +83,7 @@ func TestHelpExamplesParseAndAreShown(t *testing.T) {
 func TestHelpExamplesRun(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	here := invocation{dir: t.TempDir(), env: map[string]string{"EFFECTD_LISTEN": "127.0.0.1:0", "EFFECTD_CONSOLE": "127.0.0.1:0"}}
+	here := invocation{stdin: "yes\n", dir: t.TempDir(), env: map[string]string{"EFFECTD_LISTEN": "127.0.0.1:0", "EFFECTD_CONSOLE": "127.0.0.1:0"}}
 	b := &books{t: t, dir: filepath.Join(here.dir, cli.DefaultDataDir)}
 	request := func(step, wait string, amount string, status int) cmdResult {
 		b.status.Store(int64(status))
