@@ -48,6 +48,7 @@ type published struct {
 	isReused bool // the request is for another action than its step
 	// correctedAmount is set if the request has `replaces`.
 	correctedAmount int64
+	hasStopped      bool // it has stopped its step, so it must leave a later replacement alone
 }
 
 // A denial is the record that the intake keeps of a refused request.

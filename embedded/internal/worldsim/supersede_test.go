@@ -114,7 +114,8 @@ func (w *world) logStops(read []*published) {
 		w.countIf(mustStop && !e.wasClaimed && r != read[0], correctedInQueue)
 		r.step.lastCorrected = w.nextMoment()
 		w.node.endpoints.Supersede(context.Background(), r.step.producer.caller(), r.QueuedRequest)
-		if mustStop && !e.isCorrected {
+		r.hasStopped = r.hasStopped || e.isCorrected
+		if mustStop && !r.hasStopped {
 			w.violate("X23", "the queued correction of %v was read without effect, want its request stopped", e)
 		}
 	}
