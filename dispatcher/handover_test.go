@@ -51,7 +51,7 @@ func (p *pacedHarness) readClaims() (claimed []events.EffectID, mostOpen int) {
 	return claimed, mostOpen
 }
 
-// Invariant D22, also if the result takes so long that the next effect returns the slot.
+// Invariant D22, including when the next effect times out while it waits for the result.
 func TestClaimCannotOvertakeTheResultOfItsSlot(t *testing.T) {
 	for settings, want := range map[string]int{"concurrency: 1": 1, "concurrency: 3": 3, "concurrency: 1\nhold_after: 2": 1,
 		"concurrency: 3\nper_resource: {concurrency: 2}": 2} {

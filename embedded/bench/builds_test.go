@@ -73,7 +73,7 @@ func medianOf(values []float64) float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-// A runningBuild is the node of one binary, with one measurement of each kind for every round.
+// A runningBuild is a node under test, with its measurements from each round.
 type runningBuild struct {
 	buildLoad
 	ledger            *growthRun

@@ -34,7 +34,7 @@ type Node interface {
 	NoteRefusal(ctx context.Context, token events.Digest, r endpoint.Request, refusal *wire.Error)
 }
 
-// unknownVerb stands for a path that is no verb, and may contain anything.
+// unknownVerb replaces an unrecognized path in a denial, because the path may contain a secret.
 const unknownVerb wire.Verb = "unknown"
 
 // A response repeats this header of its request, so that a client can detect a response to another one.
