@@ -81,3 +81,28 @@ func TestStreamsFollowTheLeadingNode(t *testing.T) {
 	pay("after")
 	s.checkSends(t, 2)
 }
+
+// An election can drop a publish, but the client never concludes from it that the queue is missing.
+func TestQueueOutlastsAnElection(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	f, servers := newClusterFixture(t, newService(t))
+	f.start()
+	servers.awaitRouting(f)
+	producer, js := dial(t, servers.url(1), f.dir, "producer"), servers.dialJetStream(servers.url(0))
+	f.stop()
+	for elections, step := 0, 0; elections < 5; step++ {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		reply, err := js.Conn().RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN."+wire.RequestStream, nil)
+		if err == nil && strings.Contains(string(reply.Data), `"success":true`) {
+			elections++
+		}
+		if _, err := producer.Queue(ctx, newQueuedChargeRequest("r", step)); err != nil && ctx.Err() == nil {
+			t.Errorf("Queue during an election: %v, want an acknowledgement or a timeout", err)
+		}
+		cancel()
+		if step == 100 {
+			t.Fatalf("the queue's leader stepped down %d times, want 5", elections)
+		}
+	}
+}

@@ -5,19 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// ErrNoIntake is returned by [Client.Queue] when the ledger has no request queue. The call had no
-// effect.
+// ErrNoIntake is returned by [Client.Queue] when the ledger has no request queue, or a cluster has
+// elected no leader for it in time. The call had no effect.
 var ErrNoIntake = fmt.Errorf("%w: the ledger has no request queue", ErrUnreachable)
 
-// fullQueueDelayMS is the time to wait before publishing to a full queue again.
-const fullQueueDelayMS = 100
+const (
+	// fullQueueDelayMS is the time to wait before publishing to a full queue again.
+	fullQueueDelayMS = 100
+	// The servers begin an election at most 9 seconds after they lose a stream's leader.
+	electionTimeout, electionPoll = 10 * time.Second, 100 * time.Millisecond
+)
 
 // Queue publishes a request to the ledger's request queue, and returns as soon as the request has
 // been stored. It ignores the request's wait time. The ledger processes the request later, so learn
@@ -34,10 +40,7 @@ func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, 
 	if err != nil {
 		return wire.Queued{}, fmt.Errorf("queue: encode request: %w", err)
 	}
-	m, err := c.roundTrip(ctx, wire.RequestsSubject(c.tenant, c.principal), body, Patience)
-	if errors.Is(err, nats.ErrNoResponders) {
-		err = ErrNoIntake
-	}
+	m, err := c.publishToQueue(ctx, body)
 	if err != nil {
 		return wire.Queued{}, fmt.Errorf("queue: %w", err)
 	}
@@ -55,6 +58,24 @@ func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, 
 		return wire.Queued{}, convertPublishError(ack.Error.ErrCode, ack.Error.Description)
 	}
 	return ack.Queued, nil
+}
+
+// publishToQueue returns the server's reply to a publish. Only a stream's leader subscribes to its
+// subjects, so a cluster reports "no responders" during an election. That reply proves that nothing
+// was stored, and publishing again cannot add a copy.
+func (c *Client) publishToQueue(ctx context.Context, body []byte) (*nats.Msg, error) {
+	for waited := time.Duration(0); ; waited += electionPoll {
+		m, err := c.roundTrip(ctx, wire.RequestsSubject(c.tenant, c.principal), body, Patience)
+		if !errors.Is(err, nats.ErrNoResponders) {
+			return m, err
+		}
+		if c.conn.ConnectedClusterName() == "" {
+			return nil, ErrNoIntake
+		}
+		if waited >= electionTimeout || !wait.For(ctx, electionPoll) {
+			return nil, fmt.Errorf("%w, or the NATS servers have elected no leader for it", ErrNoIntake)
+		}
+	}
 }
 
 // convertPublishError converts a JetStream publish error into a refusal.

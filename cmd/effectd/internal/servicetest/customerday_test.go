@@ -1,6 +1,7 @@
 package servicetest
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -198,12 +199,21 @@ func (d *customerDay) queue(charges []customerCharge) {
 		if c.Customer == "paused" {
 			r.TaskID = "paused"
 		}
-		group.Go(func() error {
-			_, err := d.producer.Queue(d.t.Context(), wire.SubmitRequest{PrepareRequest: r})
-			return err
-		})
+		group.Go(func() error { return d.publish(wire.SubmitRequest{PrepareRequest: r}) })
 	}
 	check(d.t, group.Wait())
+}
+
+// publish repeats an unacknowledged request, as [client.Client.Queue] requires. A new leader moves the
+// queue's leader, and the servers drop the publishes that are in flight at that moment.
+func (d *customerDay) publish(r wire.SubmitRequest) error {
+	ctx, cancel := context.WithTimeout(d.t.Context(), 5*time.Second)
+	defer cancel()
+	_, err := d.producer.Queue(ctx, r)
+	if err != nil && ctx.Err() != nil {
+		_, err = d.producer.Queue(d.t.Context(), r)
+	}
+	return err
 }
 
 func (d *customerDay) queueTroubles() {
