@@ -25,8 +25,8 @@ func recommended(v *wire.StepVerdict) *wire.Remedy {
 
 func isClosing(r wire.Remedy) bool { return r.Verb == wire.EffectDismiss || r.Permanent }
 
-// Advise describes the recommended remedy of one step, with its risks. It returns "" if there is none.
-func Advise(v *wire.StepVerdict) string {
+// Advise describes the recommended remedy of one step to the owner, with its risks. It returns "" if there is none.
+func Advise(tenant events.Tenant, v *wire.StepVerdict) string {
 	r := recommended(v)
 	if r == nil {
 		return ""
@@ -35,7 +35,11 @@ func Advise(v *wire.StepVerdict) string {
 	if r.Who != events.RoleProducer {
 		target = string(cmp.Or(r.EffectID, v.Latest))
 	}
-	parts := []string{describeRemedy(*r, command(*r, target))}
+	lift, rest := liftPause(*r)
+	parts := []string{describeRemedy(rest, SelectTenant(tenant, command(*r, target)))}
+	for _, c := range lift {
+		parts = append(parts, "to "+c.Text+": "+SelectTenant(tenant, c.Command))
+	}
 	for _, risk := range r.Risks {
 		parts = append(parts, words.Risk(risk))
 	}
@@ -122,8 +126,12 @@ const maxContinuations = 6
 func (a groupAdvice) continuations() (all []choice) {
 	counts := map[choice]int{}
 	for _, x := range a.samples {
+		var own []choice
 		for _, r := range x.continuations() {
-			c := a.describe(x, r)
+			lift, rest := liftPause(r)
+			own = append(append(own, a.describe(x, rest)), lift...)
+		}
+		for _, c := range own {
 			if counts[c]++; counts[c] == 1 {
 				all = append(all, c)
 			}

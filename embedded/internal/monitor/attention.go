@@ -16,16 +16,7 @@ const alertNeedsAttention = "EffectdNeedsAttention"
 // Assess returns the result of [View.Findings], and the items that need the reader's attention. Each item
 // has a finding, unless a more specific one reports it.
 func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
-	all, items := v.addItems(r, v.specificFindings(r))
-	if r.isOwner {
-		for i := range all {
-			all[i].selectTenant()
-		}
-	}
-	return all, items
-}
-
-func (v *View) addItems(r Reader, all []Finding) ([]Finding, []attention.Item) {
+	all := v.specificFindings(r)
 	mayAsk := r.isOwner || r.user.Role == events.RoleOperator || r.user.Role == events.RoleAuditor
 	if v.FindAttention == nil || v.State.Format() < 6 || !mayAsk {
 		return all, nil
@@ -34,9 +25,9 @@ func (v *View) addItems(r Reader, all []Finding) ([]Finding, []attention.Item) {
 	var more []Finding
 	for _, item := range report.Items {
 		if i := slices.IndexFunc(all, func(f Finding) bool { return f.reports(item) }); i >= 0 {
-			all[i].adopt(item, v.describeItem(item))
+			all[i].adopt(r, item, v.describeItem(r, item))
 		} else {
-			more = append(more, v.itemFinding(item))
+			more = append(more, v.itemFinding(r, item))
 		}
 	}
 	for _, l := range report.Losses {
@@ -54,16 +45,16 @@ func (v *View) addItems(r Reader, all []Finding) ([]Finding, []attention.Item) {
 }
 
 // adopt makes the finding stand for an item, and gives it the item's remedy.
-func (f *Finding) adopt(item attention.Item, description string) {
+func (f *Finding) adopt(r Reader, item attention.Item, description string) {
 	switch {
 	case f.HasItem:
 		return
 	case f.brief != "":
 		f.Message = f.brief + "; " + description
 	case item.IsRunnable && f.Name() != "sends_held": // a hold names its own remedy
-		f.Message += seeAttention
+		f.Message += r.seeAttention(item.Tenant)
 	}
-	f.HasItem, f.Remedy = true, item.Remedy
+	f.HasItem, f.Remedy = true, r.command(item.Tenant, item.Remedy)
 }
 
 // reports reports whether the finding is about the work of an item.
@@ -93,19 +84,21 @@ func (f Finding) reports(item attention.Item) bool {
 	return false
 }
 
-const seeAttention = "; run effectd attention"
+func (r Reader) seeAttention(t events.Tenant) string {
+	return "; run " + r.command(t, "effectd attention")
+}
 
-func (v *View) describeItem(item attention.Item) string {
+func (v *View) describeItem(r Reader, item attention.Item) string {
 	about := cmp.Or(string(item.Operation), "no registered operation")
 	if amounts := item.DescribeAmounts(v.Units); amounts != "" {
 		about += " (" + amounts + ")"
 	}
-	return about + ": " + item.Summary + seeAttention
+	return about + ": " + item.Summary + r.seeAttention(item.Tenant)
 }
 
-func (v *View) itemFinding(item attention.Item) Finding {
+func (v *View) itemFinding(r Reader, item attention.Item) Finding {
 	f := Finding{Tenant: item.Tenant, Operation: item.Operation, Alert: alertNeedsAttention, Warning: true, Listed: true, HasItem: true,
-		Message: v.describeItem(item), Remedy: item.Remedy}
+		Message: v.describeItem(r, item), Remedy: r.command(item.Tenant, item.Remedy)}
 	if item.IsOverdue {
 		f.Check = queueCheck
 	}
@@ -130,9 +123,9 @@ func countItems(items []attention.Item) map[[2]string]int64 {
 }
 
 // pointToAttention returns a clause about where the remedies of some work are, after a semicolon.
-func (v *View) pointToAttention(work string) string {
+func (v *View) pointToAttention(r Reader, t events.Tenant, work string) string {
 	if v.State.Format() < 6 {
-		return "; effectd list --not-done shows how to continue " + work
+		return "; " + r.command(t, "effectd list --not-done") + " shows how to continue " + work
 	}
-	return "; effectd attention shows how to continue " + work
+	return "; " + r.command(t, "effectd attention") + " shows how to continue " + work
 }

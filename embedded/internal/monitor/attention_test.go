@@ -26,7 +26,7 @@ func TestDroppedStepsHaveTheRemediesOfTheirItems(t *testing.T) {
 		t.Fatalf("findings = %+v, want steps_dropped and one more", all)
 	}
 	for i, f := range all {
-		if f.Remedy != items[i].Remedy || !strings.HasSuffix(f.Message, items[i].Summary+seeAttention) || strings.Contains(f.Message, "revoke") {
+		if f.Remedy != items[i].Remedy || !strings.HasSuffix(f.Message, items[i].Summary+"; run effectd attention") || strings.Contains(f.Message, "revoke") {
 			t.Errorf("finding = %q with the remedy %q, want only the summary of %+v", f.Message, f.Remedy, items[i])
 		}
 	}

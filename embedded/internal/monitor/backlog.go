@@ -33,10 +33,10 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 		if late == 0 {
 			continue
 		}
-		pace, advice := b.describeLimit(name, v.Now)
+		pace, advice := b.describeLimit(r, tenant, name, v.Now)
 		f := Problem{Check: "backlog", Warning: true, Message: fmt.Sprintf("operation %s cannot clear its backlog at %s, so about %d of %d "+
 			"waiting effects will expire; %s%s",
-			name, pace, late, effects, advice, v.pointToAttention("those that expire"))}.toFinding()
+			name, pace, late, effects, advice, v.pointToAttention(r, tenant, "those that expire"))}.toFinding()
 		f.Tenant, f.Operation = tenant, name
 		all = append(all, f)
 	}
@@ -64,7 +64,7 @@ func (b *backlog) isLimitedByResources() bool {
 }
 
 // describeLimit names the setting that limits the pace, and what to change.
-func (b *backlog) describeLimit(name events.OperationName, now events.Instant) (pace, advice string) {
+func (b *backlog) describeLimit(r Reader, tenant events.Tenant, name events.OperationName, now events.Instant) (pace, advice string) {
 	const raiseRate = `to send them in time, raise "rate"` + inNewVersion
 	byRate, observed := b.rate.Interval(), "one send every "+b.interval.Round(time.Millisecond).String()
 	switch {
@@ -75,7 +75,7 @@ func (b *backlog) describeLimit(name events.OperationName, now events.Instant) (
 	case b.isLimitedByConcurrency():
 		var steps []string
 		for _, step := range b.adviseOnConcurrency(name, now) {
-			steps = append(steps, step.Text+": "+step.Command)
+			steps = append(steps, step.Text+": "+r.command(tenant, step.Command))
 		}
 		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), strings.Join(steps, "; ")
 	case b.interval > byRate*5/4:

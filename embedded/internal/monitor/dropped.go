@@ -31,12 +31,13 @@ func (v *View) droppedFindings(r Reader) (all []Finding) {
 	}
 	for _, d := range count.Totals {
 		f := Finding{Tenant: d.Tenant, Alert: "EffectdStepsDropped", Warning: true}
+		list := r.command(d.Tenant, "effectd list --not-done --dropped")
 		switch d.HasOthers = d.HasOthers && r.oversees(d.Tenant); {
 		case d.Count > 0:
-			f.brief, f.Listed, f.Dropped = v.describeDropped(d)+" (effectd list --not-done --dropped)", true, &d
-			f.Message = v.describeDropped(d) + "; a dropped step expired or was not retried, so its action did not happen; run effectd list --not-done --dropped"
+			f.brief, f.Listed, f.Dropped = v.describeDropped(d)+" ("+list+")", true, &d
+			f.Message = v.describeDropped(d) + "; a dropped step expired or was not retried, so its action did not happen; run " + list
 		case d.HasOthers:
-			f.Message = "steps were dropped that you may not be allowed to read; an operator who may read them can run effectd list --not-done --dropped"
+			f.Message = "steps were dropped that you may not be allowed to read; an operator who may read them can run " + list
 		default:
 			continue
 		}

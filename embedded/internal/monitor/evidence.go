@@ -31,7 +31,8 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 			release = "; if the action was undone, correct the cost to 0 and add --release-key, so that it can be requested again"
 		}
 		add(alarm, e.Tenant, "effect %[1]s (%[2]s) is contradicted by later evidence, so its recorded outcome or cost may be wrong; to close the alarm, "+
-			"%[3]sreview it with effectd list --contradicted, and run either effectd correct %[1]s --cost UNIT=N --source TEXT --reference TEXT or effectd acknowledge %[1]s --reason TEXT%[4]s", e.ID, e.Operation(), first, release)
+			"%[3]sreview it with %[5]s, and run either %[6]s %[1]s --cost UNIT=N --source TEXT --reference TEXT or %[7]s %[1]s --reason TEXT%[4]s", e.ID, e.Operation(), first, release,
+			r.command(e.Tenant, "effectd list --contradicted"), r.command(e.Tenant, "effectd correct"), r.command(e.Tenant, "effectd acknowledge"))
 		return true
 	})
 	s.EachUnapplied(func(u *aggregate.Unapplied) bool {
@@ -44,7 +45,8 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 			cause = "its payload had been shredded"
 		}
 		add(warning, u.Tenant, "evidence for effect %[1]s (%[2]s) arrived at %[3]s and could not be applied, because %[4]s; compare the effect "+
-			"with the service's records, then run effectd acknowledge %[1]s --reason TEXT", u.EffectID, u.Operation, formatTime(v.wallTime(u.Since)), cause)
+			"with the service's records, then run %[5]s %[1]s --reason TEXT", u.EffectID, u.Operation, formatTime(v.wallTime(u.Since)), cause,
+			r.command(u.Tenant, "effectd acknowledge"))
 		return true
 	})
 	alarm.Listed, warning.Listed = false, false // the console lists only effects that the user may read

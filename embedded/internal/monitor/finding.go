@@ -141,7 +141,7 @@ func (v *View) specificFindings(r Reader) []Finding {
 
 // LocalFindings returns the problems that only this node can observe. They belong to no tenant.
 func (v *View) LocalFindings() []Finding {
-	all := append(v.nodeFindings(), v.limitFindings(func(l Limit) bool { return l.PerNode })...)
+	all := append(v.nodeFindings(), v.limitFindings(Owner(), func(l Limit) bool { return l.PerNode })...)
 	for i := range all {
 		all[i].Local = true
 	}
@@ -158,7 +158,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	if v.isFeedLate() {
 		all = append(all, Finding{Alert: "EffectdFeedBehind", Warning: true, Dedicated: true, Message: "the feed is behind: " + v.FeedReason()})
 	}
-	all = append(all, v.limitFindings(func(l Limit) bool {
+	all = append(all, v.limitFindings(r, func(l Limit) bool {
 		return !l.PerNode && (l.User == aggregate.Caller{} || r.oversees(l.User.Tenant) || l.User == *r.Caller())
 	})...)
 	for _, message := range v.State.DescribeUnenforcedRules() {
@@ -175,7 +175,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	for _, p := range pauses {
 		all = append(all, Finding{Tenant: p.Tenant, Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
 			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run %s", p.Describe(), formatTime(v.wallTime(p.Since)), p.Reason,
-				words.ResumeCommand(p.PauseScope))})
+				r.command(p.Tenant, words.ResumeCommand(p.PauseScope)))})
 	}
 	return all
 }
@@ -261,15 +261,15 @@ func (v *View) FeedReason() string {
 	return v.Feed.Reason
 }
 
-func (v *View) limitFindings(include func(Limit) bool) (all []Finding) {
+func (v *View) limitFindings(reader Reader, include func(Limit) bool) (all []Finding) {
 	for _, l := range v.Limits {
 		switch r := l.Ratio(); {
 		case !include(l):
 		case r >= 1:
-			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdLimitReached", Unready: l.PerNode, Message: l.Consequence + ": " + l.Usage + l.remedy()})
+			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdLimitReached", Unready: l.PerNode, Message: l.Consequence + ": " + l.Usage + l.remedy(reader)})
 		case r >= nearLimitRatio:
 			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdNearLimit", Warning: true,
-				Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy())})
+				Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy(reader))})
 		}
 	}
 	return all
@@ -277,10 +277,10 @@ func (v *View) limitFindings(include func(Limit) bool) (all []Finding) {
 
 // remedy returns advice on how to raise the limit. The advice depends on the limit, because ledger
 // limits take effect with `effectd policy apply`, whereas other limits require a restart.
-func (l Limit) remedy() string {
+func (l Limit) remedy(r Reader) string {
 	switch l.Name {
 	case "prepared_per_principal":
-		return "; effectd attention shows what fills a full quota; to raise it, edit effectd.yaml and run effectd policy apply"
+		return "; " + r.command(l.User.Tenant, "effectd attention") + " shows what fills a full quota; to raise it, edit effectd.yaml and run effectd policy apply"
 	case "effect_records", "live_bytes", "log_bytes":
 		return "; free up space (see effectd ledger usage), or raise the limit in effectd.yaml and run effectd policy apply"
 	}
@@ -290,15 +290,18 @@ func (l Limit) remedy() string {
 // waitFindings reports effects that cannot be sent, or have been in one state for too long.
 func (v *View) waitFindings(r Reader) (all []Finding) {
 	if age, tenant := v.oldestAge(r, wire.StateAdmitted); age > maxSendDelay {
-		all = append(all, Finding{Tenant: tenant, Alert: "EffectdNothingSent", Message: "an effect was admitted at least " + formatDuration(age) + " ago and has not been sent; run effectd list --state admitted"})
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdNothingSent", Message: "an effect was admitted at least " + formatDuration(age) + " ago and has not been sent; run " +
+			r.command(tenant, "effectd list --state admitted")})
 	}
 	if age, tenant := v.oldestAge(r, wire.StateUnknown); age > maxUnknownAge {
+		list := r.command(tenant, "effectd list --state unknown")
 		brief := "the outcome of an effect has been unknown for " + formatDuration(age)
-		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true, Remedy: "effectd list --state unknown",
-			brief: brief, Message: brief + ", and its budget is still reserved; run effectd list --state unknown"})
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true, Remedy: list,
+			brief: brief, Message: brief + ", and its budget is still reserved; run " + list})
 	}
 	if age, tenant := v.oldestAge(r, wire.StatePrepared); age > maxApprovalWait {
-		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Remedy: "effectd pending", Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run effectd pending"})
+		pending := r.command(tenant, "effectd pending")
+		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Remedy: pending, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run " + pending})
 	}
 	for _, held := range v.Backlog {
 		if held.HeldBy == wire.HeldByUnreachable { // no alert, because EffectdNothingSent fires if the wait lasts
@@ -326,7 +329,7 @@ func (v *View) budgetFindings(r Reader) (all []Finding) {
 			left = "has " + v.Units.Format(unit, max(0, budget-used)) + " of " + v.Units.Format(unit, budget) + " left"
 		}
 		all = append(all, Finding{Tenant: t.Tenant, Alert: "EffectdBudgetNearlySpent", Warning: true, Listed: true,
-			Message: fmt.Sprintf("task %s %s; to raise its budget, run effectd task amend", t.ID, left),
+			Message: fmt.Sprintf("task %s %s; to raise its budget, run %s", t.ID, left, r.command(t.Tenant, "effectd task amend")),
 			Notice:  &Notice{On: home.NotifyBudget, Subject: task + " " + string(unit), Title: "A budget is nearly spent", Path: "/tasks", Text: "Task " + task + " " + left + "."}})
 	})
 	return all

@@ -45,7 +45,8 @@ func (v *View) expiryFindings(r Reader) (all []Finding) {
 		name, when := string(t.Tenant)+"/"+string(t.ID), formatTime(v.wallTime(t.ExpiresAt))
 		all = append(all, Finding{Tenant: t.Tenant, Alert: alertTaskExpires, Warning: true,
 			Message: fmt.Sprintf("task %s expires in %s, at %s; its requests are then refused, and it can no longer be extended; "+
-				"an extension does not extend work that is already waiting; close the task if its work is done, or run effectd task amend %s --expires %s", t.ID, formatDuration(left), when, quoteArgument(t.ID), suggestTerm(t)),
+				"an extension does not extend work that is already waiting; close the task if its work is done, or run %s %s --expires %s", t.ID, formatDuration(left), when,
+				r.command(t.Tenant, "effectd task amend"), quoteArgument(t.ID), suggestTerm(t)),
 			Notice: &Notice{On: home.NotifyBudget, Subject: name + " expires " + when, Title: "A task expires soon", Path: "/tasks",
 				Text: "Task " + name + " expires at " + when + ", and its requests are then refused. Extend it before that time. " +
 					"Work that is already waiting keeps its expiry."}})

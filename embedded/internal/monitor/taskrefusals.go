@@ -236,7 +236,7 @@ func (v *View) refusalFindings(r Reader) (all []Finding) {
 	for _, key := range slices.Sorted(maps.Keys(latest)) {
 		x := latest[key]
 		if t := v.State.Task(x.Tenant, x.Task); t != nil && r.maySeeTask(v.State, t) {
-			all = append(all, v.describeRefusal(x, t))
+			all = append(all, v.describeRefusal(r, x, t))
 		}
 	}
 	return all
@@ -250,20 +250,20 @@ func (v *View) isStillRefused(x TaskRefusal) bool {
 	return len(chain) > 0 && !isClosed && x.isCausedBy(chain[0], v.Now)
 }
 
-func (v *View) describeRefusal(x TaskRefusal, t *aggregate.Task) Finding {
+func (v *View) describeRefusal(r Reader, x TaskRefusal, t *aggregate.Task) Finding {
 	cause := "it expired at " + formatTime(v.wallTime(t.ExpiresAt))
-	remedy := "an expired task cannot be extended, so open a new one with effectd task open; to end this warning and give up the task's " +
-		"unfinished steps permanently, run effectd task close " + quoteArgument(t.ID)
+	remedy := "an expired task cannot be extended, so open a new one with " + r.command(t.Tenant, "effectd task open") + "; to end this warning and give up the task's " +
+		"unfinished steps permanently, run " + r.command(t.Tenant, "effectd task close "+quoteArgument(t.ID))
 	if x.Unit != "" {
 		cause = "its budget has " + v.Units.Format(x.Unit, max(0, amountLeft(t, x.Unit))) + " left"
 		unit, total := string(x.Unit), t.Accounts[x.Unit].Max-amountLeft(t, x.Unit)+x.Amount
 		if currency, isMoney := v.Units.Currency(x.Unit); isMoney {
 			unit = currency.Code
 		}
-		remedy = fmt.Sprintf("run effectd task amend %s --budget %s=N with a total N of at least %s, plus the cost of any other refused request",
-			quoteArgument(t.ID), unit, v.Units.Decimal(x.Unit, total))
+		remedy = fmt.Sprintf("run %s --budget %s=N with a total N of at least %s, plus the cost of any other refused request",
+			r.command(t.Tenant, "effectd task amend "+quoteArgument(t.ID)), unit, v.Units.Decimal(x.Unit, total))
 	}
-	remedy += "; the producer can repeat the refused requests" + v.pointToAttention("the steps that the ledger has accepted")
+	remedy += "; the producer can repeat the refused requests" + v.pointToAttention(r, t.Tenant, "the steps that the ledger has accepted")
 	f := Finding{Tenant: t.Tenant, Alert: alertTaskRefuses, Warning: true,
 		Message: fmt.Sprintf("requests for task %s are being refused, most recently at %s, because %s; %s", t.ID, formatTime(v.wallTime(x.At)), cause, remedy)}
 	if name := string(t.Tenant) + "/" + string(t.ID); x.IsRoot {

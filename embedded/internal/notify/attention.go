@@ -64,7 +64,8 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 }
 
 func describeItem(item attention.Item) string {
-	return monitor.SelectTenant(item.Tenant, fmt.Sprintf("%s: %s. Run: %s", cmp.Or(item.Operation, "no registered operation"), item.Message, item.Remedy))
+	item = item.ForOwner()
+	return fmt.Sprintf("%s: %s. Run: %s", cmp.Or(item.Operation, "no registered operation"), item.Message, item.Remedy)
 }
 
 // isItemReported reports whether another of the receiver's kinds is known to report all of an item.
@@ -148,8 +149,8 @@ func (n *subscriber) findingCondition(v *monitor.View, f monitor.Finding) condit
 		notice.Title, notice.Text, notice.Operation = f.Notice.Title, f.Notice.Text, f.Notice.Operation
 	case f.Local, f.Name() == "task_refuses" && !n.Details: // the message can have an error's text, or an amount (invariant N3)
 		notice.Title = cmp.Or(findingTitles[f.Name()], notice.Title)
-		notice.Text = fmt.Sprintf("%s. Node %s reports this as the %s %q. To see the cause, run \"effectd ledger status\".", notice.Title, n.Node, level, f.Name())
-		notice.Text = monitor.SelectTenant(f.Tenant, notice.Text)
+		notice.Text = fmt.Sprintf("%s. Node %s reports this as the %s %q. To see the cause, run %q.", notice.Title, n.Node, level, f.Name(),
+			attention.SelectTenant(f.Tenant, "effectd ledger status"))
 	}
 	return condition{notice: notice, key: fmt.Sprintf("%s %s %s %s", level, f.Name(), f.Tenant, notice.Operation), after: pollInterval, every: attentionInterval}
 }

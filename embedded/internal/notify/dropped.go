@@ -114,8 +114,8 @@ func (n *subscriber) noticeForDropped(d aggregate.DroppedSteps) *Notice {
 	notice := &Notice{On: home.NotifyDropped, Title: words.Count(int(d.Count), "step was", "steps were") + " dropped", Count: int(d.Count),
 		At: d.Latest.DroppedAt, Link: n.Link("/effects?not_done=dropped")}
 	notice.Text = fmt.Sprintf("In tenant %s, %s: %s. A dropped step expired or was not retried, so its action did not happen. "+
-		"To see the steps, run \"effectd list --not-done --dropped\".", d.Tenant, notice.Title, describeCounts(d.ByOperation))
-	notice.Text = monitor.SelectTenant(d.Tenant, notice.Text) + n.describeDroppedItems(d.Tenant)
+		"To see the steps, run %q.", d.Tenant, notice.Title, describeCounts(d.ByOperation), attention.SelectTenant(d.Tenant, "effectd list --not-done --dropped"))
+	notice.Text += n.describeDroppedItems(d.Tenant)
 	if len(d.ByOperation) == 1 {
 		for name := range d.ByOperation {
 			notice.Operation = name
@@ -138,7 +138,7 @@ func (n *subscriber) describeDroppedItems(t events.Tenant) (text string) {
 	items = slices.DeleteFunc(items, func(item attention.Item) bool { return item.Tenant != t || !item.IsDropped })
 	for i, item := range items {
 		if i == maxDroppedItems {
-			return text + monitor.SelectTenant(t, "\nFor the others, run: effectd attention")
+			return text + "\nFor the others, run: " + attention.SelectTenant(t, "effectd attention")
 		}
 		text += "\n" + describeItem(item)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -20,5 +20,5 @@ func (n *subscriber) noticeForPause(ev *events.Event, d events.Paused) *Notice {
 	}
 	return &Notice{On: home.NotifyPause, Title: "Sending was paused", Operation: ev.Operation, At: ev.Time, Link: n.Link("/"),
 		Text: fmt.Sprintf("In tenant %s, %s paused %s. The pause lasts until an operator runs \"%s\". Reason: %s", ev.Tenant, by, policy.Legible(scope.Describe()),
-			policy.Legible(monitor.SelectTenant(ev.Tenant, words.ResumeCommand(scope))), policy.Legible(d.Reason))}
+			policy.Legible(attention.SelectTenant(ev.Tenant, words.ResumeCommand(scope))), policy.Legible(d.Reason))}
 }

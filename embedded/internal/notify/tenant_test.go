@@ -10,14 +10,25 @@ import (
 )
 
 func TestCommandsOfItemSelectItsTenant(t *testing.T) {
-	item := wire.AttentionItem{Message: "effectd pending; effectd revoke --resource 'effectd list'", Remedy: "effectd retry --cause failed"}
+	item := wire.AttentionItem{Summary: "effectd list failed", Remedy: "effectd retry --cause failed", Choices: []wire.AttentionChoice{
+		{Text: "a", Command: "effectd pending"}, {Text: "b", Command: "effectd revoke --resource 'effectd list'"},
+		{Text: "c", Command: "effectd pause"}, {Text: "d", Command: "effectd policy apply"}}}
 	for tenant, want := range map[events.Tenant]string{
-		"main": item.Message + ". Run: " + item.Remedy,
-		"acme": "effectd pending --as acme/approver; effectd revoke --as acme/operator --resource 'effectd list'. " +
-			"Run: effectd retry --as acme/operator --cause failed",
+		"main": "effectd list failed; a: effectd pending; b: effectd revoke --resource 'effectd list'; c: effectd pause; d: effectd policy apply. Run: " + item.Remedy,
+		"acme": "effectd list failed; a: effectd pending --as acme/approver; b: effectd revoke --as acme/operator --resource 'effectd list'; " +
+			"c: effectd pause --as acme/operator; d: effectd policy apply. Run: effectd retry --as acme/operator --cause failed",
 	} {
 		if got := describeItem(attention.Item{Tenant: tenant, AttentionItem: item}); !strings.HasSuffix(got, want) {
 			t.Errorf("text in tenant %s = %q, want it to end with %q", tenant, got, want)
 		}
+	}
+}
+
+func TestNextStepSelectsItsTenant(t *testing.T) {
+	got := describeNextStep("acme", &wire.StepVerdict{Latest: "e1", Remedies: []wire.Remedy{{Verb: wire.EffectRetry, Who: events.RoleOperator,
+		After: []wire.Prerequisite{wire.AfterResume}, Pause: &wire.PauseScope{}}}})
+	want := "effectd retry --as acme/operator e1; to lift the pause: effectd resume --as acme/operator"
+	if !strings.HasSuffix(got, want) || strings.Count(got, "effectd ") != 2 {
+		t.Errorf("next step = %q, want only the commands in %q", got, want)
 	}
 }
