@@ -30,7 +30,7 @@ func (c *StopCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	wasRunning, err := background.Node{Home: h}.Stop(e.Ctx)
+	wasRunning, err := background.Node{Home: h, Warn: e.Note}.Stop(e.Ctx)
 	if err != nil {
 		return err
 	}

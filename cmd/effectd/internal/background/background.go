@@ -37,7 +37,9 @@ const (
 	logName      = "node.log"
 	maxLogBytes  = 8 << 20 // a longer log is renamed at the next start
 	pollInterval = 10 * time.Millisecond
-	timeout      = 2 * time.Minute // for a start or a stop, including the wait for other callers
+	timeout      = 2 * time.Minute // for a start, including the wait for other callers
+	// stopTimeout covers the longest valid shutdown_budget, because the file may have changed since the node read it.
+	stopTimeout = time.Hour + timeout
 )
 
 // A Node is the node of a data directory.
@@ -130,7 +132,7 @@ func openLog(path string) (log *os.File, size int, err error) {
 // Stop asks the node to shut down, and waits until it has released the directory. It reports
 // whether a node was running.
 func (n Node) Stop(ctx context.Context) (wasRunning bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	unlock, err := Lock(ctx, filepath.Join(n.Home.Dir(), "start.lock"))
 	if err != nil {
@@ -147,12 +149,25 @@ func (n Node) Stop(ctx context.Context) (wasRunning bool, err error) {
 	if err := syscall.Kill(info.PID, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return true, fmt.Errorf("stop process %d: %w", info.PID, err)
 	}
+	return true, n.awaitExit(ctx, info.PID)
+}
+
+// awaitExit waits until the directory is unused, and explains a long wait.
+func (n Node) awaitExit(ctx context.Context, pid int) error {
+	warn, start := n.Warn, time.Now()
 	for errors.Is(home.Unlocked(n.Home.Dir()), home.ErrLocked) {
-		if !wait.For(ctx, pollInterval) {
-			return true, fmt.Errorf("process %d was asked to stop, but a node is still running: %w", info.PID, ctx.Err())
+		if next, err := nodefile.Read(n.Home.Dir()); err == nil && next.PID != pid {
+			return fmt.Errorf("process %d has stopped, but process %d now runs the node; if a service manager started it, stop the service", pid, next.PID)
+		}
+		if warn != nil && time.Since(start) > 2*time.Second {
+			warn("waiting for process %d to stop; it first finishes any sends in flight, for up to shutdown_budget (default: 10m)", pid)
+			warn = nil
+		}
+		if !wait.For(ctx, max(pollInterval, time.Since(start)/1000)) {
+			return fmt.Errorf("process %d was asked to stop and is still running; killing it can leave sends in flight unknown: %w", pid, ctx.Err())
 		}
 	}
-	return true, nil
+	return nil
 }
 
 // Lock waits for an exclusive lock on a file, which it creates if necessary.
