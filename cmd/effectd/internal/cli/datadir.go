@@ -117,7 +117,15 @@ func LookupUser(h *home.Home, tenant events.Tenant, name events.Principal) (even
 	}
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == tenant && u.Principal == name })
 	if i < 0 {
-		return events.User{}, clierr.Hint(fmt.Errorf("%s/%s: %w", tenant, name, home.ErrUnknownUser), "list the users: effectd user list")
+		return events.User{}, ExplainUnknownUser(fmt.Errorf("%s/%s: %w", tenant, name, home.ErrUnknownUser), string(name))
 	}
 	return users[i], nil
+}
+
+// ExplainUnknownUser adds a hint to the error of a command that takes a user's name and --tenant.
+func ExplainUnknownUser(err error, name string) error {
+	if tenant, user, hasTenant := strings.Cut(name, "/"); hasTenant {
+		return clierr.Hint(err, "specify the tenant separately: --tenant %s %s", display.ShellWord(tenant), display.ShellWord(user))
+	}
+	return clierr.Hint(err, "check the name and --tenant; to list the users, run: effectd user list")
 }

@@ -225,10 +225,14 @@ func maskQuotedValues(text string) string {
 	return quotedValuePattern.ReplaceAllStringFunc(text, func(value string) string { return strings.Repeat("'", len(value)) })
 }
 
+// asOperator follows the name of a suggested command that several roles may run, if only an operator gets the
+// result. [Env.AddInheritedFlags] replaces it with the flags that select an operator of the current tenant.
+const asOperator = " --as operator "
+
 // AddInheritedFlags adds the inherited flags to each command in text. It skips quoted values, which
 // belong to the user, and lines that start with + or -, because they may belong to a diff.
 func (e *Env) AddInheritedFlags(text string) string {
-	if len(e.ConnectionFlags) == 0 {
+	if len(e.ConnectionFlags) == 0 && !strings.Contains(text, asOperator) {
 		return text
 	}
 	var out strings.Builder
@@ -241,7 +245,12 @@ func (e *Env) AddInheritedFlags(text string) string {
 			continue
 		}
 		end := at[0] + length
-		out.WriteString(text[done:end] + e.formatInheritedFlags(command, masked[end:]))
+		out.WriteString(text[done:end])
+		role := RoleByCommand[command.Path()]
+		if strings.HasPrefix(text[end:], asOperator) {
+			role, end = events.RoleOperator, end+len(asOperator)-len(" ")
+		}
+		out.WriteString(e.formatInheritedFlags(command, role, masked[end:]))
 		done = end
 	}
 	return out.String() + text[done:]
@@ -249,7 +258,7 @@ func (e *Env) AddInheritedFlags(text string) string {
 
 // formatInheritedFlags returns the inherited flags to add to a command, omitting any flag that
 // already appears in the text after the command.
-func (e *Env) formatInheritedFlags(command *kong.Node, follows string) (flags string) {
+func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, follows string) (flags string) {
 	if next := effectdCommandPattern.FindStringIndex(follows); next != nil {
 		follows = follows[:next[0]]
 	}
@@ -257,7 +266,9 @@ func (e *Env) formatInheritedFlags(command *kong.Node, follows string) (flags st
 	if strings.HasPrefix(follows, " --help") {
 		return ""
 	}
-	role := RoleByCommand[command.Path()]
+	if command.Path() == "attention" && cmp.Or(e.role, e.inferRole()) == events.RoleProducer { // only operators and auditors may run it
+		role = events.RoleOperator
+	}
 	needsOtherRole := role != "" && role != e.inferRole()
 	for _, f := range e.ConnectionFlags {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }

@@ -32,7 +32,7 @@ func (e *Env) PrintEffectHints(x *wire.Effect) {
 	switch {
 	case e.JSON, x.Outcome == events.OutcomeSucceeded, x.Evidence == nil:
 	case !x.Guarded && x.Evidence.Status != 0:
-		e.Note("  → an operator can read the service's response, if it was stored: effectd response %s", x.EffectID)
+		e.Note("  → an operator can read the service's response, if it was stored: effectd response%s%s", asOperator, x.EffectID)
 	}
 }
 
@@ -227,7 +227,7 @@ func stopDetail(x *wire.Effect) string {
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "":
 		return duplicate + "to see the outcome of the earlier effect, run: effectd get " + display.ShellWord(string(x.DuplicateOf))
 	case x.Reason == events.ReasonDuplicate:
-		return duplicate + "an operator can find the earlier effect by running: effectd get " + display.ShellWord(string(x.EffectID))
+		return duplicate + "an operator can find the earlier effect by running: effectd get" + asOperator + display.ShellWord(string(x.EffectID))
 	case x.Undone && x.BusinessKey != "":
 		return "; another effect may have replaced it; to list the effects with its business key, run: effectd list --search " + display.ShellWord(x.BusinessKey)
 	case x.Reason == events.ReasonPolicyDenied:

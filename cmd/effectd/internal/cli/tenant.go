@@ -30,8 +30,21 @@ func (e *Env) enterTenant(t *Target, own events.Tenant, role events.Role) {
 	}
 	e.tenancy = new(t.Resolver().Tenancy(own, role))
 	if isPartial && e.Tenant() != "" {
-		e.Note("note: this covers only tenant %s%s", own, describeOtherTenants(e.tenancy.Others))
+		e.Note("note: this covers only tenant %s%s%s", own, e.describeSharedPart(), describeOtherTenants(e.tenancy.Others))
 	}
+}
+
+// describeSharedPart names the part of the command's result that no tenant has to itself, after a comma.
+func (e *Env) describeSharedPart() string {
+	switch path := e.Command.Path(); {
+	case path == "ledger status":
+		return ", but the figures for nodes and storage (records, live state, log) cover the whole ledger"
+	case path == "ledger usage":
+		return ", but the storage totals cover the whole ledger"
+	case path == "resume" && e.hasFlag("operation"):
+		return ", but ending a hold after failed sends applies to the whole ledger"
+	}
+	return ""
 }
 
 func describeOtherTenants(others map[events.Tenant]events.Principal) string {

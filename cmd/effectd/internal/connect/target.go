@@ -326,5 +326,24 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 		}
 		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+display.ShellWord(h.Dir()))
 	}
-	return events.User{}, clierr.Usage("more than one user matches "+name, "specify one with --as TENANT/NAME")
+	return events.User{}, clierr.Usage("more than one user matches "+name, "specify one with --as TENANT/NAME"+describeCandidates(h, found))
+}
+
+// describeCandidates names only the users whose key is in the directory, so that it reveals no other tenant.
+func describeCandidates(h *home.Home, users []events.User) string {
+	const maxNames = 10
+	var names []string
+	for _, u := range users {
+		if h.SeedFile(u) != "" {
+			names = append(names, string(events.ActorOf(u.Tenant, u.Principal)))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	slices.Sort(names)
+	if len(names) > maxNames {
+		names = append(names[:maxNames], "and more (effectd user list)")
+	}
+	return "; you have the keys of " + strings.Join(names, ", ")
 }

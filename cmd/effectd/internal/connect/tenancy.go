@@ -7,7 +7,7 @@ import (
 
 // A Tenancy is what a command may tell its user about tenants.
 type Tenancy struct {
-	// Own is the user's tenant, or "" if nothing suggests that the ledger has another.
+	// Own is the user's tenant, or "" if the data directory lists no other.
 	Own events.Tenant
 	// Others has the other tenants of which the data directory has a key. The value is a user with the
 	// requested role, or "" if no such user has a key.
@@ -18,9 +18,7 @@ type Tenancy struct {
 func (t Target) Tenancy(own events.Tenant, role events.Role) Tenancy {
 	found := Tenancy{Others: map[events.Tenant]events.Principal{}}
 	if t.IsRemote() {
-		if own != home.DefaultTenant {
-			found.Own = own
-		}
+		found.Own = own
 		return found
 	}
 	h, err := home.Open(t.Data, "")

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/effectd/effectd/events/nodefile"
 )
 
 func TestTotalsNameTheirTenant(t *testing.T) {
@@ -24,12 +26,27 @@ func TestTotalsNameTheirTenant(t *testing.T) {
 	b.do("user", "add", "boss", "--role", "operator", "--tenant", "acme").want(t, 0)
 	b.do("user", "add", "till", "--role", "producer", "--tenant", "acme").want(t, 0)
 	b.do("task", "open", "shop", "-b", "USD=100", "--holder", "till", "--as", "boss").want(t, 0)
-	b.pay("a", "A", http.StatusPaymentRequired, "--as", "till")
-	wantEverywhere("only tenant main; you also have keys of other tenants: acme", true)
+	id := b.pay("a", "A", http.StatusPaymentRequired, "--as", "till")
+	wantEverywhere("only tenant main", true)
+	wantEverywhere("; you also have keys of other tenants: acme", true)
+	b.do("ledger", "status").wantStderr(t, "(records, live state, log) cover the whole ledger")
+	b.do("resume", "-o", "pay").wantStderr(t, "applies to the whole ledger")
+	for _, command := range []string{"token", "rotate", "remove"} {
+		b.do("user", command, "acme/till").want(t, 1).wantStderr(t, "--tenant acme till")
+	}
+	b.do("get", id, "--as", "till").wantStderr(t, "effectd response --as acme/operator --data "+b.dir+" "+id)
+
+	var node nodefile.Info
+	readJSON(t, filepath.Join(b.dir, "node.json"), &node)
+	remote := effectd(t, "attention", "--nats", node.NATSURL, "--nkey", filepath.Join(b.dir, "keys", "operator.nk"))
+	remote.want(t, 0).wantStdout(t, "nothing needs attention in tenant main").wantStderr(t, "only tenant main\n")
 
 	r := b.do("attention").want(t, 0).wantStdout(t, "nothing needs attention in tenant main")
 	r = b.do(append([]string{"attention"}, findHint(t, r, `(--as acme/\w+)`)...)...).want(t, 1).wantStdout(t, "in tenant acme")
 	effectd(t, append(findHint(t, r, `effectd (retry .*)`), "--yes")...).want(t, 0).wantStdout(t, "1 step").wantStderr(t, "a final answer")
+
+	b.do("user", "add", "boss", "--role", "operator", "--tenant", "side").want(t, 0)
+	b.do("list", "--as", "boss").want(t, 2).wantStderr(t, "the keys of acme/boss, side/boss")
 
 	for _, user := range []string{"boss", "till"} {
 		keys, _ := filepath.Glob(filepath.Join(b.dir, "keys", "*"+user+".*"))
@@ -38,4 +55,5 @@ func TestTotalsNameTheirTenant(t *testing.T) {
 		}
 	}
 	wantEverywhere("acme", false)
+	b.do("list", "--as", "boss").want(t, 2).wantStderr(t, "--as TENANT/NAME\n")
 }

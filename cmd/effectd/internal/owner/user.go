@@ -190,7 +190,7 @@ func (c *userRemoveCmd) Run(e *cli.Env) error {
 	removed, err := h.TakeOut(events.Tenant(c.Tenant), events.Principal(c.Name))
 	switch {
 	case errors.Is(err, home.ErrUnknownUser):
-		return clierr.Hint(err, "to list the users, run: effectd user list")
+		return cli.ExplainUnknownUser(err, c.Name)
 	case errors.Is(err, home.ErrLastOperator):
 		return clierr.Hint(err, "add another operator first: effectd user add --role operator --tenant %s NAME", c.Tenant)
 	case err != nil:

@@ -42,7 +42,7 @@ func (c *userRotateCmd) Run(e *cli.Env) error {
 	defer change.End()
 	r, err := h.RotateUntil(events.Tenant(c.Tenant), events.Principal(c.Name), c.PublicKey, until)
 	if errors.Is(err, home.ErrUnknownUser) {
-		return clierr.Hint(err, "to list the users, run: effectd user list")
+		return cli.ExplainUnknownUser(err, c.Name)
 	}
 	if err != nil {
 		return err
