@@ -52,7 +52,8 @@ func (e *Entry) CheckServerRules(replacement []string, getenv func(string) strin
 		return nil
 	}
 	for _, r := range allowed {
-		if selectsURL := r.URL != "" && url != ""; selectsURL || len(r.Command) > 0 {
+		selectsURL := r.URL != "" && url != ""
+		if selectsURL || len(r.Command) > 0 {
 			return fmt.Errorf("\"allowedMcpServers\" in %s selects servers by command line or URL, which effectd replaces; "+
 				"allow them by \"serverName\" alone%s", r.path, suggestRule(replacement))
 		}
