@@ -43,7 +43,7 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 	}
 	call, err := c.send.build(c.newScope(in))
 	if err != nil {
-		return Call{}, fmt.Errorf("adapter.%w", err)
+		return Call{}, inSection("adapter", err)
 	}
 	// The header lets a proxy repeat a request without a body, so it is added only where it is needed.
 	if name := c.KeyHeader(); name != "" && (len(call.Body) > 0 || c.needsKeyHeader()) {
@@ -87,20 +87,19 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 		return Call{}, ErrNameless
 	}
 	if err != nil {
-		return Call{}, fmt.Errorf("reconcile.query.%w", err)
+		return Call{}, inSection("reconcile.query", err)
 	}
 	return call, nil
 }
 
-// build renders a request. Any error that it returns wraps [ErrUnsendable], and starts with the
-// name of the contract key that could not be rendered.
+// build renders a request. Any error that it returns is a [renderError] that wraps [ErrUnsendable].
 func (r *request) build(v *scope) (Call, error) {
 	for _, name := range r.secrets {
 		if v.Secret == nil {
-			return Call{}, fmt.Errorf("headers: %w: %s", ErrSecretMissing, name)
+			return Call{}, renderError{"headers", ErrSecretMissing, errors.New(name)}
 		}
 		if _, ok := v.Secret(name); !ok {
-			return Call{}, fmt.Errorf("headers: %w: %s", ErrSecretMissing, name)
+			return Call{}, renderError{"headers", ErrSecretMissing, errors.New(name)}
 		}
 	}
 	out := Call{Method: r.method, Transport: r.transport}
@@ -112,20 +111,20 @@ func (r *request) build(v *scope) (Call, error) {
 	}
 	var err error
 	if out.URL, err = r.renderURL(v); err != nil {
-		return Call{}, fmt.Errorf("url: %w: %w", ErrUnsendable, err)
+		return Call{}, renderError{"url", ErrUnsendable, err}
 	}
 	if out.URL, err = r.appendParams(out.URL, v); err != nil {
-		return Call{}, fmt.Errorf("params: %w: %w", ErrUnsendable, err)
+		return Call{}, renderError{"params", ErrUnsendable, err}
 	}
 	for _, h := range r.headers {
 		value, err := h.value.render(v, nil)
 		if err != nil {
-			return Call{}, fmt.Errorf("headers.%s: %w: %w", h.name, ErrUnsendable, err)
+			return Call{}, renderError{"headers." + h.name, ErrUnsendable, err}
 		}
 		out.Header = append(out.Header, [2]string{h.name, value})
 	}
 	if out.Body, err = r.renderBody(v); err != nil {
-		return Call{}, fmt.Errorf("body: %w: %w", ErrUnsendable, err)
+		return Call{}, renderError{"body", ErrUnsendable, err}
 	}
 	if out.Body != nil && r.contentType != "" {
 		out.Header = append(out.Header, [2]string{"Content-Type", r.contentType})

@@ -466,10 +466,10 @@ func (c *Contract) Resource(p Payload) (string, error) {
 	}
 	out, err := c.resource.render(c.newScope(Input{Payload: p}), &segmentChecker{})
 	if err != nil {
-		return "", fmt.Errorf("resource: %w", err)
+		return "", renderError{key: "resource", cause: err}
 	}
 	if len(out) > maxResourceLen {
-		return "", fmt.Errorf("resource: the value is longer than %d bytes", maxResourceLen)
+		return "", renderError{key: "resource", cause: fmt.Errorf("the value is longer than %d bytes", maxResourceLen)}
 	}
 	return out, nil
 }

@@ -203,11 +203,10 @@ func (x *examiner) reportRenderError(key string, err error, s sample) {
 		x.reportUnevaluable(key, s.describe(), s.hint(), false)
 		return
 	}
-	message := err.Error()
-	if i := strings.LastIndex(message, ": "); i >= 0 {
-		message = message[i+2:]
+	if failed, hasKey := errors.AsType[renderError](err); hasKey {
+		err = failed.cause
 	}
-	x.reportProblem(key, "the value is rejected "+s.describe()+": "+message, "add a constraint such as \"minLength: 1\" to the input schema, so "+
+	x.reportProblem(key, "the value is rejected "+s.describe()+": "+err.Error(), "add a constraint such as \"minLength: 1\" to the input schema, so "+
 		"that callers get the error earlier", true)
 }
 
@@ -251,8 +250,8 @@ func (x *examiner) tryBuildRequests(in Input) map[string]error {
 	out := map[string]error{}
 	for _, err := range []error{send, write, call, query, preview} {
 		if errors.Is(err, ErrUnsendable) && !errors.Is(err, ErrPrecondition) {
-			key, _, _ := strings.Cut(err.Error(), ": ")
-			out[key] = err
+			failed, _ := errors.AsType[renderError](err)
+			out[cmp.Or(failed.key, "precondition")] = err
 		}
 	}
 	return out

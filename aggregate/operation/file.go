@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"errors"
 	"fmt"
 
 	"cel.dev/cel-go/common/types"
@@ -36,13 +37,13 @@ func (c *Contract) FileWrite(in Input) (Write, error) {
 	out := Write{Root: c.file.root, Mode: c.file.mode}
 	var err error
 	if out.Path, err = c.file.path.render(v, &segmentChecker{}); err != nil {
-		return Write{}, fmt.Errorf("adapter.path: %w: %w", ErrUnsendable, err)
+		return Write{}, renderError{"adapter.path", ErrUnsendable, err}
 	}
 	if !isLocalPath(out.Path) {
-		return Write{}, fmt.Errorf("adapter.path: %w: the path is outside the root directory", ErrUnsendable)
+		return Write{}, renderError{"adapter.path", ErrUnsendable, errors.New("the path is outside the root directory")}
 	}
 	if out.Content, err = c.file.render(v); err != nil {
-		return Write{}, fmt.Errorf("adapter.content: %w: %w", ErrUnsendable, err)
+		return Write{}, renderError{"adapter.content", ErrUnsendable, err}
 	}
 	expected, err := c.renderPrecondition(in.Precondition)
 	if err != nil {

@@ -3,6 +3,7 @@ package operation
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -173,15 +174,15 @@ func (c *Contract) ToolCall(in Input) (ToolCall, error) {
 	var out ToolCall
 	var err error
 	if out.Arguments, err = (&request{body: m.arguments, defaultBody: true}).renderBody(v); err != nil {
-		return ToolCall{}, fmt.Errorf("adapter.body: %w: %w", ErrUnsendable, err)
+		return ToolCall{}, renderError{"adapter.body", ErrUnsendable, err}
 	}
 	if !bytes.HasPrefix(out.Arguments, []byte("{")) {
-		return ToolCall{}, fmt.Errorf("adapter.body: %w: the tool's arguments must be a JSON object", ErrUnsendable)
+		return ToolCall{}, renderError{"adapter.body", ErrUnsendable, errors.New("the tool's arguments must be a JSON object")}
 	}
 	if m.endpoint != nil {
 		call, err := m.endpoint.build(v)
 		if err != nil {
-			return ToolCall{}, fmt.Errorf("adapter.%w", err)
+			return ToolCall{}, inSection("adapter", err)
 		}
 		out.Endpoint = &call
 	}

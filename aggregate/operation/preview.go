@@ -77,7 +77,7 @@ func (c *Contract) HTTPPreview(in Input) (Call, error) {
 	}
 	call, err := c.Preview.query.build(c.newScope(in))
 	if err != nil {
-		return Call{}, fmt.Errorf("preview.query.%w", err)
+		return Call{}, inSection("preview.query", err)
 	}
 	return call, nil
 }

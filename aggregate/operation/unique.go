@@ -120,11 +120,11 @@ func (c *Contract) BusinessKey(p Payload) (string, error) {
 	}
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("unique.key: %w", err)
+		return "", renderError{key: "unique.key", cause: err}
 	case key == "":
-		return "", errors.New("unique.key: the key is empty")
+		return "", renderError{key: "unique.key", cause: errors.New("the key is empty")}
 	case len(key) > maxBusinessKeyLen:
-		return "", fmt.Errorf("unique.key: the key is longer than %d bytes", maxBusinessKeyLen)
+		return "", renderError{key: "unique.key", cause: fmt.Errorf("the key is longer than %d bytes", maxBusinessKeyLen)}
 	}
 	return key, nil
 }

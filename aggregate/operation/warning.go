@@ -47,7 +47,7 @@ func (c *compiler) warnAboutMinutes(n *node) {
 	if n == nil {
 		return
 	}
-	if message, next, isDoubtful := strings.Cut(duration.MinutesWarning(n.text), "; "); isDoubtful {
+	if message, next := duration.MinutesWarningParts(n.text); message != "" {
 		c.warn(n, message, next)
 	}
 }
@@ -60,8 +60,11 @@ var bareExpressionPattern = regexp.MustCompile(`(?:^|[^$])(\{\{? *((?:payload|se
 // warnAboutBareExpression warns if the literal text of a template looks like an expression.
 func (c *compiler) warnAboutBareExpression(n *node, literal string) {
 	m := bareExpressionPattern.FindStringSubmatch(literal)
-	if m == nil || slices.ContainsFunc(c.warnings, func(d Doubt) bool { return d.Key == n.key && strings.HasPrefix(d.Says, m[1]+m[3]) }) {
+	if m == nil {
 		return
 	}
-	c.warn(n, m[1]+m[3]+" is literal text, so it is the same for every effect", "to insert the value, write ${"+m[2]+m[4]+"}")
+	message := m[1] + m[3] + " is literal text, so it is the same for every effect"
+	if !slices.ContainsFunc(c.warnings, func(d Doubt) bool { return d.Key == n.key && d.Says == message }) {
+		c.warn(n, message, "to insert the value, write ${"+m[2]+m[4]+"}")
+	}
 }

@@ -81,15 +81,23 @@ const maxLikelyMonths = 36
 // MinutesWarning returns a warning that states how a text such as 6m was read, or "" if the text
 // cannot be mistaken for a number of months. Call it where minutes are an unlikely unit.
 func MinutesWarning(text string) string {
+	if problem, advice := MinutesWarningParts(text); problem != "" {
+		return problem + "; " + advice
+	}
+	return ""
+}
+
+// MinutesWarningParts is like [MinutesWarning], but returns the advice separately.
+func MinutesWarningParts(text string) (problem, advice string) {
 	number, isMinutes := strings.CutSuffix(text, "m")
 	n, err := strconv.Atoi(number)
 	if !isMinutes || err != nil || n < 1 || n > maxLikelyMonths {
-		return ""
+		return "", ""
 	}
 	plural := "s"
 	if n == 1 {
 		plural = ""
 	}
-	return fmt.Sprintf("%s is read as %d minute%s; for %d month%s, write %dd, or write %ds to keep it without this warning",
-		text, n, plural, n, plural, n*daysPerMonth, n*60)
+	return fmt.Sprintf("%s is read as %d minute%s", text, n, plural),
+		fmt.Sprintf("for %d month%s, write %dd, or write %ds to keep it without this warning", n, plural, n*daysPerMonth, n*60)
 }
