@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -36,10 +35,18 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	if p.Tool, p.Guarded = s.toolOf(e); p.Tool != "" && contract.MCP != nil {
 		p.Directory = contract.MCP.Dir
 	}
-	reasons := slices.DeleteFunc([]string{describeDenial(p), describeDuplicate(p), describeOtherRequests(p), s.describeEarlierChanges(e, p.Replaces),
-		formatExceededLimits(p), describeEarlierCalls(p), s.approvalReason(producer, contract, seen)}, func(r string) bool { return r == "" })
-	p.Reason = cmp.Or(strings.Join(reasons, "; "), "the current policy allows this effect without approval")
+	changes, byPolicy := s.describeEarlierChanges(e, p.Replaces), s.approvalReason(producer, contract, seen)
+	p.Reason = joinReasons(describeDenial(p), describeDuplicate(p), describeOtherRequests(p), changes, formatExceededLimits(p), describeEarlierCalls(p), byPolicy)
+	if p.Reason == "" {
+		byPolicy = "the current policy allows this effect without approval"
+		p.Reason = byPolicy
+	}
+	p.ShortReason = new(joinReasons(changes, byPolicy))
 	return p
+}
+
+func joinReasons(all ...string) string {
+	return strings.Join(slices.DeleteFunc(all, func(r string) bool { return r == "" }), "; ")
 }
 
 // ballotFor returns the ballot of e if e is waiting for approval and the caller may approve it.

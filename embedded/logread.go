@@ -89,7 +89,7 @@ func (s *logServer) serve(ctx context.Context, r endpoint.Request) (any, *wire.E
 	case errors.Is(err, eventlog.ErrUntrusted):
 		return nil, eventlog.Refusal(err.Error())
 	}
-	return nil, wire.NewError(wire.LedgerUnavailable, err.Error())
+	return nil, eventlog.UnavailableRefusal(err)
 }
 
 // readInTurn reads a page after the auditor's earlier requests. Each read is followed by a pause of

@@ -123,8 +123,9 @@ func (n *Node) reportLostQueue(isLost bool) {
 		return
 	}
 	first, remedy := n.describeRecovery()
-	n.monitor.Raise(monitor.Problem{Check: check, Remedy: remedy, Message: "the stream " + wire.RequestStream + " is missing, with any requests " +
-		"that were queued in it; to recreate it, from the backup if there is one, " + first + " and run " + remedy})
+	const summary = "the stream " + wire.RequestStream + " is missing, with any requests that were queued in it"
+	n.monitor.Raise(monitor.Problem{Check: check, Remedy: remedy, Summary: summary,
+		Message: summary + "; to recreate it, from the backup if there is one, " + first + " and run " + remedy})
 }
 
 // item returns what `ledger.attention` lists in place of the queued requests, which cannot be counted.

@@ -140,7 +140,7 @@ func newUnavailableError(err error) *wire.Error {
 		return wire.NewError(wire.LedgerUnavailable, "the node is stopping")
 	}
 	if errors.Is(err, eventlog.ErrArchive) {
-		return wire.NewError(wire.LedgerUnavailable, err.Error())
+		return eventlog.UnavailableRefusal(err)
 	}
 	return wire.NewError(wire.LedgerUnavailable, "the requested data could not be read")
 }

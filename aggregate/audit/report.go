@@ -78,6 +78,8 @@ type Finding struct {
 	Code     Code            `json:"code"`
 	Position events.Position `json:"position"`
 	Message  string          `json:"message"`
+	// Newer is set by a caller that has stopped at an entry of a newer version of effectd.
+	Newer bool `json:"-"`
 }
 
 // A Rule summarizes the results of one kind of check in a [Report].

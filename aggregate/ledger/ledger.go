@@ -164,13 +164,14 @@ func (l *Ledger) Full() string { return l.cfg.Full() }
 // Distrust marks the log as untrusted, which permanently stops all writes. If it is called more
 // than once, only the first reason is recorded.
 func (l *Ledger) Distrust(reason string) {
-	if !l.fatalErr.CompareAndSwap(nil, eventlog.Refusal(reason)) {
+	refusal := eventlog.Refusal(reason)
+	if !l.fatalErr.CompareAndSwap(nil, refusal) {
 		return
 	}
 	l.adoptMu.Lock()
 	l.wakeWaiters()
 	l.adoptMu.Unlock()
-	if eventlog.SaysNewer(reason) {
+	if refusal.Cause == wire.CauseNewer {
 		l.cfg.Logger.Error("this version of effectd is too old for the ledger, so this node has stopped writing to the log "+
 			"and sending effects; start the newer version", "reason", reason)
 		return

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // These patterns match the amounts in messages that have no [events.Shortfall], because they come from
@@ -58,4 +59,13 @@ func (u Units) restateAmounts(unit events.Unit, text string) string {
 		}
 	}
 	return text
+}
+
+// unitOfOlderRefusal returns the unit with which the message of a refusal without a shortfall begins, or "".
+func unitOfOlderRefusal(e *wire.AdmitError) string {
+	isAboutAmount := e.Code == wire.BudgetExceeded || e.Code == wire.ExposureExceeded || e.Code == wire.LimitExceeded
+	if unit, _, found := strings.Cut(e.Message, ": "); found && isAboutAmount && events.ValidToken(unit) {
+		return unit
+	}
+	return ""
 }

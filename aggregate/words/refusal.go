@@ -27,6 +27,18 @@ func (u Units) Refusal(field, message string, s *events.Shortfall) string {
 // AdmitError is [Units.Refusal] for a refused admission.
 func (u Units) AdmitError(e *wire.AdmitError) string { return u.Refusal("", e.Message, e.Shortfall) }
 
+// AdmitRefusal converts e to an error. If e is about an amount, its unit moves from the message to the field.
+func AdmitRefusal(e *wire.AdmitError) *wire.Error {
+	refusal := &wire.Error{Code: e.Code, Message: e.Message, Shortfall: e.Shortfall}
+	if e.Shortfall != nil {
+		refusal.Field = string(e.Shortfall.Unit)
+	} else {
+		refusal.Field = unitOfOlderRefusal(e)
+	}
+	refusal.Message = strings.TrimPrefix(e.Message, refusal.Field+": ")
+	return refusal
+}
+
 // ApprovalReason returns the reason why p needs approval, with its amounts of money formatted for people.
 func (u Units) ApprovalReason(p *wire.Pending) string {
 	reason := p.Reason

@@ -49,7 +49,14 @@ type earlierCall struct {
 // PolicyReason returns the reason why approval is required, omitting any details about denials,
 // duplicates, other requests, earlier calls and limits. Pages show those details separately, with amounts formatted as currency.
 func (a *approval) PolicyReason() string {
-	p := a.Pending
+	if short := a.Pending.ShortReason; short != nil {
+		return *short
+	}
+	return shortenOlderReason(a.Pending)
+}
+
+// shortenOlderReason derives the short reason from the text of a node before 0.8.0.
+func shortenOlderReason(p *wire.Pending) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(p.Reason, "; "), func(part string) bool {
 		if namesOtherRequest(p, part) {
 			return true
@@ -57,8 +64,10 @@ func (a *approval) PolicyReason() string {
 		if p.Denied != nil && strings.Contains(part, string(p.Denied.EffectID)) {
 			return true
 		}
-		return p.Duplicate != nil && strings.Contains(part, string(p.Duplicate.EffectID)) ||
-			slices.ContainsFunc(p.Earlier, func(x wire.EarlierCall) bool { return strings.Contains(part, string(x.EffectID)) }) ||
+		if p.Duplicate != nil && strings.Contains(part, string(p.Duplicate.EffectID)) {
+			return true
+		}
+		return slices.ContainsFunc(p.Earlier, func(x wire.EarlierCall) bool { return strings.Contains(part, string(x.EffectID)) }) ||
 			slices.ContainsFunc(p.Limits, func(l wire.LimitStatus) bool { return strings.Contains(part, l.String()) })
 	}), "; ")
 }

@@ -32,12 +32,7 @@ func isAboutAmount(code wire.Code) bool {
 
 // explainAdmitError formats the reason why an effect is not admitted as a sentence.
 func explainAdmitError(units words.Units, e *wire.AdmitError) string {
-	refusal := wire.NewError(e.Code, e.Message)
-	if unit, message, found := strings.Cut(e.Message, ": "); found && isAboutAmount(e.Code) && events.ValidToken(unit) {
-		refusal = wire.FieldError(e.Code, unit, message)
-	}
-	refusal.Shortfall = e.Shortfall
-	return formatRefusalSentence(units, refusal)
+	return formatRefusalSentence(units, words.AdmitRefusal(e))
 }
 
 // formatRefusalSentence formats the message of e as a sentence, omitting the error code. Amounts are

@@ -76,7 +76,7 @@ func readSmallFile(dir, name, what string, limit int64) ([]byte, error) {
 	}
 	text, err := b.Get(context.Background(), name)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, missingFileError{what, pathOf(dir, name)}
+		return nil, MissingFileError{what, pathOf(dir, name)}
 	}
 	return text, err
 }
@@ -105,7 +105,7 @@ func openForReading(dir, name, what string) (openedFile, error) {
 		return openedFile{}, err
 	}
 	if len(found) == 0 || found[0].Name != name {
-		return openedFile{}, missingFileError{what, path}
+		return openedFile{}, MissingFileError{what, path}
 	}
 	return openedFile{objectReader{b, name}, path, found[0].Size, func() {}}, nil
 }
@@ -126,7 +126,7 @@ func openRegularFile(path, what string) (*os.File, int64, error) {
 	info, err := os.Stat(path) // stat before opening, because opening a pipe would block
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return nil, 0, missingFileError{what, path}
+		return nil, 0, MissingFileError{what, path}
 	case err != nil:
 		return nil, 0, err
 	case !info.Mode().IsRegular():
@@ -136,13 +136,18 @@ func openRegularFile(path, what string) (*os.File, int64, error) {
 	return f, info.Size(), err
 }
 
-type missingFileError struct{ what, path string }
-
-func (e missingFileError) Error() string {
-	if objectstore.IsURL(e.path) {
-		return e.what + " " + e.path + " is missing; check the URL, or restore the object from a copy of the archive"
-	}
-	return e.what + " " + e.path + " is missing; mount the archive directory, or restore the file from a copy of the archive"
+// A MissingFileError reports that a file of the archive does not exist.
+type MissingFileError struct {
+	Kind string // "segment" or "manifest"
+	Path string
 }
 
-func (missingFileError) Unwrap() error { return os.ErrNotExist }
+func (e MissingFileError) Error() string {
+	if objectstore.IsURL(e.Path) {
+		return e.Kind + " " + e.Path + " is missing; check the URL, or restore the object from a copy of the archive"
+	}
+	return e.Kind + " " + e.Path + " is missing; mount the archive directory, or restore the file from a copy of the archive"
+}
+
+// Unwrap returns [os.ErrNotExist].
+func (MissingFileError) Unwrap() error { return os.ErrNotExist }

@@ -123,7 +123,7 @@ func readManifestFile(dir string, f archiveFile) (*Manifest, error) {
 	path := pathOf(dir, f.name())
 	text, err := readSmallFile(dir, f.name(), "manifest", maxManifestBytes)
 	if errors.Is(err, os.ErrNotExist) && !f.hasGeneration && objectstore.IsURL(dir) {
-		return nil, missingFileError{"manifest", expectedManifestPath(dir, f.first)}
+		return nil, MissingFileError{"manifest", expectedManifestPath(dir, f.first)}
 	}
 	if err != nil {
 		return nil, err

@@ -75,12 +75,25 @@ func Unread(seq uint64, err error) *Distrust {
 // unavailable rather than untrusted.
 func Refusal(reason string) *wire.Error {
 	if SaysNewer(reason) {
-		return wire.NewError(wire.LedgerUnavailable, reason)
+		return &wire.Error{Code: wire.LedgerUnavailable, Message: reason, Cause: wire.CauseNewer}
 	}
 	return wire.NewError(wire.LedgerUntrusted, reason)
 }
 
-// SaysNewer reports whether an error message came from an error that wrapped [events.ErrNewer].
+// UnavailableRefusal returns the error to send to clients when err has kept the log from being read.
+func UnavailableRefusal(err error) *wire.Error {
+	refusal := wire.NewError(wire.LedgerUnavailable, err.Error())
+	switch {
+	case errors.Is(err, ErrArchive):
+		refusal.Cause = wire.CauseArchive
+	case errors.Is(err, events.ErrNewer):
+		refusal.Cause = wire.CauseNewer
+	}
+	return refusal
+}
+
+// SaysNewer reports whether an error message came from an error that wrapped [events.ErrNewer]. It is
+// the fallback for older nodes, and for the released interfaces that pass a reason only as text.
 func SaysNewer(reason string) bool { return strings.Contains(reason, events.ErrNewer.Error()) }
 
 func distrustf(seq uint64, format string, args ...any) *Distrust {

@@ -40,4 +40,6 @@ type Archive struct {
 	// repeat the request.
 	More     bool            `json:"more,omitzero"`
 	Position events.Position `json:"position"`
+	// Damaged is set if the reason is a missing or altered file, which a copy of the archive can replace.
+	Damaged bool `json:"damaged,omitzero"`
 }

@@ -516,6 +516,8 @@ type Pending struct {
 	ExpiresAt     events.Instant               `json:"expires_at"`
 	Statement     string                       `json:"statement"`
 	DenyStatement string                       `json:"deny_statement"`
+	// ShortReason is Reason without the parts that other fields describe. Nodes before 0.8.0 omit it.
+	ShortReason *string `json:"short_reason,omitzero"`
 
 	// Approvals, Needed and Quorums have the same meaning as the corresponding fields of [Permit].
 	Approvals []events.Actor `json:"approvals,omitempty"`

@@ -1,5 +1,7 @@
 package wire
 
+import "github.com/effectd/effectd/events"
+
 // A Cause identifies why a node does not write or send. Later versions may add causes.
 type Cause string
 
@@ -17,6 +19,9 @@ const (
 	CauseNewer          Cause = "newer"           // a newer version of effectd has written the log
 )
 
+// CauseArchive is the cause of an [Error] if the archive cannot be read or written. It does not stop a node.
+const CauseArchive Cause = "archive"
+
 // A Finding is one current problem of the ledger or of a node.
 type Finding struct {
 	// ID identifies the kind of problem. Several findings can have the same ID.
@@ -27,6 +32,10 @@ type Finding struct {
 	Remedy string `json:"remedy,omitzero"`
 	// Node is set if the problem concerns only that node.
 	Node string `json:"node,omitzero"`
+	// Tenant is set if the problem concerns only that tenant.
+	Tenant events.Tenant `json:"tenant,omitzero"`
+	// Advice repeats the end of the message, after "; ", if that can be shown apart as the next step.
+	Advice string `json:"advice,omitzero"`
 }
 
 // A Severity tells whether a [Finding] has interrupted service.

@@ -96,10 +96,11 @@ func (r *Remote) Advanced() <-chan struct{} {
 // Distrust marks the ledger as untrusted, which causes all further requests to fail. If it is
 // called more than once, only the first reason is recorded.
 func (r *Remote) Distrust(reason string) {
-	if !r.fatalErr.CompareAndSwap(nil, eventlog.Refusal(reason)) {
+	refusal := eventlog.Refusal(reason)
+	if !r.fatalErr.CompareAndSwap(nil, refusal) {
 		return
 	}
-	if eventlog.SaysNewer(reason) {
+	if refusal.Cause == wire.CauseNewer {
 		r.cfg.Logger.Error("this version of effectd is too old for the ledger, so this node has stopped claiming effects; "+
 			"start the newer version", "reason", reason)
 		return

@@ -81,7 +81,7 @@ func toArchiveRefusal(err error) *wire.Error {
 	if errors.As(err, &refusal) {
 		return refusal
 	}
-	return wire.NewError(wire.LedgerUnavailable, Stopped+": "+err.Error())
+	return &wire.Error{Code: wire.LedgerUnavailable, Message: Stopped + ": " + err.Error(), Cause: wire.CauseArchive}
 }
 
 // ServeStatus handles an `archive.status` request.
@@ -109,16 +109,16 @@ func (a *Archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 	s.Position = state.Head().Last
 	isGivenUp := func(err error) bool { return loss != "" && errors.Is(err, os.ErrNotExist) }
 	if err := a.Segments.Recheck(newest); err != nil && s.Reason == "" && !isGivenUp(err) {
-		s.Reason = err.Error()
+		s.Reason, s.Damaged = err.Error(), offline.IsArchiveDamage(err)
 	}
 	for _, failed := range []*error{a.failure.Load(), a.damage.Load()} {
 		if failed != nil && s.Reason == "" {
-			s.Reason = (*failed).Error()
+			s.Reason, s.Damaged = (*failed).Error(), offline.IsArchiveDamage(*failed)
 		}
 	}
 	s.Reason = cmp.Or(s.Reason, loss)
 	if reason := a.Ledger.Distrusted(); reason != "" && s.Enabled {
-		s.Reason = "the ledger is not trusted: " + reason
+		s.Reason, s.Damaged = "the ledger is not trusted: "+reason, false
 	}
 	return &s, nil
 }

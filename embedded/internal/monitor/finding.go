@@ -35,6 +35,8 @@ type Finding struct {
 	Notice    *Notice                 // set if a notification is sent for as long as the problem lasts
 	// brief replaces the message if an item has the next step. The finding then stands for only that item.
 	brief string
+	// summary is the beginning of the message, if the rest, after "; ", is advice.
+	summary string
 }
 
 // A Notice is a finding's wording for a notification. Unlike the finding's message, it omits error
@@ -89,7 +91,7 @@ func List(all []Finding, node string) []wire.Finding {
 		if listed[k]++; listed[k] > maxLinesPerKind {
 			continue
 		}
-		item := wire.Finding{ID: f.Name(), Severity: wire.SeverityFault, Message: f.Line(), Remedy: f.Remedy}
+		item := wire.Finding{ID: f.Name(), Severity: wire.SeverityFault, Message: f.Line(), Remedy: f.Remedy, Tenant: f.Tenant}
 		if f.Warning {
 			item.Severity = wire.SeverityWarning
 		}
@@ -98,6 +100,9 @@ func List(all []Finding, node string) []wire.Finding {
 		}
 		if more := total[k] - listed[k]; listed[k] == maxLinesPerKind && more > 0 {
 			item.Message += fmt.Sprintf(" (and %d more like this)", more)
+		}
+		if f.summary != "" {
+			_, item.Advice, _ = strings.Cut(item.Message, strings.ReplaceAll(f.summary, "\n", " ")+"; ")
 		}
 		list = append(list, item)
 	}
@@ -194,8 +199,9 @@ func (v *View) BlockedFindings() (all []Finding) {
 		}
 		reported = name
 		remedy := aggregate.UnblockCommand(name) + " --data " + words.ShellWord(v.DataDir)
-		all = append(all, Problem{Check: "blocked", Remedy: remedy, Message: fmt.Sprintf("operation %s is blocked, because a new effect could duplicate "+
-			"one that is missing from the log; check what its service did, then run %s; %s", name, remedy, aggregate.SentKeysFile)}.toFinding())
+		summary := "operation " + string(name) + " is blocked, because a new effect could duplicate one that is missing from the log"
+		all = append(all, Problem{Check: "blocked", Remedy: remedy, Summary: summary,
+			Message: summary + "; check what its service did, then run " + remedy + "; " + aggregate.SentKeysFile}.toFinding())
 	}
 	return all
 }

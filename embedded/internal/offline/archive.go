@@ -40,9 +40,14 @@ func DescribeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, n
 		err = cmp.Or(CheckArchivable(c, format, stream, newest), err)
 	}
 	if err != nil {
-		s.Reason = err.Error()
+		s.Reason, s.Damaged = err.Error(), IsArchiveDamage(err)
 	}
 	return s, loss
+}
+
+// IsArchiveDamage reports whether err is about a file that a copy of the archive can replace.
+func IsArchiveDamage(err error) bool {
+	return errors.As(err, new(archive.MissingFileError)) || errors.Is(err, archive.ErrAltered) || errors.Is(err, archive.ErrNotReproducible)
 }
 
 // CheckArchiveFiles checks that the files after entry `forgotten` exist, without reading the segments.

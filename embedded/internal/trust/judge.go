@@ -32,7 +32,8 @@ func (v Verdict) MayWrite() bool { return v.Cause == "" }
 func (v Verdict) IsConflict() bool { return v.Cause == wire.CauseBehind || v.Cause == wire.CauseFork }
 
 // Choices returns the next steps to show to a person. A remedy that is right only under a condition
-// is given with that condition, and after its alternative.
+// is given with that condition, and after its alternative. Only the cause and the remedy's command line
+// decide, because the reason's wording differs between releases.
 func (v Verdict) Choices() []string {
 	switch {
 	case v.Cause == wire.CauseFork:

@@ -64,6 +64,7 @@ export interface Archive {
   removed?: number;
   more?: boolean;
   position: string;
+  damaged?: boolean;
 }
 
 export interface ArchiveRunRequest {
@@ -617,6 +618,7 @@ export interface Error {
   shortfall?: Shortfall;
   mismatch?: Mismatch;
   not_replaced?: string;
+  cause?: string;
 }
 
 export interface ErrorReply {
@@ -678,6 +680,8 @@ export interface Finding {
   message: string;
   remedy?: string;
   node?: string;
+  tenant?: string;
+  advice?: string;
 }
 
 export interface FinishRequest {
@@ -1042,6 +1046,7 @@ export interface Pending {
   expires_at: string;
   statement: string;
   deny_statement: string;
+  short_reason?: string;
   approvals?: string[];
   needed?: number;
   quorums?: Quorum[];

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -74,7 +73,7 @@ func (c *VerifyCmd) Run(e *cli.Env) error {
 		if distrust.Newer {
 			code = audit.UnknownVersion
 		}
-		report.First = &audit.Finding{Code: code, Position: events.Position{Seq: distrust.Seq}, Message: distrust.Reason}
+		report.First = &audit.Finding{Code: code, Position: events.Position{Seq: distrust.Seq}, Message: distrust.Reason, Newer: distrust.Newer}
 	}
 	e.Show(struct {
 		audit.Report
@@ -170,14 +169,13 @@ func (c *VerifyCmd) readsDataDir() bool {
 }
 
 // explainForgottenArchive replaces the advice to restore a missing file if the owner has given up
-// part of the archive. It matches the text, because the error may come from a node.
+// part of the archive.
 func (c *VerifyCmd) explainForgottenArchive(err error) error {
-	_, cause, _ := strings.Cut(err.Error(), eventlog.ErrArchive.Error()+": ")
-	file, _, isMissing := strings.Cut(cause, " is missing;")
+	file, isMissing := errors.AsType[archive.MissingFileError](err)
 	if !isMissing || !c.readsDataDir() || !embedded.IsArchiveForgotten(c.Data) {
 		return err
 	}
-	return clierr.Hint(eventlog.ArchiveError(errors.New(file+" is missing")), "archived entries were given up with forget-mark (see effectd archive status), "+
+	return clierr.Hint(eventlog.ArchiveError(fmt.Errorf("%s %s is missing", file.Kind, file.Path)), "archived entries were given up with forget-mark (see effectd archive status), "+
 		"and the log cannot be verified without them; if a backup or an export has them, run effectd verify --from LOCATION")
 }
 
@@ -247,7 +245,7 @@ func PrintReport(p *cli.Page, r *audit.Report) {
 	if r.Protected > 0 {
 		p.Line(words.Count(r.Protected, "protected payload is", "protected payloads are") + " not in the log. Values derived from protected payloads were not recomputed, even for payloads that have not been shredded.")
 	}
-	if r.First != nil && eventlog.SaysNewer(r.First.Message) {
+	if r.First != nil && r.First.Newer {
 		p.Line(fmt.Sprintf("Every rule holds for the entries before entry %d. That entry was %s: %s.", r.First.Position.Seq, r.First.Message, clierr.StartNewer))
 		return
 	}

@@ -73,11 +73,15 @@ func (n Node) Start(ctx context.Context) (info nodefile.Info, err error) {
 			return info, err
 		}
 		// Another command may have held the directory's lock for a moment.
-		if info, err = n.launchDetached(ctx); err == nil || attempt == 5 || !strings.Contains(err.Error(), home.ErrLocked.Error()) {
+		if info, err = n.launchDetached(ctx); err == nil || attempt == 5 || !logTextReportsLock(err) {
 			return info, err
 		}
 	}
 }
+
+// logTextReportsLock reports whether the end of node.log, which the error of a launch quotes, shows that
+// the directory was locked. The exit code of `serve` does not distinguish that failure.
+func logTextReportsLock(err error) bool { return strings.Contains(err.Error(), home.ErrLocked.Error()) }
 
 // find waits until the directory is unused, or its node is ready (invariant B2).
 func (n Node) find(ctx context.Context) (info nodefile.Info, isRunning bool, err error) {

@@ -70,7 +70,7 @@ func ClassifyError(err error) (*wire.Error, ExitStatus) {
 	case errors.As(err, &refusal):
 		return refusal, ExitCodeForRefusal(refusal)
 	case errors.Is(err, events.ErrNewer):
-		return wire.NewError(wire.LedgerUnavailable, err.Error()), ExitUnreachable
+		return eventlog.UnavailableRefusal(err), ExitUnreachable
 	case errors.Is(err, eventlog.ErrUntrusted):
 		return wire.NewError(wire.LedgerUntrusted, err.Error()), ExitUnreachable
 	case errors.Is(err, client.ErrDenied):
@@ -78,7 +78,7 @@ func ClassifyError(err error) (*wire.Error, ExitStatus) {
 	case errors.Is(err, ErrOutcomeUnknown):
 		return wire.NewError(wire.CommitUnknown, err.Error()), ExitUnknown
 	case errors.Is(err, client.ErrUnreachable), errors.Is(err, connect.ErrNotRunning), errors.Is(err, eventlog.ErrUnavailable) && !errors.Is(err, context.Canceled):
-		return wire.NewError(wire.LedgerUnavailable, err.Error()), ExitUnreachable
+		return eventlog.UnavailableRefusal(err), ExitUnreachable
 	case errors.Is(err, context.Canceled):
 		return wire.NewError(CodeFailed, "interrupted"), ExitRefused
 	}

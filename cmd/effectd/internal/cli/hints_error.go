@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"strings"
@@ -192,8 +193,9 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 	case errors.Is(err, home.ErrUsersInConfig):
 		return `see "Users in a configuration directory" in docs/operations/users.md`
 	}
-	if next := archiveAdvice(refusal.Message); next != "" {
-		return next
+	cause := cmp.Or(refusal.Cause, causeOfOlderError(refusal.Message))
+	if cause == wire.CauseArchive {
+		return "fix the cause and run the command again; see docs/operations/capacity.md#archiving"
 	}
 	if errors.Is(err, home.ErrLocked) {
 		return "first stop the process that holds the lock; if it is a node, you can check its status with effectd ledger status"
@@ -213,18 +215,19 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 		return "the NATS server rejected this user; if you are using --nkey, check that the key belongs to the user given in --as TENANT/NAME; " +
 			"the ledger's owner can diagnose the problem with effectd doctor"
 	}
-	if eventlog.SaysNewer(refusal.Message) {
+	if cause == wire.CauseNewer {
 		return clierr.StartNewer
 	}
 	return p.adviceForRefusal(refusal)
 }
 
-// archiveAdvice returns a hint on how to recover from an archive error, or "" for any other kind of
-// error. It has to match on the message text, because errors that are received from a node do not
-// keep their Go types.
-func archiveAdvice(message string) string {
-	if strings.Contains(message, eventlog.ErrArchive.Error()) || strings.HasPrefix(message, embedded.ArchivingStopped) {
-		return "fix the cause and run the command again; see docs/operations/capacity.md#archiving"
+// causeOfOlderError derives the cause from the message of a node before 0.8.0.
+func causeOfOlderError(message string) wire.Cause {
+	switch {
+	case strings.Contains(message, eventlog.ErrArchive.Error()), strings.HasPrefix(message, embedded.ArchivingStopped):
+		return wire.CauseArchive
+	case eventlog.SaysNewer(message):
+		return wire.CauseNewer
 	}
 	return ""
 }

@@ -127,7 +127,7 @@ func (c approverCheck) checkLimits(ctx context.Context, l *client.Client, t tena
 
 func (c approverCheck) checkLimit(t tenant, task events.TaskID, limit events.TaskLimit, operations []wire.Operation) []Diagnosis {
 	control, as := fmt.Sprintf("the soft limit %s of task %s", limit, task), ""
-	if t.name != home.DefaultTenant {
+	if t.hasPeers || t.name != home.DefaultTenant {
 		control, as = control+" in tenant "+string(t.name), " --as "+string(t.operator)
 	}
 	found := c.checkQuorum(control, t.name, policy.Quorum{Group: limit.Approvers, Count: limit.Approvals})

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"strings"
 
 	"github.com/effectd/effectd/events/client"
 )
@@ -11,7 +10,8 @@ import (
 // has every other reason why archiving has stopped.
 func checkArchive(ctx context.Context, l *client.Client) []Diagnosis {
 	s, err := l.ArchiveStatus(ctx)
-	if err != nil || !strings.Contains(s.Reason, "from a copy of the archive") { // a reply does not keep the error's type
+	isDamaged := s.Damaged || isOlderArchiveDamage(s.Reason)
+	if err != nil || !isDamaged {
 		return nil
 	}
 	return []Diagnosis{diagnoseArchiveDamage(s.Reason)}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,7 +44,7 @@ func TestBlockedFeedProducesWarning(t *testing.T) {
 // retry them.
 func TestFailingSendsSuggestRetry(t *testing.T) {
 	t.Parallel()
-	d := diagnoseLedgerProblem("charge: why; " + words.AfterFailingSends)
+	d := diagnoseLedgerProblem("charge: why; "+words.AfterFailingSends, "")
 	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "submit --retry") || strings.Contains(d.Do, "automatically") {
 		t.Errorf("%+v", d)
 	}
@@ -84,5 +85,21 @@ func TestNodeFromBeforeAnUpgrade(t *testing.T) {
 	}
 	if got := checkProgram("effectd/10.0.0", true, "/d"); got != nil {
 		t.Errorf("diagnoses for a newer node = %+v, want none", got)
+	}
+}
+
+func TestDiagnosesComeFromFields(t *testing.T) {
+	t.Parallel()
+	f := findings{Troubles: []string{"a; b; c", "in tenant acme, a; b; c"}, Warnings: []string{"nodes x, y: d"}, Findings: []wire.Finding{
+		{Tenant: "main", Message: "a; b; c", Advice: "c"},
+		{Tenant: "acme", Message: "in tenant acme, a; b; c", Advice: "b; c"},
+		{ID: "equipment", Node: "x", Message: "d"},
+	}}
+	for hasSeveralTenants, first := range map[bool]string{false: "a; b", true: "in tenant main, a; b"} {
+		want := []Diagnosis{newFaultDiagnosis("ledger", first, "c"), newFaultDiagnosis("ledger", "in tenant acme, a", "b; c"),
+			newFaultDiagnosis("ledger", "nodes x, y: d", "")}
+		if got := f.diagnose(hasSeveralTenants); !slices.Equal(got, want) {
+			t.Errorf("diagnoses = %+v, want %+v", got, want)
+		}
 	}
 }

@@ -34,6 +34,7 @@ type findings struct {
 type tenant struct {
 	name     events.Tenant
 	operator events.Actor // empty if there is none
+	hasPeers bool         // the ledger has other tenants
 }
 
 // listTenants returns the tenants that have users. Those with an operator come first, starting with
@@ -50,6 +51,9 @@ func (doc *Doctor) listTenants(h *home.Home) (all []tenant) {
 			all[i].operator = events.ActorOf(u.Tenant, u.Principal)
 		}
 	}
+	for i := range all {
+		all[i].hasPeers = len(all) > 1
+	}
 	rank := func(t tenant) int {
 		return slices.Index([]bool{t.operator != "" && t.name == home.DefaultTenant, t.operator != "", true}, true)
 	}
@@ -62,13 +66,16 @@ func (doc *Doctor) listTenants(h *home.Home) (all []tenant) {
 func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []tenant, first *wire.Status) (found []Diagnosis) {
 	all, err := fetchFindings(ctx, h)
 	if err == nil {
-		return all.diagnose()
+		return all.diagnose(len(tenants) > 1)
 	}
 	all = findings{first.Troubles, first.Warnings, first.Pauses, first.Findings}
 	for _, t := range tenants[min(1, len(tenants)):] {
 		failure := doc.actAsOperator(t, func(l *client.Client) error {
 			s, err := l.Status(ctx)
-			isShared := func(line string) bool { return !strings.HasPrefix(line, "in tenant "+string(t.name)+", ") }
+			isShared := func(line string) bool {
+				return cmp.Or(findingOf(line, s.Findings).Tenant, tenantOfOlderLine(line)) != t.name
+			}
+			all.Findings = append(all.Findings, s.Findings...)
 			all.Troubles = append(all.Troubles, slices.DeleteFunc(s.Troubles, isShared)...)
 			all.Warnings = append(all.Warnings, slices.DeleteFunc(s.Warnings, isShared)...)
 			all.Pauses = append(all.Pauses, s.Pauses...)
@@ -79,7 +86,7 @@ func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []ten
 				"run effectd ledger status as a user of that tenant"))
 		}
 	}
-	return append(all.diagnose(), found...)
+	return append(all.diagnose(len(tenants) > 1), found...)
 }
 
 // actAsOperator calls f with a connection of the tenant's operator.
@@ -146,22 +153,42 @@ func getFromNode(ctx context.Context, node nodefile.Info, path string, header ht
 	return resp.StatusCode, body, err
 }
 
-func (f findings) diagnose() (found []Diagnosis) {
+// findingOf returns the finding that a trouble or a warning repeats, or the zero value. A line about
+// nodes begins with their names.
+func findingOf(line string, all []wire.Finding) wire.Finding {
+	for _, f := range all {
+		isOfNode := f.Node != "" && strings.HasSuffix(line, f.Message)
+		if isOfNode || line == f.Message {
+			return f
+		}
+	}
+	return wire.Finding{}
+}
+
+func (f findings) diagnose(hasSeveralTenants bool) (found []Diagnosis) {
+	nameTenant := func(line string, of wire.Finding) string {
+		if hasSeveralTenants && of.Tenant == home.DefaultTenant { // the node names every other tenant
+			return "in tenant " + string(of.Tenant) + ", " + line
+		}
+		return line
+	}
 	for _, trouble := range f.Troubles {
-		found = append(found, diagnoseLedgerProblem(trouble))
+		of := findingOf(trouble, f.Findings)
+		found = append(found, diagnoseLedgerProblem(nameTenant(trouble, of), of.Advice))
 	}
 	for _, p := range f.Pauses {
 		where, as := "", ""
-		if p.Tenant != home.DefaultTenant {
-			where, as = "in tenant "+string(p.Tenant)+", ", " --as "+string(p.Tenant)+"/OPERATOR"
+		if hasSeveralTenants || p.Tenant != home.DefaultTenant {
+			where, as = "in tenant "+string(p.Tenant)+", ", " --as "+string(p.Tenant)+"/operator"
 		}
 		found = append(found, newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
 			"to lift the pause: "+words.ResumeCommand(p.PauseScope)+as))
 	}
 	for _, w := range f.Warnings {
-		d := newWarningDiagnosis("ledger", w, "")
+		of := findingOf(w, f.Findings)
+		d := newWarningDiagnosis("ledger", nameTenant(w, of), "")
 		// The ledger still works, but a node that cannot take over is not set up correctly.
-		if slices.ContainsFunc(f.Findings, func(of wire.Finding) bool { return of.ID == "equipment" && strings.HasSuffix(w, of.Message) }) {
+		if of.ID == "equipment" {
 			d.Verdict = Fault
 		}
 		found = append(found, d)
@@ -170,20 +197,9 @@ func (f findings) diagnose() (found []Diagnosis) {
 }
 
 // diagnoseLedgerProblem converts a problem reported in the ledger's status to a diagnosis.
-func diagnoseLedgerProblem(trouble string) Diagnosis {
-	for _, advice := range []string{words.WhileFailing, words.AfterFailingSends} {
-		if problem, isFailing := strings.CutSuffix(trouble, "; "+advice); isFailing {
-			return newFaultDiagnosis("ledger", problem, advice)
-		}
-	}
-	if problem, remedy, isAlarm := strings.Cut(trouble, "; to close the alarm, "); isAlarm {
-		return newFaultDiagnosis("ledger", problem, remedy)
-	}
-	if problem, remedy, ok := strings.Cut(trouble, "; check what its service did"); ok {
-		return newFaultDiagnosis("ledger", problem, "check what its service did"+remedy)
-	}
-	if problem, remedy, ok := strings.Cut(trouble, "; to recreate it"); ok {
-		return newFaultDiagnosis("ledger", problem, "to recreate it"+remedy)
+func diagnoseLedgerProblem(trouble, advice string) Diagnosis {
+	if advice = cmp.Or(advice, adviceOfOlderLine(trouble)); advice != "" {
+		return newFaultDiagnosis("ledger", strings.TrimSuffix(trouble, "; "+advice), advice)
 	}
 	return newFaultDiagnosis("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -238,4 +239,15 @@ func TestStandbyWithoutSecretIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the status names the leader", func() bool { return containsInOrder(status(), "the leader "+lack, "give node ", "or stop that node") })
+}
+
+func TestDoctorNamesDefaultTenantAmongOthers(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "\npermit (principal, action, resource);")
+	b.pay("a", "A", http.StatusPaymentRequired)
+	if r := b.do("doctor"); strings.Contains(r.out, "tenant main") {
+		t.Errorf("doctor printed:\n%s\nwant no name for the only tenant", r.out)
+	}
+	b.do("user", "add", "boss", "--role", "operator", "--tenant", "acme").want(t, 0)
+	b.do("doctor").wantStdout(t, "in tenant main, ")
 }

@@ -253,9 +253,9 @@ func approvalWarnings(p *cli.Page, decision string, x *wire.Pending) (warnings [
 		warnings = append(warnings, "effect "+string(d.EffectID)+" has the same business key, and was denied by "+string(d.By))
 	}
 	if b := x.BlockedBy; b != nil {
-		cause := p.AllUnits().AdmitError(b)
-		if unit, rest, _ := strings.Cut(cause, ": "); cause != b.Message && pendingCost(x)[events.Unit(unit)] > 0 {
-			cause = rest // the amounts name their currency
+		cause, r := b.Message, words.AdmitRefusal(b)
+		if restated := p.AllUnits().Refusal(r.Field, r.Message, r.Shortfall); restated != r.Message {
+			cause = restated // the amounts name their currency
 		}
 		text := "an approval now would not send the effect: " + cause
 		expires := ". It expires " + formatPermitTime(x) + " after an approval now, unless "

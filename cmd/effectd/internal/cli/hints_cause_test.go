@@ -1,0 +1,24 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events/wire"
+)
+
+func TestHintFollowsCauseOrOlderText(t *testing.T) {
+	t.Parallel()
+	for refusal, want := range map[*wire.Error]string{
+		{Cause: wire.CauseArchive}:                                  "#archiving",
+		{Cause: wire.CauseNewer}:                                    clierr.StartNewer,
+		{Message: "cannot read the archive: why"}:                   "#archiving",
+		{Message: "archiving has stopped: why"}:                     "#archiving",
+		{Message: "entry 3: written by a newer version of effectd"}: clierr.StartNewer,
+	} {
+		if got := (Placeholders{}).adviceForError(refusal, refusal); !strings.Contains(got, want) {
+			t.Errorf("hint for %+v = %q, want %q in it", *refusal, got, want)
+		}
+	}
+}
