@@ -105,8 +105,7 @@ func (d *Denials) Note(r endpoint.Request, refusal *wire.Error) {
 	denial := queuedDenial{Denial: newDenial(d.now(), aggregate.Caller(r.Caller), r.Verb, refusal)}
 	denial.TokenID, denial.RunID, denial.CausalID = r.TokenID, redact(run), redact(step)
 	denial.Field, denial.Message = redact(denial.Field), redact(denial.Message)
-	explainsStep := step != "" && shouldRecord(refusal) && refusal.Code != wire.Forbidden
-	if r.TokenID != "" && !explainsStep {
+	if r.TokenID != "" {
 		if len(d.queue) >= maxQueuedDenials/2 || !d.tokens.spend(&denial) {
 			d.dropped.Add(1)
 			return
@@ -143,7 +142,7 @@ func (d *Denials) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case n := <-d.queue:
-			lacksRoom := n.needsRoom && !d.hasRoom(ctx)
+			lacksRoom := n.needsRoom && !d.hasRoom(ctx, wire.DeniedSubject(n.Tenant, n.Code))
 			if lacksRoom || d.put(ctx, n.Denial) != nil {
 				d.dropped.Add(1)
 			}

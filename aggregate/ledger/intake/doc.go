@@ -36,8 +36,9 @@
 //	    of its principal waits. If the queue has several of one step, all do so before the first is
 //	    decided. That changes neither the order of decisions nor the queue.
 //	I15 Before a node makes room in a full queue, it records that the queue was full.
-//	I16 A bearer token's denials are rationed, unless they explain a step as they would on NATS.
-//	    They leave half of the bounded queue free and, after the first few, a quarter of the stream.
+//	I16 A bearer token's denials are rationed, because its caller got each as a reply. They leave half
+//	    of the bounded queue free and, after the first few, a quarter of each limit of the stream.
+//	    The denial of a queued request is its only record, and is never rationed.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/time/rate"
 
 	"github.com/effectd/effectd/events"
@@ -93,14 +94,20 @@ func (t *tokenAllowances) spend(d *queuedDenial) bool {
 	return true
 }
 
-// hasRoom reports whether a quarter of the denial stream is free.
-func (d *Denials) hasRoom(ctx context.Context) bool {
+// hasRoom reports whether a quarter of the denial stream is free, and a quarter of the subject's share.
+func (d *Denials) hasRoom(ctx context.Context, subject string) bool {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	stream, err := d.js.Stream(ctx, wire.DenialStream)
 	if err != nil {
 		return false
 	}
-	info := stream.CachedInfo()
+	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(subject))
+	if err != nil {
+		return false
+	}
+	if share := info.Config.MaxMsgsPerSubject; share > 0 && int64(info.State.Subjects[subject]) >= share/4*3 {
+		return false
+	}
 	return info.Config.MaxBytes <= 0 || int64(info.State.Bytes) < info.Config.MaxBytes/4*3
 }
