@@ -26,7 +26,7 @@ func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout t
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.currentFingerprint,
-		Concurrency: monitor.AdviseOnConcurrency}
+		Concurrency: monitor.AdviseOnConcurrency, OperationFiles: n.dir.Home.OperationFiles, Units: n.dir.Config.DisplayUnits()}
 	queueErr := n.addRequests(ctx, &x, timeout/2)
 	report, err := x.Report(ctx, c)
 	return report, errors.Join(queueErr, err)

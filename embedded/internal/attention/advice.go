@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -72,6 +73,7 @@ type groupAdvice struct {
 	samples []sample
 	// isRejected is set if the operation is held after a 401.
 	isRejected bool
+	room       []choice // the amendments that the remedies need first
 }
 
 func (a groupAdvice) flags() string {
@@ -163,17 +165,20 @@ func (x sample) continuations() []wire.Remedy {
 
 func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 	c := choice{Text: words.RemedyPurpose(r), Command: a.command(x, r), Verb: r.Verb, Replace: r.Replace}
+	first, unconditional := words.Prerequisites(r), r
+	unconditional.After = nil
+	if len(a.room) > 0 && slices.Equal(r.After, []wire.Prerequisite{wire.AfterRoom}) {
+		first = "once there is room"
+	}
 	switch {
 	case slices.Equal(r.After, []wire.Prerequisite{wire.AfterCorrection}):
-		return choice{Text: "its producer can correct it: submit the request again with --replace", Verb: r.Verb, Replace: r.Replace}
+		first, c.Text, c.Command = "", "its producer can correct it: submit the request again with --replace", ""
 	case r.Who == events.RoleProducer:
-		return choice{Text: words.Remedy(r, ""), Verb: r.Verb, Replace: r.Replace}
+		c.Text, c.Command = words.Remedy(unconditional, ""), ""
 	case r.Who != events.RoleOperator:
-		c.Text = words.RemedySentence(r)
-		return c
+		c.Text = words.RemedySentence(unconditional)
 	case a.awaitsCredential(r):
-		c.Text = "after you replace the credential, send the backlog"
-		return c
+		first, c.Text = "after you replace the credential", "send the backlog"
 	case r.Verb == wire.EffectSettle:
 		c.Text = "look each up at the service, and record the outcome"
 	case r.ReleaseKey && len(r.After) > 0:
@@ -181,10 +186,24 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 	case x.isCall():
 		c.Text = words.CallRemedyPurpose(r)
 	}
-	if first := words.Prerequisites(r); first != "" {
+	if c.Text = inflect(a.group.Count, c.Text); first != "" {
 		c.Text = first + ", " + c.Text
 	}
 	return c
+}
+
+var (
+	singular = regexp.MustCompile(`\b(it (was|stands|can)|its (key|cost)|its|it|the request)\b`)
+	plurals  = map[string]string{"it was": "they were", "it stands": "they stand", "it can": "they can", "its key": "each key",
+		"its cost": "their costs", "its": "their", "it": "them", "the request": "each request"}
+)
+
+// inflect fits a phrase about one effect to their number. The phrase must not contain a name that a user chose.
+func inflect(count int64, phrase string) string {
+	if count == 1 {
+		return phrase
+	}
+	return singular.ReplaceAllStringFunc(phrase, func(one string) string { return plurals[one] })
 }
 
 func (a groupAdvice) awaitsCredential(r wire.Remedy) bool {
@@ -226,7 +245,8 @@ func (a groupAdvice) closings() (all []choice) {
 		return nil
 	}
 	if a.offers(wire.PermitRevoke) {
-		all = append(all, choice{Text: "if it was done by hand, close it permanently", Command: "effectd revoke EFFECT", Verb: wire.PermitRevoke})
+		all = append(all, choice{Text: inflect(a.group.Count, "if it was done by hand, close it permanently"),
+			Command: "effectd revoke EFFECT", Verb: wire.PermitRevoke})
 	}
 	return append(all, choice{Text: onlySilence, Command: "effectd dismiss " + a.flags() + " --reason TEXT", Verb: wire.EffectDismiss})
 }

@@ -31,7 +31,9 @@ type Sources struct {
 	Waits       func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
 	Fingerprint func(*operation.Contract) events.Digest
 	// Concurrency, if set, tells how a higher `concurrency` would send an operation's backlog in time.
-	Concurrency func(*aggregate.State, events.OperationName, events.Instant) []wire.AttentionChoice
+	Concurrency    func(s *aggregate.State, name events.OperationName, file string, now events.Instant) []wire.AttentionChoice
+	OperationFiles func() (contracts, others []string, err error)
+	Units          words.Units
 	// Denials are the retained denials of queued requests. Close is called for those that will never count.
 	Denials []*wire.Denial
 	Close   func(*wire.Denial)
@@ -41,7 +43,8 @@ type Sources struct {
 	LowStorage string
 }
 
-// An Item is a [wire.AttentionItem] of one tenant. Its message has neither amounts nor a service's text.
+// An Item is a [wire.AttentionItem] of one tenant. Its message has no text of a service, and in the owner's
+// report no amounts.
 type Item struct {
 	wire.AttentionItem
 	Tenant    events.Tenant
@@ -96,7 +99,7 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 		return Report{}, nil
 	}
 	groups, s, err := x.Projection.Concerns(ctx, c, x.Waits)
-	b := &builder{Sources: x, state: s, namesResources: c != nil, report: Report{Position: s.Head().Last}}
+	b := &builder{Sources: x, state: s, caller: c, namesResources: c != nil, report: Report{Position: s.Head().Last}}
 	for _, g := range groups {
 		if g.Cause == "" {
 			b.report.Restricted = true
@@ -139,6 +142,7 @@ func (r Report) Reply() *wire.Attention {
 type builder struct {
 	Sources
 	state  *aggregate.State
+	caller *aggregate.Caller // nil for the owner
 	report Report
 	// namesResources is false for the owner's report, which also goes to notifications and health checks.
 	namesResources bool

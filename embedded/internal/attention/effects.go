@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -49,13 +51,14 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 	samples := b.review(g)
 	advice := groupAdvice{group: g, samples: samples, isRejected: b.state.RejectedCredential(g.Operation) != ""}
+	advice.room = b.adviseOnRoom(advice)
 	runnable, list := advice.runnableCommand(), listing(g.Cause, g.Operation)
 	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, IsRunnable: runnable != "", Samples: g.Samples, risks: advice.describeRisks()}
 	item.AttentionItem = wire.AttentionItem{Cause: g.Cause, Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since,
 		Remedy:  cmp.Or(runnable, list.Command),
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
 		Details: slices.Concat([]string{b.nameResources(g)}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
-		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), advice.continuations(), advice.closings(), []choice{list})}
+		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), advice.room, advice.continuations(), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}
@@ -121,7 +124,22 @@ func (b *builder) adviseOnPace(g projector.ConcernGroup) []choice {
 	if g.Cause != wire.AttentionExpiring || b.Concurrency == nil || describePace(g) == "" {
 		return nil
 	}
-	return b.Concurrency(b.state, g.Operation, b.Now)
+	return b.Concurrency(b.state, g.Operation, b.findFile(g.Operation), b.Now)
+}
+
+// findFile returns the node's file with an operation's newest version, or "". A file can have any name.
+func (b *builder) findFile(name events.OperationName) string {
+	o := b.state.Operation(name, 0)
+	if o == nil || b.OperationFiles == nil {
+		return ""
+	}
+	files, _, _ := b.OperationFiles() // the advice is also useful without the file
+	for _, file := range files {
+		if text, err := os.ReadFile(file); err == nil && string(text) == o.Contract.Text {
+			return "operations/" + filepath.Base(file)
+		}
+	}
+	return ""
 }
 
 func (x sample) isSettledByOperator() bool {
@@ -190,7 +208,7 @@ func adviseOnCorrections(g projector.ConcernGroup, samples []sample) []choice {
 	if g.Cause != causeSuperseded {
 		return nil
 	}
-	confirm := choice{Text: "first confirm the right amount with its producer"}
+	confirm := choice{Text: inflect(g.Count, "first confirm the right amount with its producer")}
 	paid := slices.DeleteFunc(slices.Clone(samples), func(x sample) bool { return x.Fate != wire.FateDone })
 	switch int64(len(paid)) {
 	case 0:

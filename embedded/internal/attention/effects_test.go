@@ -2,6 +2,8 @@ package attention
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -198,5 +200,38 @@ func TestItemHasTheCorrectedAmountOnlyIfEveryOneIsKnown(t *testing.T) {
 	w.Do(invalid)
 	if item := w.item(); item.Count != 3 || len(item.Corrected) > 0 {
 		t.Errorf("count = %d and corrected = %v, want 3 and no amount", item.Count, item.Corrected)
+	}
+}
+
+func TestItemStatesTheBudgetOnlyIfItCoversEveryEffect(t *testing.T) {
+	for name, c := range map[string]struct {
+		effects int
+		after   time.Duration
+		reader  *aggregate.Caller
+		want    string
+	}{
+		"more than the samples": {20, 2 * time.Minute, &rehearsal.Operator, "1.89"},
+		"in a notification":     {2, 2 * time.Minute, nil, "N"},
+		"a few have expired":    {2, time.Hour, &rehearsal.Operator, "0.27"},
+		"many have expired":     {20, time.Hour, &rehearsal.Operator, "N"},
+	} {
+		w := newLedger(t)
+		w.exceedBudget(c.effects)
+		w.Tick(c.after)
+		w.do(aggregate.Sweep{Limit: 100})
+		if got, want := w.report(Sources{}, c.reader).Items[0].Choices[0].Command, "effectd task amend t --budget USD="+c.want; got != want {
+			t.Errorf("%s: command = %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestFileOfOperationIsFoundByItsText(t *testing.T) {
+	w, dir := newLedger(t), t.TempDir()
+	files := []string{filepath.Join(dir, "bill.yaml"), filepath.Join(dir, "new.yml")}
+	os.WriteFile(files[0], []byte(rehearsal.Bill(1).Text), 0o600)
+	os.WriteFile(files[1], []byte(rehearsal.Bill(4).Text), 0o600)
+	b := &builder{state: w.State, Sources: Sources{OperationFiles: func() (_, _ []string, _ error) { return files, nil, nil }}}
+	if got, want := b.findFile("bill"), "operations/new.yml"; got != want {
+		t.Errorf("file = %q, want %q", got, want)
 	}
 }

@@ -46,7 +46,13 @@ var histories = []struct {
 	{"history_missing", (*ledger).loseHistory},
 	{"superseded", func(w *ledger) { w.supersede(events.OutcomeSucceeded, 9) }},
 	{"superseded", func(w *ledger) { w.supersede(events.OutcomeFailed, 0) }},
-	{"limit_exceeded budget_exceeded not_admitted", func(w *ledger) { w.exceedLimit(events.TaskLimit{}) }},
+	{"budget_exceeded", func(w *ledger) { w.exceedBudget(20) }},
+	{"not_admitted", func(w *ledger) {
+		prepare := w.request(9)
+		prepare.Admit = false
+		w.do(prepare)
+	}},
+	{"limit_exceeded", func(w *ledger) { w.exceedLimit(events.TaskLimit{}) }},
 	{"limit_exceeded", func(w *ledger) {
 		w.setQuota(1)
 		w.exceedLimit(events.TaskLimit{Per: events.PerResource})
@@ -67,6 +73,31 @@ func (w *ledger) exceedLimit(l events.TaskLimit) {
 	l.Unit, l.Max, l.Window = "usd_cents", 1, "60s"
 	w.do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &[]events.TaskLimit{l}}))
 	w.Do(w.request(9))
+}
+
+// exceedBudget spends 9 of 10 cents, and then requests n more payments of 9 cents.
+func (w *ledger) exceedBudget(n int) {
+	w.end(w.submit(9), events.OutcomeSucceeded, 9)
+	w.do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: events.Amounts{"usd_cents": 10}}))
+	for range n {
+		w.steps++
+		w.Do(w.request(9))
+	}
+}
+
+func TestChoicesForSeveralEffectsArePlural(t *testing.T) {
+	pronoun := regexp.MustCompile(`\bits?\b`)
+	for _, h := range histories {
+		w := newLedger(t)
+		h.stage(w)
+		w.Tick(2 * aggregate.AttentionGrace)
+		own, b := w.item(), &builder{Sources: Sources{Now: w.At}, state: w.State}
+		for _, c := range b.describeEffects(projector.ConcernGroup{Cause: own.Cause, Operation: own.Operation, Count: 2, Samples: own.Samples}).Choices {
+			if pronoun.MatchString(strings.TrimPrefix(c.Text, "once the policy allows it")) {
+				t.Errorf("%s: choice = %q, want the plural", own.Cause, c.Text)
+			}
+		}
+	}
 }
 
 func stageEffectItems(t *testing.T) (all []wire.AttentionItem) {

@@ -161,7 +161,11 @@ func (q fullQuota) describeWait() (string, []choice) {
 	case exceedsResourceLimit(e):
 		return "over a limit per resource", nil
 	}
-	return "that did not fit (" + e.NotAdmitted.Code + ")", []choice{{Text: "make room for work that is wanted (effectd task amend)"}}
+	task := e.TaskID()
+	if s := e.NotAdmitted.Shortfall; s != nil {
+		task = s.TaskID
+	}
+	return "that did not fit (" + e.NotAdmitted.Code + ")", []choice{{Text: "make room for work that is wanted (effectd task amend " + words.ShellWord(string(task)) + ")"}}
 }
 
 // choices ends with the way to free the quota.

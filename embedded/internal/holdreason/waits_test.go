@@ -149,20 +149,43 @@ func TestForecastUsesObservedPace(t *testing.T) {
 // 99 effects have 47 s left, and the last must start after 98 sends of 2 s: 6 slots need 33 s, and 5 leave no margin.
 func TestAdviceNamesTheConcurrencyThatClearsTheBacklog(t *testing.T) {
 	for settings, want := range map[string]string{
-		"concurrency: 2\nexpires: 49s":            `set "concurrency: 6" in a new version`,
-		"concurrency: 2\nexpires: 49s\nrate: 2/s": `set "concurrency: 6" and a higher "rate"`,
+		"concurrency: 2\nexpires: 49s":            `set "version: 3" and "concurrency: 6" in the operation's file`,
+		"concurrency: 2\nexpires: 49s\nrate: 2/s": `set "version: 3" and "concurrency: 6" and a higher "rate"`,
 		"concurrency: 1\nexpires: 49s":            "retry --replace --operation note --cause paused",
 		"concurrency: 2\nexpires: 2100ms":         `no "concurrency" would`,
 	} {
 		b := newBacklog(t, 100, settings)
 		b.send(2*time.Second, 200)
-		if got := fmt.Sprint(monitor.AdviseOnConcurrency(b.State, "note", b.At)); !strings.Contains(got, want) || !b.hasFinding(want) {
+		if got := fmt.Sprint(monitor.AdviseOnConcurrency(b.State, "note", "", b.At)); !strings.Contains(got, want) || !b.hasFinding(want) {
 			t.Errorf("%q: advice = %q, want %q in it and in the status", settings, got, want)
 		}
 	}
 	b := newBacklog(t, 100, "concurrency: 6\nexpires: 49s")
 	b.send(2*time.Second, 200)
 	b.want("")
+}
+
+func TestAdviceOnConcurrencyContinuesAfterTheNewVersion(t *testing.T) {
+	b := newBacklog(t, 100, "concurrency: 2\nexpires: 49s")
+	b.send(2*time.Second, 200)
+	apply := func(version, concurrency string) {
+		edit := strings.NewReplacer("version: 2", version, "concurrency: 2", concurrency)
+		b.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(edit.Replace(b.State.Operation("note", 2).Contract.Text))})
+	}
+	check := func(when string, steps int, want string) {
+		t.Helper()
+		if got := monitor.AdviseOnConcurrency(b.State, "note", "n.yaml", b.At); len(got) != steps || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%s: advice = %v, want %d steps with %q", when, got, steps, want)
+		}
+	}
+	apply("version: 3", "concurrency: 3")
+	check("too few slots", 4, `"version: 4" and "concurrency: 6" in n.yaml`)
+	apply("version: 4", "concurrency: 6")
+	check("enough slots", 3, "move them to version 4")
+	b.send(2*time.Second, 200)
+	check("after another send", 3, "move them to version 4")
+	b.do(rehearsal.Submit(rehearsal.Producer, "note", "{}", "r", "new"))
+	check("after a request for the new version", 3, "move them to version 4")
 }
 
 // A held resource is reported and counted while the others make progress, also in an evicted backlog.

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -33,7 +34,7 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 		if late == 0 {
 			continue
 		}
-		pace, advice := b.describeLimit(r, tenant, name, v.Now)
+		pace, advice := b.describeLimit(v.State, r, tenant, name, v.Now)
 		f := Problem{Check: "backlog", Warning: true, Message: fmt.Sprintf("operation %s cannot clear its backlog at %s, so about %d of %d "+
 			"waiting effects will expire; %s%s",
 			name, pace, late, effects, advice, v.pointToAttention(r, tenant, "those that expire"))}.toFinding()
@@ -46,13 +47,13 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 const inNewVersion = " in a new version of the operation and run effectd policy apply"
 
 // AdviseOnConcurrency returns the steps that would send an operation's backlog before it expires, or nil unless its
-// `concurrency` makes it late.
-func AdviseOnConcurrency(s *aggregate.State, name events.OperationName, now events.Instant) []wire.AttentionChoice {
+// `concurrency` makes it late. `file` is the operation's file, or "" if that is not known.
+func AdviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) []wire.AttentionChoice {
 	b := collectBacklogs(s, Owner(), now)[name]
 	if b == nil || !b.isLimitedByConcurrency() || b.clearsAt(b.interval, now) {
 		return nil
 	}
-	return b.adviseOnConcurrency(name, now)
+	return b.adviseOnConcurrency(s, name, file, now)
 }
 
 func (b *backlog) isLimitedByConcurrency() bool {
@@ -64,7 +65,7 @@ func (b *backlog) isLimitedByResources() bool {
 }
 
 // describeLimit names the setting that limits the pace, and what to change.
-func (b *backlog) describeLimit(r Reader, tenant events.Tenant, name events.OperationName, now events.Instant) (pace, advice string) {
+func (b *backlog) describeLimit(s *aggregate.State, r Reader, tenant events.Tenant, name events.OperationName, now events.Instant) (pace, advice string) {
 	const raiseRate = `to send them in time, raise "rate"` + inNewVersion
 	byRate, observed := b.rate.Interval(), "one send every "+b.interval.Round(time.Millisecond).String()
 	switch {
@@ -74,7 +75,7 @@ func (b *backlog) describeLimit(r Reader, tenant events.Tenant, name events.Oper
 		return "its current pace of " + observed + `, which is slower than "rate" and "concurrency" allow`, `for later effects, raise "expires"` + inNewVersion
 	case b.isLimitedByConcurrency():
 		var steps []string
-		for _, step := range b.adviseOnConcurrency(name, now) {
+		for _, step := range b.adviseOnConcurrency(s, name, "", now) {
 			steps = append(steps, step.Text+": "+r.command(tenant, step.Command))
 		}
 		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), strings.Join(steps, "; ")
@@ -87,10 +88,15 @@ func (b *backlog) describeLimit(r Reader, tenant events.Tenant, name events.Oper
 // maxConcurrency is the highest value that an operation file accepts.
 const maxConcurrency = 1024
 
-// adviseOnConcurrency names the lowest value that leaves a fifth of the remaining time for making the change.
-func (b *backlog) adviseOnConcurrency(name events.OperationName, now events.Instant) []wire.AttentionChoice {
+// adviseOnConcurrency names the lowest value that leaves a fifth of the remaining time for making the change,
+// unless the newest version is already fast enough.
+func (b *backlog) adviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) []wire.AttentionChoice {
 	const apply = "effectd policy apply"
 	intervalWith := func(slots int) time.Duration { return b.interval * time.Duration(b.concurrency) / time.Duration(slots) }
+	if o := s.Operation(name, 0); o != nil && o.Contract.Concurrency > b.concurrency &&
+		b.clearsAt(max(intervalWith(o.Contract.Concurrency), b.rate.Interval()), now) {
+		return b.adviseOnMove("to send them in time, ", name, o.Contract.Version)
+	}
 	needed := 1 + sort.Search(maxConcurrency, func(i int) bool { return b.clearsAt(intervalWith(i+1)*5/4, now) })
 	if needed > maxConcurrency {
 		return []wire.AttentionChoice{{Text: `no "concurrency" would be enough; for later effects, raise "expires"`, Command: apply}}
@@ -99,14 +105,30 @@ func (b *backlog) adviseOnConcurrency(name events.OperationName, now events.Inst
 	if intervalWith(needed) < b.rate.Interval() {
 		settings += ` and a higher "rate"`
 	}
-	pause, flag := "then pause the waiting effects", " --operation "+string(name)
+	version := nextVersion(s, name)
+	edit := fmt.Sprintf(`if the service allows it, set "version: %d" and %s in %s`, version, settings, cmp.Or(file, "the operation's file"))
+	return append([]wire.AttentionChoice{{Text: edit, Command: apply}}, b.adviseOnMove("then ", name, version)...)
+}
+
+// nextVersion returns a version above all that were registered, including retired ones.
+func nextVersion(s *aggregate.State, name events.OperationName) (next int64) {
+	for _, o := range s.Operations() {
+		if o.Contract.Name == name {
+			next = max(next, o.Contract.Version+1)
+		}
+	}
+	return next
+}
+
+// adviseOnMove returns the steps that move the backlog to a version. The first begins with `lead`.
+func (b *backlog) adviseOnMove(lead string, name events.OperationName, version int64) []wire.AttentionChoice {
+	pause, flag := lead+"pause the waiting effects", " --operation "+string(name)
 	if b.concurrency == 1 {
-		pause = "then, if their order does not matter, pause them"
+		pause += ", if their order does not matter"
 	}
 	return []wire.AttentionChoice{
-		{Text: "to send them in time, if the service allows it, set " + settings + " in a new version", Command: apply},
 		{Text: pause, Command: "effectd pause" + flag + " --reason TEXT"},
-		{Text: "move them to that version", Command: "effectd retry --replace" + flag + " --cause paused"},
+		{Text: fmt.Sprintf("move them to version %d", version), Command: "effectd retry --replace" + flag + " --cause paused"},
 		{Text: "and send them", Command: "effectd resume" + flag},
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -335,7 +336,7 @@ func (v *View) budgetFindings(r Reader) (all []Finding) {
 			left = "has " + v.Units.Format(unit, max(0, budget-used)) + " of " + v.Units.Format(unit, budget) + " left"
 		}
 		all = append(all, Finding{Tenant: t.Tenant, Alert: "EffectdBudgetNearlySpent", Warning: true, Listed: true,
-			Message: fmt.Sprintf("task %s %s; to raise its budget, run %s", t.ID, left, r.command(t.Tenant, "effectd task amend")),
+			Message: fmt.Sprintf("task %s %s; to raise its budget, run %s", t.ID, left, r.command(t.Tenant, attention.BudgetCommand(v.Units, t.ID, unit, 0))),
 			Notice:  &Notice{On: home.NotifyBudget, Subject: task + " " + string(unit), Title: "A budget is nearly spent", Path: "/tasks", Text: "Task " + task + " " + left + "."}})
 	})
 	return all

@@ -18,6 +18,8 @@ const minObservedSends = 6
 // A backlog is one operation's admitted effects that wait for their turn.
 type backlog struct {
 	rate           operation.Rate
+	version        int64 // the one with the most effects, whose concurrency stands for all
+	byVersion      map[int64]int64
 	concurrency    int
 	pacesResources bool // `per_resource` sets a limit
 	// The time from one send to the next that the concurrency allows, and the one that is expected.
@@ -33,7 +35,7 @@ type sender struct {
 	version int64 // 0 if the order spans the versions
 }
 
-// add appends a cohort. The settings of the most recently admitted one stand for all.
+// add appends a cohort. The pacing of the most recently admitted one stands for all.
 func (b *backlog) add(effects aggregate.Cohort, c *operation.Contract, p aggregate.Pacing) {
 	who := sender{aggregate.Caller{Tenant: effects.Effect.Tenant, Principal: effects.Effect.Principal}, c.Version}
 	if p.WaitsForService {
@@ -45,7 +47,10 @@ func (b *backlog) add(effects aggregate.Cohort, c *operation.Contract, p aggrega
 		b.queueOf[who], b.queues = i, append(b.queues, nil)
 	}
 	b.queues[i] = append(b.queues[i], effects)
-	b.rate, b.concurrency = p.Rate, max(1, c.Concurrency)
+	if b.byVersion[c.Version] += effects.Count; b.byVersion[c.Version] >= b.byVersion[b.version] {
+		b.version, b.concurrency = c.Version, max(1, c.Concurrency)
+	}
+	b.rate = p.Rate
 	b.pacesResources = p.PerResource != nil && *p.PerResource != operation.ResourcePacing{}
 }
 
@@ -67,12 +72,14 @@ func (b *backlog) interleaveTasks() {
 func (b *backlog) setPace(s *aggregate.State, name events.OperationName, inFlight int64) {
 	b.interval = b.rate.Interval()
 	p := s.ProgressOf(name)
-	if newest := s.Operation(name, 0); newest != nil && newest.Contract.Version != p.Version {
+	newest := s.Operation(name, 0)
+	isOutdated := newest != nil && newest.Contract.Version != p.Version
+	if isOutdated && b.version != p.Version { // a new version changes a backlog's rate, but not its slots
 		return
 	}
 	b.byConcurrency = time.Duration(p.SendMS) * time.Millisecond / time.Duration(b.concurrency)
 	b.interval = max(b.interval, b.byConcurrency)
-	if p.Sends >= minObservedSends {
+	if !isOutdated && p.Sends >= minObservedSends {
 		// Results arrive in bursts, and the first of a burst would otherwise stand for the whole wait.
 		b.interval = max(b.interval, time.Duration(p.BusyMS)*time.Millisecond/time.Duration(p.Sends+inFlight))
 	}
@@ -133,7 +140,7 @@ func collectBacklogs(s *aggregate.State, r Reader, now events.Instant) map[event
 			return true
 		}
 		if all[e.Operation()] == nil {
-			all[e.Operation()] = &backlog{queueOf: map[sender]int{}}
+			all[e.Operation()] = &backlog{queueOf: map[sender]int{}, byVersion: map[int64]int64{}}
 		}
 		all[e.Operation()].add(c, op.Contract, s.PacingOf(op.Contract))
 		return true

@@ -90,7 +90,7 @@ func TestExhaustedBudgetWarnsUntilItIsRaised(t *testing.T) {
 	w.openTask(rehearsal.Producer, "job", "the shop", time.Hour)
 	w.request(rehearsal.Other, "the shop", 700)
 	w.request(rehearsal.Producer, "job", 500)
-	const want = "has USD 3.00 left; run effectd task amend 'the shop' --budget USD=N with a total N of at least 12.00"
+	const want = "has USD 3.00 left; before you retry the latest, run effectd task amend 'the shop' --budget USD=12.00"
 	w.wantFinding("after a refusal", refuses, want)
 	w.wantFindingFor(rehearsal.Producer, "after a refusal", refuses, want)
 	for _, who := range []aggregate.Caller{rehearsal.Other, rehearsal.Foreman, rehearsal.Stranger} {

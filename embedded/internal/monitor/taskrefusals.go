@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -252,20 +253,15 @@ func (v *View) isStillRefused(x TaskRefusal) bool {
 
 func (v *View) describeRefusal(r Reader, x TaskRefusal, t *aggregate.Task) Finding {
 	cause := "it expired at " + formatTime(v.wallTime(t.ExpiresAt))
-	remedy := "an expired task cannot be extended, so open a new one with " + r.command(t.Tenant, "effectd task open") + "; to end this warning and give up the task's " +
-		"unfinished steps permanently, run " + r.command(t.Tenant, "effectd task close "+quoteArgument(t.ID))
+	remedy := "the producer can repeat them in a new task; to give up the unfinished steps permanently, run " +
+		r.command(t.Tenant, "effectd task close "+quoteArgument(t.ID))
 	if x.Unit != "" {
 		cause = "its budget has " + v.Units.Format(x.Unit, max(0, amountLeft(t, x.Unit))) + " left"
-		unit, total := string(x.Unit), t.Accounts[x.Unit].Max-amountLeft(t, x.Unit)+x.Amount
-		if currency, isMoney := v.Units.Currency(x.Unit); isMoney {
-			unit = currency.Code
-		}
-		remedy = fmt.Sprintf("run %s --budget %s=N with a total N of at least %s, plus the cost of any other refused request",
-			r.command(t.Tenant, "effectd task amend "+quoteArgument(t.ID)), unit, v.Units.Decimal(x.Unit, total))
+		total := t.Accounts[x.Unit].Max - amountLeft(t, x.Unit) + x.Amount
+		remedy = "before you retry the latest, run " + r.command(t.Tenant, attention.BudgetCommand(v.Units, t.ID, x.Unit, total))
 	}
-	remedy += "; the producer can repeat the refused requests" + v.pointToAttention(r, t.Tenant, "the steps that the ledger has accepted")
 	f := Finding{Tenant: t.Tenant, Alert: alertTaskRefuses, Warning: true,
-		Message: fmt.Sprintf("requests for task %s are being refused, most recently at %s, because %s; %s", t.ID, formatTime(v.wallTime(x.At)), cause, remedy)}
+		Message: fmt.Sprintf("requests for task %s are being refused, because %s; %s", t.ID, cause, remedy)}
 	if name := string(t.Tenant) + "/" + string(t.ID); x.IsRoot {
 		f.Notice = &Notice{On: home.NotifyBudget, Subject: name + " refuses " + string(x.Unit), Title: "A task is refusing requests", Path: "/tasks",
 			Text: "Requests for task " + name + " are being refused, because " + cause + "."}
