@@ -72,6 +72,9 @@ func TestRetryAdmitsBacklogInOrder(t *testing.T) {
 	for _, step := range []string{"a", "b", "c"} {
 		b.do(payArgs(step, step)...).want(t, 1)
 	}
+	if r := b.do("attention"); strings.Contains(r.out, "nothing") || !strings.Contains(r.out+r.err, "did not fit in the task's budget") {
+		t.Errorf("attention = %+v, want the refusals at once", r)
+	}
 	b.do("task", "amend", "shop", "--budget", "USD=100", "--yes").want(t, 0)
 	r := decodeJSON[effects.BacklogResult](t, b.do("retry", "--cause", "budget_exceeded", "--yes", "--json").want(t, 1))
 	if r.Count != 2 || len(r.Skipped) != 1 || r.Skipped[0].Step != "c" || r.Skipped[0].Error.Code != wire.BudgetExceeded {

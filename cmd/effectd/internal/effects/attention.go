@@ -30,8 +30,17 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 		if err != nil {
 			return err
 		}
-		v := attentionView{a, groupUnknownCalls(e, l, a.Items)}
+		refusals := describeNewRefusals(e, l, a.Items)
+		v := attentionView{a, groupUnknownCalls(e, l, a.Items), len(refusals) > 0}
 		e.Show(v, func(p *cli.Page) { printAttention(p, v, e.InTenant(), e.Now()) })
+		for _, text := range refusals {
+			e.Note("warning: %s", cli.Sanitize(text))
+		}
+		if len(refusals) > 0 {
+			e.Note("  → a refusal takes a minute to become an item; to list the effects, run: effectd list --state permitted")
+		} else if len(a.Items) == 0 && !e.JSON {
+			e.Note("note: work that is held, retried or queried can take a minute to appear")
+		}
 		if a.Restricted {
 			e.Note("warning: work that the policy does not let you observe needs attention")
 		}
@@ -45,9 +54,44 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 	})
 }
 
+// describeNewRefusals describes the refused admissions that have no item, because their producers may still repeat them.
+func describeNewRefusals(e *cli.Env, l *client.Client, items []wire.AttentionItem) (all []string) {
+	newest, err := l.List(e.Ctx, wire.ListRequest{State: string(wire.StatePermitted), Limit: view.MaxPageRows})
+	if err != nil {
+		e.Note("warning: could not look for effects that were refused in the last minute: %s", cli.Sanitize(err.Error()))
+	}
+	type group struct {
+		operation events.OperationName
+		cause     wire.AttentionCause
+	}
+	counts := map[group]int{}
+	for i := range newest.Items {
+		if x := &newest.Items[i]; x.AdmitError != nil && x.AdmitError.At != 0 && x.Dismissed == nil && !x.Guarded {
+			counts[group{x.Operation, wire.AttentionCause(x.AdmitError.Code)}]++
+		}
+	}
+	for _, item := range items {
+		counts[group{item.Operation, item.Cause}] -= int(item.Count)
+	}
+	for g, n := range counts {
+		if n <= 0 {
+			continue
+		}
+		count := words.Count(n, "effect", "effects")
+		if newest.Cursor != "" {
+			count = "at least " + count
+		}
+		all = append(all, fmt.Sprintf("not listed above: %s of %s %s", count, g.operation, words.Cause(g.cause)))
+	}
+	slices.Sort(all)
+	return all
+}
+
 func printAttention(p *cli.Page, a attentionView, inTenant string, now time.Time) {
 	switch {
 	case len(a.Items) > 0:
+	case a.hasRefusals:
+		p.Line("no item yet" + inTenant + ", but some effects were not admitted")
 	case len(a.MayOmit) > 0:
 		p.Line("no item was found" + inTenant + ", but the answer may be incomplete")
 	case a.Restricted:

@@ -14,6 +14,8 @@ import (
 type attentionView struct {
 	wire.Attention `json:",inline"`
 	Exceptions     exceptionGroups `json:"exceptions,omitempty"`
+
+	hasRefusals bool // some effects were refused admission, but are in no item
 }
 
 // groupUnknownCalls groups the newest unknown calls of each item. The items share the limit on reads,

@@ -22,10 +22,14 @@ func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time, fields
 	view.AddFieldColumns(p, items, fields)
 }
 
-// describeAdvice avoids "new_step" for a stopped step, which its producer continues with a replacement.
+// describeAdvice avoids "new_step" for a stopped step, which its producer continues with a replacement, and
+// "wait" for work that may expire if its operator waits.
 func describeAdvice(x *wire.Effect) string {
 	if x.Fate == wire.FateSuperseded && x.Replaceable {
 		return "replace"
+	}
+	if x.Advice == wire.AdviceWait && concernOf(x).Cause == wire.AttentionExpiring {
+		return "see attention"
 	}
 	return string(x.Advice)
 }

@@ -69,6 +69,7 @@ type stepsFooter struct {
 	pages        int
 	beforeGap    int
 	hasCollected bool
+	hasExpiring  bool
 }
 
 func (n *stepsFooter) add(items []wire.Effect) {
@@ -76,6 +77,7 @@ func (n *stepsFooter) add(items []wire.Effect) {
 	for i := range items {
 		x := &items[i]
 		n.totals.add(x.MaxCost, x.CreatedAt)
+		n.hasExpiring = n.hasExpiring || concernOf(x).Cause == wire.AttentionExpiring
 		for _, r := range cli.Remedies(x) {
 			if text := cli.DescribeListedRemedy(x, r); !slices.Contains(n.remedies, text) {
 				n.remedies = append(n.remedies, text)
@@ -112,6 +114,9 @@ func (n *stepsFooter) printHints(e *cli.Env) {
 	}
 	for _, text := range n.remedies {
 		e.Note("  → %s", cli.Sanitize(text))
+	}
+	if n.hasExpiring {
+		e.Note("  → expiring work may never be sent if you only wait; for its deadline and your choices, run: effectd attention")
 	}
 	if n.hasCollected {
 		e.Note("  → a collected step cannot be retried or replaced, and its advice is stop; %s", cli.CheckBeforeNewStep)
