@@ -270,3 +270,28 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	do("withdraw", "--run-id", "r", "--causal-id", "waits").want(t, 0)
 	fires("both effects are handled")
 }
+
+func TestHintOfExtensionSendsTheWorkThatExpired(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	var clock *wallClock
+	k := openScriptedBankWith(t, longLivedInOrder, func(dir string) *backgroundCmd {
+		return startWithLauncher(t, exec.Command(effectdBinaryPath(t), serveArgs(dir, nil)...), "", func(c *exec.Cmd) (err error) {
+			if clock, err = startWithClock(c); errors.Is(err, errCannotSetClock) {
+				t.Skip(err)
+			}
+			return err
+		})
+	})
+	r := k.extendWithWaitingWork(t)
+	if err := clock.setOffset(2 * time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	k.awaitOutput(`"clock_trusted":false`, "ledger", "status", "--json")
+	k.do("ledger", "confirm-clock", "--json").want(t, 0)
+	k.awaitOutput("2 expired", "attention")
+	k.do("resume", "--operation", "pay").want(t, 0)
+	runPrinted(t, r, "retry", "--yes")
+	k.awaitSuccess("a", "b")
+	k.wantPaid(1, 400, 700)
+}

@@ -32,13 +32,18 @@ type gate struct{ reached, opened chan struct{} }
 // openScriptedBank appends `settings` to the operation file.
 func openScriptedBank(t *testing.T, settings string) *scriptedBank {
 	t.Helper()
+	return openScriptedBankWith(t, settings, func(dir string) *backgroundCmd { return serve(t, dir) })
+}
+
+func openScriptedBankWith(t *testing.T, settings string, start func(dir string) *backgroundCmd) *scriptedBank {
+	t.Helper()
 	k := &scriptedBank{books: &books{t: t, dir: newLedgerDir(t)}, statuses: map[int][]int{}, gates: map[int]*gate{}}
 	service := httptest.NewServer(k)
 	t.Cleanup(service.Close)
 	k.file = strings.Replace(invoiceContract, "URL/payments", service.URL+", body: payload", 1) + "timeout: 10m\n" + settings
 	k.addService("", "")
 	writeFileInDir(t, k.dir, "operations/pay.yaml", k.file)
-	k.api = decodeJSON[embedded.Ready](t, cmdResult{out: serve(t, k.dir).first + "\n"}).APIURL
+	k.api = decodeJSON[embedded.Ready](t, cmdResult{out: start(k.dir).first + "\n"}).APIURL
 	k.do("task", "open", "shop", "-b", "USD=1000", "--holder", "producer").want(t, 0)
 	return k
 }
@@ -93,13 +98,18 @@ func (k *scriptedBank) request(step string, cents int, more ...string) string {
 	return string(id)
 }
 
+// hold keeps the next request for an amount in flight.
+func (k *scriptedBank) hold(cents int) *gate {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.gates[cents] = &gate{make(chan struct{}), make(chan struct{})}
+	return k.gates[cents]
+}
+
 // requestAndHold is like request, but the step stays in flight until the returned function is called.
 func (k *scriptedBank) requestAndHold(step string, cents int, more ...string) (id string, release func()) {
 	k.t.Helper()
-	g := &gate{make(chan struct{}), make(chan struct{})}
-	k.mu.Lock()
-	k.gates[cents] = g
-	k.mu.Unlock()
+	g := k.hold(cents)
 	id = k.request(step, cents, more...)
 	<-g.reached
 	return id, func() { close(g.opened) }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -46,21 +45,35 @@ func TestLimitNamesTheAdmittedWorkAndHowToHoldIt(t *testing.T) {
 	k.wantPaid(1, 400)
 }
 
-func TestExtensionNamesTheWorkThatStillExpires(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	k := openScriptedBank(t, "concurrency: 1\n")
+const longLivedInOrder = "concurrency: 1\nexpires: 12h\n"
+
+// extendWithWaitingWork extends the task while the steps a and b wait, and leaves them paused.
+func (k *scriptedBank) extendWithWaitingWork(t *testing.T) cmdResult {
+	t.Helper()
 	_, release := k.requestAndHold("first", 1)
-	k.do("task", "amend", "shop", "--expires", "8s").want(t, 0)
+	k.do("task", "amend", "shop", "--expires", "25m").want(t, 0)
 	k.request("a", 400)
 	k.request("b", 700)
 	k.do("ledger", "status").wantStdout(t, "does not extend work that is already waiting")
-	r := k.do("task", "amend", "shop", "--expires", "24h").want(t, 0).wantStderr(t, "2 waiting effects for USD 11.00 will still expire")
-	k.awaitOutput("2 expired", "attention")
+	r := k.do("task", "amend", "shop", "--expires", "24h").want(t, 0)
+	k.do("pause", "--operation", "pay", "--reason", "test").want(t, 0)
 	release()
-	runPrinted(t, r, "retry", "--yes")
-	k.awaitSuccess("first", "a", "b")
-	k.wantPaid(1, 400, 700)
+	k.awaitSuccess("first")
+	return r
+}
+
+func TestExtensionNamesTheWorkThatStillExpires(t *testing.T) {
+	t.Parallel()
+	openScriptedBank(t, longLivedInOrder).extendWithWaitingWork(t).wantStderr(t, "2 waiting effects for USD 11.00 will still expire")
+}
+
+func TestListDoesNotAdviseWaitingForExpiry(t *testing.T) {
+	t.Parallel()
+	k := openScriptedBank(t, "rate: 1/h\nexpires: 30m\n")
+	for _, step := range []string{"a", "b", "c"} {
+		k.request(step, 1)
+	}
+	k.awaitOutput("see attention", "list", "--cause", "expiring").wantStderr(t, "run: effectd attention")
 }
 
 func TestPolicyApplyCountsWhatTheOutgoingRevisionDenied(t *testing.T) {
