@@ -42,7 +42,12 @@ func TestEveryShortHistory(t *testing.T) {
 
 func TestEveryLongHistory(t *testing.T) {
 	tiertest.Soak(t)
-	sends.cover(t, bounds{attempts: 2, rare: 2, changes: 2}.in(forSends...), bounds{attempts: 3, rare: 2}.in(forSends...))
+	sends.cover(t, bounds{attempts: 2, rare: 2, changes: 2}.in(forSends...))
+}
+
+func TestEveryLongHistoryOfThreeAttempts(t *testing.T) {
+	tiertest.Soak(t)
+	sends.explore(t, bounds{attempts: 3, rare: 2}.in(forSends...))
 }
 
 func TestEveryShortHistoryOfCalls(t *testing.T) {
