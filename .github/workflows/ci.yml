@@ -1,4 +1,4 @@
-# Runs each step of .ci/run as a job. The weekly run and a manual run use --thorough.
+# Runs each step of .ci/run as a job. The weekly run and a manual run have a job for each thorough part.
 name: CI
 
 on:
@@ -17,20 +17,33 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  plan:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      arguments: ${{ steps.list.outputs.arguments }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: |
+          arguments='["default", "system", "api", "lint", "macos", "race", "demo"]'
+          if [[ $GITHUB_EVENT_NAME == schedule || $GITHUB_EVENT_NAME == workflow_dispatch ]]; then
+            arguments="$(.ci/run --thorough --list | jq -cRn '[inputs | "--thorough " + split(" ")[0]]')"
+          fi
+          echo "arguments=$arguments" >>"$GITHUB_OUTPUT"
+
   check:
-    name: ${{ matrix.step }}
+    name: ${{ matrix.arguments }}
+    needs: plan
     strategy:
       fail-fast: false
       matrix:
-        thorough:
-          - ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
-        step: [default, system, soak, api, lint, macos, race, fuzz, demo]
-        exclude:
-          - { thorough: true, step: system }
-          - { thorough: false, step: soak }
-          - { thorough: false, step: fuzz }
+        arguments: ${{ fromJSON(needs.plan.outputs.arguments) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ matrix.thorough && 360 || 60 }}
+    timeout-minutes: 90
     container:
       # .ci/tools installs Debian's packages as root. Ubuntu has Chromium only as a snap.
       image: golang:1.26-bookworm
@@ -57,7 +70,7 @@ jobs:
         with:
           init-shell: none
       - run: npm install --global npm@11
-      - run: .ci/run ${{ matrix.thorough && '--thorough' || '' }} ${{ matrix.step }}
+      - run: .ci/run ${{ matrix.arguments }}
 
   # The tests need Linux, so macOS runs the demos, which check every result that they report, and
   # the start page with the release's wheel.

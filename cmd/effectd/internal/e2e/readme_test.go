@@ -366,7 +366,7 @@ func TestReadmeBeginsWithCommandsThatCIRuns(t *testing.T) {
 		ci = append(ci, strings.TrimSpace(line))
 	}
 	for _, command := range got {
-		if !slices.Contains(ci, command) && !slices.Contains(ci, command+" || step_failed") {
+		if !slices.Contains(ci, command) {
 			t.Errorf(".ci/run does not run %q", command)
 		}
 	}
