@@ -99,7 +99,7 @@ linters:
     rules:
       - path: (^|/)(cmd|embedded)/
         linters: [forbidigo]
-      - path: _test\.go$
+      - path: _test\.go$|embedded/internal/testnode/
         linters: [forbidigo, errcheck, bodyclose, gochecksumtype]
       # httpcall reads each response from a dedicated connection, and closes the connection instead.
       - path: dispatcher/httpcall/

@@ -335,7 +335,7 @@ claim of a crashed process counts as not sent:
   file: aggregate/sweep.go
   old: t.markLost(e)
   new: 't.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: events.Evidence{Source: "ledger", At: t.in.At}}, settleOptions{})'
-  test: embedded.TestInvariantsHoldAtEveryCrashPoint
+  test: embedded/internal/recoverytest.TestInvariantsHoldAtEveryCrashPoint
 
 lost request is resent:
   guarantee: One send is one request on the wire
@@ -409,7 +409,7 @@ retried claim is granted again:
   file: aggregate/ledger/peer/winners.go
   old: _, known := w.known[nonce]; known
   new: _, known := w.known[nonce]; known && false
-  test: embedded.TestRetriedClaimIsGrantedOnce
+  test: embedded/internal/clustertest.TestRetriedClaimIsGrantedOnce
 
 ended incarnation claims:
   guarantee: Once an incarnation of a node has ended
@@ -634,7 +634,7 @@ no_effect is stated without a signature:
   file: aggregate/operator.go
   old: if c.Outcome == events.OutcomeNoEffect {
   new: if false {
-  test: embedded.TestOperatorCanSettleUnknownEffect
+  test: embedded/internal/effecttest.TestOperatorCanSettleUnknownEffect
 
 unlisted error proves no effect:
   guarantee: "An error code that a bundled contract"
@@ -1032,7 +1032,7 @@ malformed correction stops nothing:
   file: aggregate/ledger/intake/worker.go
   old: "failure := w.logStop(ctx, r); failure != nil"
   new: "failure := (*wire.Error)(nil); failure != nil"
-  test: embedded.TestMalformedQueuedCorrectionStopsTheOldRequest
+  test: embedded/internal/effecttest.TestMalformedQueuedCorrectionStopsTheOldRequest
 
 correction with an earlier ID stops nothing:
   guarantee: A correction that names a replaced request
@@ -1102,7 +1102,7 @@ malformed direct correction stops nothing:
   file: aggregate/ledger/submit.go
   old: "if !isDecoded {"
   new: "if false && !isDecoded {"
-  test: embedded.TestMalformedDirectCorrectionStopsTheOldRequest
+  test: embedded/internal/effecttest.TestMalformedDirectCorrectionStopsTheOldRequest
 
 correction outlives a return:
   guarantee: A return to the stopped payload
@@ -1137,7 +1137,7 @@ waiting queue is not read ahead:
   file: aggregate/ledger/intake/stops.go
   old: "cursor.through < last; batches--"
   new: "false; batches--"
-  test: embedded.TestResumeFirstReadsTheQueuedCorrections
+  test: embedded/internal/effecttest.TestResumeFirstReadsTheQueuedCorrections
 
 withdrawn step is reissued:
   guarantee: An operator reissues only a step
@@ -1856,7 +1856,7 @@ fork replaces an intact log:
   file: embedded/internal/offline/recover_fork.go
   old: if diverges && rec.isIntactToAnchor(ctx, old) {
   new: if diverges && false {
-  test: embedded.TestKeptForkRepeatsNeitherSidesSends
+  test: embedded/internal/recoverytest.TestKeptForkRepeatsNeitherSidesSends
 
 restored ledger derives another key:
   guarantee: A copy of a ledger writes and sends nothing
@@ -1872,14 +1872,14 @@ backup is no mark:
   file: embedded/internal/trust/gather.go
   old: "g.Known, []marks.Mark{e.Backup})"
   new: "g.Known)"
-  test: embedded.TestBackupAheadOfLogIsDistrusted
+  test: embedded/internal/recoverytest.TestBackupAheadOfLogIsDistrusted
 
 conflict is not remembered:
   guarantee: A log that is behind its backup
   file: embedded/internal/trust/gather.go
   old: "g.add(g.Memory.Disputed...)"
   new: "g.add()"
-  test: embedded.TestBackupAheadOfLogIsDistrusted
+  test: embedded/internal/recoverytest.TestBackupAheadOfLogIsDistrusted
 
 unreadable mark is not awaited:
   guarantee: A log that is behind its backup

@@ -1,0 +1,87 @@
+package effecttest
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// checkWarnedOnce delivers a webhook that cannot be applied to e. It checks that the status has one
+// warning, also after a restart, and that the warning stays closed once it has been acknowledged.
+func checkWarnedOnce(r *testnode.Fixture, kind string, e wire.Effect) {
+	r.Helper()
+	wantWarnings := func(want int) {
+		r.Helper()
+		// The read waits for the projection, from which the status is computed.
+		if _, err := r.UserClient("operator").Get(r.Context(), wire.GetRequest{EffectID: e.EffectID, MinPosition: events.Position{Seq: r.LastSeq()}.String()}); err != nil {
+			r.Fatal(err)
+		}
+		all := r.Status().Warnings
+		if got := len(slices.DeleteFunc(slices.Clone(all), func(w string) bool { return !strings.Contains(w, string(e.EffectID)) })); got != want {
+			r.Fatalf("warnings = %q, want %d about effect %s", all, want, e.EffectID)
+		}
+	}
+	deliverWebhook(r, webhookSecret, "created", string(e.IdempotencyKey), 200, "ignored")
+	wantWarnings(0)
+	deliverWebhook(r, webhookSecret, kind, string(e.IdempotencyKey), 200, "recorded")
+	r.Stop()
+	r.Start()
+	deliverWebhook(r, webhookSecret, kind, string(e.IdempotencyKey), 200, "ignored")
+	wantWarnings(1)
+	if _, err := r.UserClient("operator").Acknowledge(r.Context(), wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "checked"}); err != nil {
+		r.Fatal(err)
+	}
+	deliverWebhook(r, webhookSecret, kind, string(e.IdempotencyKey), 200, "ignored")
+	wantWarnings(0)
+}
+
+func TestWebhookAfterShreddingIsAppliedOrReported(t *testing.T) {
+	t.Parallel()
+	s := testnode.NewService(t)
+	s.SetHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusPaymentRequired) })
+	section := strings.NewReplacer("SUBJECT", "key", "  rules:\n",
+		"  rules:\n    - {when: 'request.json.type == \"checked\" && payload.note != \"\"', outcome: succeeded}\n").Replace(webhookSectionYAML)
+	r := testnode.New(t, s, append(slices.Clone(testnode.ProtectedPayloadEdits), "reconcile:", section)...)
+	r.WriteFile("secrets/HOOK", webhookSecret)
+	r.Opts.API = "127.0.0.1:0"
+	r.Start()
+	r.OpenTask("shop", 10_000)
+	e, err := r.SubmitProtectedCharge("run", "declined")
+	if err == nil {
+		_, err = r.UserClient("operator").Shred(t.Context(), wire.EffectReasonRequest{EffectID: e.EffectID})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkWarnedOnce(r, "checked", e)
+	deliverWebhook(r, webhookSecret, "paid", string(e.IdempotencyKey), 200, "recorded")
+	if e = r.GetEffect(e.EffectID); e.ContradictionsOpen != 1 || e.Charged["usd_cents"] != 5 {
+		t.Errorf("want one open contradiction and a charge of 5: %s", testnode.FormatEffect(e))
+	}
+	r.Stop()
+	testnode.CheckProjection(t, r)
+}
+
+func TestWebhookForCollectedEffectIsReported(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	r := newWebhookFixture(t, testnode.NewService(t), "key", shortRetentionEdit...)
+	r.WriteFile("effectd.yaml", "limits: {effect_records: 1}\n")
+	skip := testnode.UseSkippingClock(&r.Opts)
+	r.Start()
+	openShortLivedTask(r, "brief")
+	e, err := r.UserClient("producer").Submit(t.Context(), newTaskChargeRequest("brief", "run", "1"))
+	testnode.Must(t, err)
+	testnode.WantSettled(t, e, events.OutcomeSucceeded)
+	skip(shortTaskLifetime)
+	awaitRecordCount(r, 0)
+	checkWarnedOnce(r, "canceled", e)
+	r.Stop()
+	testnode.CheckProjection(t, r)
+}

@@ -1,0 +1,47 @@
+package testnode
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/testhook"
+)
+
+// OnStep registers f to be called after each step of archiving, migration or creation. If f returns an error,
+// the operation stops.
+func OnStep(o *embedded.Options, f func(step string) error) { testhook.Private(o).Step = f }
+
+// UseSkippingClock gives the ledger a clock that `skip` advances, as if the machine had slept.
+// It takes effect at the next start. Sends and queries still time out by the real clock.
+func UseSkippingClock(o *embedded.Options) (skip func(time.Duration)) {
+	var skipped atomic.Int64
+	testhook.Private(o).Clock = func() ledger.Reading {
+		r, d := site.Now(), time.Duration(skipped.Load())
+		return ledger.Reading{Wall: r.Wall.Add(d), Mono: r.Mono + d}
+	}
+	return func(d time.Duration) { skipped.Add(int64(d)) }
+}
+
+// UseWrongClock sets the ledger's wall clock ahead, from the next start on.
+func UseWrongClock(o *embedded.Options, ahead time.Duration) {
+	testhook.Private(o).Clock = func() ledger.Reading {
+		r := site.Now()
+		return ledger.Reading{Wall: r.Wall.Add(ahead), Mono: r.Mono}
+	}
+}
+
+// SetFinalBackupTimeout sets how long a stopping node may take to update its backup.
+func SetFinalBackupTimeout(o *embedded.Options, d time.Duration) {
+	testhook.Private(o).FinalBackupTimeout = d
+}
+
+// CountDuringAssembly returns the value of `count` once a node has compared its log with its marks.
+// The node is never run, so that no background task changes the count.
+func CountDuringAssembly(ctx context.Context, opts embedded.Options, count func() int) (n int, err error) {
+	err = testhook.Assemble(ctx, opts, func() { n = count() })
+	return n, err
+}

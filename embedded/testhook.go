@@ -1,0 +1,44 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/internal/testhook"
+)
+
+func init() {
+	testhook.Private = func(options any) *site.Private { return &options.(*Options).private }
+	testhook.Of = func(node any) testhook.Node { return hookedNode{node.(*Node)} }
+	testhook.Assemble = func(ctx context.Context, options any, inspect func()) error {
+		d, err := site.OpenDirectory(site.WithDefaults(options.(Options).toSite()))
+		if err != nil {
+			return err
+		}
+		_, err = assembleNode(ctx, d)
+		inspect()
+		return errors.Join(err, d.Release(ctx))
+	}
+}
+
+// A hookedNode implements [testhook.Node].
+type hookedNode struct{ *Node }
+
+func (n hookedNode) BackUp(ctx context.Context) error {
+	if n.backup == nil {
+		return nil
+	}
+	return n.backup.update(ctx)
+}
+
+func (n hookedNode) ConnectAsDispatcher(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
+	return n.connections.Dispatch(ctx, opts...)
+}
+
+func (n hookedNode) ProjectionSnapshot() aggregate.Snapshot { return n.store.projection.Snapshot() }
+
+func (n hookedNode) IsLastChoice(node any) bool { return n.isLastChoice(node.(*Node).self.Incarnation) }
