@@ -417,7 +417,14 @@ func TestQuickStartShowsExampleOperation(t *testing.T) {
 func TestDocsHaveNoBrokenLinks(t *testing.T) {
 	t.Parallel()
 	files := listDocPages(t)
-	for _, file := range append(files, repoDir+"/README.md", repoDir+"/CHANGELOG.md", repoDir+"/CONTRIBUTING.md", repoDir+"/.github/SECURITY.md", repoDir+"/.github/RELEASING.md") {
+	for _, pattern := range []string{"*.md", ".github/*.md", "*/internal/*/README.md", "cmd/effectd/internal/*/README.md"} {
+		matches, err := filepath.Glob(filepath.Join(repoDir, pattern))
+		if err != nil || len(matches) == 0 {
+			t.Fatalf("files that match %s = %v, %v, want some", pattern, matches, err)
+		}
+		files = append(files, matches...)
+	}
+	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

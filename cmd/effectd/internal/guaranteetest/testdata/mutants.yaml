@@ -1,5 +1,5 @@
 # Each mutant is a small change to the source that violates a guarantee of
-# docs/verification.md. See "Mutants" in CONTRIBUTING.md.
+# docs/verification.md. See ../README.md.
 #
 #   guarantee  the first words of the guarantee's row
 #   file, old  the text to replace, which must occur exactly once in the file
