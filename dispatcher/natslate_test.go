@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/natscall"
 	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -40,12 +41,7 @@ type slowExecutor struct {
 }
 
 func newSlowExecutor(t *testing.T) slowExecutor {
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
+	s := testkit.StartNATS(t, &server.Options{DontListen: true}).Server
 	connect := func(_ context.Context, opts ...nats.Option) (*nats.Conn, error) {
 		return nats.Connect("", append([]nats.Option{nats.InProcessServer(s), nats.Timeout(testTimeout)}, opts...)...)
 	}

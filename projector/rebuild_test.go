@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/feed"
 )
@@ -129,26 +129,8 @@ func TestRebuildMatchesIncrementalApply(t *testing.T) {
 
 // startJetStream starts an in-process server with a temporary store.
 func startJetStream(tb testing.TB) jetstream.JetStream {
-	srv, err := server.NewServer(&server.Options{ServerName: "test", DontListen: true, JetStream: true, StoreDir: tb.TempDir(),
-		NoSigs: true, NoLog: true, JetStreamMaxStore: 8 << 30, JetStreamMaxMemory: 64 << 20})
-	if err != nil {
-		tb.Fatal(err)
-	}
-	srv.Start()
-	tb.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	if !srv.ReadyForConnections(time.Minute) {
-		tb.Fatal("the server is not ready")
-	}
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return js
+	srv := testkit.StartNATS(tb, &server.Options{ServerName: "test", DontListen: true, JetStream: true, StoreDir: tb.TempDir(), JetStreamMaxStore: 8 << 30, JetStreamMaxMemory: 64 << 20})
+	return srv.ConnectJetStream()
 }
 
 // writeWorkloadLog writes a log of at least `size` events, and returns the sequence number of its

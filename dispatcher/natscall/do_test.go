@@ -17,6 +17,7 @@ import (
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -41,17 +42,8 @@ func startServer(t *testing.T) *server.Server {
 
 func startServerWithOptions(t *testing.T, o *server.Options) *server.Server {
 	t.Helper()
-	o.Host, o.Port, o.NoSigs, o.NoLog, o.AuthTimeout = "127.0.0.1", server.RANDOM_PORT, true, true, testTimeout.Seconds()
-	s, err := server.NewServer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	if !s.ReadyForConnections(testTimeout) {
-		t.Fatal("the server did not start")
-	}
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	return s
+	o.AuthTimeout = testTimeout.Seconds()
+	return testkit.StartNATS(t, o).Server
 }
 
 func newUserOptions(s *server.Server, user string) Options {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // A desktop runs the effectd program for one user. Its xdg-open only records the link.
@@ -33,9 +34,7 @@ func newDesktop(t *testing.T) *desktop {
 		}
 		_ = os.RemoveAll(home)
 	})
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(home, "effectd"), "../../cmd/effectd").CombinedOutput(); err != nil {
-		t.Fatalf("build effectd: %v\n%s", err, out)
-	}
+	testkit.Build(t, "../../cmd/effectd", filepath.Join(home, "effectd"))
 	if err := os.Mkdir(d.project, 0o700); err != nil {
 		t.Fatal(err)
 	}

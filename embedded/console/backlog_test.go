@@ -2,7 +2,6 @@ package console_test
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"regexp"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -20,14 +20,13 @@ import (
 func TestRetryAndDismissInBrowser(t *testing.T) {
 	tiertest.System(t)
 	var accepts, paid atomic.Int64
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) {
 		if accepts.Load() == 0 {
 			w.WriteHeader(http.StatusTooManyRequests)
 			return
 		}
 		paid.Add(1)
-	}))
-	defer service.Close()
+	})
 	w := newFixture(t, func(w *fixture) {
 		w.writeFile("operations/pay.yaml", `{name: pay, version: 1, resource: "invoice/${payload.invoice}", cost: {usd_cents: "1250"},
   input: {type: object, required: [invoice], additionalProperties: false, properties: {invoice: {type: string}}},

@@ -5,7 +5,6 @@ import (
 	"html"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -58,7 +58,7 @@ type payoutFixture struct {
 // newPayoutFixture starts a node. The edits are alternating old and new texts of the contract.
 func newPayoutFixture(t *testing.T, setUp func(*fixture), edits ...string) payoutFixture {
 	requests := new(atomic.Int64)
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		var payload struct {
 			Status int `json:"status"`
 		}
@@ -69,8 +69,7 @@ func newPayoutFixture(t *testing.T, setUp func(*fixture), edits ...string) payou
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(payload.Status)
 		fmt.Fprintf(w, `{"id":"po_%d"}`, requests.Add(1))
-	}))
-	t.Cleanup(service.Close)
+	})
 	return payoutFixture{newFixture(t, func(w *fixture) {
 		w.writeFile("secrets/HOOK", hookSecret)
 		w.writeFile("operations/payout.yaml", strings.NewReplacer(append(edits, "URL", service.URL)...).Replace(payoutContract))
@@ -412,8 +411,7 @@ func TestResendIsOfferedOnlyIfResubmittable(t *testing.T) {
 
 func TestRevokeEndsRetryableStep(t *testing.T) {
 	t.Parallel()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusConflict) }))
-	defer service.Close()
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusConflict) })
 	w := newFixture(t, withParcels(service.URL))
 	x := w.sendParcel(wire.WaitTerminal)
 	b := w.newSignedInBrowser("operator")

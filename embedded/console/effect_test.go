@@ -3,7 +3,6 @@ package console_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -75,13 +75,12 @@ func (b *browser) assertPage(path string, phrases ...string) {
 func TestEffectPageShowsRetriesAndResult(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) {
 		if requests.Add(1) == 1 {
 			w.WriteHeader(http.StatusConflict)
 		}
 		fmt.Fprint(w, `{"tracking":"<b>ZX-81</b>"}`)
-	}))
-	defer service.Close()
+	})
 	w := newFixture(t, withParcels(service.URL))
 	b := w.newSignedInBrowser("operator")
 	first := "/effects/" + string(w.sendParcel(wire.WaitTerminal).EffectID)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -70,9 +71,7 @@ func TestClearingUnknownCallsInBrowser(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", dir, "../../cmd/effectd").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	testkit.Build(t, "../../cmd/effectd", filepath.Join(dir, "effectd"))
 	w, sent := newMailOutage(t)
 	b := openChromium(w)
 	b.signIn("operator")

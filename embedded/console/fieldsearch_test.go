@@ -3,7 +3,6 @@ package console_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -36,8 +36,7 @@ const markup = `<img src=x onerror="window.injected=1">`
 
 // newCustomerFixture has three payments that concern cus_42, of which only one has that in its resource.
 func newCustomerFixture(t *testing.T, status int, policy string) (w *fixture, last wire.Effect) {
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
-	t.Cleanup(service.Close)
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
 	w = newFixture(t, func(w *fixture) {
 		w.policy += `permit (principal, action == Action::"commit", resource == Operation::"invoice");` + policy
 		w.writeFile("operations/invoice.yaml", fmt.Sprintf(payoutByInvoice, service.URL))

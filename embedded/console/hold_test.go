@@ -3,12 +3,12 @@ package console_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -16,11 +16,10 @@ import (
 // that no probe is sent during the test.
 func TestConsoleShowsAndEndsHold(t *testing.T) {
 	t.Parallel()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Retry-After", "600")
 		w.WriteHeader(http.StatusServiceUnavailable)
-	}))
-	defer service.Close()
+	})
 	w := newFixture(t, func(w *fixture) {
 		w.writeFile("operations/parcel.yaml", fmt.Sprintf(parcelContract, service.URL)+"hold_after: 1\n")
 	})
@@ -55,8 +54,7 @@ func TestConsoleShowsAndEndsHold(t *testing.T) {
 
 func TestHoldOfOneResourceIsNoOutage(t *testing.T) {
 	t.Parallel()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
-	defer service.Close()
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
 	w := newFixture(t, func(w *fixture) {
 		w.writeFile("operations/parcel.yaml", fmt.Sprintf(parcelContract, service.URL)+"hold_after: 3\nper_resource: {concurrency: 1}\n")
 	})

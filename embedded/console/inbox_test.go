@@ -17,6 +17,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -178,8 +179,7 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 // field, and formats amounts in the currencies that the configuration declares.
 func TestSigningPageShowsOriginalOfDuplicate(t *testing.T) {
 	t.Parallel()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<i>down</i>", http.StatusBadGateway) }))
-	defer service.Close()
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "<i>down</i>", http.StatusBadGateway) })
 	w := newFixture(t, func(w *fixture) {
 		w.config += "units: {yen: {currency: JPY, exponent: 0}}\n"
 		w.writeFile("operations/invoice.yaml", fmt.Sprintf(invoiceContract, service.URL))

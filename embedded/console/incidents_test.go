@@ -3,13 +3,13 @@ package console_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -35,8 +35,7 @@ func TestRiskyActionsNeedConfirmation(t *testing.T) {
 // A bulk query skips effects whose contract does not define a query, and reports them as skipped.
 func TestBulkQuerySkipsEffectsWithoutQuerySupport(t *testing.T) {
 	t.Parallel()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
-	defer service.Close()
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
 	w := newFixture(t, withParcels(service.URL))
 	w.sendParcel(wire.WaitTerminal)
 	w.payWithLostResponse("r", "1", "alice", 100)
@@ -82,8 +81,7 @@ func TestPauseAndResume(t *testing.T) {
 // effects at once. When the node stops, a warning appears at the top of the page.
 func TestOperatorHandlesOutageInBrowser(t *testing.T) {
 	tiertest.System(t)
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
-	defer service.Close()
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) })
 	w := newFixture(t, func(w *fixture) {
 		w.writeFile("operations/alert.yaml", strings.ReplaceAll(fmt.Sprintf(parcelContract, service.URL), "parcel", "alert"))
 	})

@@ -3,7 +3,6 @@ package console_test
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -31,14 +31,13 @@ type keylessFixture struct {
 
 func newKeylessFixture(t *testing.T) keylessFixture {
 	f := keylessFixture{status: new(atomic.Int64), paid: new(atomic.Int64)}
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) {
 		status := int(f.status.Load())
 		if status == http.StatusOK {
 			f.paid.Add(1)
 		}
 		w.WriteHeader(status)
-	}))
-	t.Cleanup(service.Close)
+	})
 	f.contract = strings.Replace(keylessContract, "URL", service.URL, 1)
 	f.fixture = newFixture(t, func(w *fixture) { w.writeFile("operations/pay.yaml", f.contract) })
 	return f

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -47,17 +48,8 @@ func startServerFromConfig(t *testing.T, l Layout) *server.Server {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text)
 	}
-	o.NoSigs, o.NoLog, o.AuthTimeout = true, true, waitTimeout.Seconds()
-	s, err := server.NewServer(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(waitTimeout) {
-		t.Fatal("not ready")
-	}
-	return s
+	o.AuthTimeout = waitTimeout.Seconds()
+	return testkit.StartNATS(t, o).Server
 }
 
 // A server that runs the generated configuration handles services, requests, denials and forged

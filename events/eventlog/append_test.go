@@ -14,18 +14,22 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
+// appendCommand begins each append in the NATS protocol.
+const appendCommand = "HPUB " + wire.LogSubject + " "
+
 // newProxiedStream returns a stream that connects through a proxy, the proxy itself, and a second
 // stream that connects directly.
-func newProxiedStream(t *testing.T, cfg Config) (s *Stream, p *proxy, direct *Stream) {
+func newProxiedStream(t *testing.T, cfg Config) (s *Stream, p *testkit.Proxy, direct *Stream) {
 	srv := startServer(t, t.TempDir())
 	direct = createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
-	p = startProxy(t, srv.Addr().String())
+	p = testkit.StartProxy(t, srv.Addr().String(), 0)
 	short := cfg.AckWait
 	cfg.LedgerID, cfg.AckWait = testLedgerID, time.Minute
-	s, err := Attach(testContext(t), connect(t, p.url()), cfg)
+	s, err := Attach(testContext(t), connect(t, p.Address), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,12 +51,12 @@ func TestAppendSucceedsWhenAckIsLostInDisconnect(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: time.Hour})
 	list := newTestEntries(4, "a", 0)
 	appendAll(t, s, list[:2])
-	p.arm(dropReplies)
+	published := p.Arm(testkit.DropReplies, appendCommand)
 	done := make(chan error, 1)
 	go func() { done <- s.Append(testContext(t), list[2]) }()
-	<-p.passed
+	<-published
 	awaitEntry(t, direct, 3)
-	p.disconnectAll()
+	p.Disconnect()
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -67,11 +71,11 @@ func TestAppendWithLostAckIsUnknown(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
 	list := newTestEntries(4, "a", 0)
 	appendAll(t, s, list[:2])
-	p.arm(dropReplies)
+	published := p.Arm(testkit.DropReplies, appendCommand)
 	ctx, cancel := context.WithCancel(testContext(t))
 	done := make(chan error, 1)
 	go func() { done <- s.Append(ctx, list[2]) }()
-	<-p.passed
+	<-published
 	awaitEntry(t, direct, 3)
 	cancel()
 	err := <-done
@@ -85,7 +89,7 @@ func TestAppendWithLostAckIsUnknown(t *testing.T) {
 	soon, stop := context.WithTimeout(testContext(t), 50*time.Millisecond)
 	defer stop()
 	wantError(t, s.Append(soon, newTestEntry(&list[1], "b", 0)), ErrAppendUnknown)
-	p.disconnectAll()
+	p.Disconnect()
 	appendAll(t, s, list[2:])
 	wantEntries(t, mustReadAll(t, direct), list)
 }
@@ -96,14 +100,14 @@ func TestAppendLostInTransitIsUnknown(t *testing.T) {
 	s, p, direct := newProxiedStream(t, Config{AckWait: 20 * time.Millisecond})
 	list := newTestEntries(3, "a", 0)
 	appendAll(t, s, list[:2])
-	p.arm(dropRequests)
+	published := p.Arm(testkit.DropRequests, appendCommand)
 	ctx, cancel := context.WithCancel(testContext(t))
 	done := make(chan error, 1)
 	go func() { done <- s.Append(ctx, list[2]) }()
-	<-p.passed
+	<-published
 	cancel()
 	wantError(t, <-done, ErrAppendUnknown)
-	p.disconnectAll()
+	p.Disconnect()
 	await(t, "a new connection", s.nc.IsConnected)
 	wantError(t, s.Append(testContext(t), newTestEntry(&list[1], "b", 0)), ErrConflict)
 	wantEntries(t, mustReadAll(t, direct), list)
@@ -116,8 +120,8 @@ func TestAppendLostInTransitIsUnknown(t *testing.T) {
 func TestUnresolvedAppendDetectsConflict(t *testing.T) {
 	srv := startServer(t, t.TempDir())
 	direct := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
-	p := startProxy(t, srv.Addr().String())
-	s, err := Attach(testContext(t), connect(t, p.url()), Config{LedgerID: testLedgerID})
+	p := testkit.StartProxy(t, srv.Addr().String(), 0)
+	s, err := Attach(testContext(t), connect(t, p.Address), Config{LedgerID: testLedgerID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +309,7 @@ func TestAppendReturnsErrUnavailableWhenNotStored(t *testing.T) {
 	ctx, cancel := context.WithCancel(testContext(t))
 	cancel()
 	wantError(t, s.Append(ctx, list[1]), ErrUnavailable)
-	stopServer(srv)
+	srv.Stop()
 	await(t, "the connection lost", func() bool { return !s.nc.IsConnected() })
 	ctx, cancel = context.WithTimeout(testContext(t), 100*time.Millisecond)
 	defer cancel()

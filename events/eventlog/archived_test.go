@@ -87,7 +87,7 @@ func TestReadsSucceedDuringPurges(t *testing.T) {
 		wantEntries(t, mustReadAll(t, reader), log)
 	}
 	t.Run("one server", func(t *testing.T) { test(t, startServer(t, t.TempDir()).ClientURL(), 1) })
-	t.Run("cluster", func(t *testing.T) { tiertest.Soak(t); test(t, startCluster(t).urls(), 3) })
+	t.Run("cluster", func(t *testing.T) { tiertest.Soak(t); test(t, startCluster(t).URLs(), 3) })
 }
 
 // alteredArchive is an archive in which every segment after the first has been replaced.

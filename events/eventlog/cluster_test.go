@@ -2,8 +2,6 @@ package eventlog
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,76 +10,21 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// cluster is a three-server NATS cluster in this process.
-type cluster struct {
-	options []*server.Options
-	servers []*server.Server
-}
-
-func startCluster(t *testing.T) *cluster {
+func startCluster(t *testing.T) testkit.Cluster {
 	t.Helper()
-	c := &cluster{}
-	var routes []string
-	for range 3 {
-		routes = append(routes, fmt.Sprintf("nats://127.0.0.1:%d", porttest.Free(t)))
-	}
-	for i, route := range routes {
-		port := 0
-		if _, err := fmt.Sscanf(route, "nats://127.0.0.1:%d", &port); err != nil {
-			t.Fatal(err)
-		}
-		c.options = append(c.options, &server.Options{
-			ServerName: fmt.Sprintf("s%d", i), Host: "127.0.0.1", Port: porttest.Free(t), JetStream: true, StoreDir: t.TempDir(),
-			SyncAlways: true, NoSigs: true, NoLog: true, JetStreamMaxStore: 2 << 30, JetStreamMaxMemory: 64 << 20,
-			Cluster: server.ClusterOpts{Name: "c", Host: "127.0.0.1", Port: port}, Routes: server.RoutesFromStr(strings.Join(routes, ",")),
-		})
-		c.servers = append(c.servers, nil)
-		c.start(t, i)
-	}
-	t.Cleanup(func() {
-		for _, srv := range c.servers {
-			stopServer(srv)
-		}
-	})
-	await(t, "a meta leader with three peers", func() bool {
-		for _, srv := range c.servers {
-			if srv.JetStreamIsLeader() && len(srv.JetStreamClusterPeers()) == 3 {
-				return true
-			}
-		}
-		return false
-	})
-	return c
+	return testkit.StartCluster(t, &server.Options{SyncAlways: true, JetStreamMaxStore: 2 << 30, JetStreamMaxMemory: 64 << 20})
 }
 
-func (c *cluster) start(t *testing.T, i int) {
-	t.Helper()
-	srv, err := server.NewServer(c.options[i].Clone())
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	c.servers[i] = srv
-}
-
-func (c *cluster) urls() string {
-	var urls []string
-	for _, o := range c.options {
-		urls = append(urls, fmt.Sprintf("nats://127.0.0.1:%d", o.Port))
-	}
-	return strings.Join(urls, ",")
-}
-
-// leader returns the index of the server that leads the log's stream.
-func (c *cluster) leader(t *testing.T) int {
+// awaitLeader returns the index of the server that leads the log's stream.
+func awaitLeader(t *testing.T, c testkit.Cluster) int {
 	found := -1
 	await(t, "a leader of the log", func() bool {
-		for i, srv := range c.servers {
+		for i, srv := range c {
 			if srv.JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, wire.LogStream) {
 				found = i
 			}
@@ -98,9 +41,9 @@ func TestRacingAppendsSurviveLeaderRestart(t *testing.T) {
 	const last = 120
 	c := startCluster(t)
 	cfg := Config{LedgerID: testLedgerID, Replicas: 3, AckWait: 500 * time.Millisecond}
-	writers := []*Stream{createLog(t, c.urls(), cfg)}
+	writers := []*Stream{createLog(t, c.URLs(), cfg)}
 	for range 2 {
-		s, err := Attach(testContext(t), connect(t, c.urls()), cfg)
+		s, err := Attach(testContext(t), connect(t, c.URLs()), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,9 +74,7 @@ func TestRacingAppendsSurviveLeaderRestart(t *testing.T) {
 	}
 	select {
 	case <-half:
-		leader := c.leader(t)
-		stopServer(c.servers[leader])
-		c.start(t, leader)
+		c[awaitLeader(t, c)].Restart()
 	case <-ctx.Done():
 	}
 	if err := group.Wait(); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // startDamagedServer writes a log, damages its files while the server is down, and restarts the
@@ -20,7 +21,7 @@ func startDamagedServer(t *testing.T, list []events.Stored, damage func(t *testi
 	store := t.TempDir()
 	srv := startServer(t, store)
 	appendAll(t, createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID}), list)
-	stopServer(srv)
+	srv.Stop()
 	damage(t, messageDir(store))
 	return connect(t, startServer(t, store).ClientURL())
 }
@@ -183,20 +184,13 @@ func checkTruncationIsDetected(t *testing.T, list []events.Stored, damage func(*
 // entries. The original writer must refuse to append to the forked log.
 func TestAppendRejectsLogForkedDuringRestart(t *testing.T) {
 	store := t.TempDir()
-	port := porttest.Free(t)
-	srv, err := newServer(store, port)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { stopServer(srv) }()
+	srv := testkit.StartNATS(t, newServerOptions(store, porttest.Free(t)))
 	s := createLog(t, srv.ClientURL(), Config{LedgerID: testLedgerID})
 	list := newTestEntries(20, "a", 100)
 	appendAll(t, s, list)
-	stopServer(srv)
+	srv.Stop()
 	combineDamage(flipBit(list[9]), dropIndex)(t, messageDir(store))
-	if srv, err = newServer(store, port); err != nil {
-		t.Fatal(err)
-	}
+	srv.Restart()
 	another := attachStream(t, srv.ClientURL())
 	for tip := &list[8]; tip.Seq < 20; {
 		fork := newTestEntry(tip, "b", 0)

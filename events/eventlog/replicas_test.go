@@ -25,7 +25,7 @@ func TestDamagedReplicaIsToleratedAndIdentified(t *testing.T) {
 	const last, damaged = 60, 30
 	c := startCluster(t)
 	cfg := Config{LedgerID: testLedgerID, Replicas: 3}
-	log := createLog(t, c.urls(), cfg)
+	log := createLog(t, c.URLs(), cfg)
 	want := newTestEntries(last, "a", 0)
 	appendAll(t, log, want)
 	check := func() (bad []Replica) {
@@ -41,10 +41,10 @@ func TestDamagedReplicaIsToleratedAndIdentified(t *testing.T) {
 		t.Fatalf("damage in an intact cluster: %v", bad)
 	}
 
-	victim := (c.leader(t) + 1) % 3
-	name := c.options[victim].ServerName
-	stopServer(c.servers[victim])
-	file := filepath.Join(messageDir(c.options[victim].StoreDir), "1.blk")
+	victim := (awaitLeader(t, c) + 1) % 3
+	name := c[victim].Options.ServerName
+	c[victim].Stop()
+	file := filepath.Join(messageDir(c[victim].Options.StoreDir), "1.blk")
 	block, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -53,12 +53,12 @@ func TestDamagedReplicaIsToleratedAndIdentified(t *testing.T) {
 	if err := os.WriteFile(file, block, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.start(t, victim)
+	c[victim].Restart()
 	if bad := check(); len(bad) != 1 || bad[0].Server != name || !bytes.HasSuffix([]byte(bad[0].Damage), fmt.Appendf(nil, " %d", damaged)) {
 		t.Fatalf("got %v, want entry %d of %s", bad, damaged, name)
 	}
 
-	js := connect(t, c.servers[victim].ClientURL())
+	js := connect(t, c[victim].ClientURL())
 	readsAll := func() {
 		t.Helper()
 		var got []events.Stored
@@ -85,7 +85,7 @@ func TestDamagedReplicaIsToleratedAndIdentified(t *testing.T) {
 	readsAll()
 
 	await(t, "leadership of the damaged server", func() bool {
-		if c.servers[victim].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, wire.LogStream) {
+		if c[victim].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, wire.LogStream) {
 			return true
 		}
 		_, _ = js.Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN."+wire.LogStream, fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, name), defaultAckWait)
@@ -114,7 +114,7 @@ func (s *unreliableStream) CreateConsumer(ctx context.Context, cfg jetstream.Con
 
 func TestLostConsumerDoesNotBlameAReplica(t *testing.T) {
 	tiertest.System(t)
-	log := createLog(t, startCluster(t).urls(), Config{LedgerID: testLedgerID, Replicas: 3})
+	log := createLog(t, startCluster(t).URLs(), Config{LedgerID: testLedgerID, Replicas: 3})
 	appendAll(t, log, newTestEntries(3, "a", 0))
 	log.stream = &unreliableStream{Stream: log.stream}
 	all, err := log.CheckReplicas(testContext(t), ReplicaCheck{Contents: true})

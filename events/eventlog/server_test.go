@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.uber.org/goleak"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -42,45 +43,30 @@ func TestMain(m *testing.M) {
 // so that tests can simulate a server crash.
 func serveUntilKilled(store, port string) {
 	n, _ := strconv.Atoi(port)
-	srv, err := newServer(store, n)
+	srv, err := server.NewServer(newServerOptions(store, n))
 	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+		panic(err)
+	}
+	srv.Start()
+	if !srv.ReadyForConnections(time.Minute) {
+		panic("the server is not ready")
 	}
 	fmt.Println(srv.ClientURL())
 	select {}
 }
 
-func newServer(store string, port int, users ...*server.User) (*server.Server, error) {
-	srv, err := server.NewServer(&server.Options{
+func newServerOptions(store string, port int, users ...*server.User) *server.Options {
+	return &server.Options{
 		ServerName: "test", Host: "127.0.0.1", Port: port, JetStream: true, StoreDir: store, SyncAlways: true,
 		NoSigs: true, NoLog: true, JetStreamMaxStore: 4 << 30, JetStreamMaxMemory: 64 << 20, Users: users, AuthTimeout: 60,
-	})
-	if err != nil {
-		return nil, err
 	}
-	srv.Start()
-	if !srv.ReadyForConnections(time.Minute) {
-		return nil, fmt.Errorf("server is not ready")
-	}
-	return srv, nil
 }
 
 // startServer starts a NATS server that calls fsync after every message. The server is stopped when
 // the test ends.
-func startServer(t testing.TB, store string, users ...*server.User) *server.Server {
+func startServer(t testing.TB, store string, users ...*server.User) *testkit.NATS {
 	t.Helper()
-	srv, err := newServer(store, -1, users...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { stopServer(srv) })
-	return srv
-}
-
-func stopServer(srv *server.Server) {
-	srv.Shutdown()
-	srv.WaitForShutdown()
+	return testkit.StartNATS(t, newServerOptions(store, server.RANDOM_PORT, users...))
 }
 
 // connect opens a connection with the options recommended for the log.

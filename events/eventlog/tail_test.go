@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // If an entry is missing from the stream, a consumer silently skips it, so Tail must detect the gap
@@ -82,15 +83,15 @@ func TestLocalTailDeliversUnacknowledgedEntries(t *testing.T) {
 	}()
 	appendAll(t, s, list[:2])
 	wantEntries(t, []events.Stored{<-got, <-got}, list[:2])
-	p.arm(dropReplies)
+	published := p.Arm(testkit.DropReplies, appendCommand)
 	ctx, cancel := context.WithCancel(testContext(t))
 	unknown := make(chan error, 1)
 	go func() { unknown <- s.Append(ctx, list[2]) }()
-	<-p.passed
+	<-published
 	awaitEntry(t, direct, 3)
 	cancel()
 	wantError(t, <-unknown, ErrAppendUnknown)
-	p.disconnectAll()
+	p.Disconnect()
 	wantEntries(t, []events.Stored{<-got}, list[2:3])
 	appendAll(t, direct, list[3:4])
 	wantEntries(t, []events.Stored{<-got}, list[3:4])

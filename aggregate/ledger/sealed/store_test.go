@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -44,25 +44,8 @@ type fixture struct {
 
 func newFixture(t *testing.T, c Config) *fixture {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir(),
-		MaxPayload: 2 << 20})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	if !srv.ReadyForConnections(30 * time.Second) {
-		t.Fatal("server not ready")
-	}
-	conn, err := nats.Connect(srv.ClientURL(), nats.Timeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
-	js, err := jetstream.New(conn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	srv := testkit.StartNATS(t, &server.Options{JetStream: true, StoreDir: t.TempDir(), MaxPayload: 2 << 20})
+	js := srv.ConnectJetStream()
 	key := newKey(t)
 	if err := Create(t.Context(), js, c, key); err != nil {
 		t.Fatal(err)

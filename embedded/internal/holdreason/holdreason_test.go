@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -98,19 +99,5 @@ func TestStandbyReportsWhyEffectsAreHeld(t *testing.T) {
 // connect starts a NATS server and returns a connection to it.
 func connect(t *testing.T) *nats.Conn {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(time.Minute) {
-		t.Fatal("the server does not start")
-	}
-	conn, err := nats.Connect(s.ClientURL(), nats.CustomInboxPrefix(wire.InboxPrefix+"node"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
-	return conn
+	return testkit.StartNATS(t, &server.Options{}).Connect(nats.CustomInboxPrefix(wire.InboxPrefix + "node"))
 }

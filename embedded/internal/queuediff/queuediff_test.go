@@ -8,31 +8,19 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
 func TestBackupReadsEachQueuedRequestOnce(t *testing.T) {
 	t.Parallel()
-	srv, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	if !srv.ReadyForConnections(time.Minute) {
-		t.Fatal("the server is not ready")
-	}
-	conn, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
-	js, _ := jetstream.New(conn, jetstream.WithDefaultTimeout(time.Minute))
+	srv := testkit.StartNATS(t, &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir()})
+	js := srv.ConnectJetStream(jetstream.WithDefaultTimeout(time.Minute))
+	conn := js.Conn()
 	create := func() jetstream.Stream {
 		c := intake.Config{QueuedPerPrincipal: 2 * maxDeletedListed}.RequestStream()
 		c.DenyPurge = false

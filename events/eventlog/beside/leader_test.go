@@ -7,24 +7,15 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // While a stream elects its leader, the servers receive a request but none replies. A node that joined
 // the ledger at that moment must get an error, so that it tries again.
 func TestAtLeaderGivesUpWithoutReply(t *testing.T) {
-	s, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	defer s.Shutdown()
-	conn, err := nats.Connect("", nats.InProcessServer(s))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	conn := testkit.StartNATS(t, &server.Options{DontListen: true}).Connect()
 	_, subscribeErr := conn.SubscribeSync("$JS.API.>")
 	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(time.Millisecond))
 	if err := errors.Join(subscribeErr, err); err != nil {

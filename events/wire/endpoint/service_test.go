@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats-server/v2/server"
@@ -47,32 +48,16 @@ func (b *lockedBuffer) text() string {
 
 func newFixture(t *testing.T) fixture {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true, MaxPayload: 4096})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	if !srv.ReadyForConnections(testTimeout) {
-		t.Fatal("server not ready")
-	}
-	connect := func() *nats.Conn {
-		c, err := nats.Connect(srv.ClientURL(), nats.Timeout(time.Minute))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(c.Close)
-		return c
-	}
+	srv := testkit.StartNATS(t, &server.Options{MaxPayload: 4096})
 	ctx, stop := context.WithCancel(context.Background())
 	t.Cleanup(stop)
 	log := &lockedBuffer{}
-	conn := connect()
+	conn := srv.Connect()
 	s, err := New(ctx, conn, "1.2.3", slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fixture{s, connect(), log}
+	return fixture{s, srv.Connect(), log}
 }
 
 func (f fixture) addHandler(t *testing.T, serve Serve) {

@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,16 +9,14 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // A cluster is three NATS servers in this process, with a replicated queue.
 type cluster struct {
 	*testing.T
-	options [3]*server.Options
-	servers [3]*server.Server
-	urls    string
+	servers testkit.Cluster
 	js      jetstream.JetStream
 }
 
@@ -33,25 +30,11 @@ var neededSubjects = []string{"$JS.API.STREAM.UPDATE." + wire.RequestStream, "$J
 	"$JS.API.STREAM.CREATE." + savedStream, "$JS.API.STREAM.DELETE." + wire.RequestStream, "$JS.API.STREAM.CREATE." + wire.RequestStream}
 
 func startCluster(t *testing.T) *cluster {
-	c := &cluster{T: t}
-	var routes, urls []string
-	for i := range c.options {
-		o := &server.Options{ServerName: fmt.Sprint("s", i), Host: "127.0.0.1", Port: porttest.Free(t), JetStream: true, StoreDir: t.TempDir(),
-			SyncAlways: true, NoSigs: true, NoLog: true, Cluster: server.ClusterOpts{Name: "c", Host: "127.0.0.1", Port: porttest.Free(t)}}
-		o.Users, o.NoAuthUser = []*server.User{{Username: "node"}}, "node"
-		for _, subject := range neededSubjects {
-			o.Users = append(o.Users, &server.User{Username: subject, Permissions: &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{subject}}}})
-		}
-		c.options[i] = o
-		routes, urls = append(routes, fmt.Sprint("nats://127.0.0.1:", o.Cluster.Port)), append(urls, fmt.Sprint("nats://127.0.0.1:", o.Port))
+	o := &server.Options{SyncAlways: true, Users: []*server.User{{Username: "node"}}, NoAuthUser: "node"}
+	for _, subject := range neededSubjects {
+		o.Users = append(o.Users, &server.User{Username: subject, Permissions: &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{subject}}}})
 	}
-	for i, o := range c.options {
-		o.Routes = server.RoutesFromStr(strings.Join(routes, ","))
-		c.start(i)
-		t.Cleanup(func() { c.stop(i) })
-	}
-	c.awaitMetaLeader(3)
-	c.urls = strings.Join(urls, ",")
+	c := &cluster{T: t, servers: testkit.StartCluster(t, o)}
 	c.js = c.connect()
 	_, err := c.js.CreateStream(t.Context(), queueConfig)
 	c.check(err)
@@ -59,25 +42,13 @@ func startCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) connect(options ...nats.Option) jetstream.JetStream {
-	conn, err := nats.Connect(c.urls, append(options, nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond),
+	conn, err := nats.Connect(c.servers.URLs(), append(options, nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
 	c.check(err)
 	c.Cleanup(conn.Close)
 	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(30*time.Second))
 	c.check(err)
 	return js
-}
-
-func (c *cluster) start(i int) {
-	s, err := server.NewServer(c.options[i].Clone())
-	c.check(err)
-	s.Start()
-	c.servers[i] = s
-}
-
-func (c *cluster) stop(i int) {
-	c.servers[i].Shutdown()
-	c.servers[i].WaitForShutdown()
 }
 
 func (c *cluster) check(err error) {
@@ -105,23 +76,12 @@ func (c *cluster) stopQueue() {
 	})
 }
 
-func (c *cluster) awaitMetaLeader(peers int) {
-	c.await("a meta leader", func() bool {
-		for _, s := range c.servers {
-			if s.Running() && s.JetStreamIsLeader() && len(s.JetStreamClusterPeers()) >= peers {
-				return true
-			}
-		}
-		return false
-	})
-}
-
 func (c *cluster) restartAll() {
 	for i := range c.servers {
-		c.stop(i)
+		c.servers[i].Stop()
 	}
 	for i := range c.servers {
-		c.start(i)
+		c.servers[i].Restart()
 	}
-	c.awaitMetaLeader(3)
+	c.servers.AwaitMetaLeader(3)
 }

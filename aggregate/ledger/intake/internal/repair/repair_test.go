@@ -189,9 +189,9 @@ func TestRepairWithLaggingAndRestartedServers(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
 	c.fill()
-	c.stop(2)
+	c.servers[2].Stop()
 	c.awaitQueue("another leader", func(q *jetstream.StreamInfo) bool { return isInService(q) && q.Cluster.Leader != "s2" })
-	c.awaitMetaLeader(2)
+	c.servers.AwaitMetaLeader(2)
 	c.remove(20, 21, 22, 23)
 	_, err := c.js.Publish(t.Context(), wire.RequestPrefix+"main.a", []byte("late"))
 	c.check(err)
@@ -216,8 +216,8 @@ func TestQueueWithoutQuorumIsKept(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t)
 	want := c.fill()
-	c.stop(1)
-	c.stop(2)
+	c.servers[1].Stop()
+	c.servers[2].Stop()
 	c.awaitQueue("a queue without a leader", isLeaderless)
 	r := c.newRepairer()
 	r.timing = defaultTiming
@@ -229,8 +229,8 @@ func TestQueueWithoutQuorumIsKept(t *testing.T) {
 	if err := r.pass(t.Context()); err == nil {
 		t.Fatal("the pass succeeded, want an error")
 	}
-	c.start(1)
-	c.start(2)
+	c.servers[1].Restart()
+	c.servers[2].Restart()
 	c.repair(r)
 	c.wantRepaired(want)
 }
