@@ -8,15 +8,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // BenchmarkCommand measures the time and the peak memory of `effectd submit --from`, for a new file and
 // for the same file again. Run it with -benchtime 1x.
 func BenchmarkCommand(b *testing.B) {
-	program := filepath.Join(b.TempDir(), "effectd")
-	if out, err := exec.CommandContext(b.Context(), "go", "build", "-o", program, "../..").CombinedOutput(); err != nil {
-		b.Fatalf("%v\n%s", err, out)
-	}
+	program := testkit.Build(b, "../..", filepath.Join(b.TempDir(), "effectd"))
 	for _, rows := range []int{10_000, 100_000} {
 		b.Run(fmt.Sprint(rows), func(b *testing.B) {
 			f, file := start(b, "limits: {profile: service, log_bytes: 4GiB}\n"), filepath.Join(b.TempDir(), "invoices.csv")

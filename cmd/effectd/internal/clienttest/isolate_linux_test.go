@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // programVariable has the path of effectd in the isolated copy of a test.
@@ -48,11 +50,7 @@ func startLoopback(t *testing.T) {
 }
 
 func buildEffectd(t *testing.T) string {
-	program := filepath.Join(t.TempDir(), "effectd")
-	if out, err := exec.Command("go", "build", "-o", program, "../..").CombinedOutput(); err != nil {
-		t.Fatalf("build effectd: %v\n%s", err, out)
-	}
-	return program
+	return testkit.Build(t, "../..", filepath.Join(t.TempDir(), "effectd"))
 }
 
 func testProgram(t *testing.T) string {

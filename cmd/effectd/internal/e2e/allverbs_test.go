@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -250,7 +250,7 @@ func TestLogVerifiesAfterEveryVerbRanBesidePayments(t *testing.T) {
 		}
 	}
 	var charged sync.Map
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if strings.Contains(string(body), `"throttle"`) {
 			w.WriteHeader(http.StatusTooManyRequests)
@@ -265,8 +265,7 @@ func TestLogVerifiesAfterEveryVerbRanBesidePayments(t *testing.T) {
 		case strings.Contains(string(body), `"decline"`):
 			w.WriteHeader(http.StatusPaymentRequired)
 		}
-	}))
-	defer service.Close()
+	})
 	l := &busyLedger{dir: newLedgerDir(t), users: map[string]*client.Client{}, payments: make(chan struct{})}
 	do := func(args ...string) cmdResult {
 		t.Helper()

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/owner"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -153,7 +154,7 @@ func TestArchiveSurvivesKill(t *testing.T) {
 		segments := addArchive(t, dir, "30d")
 		enable := append([]string{"archive", "enable", "--data", dir}, flags...)
 		for after, err := 10*time.Millisecond, os.ErrInvalid; err != nil && after < time.Minute; after += after / 8 {
-			cmd := exec.Command(effectdBinaryPath(t), enable...)
+			cmd := exec.Command(testkit.Effectd(t), enable...)
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/pgbouncertest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -39,7 +40,7 @@ func findInstalled(t *testing.T, pattern, what string) string {
 func (in *incident) recipeCommand(dir string, env []string, program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, args...)
 	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Setpgid: true}
-	cmd.Env = append([]string{"HOME=" + dir, "EFFECTD_DATA=" + in.dir, "PATH=" + filepath.Dir(effectdBinaryPath(in.t)) + ":" + os.Getenv("PATH")}, env...)
+	cmd.Env = append([]string{"HOME=" + dir, "EFFECTD_DATA=" + in.dir, "PATH=" + filepath.Dir(testkit.Effectd(in.t)) + ":" + os.Getenv("PATH")}, env...)
 	return cmd
 }
 

@@ -4,58 +4,18 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit"
 )
-
-// buildDir is the temporary directory for the binaries that the tests build. It is "" until the
-// first build.
-var buildDir string
-
-var buildBinary = sync.OnceValues(func() (file string, err error) {
-	if buildDir, err = os.MkdirTemp("", "effectd-test-"); err != nil {
-		return "", err
-	}
-	file = filepath.Join(buildDir, "effectd")
-	if out, err := exec.Command("go", "build", "-o", file, programDir).CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build effectd: %w\n%s", err, out)
-	}
-	return file, nil
-})
-
-func removeBuildDir() {
-	if buildDir != "" {
-		_ = os.RemoveAll(buildDir)
-	}
-}
-
-// effectdBinaryPath returns the path of the effectd binary, building it on first use. It fails the
-// test if it is called in the default test tier, because only system and soak tests are allowed to
-// use the binary.
-func effectdBinaryPath(t *testing.T) string {
-	t.Helper()
-	if tiertest.Pick(true, false, false) {
-		t.Fatal("a test that needs the binary must call tiertest.System or tiertest.Soak")
-	}
-	file, err := buildBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
 
 // runBinary runs the effectd binary as a child process and waits for it to exit.
 func runBinary(t *testing.T, args ...string) cmdResult {
 	t.Helper()
-	return runChildProgram(t, effectdBinaryPath(t), args...)
+	return runChildProgram(t, testkit.Effectd(t), args...)
 }
 
 func runChildProgram(t *testing.T, program string, args ...string) cmdResult {
@@ -76,7 +36,7 @@ func runChildProgram(t *testing.T, program string, args ...string) cmdResult {
 // serveInChildProcess is like [serve], but the node is a child process, so a test can kill it.
 func serveInChildProcess(t *testing.T, dir string, args ...string) *backgroundCmd {
 	t.Helper()
-	return startChildProcess(t, exec.Command(effectdBinaryPath(t), serveArgs(dir, args)...)).wantReady(t)
+	return startChildProcess(t, exec.Command(testkit.Effectd(t), serveArgs(dir, args)...)).wantReady(t)
 }
 
 // startChildProcess starts a process and waits for its first line on standard output.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -75,7 +75,7 @@ func openBooks(t *testing.T, unique, policy string) *books {
 func (b *books) addService(unique, policy string) {
 	t := b.t
 	t.Helper()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) {
 		status := int(b.status.Load())
 		if status == http.StatusCreated {
 			b.paid.Add(1)
@@ -83,8 +83,7 @@ func (b *books) addService(unique, policy string) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
 		_, _ = fmt.Fprintf(w, `{"id":"ch_%d"}`, b.requests.Add(1))
-	}))
-	t.Cleanup(service.Close)
+	})
 	b.status.Store(http.StatusCreated)
 	b.source = strings.Replace(invoiceContract, "URL", service.URL, 1)
 	if err := os.MkdirAll(filepath.Join(b.dir, "secrets"), 0o700); err != nil {

@@ -3,9 +3,6 @@ package e2e
 import (
 	"errors"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/alerttest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -38,12 +36,8 @@ func newBlockingProxy(t *testing.T, dir, service string) *blockingProxy {
 	t.Helper()
 	g := &blockingProxy{make(chan struct{}, 1), make(chan struct{}), make(chan struct{})}
 	service = strings.TrimSuffix(service, "/charges")
-	to, err := url.Parse(service)
-	if err != nil {
-		t.Fatal(err)
-	}
-	forward := httputil.NewSingleHostReverseProxy(to)
-	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	forward := testkit.NewForwarder(t, service, nil)
+	front := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-g.hold:
 			g.arrived <- struct{}{}
@@ -51,8 +45,7 @@ func newBlockingProxy(t *testing.T, dir, service string) *blockingProxy {
 		default:
 		}
 		forward.ServeHTTP(w, r)
-	}))
-	t.Cleanup(front.Close)
+	})
 	file := filepath.Join(dir, "operations", "charge.yaml")
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -82,7 +75,7 @@ func TestNodeToleratesWallClockJumps(t *testing.T) {
 			gate := newBlockingProxy(t, dir, service.URL)
 			var clock *wallClock
 			serveOn := func() *backgroundCmd {
-				return startWithLauncher(t, exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+				return startWithLauncher(t, exec.Command(testkit.Effectd(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
 					if clock, err = startWithClock(c); errors.Is(err, errCannotSetClock) {
 						t.Skip(err)
 					}
@@ -205,7 +198,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 `
 	})
 	var clock *wallClock
-	node := startWithLauncher(t, exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
+	node := startWithLauncher(t, exec.Command(testkit.Effectd(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json"), "", func(c *exec.Cmd) (err error) {
 		if clock, err = startWithClock(c); errors.Is(err, errCannotSetClock) {
 			t.Skip(err)
 		}
@@ -276,7 +269,7 @@ func TestHintOfExtensionSendsTheWorkThatExpired(t *testing.T) {
 	t.Parallel()
 	var clock *wallClock
 	k := openScriptedBankWith(t, longLivedInOrder, func(dir string) *backgroundCmd {
-		return startWithLauncher(t, exec.Command(effectdBinaryPath(t), serveArgs(dir, nil)...), "", func(c *exec.Cmd) (err error) {
+		return startWithLauncher(t, exec.Command(testkit.Effectd(t), serveArgs(dir, nil)...), "", func(c *exec.Cmd) (err error) {
 			if clock, err = startWithClock(c); errors.Is(err, errCannotSetClock) {
 				t.Skip(err)
 			}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -26,7 +26,7 @@ forbid(principal, action == Action::"commit", resource == Operation::"refund");
 func TestRefundConditions(t *testing.T) {
 	t.Parallel()
 	var refunds atomic.Int32
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if strings.Contains(r.URL.Path, "refunds") {
 			refunds.Add(1)
@@ -35,8 +35,7 @@ func TestRefundConditions(t *testing.T) {
 			return
 		}
 		_, _ = io.WriteString(w, `{"id":"ch_1","status":"succeeded","amount":500}`)
-	}))
-	t.Cleanup(service.Close)
+	})
 	dir := newLedgerDir(t)
 	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o700); err != nil {
 		t.Fatal(err)
@@ -102,14 +101,13 @@ func TestRefundConditions(t *testing.T) {
 func TestProducerKnowsOnlyFirstAttempt(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int32
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, _ *http.Request) {
 		if requests.Add(1) == 1 {
 			http.Error(w, "slow down", http.StatusTooManyRequests)
 			return
 		}
 		_, _ = io.WriteString(w, `{"id":"ch_1","status":"succeeded","amount":500}`)
-	}))
-	t.Cleanup(service.Close)
+	})
 	dir := newLedgerDir(t)
 	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o700); err != nil {
 		t.Fatal(err)

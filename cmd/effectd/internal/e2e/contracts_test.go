@@ -22,6 +22,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
 	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -418,13 +419,12 @@ func TestContractsClassifyWebhooks(t *testing.T) {
 func TestMailContractsProtectTheText(t *testing.T) {
 	t.Parallel()
 	const text = "a private diagnosis"
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); !strings.Contains(string(body), text) {
 			t.Errorf("request = %s, want the text", body)
 		}
 		http.Error(w, "cannot send "+text, http.StatusUnprocessableEntity)
-	}))
-	defer service.Close()
+	})
 	dir, names := newLedgerDir(t), []string{"email", "resend-email"}
 	for _, name := range names {
 		writeFileInDir(t, dir, "operations/"+name+".yaml", regexp.MustCompile(`https://[a-z.]+`).ReplaceAllString(contractText(t, name), service.URL))

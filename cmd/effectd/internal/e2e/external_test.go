@@ -1,41 +1,25 @@
 package e2e
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// buildNATSServerOnce builds the standalone NATS server once, at the same version as the embedded
-// server.
-var buildNATSServerOnce = sync.OnceValues(func() (string, error) {
-	file := filepath.Join(buildDir, "nats-server")
-	out, err := exec.Command("go", "build", "-o", file, "github.com/nats-io/nats-server/v2").CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%w\n%s", err, out)
-	}
-	return file, err
-})
 
 // requireNATSServer returns the path of the standalone server, which is built next to the effectd
 // binary.
 func requireNATSServer(t *testing.T) string {
 	t.Helper()
-	effectdBinaryPath(t)
-	file, err := buildNATSServerOnce()
-	if err != nil {
-		t.Fatalf("build the NATS server: %v", err)
-	}
-	return file
+	testkit.Effectd(t)
+	return testkit.NATSBinary(t)
 }
 
 // longAuthTimeoutConfig raises a server's authentication timeout, because a client can take longer

@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -65,7 +66,7 @@ func TestNodeSurvivesBlockedLogOutput(t *testing.T) {
 			if !gone {
 				fillPipe(t, write)
 			}
-			cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+			cmd := exec.Command(testkit.Effectd(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 			cmd.Stderr = write
 			node := startAndWaitForOutput(t, cmd, "effectd serves")
 			write.Close()
@@ -215,7 +216,7 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir := newLedgerDir(t)
-	cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+	cmd := exec.Command(testkit.Effectd(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 	out, in := io.Pipe()
 	cmd.Stdout = in
 	if err := cmd.Start(); err != nil {
@@ -249,7 +250,7 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 func TestStoreCopyLeftByKilledCommandIsRemoved(t *testing.T) {
 	tiertest.Soak(t)
 	dir, tmp := newLedgerDir(t), t.TempDir()
-	program := effectdBinaryPath(t) // Build the binary first, so that it is not placed in tmp.
+	program := testkit.Effectd(t) // Build the binary first, so that it is not placed in tmp.
 	t.Setenv("TMPDIR", tmp)
 	copies := func() []string {
 		all, err := filepath.Glob(filepath.Join(tmp, "effectd-copy-*"))

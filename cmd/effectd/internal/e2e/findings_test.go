@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +20,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -68,7 +68,7 @@ type twoTenantLedger struct {
 
 func newTwoTenantLedger(t *testing.T, on string) *twoTenantLedger {
 	l := &twoTenantLedger{T: t, dir: newLedgerDir(t)}
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/notify" {
 			w.WriteHeader(int(l.status.Load()))
 		} else if body, _ := io.ReadAll(r.Body); l.isDeaf.Load() {
@@ -76,8 +76,7 @@ func newTwoTenantLedger(t *testing.T, on string) *twoTenantLedger {
 		} else {
 			fmt.Fprintf(&l.notified, "%s\n", body)
 		}
-	}))
-	t.Cleanup(service.Close)
+	})
 	writeFileInDir(t, l.dir, "operations/pay.yaml", fmt.Sprintf(findingsContract, "pay", service.URL))
 	writeFileInDir(t, l.dir, "operations/ship.yaml", fmt.Sprintf(findingsContract, "ship", fmt.Sprintf("http://127.0.0.1:%d/", porttest.Free(t))))
 	writeHookSecret(t, l.dir)

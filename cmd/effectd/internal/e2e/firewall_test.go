@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,47 +14,16 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A firewall forwards TCP connections, and can forget them without telling either end.
-type firewall struct {
-	url       string
-	forgotten atomic.Int64 // how often it has forgotten its connections
-}
-
 // startFirewall forwards to the URL that target returns for each connection.
-func startFirewall(t *testing.T, target func() string) *firewall {
-	listener := mustGet(net.Listen("tcp", "127.0.0.1:0"))(t)
-	t.Cleanup(func() { listener.Close() })
+func startFirewall(t *testing.T, target func() string) (p *testkit.Proxy, url string) {
 	scheme, _, _ := strings.Cut(target(), "://")
-	f := &firewall{url: scheme + "://" + listener.Addr().String()}
-	forward := func(from, to net.Conn, age int64) {
-		defer to.Close()
-		for buffer := make([]byte, 32<<10); ; {
-			n, err := from.Read(buffer)
-			if f.forgotten.Load() != age {
-				<-t.Context().Done()
-				return
-			}
-			if to.Write(buffer[:n]); err != nil {
-				return
-			}
-		}
-	}
-	go func() {
-		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {
-			far, err := net.Dial("tcp", strings.TrimPrefix(target(), scheme+"://"))
-			if err != nil {
-				near.Close()
-				continue
-			}
-			go forward(near, far, f.forgotten.Load())
-			go forward(far, near, f.forgotten.Load())
-		}
-	}()
-	return f
+	p = testkit.StartProxyFunc(t, func() string { return strings.TrimPrefix(target(), scheme+"://") }, 0)
+	return p, scheme + "://" + p.Address
 }
 
 // Each program prints the steps that it learns of.
@@ -81,9 +49,9 @@ func TestClientsOutlastFirewallAndOutage(t *testing.T) {
 	l := startPlainLedger(t, "")
 	l.effectd("task", "open", "ticks", "--budget", "notes=1000", "--holder", "main/producer")
 	token := strings.TrimSpace(l.effectd("user", "token", "producer"))
-	overNATS := startFirewall(t, func() string { node, _ := nodefile.Read(l.data); return node.NATSURL })
-	overHTTP := startFirewall(t, func() string { node, _ := nodefile.Read(l.data); return node.APIURL })
-	l.url, l.env = overNATS.url, []string{"PYTHONPATH=" + mustGet(filepath.Abs(pythonClientDir+"/src"))(t)}
+	overNATS, natsURL := startFirewall(t, func() string { node, _ := nodefile.Read(l.data); return node.NATSURL })
+	overHTTP, apiURL := startFirewall(t, func() string { node, _ := nodefile.Read(l.data); return node.APIURL })
+	l.url, l.env = natsURL, []string{"PYTHONPATH=" + mustGet(filepath.Abs(pythonClientDir+"/src"))(t)}
 	fetchAsAuditor(t, l.data, 1)             // waits for the consumer
 	second := newPlainLedger(t, t.TempDir()) // each producer needs its own state.json
 	second.url = l.url
@@ -97,8 +65,8 @@ func TestClientsOutlastFirewallAndOutage(t *testing.T) {
 		"follow.go":  l.start(l.program("nats.go", "follow")),
 		"follow.mjs": second.start(second.program("nats.js", "follow")),
 		"TypeScript": l.start([]string{"node", "--eval", typeScriptFollower, setUpNodeJSProject(t)}),
-		"Python":     l.start([]string{findPythonInterpreter(t, "client"), "-c", pythonFollower, overHTTP.url, token}),
-		"watch":      l.start([]string{effectdBinaryPath(t), "watch", "--json", "--nats", l.url, "--nkey", "effectd-data/keys/auditor.nk", "--as", "main/auditor"}),
+		"Python":     l.start([]string{findPythonInterpreter(t, "client"), "-c", pythonFollower, apiURL, token}),
+		"watch":      l.start([]string{testkit.Effectd(t), "watch", "--json", "--nats", l.url, "--nkey", "effectd-data/keys/auditor.nk", "--as", "main/auditor"}),
 	}
 	open := func(cfg client.Config) *client.Client {
 		c := mustGet(client.Open(t.Context(), cfg))(t)
@@ -107,7 +75,7 @@ func TestClientsOutlastFirewallAndOutage(t *testing.T) {
 	}
 	key := filepath.Join(l.data, "keys", "producer.nk")
 	idle, busy := open(client.Config{URL: l.url, KeyFile: key}), open(client.Config{URL: l.url, KeyFile: key})
-	clients := []*client.Client{idle, busy, open(client.Config{APIURL: overHTTP.url, Token: token})}
+	clients := []*client.Client{idle, busy, open(client.Config{APIURL: apiURL, Token: token})}
 
 	// wantProgress submits steps whose names begin with the phase, until every client has seen one.
 	wantProgress := func(phase string) {
@@ -142,8 +110,8 @@ func TestClientsOutlastFirewallAndOutage(t *testing.T) {
 	}
 	wantProgress("at-first")
 
-	overNATS.forgotten.Add(1)
-	overHTTP.forgotten.Add(1)
+	overNATS.Forget()
+	overHTTP.Forget()
 	var lost sync.WaitGroup
 	lost.Go(func() { idle.Get(t.Context(), wire.GetRequest{EffectID: "e", TimeoutMS: waitTimeout.Milliseconds()}) })
 	for range 100 { // these fill the socket's buffer

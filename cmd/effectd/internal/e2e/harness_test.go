@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -46,7 +47,7 @@ func TestMain(m *testing.M) {
 	os.Unsetenv("EFFECTD_DATA")
 	restore := tiertest.Tune()
 	code := m.Run()
-	removeBuildDir()
+	testkit.RemoveBinaries()
 	restore()
 	os.Exit(code)
 }

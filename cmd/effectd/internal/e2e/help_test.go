@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -267,7 +268,7 @@ func TestShellCompletionScripts(t *testing.T) {
 			for ask, want := range map[string]string{c.ask: "close", c.files: "a file"} {
 				cmd := exec.Command(shell, "-c", ask)
 				cmd.Dir = dir
-				cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(effectdBinaryPath(t))+":"+os.Getenv("PATH"), "HOME="+dir)
+				cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(testkit.Effectd(t))+":"+os.Getenv("PATH"), "HOME="+dir)
 				out, err := cmd.CombinedOutput()
 				if lines := strings.Split(string(out), "\n"); err != nil || !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(strings.ReplaceAll(l, `\`, ""), want) }) || len(lines) != 2 {
 					t.Errorf("%v\n%s\n%s", err, ask, out)

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -57,7 +58,7 @@ func TestHintsRunAsPrinted(t *testing.T) {
 			t.Errorf("%s suggests %d commands, want %d: %s", name, len(found), c.commands, c.said.err)
 		}
 		for _, command := range found {
-			run := exec.CommandContext(t.Context(), "sh", "-c", strings.Replace(command, "effectd", effectdBinaryPath(t), 1))
+			run := exec.CommandContext(t.Context(), "sh", "-c", strings.Replace(command, "effectd", testkit.Effectd(t), 1))
 			run.Dir = t.TempDir()
 			out, _ := run.CombinedOutput()
 			text := string(out)

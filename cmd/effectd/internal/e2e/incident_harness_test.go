@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -122,8 +122,7 @@ func (in *incident) awaitSettled(id string) {
 func openIncident(t *testing.T) *incident {
 	t.Helper()
 	in := &incident{books: &books{t: t, dir: newLedgerDir(t)}}
-	service := httptest.NewServer(in)
-	t.Cleanup(service.Close)
+	service := testkit.StartService(t, in.ServeHTTP)
 	in.addService("", incidentPolicy)
 	contract := strings.NewReplacer("URL/payments", service.URL+", body: payload", "exposes: [", "exposes: [customer, ",
 		"memo: {", "tenant: {type: string}, customer: {type: string}, memo: {").Replace(invoiceContract)

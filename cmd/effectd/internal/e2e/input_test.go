@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -154,7 +154,7 @@ func nestedJSON(depth int) string {
 // startEchoLedger starts a node with the operations "echo" and "sealed", and opens the task "bills".
 func startEchoLedger(t *testing.T) (dir, backup string, node *backgroundCmd) {
 	t.Helper()
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		switch body, _ := io.ReadAll(r.Body); {
 		case r.URL.Path == "/preview":
 			_, _ = io.WriteString(w, nestedJSON(events.MaxDepth+6))
@@ -165,8 +165,7 @@ func startEchoLedger(t *testing.T) (dir, backup string, node *backgroundCmd) {
 		default:
 			_, _ = w.Write(body)
 		}
-	}))
-	t.Cleanup(service.Close)
+	})
 	dir, backup = newLedgerDir(t), t.TempDir()
 	contract := strings.ReplaceAll(echoContract, "URL", service.URL)
 	writeFileInDir(t, dir, "operations/echo.yaml", strings.Replace(contract, "NAME", "echo", 1))

@@ -22,6 +22,7 @@ import (
 	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -219,7 +220,7 @@ func withCustomIdempotencyKey(contract string) string {
 func TestConsoleDemoPrintsWorkingLinksAndCleansUp(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	running := startChildProcess(t, exec.Command(effectdBinaryPath(t), "demo", "--console", "--json"))
+	running := startChildProcess(t, exec.Command(testkit.Effectd(t), "demo", "--console", "--json"))
 	var links demo.Links
 	if err := json.Unmarshal([]byte(running.first), &links); err != nil {
 		t.Fatal(running.first, err)

@@ -4,7 +4,6 @@ import (
 	"encoding/csv"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"regexp"
 	"strings"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // recipeExports has a file for each recipe of the manual. KEY is the identifier that the service has
@@ -58,8 +59,7 @@ func startRecipeService(t *testing.T, keys chan<- string) (url string) {
 		keys <- metadata + body.Invoice + body.Items[0].ID
 		w.WriteHeader(http.StatusConflict)
 	})
-	service := httptest.NewServer(mux)
-	t.Cleanup(service.Close)
+	service := testkit.StartService(t, mux.ServeHTTP)
 	return service.URL
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -157,8 +157,7 @@ func TestPaymentRunEndsWithMatchingBooks(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	bank := &statementBank{requests: map[int]int{}, balances: map[int]int64{}, reached: make(chan struct{}), resume: make(chan struct{})}
-	service := httptest.NewServer(bank)
-	t.Cleanup(service.Close)
+	service := testkit.StartService(t, bank.ServeHTTP)
 	b := &books{t: t, dir: newLedgerDir(t)}
 	b.addService("", producersMayAsk+`forbid (principal, action == Action::"commit", resource == Operation::"pay") when { context.payload.amount > 26260 };`)
 	writeFileInDir(t, b.dir, "operations/pay.yaml", strings.Replace(invoiceContract, "URL/payments", service.URL+", body: payload", 1)+uniqueInvoice)
@@ -194,7 +193,7 @@ func TestPaymentRunEndsWithMatchingBooks(t *testing.T) {
 		invoices = append(invoices, n+1)
 	}
 
-	killed := exec.Command(effectdBinaryPath(t), submit("march", invoices, "--wait", "terminal", "--data", b.dir)...)
+	killed := exec.Command(testkit.Effectd(t), submit("march", invoices, "--wait", "terminal", "--data", b.dir)...)
 	var output syncBuffer
 	killed.Stderr = &output
 	if err := killed.Start(); err != nil {

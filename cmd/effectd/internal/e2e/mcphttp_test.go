@@ -23,6 +23,7 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client/mcp"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -194,13 +195,13 @@ func TestAgentDocExamplesServeDocumentedTools(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &config); err != nil || config.Servers["effectd"].Command != "effectd" {
 		t.Fatalf("%v: %s", err, text)
 	}
-	shows(connectAgentOverTransport(t, &sdk.CommandTransport{Command: exec.Command(effectdBinaryPath(t), config.Servers["effectd"].Args...)}))
+	shows(connectAgentOverTransport(t, &sdk.CommandTransport{Command: exec.Command(testkit.Effectd(t), config.Servers["effectd"].Args...)}))
 
 	line := regexp.MustCompile(`(?m)^effectd (mcp .*) --http 127\.0\.0\.1:8233 --token-file agent\.token$`).FindStringSubmatch(page)
 	if line == nil {
 		t.Fatal("the page has no command for serving over HTTP")
 	}
-	cmd := exec.Command(effectdBinaryPath(t), append(strings.Fields(line[1]), "--http", "127.0.0.1:0", "--token-file", "agent.token")...)
+	cmd := exec.Command(testkit.Effectd(t), append(strings.Fields(line[1]), "--http", "127.0.0.1:0", "--token-file", "agent.token")...)
 	cmd.Dir = filepath.Dir(dir)
 	_, url, _ := strings.Cut(startChildProcess(t, cmd).first, "on ")
 	token, err := os.ReadFile(filepath.Join(cmd.Dir, "agent.token"))
@@ -346,7 +347,7 @@ func TestOfficialMCPClientsCanCallTools(t *testing.T) {
 	t.Parallel()
 	dir, service := startAgentLedger(t)
 	const arguments = `{"step":"pay-anna","payload":{"account":"anna","amount":100}}`
-	server := []string{effectdBinaryPath(t), "mcp", "--data", dir, "--task", "bills"}
+	server := []string{testkit.Effectd(t), "mcp", "--data", dir, "--task", "bills"}
 	out := runOfficialMCPScript(t, "testdata/mcp-client.mjs", append([]string{`{"name":"charge","arguments":` + arguments + `}`}, server...)...)
 	if lines := strings.Split(out, "\n"); len(lines) < 3 || lines[0] != `["budget","charge","effect_status"]` || !strings.Contains(lines[1], `"repeat":false`) || !strings.Contains(lines[2], `"repeat":true`) {
 		t.Errorf("the client: %s", out)

@@ -2,13 +2,9 @@ package e2e
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
 	"net/url"
 	"os"
 	"os/exec"
@@ -23,6 +19,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -90,10 +87,6 @@ type killProxy struct {
 
 func (p *killProxy) start(t *testing.T, service string) string {
 	t.Helper()
-	at, err := url.Parse(service)
-	if err != nil {
-		t.Fatal(err)
-	}
 	strike := func(r *http.Request, now *atomic.Pointer[func()]) {
 		if r.Method == http.MethodPost {
 			if f := now.Swap(nil); f != nil {
@@ -101,25 +94,18 @@ func (p *killProxy) start(t *testing.T, service string) string {
 			}
 		}
 	}
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: at.Scheme, Host: at.Host})
+	proxy := testkit.NewForwarder(t, service, nil)
 	proxy.ModifyResponse = func(r *http.Response) error { strike(r.Request, &p.beforeResponse); return nil }
-	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(r.Body)
-		if err != nil {
-			t.Error(err)
-		}
+	front := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		strike(r, &p.beforeRequest)
 		// Give the request a new context that is detached from the client. The context must be
 		// cancelable, because otherwise the reverse proxy aborts the request when the client
 		// disconnects.
 		alive, done := context.WithCancel(context.WithoutCancel(r.Context()))
 		defer done()
-		r = r.WithContext(alive)
-		r.Body = io.NopCloser(bytes.NewReader(body))
-		proxy.ServeHTTP(w, r)
-	}))
-	t.Cleanup(front.Close)
-	return front.URL + at.Path
+		proxy.ServeHTTP(w, r.WithContext(alive))
+	})
+	return front.URL + mustGet(url.Parse(service))(t).Path
 }
 
 // An agent pays a series of bills while the node, the MCP server and the agent itself are each
@@ -198,7 +184,7 @@ func startAgentProcess(t *testing.T, dir string) *agentProcess {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), agentEnv+"="+dir, "EFFECTD_TEST_BINARY="+effectdBinaryPath(t))
+	cmd.Env = append(os.Environ(), agentEnv+"="+dir, "EFFECTD_TEST_BINARY="+testkit.Effectd(t))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -6,19 +6,17 @@ import (
 	"io/fs"
 	"log/slog"
 	"math/rand/v2"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -75,9 +73,7 @@ type processDeployment struct {
 	dirs, stores []string
 	nodes        []*backgroundCmd
 	requests     []string // what the producer keeps repeating
-
-	mu    sync.Mutex
-	sends map[string]int
+	service      *testkit.Service
 }
 
 func newSingleDeployment(t *testing.T) *processDeployment {
@@ -100,19 +96,13 @@ func newClusterDeployment(t *testing.T) *processDeployment {
 }
 
 func (d *processDeployment) configure() {
-	d.sends = map[string]int{}
-	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.sends[filepath.Base(r.URL.Path)]++
-	}))
-	d.Cleanup(service.Close)
+	d.service = testkit.StartService(d.T, nil)
 	writeFileInDir(d.T, d.dirs[0], "operations/ship.yaml", `name: ship
 version: 1
 input: {type: object, required: [order], additionalProperties: false, properties: {order: {type: string}}}
 resource: order/${payload.order}
 exposes: [order]
-adapter: {kind: http, method: POST, url: "`+service.URL+`/${payload.order}"}
+adapter: {kind: http, method: POST, url: "`+d.service.URL+`/${payload.order}"}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, means: completed}
 `)
@@ -139,7 +129,7 @@ func (d *processDeployment) startNodes() {
 		flags = d.cluster.flags()
 	}
 	for _, dir := range d.dirs[len(d.nodes):] {
-		d.nodes = append(d.nodes, startChildProcess(d.T, exec.Command(effectdBinaryPath(d.T), serveArgs(dir, flags)...)))
+		d.nodes = append(d.nodes, startChildProcess(d.T, exec.Command(testkit.Effectd(d.T), serveArgs(dir, flags)...)))
 	}
 }
 
@@ -200,10 +190,8 @@ func snapshotDirs(t *testing.T, dirs []string) (rollBacks []func()) {
 func (d *processDeployment) submit(order string) cmdResult {
 	d.Helper()
 	r := d.run("submit", "-t", "shop", "-o", "ship", "--run-id", "r", "--causal-id", order, "--wait", "terminal", `{"order":"`+order+`"}`)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.sends[order] > 1 {
-		d.Fatalf("%s was sent %d times, want once", order, d.sends[order])
+	if n := d.service.CountPath("/" + order); n > 1 {
+		d.Fatalf("%s was sent %d times, want once", order, n)
 	}
 	return r
 }
@@ -211,9 +199,7 @@ func (d *processDeployment) submit(order string) cmdResult {
 // sendNew sends a new request, and waits until the first node's backup has it.
 func (d *processDeployment) sendNew() {
 	d.Helper()
-	d.mu.Lock()
-	order := fmt.Sprint("order", len(d.sends))
-	d.mu.Unlock()
+	order := fmt.Sprint("order", len(d.service.Sends()))
 	eventually(d.T, order+" is sent", func() bool { return d.submit(order).code == 0 })
 	eventually(d.T, "the backup has "+order, func() bool {
 		text, _ := os.ReadFile(filepath.Join(d.dirs[0]+".backup", "log.jsonl"))

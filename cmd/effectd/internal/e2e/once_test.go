@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -106,7 +107,7 @@ func TestOnceCommandWaitsForLocalNode(t *testing.T) {
 	data, node := startOnceLedger(t)
 	stopNode(t, node)
 	once := func(wait string) cmdResult {
-		return runChildProgram(t, "env", "EFFECTD_NODE_WAIT="+wait, effectdBinaryPath(t), "once", "--data", data, "job", "k", "--", "true")
+		return runChildProgram(t, "env", "EFFECTD_NODE_WAIT="+wait, testkit.Effectd(t), "once", "--data", data, "job", "k", "--", "true")
 	}
 	once("0").want(t, 4)
 	start := time.Now()
@@ -122,7 +123,7 @@ func TestOnceCommandWaitsForLocalNode(t *testing.T) {
 func TestOnceCommandAcrossProcesses(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	binary := effectdBinaryPath(t)
+	binary := testkit.Effectd(t)
 	data, node := startOnceLedger(t)
 	args := func(key string, command ...string) []string {
 		return append([]string{"once", "--data", data, "--nothing-done", "75,143", "--wait", "0s", "job", key, "--"}, command...)

@@ -25,6 +25,7 @@ import (
 
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -101,7 +102,7 @@ func (l *killableLedger) dial(node int, token string) *client.Client {
 
 func (l *killableLedger) startNode(i int) {
 	args := []string{"serve", "--json", "--data", l.dirs[i], "--listen", "127.0.0.1:0", "--console", l.addresses[i]}
-	cmd := exec.Command(effectdBinaryPath(l.T), append(args, l.flags...)...)
+	cmd := exec.Command(testkit.Effectd(l.T), append(args, l.flags...)...)
 	cmd.Env = append(os.Environ(), "EFFECTD_ROOT_KEY="+testRootKey)
 	l.nodes[i] = startChildProcess(l.T, cmd).wantReady(l.T)
 }

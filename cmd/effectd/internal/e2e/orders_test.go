@@ -2,13 +2,10 @@ package e2e
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os/exec"
 	"path"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -16,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -38,19 +36,8 @@ func TestOrdersSamplePaysEachOrderOnce(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	orders := tiertest.Pick(400, 400, 5000)
-	var mu sync.Mutex
-	paid := map[string]int{}
-	bank := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		defer mu.Unlock()
-		paid[path.Base(r.URL.Path)]++
-	}))
-	t.Cleanup(bank.Close)
-	timesPaid := func(account string) int {
-		mu.Lock()
-		defer mu.Unlock()
-		return paid[account]
-	}
+	bank := testkit.StartService(t, nil)
+	timesPaid := func(account string) int { return bank.CountPath("/" + account) }
 
 	l := newPlainLedger(t, t.TempDir())
 	ledgerServer := newKillableServer(t, l.effectd("nats-config", "--store", t.TempDir())+longAuthTimeoutConfig)
@@ -133,9 +120,7 @@ func TestOrdersSamplePaysEachOrderOnce(t *testing.T) {
 			l.effectd(append(settle, "no_effect")...)
 			l.effectd("retry", string(x.EffectID), "--replace", "--yes")
 		}
-		mu.Lock()
-		defer mu.Unlock()
-		return len(paid) >= orders
+		return len(bank.Sends()) >= orders
 	})
 	for n := range orders {
 		if got := timesPaid(fmt.Sprint(n)); got != 1 {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/queuetest"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -93,10 +93,7 @@ func (l *plainLedger) program(library, name string) []string {
 		writeFileInDir(l.t, l.dir, name+".mjs", readFile(l.t, repoDir+"/docs/nats/"+name+".mjs"))
 		return []string{"node", name + ".mjs"}
 	}
-	file := filepath.Join(l.dir, name)
-	if out, err := exec.Command("go", "build", "-o", file, repoDir+"/docs/nats/"+name).CombinedOutput(); err != nil {
-		l.t.Fatalf("build docs/nats/%s: %v\n%s", name, err, out)
-	}
+	file := testkit.Build(l.t, repoDir+"/docs/nats/"+name, filepath.Join(l.dir, name))
 	return []string{file}
 }
 
@@ -336,7 +333,7 @@ type throttlingBank struct {
 func startThrottlingBank(t *testing.T, data string) *throttlingBank {
 	const retryAfter = 2 // seconds, which is more than the node's own first delay
 	b := &throttlingBank{paid: map[string]int{}, notBefore: map[string]time.Time{}}
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		name := path.Base(r.URL.Path)
@@ -352,8 +349,7 @@ func startThrottlingBank(t *testing.T, data string) *throttlingBank {
 			w.Header().Set("Retry-After", fmt.Sprint(retryAfter))
 		}
 		w.WriteHeader(http.StatusTooManyRequests)
-	}))
-	t.Cleanup(service.Close)
+	})
 	writeFileInDir(t, data, "operations/note.yaml", `name: note
 version: 1
 input: {type: object, required: [name, text], additionalProperties: false, properties: {name: {type: string}, text: {type: string}}}
@@ -464,7 +460,7 @@ func TestPlainNATSProducerDropsNoPayment(t *testing.T) {
 			leader := serveInChildProcess(t, c.data, c.flags()...)
 			runBinary(t, append([]string{"join", "--data", second, "--tls-ca", ca}, c.flags()...)...).want(t, 0)
 			editFile(t, filepath.Join(second, "effectd.yaml"), func(text string) string { return text + longFailoverTimeoutConfig })
-			startChildProcess(t, exec.Command(effectdBinaryPath(t), serveArgs(second, c.flags())...))
+			startChildProcess(t, exec.Command(testkit.Effectd(t), serveArgs(second, c.flags())...))
 
 			p := l.startPaying(library, payments)
 			for tenth := 1; tenth < 10; tenth++ {

@@ -22,6 +22,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -216,10 +217,7 @@ func TestDocumentedExecutorsWork(t *testing.T) {
 	readJSON(t, filepath.Join(dir, "node.json"), &node)
 
 	t.Run("go", func(t *testing.T) {
-		program := filepath.Join(t.TempDir(), "executor")
-		if out, err := exec.Command("go", "build", "-o", program, repoDir+"/docs/executor").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		program := testkit.Build(t, repoDir+"/docs/executor", filepath.Join(t.TempDir(), "executor"))
 		runExecutor(t, dir, exec.Command(program, node.NATSURL, filepath.Join(dir, "keys", "executor.nk")))
 	})
 	t.Run("cli", func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -31,7 +32,7 @@ func findPythonInterpreter(t *testing.T, environment string) string {
 // runPython runs an interpreter in dir, and fails the test if it exits with an error.
 func runPython(t *testing.T, interpreter, dir string, args ...string) string {
 	t.Helper()
-	binary := effectdBinaryPath(t) // the build does not count against the timeout
+	binary := testkit.Effectd(t) // the build does not count against the timeout
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, interpreter, args...)
@@ -127,7 +128,7 @@ func TestPythonWheelWithBinary(t *testing.T) {
 	t.Parallel()
 	dist, dir := t.TempDir(), t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "run", programDir+"/release", "--wheel", pythonClientDir,
-		"--binary", effectdBinaryPath(t), "--version", embedded.Version, "--out", dist)
+		"--binary", testkit.Effectd(t), "--version", embedded.Version, "--out", dist)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the wheel: %v\n%s", err, out)
 	}
@@ -164,7 +165,7 @@ func TestPythonOnceSharesKeysWithRelease(t *testing.T) {
 
 func (r release) sharePythonKeys(t *testing.T) {
 	runPython(t, findPythonInterpreter(t, "client"), pythonClientDir, "tests/released/share_keys.py",
-		filepath.Join(r.extract(t), "events/client/python/src"), r.build(t), effectdBinaryPath(t))
+		filepath.Join(r.extract(t), "events/client/python/src"), r.build(t), testkit.Effectd(t))
 }
 
 // checkClientGuidePayments verifies that the Go and Python programs in the client guide made each

@@ -22,6 +22,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -54,11 +55,7 @@ const runExampleBank = "go run ./docs/bank"
 
 func buildExampleBank(t *testing.T) string {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "bank")
-	if out, err := exec.Command("go", "build", "-o", program, repoDir+"/docs/bank").CombinedOutput(); err != nil {
-		t.Fatalf("build the example bank: %v\n%s", err, out)
-	}
-	return program
+	return testkit.Build(t, repoDir+"/docs/bank", filepath.Join(t.TempDir(), "bank"))
 }
 
 // defaultAPIURL is the default URL of the HTTP API. When a test runs the commands on a
@@ -158,7 +155,7 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Dir(effectdBinaryPath(t)) + ":" + filepath.Join(dir, ".venv/bin") + ":" + os.Getenv("PATH")
+	path := filepath.Dir(testkit.Effectd(t)) + ":" + filepath.Join(dir, ".venv/bin") + ":" + os.Getenv("PATH")
 	kind, words, merged := strings.Cut(b.mark, " until: ")
 	kind, client := strings.CutSuffix(" "+kind, " with nats")
 	found := findNATSCLI()

@@ -18,6 +18,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -270,7 +271,7 @@ func TestRecoverRestartsAfterKill(t *testing.T) {
 	}
 	damaged := readFile(t, logBlockFile(t, dir))
 	for after := 5 * time.Millisecond; after < 400*time.Millisecond; after *= 2 {
-		cmd := exec.Command(effectdBinaryPath(t), "recover", "--data", dir, "--export", export)
+		cmd := exec.Command(testkit.Effectd(t), "recover", "--data", dir, "--export", export)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -188,8 +188,7 @@ func TestFollowingHintsPaysEveryInvoiceOnce(t *testing.T) {
 
 func payByHints(t *testing.T, unique string) {
 	bank := &keyedBank{funds: 200, hasReturns: unique != "", answers: map[string]int{}, seen: map[int]bool{}, paid: map[int][]int{}}
-	service := httptest.NewServer(bank)
-	t.Cleanup(service.Close)
+	service := testkit.StartService(t, bank.ServeHTTP)
 	b, files := &books{t: t, dir: newLedgerDir(t)}, t.TempDir()
 	b.addService("", "")
 	writeFileInDir(t, b.dir, "operations/pay.yaml", strings.Replace(invoiceContract, "URL/payments", service.URL+", body: payload", 1)+unique)
@@ -275,8 +274,7 @@ func TestPayoutsContinueAfterBalanceRanOut(t *testing.T) {
 		paid[fmt.Sprint(body["items"].([]any)[0].(map[string]any)["receiver"])]++
 		fmt.Fprintf(w, `{"batch_header":{"batch_status":"PENDING","payout_batch_id":"B%d"}}`, len(paid))
 	})
-	service := httptest.NewServer(mux)
-	t.Cleanup(service.Close)
+	service := testkit.StartService(t, mux.ServeHTTP)
 	contract, err := os.ReadFile(programDir + "/contracts/paypal-payout.yaml")
 	if err != nil {
 		t.Fatal(err)

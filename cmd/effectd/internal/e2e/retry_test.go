@@ -3,11 +3,11 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -33,7 +33,7 @@ func startLedgerWithScriptedService(t *testing.T, contract string, statuses ...i
 	t.Helper()
 	received := make(chan string, 2*len(statuses))
 	var requests atomic.Int64
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		n := int(requests.Add(1))
 		if n > len(statuses) {
 			t.Errorf("the service received request %d, want %d", n, len(statuses))
@@ -43,8 +43,7 @@ func startLedgerWithScriptedService(t *testing.T, contract string, statuses ...i
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(statuses[n-1])
 		_, _ = fmt.Fprintf(w, `{"request":%d}`, n)
-	}))
-	t.Cleanup(service.Close)
+	})
 	dir := newLedgerDir(t)
 	writeFileInDir(t, dir, "operations/charge.yaml", strings.ReplaceAll(contract, "URL", service.URL))
 	serve(t, dir)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -24,7 +25,7 @@ type runningCluster struct {
 	*testing.T
 	dir     string
 	routes  []string
-	servers [3]*server.Server
+	servers testkit.Cluster
 }
 
 func startRunningCluster(t *testing.T) *runningCluster {
@@ -58,17 +59,7 @@ func (c *runningCluster) start(i int) {
 	if err != nil {
 		c.Fatal(err)
 	}
-	o.NoSigs, o.NoLog = true, true
-	s, err := server.NewServer(o)
-	if err != nil {
-		c.Fatal(err)
-	}
-	s.Start()
-	c.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(waitTimeout) {
-		c.Fatalf("server %d has not started", i)
-	}
-	c.servers[i] = s
+	c.servers[i] = testkit.StartNATS(c.T, o)
 }
 
 func (c *runningCluster) reload(i, times int) {
@@ -102,13 +93,10 @@ func TestManualAddsLedgerToRunningServers(t *testing.T) {
 		if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "Sync") {
 			t.Fatalf("reload = %v, want sync_interval to need a restart", err)
 		}
-		s.Shutdown()
-		s.WaitForShutdown()
+		s.Stop()
 		c.start(i)
 	}
-	eventually(t, "the servers have formed a cluster", func() bool {
-		return slices.ContainsFunc(c.servers[:], func(s *server.Server) bool { return len(s.JetStreamClusterPeers()) == len(c.servers) })
-	})
+	c.servers.AwaitMetaLeader(3)
 
 	command, file, _ := strings.Cut(block("--accounts-only"), ">")
 	writeFileInDir(t, c.dir, strings.TrimSpace(file), x.runCommand(strings.Fields(command)[1:]...).want(t, 0).out)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,6 +23,7 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -190,14 +190,14 @@ func (n notifySocket) waitForMessage(t *testing.T, line string) string {
 // A blockingService is a fake payment service that holds back all of its responses until its `open`
 // channel is closed.
 type blockingService struct {
-	*httptest.Server
+	*testkit.Service
 	open chan struct{}
 	keys chan string // receives the idempotency key of each request
 }
 
 func newBlockingService(t *testing.T, token string) *blockingService {
 	s := &blockingService{open: make(chan struct{}), keys: make(chan string, 100)}
-	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.Service = testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer "+token {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
@@ -207,8 +207,7 @@ func newBlockingService(t *testing.T, token string) *blockingService {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusCreated)
 		_, _ = io.WriteString(w, `{"id": "ch_1", "amount": 1}`)
-	}))
-	t.Cleanup(s.Close)
+	})
 	return s
 }
 
@@ -225,7 +224,7 @@ func TestGracefulShutdownUnderLoad(t *testing.T) {
 	writeFileInDir(t, credentials, payments.Token, "a credential\n")
 	manager, socket := newNotifySocket(t)
 	serving := func() *exec.Cmd {
-		cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
+		cmd := exec.Command(testkit.Effectd(t), "serve", "--data", dir, "--listen", "127.0.0.1:0")
 		cmd.Env = append(os.Environ(), "CREDENTIALS_DIRECTORY="+credentials, "NOTIFY_SOCKET="+socket, "WATCHDOG_USEC=400000")
 		return cmd
 	}

@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -38,8 +38,7 @@ func openScriptedBank(t *testing.T, settings string) *scriptedBank {
 func openScriptedBankWith(t *testing.T, settings string, start func(dir string) *backgroundCmd) *scriptedBank {
 	t.Helper()
 	k := &scriptedBank{books: &books{t: t, dir: newLedgerDir(t)}, statuses: map[int][]int{}, gates: map[int]*gate{}}
-	service := httptest.NewServer(k)
-	t.Cleanup(service.Close)
+	service := testkit.StartService(t, k.ServeHTTP)
 	k.file = strings.Replace(invoiceContract, "URL/payments", service.URL+", body: payload", 1) + "timeout: 10m\n" + settings
 	k.addService("", "")
 	writeFileInDir(t, k.dir, "operations/pay.yaml", k.file)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -76,7 +77,7 @@ func TestSubmitFromContinuesAfterKill(t *testing.T) {
 	for i := range rows {
 		rows[i] = fmt.Sprintf("INV-%d;0,10;Ann\n", i)
 	}
-	cmd := exec.CommandContext(t.Context(), effectdBinaryPath(t), b.saveInvoices(strings.Join(rows, ""), "--yes", "--data", b.dir)...)
+	cmd := exec.CommandContext(t.Context(), testkit.Effectd(t), b.saveInvoices(strings.Join(rows, ""), "--yes", "--data", b.dir)...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -26,6 +26,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/tracecontext"
 	"github.com/effectd/effectd/events/wire"
@@ -122,7 +123,7 @@ func TestEffectProducesSingleTrace(t *testing.T) {
 	const parent = "00-" + trace + "-b7ad6b7169203331-01"
 	// receives the `traceparent` header of each request to the service
 	asked := make(chan string, 8)
-	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.Header.Get("traceparent")
 		if state := r.Header.Get("tracestate"); state != "vendor=1" {
 			t.Errorf("%s %s has the tracestate %q", r.Method, r.URL.Path, state)
@@ -130,8 +131,7 @@ func TestEffectProducesSingleTrace(t *testing.T) {
 		if r.Method == http.MethodPost {
 			w.WriteHeader(http.StatusBadGateway)
 		}
-	}))
-	defer service.Close()
+	})
 	collects := newFakeTraceCollector(t)
 
 	dir := newLedgerDir(t)
@@ -153,7 +153,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 		}
 	}
 	run := func() *backgroundCmd {
-		cmd := exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json")
+		cmd := exec.Command(testkit.Effectd(t), "serve", "--data", dir, "--listen", "127.0.0.1:0", "--json")
 		cmd.Env = append(os.Environ(), "OTEL_EXPORTER_OTLP_ENDPOINT="+collects.URL, "OTEL_BSP_SCHEDULE_DELAY=50")
 		return startChildProcess(t, cmd)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -137,15 +138,7 @@ func TestTypeScriptClientPassesSharedCases(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	client := setUpNodeJSProject(t)
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoLog: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	if !srv.ReadyForConnections(waitTimeout) {
-		t.Fatal("server not ready")
-	}
+	srv := testkit.StartNATS(t, &server.Options{})
 	cases, err := filepath.Abs(repoDir + "/events/client/testdata/cases/cases.json")
 	if err != nil {
 		t.Fatal(err)
@@ -297,7 +290,7 @@ func TestTypeScriptClientSurvivesNodeKill(t *testing.T) {
 	service := setUpChargeService(t, dir)
 	address := fmt.Sprint("127.0.0.1:", porttest.Free(t))
 	begin := func() *backgroundCmd {
-		return startChildProcess(t, exec.Command(effectdBinaryPath(t), "serve", "--data", dir, "--listen", address, "--json"))
+		return startChildProcess(t, exec.Command(testkit.Effectd(t), "serve", "--data", dir, "--listen", address, "--json"))
 	}
 	node := begin()
 	effectd(t, "task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer", "--data", dir).want(t, 0)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -35,7 +36,7 @@ func installedInBin(t *testing.T, name string) string {
 func TestTypeScriptOnceWithRealLibraries(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	env := typeScriptTestEnv(t, effectdBinaryPath(t), "EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"))
+	env := typeScriptTestEnv(t, testkit.Effectd(t), "EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"))
 	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/sdks.test.js", "test/bundles.test.js")
 }
 
@@ -49,7 +50,7 @@ func TestTypeScriptOnceInOutages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := typeScriptTestEnv(t, effectdBinaryPath(t),
+	env := typeScriptTestEnv(t, testkit.Effectd(t),
 		"EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"),
 		"EFFECTD_TEST_MAILPIT="+installedInBin(t, "services/conda/bin/mailpit"),
 		"EFFECTD_TEST_ONCE_CASES="+filepath.Join(repo, "events/client/testdata/cases/once.json"),
@@ -63,7 +64,7 @@ func TestTypeScriptOnceInOutages(t *testing.T) {
 func TestTypeScriptOnceAfterTimeouts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	env := typeScriptTestEnv(t, effectdBinaryPath(t), "EFFECTD_TEST_CALLS="+tiertest.Pick("20", "20", "200"))
+	env := typeScriptTestEnv(t, testkit.Effectd(t), "EFFECTD_TEST_CALLS="+tiertest.Pick("20", "20", "200"))
 	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/production.test.js")
 }
 
@@ -71,7 +72,7 @@ func TestTypeScriptOnceAfterTimeouts(t *testing.T) {
 func TestTypeScriptOnceUnderTestRunners(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	env := typeScriptTestEnv(t, effectdBinaryPath(t),
+	env := typeScriptTestEnv(t, testkit.Effectd(t),
 		"EFFECTD_TEST_MODULES="+installedInBin(t, "runners/node_modules"), "EFFECTD_TEST_NODE22="+installedInBin(t, "node22/bin/node"))
 	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/runners.test.js")
 }
@@ -91,7 +92,7 @@ func (r release) shareTypeScriptKeys(t *testing.T) {
 	if err := os.Symlink(filepath.Join(filepath.Dir(client), "node_modules"), filepath.Join(released, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
-	for _, binary := range []string{effectdBinaryPath(t), r.build(t)} {
+	for _, binary := range []string{testkit.Effectd(t), r.build(t)} {
 		runNodeJSTests(t, client, typeScriptTestEnv(t, binary, "EFFECTD_TEST_RELEASED="+released), "test/released.test.js")
 	}
 }

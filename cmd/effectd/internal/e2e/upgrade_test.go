@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,6 +25,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -63,18 +62,13 @@ func (r release) build(t *testing.T) string {
 	t.Helper()
 	dir := r.extract(t)
 	file := filepath.Join(dir, "effectd-"+r.version)
-	args := []string{"build", "-o", file}
+	var flags []string
 	if r == release1 {
 		// This release's dependencies are not in the build cache, so they have to be compiled.
 		// Disabling inlining cuts the compile time by a third.
-		args = append(args, "-gcflags=github.com/...=-l -dwarf=false")
+		flags = append(flags, "-gcflags=github.com/...=-l -dwarf=false")
 	}
-	build := exec.Command("go", append(args, "./cmd/effectd")...)
-	build.Dir = dir
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build version %s: %v\n%s", r.version, err, out)
-	}
-	return file
+	return testkit.Build(t, dir+"/cmd/effectd", file, flags...)
 }
 
 const upgradeChargeContract = `
@@ -173,23 +167,14 @@ func TestRollingUpgrade(t *testing.T) {
 func TestRollingReplacement(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	replaceNodes(t, effectdBinaryPath(t), events.NewestLogFormat)
+	replaceNodes(t, testkit.Effectd(t), events.NewestLogFormat)
 }
 
 // replaceNodes performs a rolling replacement of nodes that initially run the binary at the path
 // `before`, which creates ledgers in the given log format.
 func replaceNodes(t *testing.T, before string, format int) {
 	requireNATSServer(t)
-	var mu sync.Mutex
-	sent := map[string]int{}
-	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost {
-			mu.Lock()
-			defer mu.Unlock()
-			sent[r.Header.Get("Idempotency-Key")]++
-		}
-	}))
-	defer service.Close()
+	service := testkit.StartService(t, nil)
 
 	dirs := [2]string{filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")}
 	old := func(args ...string) {
@@ -265,8 +250,8 @@ func replaceNodes(t *testing.T, before string, format int) {
 		node    int
 		program string
 		when    string
-	}{{1, effectdBinaryPath(t), "with one new node"}, {0, effectdBinaryPath(t), "with new nodes"}, {0, before, "with one node rolled back"}, {1, before, "with both nodes rolled back"},
-		{0, effectdBinaryPath(t), "with one new node again"}, {1, effectdBinaryPath(t), "with new nodes again"}} {
+	}{{1, testkit.Effectd(t), "with one new node"}, {0, testkit.Effectd(t), "with new nodes"}, {0, before, "with one node rolled back"}, {1, before, "with both nodes rolled back"},
+		{0, testkit.Effectd(t), "with one new node again"}, {1, testkit.Effectd(t), "with new nodes again"}} {
 		c.phase.Add(1)
 		run(step.node, step.program)
 		c.awaitProgress(step.when)
@@ -277,7 +262,7 @@ func replaceNodes(t *testing.T, before string, format int) {
 		c.phase.Add(1)
 		run(1, before)
 		do("ledger", "upgrade").want(t, 1).wantStderr(t, "node-1", "older version")
-		run(1, effectdBinaryPath(t))
+		run(1, testkit.Effectd(t))
 		c.awaitProgress("after the refused upgrade")
 		c.phase.Add(1)
 	}
@@ -318,11 +303,9 @@ func replaceNodes(t *testing.T, before string, format int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		mu.Lock()
-		if n := sent[string(e.IdempotencyKey)]; e.Outcome != events.OutcomeSucceeded || n != 1 {
+		if n := service.CountKey(string(e.IdempotencyKey)); e.Outcome != events.OutcomeSucceeded || n != 1 {
 			t.Errorf("%s: %s, sent %d times", id, e.Outcome, n)
 		}
-		mu.Unlock()
 	}
 	t.Logf("%d effects", len(c.accepted))
 	do("verify").want(t, 0)
@@ -539,7 +522,7 @@ func TestReleasedOnceSharesKeysWithThisVersion(t *testing.T) {
 }
 
 func (r release) shareOnceKeys(t *testing.T) {
-	programs := []string{r.build(t), effectdBinaryPath(t)}
+	programs := []string{r.build(t), testkit.Effectd(t)}
 	dir := newLedgerDir(t)
 	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\nadapter: {kind: caller}\n")
 	serve(t, dir)

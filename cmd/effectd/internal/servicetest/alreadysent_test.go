@@ -3,7 +3,6 @@ package servicetest
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -27,22 +27,13 @@ adapter: {kind: http, method: POST, url: "%s/${payload.invoice}"}
 outcomes: [{when: response.status == 200, outcome: succeeded, means: completed}]
 `
 
-// A plainBank pays every request that it receives, and only lists the idempotency keys.
-type plainBank struct {
-	mu             sync.Mutex
-	invoices, keys []string
-}
-
-func (b *plainBank) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.invoices, b.keys = append(b.invoices, r.URL.Path[1:]), append(b.keys, r.Header.Get("Idempotency-Key"))
-}
-
-func (b *plainBank) statement() (invoices, keys []string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Sorted(slices.Values(b.invoices)), slices.Clone(b.keys)
+// readStatement returns the sorted invoices that a bank has paid, and their keys in the order of arrival.
+func readStatement(bank *testkit.Service) (invoices, keys []string) {
+	for _, send := range bank.Sends() {
+		invoices, keys = append(invoices, send.Path[1:]), append(keys, send.Key)
+	}
+	slices.Sort(invoices)
+	return invoices, keys
 }
 
 // requestInvoices submits each invoice once, and ignores the replies.
@@ -66,15 +57,14 @@ func TestLostMachinePaysEveryInvoiceOnce(t *testing.T) {
 	for i := range 103 {
 		invoices = append(invoices, fmt.Sprintf("inv-%03d", i))
 	}
-	bank, store := &plainBank{}, startMinIO(t)
-	service, link := httptest.NewServer(bank), httptest.NewServer(newForwardingHandler(t, store.base, nil))
-	t.Cleanup(service.Close)
+	bank, store := testkit.StartService(t, nil), startMinIO(t)
+	link := httptest.NewServer(testkit.NewForwarder(t, store.base, nil))
 	t.Cleanup(link.Close)
 	envFor := func(endpoint string) []string {
 		return []string{"AWS_EC2_METADATA_DISABLED=true", "AWS_ENDPOINT_URL=" + endpoint, "AWS_ACCESS_KEY_ID=" + s3Secrets["S3_ACCESS_KEY_ID"],
 			"AWS_SECRET_ACCESS_KEY=" + s3Secrets["S3_SECRET_ACCESS_KEY"], "EFFECTD_ROOT_KEY=" + strings.Repeat("a", 32)}
 	}
-	original := newNode(t, nil, fmt.Sprintf(payContract, service.URL))
+	original := newNode(t, nil, fmt.Sprintf(payContract, bank.URL))
 	original.env = envFor(link.URL)
 	writeFile(t, original.dir, "effectd.yaml", "backup: "+backupURL+"\nbackup_every: 50ms\narchive: {dir: s3://private/archive}\n")
 	original.mustRun("archive", "enable")
@@ -105,7 +95,7 @@ func TestLostMachinePaysEveryInvoiceOnce(t *testing.T) {
 	allowWith := func(lines []string) []string {
 		return []string{"ledger", "confirm-place", "--allow", "pay", "--already-sent", writeFile(t, t.TempDir(), "sent.csv", strings.Join(lines, "\r\n"))}
 	}
-	paid, keys := bank.statement()
+	paid, keys := readStatement(bank)
 	if len(paid) != 78 {
 		t.Fatalf("the lost machine paid %d invoices, want 78", len(paid))
 	}
@@ -121,7 +111,7 @@ func TestLostMachinePaysEveryInvoiceOnce(t *testing.T) {
 	n.mustRun(allowWith(keys)...)
 	stop()
 	requestInvoices(t.Context(), n.dir, producerKey, invoices)
-	if got, _ := bank.statement(); !slices.Equal(got, invoices) {
+	if got, _ := readStatement(bank); !slices.Equal(got, invoices) {
 		t.Errorf("the bank paid %v, want each of the %d invoices once", got, len(invoices))
 	}
 	n.mustRun("verify")

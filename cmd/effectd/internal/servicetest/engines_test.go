@@ -4,9 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -192,13 +191,9 @@ type engineSetup struct {
 func newEngineSetup(t *testing.T, e engine) *engineSetup {
 	t.Helper()
 	s := &engineSetup{t: t, engine: e, postgres: startPostgres(t), program: filepath.Join(t.TempDir(), e.name)}
-	if out, err := exec.Command("go", "build", "-C", "../../../../docs/engines", "-o", s.program, "./"+e.name).CombinedOutput(); err != nil {
-		t.Fatalf("build docs/engines/%s: %v\n%s", e.name, err, out)
-	}
-	s.service = &invoiceService{requests: map[string]int{}, answers: map[string]func() int{}}
-	server := httptest.NewServer(s.service)
-	t.Cleanup(server.Close)
-	s.node = startNode(t, nil, editContract(t, readTestdata(t, "invoice-charge.yaml"), "SERVICE", server.URL))
+	testkit.Build(t, "../../../../docs/engines/"+e.name, s.program)
+	s.service = startInvoiceService(t)
+	s.node = startNode(t, nil, editContract(t, readTestdata(t, "invoice-charge.yaml"), "SERVICE", s.service.URL))
 	s.node.mustRun("task", "open", "payables", "--holder", "main/producer", "--expires", "1h", "--budget", "usd_cents=10000")
 	return s
 }
@@ -263,9 +258,15 @@ func (w *engineWorker) await(text string) {
 
 // An invoiceService charges for every request, without detecting duplicates.
 type invoiceService struct {
-	mu       sync.Mutex
-	requests map[string]int
-	answers  map[string]func() int
+	*testkit.Service
+	mu      sync.Mutex
+	answers map[string]func() int
+}
+
+func startInvoiceService(t *testing.T) *invoiceService {
+	s := &invoiceService{answers: map[string]func() int{}}
+	s.Service = testkit.StartService(t, s.ServeHTTP)
+	return s
 }
 
 // answerOnce sets the function that chooses the status for the invoice's next charge. It is called
@@ -281,12 +282,11 @@ func (s *invoiceService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.mu.Unlock()
 	invoice := strings.TrimPrefix(r.URL.Path, "/charges/")
 	if r.Method == http.MethodGet {
-		if s.requests[invoice] == 0 {
+		if s.CountPath(r.URL.Path) == 0 {
 			w.WriteHeader(http.StatusNotFound)
 		}
 		return
 	}
-	s.requests[invoice]++
 	status := http.StatusCreated
 	if answer := s.answers[invoice]; answer != nil {
 		delete(s.answers, invoice)
@@ -297,9 +297,7 @@ func (s *invoiceService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *invoiceService) wantRequests(t *testing.T, invoice string, want int) {
 	t.Helper()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if got := s.requests[invoice]; got != want {
+	if got := s.CountPath("/charges/" + invoice); got != want {
 		t.Errorf("the service received %d charges for invoice %s, want %d", got, invoice, want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -51,7 +52,7 @@ LEVEL = Warn
 func startGitea(t *testing.T) (repo apiClient, r *relay, token string) {
 	installedProgram := installedPath(t, "conda/bin/gitea")
 	address := freeAddress()
-	r = newRelay(t, newForwardingHandler(t, "http://"+address, nil), nil)
+	r = newRelay(t, testkit.NewForwarder(t, "http://"+address, nil), nil)
 
 	// Gitea refuses to run as root. If the test runs as root, run a copy of Gitea as the user
 	// "nobody", in a directory owned by that user.

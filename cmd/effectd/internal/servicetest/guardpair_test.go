@@ -22,6 +22,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -36,7 +37,7 @@ func newGuardLedger(t *testing.T) guardLedger {
 
 // guardCommand returns the command line of a guarded server whose writes need no approval.
 func (l guardLedger) guardCommand(reads string, server []string) []string {
-	return append([]string{must(buildProgram())(l.t), "guard", "--name", "tools", reads, "--allow", "*", "--hold", "3m", "--data", l.dir, "--"}, server...)
+	return append([]string{testkit.Effectd(l.t), "guard", "--name", "tools", reads, "--allow", "*", "--hold", "3m", "--data", l.dir, "--"}, server...)
 }
 
 // wantLogged checks that the log is valid, and has exactly the given calls, as "TOOL OUTCOME".

@@ -23,6 +23,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/modelcontextprotocol/go-sdk/oauthex"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -67,7 +68,7 @@ func startRemoteBank(t *testing.T, oauth *oauthServer) *remoteBank {
 // runAndSignIn runs a command, and fills in the provider's forms at the link that the command prints.
 func (p *wrappedProject) runAndSignIn(args ...string) {
 	t := p.t
-	cmd := exec.CommandContext(t.Context(), must(buildProgram())(t), args...)
+	cmd := exec.CommandContext(t.Context(), testkit.Effectd(t), args...)
 	cmd.Env, cmd.Stdout = p.env, t.Output()
 	lines := bufio.NewScanner(must(cmd.StderrPipe())(t))
 	check(t, cmd.Start())
@@ -144,7 +145,7 @@ func TestGuardedFileWorksForASecondUser(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	original := fmt.Sprintf(`{"mcpServers": {"files": {"command": "node", "args": [%q, "files"]}}}`, installedPath(t, officialServers+"filesystem/dist/index.js"))
-	path := "PATH=" + filepath.Dir(must(buildProgram())(t)) + ":" + os.Getenv("PATH")
+	path := "PATH=" + filepath.Dir(testkit.Effectd(t)) + ":" + os.Getenv("PATH")
 	first := newWrappedProject(t, original)
 	first.env = append(first.env, path)
 	if out := first.mustRun("guard", first.file, "--trust-hints", "--write"); !strings.Contains(out, "http://localhost:") {

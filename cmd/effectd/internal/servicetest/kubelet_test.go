@@ -22,6 +22,8 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // A containerImage is the release's image, unpacked.
@@ -32,7 +34,7 @@ type containerImage struct {
 
 func buildContainerImage(t *testing.T) containerImage {
 	file, root := filepath.Join(t.TempDir(), "image.tar"), t.TempDir()
-	build := exec.Command("go", "run", "../../release", "--binary", must(buildProgram())(t), "--license", "../../../../LICENSE", "--version", "test", "--out", file)
+	build := exec.Command("go", "run", "../../release", "--binary", testkit.Effectd(t), "--license", "../../../../LICENSE", "--version", "test", "--out", file)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the image: %v\n%s", err, out)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -50,7 +51,7 @@ func TestPodDeletionAgainstKubernetes(t *testing.T) {
 	t.Parallel()
 	certificates := newPKI(t)
 	cluster := startKubernetes(t, certificates)
-	relay := newRelay(t, newForwardingHandler(t, cluster.base, certificates.clientConfig()), certificates.serverConfig())
+	relay := newRelay(t, testkit.NewForwarder(t, cluster.base, certificates.clientConfig()), certificates.serverConfig())
 	const server, pods = "https://kubernetes.default.svc", "/api/v1/namespaces/default/pods"
 	const header = `headers: {Authorization: "Bearer ${secret.KUBE_TOKEN}"}` + "\n"
 	contract := readSingleAttemptContract(t, "kubernetes-delete")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -48,7 +49,7 @@ func (n *testNode) callToolTwice(profile, tool, arguments string) (first, second
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "node", "../e2e/testdata/mcp-client.mjs", installedPath(t, "mcp/node_modules"),
 		fmt.Sprintf(`{"name":%q,"arguments":%s}`, tool, arguments),
-		must(buildProgram())(t), "mcp", "--data", n.dir, "--task", "work", "--run-id", "run", "--profile", profile).CombinedOutput()
+		testkit.Effectd(t), "mcp", "--data", n.dir, "--task", "work", "--run-id", "run", "--profile", profile).CombinedOutput()
 	lines := strings.Split(string(out), "\n")
 	if err != nil || len(lines) < 3 || json.Unmarshal([]byte(lines[1]), &first) != nil || json.Unmarshal([]byte(lines[2]), &second) != nil {
 		t.Fatalf("%s: %v\n%s", tool, err, out)

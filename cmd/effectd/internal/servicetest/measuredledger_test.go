@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -41,7 +42,7 @@ var nodeRoles = [2]string{"leader", "standby"}
 func newMeasuredLedger(b *testing.B) *measuredLedger {
 	l := &measuredLedger{B: b, program: benchSetting("PROGRAM"), dir: b.TempDir(), peaks: map[string]float64{}}
 	if l.program == "" {
-		l.program = must(buildProgram())(b)
+		l.program = testkit.Effectd(b)
 	}
 	l.program = must(filepath.Abs(l.program))(b)
 	if kept := benchSetting("DIR"); kept != "" {
@@ -81,10 +82,7 @@ func (l *measuredLedger) storeDir() string {
 }
 
 func (l *measuredLedger) startExternalServer() {
-	server := filepath.Join(l.TempDir(), "nats-server")
-	if out, err := exec.Command("go", "build", "-o", server, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
-		l.Fatalf("build nats-server: %v\n%s", err, out)
-	}
+	server := testkit.NATSBinary(l)
 	address := reserveAddress(l)
 	l.externalURL = "nats://" + address
 	config := writeFile(l, l.dir, "nats.conf", fmt.Sprintf("%s\nlisten: %q\n", must(l.command("nats-config").Output())(l), address))

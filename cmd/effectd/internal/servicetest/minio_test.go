@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -51,7 +52,7 @@ func TestS3ContractsAgainstMinIO(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	store := startMinIO(t)
-	relay := newRelay(t, newForwardingHandler(t, store.base, nil), nil)
+	relay := newRelay(t, testkit.NewForwarder(t, store.base, nil), nil)
 	put := disableAutoReconcile(editContract(t, readBundledContract(t, "s3-put"), s3BucketURL, relay.url+"/private"))
 	remove := editContract(t, readBundledContract(t, "s3-delete"), s3BucketURL, relay.url+"/private")
 	wantContent := func(t *testing.T, path, content string) response {

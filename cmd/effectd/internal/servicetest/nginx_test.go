@@ -3,8 +3,6 @@ package servicetest
 import (
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -12,6 +10,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -76,53 +75,17 @@ func (g *gateway) secrets() map[string]string {
 	return map[string]string{"PAYMENTS_KEY": cardServiceAPIKey, "CA": g.pki.ca.certPEM, "CERT": g.pki.client.certPEM, "KEY": g.pki.client.keyPEM}
 }
 
-// startTCPProxy starts a proxy that forwards TCP connections to target. The returned `cut` function
-// closes all open connections. Tests use it to drop a response on a TLS connection, whose traffic
-// they cannot read.
-func startTCPProxy(t *testing.T, target string) (address string, cut func()) {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	var mu sync.Mutex
-	var open []net.Conn
-	cut = func() {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, conn := range open {
-			conn.Close()
-		}
-		open = nil
-	}
-	t.Cleanup(func() { listener.Close(); cut() })
-	go func() {
-		for {
-			front, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			server, err := net.Dial("tcp", target)
-			if err != nil {
-				front.Close()
-				continue
-			}
-			mu.Lock()
-			open = append(open, front, server)
-			mu.Unlock()
-			go func() { io.Copy(server, front); server.Close() }()
-			go func() { io.Copy(front, server); front.Close() }()
-		}
-	}()
-	return listener.Addr().String(), cut
-}
-
 func TestNginxMutualTLS(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	g := newGateway(t)
 	g.start(t, "")
-	address, cut := startTCPProxy(t, g.address)
+	// nginx would turn a lost response into a 502, so the client's own connection is closed first.
+	proxy := testkit.StartProxy(t, g.address, 0)
 	g.relay.mu.Lock()
-	g.relay.onLoss = cut
+	g.relay.onLoss = proxy.Disconnect
 	g.relay.mu.Unlock()
-	contract := g.buildContract(t, address, "")
+	contract := g.buildContract(t, proxy.Address, "")
 	n := startNode(t, g.secrets(), contract,
 		editContract(t, contract, "name: card-payment", "name: no-certificate", ", cert: CERT, key: KEY", "", ", CERT, KEY]", "]"))
 	checkChargesWithNetworkFaults(t, n, g.relay, g.cards)

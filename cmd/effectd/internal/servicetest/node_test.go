@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -19,22 +18,9 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// buildDir is the directory that contains the effectd binary. It is empty until the first build.
-var buildDir string
-
-var buildProgram = sync.OnceValues(func() (program string, err error) {
-	if buildDir, err = os.MkdirTemp("", "effectd-servicetest-"); err != nil {
-		return "", err
-	}
-	program = filepath.Join(buildDir, "effectd")
-	if out, err := exec.Command("go", "build", "-o", program, "../..").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build effectd: %w\n%s", err, out)
-	}
-	return program, nil
-})
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == deployServerArgument {
@@ -42,7 +28,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	m.Run()
-	os.RemoveAll(buildDir)
+	testkit.RemoveBinaries()
 }
 
 // readBundledContract returns the text of one of the contracts that are bundled with effectd.
@@ -131,7 +117,7 @@ func (n *testNode) serve(flags ...string) (kill func()) {
 	ready := filepath.Join(t.TempDir(), "ready")
 	stdout := must(os.Create(ready))(t)
 	defer stdout.Close()
-	cmd := newServerCommand(n.dir, must(buildProgram())(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
+	cmd := newServerCommand(n.dir, testkit.Effectd(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env, cmd.Stdout = append(cmd.Env, n.env...), stdout
 	return startServer(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
@@ -165,7 +151,7 @@ type commandResult struct {
 // run runs an effectd command on the node's data directory.
 func (n *testNode) run(args ...string) commandResult {
 	n.t.Helper()
-	program := must(buildProgram())(n.t)
+	program := testkit.Effectd(n.t)
 	ctx, cancel := context.WithTimeout(context.Background(), max(waitTimeout, n.timeout))
 	defer cancel()
 	var stdout, stderr strings.Builder

@@ -3,7 +3,6 @@ package servicetest
 import (
 	"cmp"
 	"fmt"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,11 +31,9 @@ type outboxSetup struct {
 func newOutboxSetup(t *testing.T) *outboxSetup {
 	t.Helper()
 	s := newOutboxDatabase(t)
-	s.service = &invoiceService{requests: map[string]int{}, answers: map[string]func() int{}}
-	server := httptest.NewServer(s.service)
-	t.Cleanup(server.Close)
+	s.service = startInvoiceService(t)
 	// Without a business key or an idempotency key, only the step prevents a second payment.
-	s.contract = editContract(t, readTestdata(t, "invoice-charge.yaml"), "SERVICE", server.URL, `unique: {key: "invoice/${payload.invoice}"}`, "") +
+	s.contract = editContract(t, readTestdata(t, "invoice-charge.yaml"), "SERVICE", s.service.URL, `unique: {key: "invoice/${payload.invoice}"}`, "") +
 		"    - {when: response.status == 404, not_found: true}\n  not_found_is_conclusive: true\n  settling_window: 1s\n  auto: true\n"
 	s.node = &testNode{t: t, dir: filepath.Join(s.dir, "effectd-data")}
 	s.createLedger()

@@ -7,8 +7,6 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"sync"
 	"testing"
 )
@@ -57,17 +55,6 @@ func newRelay(t *testing.T, handler http.Handler, config *tls.Config) *relay {
 		}
 	})
 	return r
-}
-
-// newForwardingHandler returns a handler that forwards requests to a server unchanged. It preserves
-// the Host header, because request signatures cover that header. The handler never reuses a
-// connection, so the HTTP transport never retries a request.
-func newForwardingHandler(t *testing.T, base string, config *tls.Config) http.Handler {
-	target := must(url.Parse(base))(t)
-	return &httputil.ReverseProxy{
-		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = target.Scheme, target.Host },
-		Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true, TLSClientConfig: config},
-	}
 }
 
 // injectFault injects a fault into the next write request.

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -180,7 +181,7 @@ func TestWebIdentityAtMinIO(t *testing.T) {
 		return err == nil && got.status == http.StatusOK
 	})
 	var exchanges atomic.Int32
-	forward := newForwardingHandler(t, store.base, nil)
+	forward := testkit.NewForwarder(t, store.base, nil)
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		exchanges.Add(1)
 		forward.ServeHTTP(w, r)

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -173,24 +173,17 @@ func TestRestoreOfLargeLedgerFromMinIO(t *testing.T) {
 // startCluster starts three servers with the given output of nats-config, which has the store
 // directory STORE. It returns their URLs once they can create streams.
 func startCluster(t *testing.T, accounts string) string {
-	var servers []*server.Server
-	var urls []string
+	var servers testkit.Cluster
 	routes := []string{freeAddress(), freeAddress(), freeAddress()}
 	for i, route := range routes {
 		dir, address := t.TempDir(), freeAddress()
 		options := must(server.ProcessConfigFile(writeFile(t, dir, "server.conf", fmt.Sprintf(
 			"%s\nserver_name: s%d\nlisten: %s\ncluster {name: effectd, listen: %s, routes: [nats://%s]}\n",
 			strings.ReplaceAll(accounts, "/STORE", dir), i, address, route, strings.Join(routes, ", nats://")))))(t)
-		options.NoSigs = true
-		s := must(server.NewServer(options))(t)
-		s.Start()
-		t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-		servers, urls = append(servers, s), append(urls, "nats://"+address)
+		servers[i] = testkit.StartNATS(t, options)
 	}
-	eventually(t, "the cluster to form", func() bool {
-		return slices.ContainsFunc(servers, func(s *server.Server) bool { return len(s.JetStreamClusterPeers()) == len(servers) })
-	})
-	return strings.Join(urls, ",")
+	servers.AwaitMetaLeader(3)
+	return servers.URLs()
 }
 
 func TestRestoreIntoNewCluster(t *testing.T) {

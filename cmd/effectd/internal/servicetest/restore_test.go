@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -38,7 +39,7 @@ func checkRestore(t *testing.T, store apiClient) {
 	}
 	// The store completes a write even if its client is killed, so the original reaches it through a
 	// proxy that does the same, and whose Close waits for such writes.
-	forward := newForwardingHandler(t, store.base, nil)
+	forward := testkit.NewForwarder(t, store.base, nil)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		forward.ServeHTTP(w, r.WithContext(t.Context()))
 	}))

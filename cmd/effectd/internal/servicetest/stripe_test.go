@@ -12,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -21,7 +22,7 @@ func startStripe(t *testing.T, args ...string) *relay {
 	address := freeAddress()
 	args = append(args, "-http-addr", address, "-https-addr", freeAddress(), "-strict-version-check")
 	startServer(t, newServerCommand(t.TempDir(), installedPath(t, "go/stripe-mock"), args...), acceptsConnections(address))
-	return newRelay(t, newForwardingHandler(t, "http://"+address, nil), nil)
+	return newRelay(t, testkit.NewForwarder(t, "http://"+address, nil), nil)
 }
 
 func TestStripeContractsAgainstStripeMock(t *testing.T) {

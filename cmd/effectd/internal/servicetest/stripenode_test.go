@@ -10,9 +10,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -29,20 +30,15 @@ func TestOnceAroundStripeNode(t *testing.T) {
 	startServer(t, newServerCommand(dir, installedPath(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), acceptsConnections(address))
 	n := startNode(t, nil, "name: refund\nversion: 1\nadapter: {kind: caller}\n")
 
-	var mu sync.Mutex
-	var keys []string
-	stripe := newForwardingHandler(t, "http://"+address, nil)
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		mu.Lock()
-		defer mu.Unlock()
-		keys = append(keys, r.Header.Get("Idempotency-Key"))
-		if len(keys) != 2 { // only the second response arrives
+	var requests atomic.Int32
+	stripe := testkit.NewForwarder(t, "http://"+address, nil)
+	proxy := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1) != 2 { // only the second response arrives
 			stripe.ServeHTTP(httptest.NewRecorder(), r)
 			panic(http.ErrAbortHandler)
 		}
 		stripe.ServeHTTP(w, r)
-	}))
-	defer proxy.Close()
+	})
 
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
@@ -57,8 +53,10 @@ func TestOnceAroundStripeNode(t *testing.T) {
 		key := string(n.runEffectCommand("get", "--run-id", "once:refund", "--step", order).IdempotencyKey)
 		want = append(want, key, key)
 	}
-	mu.Lock()
-	defer mu.Unlock()
+	var keys []string
+	for _, send := range proxy.Sends() {
+		keys = append(keys, send.Key)
+	}
 	if !slices.Equal(keys, want) {
 		t.Errorf("Stripe received the keys %q, want %q", keys, want)
 	}

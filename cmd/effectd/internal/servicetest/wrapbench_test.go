@@ -12,6 +12,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/embedded/bench"
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // BenchmarkWrappedRead reads a file from the filesystem server, in turn directly and through its
@@ -26,8 +27,7 @@ func BenchmarkWrappedRead(b *testing.B) {
 	if _, missing := os.Stat(server); err != nil || missing != nil {
 		b.Skip("the filesystem server is not installed: run .ci/services")
 	}
-	program, err := buildProgram()
-	fatal(err)
+	program := testkit.Effectd(b)
 	project, data := b.TempDir(), b.TempDir()
 	effectd := func(args ...string) []byte {
 		out, err := exec.Command(program, args...).Output()

@@ -4,12 +4,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -59,11 +59,7 @@ func findProgram(t *testing.T) string {
 	if *program != "" {
 		return *program
 	}
-	file := filepath.Join(t.TempDir(), "effectd")
-	if out, err := exec.Command("go", "build", "-o", file, "../..").CombinedOutput(); err != nil {
-		t.Fatalf("build effectd: %v\n%s", err, out)
-	}
-	return file
+	return testkit.Build(t, "../..", filepath.Join(t.TempDir(), "effectd"))
 }
 
 // usage has the medians of one period, and the peak since the node started.
