@@ -89,6 +89,8 @@ func report(w io.Writer, r io.Reader, allowed map[string]bool) (problems []strin
 			}
 		case e.Action == "skip" && e.Test != "" && !allowed[name] && !strings.Contains(output[name], soakSkipMessage):
 			text, problems = output[name], append(problems, "test was skipped but is not in the list of allowed skips: "+name)
+		case e.Action == "skip" && allowed[name]:
+			text = "skipped\t" + name + "\n"
 		case e.Action == "pass" && e.Test != "" && e.Elapsed >= slowTestSeconds:
 			text = fmt.Sprintf("slow\t%s\t%.0fs\n", name, e.Elapsed)
 		case e.Action != "pass" && e.Action != "skip":

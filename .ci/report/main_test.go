@@ -23,7 +23,7 @@ func TestReport(t *testing.T) {
 	var out strings.Builder
 	problems, err := report(&out, strings.NewReader(events), parseAllowedSkips("# p TestDisk\np TestAllowed  a reason\n"))
 	want := []string{"test was skipped but is not in the list of allowed skips: p TestDisk", "failed: p TestFails", "failed: p "}
-	if err != nil || !slices.Equal(problems, want) || out.String() != "cannot mount\nwrong\npanic: test timed out\n" {
+	if err != nil || !slices.Equal(problems, want) || out.String() != "skipped\tp TestAllowed\ncannot mount\nwrong\npanic: test timed out\n" {
 		t.Errorf("%q, %v\n%s", problems, err, out.String())
 	}
 }
