@@ -133,7 +133,7 @@ type Dispatcher struct {
 func New(cfg Config, l ledgerClient, anchor anchorWriter, sp *spool.Spool) *Dispatcher {
 	d := &Dispatcher{cfg: cfg.withDefaults(), ledger: l, anchor: anchor, spool: sp}
 	d.scheduler = newScheduler(d.cfg.Now, d.pacingOf, d.startDispatch)
-	d.scheduler.readRange = d.readRange
+	d.scheduler.readRange, d.scheduler.hasEnded = d.readRange, d.hasEnded
 	return d
 }
 

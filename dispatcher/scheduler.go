@@ -28,6 +28,8 @@ type scheduler struct {
 	// readRange is called with the lock held. It is needed only for tasks that have a group.
 	readRange rangeReader
 	limits    rangeLimits
+	// hasEnded is called with the lock held. It is needed only if versions differ in their slots.
+	hasEnded func(dispatchTask) bool
 
 	mu       sync.Mutex
 	known    map[events.EffectID]*taskEntry // the effects that are running, or waiting outside a range
@@ -407,6 +409,13 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 		candidates := sch.candidates(l)
 		e := choose(candidates)
 		canStart := e != nil && e.canTakeSlot()
+		// A replaced attempt must not keep a version with more slots at the limit of its own.
+		blocksOthers := !canStart && slices.ContainsFunc(candidates, (*taskEntry).canTakeSlot)
+		if blocksOthers && sch.hasEnded(e.dispatchTask) {
+			e.lane.pop()
+			sch.forget(e)
+			continue
+		}
 		if (!canStart || !l.turnWasLast) && sch.grantTurn(l) {
 			continue
 		}

@@ -167,6 +167,15 @@ func (d *Dispatcher) remainingDelay(s *aggregate.State, e *aggregate.Effect) tim
 	return 0
 }
 
+// hasEnded reports whether the state proves that a queued effect will never be sent.
+func (d *Dispatcher) hasEnded(t dispatchTask) bool {
+	s := d.ledger.State().Reading()
+	if e := s.Effect(t.id); e != nil {
+		return e.State.Terminal()
+	}
+	return s.Unread() == nil && s.Seq() >= t.admission.Seq // it has been collected
+}
+
 var errStateBehind = errors.New("this node has not applied the admission yet")
 
 // readRange implements [rangeReader]. It reads only the first record, which stands for the group.

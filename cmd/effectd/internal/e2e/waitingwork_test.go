@@ -76,6 +76,36 @@ func TestListDoesNotAdviseWaitingForExpiry(t *testing.T) {
 	k.awaitOutput("see attention", "list", "--cause", "expiring").wantStderr(t, "run: effectd attention")
 }
 
+// The commands are those of the advice on concurrency. Three sends of the old version are in flight throughout.
+func TestBacklogMovesToHigherConcurrencyBesideSendsInFlight(t *testing.T) {
+	t.Parallel()
+	k := openScriptedBank(t, "concurrency: 3\nexpires: 1h\n")
+	steps := strings.Fields("a b c d e f g h")
+	var gates []*gate
+	for i, step := range steps {
+		gates = append(gates, k.hold(i+1))
+		if k.request(step, i+1); i < 3 {
+			<-gates[i].reached
+		}
+	}
+	editFile(t, filepath.Join(k.dir, "operations/pay.yaml"), strings.NewReplacer("version: 1", "version: 2", "concurrency: 3", "concurrency: 8").Replace)
+	k.do("policy", "apply").want(t, 0)
+	k.do("pause", "--operation", "pay", "--reason", "TEXT").want(t, 0)
+	k.do("retry", "--replace", "--operation", "pay", "--cause", "paused", "--yes").want(t, 0).wantStdout(t, "5 steps")
+	k.do("resume", "--operation", "pay").want(t, 0)
+	eventually(t, "all eight are in flight", func() bool {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		return len(k.gates) == 0
+	})
+	for _, g := range gates {
+		close(g.opened)
+	}
+	k.awaitSuccess(steps...)
+	k.wantPaid(1, 2, 3, 4, 5, 6, 7, 8)
+	k.do("attention").want(t, 0)
+}
+
 func TestPolicyApplyCountsWhatTheOutgoingRevisionDenied(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, "concurrency: 1\n")
