@@ -275,7 +275,7 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, follows
 		switch {
 		case strings.Contains(follows, " --"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag):
 		case f.Name == "as" && needsOtherRole:
-			flags += e.selectRoleInTenant(role, f.Target.String())
+			flags += e.selectRoleInTenant(command.Path(), role, f.Target.String())
 		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
 			// Omit the flag, because auditor commands read the log itself instead of using the HTTP
 			// API.

@@ -28,7 +28,7 @@ func (e *Env) enterTenant(t *Target, own events.Tenant, role events.Role) {
 	if !isPartial && t.As == "" {
 		return
 	}
-	e.tenancy = new(t.Resolver().Tenancy(own, role))
+	e.tenancy = new(t.Resolver().Tenancy(own, role, events.InstantOf(e.Now())))
 	if isPartial && e.Tenant() != "" {
 		e.Note("note: this covers only tenant %s%s%s", own, e.describeSharedPart(), describeOtherTenants(e.tenancy.Others))
 	}
@@ -83,12 +83,14 @@ func (e *Env) InTenant() string {
 }
 
 // selectRoleInTenant returns the --as flag without which a suggested command could act on another tenant, or "".
-func (e *Env) selectRoleInTenant(role events.Role, currentUser string) string {
+func (e *Env) selectRoleInTenant(command string, role events.Role, currentUser string) string {
 	switch {
 	case e.Tenant() == "":
 		return ""
 	case e.role == role:
 		return " --as " + display.ShellWord(currentUser)
+	case role == events.RoleAuditor && e.tenancy.LogReader != "" && command != "export": // export finds a step in its user's tenant
+		return " --as " + string(e.tenancy.LogReader)
 	case e.isRemote(): // only a data directory can find a user by role
 		return " --as " + string(e.Tenant()) + "/NAME"
 	}

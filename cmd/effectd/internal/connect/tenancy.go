@@ -12,10 +12,13 @@ type Tenancy struct {
 	// Others has the other tenants of which the data directory has a key. The value is a user with the
 	// requested role, or "" if no such user has a key.
 	Others map[events.Tenant]events.Principal
+	// LogReader is an auditor who may read the log and has a key in the data directory, or "". Tenants share the
+	// log, so it belongs to another tenant if the user's has none.
+	LogReader events.Actor
 }
 
 // Tenancy never asks the node, so it reveals no tenant whose key the user lacks.
-func (t Target) Tenancy(own events.Tenant, role events.Role) Tenancy {
+func (t Target) Tenancy(own events.Tenant, role events.Role, now events.Instant) Tenancy {
 	found := Tenancy{Others: map[events.Tenant]events.Principal{}}
 	if t.IsRemote() {
 		found.Own = own
@@ -27,6 +30,10 @@ func (t Target) Tenancy(own events.Tenant, role events.Role) Tenancy {
 	}
 	users, _ := h.Users() // selecting the user reports the error
 	for _, u := range users {
+		isPreferred := found.LogReader == "" || u.Tenant == own
+		if isPreferred && u.Role == events.RoleAuditor && u.ReadsLog() && !u.Expired(now) && h.SeedFile(u) != "" {
+			found.LogReader = events.ActorOf(u.Tenant, u.Principal)
+		}
 		if u.Tenant == own {
 			continue
 		}

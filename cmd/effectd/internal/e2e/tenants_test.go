@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wire"
 )
 
 func TestTotalsNameTheirTenant(t *testing.T) {
@@ -56,4 +57,31 @@ func TestTotalsNameTheirTenant(t *testing.T) {
 	}
 	wantEverywhere("acme", false)
 	b.do("list", "--as", "boss").want(t, 2).wantStderr(t, "--as TENANT/NAME\n")
+}
+
+func TestHintsAfterADenialWorkInAnotherTenant(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	for user, want := range map[string]bool{"till --role producer --tenant eu": true, "boss --role operator --tenant eu": false,
+		"blind --role auditor --no-log --tenant eu": false, "second --role producer": false} {
+		if r := b.do(strings.Fields("user add "+user)...).want(t, 0); strings.Contains(r.err, "the default policy denies") != want {
+			t.Errorf("user add %s printed %q, want a note about the policy: %t", user, r.err, want)
+		}
+	}
+	b.do("task", "open", "shop", "-b", "USD=100", "--holder", "till", "--as", "boss").want(t, 0)
+	submit := payArgs("a", "A", "--as", "till")
+	effectd(t, findHint(t, b.do(submit...).want(t, 1), `effectd (policy show[^;]*)`)...).want(t, 0).wantStdout(t, "producers-commit")
+	b.do("user", "add", "aud", "--role", "auditor", "--tenant", "eu").want(t, 0)
+	b.do(submit...).wantStderr(t, "policy show --as eu/aud ")
+
+	editFile(t, filepath.Join(b.dir, "policy.cedar"), func(text string) string { return text + "\n// second" })
+	r := b.do("policy", "apply").want(t, 0)
+	denied := decodeJSON[wire.List[wire.Effect]](t, runPrinted(t, r, "list", "--json")).Items
+	if len(denied) != 1 {
+		t.Fatalf("the printed command lists %+v, want the denied request", denied)
+	}
+	effectd(t, append(findHint(t, r, `effectd (get .*) EFFECT`), string(denied[0].EffectID))...).wantStdout(t, "policy")
+
+	token := strings.TrimSpace(b.do("user", "token", "till", "--tenant", "eu").want(t, 0).out)
+	runPrinted(t, b.do("user", "remove-token", "till", token, "--tenant", "eu"), "list").wantStderr(t, "only tenant eu")
 }

@@ -101,29 +101,31 @@ func noteDeniedRequests(e *cli.Env, h *home.Home, revision int64, isReplaced boo
 
 // describe returns the report's lines. `offset` is how far ledger time is ahead of the wall clock.
 func (c *denialCount) describe(offset events.Instant) (lines []string) {
-	const list = "effectd list --reason policy_denied"
+	const how, list = "; to list them, run: ", "effectd list --reason policy_denied"
 	name, atLeast := "note: revision "+words.Number(c.revision), ""
 	if !c.isComplete {
 		atLeast = "at least "
 	}
+	var next []string
 	for _, tenant := range slices.Sorted(maps.Keys(c.tenants)) {
-		t, of, how := c.tenants[tenant], "", "; to list them, run: "
+		t, of, as := c.tenants[tenant], "", selectOperator(tenant)
 		if tenant != home.DefaultTenant || len(c.tenants) > 1 {
-			of, how = " of tenant "+string(tenant), "; to list them, run as its operator: "
+			of = " of tenant " + string(tenant)
 		}
 		if t.denied > 0 {
-			lines = append(lines, name+" denied "+atLeast+words.Count(t.denied, "request", "requests")+of+how+list+
+			lines = append(lines, name+" denied "+atLeast+words.Count(t.denied, "request", "requests")+of+how+list+as+
 				" --since "+(t.first-offset).String()+" --until "+(t.last-offset+1).String())
 		}
 		if t.ended > 0 {
-			lines = append(lines, name+" ended "+atLeast+words.Count(t.ended, "accepted request", "accepted requests")+of+how+"effectd list --cause policy_denied")
+			lines = append(lines, name+" ended "+atLeast+words.Count(t.ended, "accepted request", "accepted requests")+of+how+"effectd list --cause policy_denied"+as)
 		}
+		next = append(next, "  → a new policy does not send them; to see whether a step"+of+" can continue, and how, run: effectd get"+as+" EFFECT")
 	}
 	switch {
 	case !c.isComplete:
-		return append(lines, name+" may have denied requests in a part of the log that was not read; to list those of all revisions, run: "+list)
+		return append(lines, name+" may have denied requests in a part of the log that was not read; to list those of all revisions, run as each tenant's operator: "+list)
 	case len(lines) == 0:
 		return []string{name + " denied no requests"}
 	}
-	return append(lines, "  → a new policy does not send them; to see whether a step can continue, and how, run: effectd get EFFECT")
+	return append(lines, next...)
 }

@@ -2,6 +2,7 @@ package owner
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,9 +42,17 @@ func (c *policyApplyCmd) confirmEndedWork(e *cli.Env, h *home.Home, text []byte)
 		p.Units = func() words.Units { return words.NewUnits(status.Units) }
 		printEndedWork(p, ended)
 		p.Field("warning", "sending continues until the policy is applied, so some of these may still be sent; do not do them by hand from this list")
-		if status.Format >= 7 {
-			p.Field("afterward", "the steps that really ended will need attention: effectd list --attention --cause policy_denied")
-			p.Field("note", "once the policy allows them again, an operator can continue those that were submitted: effectd retry --replace --cause policy_denied")
+		if status.Format < 7 {
+			return
+		}
+		tenants := map[events.Tenant]bool{}
+		for _, x := range ended {
+			tenants[x.Tenant] = true
+		}
+		for _, tenant := range slices.Sorted(maps.Keys(tenants)) {
+			as := selectOperator(tenant)
+			p.Field("afterward", "the steps that really ended will need attention: effectd list --attention --cause policy_denied"+as)
+			p.Field("note", "once the policy allows them again, an operator can continue those that were submitted: effectd retry --replace --cause policy_denied"+as)
 		}
 	}
 	if !c.Asks(e) {

@@ -99,6 +99,7 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 		p.Field("status", describeUserStatus(known))
 		printLoaded(p, node.Loaded)
 	})
+	noteDefaultPolicy(e, u)
 	return nil
 }
 

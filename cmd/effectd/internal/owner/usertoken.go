@@ -210,10 +210,7 @@ func (c *userRemoveTokenCmd) noteRequests(e *cli.Env, h *home.Home, id string) {
 	if status, err := askStatus(e, h); err != nil || status.Format < 7 {
 		text = "since log format 7, " + text
 	}
-	list := "effectd list --token " + id
-	if events.Tenant(c.Tenant) != home.DefaultTenant {
-		list += " --as " + display.ShellWord(c.Tenant) + "/OPERATOR"
-	}
+	list := "effectd list --token " + id + selectOperator(events.Tenant(c.Tenant))
 	e.Note("note: %s, but it still sends a first attempt that it has accepted; to find them, run: %s", text, list)
 }
 
