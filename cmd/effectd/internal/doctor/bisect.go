@@ -23,6 +23,7 @@ func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 	defer stored.Close() //nolint:errcheck // it is a temporary copy
 
 	with, upTo := "a fresh replay of the log", stored.Seq()
+	empty := "the projection"
 	var diverged uint64
 	if otherDir == "" {
 		diverged, err = stored.Replayed(log)
@@ -33,11 +34,17 @@ func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 		}
 		defer other.Close() //nolint:errcheck // it is a temporary copy
 		with, upTo = "the projection in "+otherDir, min(upTo, other.Seq())
+		if other.Seq() == 0 {
+			empty = with
+		}
 		diverged, err = stored.Beside(other)
 	}
 	switch {
 	case err != nil:
 		return broken(err)
+	case upTo == 0:
+		return newWarningDiagnosis(check, "nothing was compared, because "+empty+" has no stored entries yet",
+			"a running node stores new entries within a minute or two; repeat the command then")
 	case diverged == 0:
 		return newOKDiagnosis(check, "matches "+with+" up to entry "+words.Number(int64(upTo)))
 	}

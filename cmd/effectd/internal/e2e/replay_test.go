@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -156,6 +157,12 @@ func TestBisectFindsProjectionDamage(t *testing.T) {
 	wrong := corruptProjection(t, dir, "b")
 	effectd(t, "diff", "--projection", "--data", whole).want(t, 0)
 	effectd(t, "doctor", "--bisect", "--data", whole).want(t, 0)
+	empty := newLedgerDir(t)
+	if err := mustGet(projector.Open(mustGet(home.Open(empty, ""))(t).ProjectionDir(), projector.Options{}))(t).Close(); err != nil {
+		t.Fatal(err)
+	}
+	effectd(t, "doctor", "--bisect", "--data", empty, whole).want(t, 0).wantStdout(t, "warning", "nothing was compared, because the projection has")
+	effectd(t, "doctor", "--bisect", "--data", whole, empty).want(t, 0).wantStdout(t, "nothing was compared", empty)
 	if r := effectd(t, "diff", "--projection", "--data", dir).want(t, 1); !strings.Contains(r.out, "main/b") || strings.Contains(r.out, "main/a") {
 		t.Error(r.out)
 	}
