@@ -93,6 +93,17 @@ func TestOperatorClearsAGroupWithTwoCommands(t *testing.T) {
 	o.do("verify").want(t, 0)
 }
 
+func TestSingleUnknownCallNeedsNoFile(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{"": "look each up", refusedText: "1 ConnectionRefusedError"} {
+		o := newCallOutage(t)
+		o.fail("1", text, events.EndingAbandoned)
+		if out := o.do("attention").wantStdout(t, want).out; strings.Contains(out, "unknown.csv") || strings.Contains(out, "untyped") {
+			t.Errorf("attention printed:\n%s\nwant no file and no untyped group", out)
+		}
+	}
+}
+
 func TestSettleFromListSkipsChangedAndRunningCalls(t *testing.T) {
 	t.Parallel()
 	for outcome, settled := range map[string]int{"no_effect": 1, "failed": 1, "succeeded": 2} {

@@ -82,7 +82,7 @@ func TestQueuedRequestCanBeCorrectedUnderThePauseOfItsOperation(t *testing.T) {
 	k.do("pause", "--reason", "a runaway").want(t, 0).wantStderr(t, "pause its operation, and then lift the wider pause")
 	k.submitAmount("wrong", "wrong", 900, "--queue").want(t, 0)
 	k.submitAmount("unwanted", "unwanted", 800, "--queue").want(t, 0)
-	k.do("pause", "-o", "pay", "--reason", "amounts are checked").want(t, 0)
+	k.do("pause", "-o", "pay", "--reason", "amounts are checked").want(t, 0).wantStderr(t, "revoked only with keep_trying")
 	k.do("resume").want(t, 0)
 	k.awaitPaused("unwanted")
 	k.submitAmount("direct", "direct", 1).want(t, 1).wantStderr(t, "paused")

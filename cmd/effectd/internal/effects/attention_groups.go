@@ -40,14 +40,18 @@ func groupUnknownCalls(e *cli.Env, l *client.Client, items []wire.AttentionItem)
 	return groups
 }
 
-// printGroups prints the groups of an item, and the two commands that settle one.
+// printGroups prints the groups of an item, and the two commands that settle one. A single call needs no file.
 func printGroups(p *cli.Page, item wire.AttentionItem, groups exceptionGroups) {
 	var grouped int64
 	for _, g := range groups {
-		if item.Cause == wire.AttentionUnknown && g.Operation == item.Operation {
+		switch {
+		case item.Cause != wire.AttentionUnknown || g.Operation != item.Operation:
+		case item.Count > 1:
 			grouped += g.Count
 			p.Choice("export the "+g.String()+" to a file", fmt.Sprintf("effectd list --operation %s --cause unknown --exception %s --csv > unknown.csv",
 				display.ShellWord(string(g.Operation)), display.ShellWord(g.Type)))
+		case g.Type != "untyped":
+			p.Fact("exception: " + g.String())
 		}
 	}
 	if grouped == 0 {

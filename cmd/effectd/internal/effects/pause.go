@@ -83,8 +83,12 @@ type PauseCmd struct {
 func (c *PauseCmd) Run(e *cli.Env) error {
 	err := c.sendPauseRequest(e, &c.Target, (*client.Client).Pause, c.Reason, "paused", "already paused")
 	if err == nil && !e.JSON {
+		queued := cli.QueuedRequestHint
+		if c.Operation != nil || c.Task != nil {
+			queued = "a queued request can be corrected or revoked only with keep_trying and log format 8"
+		}
 		e.Note("note: a resume sends the waiting effects as they are; before that, their producers can correct them with --replace, "+
-			"and an operator can revoke them; %s", cli.QueuedRequestHint)
+			"and an operator can revoke them; %s", queued)
 	}
 	return err
 }
