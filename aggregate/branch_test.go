@@ -10,12 +10,13 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A branch is unaffected by changes to the original state, even while the branch is being read.
 func TestBranchIsIsolatedFromOrigin(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
-	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
+	w.Pick = rand.New(rand.NewPCG(tiertest.Seed(t), 3)).IntN
 	for range 400 {
 		w.Step()
 	}
@@ -38,7 +39,7 @@ func TestBranchIsIsolatedFromOrigin(t *testing.T) {
 // changes its role while its writer is running. This test relies on the race detector.
 func TestConcurrentBranchesOfSharedState(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
-	w.Pick = rand.New(rand.NewPCG(1, 3)).IntN
+	w.Pick = rand.New(rand.NewPCG(tiertest.Seed(t), 3)).IntN
 	for range 100 {
 		w.Step()
 	}

@@ -17,13 +17,13 @@ import (
 )
 
 // newBacklogWalker returns a walker whose ledger has a backlog of several cohorts.
-func newBacklogWalker(t *testing.T, seed uint64) *rehearsal.Walker {
-	random := rand.New(rand.NewPCG(seed, 1))
-	w := &rehearsal.Walker{World: rehearsal.New(), Pick: random.IntN, Calm: seed%4 > 0, Controls: seed%2 == 0}
+func newBacklogWalker(t *testing.T, seed, run uint64) *rehearsal.Walker {
+	random := rand.New(rand.NewPCG(run, seed))
+	w := &rehearsal.Walker{World: rehearsal.New(), Pick: random.IntN, Calm: run%4 > 0, Controls: run%2 == 0}
 	if w.Controls {
 		w.AddControls()
 	}
-	for i := range 70 * int(seed%3) / 2 {
+	for i := range 70 * int(run%3) / 2 {
 		mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", "{}", "mailing", events.CausalID(strconv.Itoa(i)))))
 		w.Tick(time.Duration(random.IntN(3000)) * time.Millisecond)
 	}
@@ -55,8 +55,9 @@ func describeBacklog(s *aggregate.State, at events.Instant) string {
 func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
-	for seed := range uint64(tiertest.Pick(4, 12, 300)) {
-		plain, evicting := newBacklogWalker(t, seed), newBacklogWalker(t, seed)
+	seed := tiertest.Seed(t)
+	for run := range uint64(tiertest.Pick(4, 12, 300)) {
+		plain, evicting := newBacklogWalker(t, seed, run), newBacklogWalker(t, seed, run)
 		var traces [2]aggregate.Trace
 		var snapshot *rehearsal.Snapshot
 		for step := range 150 {
@@ -75,7 +76,7 @@ func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 			before, known := [2]*aggregate.State{plain.State, evicting.State}, len(plain.Entries)
 			commands, want := plain.Step()
 			if _, got := evicting.Step(); !reflect.DeepEqual(got, want) {
-				t.Fatalf("seed %d, step %d: %+v\ngave %+v\nwant %+v", seed, step, commands, got, want)
+				t.Fatalf("run %d, step %d: %+v\ngave %+v\nwant %+v", run, step, commands, got, want)
 			}
 			for _, entry := range plain.Entries[known:] {
 				countEvictedSubjects(seen, before[1], &entry)
@@ -86,17 +87,17 @@ func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 				}
 			}
 			if traces[0] != traces[1] {
-				t.Fatalf("seed %d, step %d: the traces differ after %+v", seed, step, commands)
+				t.Fatalf("run %d, step %d: the traces differ after %+v", run, step, commands)
 			}
 			if step%10 != 0 {
 				continue
 			}
 			if got, want := describeBacklog(evicting.State, plain.At), describeBacklog(plain.State, plain.At); got != want {
-				t.Fatalf("seed %d, step %d: the backlog is\n%s\nwant\n%s", seed, step, got, want)
+				t.Fatalf("run %d, step %d: the backlog is\n%s\nwant\n%s", run, step, got, want)
 			}
 		}
 		if err := errors.Join(append(evicting.State.Check(), evicting.State.Unread())...); err != nil || evicting.State.Digest() != plain.State.Digest() {
-			t.Fatalf("seed %d: the states differ: %v", seed, err)
+			t.Fatalf("run %d: the states differ: %v", run, err)
 		}
 	}
 	for _, want := range []string{"dispatched", "expired", "withdrawn", "paused", "amended"} {
@@ -136,8 +137,9 @@ func countEvictedSubjects(seen map[string]int, s *aggregate.State, entry *events
 // Wherever the snapshot fails, a decision is either the right one or marked as unread (invariant A36).
 func TestUnreadableBacklogNeverChangesADecision(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(tiertest.Pick(3, 6, 300)) {
-		w := newBacklogWalker(t, seed)
+	seed := tiertest.Seed(t)
+	for run := range uint64(tiertest.Pick(3, 6, 300)) {
+		w := newBacklogWalker(t, seed, run)
 		for step := range 60 {
 			w.Step()
 			c, in := w.Random(), aggregate.Input{At: w.At, Seq: w.State.Seq() + 1}
@@ -154,7 +156,7 @@ func TestUnreadableBacklogNeverChangesADecision(t *testing.T) {
 				s.Evict(snapshot, 0)
 				got := s.Decide(c, in)
 				if hasFailed = reads > allowed; hasFailed != (s.Unread() != nil) || !hasFailed && !reflect.DeepEqual(got, want) {
-					t.Fatalf("seed %d, step %d: %T with %d good reads gave %+v and %v, want %+v", seed, step, c, allowed, got, s.Unread(), want)
+					t.Fatalf("run %d, step %d: %T with %d good reads gave %+v and %v, want %+v", run, step, c, allowed, got, s.Unread(), want)
 				}
 			}
 		}

@@ -64,8 +64,8 @@ func (m *backlogModel) finish(i int, result sendResult) {
 }
 
 // run makes the same random moves in every model, and then lets the rest of the backlog succeed.
-func (m *backlogModel) run(seed uint64) {
-	random := rand.New(rand.NewPCG(seed, 2))
+func (m *backlogModel) run(seed, variant uint64) {
+	random := rand.New(rand.NewPCG(variant, 2*seed))
 	finish := func(i int, hasFailed bool) {
 		var result sendResult
 		if !hasFailed {
@@ -80,8 +80,8 @@ func (m *backlogModel) run(seed uint64) {
 		case move < 12 && n < 350:
 			t := dispatchTask{id: events.EffectID(fmt.Sprint(n)), operation: "o", slots: 2, admission: events.Position{Seq: uint64(n/3 + 1), Index: n % 3},
 				tenant: []events.Tenant{"a", "a", "b"}[random.IntN(3)], principal: []events.Principal{"p", "p", "q"}[random.IntN(3)],
-				resource: fmt.Sprint(random.IntN(1 + int(seed%5)))}
-			if seed%4 == 0 {
+				resource: fmt.Sprint(random.IntN(1 + int(variant%5)))}
+			if variant%4 == 0 {
 				t.tenant, t.principal = "a", "p"
 			}
 			delay := []time.Duration{0, 0, 0, 30 * time.Second}[random.IntN(4)]
@@ -91,7 +91,7 @@ func (m *backlogModel) run(seed uint64) {
 			m.admitted = append(m.admitted, t)
 			m.sch.add(t)
 		case move < 18 && len(m.running) > 0:
-			finish(random.IntN(len(m.running)), seed%2 == 0 && random.IntN(6) == 0)
+			finish(random.IntN(len(m.running)), variant%2 == 0 && random.IntN(6) == 0)
 		default:
 			m.sleep(time.Duration(random.IntN(5)) * time.Second)
 		}
@@ -112,15 +112,16 @@ func (m *backlogModel) run(seed uint64) {
 // also with delays and failing resources (invariant D19).
 func TestRangesKeepTheOrder(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(tiertest.Pick(40, 200, 5000)) {
+	seed := tiertest.Seed(t)
+	for run := range uint64(tiertest.Pick(40, 200, 5000)) {
 		var orders [2][]events.EffectID
 		var loaded [2]int
 		for i, limits := range []rangeLimits{{loaded: math.MaxInt, page: math.MaxInt, reads: math.MaxInt}, {loaded: 4, page: 3, reads: math.MaxInt}} {
 			synctest.Test(t, func(t *testing.T) {
 				m := newBacklogModel(limits)
-				m.run(seed)
+				m.run(seed, run)
 				if len(m.admitted) > 0 || len(m.sch.known) > 0 || len(m.sch.queues["o"].lanes) > 0 {
-					t.Fatalf("seed %d, limits %v: %d effects were not sent, and %d are still queued", seed, limits, len(m.admitted), len(m.sch.known))
+					t.Fatalf("run %d, limits %v: %d effects were not sent, and %d are still queued", run, limits, len(m.admitted), len(m.sch.known))
 				}
 				for _, task := range m.started {
 					orders[i] = append(orders[i], task.id)
@@ -129,11 +130,11 @@ func TestRangesKeepTheOrder(t *testing.T) {
 			})
 		}
 		// An effect that goes behind the others in a range can shift the producers' turns by one.
-		if hasSeveralFailingProducers := seed%4 == 2; !hasSeveralFailingProducers && !slices.Equal(orders[1], orders[0]) {
-			t.Fatalf("seed %d: with ranges, the order is\n%v\nwant\n%v", seed, orders[1], orders[0])
+		if hasSeveralFailingProducers := run%4 == 2; !hasSeveralFailingProducers && !slices.Equal(orders[1], orders[0]) {
+			t.Fatalf("run %d: with ranges, the order is\n%v\nwant\n%v", run, orders[1], orders[0])
 		}
 		if loaded[1] > loaded[0]/2 {
-			t.Errorf("seed %d: with ranges, %d effects were in memory, and %d without", seed, loaded[1], loaded[0])
+			t.Errorf("run %d: with ranges, %d effects were in memory, and %d without", run, loaded[1], loaded[0])
 		}
 	}
 }

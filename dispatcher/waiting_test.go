@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -135,11 +136,12 @@ func TestFailedResourceGoesBehindForAMinute(t *testing.T) {
 
 func TestThrottledBacklogKeepsMoving(t *testing.T) {
 	const backlog = 100
+	seed := tiertest.Seed(t)
 	for _, header := range []string{"", "1"} {
 		runWithContract(t, accountContract(""), func(t *testing.T, p *pacedHarness) {
 			var done atomic.Int64
 			p.respond = func(n int) operation.Response {
-				if n > 2*backlog || rand.New(rand.NewPCG(uint64(n), 1)).IntN(5) > 0 {
+				if n > 2*backlog || rand.New(rand.NewPCG(uint64(n), seed)).IntN(5) > 0 {
 					time.Sleep(50 * time.Millisecond)
 					done.Add(1)
 					return operation.Response{Status: 200}

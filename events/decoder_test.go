@@ -76,7 +76,7 @@ func TestDecoderAgreesWithLibrary(t *testing.T) {
 // The fast decoder and the JSON library must agree on slightly corrupted entries, which are the
 // inputs most likely to reveal a difference between them.
 func TestDecodersAgreeOnDamagedEntries(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
+	random := rand.New(rand.NewPCG(tiertest.Seed(t), 2))
 	pieces := []string{"", " ", `"`, `\`, `\u00e4`, `\n`, "\xff", "ä", "0", "-0", "-", "1", "00", ".0", "e1", "9007199254740992", "null", "true", "false", "{}", "[]", `""`,
 		"{", "}", "[", "]", ",", ":", `,"v":1`, `"1.0"`, `"1970-01-01T00:00:00Z"`, `{"a":1,"a":2}`, `{"b":1,"a":2}`, "0.0"}
 	var whole []string

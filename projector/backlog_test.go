@@ -10,12 +10,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // A record that changed many times is written once, and nothing is written until rows are read.
 func TestChangedRecordIsStoredOnce(t *testing.T) {
-	w := newSimulatedLedger(t).growLog(60, 3)
+	w := newSimulatedLedger(t).growLog(60, 3*tiertest.Seed(t))
 	p := newTestProjection(t)
 	mustApply(t, p, w.entries...)
 	if p.stored.Seq() != 0 {
@@ -85,7 +86,7 @@ func TestAwaitDoesNotNeedStore(t *testing.T) {
 func TestSnapshotStateMatchesRows(t *testing.T) {
 	w := newSimulatedLedger(t)
 	opened := len(w.entries)
-	w.growLog(300, 4)
+	w.growLog(300, 4*tiertest.Seed(t))
 	p := newTestProjection(t)
 	mustApply(t, p, w.entries[:opened]...)
 	done := make(chan struct{})
@@ -148,7 +149,7 @@ func (s snapshot) checkAllRecords() error {
 
 // A crash loses the whole backlog, never just part of it (invariant P1).
 func TestCrashLosesWholeBacklog(t *testing.T) {
-	w := newSimulatedLedger(t).growLog(30, 5)
+	w := newSimulatedLedger(t).growLog(30, 5*tiertest.Seed(t))
 	for n := 0; n < len(w.entries); n += 7 {
 		for _, unsynced := range []int{0, 100} {
 			disk := newCrashableFS()

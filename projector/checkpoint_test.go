@@ -128,21 +128,22 @@ func askEverything(l entrySlice, from, to replay.Moment) map[string][]byte {
 // Invariant R4 of package replay. The points include one inside an entry, and a time after the log's end.
 func TestCheckpointAnswersLikeWholeLog(t *testing.T) {
 	t.Parallel()
-	for seed := range tiertest.Pick[uint64](2, 2, 24) {
-		l := walkRandomly(seed, tiertest.Pick(40, 100, 200))
-		random := rand.New(rand.NewPCG(seed, 8))
+	seed := tiertest.Seed(t)
+	for run := range tiertest.Pick[uint64](2, 2, 24) {
+		l := walkRandomly(seed-1+run, tiertest.Pick(40, 100, 200))
+		random := rand.New(rand.NewPCG(run, 8*seed))
 		cut := len(l)/2 + random.IntN(len(l)/2-4)
 		p := projectWithCheckpoints(t, l, cut)
 		names, _ := listCheckpoints(p.dir)
 		first := cut + 1 + random.IntN(min(10, len(l)-cut-1))
-		later := []replay.Point{replay.AsOf(l[len(l)-1].Time.Add(48 * time.Hour)), replay.Behind(uint64(first + 1)), {}}[seed%3]
+		later := []replay.Point{replay.AsOf(l[len(l)-1].Time.Add(48 * time.Hour)), replay.Behind(uint64(first + 1)), {}}[run%3]
 		points := []replay.Point{replay.At(events.Position{Seq: uint64(first)}), later}
 
 		c := &openedCheckpoint{path: checkpointPath(p.dir, names[0])}
 		if err := c.open(t.Context(), l, func() (Directory, error) { return tempDirectory(t.TempDir()), nil }, 0); err != nil {
 			t.Fatal(err)
 		}
-		if seed%2 == 1 {
+		if run%2 == 1 {
 			c.LimitRecords(2) // the fold then continues in a clone
 		}
 		fold := replay.NewFrom(c, points...)
@@ -151,11 +152,11 @@ func TestCheckpointAnswersLikeWholeLog(t *testing.T) {
 		got, want := askEverything(l, quick[0], quick[1]), askEverything(l, whole[0], whole[1])
 		for question := range want {
 			if !bytes.Equal(got[question], want[question]) {
-				t.Fatalf("seed %d: %s from the checkpoint =\n%s\nwant\n%s", seed, question, got[question], want[question])
+				t.Fatalf("run %d: %s from the checkpoint =\n%s\nwant\n%s", run, question, got[question], want[question])
 			}
 		}
 		if err := quick[1].State.Unread(); err != nil || quick[1].Start().Seq != uint64(cut) || !quick[1].State.Evicted() {
-			t.Errorf("seed %d: started at %s with error %v, want records to be read from entry %d", seed, quick[1].Start(), err, cut)
+			t.Errorf("run %d: started at %s with error %v, want records to be read from entry %d", run, quick[1].Start(), err, cut)
 		}
 		if err := c.Close(); err != nil {
 			t.Error(err)

@@ -125,13 +125,14 @@ func (w *writeInjector) MaybeError(op errorfs.Op) error {
 // This test simulates a power loss at each file write, and checks that the store recovers whether
 // none, some or all of the unsynced data survives (invariant P1).
 func TestRecoversFromCrashAtAnyWrite(t *testing.T) {
-	w := newSimulatedLedger(t).growLog(25, 1)
+	seed := tiertest.Seed(t)
+	w := newSimulatedLedger(t).growLog(25, seed)
 	for _, window := range testWindowSizes {
-		t.Run(fmt.Sprint(window), func(t *testing.T) { checkCrashAtEachWrite(t, w, window) })
+		t.Run(fmt.Sprint(window), func(t *testing.T) { checkCrashAtEachWrite(t, w, window, seed) })
 	}
 }
 
-func checkCrashAtEachWrite(t *testing.T, w *simulatedLedger, window int) {
+func checkCrashAtEachWrite(t *testing.T, w *simulatedLedger, window int, seed uint64) {
 	seen := map[uint64]bool{}
 	for k, reached := int64(1), true; reached; k += faultInjectionStride {
 		disk := newCrashableFS()
@@ -139,7 +140,7 @@ func checkCrashAtEachWrite(t *testing.T, w *simulatedLedger, window int) {
 		c := &writeInjector{k: k, f: func(n int64) error {
 			for i := range left {
 				if n == k {
-					left[i] = simulateCrash(disk, 50*i, uint64(k))
+					left[i] = simulateCrash(disk, 50*i, seed*uint64(k))
 				}
 			}
 			return nil
@@ -191,7 +192,7 @@ var faultInjectionStride = tiertest.Pick[int64](23, 5, 5)
 // keeps running, and the store still reflects a prefix of the log (invariant P6).
 func TestProjectionSurvivesFileErrors(t *testing.T) {
 	tiertest.System(t)
-	w := newSimulatedLedger(t).growLog(25, 1)
+	w := newSimulatedLedger(t).growLog(25, tiertest.Seed(t))
 	for _, window := range testWindowSizes {
 		for _, lasting := range []bool{false, true} {
 			t.Run(fmt.Sprint(window, lasting), func(t *testing.T) { checkFileErrors(t, w, window, lasting) })

@@ -105,7 +105,7 @@ func findRecordKey(t *testing.T, w *simulatedLedger, kind byte, id string) (key 
 // If a byte of a store file is flipped or a file is deleted, either the damage is reported or it
 // has no effect on the data (invariant P6).
 func TestFileDamageIsReportedOrHarmless(t *testing.T) {
-	w := newSimulatedLedger(t).growLog(40, 2)
+	w := newSimulatedLedger(t).growLog(40, 2*tiertest.Seed(t))
 	whole := t.TempDir()
 	p := mustOpen(t, whole, nil)
 	half := len(w.entries) / 2

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -31,7 +32,7 @@ func openEvictingProjection(t *testing.T, files vfs.FS) *Projection {
 // Evicting records does not change the rows, the state or any reply (invariant P2). The test checks
 // this while entries are being applied, after a restart and after the store is repaired.
 func TestEvictionPreservesState(t *testing.T) {
-	w := newSimulatedLedger(t).growLog(400, 6)
+	w := newSimulatedLedger(t).growLog(400, 6*tiertest.Seed(t))
 	files := vfs.NewMem()
 	p := openEvictingProjection(t, files)
 	defer func() { _ = p.Close() }()

@@ -75,7 +75,7 @@ func TestReusedWriterStatesMatchFold(t *testing.T) {
 			}
 		}
 		return 0
-	}).Example(6)
+	}).Example(int(6 * tiertest.Seed(t)))
 	if taken < entries/2 || !p.State().Evicted() {
 		t.Errorf("%d states were reused", taken)
 	}

@@ -24,13 +24,13 @@ func (w *simulatedLedger) runRandomBatches(t *rapid.T, n int) {
 
 // growLog runs random commands until the log has at least n entries. The same seed always produces
 // the same commands.
-func (w *simulatedLedger) growLog(n, seed int) *simulatedLedger {
+func (w *simulatedLedger) growLog(n int, seed uint64) *simulatedLedger {
 	rapid.Custom(func(t *rapid.T) int {
 		for len(w.entries) < n {
 			w.runRandomBatches(t, 1)
 		}
 		return n
-	}).Example(seed)
+	}).Example(int(seed))
 	return w
 }
 

@@ -54,9 +54,10 @@ func (ra *resumableAudit) saveAndResume() {
 // An audit of a valid log that is repeatedly saved and resumed reaches the same state as the ledger
 // and does not report any findings, even if the ledger's history has gaps.
 func TestAuditResumesFromScratchStore(t *testing.T) {
-	for seed := range tiertest.Pick[uint64](2, 12, 50) {
-		pick := rand.New(rand.NewPCG(seed, 77)).IntN
-		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%4 > 0}
+	seed := tiertest.Seed(t)
+	for run := range tiertest.Pick[uint64](2, 12, 50) {
+		pick := rand.New(rand.NewPCG(run, 77*seed)).IntN
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: run%4 > 0}
 		w.Pick = pick
 		n := &resumableAudit{T: t, Audit: audit.New(), pick: pick}
 		n.store = NewScratch(n.createStoreDir)
@@ -80,7 +81,7 @@ func TestAuditResumesFromScratchStore(t *testing.T) {
 			}
 		}
 		if r := n.Report(); r.First != nil || n.Unread() != nil || n.State().Digest() != w.State.Digest() {
-			t.Errorf("seed %d: %+v, %v", seed, r.First, n.Unread())
+			t.Errorf("run %d: %+v, %v", run, r.First, n.Unread())
 		}
 		if err := n.store.Close(); err != nil {
 			t.Error(err)

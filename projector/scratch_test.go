@@ -27,13 +27,14 @@ func newTempDirectory() (Directory, error) {
 // evicted to a scratch store.
 func TestScratchStoreDoesNotChangeAuditResult(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	for seed := range tiertest.Pick[uint64](3, 8, 8) {
-		random := rand.New(rand.NewPCG(seed, 1))
+	seed := tiertest.Seed(t)
+	for run := range tiertest.Pick[uint64](3, 8, 8) {
+		random := rand.New(rand.NewPCG(run, seed))
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
 		w.Pick = random.IntN
 		whole, relieved, s := audit.New(), audit.New(), NewScratch(newTempDirectory)
-		storeOf(s).writeThreshold, storeOf(s).resident = 1+int(seed)*4, int(seed)
-		relieved.Keep(s, int(seed))
+		storeOf(s).writeThreshold, storeOf(s).resident = 1+int(run)*4, int(run)
+		relieved.Keep(s, int(run))
 		for n := range 600 {
 			before := len(w.Entries)
 			w.Step()
@@ -45,7 +46,7 @@ func TestScratchStoreDoesNotChangeAuditResult(t *testing.T) {
 				want, got := whole.Report(), relieved.Report()
 				want.State, got.State = nil, nil
 				if err := relieved.Unread(); err != nil || !reflect.DeepEqual(want, got) {
-					t.Fatalf("seed %d: %v\n%+v\n%+v", seed, err, want, got)
+					t.Fatalf("run %d: %v\n%+v\n%+v", run, err, want, got)
 				}
 			}
 		}
@@ -107,7 +108,7 @@ func TestUnwritableScratchFailsAudit(t *testing.T) {
 // fails with ErrClosed.
 func TestClosingScratchStoreAbortsReplay(t *testing.T) {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: true}
-	w.Pick = rand.New(rand.NewPCG(1, 1)).IntN
+	w.Pick = rand.New(rand.NewPCG(tiertest.Seed(t), 1)).IntN
 	for range 200 {
 		w.Step()
 	}

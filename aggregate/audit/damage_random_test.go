@@ -14,8 +14,9 @@ import (
 // The audit finds the same violations whether or not it evicts records from memory (invariant U5),
 // even in a corrupted log that has gaps in its history.
 func TestEvictionDoesNotChangeFindings(t *testing.T) {
-	for seed := range tiertest.Pick[uint64](20, 70, 1000) {
-		pick := rand.New(rand.NewPCG(seed, 5)).IntN
+	seed := tiertest.Seed(t)
+	for run := range tiertest.Pick[uint64](20, 70, 1000) {
+		pick := rand.New(rand.NewPCG(run, 5*seed)).IntN
 		d := newTamperedLogFromStory(&sampleLog{World: newRandomLedgerWithGaps(pick)})
 		some := func() (entry int, ev *events.Event) {
 			entry = pick(len(d.log))
@@ -49,7 +50,7 @@ func TestEvictionDoesNotChangeFindings(t *testing.T) {
 		want, got := whole.Report(), evicting.Report()
 		for i, r := range want.Rules {
 			if r.Checked != got.Rules[i].Checked || r.Violations != got.Rules[i].Violations || want.Open != got.Open {
-				t.Errorf("seed %d: %+v in memory, but %+v with eviction", seed, r, got.Rules[i])
+				t.Errorf("run %d: %+v in memory, but %+v with eviction", run, r, got.Rules[i])
 			}
 		}
 	}

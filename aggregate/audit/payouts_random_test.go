@@ -147,8 +147,9 @@ func (r *randomPayouts) command() aggregate.Command {
 // The writer and the audit agree on the rules about money (invariants U1 and U7), also in a log that
 // is upgraded midway.
 func TestRandomPayoutsVerify(t *testing.T) {
-	for seed := range tiertest.Pick[uint64](8, 50, 1000) {
-		r := &randomPayouts{Rand: rand.New(rand.NewPCG(seed, 4)), version: 1}
+	seed := tiertest.Seed(t)
+	for run := range tiertest.Pick[uint64](8, 50, 1000) {
+		r := &randomPayouts{Rand: rand.New(rand.NewPCG(run, 4*seed)), version: 1}
 		r.payouts = newPayouts(t, oneOf(r, 3, 4, 5, 6, 6, 7), oneOf(r, "", uniqueInvoice))
 		r.addCommittee()
 		for range 250 {
@@ -159,18 +160,18 @@ func TestRandomPayoutsVerify(t *testing.T) {
 			}
 		}
 		if f := runAudit(r.Entries).First; f != nil {
-			t.Errorf("seed %d: finding %+v, want none", seed, *f)
+			t.Errorf("run %d: finding %+v, want none", run, *f)
 			continue
 		}
 		cut := 1 + r.IntN(len(r.Entries)-1)
 		if f := saveAndResume(t, r.Entries[:cut], r.Entries[cut-1:]).First; f != nil {
-			t.Fatalf("seed %d, resumed after entry %d: finding %+v, want none", seed, cut, *f)
+			t.Fatalf("run %d, resumed after entry %d: finding %+v, want none", run, cut, *f)
 		}
 		x := newPassportIssuer(t, r.Entries)
 		for range 3 {
 			id := oneOf(r, r.effects...).ID
 			if f := audit.Passport(x.buildPassport(id, false), x.key.Verifier).First; f != nil {
-				t.Fatalf("seed %d, passport of %s: finding %+v, want none", seed, id, *f)
+				t.Fatalf("run %d, passport of %s: finding %+v, want none", run, id, *f)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // saveAndResume audits the entries in `first`, saves the audit, and resumes it with the entries in
@@ -44,12 +45,13 @@ func saveAndResume(t *testing.T, first, then []events.Stored) audit.Report {
 
 // A resumed audit has the same findings as an audit of the whole log.
 func TestResumedAuditMatchesFullAudit(t *testing.T) {
-	for seed := range uint64(20) {
-		w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%2 == 0}
-		if w.Controls = seed%4 < 2; w.Controls {
+	seed := tiertest.Seed(t)
+	for run := range uint64(20) {
+		w := rehearsal.Walker{World: rehearsal.New(), Calm: run%2 == 0}
+		if w.Controls = run%4 < 2; w.Controls {
 			w.AddControls()
 		}
-		w.Pick = rand.New(rand.NewPCG(seed, 2)).IntN
+		w.Pick = rand.New(rand.NewPCG(run, 2*seed)).IntN
 		for range 150 {
 			w.Step()
 		}
@@ -65,7 +67,7 @@ func TestResumedAuditMatchesFullAudit(t *testing.T) {
 			want.Rules[i].Checked = got.Rules[i].Checked
 		}
 		if !reflect.DeepEqual(want, got) {
-			t.Fatalf("seed %d, saved after entry %d:\n%+v\n%+v", seed, cut, want, got)
+			t.Fatalf("run %d, saved after entry %d:\n%+v\n%+v", run, cut, want, got)
 		}
 	}
 }

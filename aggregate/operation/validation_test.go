@@ -197,7 +197,7 @@ func (g schemaGenerator) randomSchemaResource(nests bool) map[string]any {
 // Our validator must accept exactly the same values as the schema library's validator, because the
 // payloads in older logs were validated by the library.
 func TestValidationAgreesWithLibrary(t *testing.T) {
-	g := schemaGenerator{rand.New(rand.NewPCG(1, 2))}
+	g := schemaGenerator{rand.New(rand.NewPCG(tiertest.Seed(t), 2))}
 	verdicts := map[bool]int{}
 	for range tiertest.Pick(300, 1000, 40_000) {
 		text := events.CanonicalOf(g.randomSchemaResource(g.IntN(2) == 0))

@@ -126,7 +126,7 @@ func TestOneHourDoesNotReadTheRestOfTheLog(t *testing.T) {
 // A reader that begins anywhere, and one that has an index, describe events as one that reads everything.
 func TestDiffsDoNotDependOnTheStart(t *testing.T) {
 	t.Parallel()
-	w := newRandomWorld(400)
+	w := newRandomWorld(tiertest.Seed(t), 400)
 	all := selectAll(t, w, replay.Filter{Changes: true})
 	for _, item := range all {
 		if item.Event.Type == events.TypeTaskAmended && len(item.Diff) == 0 {
@@ -153,7 +153,7 @@ func TestDiffsDoNotDependOnTheStart(t *testing.T) {
 
 func TestChangesHaveOperatorsActionsAndNoOtherEventsOfEffects(t *testing.T) {
 	t.Parallel()
-	w := &rehearsal.Walker{World: rehearsal.New(), Pick: rand.New(rand.NewPCG(3, 4)).IntN}
+	w := &rehearsal.Walker{World: rehearsal.New(), Pick: rand.New(rand.NewPCG(3*tiertest.Seed(t), 4)).IntN}
 	for range tiertest.Pick(600, 600, 6000) {
 		w.Step()
 	}
@@ -355,7 +355,7 @@ func TestExplanationNamesOnlyThePausesThatHeldTheEffect(t *testing.T) {
 // Whenever an entry changes the state without changing an effect, a task or a run, the comparison has it.
 func TestComparisonMissesNoChangeOfTheLedger(t *testing.T) {
 	t.Parallel()
-	w := newRandomWorld(400)
+	w := newRandomWorld(tiertest.Seed(t), 400)
 	var points []replay.Point
 	for seq := range len(w.Entries) + 1 {
 		points = append(points, replay.Behind(uint64(seq)))

@@ -12,14 +12,15 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 const chargePayload = `{"account":"a","amount":100}`
 
 // newRandomWorld returns a simulated ledger that has run the given number of random steps.
-func newRandomWorld(steps int) *rehearsal.World {
-	random := rand.New(rand.NewPCG(1, 2))
+func newRandomWorld(seed uint64, steps int) *rehearsal.World {
+	random := rand.New(rand.NewPCG(seed, 2))
 	w := &rehearsal.Walker{World: rehearsal.New(), Pick: random.IntN, Calm: true}
 	for range steps {
 		w.Step()
@@ -55,7 +56,7 @@ func mustFold(t *testing.T, entries []events.Stored, points ...replay.Point) []r
 // The state that is captured after an event equals the fold of all events up to and including that
 // event, even when many points are captured in a single pass (invariants R1 and R3).
 func TestStateMatchesFoldAtEveryPosition(t *testing.T) {
-	w := newRandomWorld(150)
+	w := newRandomWorld(tiertest.Seed(t), 150)
 	var points []replay.Point
 	var want []events.Digest
 	s := aggregate.New()
@@ -80,7 +81,7 @@ func TestStateMatchesFoldAtEveryPosition(t *testing.T) {
 }
 
 func TestParsedPointsResolveToExpectedEntries(t *testing.T) {
-	w := newRandomWorld(30)
+	w := newRandomWorld(1, 30)
 	last := w.Entries[len(w.Entries)-1]
 	third := w.Entries[2]
 	for text, want := range map[string]uint64{
@@ -264,7 +265,7 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 		t.Errorf("denied: %+v", r)
 	}
 	// For the original policy, the trial reports the same decisions as the log.
-	random := newRandomWorld(400)
+	random := newRandomWorld(tiertest.Seed(t), tiertest.Pick(400, 400, 3000))
 	judged := try(random, rehearsal.DenyAll, replay.Part{})
 	denied := judged.Judged - int64(len(judged.Otherwise))
 	for _, o := range judged.Otherwise {

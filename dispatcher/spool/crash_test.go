@@ -125,13 +125,14 @@ func forEachDiskOp(t *testing.T, run func(k int, mem *vfs.MemFS, at func(act fun
 // The spool survives a power failure before any of its disk operations, whether none, some or all
 // of the unsynced data is preserved (invariants S1 and S2).
 func TestCrashAtEveryOperation(t *testing.T) {
+	seed := tiertest.Seed(t)
 	for _, percent := range []int{0, 50, 100} {
-		for seed := range tiertest.Pick[uint64](1, 5, 5) {
+		for run := range tiertest.Pick[uint64](1, 5, 5) {
 			forEachDiskOp(t, func(k int, mem *vfs.MemFS, at func(func() error) vfs.FS) {
 				var crashed *vfs.MemFS
 				var known, y scenario
 				y.run(at(func() error {
-					crashed = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(seed, uint64(k)))})
+					crashed = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(run, seed*uint64(k)))})
 					known.phases = map[int]recordState{}
 					for n, p := range y.phases {
 						known.phases[n] = p

@@ -51,8 +51,9 @@ func Pick[T any](byDefault, system, soak T) T {
 	return [...]T{byDefault, system, soak}[currentTier]
 }
 
-// Seed returns the seed for a randomized test, and logs it. The seed is fixed except in the soak
-// tier. EFFECTD_TEST_SEED overrides it in every tier.
+// Seed returns the seed for a randomized test, and logs it. The seed is 1 except in the soak
+// tier, where each call returns a new one, so a test calls Seed once and derives its other seeds
+// from the result. EFFECTD_TEST_SEED overrides it in every tier.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := Pick(1, 1, rand.Uint64())

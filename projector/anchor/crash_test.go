@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // runWorkload creates an anchor and advances it repeatedly, reopening it every few writes. It
@@ -79,13 +81,14 @@ func newCrashableFS(t *testing.T) *vfs.MemFS {
 // This test simulates a power failure before each file system operation in turn, keeping a random
 // part of the unsynced data. Every acknowledged mark must survive (invariants K1 and K2).
 func TestCrashBeforeEveryOperation(t *testing.T) {
+	seed := tiertest.Seed(t)
 	for k := 0; ; k++ {
 		var clones []*vfs.MemFS
 		mem, n := newCrashableFS(t), 0
 		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if n == k {
-				for seed := range uint64(20) {
-					clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(seed * 5), RNG: rand.New(rand.NewPCG(seed, uint64(k)))}))
+				for run := range uint64(20) {
+					clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(run * 5), RNG: rand.New(rand.NewPCG(run, seed*uint64(k)))}))
 				}
 			}
 			if n++; n > k {
@@ -94,9 +97,9 @@ func TestCrashBeforeEveryOperation(t *testing.T) {
 			return nil
 		}))
 		promised := runWorkload(t, fs)
-		for seed, clone := range clones {
+		for run, clone := range clones {
 			if err := checkDurable(clone, promised); err != nil {
-				t.Errorf("crash before operation %d, seed %d: promised %d: %v", k, seed, promised, err)
+				t.Errorf("crash before operation %d, run %d: promised %d: %v", k, run, promised, err)
 			}
 		}
 		if n <= k {
@@ -108,6 +111,7 @@ func TestCrashBeforeEveryOperation(t *testing.T) {
 // This test makes each file system operation fail in turn while all the others succeed, and then
 // simulates a power failure. Every acknowledged mark must survive (invariants K1 and K2).
 func TestMarkSurvivesAnySingleIOError(t *testing.T) {
+	seed := tiertest.Seed(t)
 	for k := 0; ; k++ {
 		mem, n := newCrashableFS(t), 0
 		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
@@ -117,10 +121,10 @@ func TestMarkSurvivesAnySingleIOError(t *testing.T) {
 			return nil
 		}))
 		promised := runWorkload(t, fs)
-		for seed := range uint64(5) {
-			clone := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(seed * 25), RNG: rand.New(rand.NewPCG(seed, uint64(k)))})
+		for run := range uint64(5) {
+			clone := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(run * 25), RNG: rand.New(rand.NewPCG(run, seed*uint64(k)))})
 			if err := checkDurable(clone, promised); err != nil {
-				t.Errorf("operation %d fails, seed %d: promised %d: %v", k, seed, promised, err)
+				t.Errorf("operation %d fails, run %d: promised %d: %v", k, run, promised, err)
 			}
 		}
 		if n <= k {
@@ -252,6 +256,7 @@ func writeAnchorFile(fs vfs.FS, p []byte) error {
 // Even with concurrent callers, every mark that was acknowledged before a crash survives the crash
 // (invariant K1).
 func TestConcurrentlyWrittenMarksSurviveCrash(t *testing.T) {
+	seed := tiertest.Seed(t)
 	for k := range 30 {
 		mem := newCrashableFS(t)
 		a, err := createAnchor(mem, 1)
@@ -274,7 +279,7 @@ func TestConcurrentlyWrittenMarksSurviveCrash(t *testing.T) {
 					promised = max(promised, seq)
 					if clone == nil && promised > uint64(k*5) {
 						atCrash = promised
-						clone = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(uint64(k), seq))})
+						clone = mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(uint64(k), seed*seq))})
 					}
 					mu.Unlock()
 				}

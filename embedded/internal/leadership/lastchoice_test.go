@@ -3,14 +3,17 @@ package leadership
 import (
 	"testing"
 	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A standby that lacks keys becomes the leader only if no other standby is left.
 func TestStandbyWithoutKeysIsTheLastChoice(t *testing.T) {
-	for seed := range uint64(12) {
-		runClusterTest(t, seed, func(c *cluster) {
+	seed := tiertest.Seed(t)
+	for run := range uint64(12) {
+		runClusterTest(t, seed-1+run, func(c *cluster) {
 			nodes := c.startAll("a", "keyless", "z")
-			remove := []func(*process){c.kill, c.stop}[seed%2]
+			remove := []func(*process){c.kill, c.stop}[run%2]
 			for _, step := range [][2]*process{{nodes[0], nodes[2]}, {nodes[2], nodes[1]}} {
 				time.Sleep(time.Second)
 				remove(step[0])
