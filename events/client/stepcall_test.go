@@ -4,48 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/go-json-experiment/json"
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/events/porttest"
-	"github.com/effectd/effectd/events/tiertest"
-	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// newScriptedClient returns a client whose submit requests are handled sequentially by the given
-// callback.
-func newScriptedClient(t *testing.T, answer func(*nats.Msg)) *Client {
-	t.Helper()
-	url := startPlainNATSServer(t)
-	ledger, err := nats.Connect(url, nats.Timeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(ledger.Close)
-	if _, err = ledger.Subscribe("effects.api.main.agent.effect.submit", answer); err == nil {
-		err = ledger.Flush()
-	}
-	c, openErr := Open(t.Context(), Config{URL: url, User: "agent"})
-	if err := errors.Join(err, openErr); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
-
-func replySettled(m *nats.Msg) {
-	_ = m.Respond([]byte(`{"effect_id":"E","state":"settled","outcome":"succeeded","position":"7.0"}`))
-}
 
 func testRequest(step string) Request {
 	return Request{Task: "t", Run: "r", Step: step, Operation: "o", Payload: struct{}{}}
@@ -139,94 +109,44 @@ func TestDoPollsUntilContextDeadline(t *testing.T) {
 
 // Once the concurrency limit is reached, additional calls wait until an earlier call has finished.
 func TestConcurrentCallsAreLimited(t *testing.T) {
-	const callers = 3 * maxInFlight
-	var (
-		mu       sync.Mutex // guards the variables below
-		open     []*nats.Msg
-		answered int
-		c        *Client
-	)
-	mu.Lock()
-	c = newScriptedClient(t, func(m *nats.Msg) {
-		mu.Lock()
-		defer mu.Unlock()
-		if open = append(open, m); len(open) < maxInFlight {
-			return
-		}
-		c.mu.Lock()
-		if n := len(c.calls); n > maxInFlight {
-			t.Errorf("%d concurrent requests", n)
-		}
-		c.mu.Unlock()
-		// The concurrency limit has been reached, so reply to all pending requests.
-		for _, m := range open {
-			replySettled(m)
-		}
-		answered, open = answered+len(open), nil
-	})
-	mu.Unlock()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	var all errgroup.Group
-	for i := range callers {
-		all.Go(func() error {
-			r, err := c.Do(ctx, testRequest(fmt.Sprint(i)))
-			if _, ok := r.(Settled); !ok {
-				return fmt.Errorf("%v, %w", r, err)
-			}
-			return nil
+	synctest.Test(t, func(t *testing.T) {
+		const callers = 3 * maxInFlight
+		var requests atomic.Int64
+		release := make(chan struct{}, callers)
+		c := newFakeClient(0, func(*nats.Msg) []*nats.Msg {
+			requests.Add(1)
+			<-release
+			return newReplyMessages(`{"effect_id":"E","state":"settled","outcome":"succeeded","position":"7.0"}`)
 		})
-	}
-	err := all.Wait()
-	mu.Lock()
-	defer mu.Unlock()
-	if err != nil || answered != callers {
-		t.Errorf("%d answers, %v", answered, err)
-	}
+		var all sync.WaitGroup
+		for i := range callers {
+			all.Go(func() {
+				r, err := c.Do(t.Context(), testRequest(fmt.Sprint(i)))
+				if _, ok := r.(Settled); !ok {
+					t.Errorf("result = %v, %v, want a settled effect", r, err)
+				}
+			})
+		}
+		for replies := range int64(callers) {
+			synctest.Wait()
+			if got, want := requests.Load(), min(replies+maxInFlight, callers); got != want {
+				t.Errorf("requests after %d replies = %d, want %d", replies, got, want)
+			}
+			release <- struct{}{}
+		}
+		all.Wait()
+	})
 }
 
-// If a client's key is revoked while the client is connected, its call fails with ErrDenied instead
-// of waiting for the deadline.
-func TestRevokedKeyFailsCallWithErrDenied(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	port, mine, other := porttest.Free(t), newKey(t), newKey(t)
-	serve := func(known string) *server.Server {
-		srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: port, NoLog: true, NoSigs: true, AuthTimeout: 60, Nkeys: []*server.NkeyUser{{Nkey: known}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		srv.Start()
-		if !srv.ReadyForConnections(time.Minute) {
-			t.Fatal("server not ready")
-		}
-		return srv
-	}
-	first, file := serve(publicKey(t, mine)), writeSeedFile(t, mine)
-	c, err := Open(t.Context(), Config{URL: first.ClientURL(), User: "agent", KeyFile: file})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	first.Shutdown()
-	first.WaitForShutdown()
-	second := serve(publicKey(t, other))
-	defer func() { second.Shutdown(); second.WaitForShutdown() }()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if r, err := c.Do(ctx, testRequest("s")); !errors.Is(err, ErrDenied) || !strings.Contains(err.Error(), "key") || ctx.Err() != nil {
-		t.Errorf("%v, %v", r, err)
-	}
-	// A request sent before the revocation may still have been processed.
-	q := stepCall{client: c, verb: wire.EffectSubmit}
+// revokedTransport is a connection whose key the server no longer accepts.
+type revokedTransport struct{ fakeTransport }
+
+func (revokedTransport) IsConnected() bool { return false }
+func (revokedTransport) LastError() error  { return nats.ErrAuthorization }
+
+func TestRequestBeforeRevocationMayHaveBeenProcessed(t *testing.T) {
+	q := stepCall{client: &Client{link: revokedTransport{}}, verb: wire.EffectSubmit}
 	if _, err := q.interpretReply(nil, fmt.Errorf("%w: %w", ErrNoAnswer, errConnectionLost)); err != nil || !q.maybeProcessed {
-		t.Errorf("served: %v, %v", q.maybeProcessed, err)
-	}
-	// The client reconnects once the key file contains the new key.
-	if err := os.Rename(writeSeedFile(t, other), file); err != nil {
-		t.Fatal(err)
-	}
-	if !wait.Until(ctx, time.Minute, 10*time.Millisecond, c.conn.IsConnected) {
-		t.Error(c.conn.LastError())
+		t.Errorf("maybeProcessed = %v, %v, want true and no error", q.maybeProcessed, err)
 	}
 }

@@ -1,4 +1,6 @@
-package client_test
+// Package nodetest has the tests of the Go client that need a node or a NATS server. They are apart
+// from the client, because a user's `go mod tidy` downloads everything that its tests import.
+package nodetest
 
 import (
 	"context"
@@ -26,7 +28,7 @@ const dataDir = "effectd-data"
 
 var (
 	paymentService *payments.Service // the payment service that the "charge" operation calls
-	packageDir     string            // the directory of this package
+	clientDir      string            // the directory of package client
 )
 
 func TestMain(m *testing.M) {
@@ -38,6 +40,12 @@ func TestMain(m *testing.M) {
 		code = 1
 	}
 	os.Exit(code)
+}
+
+// Charge is the payload of the operation "charge".
+type Charge struct {
+	Account string `json:"account"`
+	Amount  int64  `json:"amount"`
 }
 
 const parcelContract = `
@@ -66,7 +74,7 @@ when { context.payload.amount > 1000000 };
 // withNode runs f with a test environment in a new working directory. The environment consists of a
 // ledger, a running node, a payment service, and an open task named "march".
 func withNode(f func() int) (code int, err error) {
-	if packageDir, err = os.Getwd(); err != nil {
+	if clientDir, err = filepath.Abs("../.."); err != nil {
 		return 1, err
 	}
 	dir, err := os.MkdirTemp("", "client-test-")

@@ -1,10 +1,12 @@
-package client
+package nodetest
 
 import (
 	"net"
 	"testing"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/effectd/effectd/events/client"
 )
 
 // stallingDialer sends the first connection to a listener that never responds.
@@ -29,7 +31,7 @@ func TestDialRetriesHandshakeTimeout(t *testing.T) {
 	}
 	defer silent.Close()
 	l, way := startFakeLedger(t), &stallingDialer{silent: silent}
-	c, err := Dial(l.url, l.seedFile, "main", "producer", nats.SetCustomDialer(way))
+	c, err := client.Dial(l.url, l.seedFile, "main", "producer", nats.SetCustomDialer(way))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,9 +1,8 @@
-package client_test
+package nodetest
 
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -24,12 +24,7 @@ import (
 func TestDoPaysOnceWhenNodeIsKilled(t *testing.T) {
 	tiertest.System(t)
 	const payees, kills = 100, 5
-	program := filepath.Join(t.TempDir(), "effectd")
-	build := exec.Command("go", "build", "-o", program, "./cmd/effectd")
-	build.Dir = filepath.Join(packageDir, "../..")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := testkit.Build(t, filepath.Join(clientDir, "../../cmd/effectd"), filepath.Join(t.TempDir(), "effectd"))
 	s, err := payments.Open("secret")
 	if err != nil {
 		t.Fatal(err)
