@@ -17,7 +17,7 @@ import (
 func TestCombinedControlsHoldUnderRandomCommands(t *testing.T) {
 	t.Parallel()
 	base, keys, controls, nearLimit := tiertest.Seed(t), map[string]int{}, map[string]int{}, 0
-	for n := range tiertest.Pick[uint64](3, 10, 1000) {
+	for n := range tiertest.Pick[uint64](3, 20, 1000) {
 		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Calm: true, Pick: rand.New(rand.NewPCG(base, n)).IntN}
 		stored := map[aggregate.Key]string{}
 		storeRecords(w.State, recordKeys(w.State), stored)

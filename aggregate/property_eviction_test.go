@@ -56,7 +56,7 @@ func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
 	seed := tiertest.Seed(t)
-	for run := range uint64(tiertest.Pick(4, 12, 300)) {
+	for run := range uint64(tiertest.Pick(4, 60, 300)) {
 		plain, evicting := newBacklogWalker(t, seed, run), newBacklogWalker(t, seed, run)
 		var traces [2]aggregate.Trace
 		var snapshot *rehearsal.Snapshot
@@ -138,7 +138,7 @@ func countEvictedSubjects(seen map[string]int, s *aggregate.State, entry *events
 func TestUnreadableBacklogNeverChangesADecision(t *testing.T) {
 	t.Parallel()
 	seed := tiertest.Seed(t)
-	for run := range uint64(tiertest.Pick(3, 6, 300)) {
+	for run := range uint64(tiertest.Pick(3, 30, 300)) {
 		w := newBacklogWalker(t, seed, run)
 		for step := range 60 {
 			w.Step()

@@ -23,7 +23,7 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 	t.Parallel()
 	var tight, refused int
 	base := tiertest.Seed(t)
-	for n := range tiertest.Pick[uint64](8, 20, 1000) {
+	for n := range tiertest.Pick[uint64](8, 40, 1000) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: n%4 > 0, Pick: rand.New(rand.NewPCG(base, n)).IntN}
 		if n%2 == 0 {
 			w.Do(aggregate.ChangePolicy{Text: requestApprovalPolicy})

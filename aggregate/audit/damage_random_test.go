@@ -15,7 +15,7 @@ import (
 // even in a corrupted log that has gaps in its history.
 func TestEvictionDoesNotChangeFindings(t *testing.T) {
 	seed := tiertest.Seed(t)
-	for run := range tiertest.Pick[uint64](20, 70, 1000) {
+	for run := range tiertest.Pick[uint64](20, 140, 1000) {
 		pick := rand.New(rand.NewPCG(run, 5*seed)).IntN
 		d := newTamperedLogFromStory(&sampleLog{World: newRandomLedgerWithGaps(pick)})
 		some := func() (entry int, ev *events.Event) {

@@ -184,7 +184,7 @@ func TestResultFromLogFormat3EndsLateJob(t *testing.T) {
 // a job that the service has reported has no result, and an operator can always release it afterwards.
 func TestLateJobsUnderRandomEvidence(t *testing.T) {
 	random, operator := rand.New(rand.NewPCG(tiertest.Seed(t), 0)), rehearsal.Operator
-	for range tiertest.Pick(50, 250, 3000) {
+	for range tiertest.Pick(50, 500, 3000) {
 		p, requests := newPayoutsWithJobs(t, []string{uniqueInvoice, uniqueForMinutes}[random.IntN(2)]), 1+random.IntN(2)
 		id, outcome := p.sendUnknown(requests > 1), finalOutcomes[random.IntN(4)]
 		p.do(p.Settle(operator, id, outcome))

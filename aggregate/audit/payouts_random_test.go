@@ -148,7 +148,7 @@ func (r *randomPayouts) command() aggregate.Command {
 // is upgraded midway.
 func TestRandomPayoutsVerify(t *testing.T) {
 	seed := tiertest.Seed(t)
-	for run := range tiertest.Pick[uint64](8, 50, 1000) {
+	for run := range tiertest.Pick[uint64](8, 100, 1000) {
 		r := &randomPayouts{Rand: rand.New(rand.NewPCG(run, 4*seed)), version: 1}
 		r.payouts = newPayouts(t, oneOf(r, 3, 4, 5, 6, 6, 7), oneOf(r, "", uniqueInvoice))
 		r.addCommittee()

@@ -57,7 +57,7 @@ func TestTheBooksMatchTheWorld(t *testing.T) {
 
 func TestASeedReproducesItsRun(t *testing.T) {
 	first := tiertest.Seed(t)
-	for i := range tiertest.Pick[uint64](2, 5, 100) {
+	for i := range tiertest.Pick[uint64](2, 20, 100) {
 		for _, plot := range plotsOf(first + i) {
 			a, b := simulate(t, first+i, plot), simulate(t, first+i, plot)
 			if a.head != b.head || !slices.Equal(a.story, b.story) {
