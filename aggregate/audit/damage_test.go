@@ -155,7 +155,7 @@ func TestAuditDetectsTampering(t *testing.T) {
 // The audit reports tampering at the correct position even if the log contains hundreds of other
 // effects. The test cases share one log, and each of them modifies its own copy.
 func TestAuditDetectsTamperingInLargeLog(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	s := newSampleLogWithEarlierEffects(200)
 	kinds := slices.Concat(entryTamperCases, bindingTamperCases, authorityTamperCases, rulesTamperCases, admissionTamperCases, resultTamperCases, orderTamperCases)
 	if len(kinds) < 40 {

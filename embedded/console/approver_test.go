@@ -51,7 +51,7 @@ func TestApproverSeesExposedFields(t *testing.T) {
 // When two ledgers share a host name, a device stores a separate passkey for each of them and
 // refuses to overwrite an existing passkey.
 func TestDeviceKeepsOnePasskeyPerLedger(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	first, second := newFixture(t), newFixture(t)
 	c := openChromium(first)
 	c.addAuthenticator()

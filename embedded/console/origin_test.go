@@ -165,7 +165,7 @@ func TestPasskeyApprovalWorksOverTLS(t *testing.T) {
 // A browser can register and use a passkey when the console is served through a proxy at its public
 // origin.
 func TestPasskeyApprovalWorksBehindProxy(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	w, _ := startBehindProxy(t)
 	approveWithPasskey(t, w, "127.0.0.1")
 }

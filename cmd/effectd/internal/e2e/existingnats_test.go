@@ -125,7 +125,7 @@ func awaitReconnect(t *testing.T, c *client.Client) {
 // A ledger that is set up with the `nsc` commands printed by `nats-config` works on a NATS server
 // in operator mode that also hosts an unrelated account (specification section 12).
 func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	_, err := exec.LookPath("nsc")
 	skipUnless(t, err == nil, "nsc")

@@ -248,7 +248,7 @@ func TestZombieNodeCountsAsStopped(t *testing.T) {
 // that copy. Copies that are still in use, and directories that effectd did not create, are left
 // alone.
 func TestStoreCopyLeftByKilledCommandIsRemoved(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	dir, tmp := newLedgerDir(t), t.TempDir()
 	program := testkit.Effectd(t) // Build the binary first, so that it is not placed in tmp.
 	t.Setenv("TMPDIR", tmp)

@@ -99,7 +99,7 @@ func TestPythonClientInGunicorn(t *testing.T) {
 // If an agent is killed after making a payment but before saving its checkpoint, it does not pay a
 // second time when it resumes.
 func TestPythonRecipesPayOnceAfterCrash(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	for _, framework := range []string{"langgraph", "openai_agents"} {
 		t.Run(framework, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestPythonWheel(t *testing.T) {
 
 // The wheel of the release build provides the library, the command and the pytest fixture.
 func TestPythonWheelWithBinary(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	dist, dir := t.TempDir(), t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "run", programDir+"/release", "--wheel", pythonClientDir,

@@ -150,22 +150,29 @@ func (c *chargeSubmitter) awaitProgress(when string) {
 	}
 }
 
-// This test checks that no effect is lost or sent twice during a rolling upgrade from each release
-// to the current version. Two nodes that share an external NATS server are upgraded, rolled back
-// and upgraded again, one at a time and under load. Finally, the log format is upgraded.
+// This test checks that no effect is lost or sent twice during a rolling upgrade from the last
+// release to the current version. Two nodes that share an external NATS server are upgraded, rolled
+// back and upgraded again, one at a time and under load. Finally, the log format is upgraded.
+func TestRollingUpgradeFromLastRelease(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	replaceNodes(t, release7.build(t), release7.format)
+}
+
+// This test runs the same upgrade from each earlier release.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
-	for _, r := range []release{release1, release2, release3, release4, release5, release6, release7} {
+	for _, r := range []release{release1, release2, release3, release4, release5, release6} {
 		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
 		// machine stalls even briefly.
 		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t), r.format) })
 	}
 }
 
-// This test runs the rolling upgrade procedure from the current version to itself, so it does not
-// need to build a release.
+// This test runs the rolling upgrade procedure from the current version to itself, so it also
+// runs in a checkout without history.
 func TestRollingReplacement(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	replaceNodes(t, testkit.Effectd(t), events.NewestLogFormat)
 }

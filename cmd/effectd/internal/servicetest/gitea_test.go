@@ -111,7 +111,7 @@ func openPullRequest(t *testing.T, repo apiClient, name string) pullRequest {
 }
 
 func TestIssuesAndMergesAgainstGitea(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	repo, relay, token := startGitea(t)
 	// Gitea's merge API differs from GitHub's in the HTTP method, the field names and the response.

@@ -78,7 +78,7 @@ func TestGuardedMemoryEqualsDirect(t *testing.T) {
 }
 
 func TestGuardedEverythingEqualsDirect(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	reads := []string{"get-env", "get-roots-list", "get-tiny-image"}
 	p := newGuardLedger(t).startOfficialPair("--read-only="+strings.Join(reads, ","), "everything")

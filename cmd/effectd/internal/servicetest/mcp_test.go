@@ -74,7 +74,7 @@ forbid (principal, action == Action::"commit", resource == Operation::"write_fil
 `
 
 func TestOfficialMCPServers(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	const servers = "mcp/node_modules/@modelcontextprotocol/server-"
 	files, state, nodeJS := t.TempDir(), t.TempDir(), must(exec.LookPath("node"))(t)

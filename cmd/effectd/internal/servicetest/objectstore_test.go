@@ -16,7 +16,7 @@ import (
 )
 
 func TestBackupAndArchiveInMinIO(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	checkBackupAndArchive(t, startMinIO(t))
 }

@@ -40,7 +40,7 @@ func (s *outboxSetup) correct(id int) {
 // Rows that are denied, malformed or declined show the reason and block no other, and each remedy in
 // the guide ends with one payment. The relay learns of every attempt from effect.changes.
 func TestOutboxRowsFollowTheLedger(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	s := newOutboxSetup(t)
 	r := s.startRelay("relay", "-recheck", "1h")

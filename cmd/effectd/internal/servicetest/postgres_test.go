@@ -34,7 +34,7 @@ func startDebianPostgres(t *testing.T) *postgres {
 	t.Helper()
 	found := must(filepath.Glob("/usr/lib/postgresql/*/bin"))(t)
 	if len(found) == 0 {
-		t.Skip("PostgreSQL is not installed: run .ci/tools --thorough")
+		t.Skip("PostgreSQL is not installed: run .ci/tools")
 	}
 	return startPostgresFrom(t, found[0])
 }

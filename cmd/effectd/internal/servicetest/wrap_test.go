@@ -312,7 +312,7 @@ func TestWrapMovedProject(t *testing.T) {
 
 // A server's arguments change, and then its task is replaced. Neither sends a step again.
 func TestWrapChangedServer(t *testing.T) {
-	tiertest.Soak(t)
+	tiertest.System(t)
 	t.Parallel()
 	p := newWrappedProject(t, fmt.Sprintf(`{"mcpServers": {"files": {"command": "node", "args": [%q, "files"]}}}`, installedPath(t, officialServers+"filesystem/dist/index.js")))
 	wrap := func(code int, want string, flags ...string) {
