@@ -168,8 +168,8 @@ func (h *history) record(who int, in opInput, named bool, call func(at string) (
 }
 
 // runUser sends random requests for the current task until ctx is canceled.
-func (h *history) runUser(ctx context.Context, who int, producer, operator *client.Client, task func() int) {
-	random := rand.New(rand.NewPCG(uint64(who), 1))
+func (h *history) runUser(ctx context.Context, seed uint64, who int, producer, operator *client.Client, task func() int) {
+	random := rand.New(rand.NewPCG(uint64(who), seed))
 	for ctx.Err() == nil {
 		in := opInput{task: task(), effect: random.IntN(effectsPerTask), submit: random.IntN(2) == 0}
 		if random.IntN(5) == 0 {
@@ -204,6 +204,7 @@ func (h *history) runUser(ctx context.Context, who int, producer, operator *clie
 func TestClusterIsLinearizable(t *testing.T) {
 	tiertest.System(t)
 	s := testnode.NewService(t)
+	seed := tiertest.Seed(t)
 	isSoak := tiertest.Pick(false, false, true)
 	var disks [3]*loopDisk
 	var stores [3]string
@@ -313,7 +314,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 	var turn atomic.Int64 // rotate through the tasks so that each linearizability check stays short
 	for who := range concurrentUsers {
 		p, o := testnode.Dial(t, c.URLs(who), r.Dir, "producer"), testnode.Dial(t, c.URLs(who), r.Dir, "operator")
-		group.Go(func() { h.runUser(ctx, who, p, o, func() int { return int(turn.Load()) % tasks }) })
+		group.Go(func() { h.runUser(ctx, seed, who, p, o, func() int { return int(turn.Load()) % tasks }) })
 	}
 	group.Go(func() {
 		tick := time.NewTicker(500 * time.Millisecond)

@@ -17,7 +17,7 @@ import (
 // state must be consistent with what the service received (specification section 11).
 func TestRevocationRacesClaim(t *testing.T) {
 	t.Parallel()
-	rounds := tiertest.Pick(96, 300, 1000)
+	rounds := tiertest.Pick(96, 1000, 1000)
 	s := testnode.NewService(t)
 	r := testnode.Start(t, s)
 	var mu sync.Mutex

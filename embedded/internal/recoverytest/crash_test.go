@@ -256,11 +256,12 @@ func listCrashPoints(s seam, n int64) (all []crashPoint) {
 func TestInvariantsHoldAtEveryCrashPoint(t *testing.T) {
 	t.Parallel()
 	points := 0
+	seed := tiertest.Seed(t)
 	for _, s := range allSeams {
 		n := int64(0)
 		stride := int64(1)
 		if s == seamProjection {
-			stride = tiertest.Pick[int64](7, 2, 1)
+			stride = tiertest.Pick[int64](7, 1, 1)
 		}
 		for reached := true; reached; {
 			n += stride
@@ -269,7 +270,7 @@ func TestInvariantsHoldAtEveryCrashPoint(t *testing.T) {
 				if tiertest.Pick(true, s == seamProjection, false) && d.unsynced != 50*int(n%3) {
 					continue
 				}
-				if newSimulation(t, uint64(n)).runScenario(newFullScenario(), d) > 0 {
+				if newSimulation(t, seed*uint64(n)).runScenario(newFullScenario(), d) > 0 {
 					reached = true
 					points++
 				}
@@ -292,6 +293,7 @@ func TestInvariantsHoldAfterCrashDuringRecovery(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	points := 0
+	seed := tiertest.Seed(t)
 	for first := range int64(16) {
 		for _, s := range allSeams {
 			if tiertest.Pick(true, first%5 != 3, false) {
@@ -301,7 +303,7 @@ func TestInvariantsHoldAfterCrashDuringRecovery(t *testing.T) {
 				reached = false
 				second := listCrashPoints(s, n)[first%3]
 				crashPoints := []crashPoint{{seamAppend, first + 1, first%2 == 0, 0}, second}
-				if newSimulation(t, uint64(n)).runScenario(newFullScenario(), crashPoints...) > 1 {
+				if newSimulation(t, seed*uint64(n)).runScenario(newFullScenario(), crashPoints...) > 1 {
 					reached = true
 					points++
 				}
@@ -322,7 +324,7 @@ func TestInvariantsHoldAfterCrashDuringRecovery(t *testing.T) {
 // override the number of crashes.
 func TestInvariantsHoldUnderRandomCrashes(t *testing.T) {
 	t.Parallel()
-	crashes, seed := tiertest.Pick(25, 50, 500), tiertest.Seed(t)
+	crashes, seed := tiertest.Pick(25, 100, 500), tiertest.Seed(t)
 	if text := os.Getenv("EFFECTD_CRASHES"); text != "" {
 		var err error
 		if crashes, err = strconv.Atoi(text); err != nil {

@@ -35,7 +35,7 @@ var mistakeSeeds = flag.Int("mistakes", 0, "how many seeds TestOperatorsMistakes
 // lead back to a working ledger (invariant M14).
 func TestOperatorsMistakes(t *testing.T) {
 	tiertest.System(t)
-	first, seeds, seen := tiertest.Seed(t), tiertest.Pick(0, 2, 300), &situations{count: map[string]int{}}
+	first, seeds, seen := tiertest.Seed(t), tiertest.Pick(0, 6, 300), &situations{count: map[string]int{}}
 	if *mistakeSeeds > 0 {
 		seeds = *mistakeSeeds
 	}
