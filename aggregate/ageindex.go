@@ -1,8 +1,6 @@
 package aggregate
 
 import (
-	"strings"
-
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -41,10 +39,6 @@ func (e *Effect) stateEnteredAt() events.Instant {
 	return 0
 }
 
-func ageIndexKey(s wire.State, at events.Instant, id events.EffectID) string {
-	return string(s) + "\x00" + dueKey(at, id)
-}
-
 // Longest calls f for each effect that is in the given non-terminal state, starting with the effect
 // that has been in that state the longest. It stops when f returns false. For admitted effects, it reads
 // the records of an evicted backlog, which [State.EachCohort] avoids.
@@ -71,15 +65,15 @@ func (s *State) AdmittedInMemorySince(from events.Instant, f func(e *Effect, sin
 }
 
 func (s *State) longestInMemory(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
-	prefix := string(in) + "\x00"
 	s.since.Ascend(ageIndexKey(in, from, ""), func(key string, id events.EffectID) bool {
-		if !strings.HasPrefix(key, prefix) {
+		state, since, _ := decodeAgeIndexKey(key)
+		if state != in {
 			return false
 		}
 		e := s.Effect(id)
 		if e == nil || e.State != in { // only a damaged log leaves such an entry, and `verify` folds that too
 			return true
 		}
-		return f(e, decodeIndexKeyTime(key[len(prefix):]))
+		return f(e, since)
 	})
 }

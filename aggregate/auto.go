@@ -57,7 +57,7 @@ func (s *State) IsAutoDue(e *Effect, at events.Instant) bool {
 // DueAuto yields the effects for which [State.IsAutoDue] is true, the longest overdue first.
 func (s *State) DueAuto(at events.Instant) iter.Seq[events.EffectID] {
 	return func(yield func(events.EffectID) bool) {
-		s.auto.Scan(func(key string, id events.EffectID) bool { return decodeIndexKeyTime(key) <= at && yield(id) })
+		s.auto.Scan(func(key string, id events.EffectID) bool { return dueKeyTime(key) <= at && yield(id) })
 	}
 }
 

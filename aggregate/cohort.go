@@ -3,7 +3,6 @@ package aggregate
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/binary"
 	"maps"
 	"strings"
 	"sync/atomic"
@@ -48,8 +47,6 @@ func traitsOf(e *Effect) groupTraits {
 	}
 	return t
 }
-
-const groupIDBytes = 16
 
 type identifiedGroup struct {
 	traits groupTraits
@@ -156,14 +153,6 @@ func (c *cohortRecord) add(e *Effect, n int64) {
 		sums[u] += n * amount
 	}
 	c.MaxCost = sums
-}
-
-const positionBytes = 12
-
-// groupKey returns a key that sorts by group, and then by position.
-func groupKey(group string, p events.Position) string {
-	b := append(make([]byte, 0, groupIDBytes+positionBytes), group...)
-	return string(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, p.Seq), uint32(p.Index)))
 }
 
 // findCohort returns the cohort that covers a position in a group, and its key. It returns nil if there is none.

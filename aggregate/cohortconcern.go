@@ -31,7 +31,7 @@ func (s *State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) 
 			return visit(c.Effect.ID, waitOf(c.Effect))
 		}
 		like := c.Effect
-		if group := c.key[:groupIDBytes]; s.newerVersion(like) != nil {
+		if group := groupKeyGroup(c.key); s.newerVersion(like) != nil {
 			if oldest[group] == nil {
 				oldest[group] = s.FirstMember(c)
 			}

@@ -87,7 +87,7 @@ func (s *State) EachCohort(f func(Cohort) bool) {
 	}
 	var all []Cohort
 	s.cohorts.Scan(func(key string, c *cohortRecord) bool {
-		held := s.membersInMemory(key[:groupIDBytes], c)
+		held := s.membersInMemory(groupKeyGroup(key), c)
 		if int64(len(held)) < c.Count {
 			all = append(all, Cohort{Effect: s.standIn(c), Count: c.Count, MaxCost: c.MaxCost, key: key, record: c})
 			return true
@@ -121,7 +121,7 @@ func (s *State) membersInMemory(group string, c *cohortRecord) (ids []events.Eff
 
 // Items is [State.BacklogItems] for a cohort of several effects.
 func (s *State) Items(c Cohort) iter.Seq[BacklogItem] {
-	return s.BacklogItems(c.key[:groupIDBytes], c.record.Earliest.Admission, c.record.Latest.Admission)
+	return s.BacklogItems(groupKeyGroup(c.key), c.record.Earliest.Admission, c.record.Latest.Admission)
 }
 
 // Members yields the records of a cohort's effects in the order of their admission. It ends early if one cannot
@@ -174,7 +174,7 @@ type BacklogItem struct {
 // BacklogGroups returns the groups. Together with [State.EachUngrouped], they cover all admitted effects.
 func (s *State) BacklogGroups() (all []BacklogGroup) {
 	s.cohorts.Scan(func(key string, c *cohortRecord) bool {
-		if id := key[:groupIDBytes]; len(all) == 0 || all[len(all)-1].ID != id {
+		if id := groupKeyGroup(key); len(all) == 0 || all[len(all)-1].ID != id {
 			all = append(all, BacklogGroup{ID: id, Effect: s.standIn(c)})
 		}
 		all[len(all)-1].Last = c.Latest.Admission
@@ -211,7 +211,7 @@ func (s *State) BacklogItems(group string, first, last events.Position) iter.Seq
 		from := first
 		if _, c := s.findCohort(group, first); c == nil || c.Latest.Admission.Less(first) {
 			s.cohorts.Ascend(groupKey(group, first)+"\x00", func(key string, next *cohortRecord) bool {
-				if key[:groupIDBytes] == group {
+				if groupKeyGroup(key) == group {
 					from = next.Earliest.Admission
 				}
 				return false

@@ -95,7 +95,7 @@ func (s *State) effectsByHorizon() iter.Seq2[string, events.EffectID] {
 		it := treeOf(s.horizons).Iter()
 		more := it.First()
 		for r := range s.scanRows(KindHorizon, "") {
-			id := events.EffectID(r.ID[8:])
+			id := dueKeyEffect(r.ID)
 			// Skip effects that are in memory, because the in-memory index already includes them.
 			if _, held := s.effects.Get(string(id)); held {
 				continue
@@ -121,7 +121,7 @@ func (s *State) effectsByHorizon() iter.Seq2[string, events.EffectID] {
 // there are no terminal records.
 func (s *State) NextCollectable() events.Instant {
 	for k := range s.effectsByHorizon() {
-		return decodeIndexKeyTime(k)
+		return dueKeyTime(k)
 	}
 	return 0
 }
@@ -139,7 +139,7 @@ func (s *State) CollectableAt(at ...events.Instant) []int64 {
 		if k >= last {
 			break
 		}
-		horizon := decodeIndexKeyTime(k)
+		horizon := dueKeyTime(k)
 		for i := range at {
 			if horizon < at[i] {
 				n[i]++

@@ -18,7 +18,7 @@ type DroppedSteps struct {
 // expired before admission, although the log has not recorded that yet.
 func (s *State) EachLapsedDropped(at events.Instant, f func(*NotDone)) {
 	s.due.Scan(func(key string, id events.EffectID) bool { // only admitted effects can be evicted
-		if decodeIndexKeyTime(key) > at {
+		if dueKeyTime(key) > at {
 			return false
 		}
 		if e := s.Effect(id); e.isBeforeAdmission() {

@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"encoding/binary"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -285,12 +284,6 @@ func (e *Effect) sweepDueTime() events.Instant {
 		}
 	}
 	return 0
-}
-
-func dueKey(at events.Instant, id events.EffectID) string {
-	var b [8]byte
-	binary.BigEndian.PutUint64(b[:], uint64(at))
-	return string(b[:]) + string(id)
 }
 
 // A Causal record maps a (tenant, run_id, causal_id) triple to its effect. The record outlives the

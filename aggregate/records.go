@@ -199,7 +199,7 @@ func (s *State) Leads(k Key) (all []Key) {
 		}
 	case KindTask:
 		if t := findRecord(s, s.tasks, k.Kind, k.ID); t != nil && t.Closed == nil {
-			all = append(all, Key{KindOpenTask, dueKey(t.ExpiresAt, "") + k.ID})
+			all = append(all, Key{KindOpenTask, openTaskKey(t.ExpiresAt, k.ID)})
 		}
 	default: // Other records are looked up directly by ID, so they do not need index rows.
 	}

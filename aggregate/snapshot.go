@@ -404,8 +404,8 @@ func Restore(from Snapshot, limit int) (*State, error) {
 	if open != 0 && s.Unread() == nil {
 		return nil, errors.New("the snapshot is missing records of open effects")
 	}
-	for r := range s.scanRows(KindOpenTask, dueKey(s.head.Time, "")) {
-		id := r.ID[8:]
+	for r := range s.scanRows(KindOpenTask, openTaskKey(s.head.Time, "")) {
+		id := openTaskKeyRecord(r.ID)
 		if t := decodeRecord[Task](s, s.readSnapshot(Key{KindTask, id})); t != nil {
 			s.tasks.Set(id, t)
 		}

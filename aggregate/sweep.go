@@ -1,8 +1,6 @@
 package aggregate
 
 import (
-	"encoding/binary"
-
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -10,7 +8,7 @@ import (
 // NextDue returns the earliest time at which a sweep is due, or zero if none is.
 func (s *State) NextDue() events.Instant {
 	for key := range s.mergeIndex(s.due, waitingByDue, "", afterAllKeys) {
-		return decodeIndexKeyTime(key)
+		return dueKeyTime(key)
 	}
 	return 0
 }
@@ -25,12 +23,7 @@ func earliestTimeInIndex(index sortedMap[events.EffectID]) events.Instant {
 	if !ok {
 		return 0
 	}
-	return decodeIndexKeyTime(k)
-}
-
-// decodeIndexKeyTime returns the instant that is encoded in a time-index key.
-func decodeIndexKeyTime(k string) events.Instant {
-	return events.Instant(binary.BigEndian.Uint64([]byte(k[:8])))
+	return dueKeyTime(k)
 }
 
 // Orphans returns the effects that were claimed, or are being reconciled, by a process that is

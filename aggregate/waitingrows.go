@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -33,17 +32,20 @@ var afterAllKeys = strings.Repeat("\xff", groupIDBytes+1)
 
 func (x waitingIndex) row(key string) Key { return Key{KindWaiting, string(x) + key} }
 
+func (x waitingIndex) keyOf(r Row) string { return r.ID[len(x):] }
+
 // effectOf returns the effect that a key of the index points to.
 func (x waitingIndex) effectOf(key string) events.EffectID {
 	switch x {
 	case waitingByAge:
-		key = key[len(ageIndexKey(wire.StateAdmitted, 0, "")):]
+		_, _, id := decodeAgeIndexKey(key)
+		return id
 	case waitingByDue:
-		key = key[8:]
+		return dueKeyEffect(key)
 	case waitingByGroup:
 		return decodeMemberKey(key).EffectID
 	case waitingByRun:
-		key = key[strings.LastIndexByte(key, 0)+1:]
+		return runMemberKeyEffect(key)
 	case waitingByID:
 	}
 	return events.EffectID(key)
@@ -56,20 +58,8 @@ func waitingRows(e *Effect) []Key {
 		waitingByDue.row(dueKey(e.ExpiresAt(), e.ID)),
 		waitingByGroup.row(memberKey(e)),
 		waitingByID.row(string(e.ID)),
-		waitingByRun.row(causalKey(e.Tenant, e.Prepared.Context.RunID, "") + string(e.ID)),
+		waitingByRun.row(runMemberKey(e)),
 	}
-}
-
-// memberKey sorts by group and admission, and contains a [BacklogItem].
-func memberKey(e *Effect) string {
-	return groupKey(traitsOf(e).id(), e.Admission.Position) + dueKey(e.CreatedAt, e.ID) + "\x00" + e.Prepared.Binding.Resource
-}
-
-func decodeMemberKey(key string) BacklogItem {
-	position, rest := []byte(key[groupIDBytes:][:positionBytes]), key[groupIDBytes+positionBytes:]
-	id, resource, _ := strings.Cut(rest[8:], "\x00")
-	return BacklogItem{EffectID: events.EffectID(id), Resource: resource, CreatedAt: decodeIndexKeyTime(rest),
-		Admission: events.Position{Seq: binary.BigEndian.Uint64(position), Index: int(binary.BigEndian.Uint32(position[8:]))}}
 }
 
 var errUnlistedBacklog = errors.New("the index of the waiting effects does not match their counts")
@@ -84,7 +74,7 @@ func (s *State) scanEvicted(x waitingIndex, from, to string) iter.Seq2[string, e
 			return
 		}
 		for r := range s.scanRowsBetween(KindWaiting, x.row(from).ID, x.row(to).ID) {
-			key := r.ID[len(x):]
+			key := x.keyOf(r)
 			if id := x.effectOf(key); !s.InMemory(id) && !yield(key, id) {
 				return
 			}

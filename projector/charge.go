@@ -125,6 +125,15 @@ func timeKey(table byte, tenant events.Tenant, at events.Instant) []byte {
 	return binary.BigEndian.AppendUint64(makeKey(table, string(tenant)), uint64(at))
 }
 
+// cutTimeKey decodes a key that begins with a [timeKey], without its table byte. It does not allocate.
+func cutTimeKey(b []byte) (tenant []byte, at events.Instant, rest []byte, err error) {
+	tenant, rest, err = cutNameBytes(b)
+	if err != nil || len(rest) < instantBytes {
+		return nil, 0, nil, errMalformedSpending
+	}
+	return tenant, events.Instant(binary.BigEndian.Uint64(rest)), rest[instantBytes:], nil
+}
+
 // A charge records the amounts that one effect has spent or reserved, and when and to which group
 // they were charged.
 type charge struct {
@@ -301,11 +310,11 @@ func setOrDelete(b *pebble.Batch, key, value []byte) error {
 func checkSums(rows pebble.Reader) error {
 	want := map[bucket]spendingSums{}
 	err := scan(rows, []byte{tableCharge}, func(rest, value []byte) error {
-		tenant, rest, err := cutName(rest)
-		if err != nil || len(rest) < 8 {
-			return errMalformedSpending
+		tenant, at, _, err := cutTimeKey(rest)
+		if err != nil {
+			return err
 		}
-		c := charge{tenant: events.Tenant(tenant), at: events.Instant(binary.BigEndian.Uint64(rest))}
+		c := charge{tenant: events.Tenant(tenant), at: at}
 		c.group, c.sums, err = readCharge(nil, value)
 		c.addToBuckets(want, c.sums)
 		return err

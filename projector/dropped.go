@@ -75,7 +75,7 @@ func (x *droppedCounter) run(now events.Instant) error {
 		}
 		x.count.until = min(x.count.until, n.DroppedAt.Add(aggregate.DroppedFor))
 		if !n.isCalledOff() {
-			x.add(&n.NotDone, it.Key()[1+8:])
+			x.add(&n.NotDone, droppedKeyEffect(it.Key()))
 		}
 	}
 	return errors.Join(err, it.Error(), it.Close())

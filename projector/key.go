@@ -57,16 +57,26 @@ func makeKey(table byte, names ...string) []byte {
 	return key
 }
 
+// withoutTable returns the part of a key that follows its table byte.
+func withoutTable(key []byte) []byte { return key[1:] }
+
+const instantBytes = 8
+
 var errMalformedName = errors.New("a stored key or value contains a malformed length-prefixed name")
 
 // cutName decodes the length-prefixed name at the start of b, and returns it along with the
 // remaining bytes.
-func cutName(b []byte) (name string, rest []byte, err error) {
+func cutName(b []byte) (string, []byte, error) {
+	name, rest, err := cutNameBytes(b)
+	return string(name), rest, err
+}
+
+func cutNameBytes(b []byte) (name, rest []byte, err error) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n > uint64(len(b)-size) {
-		return "", nil, errMalformedName
+		return nil, nil, errMalformedName
 	}
-	return string(b[size : size+int(n)]), b[size+int(n):], nil
+	return b[size : size+int(n)], b[size+int(n):], nil
 }
 
 // parseEffectIDFromKey parses the effect ID from a list index key. `rest` is the part of the key
@@ -181,17 +191,17 @@ var tableNames = map[byte]string{
 // newRowDifference returns a [RowDifference] that describes the given key in human-readable form.
 func newRowDifference(key []byte, how string) RowDifference {
 	d := RowDifference{Table: tableNames[key[0]], How: how}
-	rest := key[1:]
+	rest := withoutTable(key)
 	switch key[0] {
 	case tableTrace:
 		d.ID = strconv.FormatUint(decodeSequence(rest), 10)
 	case tableCharge, tableDailySpending, tableHourlySpending:
-		if tenant, rest, err := cutName(rest); err == nil && len(rest) >= 8 {
-			id := string(rest[8:])
-			if g, _, err := cutGroup(rest[8:]); key[0] != tableCharge && err == nil {
+		if tenant, at, rest, err := cutTimeKey(rest); err == nil {
+			id := string(rest)
+			if g, _, err := cutGroup(rest); key[0] != tableCharge && err == nil {
 				id = string(g.operation) + " " + string(g.task) + " " + string(g.principal)
 			}
-			d.ID = tenant + " " + events.Instant(decodeSequence(rest[:8])).String() + " " + id
+			d.ID = string(tenant) + " " + at.String() + " " + id
 		}
 	case tableChange, tableTaskEvent:
 		tenant, rest, _ := cutName(rest)
@@ -202,9 +212,9 @@ func newRowDifference(key []byte, how string) RowDifference {
 	case byte(aggregate.KindWaiting):
 		d.ID = strconv.QuoteToASCII(string(rest))
 	case tableDropped:
-		d.ID = string(rest[min(8, len(rest)):])
+		d.ID = string(droppedKeyEffect(key))
 	case tableDependent:
-		_, id, _ := cutName(rest[min(1, len(rest)):])
+		id, _ := dependentKeyEffect(key)
 		d.ID = string(id)
 	case tablePosition:
 		id, at, err := cutName(rest)

@@ -142,7 +142,7 @@ func (p *Projection) addDependents(rows pebble.Reader, ids map[events.EffectID]s
 	for _, prefix := range prefixes {
 		for valid := it.SeekGE(prefix); valid && err == nil && bytes.HasPrefix(it.Key(), prefix); valid = it.Next() {
 			var id []byte
-			_, id, err = cutName(it.Key()[2:])
+			id, err = dependentKeyEffect(it.Key())
 			ids[events.EffectID(id)] = struct{}{}
 		}
 		if it.Error() != nil { // the next seek would clear it
@@ -163,11 +163,20 @@ func dependentPrefix(k aggregate.Key) []byte {
 	return appendName([]byte{tableDependent, byte(k.Kind)}, k.ID)
 }
 
+// dependentKeyEffect returns the ID that follows a [dependentPrefix].
+func dependentKeyEffect(key []byte) ([]byte, error) {
+	_, id, err := cutNameBytes(key[min(2, len(key)):])
+	return id, err
+}
+
 func notDonePrefix(t events.Tenant) []byte { return makeKey(tableNotDone, string(t)) }
 
 func droppedPrefix(at events.Instant) []byte {
 	return binary.BigEndian.AppendUint64([]byte{tableDropped}, uint64(max(at, 0)))
 }
+
+// droppedKeyEffect returns the ID that follows a [droppedPrefix].
+func droppedKeyEffect(key []byte) []byte { return key[min(1+instantBytes, len(key)):] }
 
 type row struct{ key, value []byte }
 

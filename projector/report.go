@@ -3,7 +3,6 @@ package projector
 import (
 	"context"
 	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"maps"
 	"slices"
@@ -164,16 +163,20 @@ func (rs *reportScan) scan(ctx context.Context, table byte, from, to events.Inst
 		if value, err = it.ValueAndErr(); err != nil {
 			break
 		}
+		var at events.Instant
+		var rest, effect []byte
+		if _, at, rest, err = cutTimeKey(withoutTable(it.Key())); err != nil {
+			break
+		}
 		var g spendingGroup
-		var effect []byte
-		if rest := it.Key()[len(lower):]; table == tableCharge {
+		if table == tableCharge {
 			effect = rest
 			g, s, err = readCharge(s[:0], value)
 		} else if g, _, err = cutGroup(rest); err == nil {
 			s, err = readSums(s[:0], value)
 		}
 		if err == nil {
-			f(events.Instant(binary.BigEndian.Uint64(it.Key()[len(lower)-8:])), g, s, effect)
+			f(at, g, s, effect)
 			err = ctx.Err()
 		}
 	}

@@ -59,7 +59,7 @@ func (r *rowIterator) load(there bool) {
 		r.value, r.err = r.dicts.unpack(r.rows, r.key, r.value)
 		return
 	}
-	if _, rest, err := cutName(r.key[1:]); err == nil {
+	if _, rest, err := cutName(withoutTable(r.key)); err == nil {
 		// If the row is malformed, return it unchanged.
 		if all, err := decodePositions(rest, r.value); err == nil {
 			r.value, r.more = nil, all[1:]
@@ -70,7 +70,7 @@ func (r *rowIterator) load(there bool) {
 // effectID returns the effect ID in the current row's key. The row must be one that stores an
 // effect's log positions.
 func (r *rowIterator) effectID() events.EffectID {
-	id, _, _ := cutName(r.key[1:])
+	id, _, _ := cutName(withoutTable(r.key))
 	return events.EffectID(id)
 }
 

@@ -188,7 +188,7 @@ func (v *view) RowsBetween(kind aggregate.Kind, from, to string, limit int) (out
 				value, err = v.dicts.unpackCopy(rows, it.Key(), value)
 			}
 			if err == nil {
-				out = append(out, aggregate.Row{ID: string(it.Key()[1:]), Value: value})
+				out = append(out, aggregate.Row{ID: string(withoutTable(it.Key())), Value: value})
 			}
 		}
 		return errors.Join(err, it.Error(), it.Close())
