@@ -41,7 +41,10 @@ type groupTraits struct {
 func traitsOf(e *Effect) groupTraits {
 	b := &e.Prepared.Binding
 	t := groupTraits{Tenant: e.Tenant, Principal: e.Principal, UserID: e.Prepared.Context.Auth.UserID, Operation: b.Operation,
-		Version: b.OperationVersion, Credential: e.Permit.CredentialSHA256, TaskID: b.TaskID, PermitKind: e.Permit.Authorization.Kind}
+		Version: b.OperationVersion, TaskID: b.TaskID}
+	if e.Permit != nil {
+		t.Credential, t.PermitKind = e.Permit.CredentialSHA256, e.Permit.Authorization.Kind
+	}
 	if b.Retry != nil {
 		t.DelayMS = b.Retry.DelayMS
 	}

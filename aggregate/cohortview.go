@@ -9,87 +9,57 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A Cohort is one admitted effect, or several that differ only in their requests and times.
-type Cohort struct {
-	// Effect is the record of a single effect. For several, it is a stand-in that has no ID, payload or cost.
-	// It has their producer, operation, task, credential and delay, and its times are no later than any of theirs.
-	Effect  *Effect
-	Count   int64
-	MaxCost events.Amounts // the sum; it must not be modified
-
+// A cohort is one admitted effect, or the totals of several. A rule for both takes [groupTraits], and so
+// cannot read an ID, a payload or a cost that the effects do not share.
+type cohort struct {
 	key    string
+	single *Effect       // nil for several effects
 	record *cohortRecord // nil for a single effect
 }
 
-// IsSingle reports whether c.Effect is a real record.
-func (c Cohort) IsSingle() bool { return c.record == nil }
+func singleCohort(e *Effect) cohort { return cohort{key: string(e.ID), single: e} }
 
-// Key identifies the cohort within its state; see [State.CohortKeys].
-func (c Cohort) Key() string { return c.key }
-
-// ExpiryRange returns two times between which all of the effects expire.
-func (c Cohort) ExpiryRange() (first, last events.Instant) {
-	if c.IsSingle() {
-		return c.Effect.ExpiresAt(), c.Effect.ExpiresAt()
+func (c cohort) traits() groupTraits {
+	if c.single != nil {
+		return traitsOf(c.single)
 	}
-	return c.record.Earliest.ExpiresAt, c.record.Latest.ExpiresAt
+	return c.record.groupTraits
 }
 
-// latest is like c.Effect, but its times are no earlier than those of any of the effects.
-func (c Cohort) latest() *Effect {
-	if c.IsSingle() {
-		return c.Effect
+func (c cohort) count() int64 {
+	if c.single != nil {
+		return 1
 	}
-	return withBound(c.Effect, c.record.Latest)
+	return c.record.Count
 }
 
-func singleCohort(e *Effect) Cohort {
-	return Cohort{Effect: e, Count: 1, MaxCost: e.Prepared.Binding.MaxCost, key: string(e.ID)}
-}
-
-// CohortKeys returns the keys that the cohort of an admitted effect, or of a stand-in, can have.
-func (s *State) CohortKeys(e *Effect) (single, shared string) {
-	if s.EvictedBacklog() > 0 && s.isGrouped(e) {
-		shared, _ = s.findCohort(traitsOf(e).id(), e.Admission.Position)
+// maxCost returns the sum, which must not be modified.
+func (c cohort) maxCost() events.Amounts {
+	if c.single != nil {
+		return c.single.Prepared.Binding.MaxCost
 	}
-	return string(e.ID), shared
+	return c.record.MaxCost
 }
 
-// standIn returns [Cohort.Effect] for a record.
-func (s *State) standIn(c *cohortRecord) *Effect {
-	p := &events.Prepared{}
-	p.Context.Tenant, p.Context.Principal, p.Context.Auth.UserID = c.Tenant, c.Principal, c.UserID
-	p.Binding.Operation, p.Binding.OperationVersion, p.Binding.TaskID = c.Operation, c.Version, c.TaskID
-	if op := s.Operation(c.Operation, c.Version); op != nil {
-		p.Binding.OperationDigest = op.Contract.Digest
+// admittedAt is no later than the admission of any of the effects.
+func (c cohort) admittedAt() events.Instant {
+	if c.single != nil {
+		return c.single.stateEnteredAt()
 	}
-	if c.DelayMS > 0 {
-		p.Binding.Retry = &events.Retry{By: events.SystemActor, DelayMS: c.DelayMS}
-	}
-	return withBound(&Effect{Tenant: c.Tenant, Principal: c.Principal, State: wire.StateAdmitted, Prepared: p,
-		Permit: &events.Permit{Authorization: events.Authorization{Kind: c.PermitKind}, CredentialSHA256: c.Credential}}, c.Earliest)
+	return c.record.Earliest.AdmittedAt
 }
 
-// withBound returns a stand-in that has the request of `like` and the times of a bound.
-func withBound(like *Effect, b cohortBound) *Effect {
-	return &Effect{Tenant: like.Tenant, Principal: like.Principal, State: like.State, Prepared: like.Prepared,
-		Permit:     &events.Permit{Authorization: like.Permit.Authorization, CredentialSHA256: like.Permit.CredentialSHA256, ExpiresAt: b.ExpiresAt},
-		Admission:  &Admission{Position: b.Admission, Receipt: events.Receipt{CommittedAt: b.AdmittedAt}},
-		PreparedIn: b.Admission, Position: b.Admission, CreatedAt: b.CreatedAt, UpdatedAt: b.UpdatedAt, EarlierDelaysMS: b.EarlierDelaysMS}
-}
-
-// EachCohort calls f with all admitted effects, oldest first, until f returns false. It reads no evicted effect.
-// Effects are single unless their cohort is at least partly evicted, so a small backlog has only single ones.
-func (s *State) EachCohort(f func(Cohort) bool) {
+// eachCohort is [State.EachCohort] without stand-ins.
+func (s *State) eachCohort(f func(cohort) bool) {
 	if s.EvictedBacklog() == 0 {
 		s.longestInMemory(wire.StateAdmitted, 0, func(e *Effect, _ events.Instant) bool { return f(singleCohort(e)) })
 		return
 	}
-	var all []Cohort
+	var all []cohort
 	s.cohorts.Scan(func(key string, c *cohortRecord) bool {
 		held := s.membersInMemory(groupKeyGroup(key), c)
 		if int64(len(held)) < c.Count {
-			all = append(all, Cohort{Effect: s.standIn(c), Count: c.Count, MaxCost: c.MaxCost, key: key, record: c})
+			all = append(all, cohort{key: key, record: c})
 			return true
 		}
 		for _, id := range held {
@@ -98,8 +68,8 @@ func (s *State) EachCohort(f func(Cohort) bool) {
 		return true
 	})
 	s.EachUngrouped(func(e *Effect) { all = append(all, singleCohort(e)) })
-	slices.SortFunc(all, func(a, b Cohort) int {
-		return cmp.Or(cmp.Compare(a.Effect.stateEnteredAt(), b.Effect.stateEnteredAt()), cmp.Compare(a.key, b.key))
+	slices.SortFunc(all, func(a, b cohort) int {
+		return cmp.Or(cmp.Compare(a.admittedAt(), b.admittedAt()), cmp.Compare(a.key, b.key))
 	})
 	for _, c := range all {
 		if !f(c) {
@@ -119,21 +89,18 @@ func (s *State) membersInMemory(group string, c *cohortRecord) (ids []events.Eff
 	return ids
 }
 
-// Items is [State.BacklogItems] for a cohort of several effects.
-func (s *State) Items(c Cohort) iter.Seq[BacklogItem] {
+func (s *State) itemsOf(c cohort) iter.Seq[BacklogItem] {
 	return s.BacklogItems(groupKeyGroup(c.key), c.record.Earliest.Admission, c.record.Latest.Admission)
 }
 
-// Members yields the records of a cohort's effects in the order of their admission. It ends early if one cannot
-// be read; see [State.Unread].
-func (s *State) Members(c Cohort) iter.Seq[*Effect] {
+func (s *State) membersOf(c cohort) iter.Seq[*Effect] {
 	return func(yield func(*Effect) bool) {
-		if c.IsSingle() {
-			yield(c.Effect)
+		if c.single != nil {
+			yield(c.single)
 			return
 		}
-		missing := c.Count
-		for item := range s.Items(c) {
+		missing := c.count()
+		for item := range s.itemsOf(c) {
 			if e := s.Effect(item.EffectID); e == nil || !yield(e) {
 				return
 			}
@@ -145,24 +112,6 @@ func (s *State) Members(c Cohort) iter.Seq[*Effect] {
 	}
 }
 
-// FirstMember returns the record of a cohort's oldest effect, or c.Effect if it cannot be read.
-func (s *State) FirstMember(c Cohort) *Effect {
-	for e := range s.Members(c) {
-		return e
-	}
-	return c.Effect
-}
-
-// A BacklogGroup is admitted effects that are sent in the same way, and whose records may be evicted. Their
-// delays end in the order of their admission.
-type BacklogGroup struct {
-	ID string
-	// Effect is a stand-in, like [Cohort.Effect].
-	Effect *Effect
-	// Last is no earlier than the admission of any of the effects.
-	Last events.Position
-}
-
 // A BacklogItem is what a dispatcher needs to queue an effect of a [BacklogGroup].
 type BacklogItem struct {
 	EffectID  events.EffectID
@@ -171,16 +120,34 @@ type BacklogItem struct {
 	CreatedAt events.Instant
 }
 
-// BacklogGroups returns the groups. Together with [State.EachUngrouped], they cover all admitted effects.
-func (s *State) BacklogGroups() (all []BacklogGroup) {
+// eachGroup calls f with the first and the last cohort of each group.
+func (s *State) eachGroup(f func(id string, first, last *cohortRecord)) {
+	var id string
+	var first, last *cohortRecord
 	s.cohorts.Scan(func(key string, c *cohortRecord) bool {
-		if id := groupKeyGroup(key); len(all) == 0 || all[len(all)-1].ID != id {
-			all = append(all, BacklogGroup{ID: id, Effect: s.standIn(c)})
+		if next := groupKeyGroup(key); next != id {
+			if first != nil {
+				f(id, first, last)
+			}
+			id, first = next, c
 		}
-		all[len(all)-1].Last = c.Latest.Admission
+		last = c
 		return true
 	})
-	return all
+	if first != nil {
+		f(id, first, last)
+	}
+}
+
+// oldestOfGroups returns the oldest effect of each group.
+func (s *State) oldestOfGroups() (ids []events.EffectID) {
+	s.eachGroup(func(id string, _, last *cohortRecord) {
+		for item := range s.BacklogItems(id, events.Position{}, last.Latest.Admission) {
+			ids = append(ids, item.EffectID)
+			break
+		}
+	})
+	return ids
 }
 
 // BacklogGroupOf returns the ID of an effect's group, or "" if it has none.

@@ -240,30 +240,31 @@ func (s *State) countUnsettled(task *Task, added []Limit) {
 	s.Longest(wire.StateDispatched, visit)
 	s.Longest(wire.StateUnknown, visit)
 	isPerResource := slices.ContainsFunc(added, func(l Limit) bool { return l.Per == events.PerResource })
-	s.EachCohort(func(c Cohort) bool {
-		own := s.Task(c.Effect.Tenant, c.Effect.TaskID())
+	s.eachCohort(func(c cohort) bool {
+		shared := c.traits()
+		own := s.Task(shared.Tenant, shared.TaskID)
 		switch {
-		case c.IsSingle():
-			visit(c.Effect, 0)
+		case c.single != nil:
+			visit(c.single, 0)
 		case own == nil || own.Tenant != task.Tenant || !s.Under(own, task.ID):
 		case isPerResource:
-			for e := range s.Members(c) {
+			for e := range s.membersOf(c) {
 				visit(e, 0)
 			}
 		default:
 			for i := range added {
-				hold(&added[i], c.Effect.limitScope(), c.maxAmount(added[i].Unit))
+				hold(&added[i], LimitScope{Principal: shared.Principal}, c.maxAmount(added[i].Unit))
 			}
 		}
 		return true
 	})
 }
 
-func (c Cohort) maxAmount(u events.Unit) int64 {
+func (c cohort) maxAmount(u events.Unit) int64 {
 	if u == UnitEffects {
-		return c.Count
+		return c.count()
 	}
-	return c.MaxCost[u]
+	return c.maxCost()[u]
 }
 
 // checkCounters verifies the counters of every limit that is currently in force. Each counter's

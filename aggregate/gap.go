@@ -137,7 +137,11 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 	}
 	// Every open effect has a due time. The gap stays on record, so a later backlog is not read.
 	byDue := iter.Seq2[string, events.EffectID](s.due.Scan)
-	if slices.ContainsFunc(s.BacklogGroups(), func(g BacklogGroup) bool { return s.mayHaveBeenSentByCopy(g.Effect) }) {
+	hasEarlierBacklog := false
+	s.eachGroup(func(_ string, first, _ *cohortRecord) {
+		hasEarlierBacklog = hasEarlierBacklog || first.Earliest.Admission.Less(s.head.Gap.Position)
+	})
+	if hasEarlierBacklog {
 		byDue = s.mergeIndex(s.due, waitingByDue, "", afterAllKeys)
 	}
 	for _, id := range byDue {

@@ -217,16 +217,16 @@ func (s *State) splitHolds() {
 			inherit(name, newest.Contract.Version)
 		}
 	}
-	visit := func(e *Effect, _ events.Instant) bool {
-		if _, hasFailed := shared[e.Operation()]; hasFailed {
-			inherit(e.Operation(), e.Prepared.Binding.OperationVersion)
+	visit := func(t groupTraits) bool {
+		if _, hasFailed := shared[t.Operation]; hasFailed {
+			inherit(t.Operation, t.Version)
 		}
 		return true
 	}
 	for _, state := range []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateDispatched} {
-		s.Longest(state, visit)
+		s.Longest(state, func(e *Effect, _ events.Instant) bool { return visit(traitsOf(e)) })
 	}
-	s.EachCohort(func(c Cohort) bool { return visit(c.Effect, 0) })
+	s.eachCohort(func(c cohort) bool { return visit(c.traits()) })
 	for _, h := range shared {
 		if probe := s.Effect(h.Probe); probe != nil {
 			split[s.holdKeyOf(probe)] = h

@@ -108,11 +108,14 @@ func (st step) ledgerRetries() step {
 // NotBefore returns the time until which the delayed attempt e is not claimed. It returns zero for
 // every other effect, and once an operator has resumed the operation.
 func (s *State) NotBefore(e *Effect) events.Instant {
-	r := e.Prepared.Binding.Retry
-	if r == nil || r.DelayMS == 0 || e.PreparedIn.Less(s.head.Resumed[tenantOperationKey(e.Tenant, e.Operation())]) {
+	return s.delayEnd(traitsOf(e), e.PreparedIn, e.CreatedAt)
+}
+
+func (s *State) delayEnd(t groupTraits, preparedIn events.Position, createdAt events.Instant) events.Instant {
+	if t.DelayMS == 0 || preparedIn.Less(s.head.Resumed[tenantOperationKey(t.Tenant, t.Operation)]) {
 		return 0
 	}
-	return e.CreatedAt.Add(time.Duration(r.DelayMS) * time.Millisecond)
+	return createdAt.Add(time.Duration(t.DelayMS) * time.Millisecond)
 }
 
 func (s *State) delayRefusal(e *Effect, at events.Instant) *wire.Error {
@@ -124,11 +127,14 @@ func (s *State) delayRefusal(e *Effect, at events.Instant) *wire.Error {
 
 // hasDelayedAttempt reports whether resuming an operation would end a delay.
 func (s *State) hasDelayedAttempt(tenant events.Tenant, o events.OperationName, at events.Instant) (found bool) {
-	s.EachCohort(func(c Cohort) bool {
-		if c.Effect.Tenant != tenant || c.Effect.Operation() != o || at >= s.NotBefore(c.latest()) {
+	s.eachCohort(func(c cohort) bool {
+		if t := c.traits(); t.Tenant != tenant || t.Operation != o {
 			return true
 		}
-		for e := range s.Members(c) { // the bound may be that of an effect that has left
+		if r := c.record; r != nil && at >= s.delayEnd(r.groupTraits, r.Latest.Admission, r.Latest.CreatedAt) {
+			return true
+		}
+		for e := range s.membersOf(c) { // the bound may be that of an effect that has left
 			found = found || at < s.NotBefore(e)
 		}
 		return !found

@@ -129,8 +129,10 @@ func (s *State) findApplicablePause(c Caller, o events.OperationName, task event
 
 // PauseOf returns a pause that applies to the effect, or nil. The caller must not modify the
 // result.
-func (s *State) PauseOf(e *Effect) *wire.Pause {
-	return s.findApplicablePause(Caller{e.Tenant, e.Principal}, e.Operation(), e.TaskID())
+func (s *State) PauseOf(e *Effect) *wire.Pause { return s.pauseOfGroup(traitsOf(e)) }
+
+func (s *State) pauseOfGroup(t groupTraits) *wire.Pause {
+	return s.findApplicablePause(Caller{t.Tenant, t.Principal}, t.Operation, t.TaskID)
 }
 
 // PauseOfQueue returns the pause that keeps a request in the queue, or nil. Version 0 is the newest. The pause
@@ -228,9 +230,9 @@ func (s *State) PausedBacklog(tenant events.Tenant) (all []wire.Held) {
 		return nil
 	}
 	counts := map[events.OperationName]int64{}
-	s.EachCohort(func(c Cohort) bool {
-		if e := c.Effect; e.Tenant == tenant && s.PauseOf(e) != nil {
-			counts[e.Operation()] += c.Count
+	s.eachCohort(func(c cohort) bool {
+		if t := c.traits(); t.Tenant == tenant && s.pauseOfGroup(t) != nil {
+			counts[t.Operation] += c.count()
 		}
 		return true
 	})

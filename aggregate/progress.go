@@ -55,8 +55,9 @@ func (s *State) trackUnpaused(p *wire.Pause, at events.Instant) {
 	if s.Format() < 6 || p == nil {
 		return
 	}
-	s.EachCohort(func(c Cohort) bool {
-		if name := string(c.Effect.Operation()); s.head.Unpaused[name] != at && s.PauseOf(c.Effect) == p {
+	s.eachCohort(func(c cohort) bool {
+		t := c.traits()
+		if name := string(t.Operation); s.head.Unpaused[name] != at && s.pauseOfGroup(t) == p {
 			s.head.Unpaused = withEntry(s.head.Unpaused, name, at)
 		}
 		return true

@@ -62,13 +62,7 @@ func (s *State) HasOutlivedTask(at events.Instant) (found bool) {
 // RecheckSamples returns, in order, the revocable effects in memory and the oldest effect of each group. Most
 // changes to the rules that end an evicted effect end its whole group.
 func (s *State) RecheckSamples() []events.EffectID {
-	ids := s.open.Values()
-	for _, g := range s.BacklogGroups() {
-		for item := range s.BacklogItems(g.ID, events.Position{}, g.Last) {
-			ids = append(ids, item.EffectID)
-			break
-		}
-	}
+	ids := append(s.open.Values(), s.oldestOfGroups()...)
 	slices.Sort(ids)
 	return ids
 }
@@ -102,13 +96,8 @@ func (s *State) nextRevocable(from events.EffectID, most int, matches func(event
 // HasBacklogOfEarlierPolicy reports whether an effect of a [BacklogGroup] was admitted with the permit of an earlier
 // revision of the policy. It reads the oldest effect of each group.
 func (s *State) HasBacklogOfEarlierPolicy() bool {
-	for _, g := range s.BacklogGroups() {
-		for item := range s.BacklogItems(g.ID, events.Position{}, g.Last) {
-			if e := s.Effect(item.EffectID); e != nil && e.Permit.Authorization.PolicyRevision < s.rules.revision {
-				return true
-			}
-			break
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.oldestOfGroups(), func(id events.EffectID) bool {
+		e := s.Effect(id)
+		return e != nil && e.Permit.Authorization.PolicyRevision < s.rules.revision
+	})
 }

@@ -1745,8 +1745,8 @@ resume releases an older version:
 upgrade releases a held backlog:
   guarantee: A failing version does not hold a newer one
   file: aggregate/hold.go
-  old: inherit(e.Operation(), e.Prepared.Binding.OperationVersion)
-  new: _ = e
+  old: inherit(t.Operation, t.Version)
+  new: _ = t
   test: aggregate.TestUpgradeKeepsBacklogHeld
 
 versions share a requested delay:
