@@ -156,18 +156,21 @@ func (x *examiner) find(key string) (found *node) {
 
 // describe returns a phrase that identifies the sample in a message.
 func (s sample) describe() string {
-	if s.variation == "" {
-		return "for every payload"
+	switch {
+	case s.absent != "":
+		return "for a payload without " + s.absent
+	case s.changed != "":
+		return "for a payload with " + s.changed
 	}
-	return "for a payload " + map[bool]string{true: "", false: "with "}[strings.HasPrefix(s.variation, "without ")] + s.variation
+	return "for every payload"
 }
 
 // hint suggests how to fix an expression that fails for the sample.
 func (s sample) hint() string {
-	if absent, ok := strings.CutPrefix(s.variation, "without "); ok {
-		return "check has(payload." + absent + ") before reading the field, or add the field to \"required\" in the input schema"
+	if s.absent != "" {
+		return "check has(payload." + s.absent + ") before reading the field, or add the field to \"required\" in the input schema"
 	}
-	if s.variation == "" {
+	if s.changed == "" {
 		return "check the field names that the expression reads, and make it handle every payload that the input schema allows"
 	}
 	return "make the expression handle every payload that the input schema allows, or make the schema stricter"

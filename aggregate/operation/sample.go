@@ -17,7 +17,13 @@ import (
 // differs from the baseline sample.
 type sample struct {
 	Payload
-	variation string // such as "amount 20.5"; empty for the baseline sample
+	variation
+}
+
+// A variation has one field set, or none for the baseline sample.
+type variation struct {
+	absent  string // the path of the field that was removed
+	changed string // such as "amount 20.5"
 }
 
 // Limits on the number of samples, and on the number of candidate payloads generated while
@@ -33,7 +39,7 @@ const (
 func (c *Contract) generateSamples() []sample {
 	var baseline any
 	var out []sample
-	add := func(v any, about string) bool {
+	add := func(v any, about variation) bool {
 		raw, err := json.Marshal(v)
 		if err == nil {
 			raw, err = events.Canonicalize(raw)
@@ -49,12 +55,12 @@ func (c *Contract) generateSamples() []sample {
 		return true
 	}
 	for _, example := range c.schema.Examples {
-		if len(out) == 0 && add(example, "") {
+		if len(out) == 0 && add(example, variation{}) {
 			baseline = example
 		}
 	}
 	for branch := 0; branch < 4 && len(out) == 0; branch++ {
-		if v := (sampleBuilder{branch: branch, size: new(int)}).buildBaseline(0, c.schema); add(v, "") {
+		if v := (sampleBuilder{branch: branch, size: new(int)}).buildBaseline(0, c.schema); add(v, variation{}) {
 			baseline = v
 		}
 	}
@@ -62,7 +68,7 @@ func (c *Contract) generateSamples() []sample {
 		return nil
 	}
 	tries := 0
-	sampleBuilder{}.forEachVariant(baseline, "", 0, []*jsonschema.Schema{c.schema}, func(v any, about string) bool {
+	sampleBuilder{}.forEachVariant(baseline, "", 0, []*jsonschema.Schema{c.schema}, func(v any, about variation) bool {
 		add(v, about)
 		tries++
 		return tries < maxCandidates && len(out) < maxSamples
@@ -300,25 +306,25 @@ func generateMatchingString(re *syntax.Regexp) string {
 
 // forEachVariant generates variants of v, each of which differs from v in a single value. It calls
 // yield for each variant, and stops if yield returns false.
-func (b sampleBuilder) forEachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about string) bool) (more bool) {
+func (b sampleBuilder) forEachVariant(v any, path string, depth int, schemas []*jsonschema.Schema, yield func(v any, about variation) bool) (more bool) {
 	all := b.expand(schemas...)
 	if depth > maxSampleDepth {
 		return true
 	}
 	more = true
-	emit := func(v any, about string) { more = more && yield(v, about) }
-	describe := func(change string) string { return strings.TrimSpace(path + " " + change) }
+	emit := func(v any, about variation) { more = more && yield(v, about) }
+	describe := func(change string) variation { return variation{changed: strings.TrimSpace(path + " " + change)} }
 	switch v := v.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {
-			with := func(member any, about string) bool {
+			with := func(member any, about variation) bool {
 				changed := maps.Clone(v)
 				changed[name] = member
 				return yield(changed, about)
 			}
 			less := maps.Clone(v)
 			delete(less, name)
-			emit(less, "without "+joinKey(path, name))
+			emit(less, variation{absent: joinKey(path, name)})
 			if more = more && b.forEachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
 				return false
 			}
@@ -326,7 +332,7 @@ func (b sampleBuilder) forEachVariant(v any, path string, depth int, schemas []*
 	case []any:
 		emit([]any{}, describe("empty"))
 		if len(v) > 0 {
-			more = more && b.forEachVariant(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about string) bool { return yield(append([]any{item}, v[1:]...), about) })
+			more = more && b.forEachVariant(v[0], path+"[0]", depth+1, itemSchemas(all, 0), func(item any, about variation) bool { return yield(append([]any{item}, v[1:]...), about) })
 		}
 	case string:
 		for _, text := range candidateStrings(all)[1:] {
