@@ -12,6 +12,47 @@
 // copies it on write. The writer decides a sequence of commands on a branch, and discards the
 // branch if the append fails.
 //
+// # Files
+//
+//	Core             command.go decide.go evaluation.go evolve.go state.go effect.go clock.go
+//	                 invariant.go trace.go doc.go deprecated.go
+//	Storage          records.go snapshot.go indexkey.go ageindex.go sortedmap.go effectcache.go
+//	                 runhints.go stepmemo.go capacity.go
+//	Configuration    rules.go ledgerconfig.go configrevision.go unenforced.go policypreview.go
+//	                 policytrial.go
+//	Users            identity.go account.go passkey.go token.go exposed.go
+//	Secrets          secrets.go credential.go missingsecret.go sealing.go resultseal.go
+//	Tasks and runs   task.go opentask.go amendtask.go run.go
+//	Budgets, limits  budget.go tasklimit.go counter.go usage.go window.go quota.go backlog.go
+//	Requests         prepare.go context.go expiry.go guarantees.go reference.go preview.go
+//	                 idempotencykey.go readonly.go refusal.go
+//	Repeats          mismatch.go repeatcontext.go
+//	Business keys    businesskey.go keystate.go unique.go versionkeys.go duplicate.go rivals.go
+//	                 twin.go undone.go
+//	Approvals        approve.go quorum.go lifts.go pending.go otherrequest.go earliercall.go
+//	                 samecall.go listedcall.go
+//	Admission        permit.go admit.go admissionrefusal.go
+//	Sending          claim.go sendcheck.go authority.go pacing.go result.go keptresponse.go
+//	                 toolerror.go
+//	Pauses, holds    pause.go autopause.go failing.go hold.go holddetail.go holdprobe.go progress.go
+//	Waiting effects  cohort.go cohortview.go waitingrows.go standin.go cohortconcern.go
+//	Ending unsent    withdraw.go revoke.go sweep.go recheck.go policydenial.go denialcause.go
+//	Calls            begin.go finish.go callend.go callview.go collectedcall.go
+//	Unknowns, jobs   reconcile.go auto.go resubmit.go operator.go demand.go poll.go complete.go
+//	                 webhook.go
+//	Later evidence   contradiction.go corroborate.go correct.go latejob.go stepevidence.go
+//	                 unapplied.go
+//	Retries          step.go happened.go retry.go retryplan.go keeptrying.go operatorretry.go
+//	                 reissue.go laterstep.go
+//	Replacements     replace.go supersede.go
+//	Advice           advice.go verdict.go remedies.go closedstep.go
+//	Attention        attention.go attentioncause.go notdone.go dropped.go undecided.go dismiss.go
+//	Collection       collect.go attentioncollected.go notdonecollected.go archive.go
+//	Restores         gap.go recover.go unblock.go alreadysent.go knownkeys.go
+//	Queries          view.go search.go fields.go total.go spending.go trail.go
+//
+// # Invariants
+//
 // The package maintains the following invariants, which are checked by [State.Check] and again by
 // `effectd verify`:
 //
