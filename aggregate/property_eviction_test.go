@@ -92,6 +92,7 @@ func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 			if step%10 != 0 {
 				continue
 			}
+			checkStandIns(t, evicting.State)
 			if got, want := describeBacklog(evicting.State, plain.At), describeBacklog(plain.State, plain.At); got != want {
 				t.Fatalf("run %d, step %d: the backlog is\n%s\nwant\n%s", run, step, got, want)
 			}
