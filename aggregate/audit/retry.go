@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"maps"
 	"reflect"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -141,6 +142,7 @@ func (a *Audit) checkRetryForProducer(e, previous *effectRecord, want *events.Re
 	if !e.link().Reissues {
 		require(p.Binding.TaskID == before.Binding.TaskID && bytes.Equal(p.Exposed, before.Exposed),
 			"the retry's task or exposed fields differ from the previous attempt's")
+		require(p.RequestSHA256 == before.RequestSHA256 && slices.Equal(p.Require, before.Require), otherRequest)
 	}
 	require(p.Previewed == nil, "only a producer's attempt can have a preview")
 	// Earlier log formats do not record the producer's expiry, so the binding's can stand in.
