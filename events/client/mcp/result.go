@@ -219,12 +219,12 @@ func newQueuedResult(step events.CausalID) Result {
 func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent. An earlier call already used the step " + strconv.Quote(string(step)) + " with a different tool, arguments or task."
-	r.Next = "Call effect_status for this step before you take any further action on it."
+	r.Next = callStatusTool + " for this step before you take any further action on it."
 	mismatch := cmp.Or(e.Mismatch, &wire.Mismatch{})
 	switch {
 	case e.Field == "replaces":
 		r.summary = `This call was NOT done, and nothing was sent, because "replaces" is not an attempt of the step ` + strconv.Quote(string(step)) + "."
-		r.Next = "Call effect_status to find the step of that effect. Do not request the action under another step."
+		r.Next = callStatusTool + " to find the step of that effect. Do not request the action under another step."
 		return r
 	case mismatch.Superseded:
 		r.summary = "This call was NOT done, because a different request has superseded it in the step " + strconv.Quote(string(step)) + "."

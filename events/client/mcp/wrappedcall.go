@@ -263,7 +263,7 @@ func (s *Server) newWriteResult(r Result) (*sdk.CallToolResult, error) {
 		r.summary = "Not performed now, because an earlier call already used this step. That call, as of " + at + ": " + r.summary
 	}
 	if r.WaitingFor != nil || r.State == wire.StateAdmitted || r.State == wire.StateDispatched {
-		r.Next = strings.Replace(r.Next, "Call "+toolStatus, "Call the tool again with the same step and the same payload", 1)
+		r.Next = strings.Replace(r.Next, callStatusTool, callToolAgain, 1)
 	}
 	canStartOver := r.Advice == wire.AdviceNewStep && !r.isOutOfScope
 	hasWrongArguments := r.EffectID == "" && isCorrectable(r.Code)
@@ -317,8 +317,8 @@ func (s *Server) rewordForWrappedTool(advice string) string {
 	s.mu.Lock()
 	own := s.own
 	s.mu.Unlock()
-	return strings.NewReplacer(`, the same payload and "retry": true`, " and the same arguments", ` payload and "retry": true`, " arguments",
+	return strings.NewReplacer(samePayloadAndRetry, " and the same arguments", payloadAndRetry, "arguments",
 		adviceRestartWithNewTask, " To continue, your user must run effectd wrap FILE --write again, and restart this client.",
-		"a changed payload", "changed arguments", "payload is wrong, correct it", "arguments are wrong, correct them",
+		changedPayload, "changed arguments", correctWrongPayload, "If the arguments are wrong, correct them",
 		"payload", "arguments", toolStatus, own.status, toolBudget+" tool", own.budget+" tool").Replace(advice)
 }
