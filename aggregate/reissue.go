@@ -71,7 +71,7 @@ func (c RetryByOperator) reissueOrRollBack(t *draft, user events.User, e *Effect
 	rollBack()
 	t.d.EffectID = e.ID
 	explained := *refusal
-	explained.Message += "; effect " + string(e.ID) + " is unchanged"
+	explained.Message += "; the effect is unchanged" // without its ID, so that a bulk retry can group equal refusals
 	if e.isBeforeClaim() {
 		explained.Message += ", and can still be sent"
 	}

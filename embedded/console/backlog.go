@@ -259,7 +259,7 @@ func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) {
 func (v *userRequest) addBacklogResult(p *backlogPage, id events.EffectID, r actionResult) {
 	if r.Refusal != nil {
 		x, _ := v.getEffect(id)
-		why := strings.ReplaceAll(describeRefusal(v.units, r.Refusal), "effect "+string(id), "the effect") // equal reasons share a card
+		why := describeRefusal(v.units, r.Refusal) // equal reasons share a card
 		p.Skipped.add(cmp.Or(x, &wire.Effect{EffectID: id}), strings.TrimSuffix(why, "."))
 		return
 	}

@@ -41,7 +41,7 @@ func TestPagesAnswerAnInvestigator(t *testing.T) {
 		"/log?changes=1&cursor=20":               {{"<b>paused", "policy-changed"}, {"<b>settled", "Older entries"}},
 		"/log?operation=charge&task=shop":        {{"<b>settled", "does not tell which key was used"}, {"<b>paused"}},
 		"/log?until=2020-01-01":                  {{"No event matches"}, {"<b>settled"}},
-		"/log?since=soon":                        {{"The value of “Since” must be"}, {"No event matches"}},
+		"/log?since=soon":                        {{"Check “Since”: must be"}, {"No event matches"}},
 		"/policy":                                {{"<del>", "&gt; 5000", "first policy"}, {"cannot be read"}},
 		pathOf(paid):                             {{"Rule <code>producers-pay</code>, in "}, {"Approval required"}},
 		pathOf(waiting):                          {{"Rule <code>large-payments</code> (1 approval)"}, {"Allowed by"}},

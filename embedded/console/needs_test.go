@@ -103,7 +103,7 @@ func TestErrorPagesUseSentences(t *testing.T) {
 	w := newFixture(t)
 	b := w.newSignedInBrowser("auditor")
 	for path, want := range map[string][2]string{
-		"/task?id=nothing": {"Nothing was found", "There is no such task."},
+		"/task?id=nothing": {"Nothing was found", "No such task."},
 		"/?at=yesterday":   {"The request is not valid", "a duration such as 30m"},
 	} {
 		_, page := b.get(path)

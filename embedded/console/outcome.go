@@ -15,32 +15,25 @@ var outcomePhrases = map[events.Outcome]string{events.OutcomeSucceeded: "succeed
 // describeState tells what happened to an effect, in complete sentences. It claims no more than the
 // ledger can prove.
 func describeState(x *wire.Effect) string {
-	if x.LatestAttempt == "" {
-		return describeAttempt(x)
+	subject, isEarlier := "It", x.LatestAttempt != ""
+	if isEarlier { // the description must not be read as the fate of the step, which a later attempt decides
+		subject = "This attempt"
 	}
-	return earlierAttemptWords.Replace(describeAttempt(x))
-}
-
-// earlierAttemptWords keep a description from being read as the fate of the step, which a later attempt decides.
-var earlierAttemptWords = strings.NewReplacer("It did not happen", "This attempt had no effect", "it did not happen", "this attempt had no effect",
-	"It ", "This attempt ")
-
-func describeAttempt(x *wire.Effect) string {
 	switch {
 	case x.ByCaller && isAwaitingSend(x):
-		return "It is allowed, and can begin when its producer calls again."
+		return subject + " is allowed, and can begin when its producer calls again."
 	case x.ByCaller && x.State == wire.StateDispatched:
 		return "Its producer has begun it, and has not reported a result yet. Its function " + x.DescribeRunning() + "."
 	}
 	switch x.State {
 	case wire.StatePrepared:
-		return "It is waiting for approval, and has not been sent."
+		return subject + " is waiting for approval, and has not been sent."
 	case wire.StatePermitted:
-		return "It is allowed, but has not been sent."
+		return subject + " is allowed, but has not been sent."
 	case wire.StateAdmitted:
-		return "It is waiting to be sent."
+		return subject + " is waiting to be sent."
 	case wire.StateDispatched:
-		return "It is being sent, and the service has not responded yet."
+		return subject + " is being sent, and the service has not responded yet."
 	case wire.StateUnknown:
 		if isToolError(x) {
 			return "The tool returned an error, and may have changed something."
@@ -48,18 +41,24 @@ func describeAttempt(x *wire.Effect) string {
 		return "The outcome is unknown: it may have happened."
 	case wire.StateRefused:
 		if x.Reason == events.ReasonApprovalDenied {
-			return "It was denied, and never sent."
+			return subject + " was denied, and never sent."
 		}
-		return "It was never sent" + explainEnd(x.Reason) + "."
+		return subject + " was never sent" + explainEnd(x.Reason) + "."
 	case wire.StateSettled:
 	}
 	if x.Undone {
-		return "It was undone, according to an operator."
+		return subject + " was undone, according to an operator."
 	}
-	text := "It " + outcomePhrases[x.Outcome]
+	tell := func(subject string, outcome events.Outcome) string {
+		if isEarlier && outcome == events.OutcomeNoEffect {
+			return subject + " had no effect"
+		}
+		return subject + " " + outcomePhrases[outcome]
+	}
+	text := tell(subject, x.Outcome)
 	switch {
 	case x.Completion != nil:
-		text = "The service accepted it, and then it " + outcomePhrases[x.Completion.Outcome]
+		text = "The service accepted it, and then " + tell(strings.ToLower(subject), x.Completion.Outcome)
 	case x.Means == events.MeansAccepted:
 		text = "The service accepted it, but has not confirmed that it is complete"
 	case x.Outcome == events.OutcomeNoEffect:

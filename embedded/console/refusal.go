@@ -46,11 +46,7 @@ func formatRefusalSentence(units words.Units, e *wire.Error) string {
 	}
 	text += "."
 	switch {
-	case strings.HasPrefix(text, "no such "):
-		text = "There is " + text
-	case field != "" && strings.HasPrefix(text, "must "):
-		text = "The value of “" + field + "” " + text
-	case field != "":
+	case field != "" && e.Code.Status() != http.StatusNotFound:
 		text = "Check “" + field + "”: " + text
 	case 'a' <= text[0] && text[0] <= 'z' && !strings.HasPrefix(text, "effectd"):
 		text = strings.ToUpper(text[:1]) + text[1:]

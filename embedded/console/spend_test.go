@@ -184,7 +184,7 @@ func TestSpendPage(t *testing.T) {
 	}
 	for query, want := range map[string]string{
 		"from=2025-01-01&to=2025-01-31": "No spending", "from=yesterday": "must be a date", "from=2026-02-02&to=2026-02-01": "before the start date",
-		"from=1971-01-01": "longer than 10 years", "task=nothing": "There is no such task.",
+		"from=1971-01-01": "longer than 10 years", "task=nothing": "No such task.",
 	} {
 		w.assertText(b.mustGetPage("/spend?"+query), `id="main"`, "%s", want)
 	}

@@ -138,7 +138,7 @@ func TestDeclinedStepCanBeRevoked(t *testing.T) {
 	w := newKeylessFixture(t)
 	x, b := w.request("A", http.StatusPaymentRequired), w.newSignedInBrowser("operator")
 	b.assertPage(pathOf(x), "Request again…", "!Retry…", `value="revoke"`, "Revoking is permanent")
-	b.assertPage("/retry?replace=1&task=nowhere&effect="+string(x.EffectID), "no such task", `!name="effects"`)
+	b.assertPage("/retry?replace=1&task=nowhere&effect="+string(x.EffectID), "No such task", `!name="effects"`)
 	w.newSignedInBrowser("auditor").assertPage(pathOf(x), "An operator can request it again", "!Request again…", `!value="revoke"`)
 	b.act("revoke", x)
 	b.assertPage(pathOf(x), "decided against", "!Request again…", `!value="revoke"`)
