@@ -124,8 +124,8 @@ func (n *Node) reportLostQueue(isLost bool) {
 	}
 	first, remedy := n.describeRecovery()
 	const summary = "the stream " + wire.RequestStream + " is missing, with any requests that were queued in it"
-	n.monitor.Raise(monitor.Problem{Check: check, Remedy: remedy, Summary: summary,
-		Message: summary + "; to recreate it, from the backup if there is one, " + first + " and run " + remedy})
+	advice := "to recreate it, from the backup if there is one, " + first + " and run " + remedy
+	n.monitor.Raise(monitor.Problem{Check: check, Remedy: remedy, Message: summary + "; " + advice, Advice: advice})
 }
 
 // item returns what `ledger.attention` lists in place of the queued requests, which cannot be counted.

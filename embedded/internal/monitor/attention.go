@@ -52,7 +52,7 @@ func (f *Finding) adopt(r Reader, item attention.Item, description string) {
 	case f.brief != "":
 		f.Message = f.brief + "; " + description
 	case item.IsRunnable && f.Name() != "sends_held": // a hold names its own remedy
-		f.Message += r.seeAttention(item.Tenant)
+		f.appendToMessage(r.seeAttention(item.Tenant))
 	}
 	f.HasItem, f.Remedy = true, r.command(item.Tenant, item.Remedy)
 }

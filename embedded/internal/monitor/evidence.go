@@ -30,10 +30,11 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 		if e.BusinessKey() != "" {
 			release = "; if the action was undone, correct the cost to 0 and add --release-key, so that it can be requested again"
 		}
-		alarm.summary = fmt.Sprintf("effect %s (%s) is contradicted by later evidence, so its recorded outcome or cost may be wrong", e.ID, e.Operation())
-		add(alarm, e.Tenant, "%[2]s; to close the alarm, "+
-			"%[3]sreview it with %[5]s, and run either %[6]s %[1]s --cost UNIT=N --source TEXT --reference TEXT or %[7]s %[1]s --reason TEXT%[4]s", e.ID, alarm.summary, first, release,
+		summary := fmt.Sprintf("effect %s (%s) is contradicted by later evidence, so its recorded outcome or cost may be wrong", e.ID, e.Operation())
+		alarm.advice = fmt.Sprintf("to close the alarm, "+
+			"%[2]sreview it with %[4]s, and run either %[5]s %[1]s --cost UNIT=N --source TEXT --reference TEXT or %[6]s %[1]s --reason TEXT%[3]s", e.ID, first, release,
 			r.command(e.Tenant, "effectd list --contradicted"), r.command(e.Tenant, "effectd correct"), r.command(e.Tenant, "effectd acknowledge"))
+		add(alarm, e.Tenant, "%s; %s", summary, alarm.advice)
 		return true
 	})
 	s.EachUnapplied(func(u *aggregate.Unapplied) bool {
@@ -52,8 +53,8 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 	})
 	alarm.Listed, warning.Listed = false, false // the console lists only effects that the user may read
 	if hasHiddenAlarm {
-		alarm.summary = "an effect that you may not read is contradicted by later evidence"
-		add(alarm, r.user.Tenant, "%s; to close the alarm, ask an operator who may read it", alarm.summary)
+		alarm.advice = "to close the alarm, ask an operator who may read it"
+		add(alarm, r.user.Tenant, "an effect that you may not read is contradicted by later evidence; %s", alarm.advice)
 	}
 	if hasHiddenWarning {
 		add(warning, r.user.Tenant, "evidence for an effect that you may not read could not be applied; tell an operator who may read it")

@@ -85,9 +85,8 @@ func (f Failure) describeResult() (result, caveat string) {
 }
 
 func (f Failure) toFinding(r Reader, began time.Time) Finding {
-	found := Finding{Alert: "EffectdOperationFails", Tenant: r.user.Tenant, Listed: true, Failure: &f,
-		summary: string(f.Operation) + ": the latest sends did not receive a usable response"}
-	found.Message = found.summary + "; " + f.advice
+	found := Finding{Alert: "EffectdOperationFails", Tenant: r.user.Tenant, Listed: true, Failure: &f}
+	found.setMessage(string(f.Operation)+": the latest sends did not receive a usable response", f.advice)
 	if f.Sends == 0 {
 		return found
 	}
@@ -97,8 +96,7 @@ func (f Failure) toFinding(r Reader, began time.Time) Finding {
 		sends, text = "the last send, at "+since+",", fmt.Sprintf("The last send of %s, at %s,", f.Operation, when)
 	}
 	result, caveat := f.describeResult()
-	found.summary = fmt.Sprintf("%s: %s %s%s; the latest failure: %s", f.Operation, sends, result, caveat, f.Detail)
-	found.Message = found.summary + "; " + f.advice
+	found.setMessage(fmt.Sprintf("%s: %s %s%s; the latest failure: %s", f.Operation, sends, result, caveat, f.Detail), f.advice)
 	found.Notice = &Notice{On: NotifyFailing, Subject: fmt.Sprint(f.Operation, " ", f.Since.Time().UnixMilli()), Title: "An operation is failing", Operation: f.Operation,
 		Path: "/", Text: text + " " + result + `. To see the cause, run "effectd ledger status".`}
 	return found

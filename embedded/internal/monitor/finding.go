@@ -36,8 +36,19 @@ type Finding struct {
 	Notice    *Notice                 // set if a notification is sent for as long as the problem lasts
 	// brief replaces the message if an item has the next step. The finding then stands for only that item.
 	brief string
-	// summary is the beginning of the message, if the rest, after "; ", is advice.
-	summary string
+	// advice is the end of the message, after "; ", if that tells what to do.
+	advice string
+}
+
+func (f *Finding) setMessage(summary, advice string) {
+	f.Message, f.advice = summary+"; "+advice, advice
+}
+
+func (f *Finding) appendToMessage(text string) {
+	f.Message += text
+	if f.advice != "" {
+		f.advice += text
+	}
 }
 
 // A Notice is a finding's wording for a notification. Unlike the finding's message, it omits error
@@ -92,18 +103,16 @@ func List(all []Finding, node string) []wire.Finding {
 		if listed[k]++; listed[k] > maxLinesPerKind {
 			continue
 		}
-		item := wire.Finding{ID: f.Name(), Severity: wire.SeverityFault, Message: f.Line(), Remedy: f.Remedy, Tenant: f.Tenant}
+		if more := total[k] - listed[k]; listed[k] == maxLinesPerKind && more > 0 {
+			f.appendToMessage(fmt.Sprintf(" (and %d more like this)", more))
+		}
+		item := wire.Finding{ID: f.Name(), Severity: wire.SeverityFault, Message: f.Line(), Remedy: f.Remedy, Tenant: f.Tenant,
+			Advice: strings.ReplaceAll(f.advice, "\n", " ")}
 		if f.Warning {
 			item.Severity = wire.SeverityWarning
 		}
 		if f.Local {
 			item.Node = node
-		}
-		if more := total[k] - listed[k]; listed[k] == maxLinesPerKind && more > 0 {
-			item.Message += fmt.Sprintf(" (and %d more like this)", more)
-		}
-		if f.summary != "" {
-			_, item.Advice, _ = strings.Cut(item.Message, strings.ReplaceAll(f.summary, "\n", " ")+"; ")
 		}
 		list = append(list, item)
 	}
@@ -201,8 +210,8 @@ func (v *View) BlockedFindings() (all []Finding) {
 		reported = name
 		remedy := aggregate.UnblockCommand(name) + " --data " + words.ShellWord(v.DataDir)
 		summary := "operation " + string(name) + " is blocked, because a new effect could duplicate one that is missing from the log"
-		all = append(all, Problem{Check: "blocked", Remedy: remedy, Summary: summary,
-			Message: summary + "; check what its service did, then run " + remedy + "; " + aggregate.SentKeysFile}.toFinding())
+		advice := "check what its service did, then run " + remedy + "; " + aggregate.SentKeysFile
+		all = append(all, Problem{Check: "blocked", Remedy: remedy, Message: summary + "; " + advice, Advice: advice}.toFinding())
 	}
 	return all
 }

@@ -16,8 +16,8 @@ type Problem struct {
 	Check string
 	// Message explains what caused the problem and what to do about it.
 	Message string
-	// Summary is the beginning of the message, if the rest, after "; ", is advice.
-	Summary string
+	// Advice is the end of the message, after "; ", if that tells what to do.
+	Advice string
 	// Remedy is the command that the message advises, if any.
 	Remedy string
 	// Warning is true if the problem has not interrupted service yet. Warnings do not affect the
@@ -79,7 +79,7 @@ func (p *Problems) Current() (all []Problem) {
 
 func (p Problem) toFinding() Finding {
 	if p.Warning {
-		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Message: p.Message, Remedy: p.Remedy, summary: p.Summary}
+		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
 	}
-	return Finding{Alert: "EffectdTrouble", Check: p.Check, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, summary: p.Summary}
+	return Finding{Alert: "EffectdTrouble", Check: p.Check, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
 }
