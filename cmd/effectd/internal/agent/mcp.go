@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"log/slog"
-	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -38,7 +37,7 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 	}
 	ledger, err := who.DialPersistently(func(err error) {
 		text := err.Error()
-		if !strings.Contains(text, "effectd serve") {
+		if who.URL != "" { // otherwise the error is about the data directory, and has its own advice
 			text += "; if no node is running, start one with effectd serve"
 		}
 		e.Note("effectd: waiting for the ledger: %s", text)

@@ -176,11 +176,14 @@ func (c *OnceCmd) noteFailure(e *cli.Env, failure error, x *wire.Effect) {
 // describeSurvivor returns a clause that tells how to find the program of a run that has not reported its
 // end, or "". The stated process is that of effectd, which the program outlives if it is killed.
 func describeSurvivor(x *wire.Effect) string {
-	warning := x.RunningWarning()
-	if warning == "" {
+	running := x.DescribeRunning()
+	if running == "" {
 		return ""
 	}
-	return "; " + strings.Replace(warning, "its function", "an earlier run", 1) +
+	if x.Process != nil {
+		running += " (as stated by its producer)"
+	}
+	return "; an earlier run " + running + ", so nobody may settle it as not done before its process has ended" +
 		"; the program can outlive that process, and its environment has EFFECTD_IDEMPOTENCY_KEY=" + string(x.IdempotencyKey)
 }
 
