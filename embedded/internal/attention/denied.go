@@ -84,12 +84,13 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	if item.IsOverdue {
 		item.Summary += "; a queued request expired before it was decided"
 	}
-	next := "its producer can correct such a request, and publish it again"
+	next, command := "its producer can correct such a request, and publish it again", ""
 	switch {
 	case isBeforeGap:
 		next = checkAfterGap
 	case codes[string(wire.BindingMismatch)]:
-		item.Details = []string{"a step that has a different request changes only if it is replaced (effectd submit --replace)"}
+		item.Details = []string{"a step that has a different request changes only if it is replaced"}
+		next, command = "its producer can replace the request", "effectd submit --replace ..."
 	case len(codes) == 1 && codes[string(wire.LimitExceeded)] && !slices.ContainsFunc(denials, isCorrection):
 		next = "if such a request is wanted, its producer can publish it again once the limit has room"
 	case item.IsOverdue:
@@ -101,7 +102,7 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	if in.operation != "" {
 		dismiss += formatFlag("operation", string(in.operation))
 	}
-	item.Choices = []choice{{Text: next}, {Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss}, {Text: "list the requests", Command: item.Remedy}}
+	item.Choices = []choice{{Text: next, Command: command}, {Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss}, {Text: "list the requests", Command: item.Remedy}}
 	return item
 }
 

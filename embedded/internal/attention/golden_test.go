@@ -135,6 +135,13 @@ func TestItemOfEveryCause(t *testing.T) {
 		if !slices.ContainsFunc(item.Choices, func(c choice) bool { return c.Command == item.Remedy }) {
 			t.Errorf("choices = %+v, want one with the remedy %q", item.Choices, item.Remedy)
 		}
+		texts := append([]string{item.Summary}, item.Details...)
+		for _, c := range item.Choices {
+			texts = append(texts, c.Text)
+		}
+		if text := strings.Join(texts, "; "); strings.Contains(text, "(effectd ") {
+			t.Errorf("%q has a command, want it in a choice, where it can select the tenant", text)
+		}
 		line, _ := json.Marshal(item, json.Deterministic(true))
 		got += string(line) + "\n"
 	}

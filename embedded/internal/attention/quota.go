@@ -21,7 +21,8 @@ type fullQuota struct {
 	effects       []*aggregate.Effect // oldest first; empty if the reader may see none
 	isOneResource bool
 	hidesResource bool
-	hasRoomNow    bool // the first of the effects would now be admitted
+	hasRoomNow    bool   // the first of the effects would now be admitted
+	makeRoom      choice // for the first of the effects
 }
 
 // findFullQuotas returns the full quotas in the reader's tenant, or in every tenant if the reader is nil.
@@ -40,7 +41,9 @@ func (b *builder) findFullQuotas(reader *aggregate.Caller) (all []fullQuota) {
 			effects = visible
 		}
 		q.effects, q.isOneResource = selectMainCause(effects)
-		q.hasRoomNow = len(q.effects) > 0 && b.canBeRetriedNow(q.effects[0])
+		if len(q.effects) > 0 {
+			q.hasRoomNow, q.makeRoom = b.canBeRetriedNow(q.effects[0]), b.adviseOnShortfall(q.effects[0])
+		}
 		all = append(all, q)
 	}
 	return all
@@ -161,11 +164,7 @@ func (q fullQuota) describeWait() (string, []choice) {
 	case exceedsResourceLimit(e):
 		return "over a limit per resource", nil
 	}
-	task := e.TaskID()
-	if s := e.NotAdmitted.Shortfall; s != nil {
-		task = s.TaskID
-	}
-	return "that did not fit (" + e.NotAdmitted.Code + ")", []choice{{Text: "make room for work that is wanted (effectd task amend " + words.ShellWord(string(task)) + ")"}}
+	return "that did not fit (" + e.NotAdmitted.Code + ")", []choice{q.makeRoom}
 }
 
 // choices ends with the way to free the quota.

@@ -83,6 +83,15 @@ func (b *builder) adviseOnBudgets(effects []*aggregate.Effect, statesTotals bool
 	return all
 }
 
+// adviseOnShortfall names the budget, limit or cap that refused e, without an amount.
+func (b *builder) adviseOnShortfall(e *aggregate.Effect) choice {
+	if e.NotAdmitted == nil || e.NotAdmitted.Shortfall == nil {
+		return choice{Text: "see how much room the task has", Command: "effectd task get " + words.ShellWord(string(e.TaskID()))}
+	}
+	s := e.NotAdmitted.Shortfall
+	return cmp.Or(b.adviseOnLimit(e), choice{Text: "make room for work that is wanted", Command: BudgetCommand(b.Units, s.TaskID, s.Unit, 0)})
+}
+
 // adviseOnLimit names the limit or cap that refused e, if one did. It states no amount, because room also returns in time.
 func (b *builder) adviseOnLimit(e *aggregate.Effect) choice {
 	if e.NotAdmitted == nil || e.NotAdmitted.Shortfall == nil {
