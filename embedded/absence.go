@@ -10,7 +10,6 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 )
@@ -82,18 +81,3 @@ func (s *sightings) isGone(node string, life aggregate.Life, now events.Instant)
 }
 
 func isLongAgo(at, now events.Instant) bool { return now.Sub(at) > maxAbsence+sightingInterval }
-
-// noteReturnedNodes withdraws the assumption that this node has replaced one that is running.
-func (g *markGuard) noteReturnedNodes(running []nodeReport) {
-	for _, r := range running {
-		if g.remembered.Load().Replaced[r.Node] == "" {
-			continue
-		}
-		g.mu.Lock()
-		g.remember(func(next *marks.Memory) {
-			next.Replaced = maps.Clone(next.Replaced)
-			delete(next.Replaced, r.Node)
-		})
-		g.mu.Unlock()
-	}
-}

@@ -21,11 +21,8 @@ func (n *Node) newArchiver() *archiver.Archiver {
 		Problems: &n.monitor.Problems, Step: d.Options.Private.Step, Mark: n.store.Mark,
 		Signer: n.checkpoints.CurrentSigningKey, AwaitFeedAndBackup: n.awaitFeedAndBackup,
 		AwaitPeerBackups: n.awaitPeerBackups,
-		ForgottenArchive: n.marks.forgottenArchive,
-		CheckMarks: func(ctx context.Context) error {
-			_, err := n.marks.check(ctx, false)
-			return err
-		}})
+		ForgottenArchive: n.marks.ForgottenArchive,
+		CheckMarks:       n.marks.Check})
 }
 
 // feedTimeout is how long the archiver waits for the feed to catch up before reporting that the
@@ -35,7 +32,7 @@ const feedTimeout = 10 * time.Second
 // awaitFeedAndBackup blocks until the feed and this node's backup contain every entry up to head.
 func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) error {
 	if n.backup != nil {
-		if err := n.backup.update(ctx); err != nil {
+		if err := n.backup.Update(ctx); err != nil {
 			return fmt.Errorf("the entries have not been backed up yet: %w", err)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
+	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/embedded/natsserver"
@@ -52,7 +53,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	denials := intake.NewDenials(ctx, n.js, site.IntakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
 	n.keyring = n.newKeyringKeeper()
 	n.payloads = sealed.New(n.js, site.SealedStoreConfig(bounds, replicas), n.keyring.loadPayloadKey, n.logger)
-	if err := n.replaceLostAnchor(ctx); err != nil {
+	if err := safeguard.ReplaceLostAnchor(ctx, d, n.connections, n.js); err != nil {
 		return nil, err
 	}
 	if n.store, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
@@ -65,7 +66,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	if n.marks, err = n.newMarkGuard(); err != nil {
 		return nil, err
 	}
-	distrust, err := n.marks.judgeAtStart(ctx)
+	distrust, err := n.marks.JudgeAtStart(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -75,12 +76,12 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.checkpoints = &checkpointer.Checkpointer{Home: d.Home, Settings: d.Config, Logger: n.logger, Incarnation: n.self.Incarnation,
 		Ledger: n.ledger, Log: log, Projection: projection, Mark: n.store.Mark, JetStream: n.js, WithheldKeys: n.keyring.withheldKeys}
 	n.checkpoints.Open(d, replicas)
-	if n.marks.isIntact {
+	if n.marks.IsIntact() {
 		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
 		n.capacity.growLog(ctx, int64(d.Config.Limits.LogBytes))
 	}
 	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks,
-		keepsFormat: d.Options.Dev != nil}
+		logger: n.logger, keepsFormat: d.Options.Dev != nil}
 	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials, problems: &n.monitor.Problems}
 	n.rules = n.newRuleSyncer()
 	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
@@ -96,7 +97,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 			reports: map[events.Incarnation]nodeReport{}}
 	}
 	n.member = n.newMember(ctx, distrust)
-	n.announcer.waits = n.marks.place().NeedsConfirmation()
+	n.announcer.waits = n.marks.Place().NeedsConfirmation()
 	if err = errors.Join(d.Home.RememberConfigDir(d.Options.Watch), n.rules.AuthorizeUnchanged()); err != nil {
 		return nil, err
 	}

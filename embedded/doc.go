@@ -37,7 +37,7 @@
 // fields. A [Node] connects the components, and starts and stops them in the right order.
 // [Recover], [Adopt], [Rebuild], [Move] and [OpenLog] operate on the data directory of a stopped
 // node, and are implemented in internal/offline. Package internal/trust decides whether a node may
-// write.
+// write, and internal/safeguard watches the marks and writes the backup.
 //
 // At startup, [Start] verifies the stream's configuration, the anchor, the projection's position
 // and every entry after that position. If any of these checks fails, the node serves only reads.

@@ -51,7 +51,9 @@ func (n *Node) watchHealth(ctx context.Context) {
 		}
 		if n.peers != nil {
 			n.peers.publish(n.buildReportFromView(&v))
-			n.marks.noteReturnedNodes(n.peers.knownReports())
+			for _, r := range n.peers.knownReports() {
+				n.marks.NoteRunning(r.Node)
+			}
 			if err := n.peers.sightings.save(); err != nil {
 				n.logger.Warn("cannot record when the other nodes were last seen", "error", err)
 			}
@@ -91,10 +93,7 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 			"the current policy; those that it does not allow are not sent, but some may not have ended yet"})
 	}
 	if n.backup != nil && v.Distrusted == "" {
-		if age := n.backup.lateBy(); age > 0 {
-			all = append(all, monitor.Problem{Check: "backup", Message: "the backup in " + n.backup.dir + " is late: it was last up to date at least " +
-				age.Truncate(time.Second).String() + " ago; " + n.backup.describeDelay()})
-		}
+		all = append(all, n.backup.DelayProblems()...)
 	}
 	if !v.ExplainsAppends() && n.ledger.HasWriter() {
 		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)

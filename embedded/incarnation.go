@@ -3,12 +3,14 @@ package embedded
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -29,7 +31,8 @@ type incarnation struct {
 	log        *eventlog.Stream
 	describe   func(eventlog.Status) events.Store
 	ledger     *leadership.Authority
-	marks      *markGuard
+	marks      *safeguard.Guard
+	logger     *slog.Logger
 	olderNodes func(context.Context) []string
 
 	keepsFormat bool // only an operator upgrades the log format
@@ -63,11 +66,11 @@ func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, c aggregate.
 		return err
 	}
 	if err := inc.recordConfirmation(ctx, l); errors.Is(err, errKeysRefused) {
-		inc.marks.dir.Options.Logger.Error("nothing was allowed; raise limits.log_bytes, and run effectd ledger confirm-place again", "error", err)
+		inc.logger.Error("nothing was allowed; raise limits.log_bytes, and run effectd ledger confirm-place again", "error", err)
 	} else if err != nil {
 		return err
 	}
-	return inc.marks.logForgottenMarks(ctx, l)
+	return inc.marks.LogForgottenMarks(ctx, l)
 }
 
 // upgrade switches the log to the newest format that this program can write. An operator requests

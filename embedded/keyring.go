@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -46,7 +47,7 @@ type keyringKeeper struct {
 func (n *Node) newKeyringKeeper() *keyringKeeper {
 	k := &keyringKeeper{dir: n.dir, problems: &n.monitor.Problems, state: func() *aggregate.State { return n.store.projection.State() },
 		useNewKeys: func() { n.checkpoints.ReloadKeys(); n.payloads.Renew() },
-		mayWrite:   func() bool { return n.backup != nil && (n.backup.objects == nil || n.backup.objects.isWriter()) }}
+		mayWrite:   func() bool { return n.backup != nil && n.backup.IsWriter() }}
 	stored := keyring.ReadStored(n.dir.Home)
 	if k.stored.Store(&stored); !k.isEnabled() {
 		k.remember(nil)
@@ -79,7 +80,7 @@ func (k *keyringKeeper) update(ctx context.Context) {
 
 // saveNewKeys adds the node's keys to the keyring at a start, a takeover or a reload. It leaves the
 // creation of a keyring to the backup, and waits for that if a key is withheld.
-func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
+func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *safeguard.Backup) {
 	if b == nil {
 		return
 	}
@@ -95,18 +96,16 @@ func (k *keyringKeeper) saveNewKeys(ctx context.Context, b *backup) {
 		k.warnOnce.Do(func() { k.dir.Options.Logger.Warn(message) })
 		return
 	}
-	if end := b.guard.backup.Load(); end.Seq == 0 { // the backup may have returned since it was last read
-		if _, err := b.guard.check(limited, false); errors.Is(err, eventlog.ErrUntrusted) {
-			return
-		}
+	if errors.Is(b.CheckIfEmpty(limited), eventlog.ErrUntrusted) {
+		return
 	}
 	switch err := k.save(limited, false); {
 	case !errors.Is(err, backupstore.ErrAbsent):
 		k.report(ctx, err)
 	case k.withheldReason() == "":
-		notifyOnce(b.guard.backUpNow)
+		b.UpdateSoon()
 	default:
-		if err := b.update(limited); err != nil && k.withheldReason() != "" {
+		if err := b.Update(limited); err != nil && k.withheldReason() != "" {
 			k.report(ctx, err)
 		}
 	}

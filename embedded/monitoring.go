@@ -167,7 +167,7 @@ func (n *Node) unreadyReasons() (all []string) {
 // healthSnapshot returns a snapshot of the node's health without contacting any server.
 func (n *Node) healthSnapshot() monitor.View {
 	at, clock := n.ledger.Now()
-	verdict := n.verdict()
+	verdict := n.marks.Verdict()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Units: n.dir.Config.DisplayUnits(), Distrusted: verdict.Reason, Cause: verdict.Cause, Remedy: verdict.Remedy,
 		DataDir: n.dir.Home.Dir(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
 		Held: n.capacity.claimsBlockedReason(), Limits: n.capacity.collectLimitUsage()}
@@ -182,9 +182,7 @@ func (n *Node) healthSnapshot() monitor.View {
 		v.Feed.Behind, v.FeedLate, v.AuditConsumers = b.behind, b.late, b.consumers
 	}
 	if n.backup != nil {
-		if f := n.backup.failure.Load(); f != nil {
-			v.Backup, v.BackupLate = f.err, time.Since(f.since)
-		}
+		v.BackupLate, v.Backup = n.backup.Failure()
 	}
 	if cert := n.certificate(); cert != nil {
 		v.Certificate = cert.Current.Load().NotAfter
@@ -193,7 +191,7 @@ func (n *Node) healthSnapshot() monitor.View {
 	v.Overflows, v.IsQueueOut = n.queue.intake.Overflows(), n.queue.outage.Load() != nil
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)
 	if n.backup != nil {
-		v.Problems = append(v.Problems, n.backup.queue.problems()...)
+		v.Problems = append(v.Problems, n.backup.QueueProblems()...)
 	}
 	for _, r := range n.peerReports() {
 		v.TaskRefusals = append(v.TaskRefusals, r.TaskRefusals...)

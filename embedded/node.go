@@ -1,12 +1,10 @@
 package embedded
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -28,6 +26,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/notify"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
+	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/embedded/internal/web"
@@ -59,7 +58,7 @@ type Node struct {
 	incarnation *incarnation
 	store       *store
 	foldOnce    sync.Once
-	marks       *markGuard
+	marks       *safeguard.Guard
 	payloads    *sealed.Store
 	capacity    *capacityMonitor
 	rules       *rulesync.Syncer
@@ -74,7 +73,7 @@ type Node struct {
 	queue       *requestQueue
 	checkpoints *checkpointer.Checkpointer
 	feed        *feed.Feed
-	backup      *backup // nil if no backup is configured
+	backup      *safeguard.Backup // nil if no backup is configured
 	keyring     *keyringKeeper
 	keys        *keyFollower
 	archiver    *archiver.Archiver
@@ -147,7 +146,7 @@ func (n *Node) run(ctx context.Context) error {
 	}()
 	err := n.beginServing(ctx)
 	if err == nil {
-		go func() { defer close(dispatching); n.sending.dispatch(ctx, n.backup.startGeneration) }()
+		go func() { defer close(dispatching); n.sending.dispatch(ctx, n.backup.StartGeneration) }()
 		go func() { defer close(n.leadingDone); n.member.Run(leading, n.leaderTasks()) }()
 		err = n.rules.Announce()
 	} else {
@@ -256,15 +255,8 @@ func (n *Node) startFollowers(ctx context.Context) {
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places, lock) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
-	if c := n.dir.Config; c.Backup != "" {
-		n.backup = &backup{dir: c.Backup, interval: time.Duration(c.BackupEvery), logger: n.logger, log: n.store.log, js: n.js, state: n.ledger.State, guard: n.marks, due: n.marks.backUpNow,
-			finalTimeout: cmp.Or(n.dir.Options.Private.FinalBackupTimeout, finalWriteTimeout)}
-		n.backup.objects = n.newObjectBackup(n.backup)
-		n.backup.markWritten()
-		_ = os.Remove(site.NeedsBackupFile(n.dir.Home)) // it causes no warning while there is a backup
-		n.backup.keyring = n.keyring
-		n.keyring.saveNewKeys(ctx, n.backup)
-		n.spawn(ctx, n.untilLastEntry(n.backup.run))
+	if n.dir.Config.Backup != "" {
+		n.startBackup(ctx)
 	}
 }
 
@@ -313,7 +305,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 	if n.archiver.Settings.Dir != "" || n.store.isPurgeable {
 		tasks = append(tasks, n.archiver.Run)
 	}
-	if n.backup != nil && n.backup.objects != nil && n.keyring.isEnabled() {
+	if n.backup != nil && n.backup.IsShared() && n.keyring.isEnabled() {
 		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
 	}
 	if n.connections.IsShared() {
@@ -344,8 +336,8 @@ func (n *Node) servePeers(ctx context.Context) {
 // returns once everything has been written to disk, or when ctx is canceled.
 func (n *Node) Stop(ctx context.Context) error {
 	n.isStopping.Store(true)
-	if n.backup != nil && n.backup.objects != nil && n.ledger.IsLeader() {
-		n.backup.objects.ledAtStop.Store(true)
+	if n.backup != nil {
+		n.backup.BeginStop()
 	}
 	n.member.HandOver(ctx)
 	n.stopLeading()
@@ -404,10 +396,17 @@ func (n *Node) ApplyRequests(ctx context.Context) error {
 	})
 }
 
+// restart stops the node with [ErrConfirmed], so that the caller of Start starts it again.
+func (n *Node) restart() {
+	n.group.Go(func() error { return ErrConfirmed })
+	n.stopLeading()
+	n.cancel()
+}
+
 // restartIfConfirmed restarts the node if the owner has given the confirmation that it was waiting
 // for. It returns an error if the node must go on waiting.
 func (n *Node) restartIfConfirmed() (restarts bool, err error) {
-	waits := n.marks.place().NeedsConfirmation()
+	waits := n.marks.Place().NeedsConfirmation()
 	if waits {
 		if err := trust.RequireConfirmation(n.dir); err != nil {
 			return false, err

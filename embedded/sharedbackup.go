@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -36,7 +37,7 @@ func (n *Node) watchSharedBackup(ctx context.Context) {
 
 func (n *Node) reportStoppedBackup(location string) {
 	const check = "backup_stopped"
-	if location == "" || n.marks.remembered.Load().BackupForgotten || slices.ContainsFunc(n.peers.knownReports(), nodeReport.writesBackup) {
+	if location == "" || n.marks.Memory().BackupForgotten || slices.ContainsFunc(n.peers.knownReports(), nodeReport.writesBackup) {
 		n.monitor.Clear(check)
 		return
 	}
@@ -51,4 +52,27 @@ func (r nodeReport) writesBackup() bool {
 		isWriter := r.Leader || !objectstore.IsURL(m.Location)
 		return m.Kind == marks.Backup && isWriter
 	})
+}
+
+// peerBackupTimeout is how long a purge waits for the other nodes' backups before it reports them.
+const peerBackupTimeout = 10 * time.Second
+
+// awaitPeerBackups blocks until the backup of every running node contains the given entry. It uses
+// the nodes' health reports, because [marks.Peers.Ask] leaves out a node that replies late.
+func (n *Node) awaitPeerBackups(ctx context.Context, seq uint64) error {
+	for began := time.Now(); n.peers != nil; {
+		var err error
+		for _, m := range marksOfReports(n.peers.refreshReports(ctx)) {
+			if m.Kind == marks.Backup && m.Seq < seq && !objectstore.IsURL(m.Location) {
+				err = fmt.Errorf("the entries have not been copied to %s yet", m)
+			}
+		}
+		if err == nil || time.Since(began) > peerBackupTimeout {
+			return err
+		}
+		if n.marks.RequestPeerBackups(); !wait.For(ctx, 250*time.Millisecond) {
+			return ctx.Err()
+		}
+	}
+	return nil
 }

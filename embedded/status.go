@@ -17,7 +17,7 @@ import (
 
 // Ready returns the node's serving status.
 func (n *Node) Ready() Ready {
-	v := n.verdict()
+	v := n.marks.Verdict()
 	return Ready{Ready: true, Trusted: v.MayWrite(), Cause: v.Cause, Reason: v.Reason, Remedy: v.Remedy, Newer: v.Cause == wire.CauseNewer,
 		Standby: !n.ledger.HasWriter(), NATSURL: n.connections.URL,
 		LedgerID: string(n.dir.Home.LedgerID()), Data: n.dir.Home.Dir(), ConsoleURL: n.announcer.consoleURL, APIURL: n.announcer.apiURL, MetricsURL: n.metricsURL()}
@@ -166,8 +166,8 @@ func (n *Node) buildReport() nodeReport {
 
 func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
-		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready() && !n.member.IsLeaving(), ClockStepped: !v.ClockTrusted, Marks: n.marks.knownOwnMarks()}
-	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.remembered.Load().Replaced
+		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready() && !n.member.IsLeaving(), ClockStepped: !v.ClockTrusted, Marks: n.marks.OwnMarks()}
+	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.Memory().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
 	r.Equipment = n.equipment.Load()
 	local := v.LocalFindings()
@@ -184,7 +184,7 @@ func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 		if status, ok := reply.(*wire.Status); ok {
 			reader := monitor.ReaderOf(n.newestState(), aggregate.Caller(r.Caller))
 			status.Held = n.held.Backlog(ctx, reader)
-			found, v := n.describeFindings(reader, status.Held), n.verdict()
+			found, v := n.describeFindings(reader, status.Held), n.marks.Verdict()
 			status.Troubles, status.Warnings, status.Findings = found.Troubles, found.Warnings, found.Findings
 			status.Trusted, status.Cause, status.Reason, status.Remedy = v.MayWrite(), v.Cause, v.Reason, v.Remedy
 			status.Marks = n.markStatuses(ctx, aggregate.Caller(r.Caller))

@@ -32,7 +32,7 @@ func (n hookedNode) BackUp(ctx context.Context) error {
 	if n.backup == nil {
 		return nil
 	}
-	return n.backup.update(ctx)
+	return n.backup.Update(ctx)
 }
 
 func (n hookedNode) ConnectAsDispatcher(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {

@@ -6,25 +6,9 @@ import (
 	"os"
 
 	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/embedded/internal/web"
 	"github.com/effectd/effectd/events/wait"
 )
-
-// yieldOnRequest restarts a node that is not writing when a command requests its directory, or when
-// its verdict is outdated. [Start] then waits until the command has finished. This is apart from
-// [Node.watchMarks], which an unreachable backup can block.
-func (n *Node) yieldOnRequest(ctx context.Context) {
-	for wait.For(ctx, wait.UntilTick(n.markCheckInterval())) {
-		v := n.verdict()
-		isRequested := site.CanYield(v.Cause) && site.IsRequested(n.dir.Home.Dir())
-		isMarkForgotten := isWaitingForMarks(v) && len(trust.ForgetRequests(n.dir)) > 0
-		if isRequested || isMarkForgotten || n.marks.verdicts.isOutdated.Load() {
-			n.restart()
-			return
-		}
-	}
-}
 
 // awaitDirectory blocks while a command has requested the data directory. Meanwhile it answers
 // health checks, because a kubelet would otherwise kill the container, and the command with it.

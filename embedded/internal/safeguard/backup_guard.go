@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
@@ -17,7 +18,7 @@ import (
 )
 
 // backupFiles lists the files of a backup directory. The log is last, so that an interrupted
-// [backup.setAside] is repeated.
+// [Backup.setAside] is repeated.
 var backupFiles = []string{site.BackupRequestsFile, site.BackupPayloadsFile, site.BackupLogFile}
 
 func hasBackupFiles(dir string) bool {
@@ -25,19 +26,31 @@ func hasBackupFiles(dir string) bool {
 }
 
 // awaitNextWrite blocks until the next write is due. It returns false if ctx is canceled first.
-func (b *backup) awaitNextWrite(ctx context.Context) bool {
+func (b *Backup) awaitNextWrite(ctx context.Context) bool {
 	timer := time.NewTimer(b.interval)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-	case <-b.due:
+	case <-b.guard.backUpNow:
 	case <-timer.C:
 	}
 	return ctx.Err() == nil
 }
 
+// UpdateSoon makes [Backup.Run] update the backup before its interval has passed.
+func (b *Backup) UpdateSoon() { notifyOnce(b.guard.backUpNow) }
+
+// CheckIfEmpty calls [Guard.Check] if the backup had no entry when it was last read, because it may
+// have returned since.
+func (b *Backup) CheckIfEmpty(ctx context.Context) error {
+	if b.guard.backup.Load().Seq > 0 {
+		return nil
+	}
+	return b.guard.Check(ctx)
+}
+
 // writeGuarded writes the backup if the log does not conflict with any mark.
-func (b *backup) writeGuarded(ctx context.Context) error {
+func (b *Backup) writeGuarded(ctx context.Context) error {
 	isSuperseded, err := b.guard.beforeBackup(ctx)
 	if err == nil && isSuperseded && !objectstore.IsURL(b.dir) {
 		err = b.guard.replaceBackup(b.setAside)
@@ -49,15 +62,15 @@ func (b *backup) writeGuarded(ctx context.Context) error {
 		err = b.guard.afterBackup(ctx)
 	}
 	if err == nil {
-		b.markWritten()
+		b.written.Store(new(time.Now()))
 	}
 	return err
 }
 
 // setAside moves the files of an older generation into a subdirectory, where they remain a backup
 // that can be restored or searched.
-func (b *backup) setAside() error {
-	kept := filepath.Join(b.dir, "before-"+b.guard.store.ledger.State().Head().Generation().Time().UTC().Format("20060102T150405.000Z"))
+func (b *Backup) setAside() error {
+	kept := filepath.Join(b.dir, "before-"+b.guard.ledger.State().Head().Generation().Time().UTC().Format("20060102T150405.000Z"))
 	for site.PathExists(filepath.Join(kept, site.BackupLogFile)) {
 		kept += "+"
 	}
@@ -80,24 +93,29 @@ func (b *backup) setAside() error {
 	return errors.Join(atomicfile.Sync(kept), atomicfile.Sync(b.dir))
 }
 
-func (b *backup) markWritten() {
-	now := time.Now()
-	b.written.Store(&now)
-}
-
 // minBackupGrace is the least time by which a backup must miss its interval to count as late.
 const minBackupGrace = 10 * time.Second
 
-// lateBy returns the time since the backup was last up to date if it is late, and otherwise 0.
-func (b *backup) lateBy() time.Duration {
-	if age := time.Since(*b.written.Load()); age > b.interval+max(b.interval, minBackupGrace) {
-		return age
+// DelayProblems returns a problem if the backup has missed its interval.
+func (b *Backup) DelayProblems() []monitor.Problem {
+	age := time.Since(*b.written.Load())
+	if age <= b.interval+max(b.interval, minBackupGrace) {
+		return nil
 	}
-	return 0
+	return []monitor.Problem{{Check: "backup", Message: "the backup in " + b.dir + " is late: it was last up to date at least " +
+		age.Truncate(time.Second).String() + " ago; " + b.describeDelay()}}
+}
+
+// Failure returns how long the updates have been failing, and why. It returns nil if the last one succeeded.
+func (b *Backup) Failure() (time.Duration, error) {
+	if f := b.failure.Load(); f != nil {
+		return time.Since(f.since), f.err
+	}
+	return 0, nil
 }
 
 // describeDelay explains why the backup is late. It blames the location only if that has failed.
-func (b *backup) describeDelay() string {
+func (b *Backup) describeDelay() string {
 	failure := b.failure.Load()
 	if failure == nil {
 		return "an update has not finished, so either that location or a NATS server is slow or does not respond"

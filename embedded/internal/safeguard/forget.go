@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"cmp"
@@ -17,9 +17,9 @@ import (
 )
 
 // acceptForgetRequests moves the operator's requests into the memory, where they take effect.
-func (g *markGuard) acceptForgetRequests() error {
+func (g *Guard) acceptForgetRequests() error {
 	for _, kind := range trust.ForgetRequests(g.dir) {
-		archived := g.store.projection.State().Head().Archived
+		archived := g.store.Projection.State().Head().Archived
 		g.mu.Lock()
 		err := g.saveMemory(func(next *marks.Memory) {
 			forgotten := events.MarkForgotten{Mark: string(kind), Node: g.dir.Name()}
@@ -44,9 +44,9 @@ func (g *markGuard) acceptForgetRequests() error {
 	return nil
 }
 
-// logForgottenMarks records the marks that this node has been told to forget. A node needs its marks
+// LogForgottenMarks records the marks that this node has been told to forget. A node needs its marks
 // only to become the leader, so a standby records them then.
-func (g *markGuard) logForgottenMarks(ctx context.Context, l *ledger.Ledger) error {
+func (g *Guard) LogForgottenMarks(ctx context.Context, l *ledger.Ledger) error {
 	if len(g.remembered.Load().Unlogged) == 0 {
 		return nil
 	}
@@ -64,22 +64,22 @@ func (g *markGuard) logForgottenMarks(ctx context.Context, l *ledger.Ledger) err
 }
 
 // followForgetRequests accepts and records the requests that reach a node while it is trusted.
-func (n *Node) followForgetRequests(ctx context.Context) {
-	if len(trust.ForgetRequests(n.dir)) == 0 {
+func (g *Guard) followForgetRequests(ctx context.Context) {
+	if len(trust.ForgetRequests(g.dir)) == 0 {
 		return
 	}
-	err := n.marks.acceptForgetRequests()
-	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() {
-		err = errors.Join(err, n.marks.logForgottenMarks(ctx, l))
+	err := g.acceptForgetRequests()
+	if l := g.ledger.Writer(); l != nil && g.ledger.HasTakenOver() {
+		err = errors.Join(err, g.LogForgottenMarks(ctx, l))
 	}
 	if err != nil && ctx.Err() == nil {
-		n.logger.Error("cannot record that a mark was forgotten", "error", err)
+		g.dir.Options.Logger.Error("cannot record that a mark was forgotten", "error", err)
 	}
 }
 
-// forgottenArchive returns the last entry of the part of the archive that an operator has given up,
+// ForgottenArchive returns the last entry of the part of the archive that an operator has given up,
 // or 0. If the archive, which ends at entry `last`, is intact again, nothing is given up any more.
-func (g *markGuard) forgottenArchive(isIntact bool, last uint64) uint64 {
+func (g *Guard) ForgottenArchive(isIntact bool, last uint64) uint64 {
 	if forgotten := g.remembered.Load().ArchiveForgotten; !isIntact || forgotten == 0 || forgotten != last {
 		return forgotten
 	}

@@ -1,39 +1,73 @@
-package embedded
+package safeguard
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/projector"
 )
 
-// A markGuard compares a node's log with its marks: at the start, before every backup, and when
-// another node asks for it (invariant M14).
-type markGuard struct {
-	dir      *site.Directory
-	store    *store
-	js       jetstream.JetStream
-	peers    *marks.Peers // nil if the server is embedded
-	problems *monitor.Problems
+// Config has the parts of a node that a [Guard] uses.
+type Config struct {
+	Dir         *site.Directory
+	Node        string // the node's name
+	Connections *site.Connections
+	JetStream   jetstream.JetStream
+	Ledger      *leadership.Authority
+	Store       Store
+	Problems    *monitor.Problems
+	// Publish is called with each new verdict before any caller sees it.
+	Publish func(trust.Verdict)
+}
+
+// A Store is a node's log, anchor and projection, with the results of their checks at the start.
+type Store struct {
+	Log        *eventlog.Stream // nil if the stream is missing or misconfigured
+	Created    time.Time        // when the stream was created; zero if it is missing
+	Projection *projector.Projection
+	// Anchor returns the anchor's entry, and Mark durably advances it.
+	Anchor func() marks.Mark
+	Mark   func(ctx context.Context, seq uint64, sha events.Digest) error
+
+	Fault, AnchorErr error // why the log and the anchor failed their checks
+	IsAnchorMissing  bool
+}
+
+// A Guard compares a node's log with its marks: at the start, before every backup, and when
+// another node asks for it (invariant M14 of package embedded).
+type Guard struct {
+	dir         *site.Directory
+	node        string
+	connections *site.Connections
+	ledger      *leadership.Authority
+	store       Store
+	js          jetstream.JetStream
+	peers       *marks.Peers // nil if the server is embedded
+	problems    *monitor.Problems
 
 	sources  trust.Sources // those that do not change while the node runs
 	verdicts verdictKeeper
-	isIntact bool // at the start, the log was undamaged and agreed with every mark that could be read
+	isIntact bool
 	// unanchored has the marks that the node has started with, and that its anchor does not cover yet.
 	unanchored atomic.Pointer[[]marks.Mark]
 
@@ -53,16 +87,18 @@ type markGuard struct {
 	memory marks.Memory
 }
 
-func (n *Node) newMarkGuard() (g *markGuard, err error) {
-	d := n.dir
-	g = &markGuard{dir: d, store: n.store, js: n.js, problems: &n.monitor.Problems, compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
-		sources: trust.SourcesOf(d, marks.Memory{}), verdicts: verdictKeeper{ledger: n.ledger, publish: n.announcer.publishVerdict}}
-	if g.sources.JS = n.js; n.store.log != nil {
-		g.sources.Log = n.store.log
+// NewGuard returns a guard, which has no verdict until [Guard.JudgeAtStart].
+func NewGuard(c Config) (g *Guard, err error) {
+	d := c.Dir
+	g = &Guard{dir: d, node: c.Node, connections: c.Connections, ledger: c.Ledger, store: c.Store, js: c.JetStream, problems: c.Problems,
+		compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
+		sources: trust.SourcesOf(d, marks.Memory{}), verdicts: verdictKeeper{ledger: c.Ledger, publish: c.Publish}}
+	if g.sources.JS = g.js; g.store.Log != nil {
+		g.sources.Log = g.store.Log
 	}
-	g.unanchored.Store(new(g.sources.StandIns(n.store.projection.State().Head())))
-	if n.connections.IsShared() {
-		g.peers = &marks.Peers{Conn: n.connections.Ledger, Ledger: d.Home.LedgerID()}
+	g.unanchored.Store(new(g.sources.StandIns(g.store.Projection.State().Head())))
+	if g.connections.IsShared() {
+		g.peers = &marks.Peers{Conn: g.connections.Ledger, Ledger: d.Home.LedgerID()}
 	}
 	if g.memory, err = marks.LoadMemory(d.Home.Dir()); err != nil {
 		return nil, err
@@ -71,11 +107,11 @@ func (n *Node) newMarkGuard() (g *markGuard, err error) {
 	return g, g.acceptForgetRequests()
 }
 
-// judgeAtStart reaches the node's first verdict, before it writes or sends. It returns the verdict as
+// JudgeAtStart reaches the node's first verdict, before it writes or sends. It returns the verdict as
 // `distrust`, which is nil if the node may write.
-func (g *markGuard) judgeAtStart(ctx context.Context) (distrust, err error) {
-	d, head := g.dir, g.store.projection.State().Head()
-	facts := trust.Facts{IsShared: g.peers != nil, Fault: g.store.fault, AnchorErr: g.store.anchorErr}
+func (g *Guard) JudgeAtStart(ctx context.Context) (distrust, err error) {
+	d, head := g.dir, g.store.Projection.State().Head()
+	facts := trust.Facts{IsShared: g.peers != nil, Fault: g.store.Fault, AnchorErr: g.store.AnchorErr}
 	if facts.Place, err = trust.ReadPlace(d, head); err != nil {
 		return nil, err
 	}
@@ -100,10 +136,10 @@ func (g *markGuard) judgeAtStart(ctx context.Context) (distrust, err error) {
 }
 
 // recordDirectory records what the start has learned about a directory whose log is intact.
-func (g *markGuard) recordDirectory(place trust.Place, head aggregate.Head) error {
+func (g *Guard) recordDirectory(place trust.Place, head aggregate.Head) error {
 	if place.IsLossConfirmed {
 		// Nobody has reviewed this node's files, which may be older than the log.
-		review, err := rulesync.ReviewFiles(g.dir.Home, g.store.projection.State(), func(func(*events.Stored)) error { return nil })
+		review, err := rulesync.ReviewFiles(g.dir.Home, g.store.Projection.State(), func(func(*events.Stored)) error { return nil })
 		if err == nil {
 			err = review.Resolve(false)
 		}
@@ -122,15 +158,26 @@ func (g *markGuard) recordDirectory(place trust.Place, head aggregate.Head) erro
 	return g.dir.RememberAnchorDir()
 }
 
-// place returns what the owner had to confirm when the node started.
-func (g *markGuard) place() trust.Place {
+// IsIntact reports whether, at the start, the log was undamaged and agreed with every mark that
+// could be read.
+func (g *Guard) IsIntact() bool { return g.isIntact }
+
+// Place returns what the owner had to confirm when the node started.
+func (g *Guard) Place() trust.Place {
 	_, facts := g.verdicts.current()
 	return facts.Place
 }
 
+// Check compares the log with the marks that are quick to read. It returns any conflict, or the
+// error that prevented the comparison.
+func (g *Guard) Check(ctx context.Context) error {
+	_, err := g.check(ctx, false)
+	return err
+}
+
 // check compares the log of a running node with its marks, and updates the verdict. It returns any
 // conflict, or the error that prevented the comparison.
-func (g *markGuard) check(ctx context.Context, everything bool) (*trust.Evidence, error) {
+func (g *Guard) check(ctx context.Context, everything bool) (*trust.Evidence, error) {
 	v, facts := g.verdicts.current()
 	e, err := g.gather(ctx, facts, everything || !v.MayWrite())
 	if err != nil {
@@ -144,12 +191,12 @@ func (g *markGuard) check(ctx context.Context, everything bool) (*trust.Evidence
 
 // gather gathers the evidence, and records its conflicts and the marks that are now required. It
 // leaves out the running nodes, the feed and the signed heads unless `everything` is set.
-func (g *markGuard) gather(ctx context.Context, facts trust.Facts, everything bool) (*trust.Evidence, error) {
+func (g *Guard) gather(ctx context.Context, facts trust.Facts, everything bool) (*trust.Evidence, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.sources
-	s.Facts, s.IsQuick, s.Memory, s.Projected = facts, !everything, g.memory, g.store.projection.State()
-	s.Anchor, s.Head, s.Unanchored = g.store.anchorMark(), s.Projected.Head(), *g.unanchored.Load()
+	s.Facts, s.IsQuick, s.Memory, s.Projected = facts, !everything, g.memory, g.store.Projection.State()
+	s.Anchor, s.Head, s.Unanchored = g.store.Anchor(), s.Projected.Head(), *g.unanchored.Load()
 	if m := g.foreign.Load(); m != nil {
 		s.Known = []marks.Mark{*m}
 	}
@@ -177,7 +224,7 @@ func (g *markGuard) gather(ctx context.Context, facts trust.Facts, everything bo
 }
 
 // noteBackup records the end of the node's backup, which becomes required once it has an entry.
-func (g *markGuard) noteBackup(end marks.Mark) {
+func (g *Guard) noteBackup(end marks.Mark) {
 	isRequired := g.memory.Backup == end.Location && !g.memory.BackupForgotten
 	if g.backup.Store(&end); end.Seq > 0 && !isRequired {
 		g.remember(func(next *marks.Memory) { next.Backup, next.BackupForgotten = end.Location, false })
@@ -186,7 +233,7 @@ func (g *markGuard) noteBackup(end marks.Mark) {
 
 // warnOfUnsetBackup warns if the node has lost its backup setting, as it does when it is started
 // without EFFECTD_BACKUP. The caller must hold g.mu.
-func (g *markGuard) warnOfUnsetBackup() {
+func (g *Guard) warnOfUnsetBackup() {
 	const check = "backup_unset"
 	if c := g.dir.Config; c.Backup != "" || c.WithheldBackup() != "" || g.memory.Backup == "" || g.memory.BackupForgotten {
 		g.problems.Clear(check)
@@ -196,14 +243,30 @@ func (g *markGuard) warnOfUnsetBackup() {
 		"EFFECTD_BACKUP and restart it, or, if this is intended, run: effectd ledger forget-mark backup --data %s", g.memory.Backup, words.ShellWord(g.dir.Home.Dir()))})
 }
 
+// Memory returns what the data directory records about the marks. The caller must not modify it.
+func (g *Guard) Memory() *marks.Memory { return g.remembered.Load() }
+
+// NoteRunning withdraws the assumption that this node has replaced the given one.
+func (g *Guard) NoteRunning(node string) {
+	if g.Memory().Replaced[node] == "" {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.remember(func(next *marks.Memory) {
+		next.Replaced = maps.Clone(next.Replaced)
+		delete(next.Replaced, node)
+	})
+}
+
 // remember changes the memory. If it cannot be saved, the next comparison repeats the change.
-func (g *markGuard) remember(change func(*marks.Memory)) {
+func (g *Guard) remember(change func(*marks.Memory)) {
 	if err := g.saveMemory(change); err != nil {
 		g.dir.Options.Logger.Error("cannot record the state of the marks in the data directory", "error", err)
 	}
 }
 
-func (g *markGuard) saveMemory(change func(*marks.Memory)) error {
+func (g *Guard) saveMemory(change func(*marks.Memory)) error {
 	next := g.memory
 	change(&next)
 	err := next.Save(g.dir.Home.Dir())
@@ -213,13 +276,13 @@ func (g *markGuard) saveMemory(change func(*marks.Memory)) error {
 	return err
 }
 
-func (g *markGuard) setMemory(m marks.Memory) {
+func (g *Guard) setMemory(m marks.Memory) {
 	g.memory = m
 	g.remembered.Store(&m)
 }
 
 // recordConflicts makes conflicts last across restarts, and tells the other nodes about them.
-func (g *markGuard) recordConflicts(ctx context.Context, all []marks.Conflict) {
+func (g *Guard) recordConflicts(ctx context.Context, all []marks.Conflict) {
 	if disputed, changed := marks.Dispute(g.memory.Disputed, all, ""); changed {
 		g.remember(func(next *marks.Memory) { next.Disputed = disputed })
 	}
@@ -233,7 +296,7 @@ func (g *markGuard) recordConflicts(ctx context.Context, all []marks.Conflict) {
 
 // beforeBackup returns an error unless the backup may be written. It also reports whether the
 // backup ends in a history that the ledger has given up.
-func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err error) {
+func (g *Guard) beforeBackup(ctx context.Context) (isSuperseded bool, err error) {
 	c, err := g.check(ctx, true)
 	if err != nil {
 		return false, err
@@ -246,7 +309,7 @@ func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err er
 		unread = errors.New(v.Reason)
 	}
 	switch {
-	case errors.Is(c.BackupErr, backupstore.ErrDamaged) && !objectstore.IsURL(location) && g.store.ledger.Distrusted() == "":
+	case errors.Is(c.BackupErr, backupstore.ErrDamaged) && !objectstore.IsURL(location) && g.ledger.Distrusted() == "":
 		// The writer reports the damage, with its remedy.
 	case c.BackupErr != nil:
 		return false, fmt.Errorf("%s cannot be read: %w", c.Backup, c.BackupErr)
@@ -264,7 +327,7 @@ func (g *markGuard) beforeBackup(ctx context.Context) (isSuperseded bool, err er
 
 // replaceBackup calls a function that removes a backup of an older generation. No backup is required
 // until the new one has an entry, so that an interruption does not make the next start wait.
-func (g *markGuard) replaceBackup(remove func() error) error {
+func (g *Guard) replaceBackup(remove func() error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.saveMemory(func(next *marks.Memory) { next.BackupForgotten = true }); err != nil {
@@ -275,7 +338,7 @@ func (g *markGuard) replaceBackup(remove func() error) error {
 
 // afterBackup advances the anchor to the end of the backup, because recover concludes from a backup
 // that is ahead of the anchor that the anchor was rolled back.
-func (g *markGuard) afterBackup(ctx context.Context) error {
+func (g *Guard) afterBackup(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	end, err := trust.ReadBackupMark(ctx, g.dir.Config.Backup, g.dir.Home.LedgerID())
@@ -284,16 +347,16 @@ func (g *markGuard) afterBackup(ctx context.Context) error {
 	}
 	g.verdicts.noteBackup(end)
 	g.problems.Clear(string(marks.Backup) + "_mark")
-	if g.peers != nil && g.store.projection.State().Format() >= 4 {
+	if g.peers != nil && g.store.Projection.State().Format() >= 4 {
 		_ = marks.EditNotes(ctx, g.js, func(n *marks.Notes) { // the next backup tries again
-			if n.Backup == "" || g.store.ledger.IsLeader() {
+			if n.Backup == "" || g.ledger.IsLeader() {
 				n.Backup = end.Location
 			}
 		})
 	}
 	// A standby does not write to an object store, so the end may be one that it has not compared.
-	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.log}, end)
-	if err == nil && len(r.Contained) > 0 && g.store.ledger.Distrusted() == "" {
+	r, err := marks.Compare(ctx, marks.Stream{Log: g.store.Log}, end)
+	if err == nil && len(r.Contained) > 0 && g.ledger.Distrusted() == "" {
 		_ = g.store.Mark(context.WithoutCancel(ctx), end.Seq, end.SHA256) // an unwritable anchor is reported separately
 	}
 	return err

@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -16,20 +17,19 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// replaceLostAnchor gives a node that has lost its anchor a copy of the anchor of a running node
+// ReplaceLostAnchor gives a node that has lost its anchor a copy of the anchor of a running node
 // that trusts the log. The start then checks the log against it as usual.
 //
 // An anchor outside of the data directory is not replaced, because its disk may only be unmounted.
-func (n *Node) replaceLostAnchor(ctx context.Context) error {
-	d := n.dir
+func ReplaceLostAnchor(ctx context.Context, d *site.Directory, conns *site.Connections, js jetstream.JetStream) error {
 	dir := site.AnchorDir(d.Options, d.Home)
 	if _, _, mismatch, err := d.Home.Place(d.Config); err != nil || mismatch != "" {
 		return err
 	}
-	if !n.connections.IsShared() || dir != filepath.Join(d.Home.Dir(), "anchor") || site.PathExists(filepath.Join(dir, "anchor")) {
+	if !conns.IsShared() || dir != filepath.Join(d.Home.Dir(), "anchor") || site.PathExists(filepath.Join(dir, "anchor")) {
 		return nil
 	}
-	found, ok := n.copyPeersAnchor(ctx)
+	found, ok := copyPeersAnchor(ctx, d, conns, js)
 	if !ok {
 		return nil // the start reports the missing anchor
 	}
@@ -43,20 +43,20 @@ func (n *Node) replaceLostAnchor(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("replace the lost anchor: %w", err)
 	}
-	n.logger.Warn("replaced the lost anchor with that of a running node", "entry", found.Seq)
+	d.Options.Logger.Warn("replaced the lost anchor with that of a running node", "entry", found.Seq)
 	return nil
 }
 
 // copyPeersAnchor returns the anchor of a running node that trusts the log, if there is one.
-func (n *Node) copyPeersAnchor(ctx context.Context) (_ anchor.Mark, ok bool) {
-	id := n.dir.Home.LedgerID()
-	peers, _ := marks.Peers{Conn: n.connections.Ledger, Ledger: id}.Ask(ctx)
+func copyPeersAnchor(ctx context.Context, d *site.Directory, conns *site.Connections, js jetstream.JetStream) (_ anchor.Mark, ok bool) {
+	id := d.Home.LedgerID()
+	peers, _ := marks.Peers{Conn: conns.Ledger, Ledger: id}.Ask(ctx)
 	all, _ := trust.MarksOfPeers(slices.DeleteFunc(peers, func(p marks.Peer) bool { return !p.Trusted }))
 	i := slices.IndexFunc(all, func(m marks.Mark) bool { return m.Kind == marks.Anchor && m.Seq > 0 })
 	if i < 0 {
 		return anchor.Mark{}, false
 	}
-	log, err := eventlog.Attach(ctx, n.js, site.WithArchive(eventlog.Config{LedgerID: id}, n.dir.Config))
+	log, err := eventlog.Attach(ctx, js, site.WithArchive(eventlog.Config{LedgerID: id}, d.Config))
 	if err != nil {
 		return anchor.Mark{}, false
 	}

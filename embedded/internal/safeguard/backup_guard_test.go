@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"context"
@@ -24,7 +24,7 @@ func TestLateBackupBlamesOnlyWhatHasFailed(t *testing.T) {
 		{backupstore.ErrUnreachable, location},
 		{&fs.PathError{Op: "write", Path: "log.jsonl", Err: syscall.ENOSPC}, location},
 	} {
-		var b backup
+		var b Backup
 		if c.err != nil {
 			b.failure.Store(&backupFailure{err: c.err})
 		}

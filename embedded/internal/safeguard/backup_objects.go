@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"context"
@@ -19,14 +19,13 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An objectBackup writes a node's [backup] to object storage. All nodes share that backup, so only
+// An objectBackup writes a node's [Backup] to object storage. All nodes share that backup, so only
 // the leader writes to it. It is the [backupstore.Source] of its writer.
 type objectBackup struct {
-	backup   *backup
+	backup   *Backup
 	ledger   *leadership.Authority
 	log      *eventlog.Stream
 	problems *monitor.Problems
@@ -36,19 +35,24 @@ type objectBackup struct {
 	ledAtStop atomic.Bool
 }
 
-// newObjectBackup returns nil if the backup is in a directory.
-func (n *Node) newObjectBackup(b *backup) *objectBackup {
-	if !objectstore.IsURL(b.dir) {
-		return nil
+// IsShared reports whether all nodes share the backup, because it is in object storage.
+func (b *Backup) IsShared() bool { return b.objects != nil }
+
+// IsWriter reports whether this node writes to the backup.
+func (b *Backup) IsWriter() bool { return !b.IsShared() || b.objects.isWriter() }
+
+// BeginStop must be called before a stopping node hands over, so that a leader writes the last update.
+func (b *Backup) BeginStop() {
+	if b.IsShared() && b.objects.ledger.IsLeader() {
+		b.objects.ledAtStop.Store(true)
 	}
-	return &objectBackup{backup: b, ledger: n.ledger, log: n.store.log, problems: &n.monitor.Problems}
 }
 
 func (o *objectBackup) isWriter() bool { return o.ledger.IsLeader() || o.ledAtStop.Load() }
 
 func (o *objectBackup) write(ctx context.Context) (err error) {
 	if !o.isWriter() {
-		o.backup.keyring.update(ctx) // only reads which keys the leader has stored
+		o.backup.updateKeyring(ctx) // only reads which keys the leader has stored
 		o.reportUnrestorable(nil)
 		o.reportUndeleted(nil)
 		o.backup.queue.report(nil)
@@ -66,7 +70,7 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	o.backup.keyring.update(ctx) // a restore needs the keys of every entry in the backup
+	o.backup.updateKeyring(ctx) // a restore needs the keys of every entry in the backup
 	err = o.writer.Write(ctx, head.Generation())
 	o.reportUnrestorable(o.writer.Unrestorable())
 	o.reportUndeleted(o.writer.Undeleted())

@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"context"
@@ -21,7 +21,7 @@ type queueCopy struct {
 	failure atomic.Pointer[error]    // why the backup has kept its previous copy
 }
 
-// report records whether the queue could be read. A missing stream is reported by [Node.checkQueue].
+// report records whether the queue could be read. A missing stream is reported separately.
 func (q *queueCopy) report(err error) {
 	if err == nil || errors.Is(err, jetstream.ErrStreamNotFound) {
 		q.failure.Store(nil)
@@ -30,8 +30,9 @@ func (q *queueCopy) report(err error) {
 	}
 }
 
-func (q *queueCopy) problems() []monitor.Problem {
-	err := q.failure.Load()
+// QueueProblems returns a warning if the queue could not be copied.
+func (b *Backup) QueueProblems() []monitor.Problem {
+	err := b.queue.failure.Load()
 	if err == nil {
 		return nil
 	}
@@ -39,7 +40,7 @@ func (q *queueCopy) problems() []monitor.Problem {
 		wire.RequestStream + " can be read again, which does not hold up the backup of the log: " + (*err).Error()}}
 }
 
-func (b *backup) readQueueChange(ctx context.Context, since queuediff.Cursor) (backupstore.QueueChange, error) {
+func (b *Backup) readQueueChange(ctx context.Context, since queuediff.Cursor) (backupstore.QueueChange, error) {
 	change, err := queuediff.Read(ctx, b.js, since)
 	s := b.state()
 	c := backupstore.QueueChange{Change: change, IsPlain: s.Format() < 8}
@@ -53,7 +54,7 @@ func (b *backup) readQueueChange(ctx context.Context, since queuediff.Cursor) (b
 }
 
 // saveRequests updates the file of queued requests. If the queue cannot be read, the file keeps its requests.
-func (b *backup) saveRequests(ctx context.Context) error {
+func (b *Backup) saveRequests(ctx context.Context) error {
 	file := filepath.Join(b.dir, site.BackupRequestsFile)
 	if !b.requestStamp.matches(file) {
 		b.queue.journal = backupstore.QueueJournal{}

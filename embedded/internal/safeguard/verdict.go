@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"slices"
@@ -13,7 +13,7 @@ import (
 )
 
 // A verdictKeeper holds a running node's verdict. A node that has stopped writing never resumes: it
-// restarts, and the next start judges the ledger afresh (invariant M3).
+// restarts, and the next start judges the ledger afresh (invariant M3 of package embedded).
 type verdictKeeper struct {
 	ledger *leadership.Authority
 	// publish is called with each new verdict before any caller sees it.
@@ -103,8 +103,8 @@ func areSuperseded(conflicts []marks.Conflict, superseded []marks.Mark) bool {
 	return slices.ContainsFunc(superseded, func(m marks.Mark) bool { return m.Time >= newest })
 }
 
-// verdict returns why the node does not write. It is empty if the node may.
-func (n *Node) verdict() trust.Verdict {
-	v, _ := n.marks.verdicts.current()
+// Verdict returns why the node does not write. It is empty if the node may.
+func (g *Guard) Verdict() trust.Verdict {
+	v, _ := g.verdicts.current()
 	return v
 }

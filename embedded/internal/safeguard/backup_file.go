@@ -1,4 +1,4 @@
-package embedded
+package safeguard
 
 import (
 	"context"
@@ -36,7 +36,7 @@ func (s fileStamp) matches(path string) bool {
 // checkLogFile verifies the exported log at path when this node has not written the file recently.
 // If the file is damaged, checkLogFile rewrites it from the live log. To avoid losing data, it does
 // so only if the live log contains the file's last entry.
-func (b *backup) checkLogFile(ctx context.Context, path string) error {
+func (b *Backup) checkLogFile(ctx context.Context, path string) error {
 	file, err := archive.Append(path)
 	if err != nil {
 		return fmt.Errorf("%w; move the file elsewhere, and the node will write a new one", err)
@@ -67,7 +67,7 @@ func (b *backup) checkLogFile(ctx context.Context, path string) error {
 	return errors.Join(os.Rename(fresh, path), atomicfile.Sync(filepath.Dir(path)))
 }
 
-func (b *backup) foreignBackupError() error {
+func (b *Backup) foreignBackupError() error {
 	return fmt.Errorf("backup directory %s either belongs to a different log or contains entries that are missing from this "+
 		"ledger's log", b.dir)
 }
@@ -76,7 +76,7 @@ func (b *backup) foreignBackupError() error {
 // as a stream sequence number. If a line of the file is damaged, it saves a copy of the file and
 // truncates the original just before that line, so that the remaining payloads are read from the
 // stream again.
-func (b *backup) checkPayloadFile(path string, stream jetstream.StreamState) error {
+func (b *Backup) checkPayloadFile(path string, stream jetstream.StreamState) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
