@@ -4,32 +4,20 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // When forwarding to the leader fails, a standby's console reports that the request may have taken
 // effect only if the standby actually sent it (specification section 20).
 func TestForwardErrorIsAmbiguousOnlyIfSent(t *testing.T) {
-	leader, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, MaxPayload: 1024, NoSigs: true, NoLog: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	leader.Start()
-	defer leader.Shutdown()
-	if !leader.ReadyForConnections(time.Minute) {
-		t.Fatal("the server does not start")
-	}
+	leader := testkit.StartNATS(t, &server.Options{MaxPayload: 1024})
 	// Connect with the same options as a node.
-	conn, err := nats.Connect(leader.ClientURL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	conn := leader.Connect(nats.ReconnectBufSize(-1), nats.MaxReconnects(-1))
 	asked, answered := make(chan struct{}), make(chan *wire.Error, 1)
 	if _, err := conn.Subscribe("silent", func(*nats.Msg) { close(asked) }); err != nil {
 		t.Fatal(err)

@@ -1,12 +1,9 @@
 package clustertest
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -15,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -104,98 +102,8 @@ func submitUntilSent(t testing.TB, producer *client.Client, arrived <-chan strin
 	return e
 }
 
-// A stallProxy sits between a client and the NATS server. Once the client has sent a trigger
-// string, the proxy holds back either that request or the server's replies until the test releases
-// them.
-type stallProxy struct {
-	listener     net.Listener
-	trigger      []byte
-	stallReplies bool          // if true, block the replies instead of the request
-	reached      chan struct{} // closed when the trigger is seen
-	release      chan struct{}
-	free         func() // closes the release channel at most once
-	wg           sync.WaitGroup
-	mu           sync.Mutex
-}
-
-func newStallProxy(t *testing.T, server, trigger string, answers bool) *stallProxy {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &stallProxy{listener: l, trigger: []byte(trigger), stallReplies: answers, reached: make(chan struct{}), release: make(chan struct{})}
-	s.free = sync.OnceFunc(func() { close(s.release) })
-	s.wg.Go(func() {
-		for {
-			from, err := l.Accept()
-			if err != nil {
-				return
-			}
-			to, err := net.Dial("tcp", server)
-			if err != nil {
-				from.Close()
-				continue
-			}
-			s.forward(from, to)
-		}
-	})
-	t.Cleanup(func() {
-		l.Close()
-		s.free()
-		s.wg.Wait() // wait for all connections to close
-	})
-	return s
-}
-
-// forward relays traffic in both directions for one connection. The trigger stalls only the first
-// connection on which it appears.
-func (s *stallProxy) forward(ledger, server net.Conn) {
-	triggered := false
-	var mu sync.Mutex
-	s.wg.Go(func() {
-		copyFiltered(server, ledger, func(b []byte) []byte {
-			if bytes.Contains(b, s.trigger) && s.markTriggered() {
-				mu.Lock()
-				triggered = true
-				mu.Unlock()
-				if !s.stallReplies {
-					<-s.release
-				}
-			}
-			return b
-		})
-	})
-	s.wg.Go(func() {
-		copyFiltered(ledger, server, func(b []byte) []byte {
-			mu.Lock()
-			still := triggered && s.stallReplies
-			mu.Unlock()
-			if still {
-				<-s.release
-			}
-			return b
-		})
-	})
-}
-
-// markTriggered records that the trigger has been seen, and reports whether this is the first time.
-func (s *stallProxy) markTriggered() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	select {
-	case <-s.reached:
-		return false
-	default:
-		close(s.reached)
-		return true
-	}
-}
-
-func (s *stallProxy) url() string { return "nats://" + s.listener.Addr().String() }
-
 // signal sends a signal to the process.
-func signal(p *testnode.Process, t testing.TB, what syscall.Signal) {
+func signal(t testing.TB, p *testnode.Process, what syscall.Signal) {
 	t.Helper()
 	if err := p.Process.Signal(what); err != nil {
 		t.Fatal(err)
@@ -249,23 +157,22 @@ func TestProcessSuspendedPastClaimExpiryDoesNotSend(t *testing.T) {
 	r.Stop()
 	x := r.SwitchToExternalServer()
 	r.Opts.FailoverTimeout = 0
-	proxy := newStallProxy(t, x.Server.Addr().String(), `"type":"dispatched"`, true)
-	p := r.Serve("--nats", proxy.url(), "--nkey", x.KeyFile)
-	// Kill the process first, because the proxy's cleanup waits for its connections to close.
-	t.Cleanup(p.Kill)
+	proxy := testkit.StartProxy(t, x.Server.Addr().String(), 0)
+	reached := proxy.Arm(testkit.HoldReplies, `"type":"dispatched"`)
+	p := r.Serve("--nats", "nats://"+proxy.Address, "--nkey", x.KeyFile)
 	producer, operator := testnode.Dial(t, x.Server.ClientURL(), r.Dir, "producer"), testnode.Dial(t, x.Server.ClientURL(), r.Dir, "operator")
 	e := testnode.RetryAcrossFailover(t, testnode.NewSubmitCall(producer, "c"))
 	log := x.AttachLog(r.OpenHome().LedgerID())
-	testnode.Receive(t, "it is claimed", proxy.reached)
+	testnode.Receive(t, "it is claimed", reached)
 	testnode.Eventually(t, "the claim is in the log", func() bool {
 		return testnode.CountEvents(testnode.ReadAll(t, log), events.TypeDispatched, e.EffectID) == 1
 	})
-	signal(p, t, syscall.SIGSTOP)
+	signal(t, p, syscall.SIGSTOP)
 	x.Join(r)
 	testnode.WantUnknown(t, awaitState(t, operator, e.EffectID, wire.StateUnknown), events.ReasonDispatcherLost)
 	testnode.WantUnknown(t, reconcileUntilReply(t, operator, e.EffectID, nil), events.ReasonDispatcherLost)
-	proxy.free()
-	signal(p, t, syscall.SIGCONT)
+	proxy.Restore()
+	signal(t, p, syscall.SIGCONT)
 	after := awaitState(t, operator, e.EffectID, wire.StateSettled)
 	testnode.WantSettled(t, after, events.OutcomeNoEffect)
 	if !after.Late || after.Reason != events.ReasonNotSent {
@@ -287,14 +194,14 @@ func TestSuspendedProcessReportsLateResult(t *testing.T) {
 	r.Stop()
 	x := r.SwitchToExternalServer()
 	r.Opts.FailoverTimeout = 0
-	proxy := newStallProxy(t, x.Server.Addr().String(), `"type":"settled"`, false)
-	p := r.Serve("--nats", proxy.url(), "--nkey", x.KeyFile)
-	t.Cleanup(p.Kill)
+	proxy := testkit.StartProxy(t, x.Server.Addr().String(), 0)
+	reached := proxy.Arm(testkit.HoldRequests, `"type":"settled"`)
+	p := r.Serve("--nats", "nats://"+proxy.Address, "--nkey", x.KeyFile)
 	producer, operator := testnode.Dial(t, x.Server.ClientURL(), r.Dir, "producer"), testnode.Dial(t, x.Server.ClientURL(), r.Dir, "operator")
 	e := testnode.RetryAcrossFailover(t, testnode.NewSubmitCall(producer, "c"))
 	log := x.AttachLog(r.OpenHome().LedgerID())
-	testnode.Receive(t, "its result is reported", proxy.reached)
-	signal(p, t, syscall.SIGSTOP)
+	testnode.Receive(t, "its result is reported", reached)
+	signal(t, p, syscall.SIGSTOP)
 	skip := testnode.UseSkippingClock(&r.Opts)
 	x.Join(r)
 	skip(time.Minute + aggregate.Grace) // the claim expires
@@ -306,8 +213,8 @@ func TestSuspendedProcessReportsLateResult(t *testing.T) {
 	go func() { defer close(asked); reconcileUntilReply(t, operator, e.EffectID, enough) }()
 	testnode.Receive(t, "the service is queried again", observed)
 	close(enough)
-	proxy.free()
-	signal(p, t, syscall.SIGCONT)
+	proxy.Restore()
+	signal(t, p, syscall.SIGCONT)
 	after := awaitState(t, operator, e.EffectID, wire.StateSettled)
 	testnode.WantSettled(t, after, events.OutcomeSucceeded)
 	if last := after.Attempts[len(after.Attempts)-1]; !after.Late || last.Result != events.AttemptSuperseded {

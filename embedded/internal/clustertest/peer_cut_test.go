@@ -1,8 +1,6 @@
 package clustertest
 
 import (
-	"bytes"
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,129 +13,19 @@ import (
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A lossyProxy sits between a client and the NATS server. Once the client has sent a trigger
-// string, the proxy drops all replies, although the server still receives the request.
-//
-// [lossyProxy.cutConnections] closes all connections and stops dropping replies. The proxy then
-// rejects new connections until [lossyProxy.allowConnections] is called.
-type lossyProxy struct {
-	listener net.Listener
-	server   string
-	trigger  []byte
-	wg       sync.WaitGroup
-
-	mu       sync.Mutex
-	dropping bool
-	disarmed bool
-	closed   bool
-	conns    []net.Conn
-}
-
-func newLossyProxy(t *testing.T, server, word string) *lossyProxy {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	f := &lossyProxy{listener: l, server: server, trigger: []byte(word)}
-	f.wg.Go(f.accept)
-	t.Cleanup(func() {
-		l.Close()
-		f.cutConnections()
-		f.wg.Wait()
-	})
-	return f
-}
-
-func (p *lossyProxy) accept() {
-	for {
-		client, err := p.listener.Accept()
-		if err != nil {
-			return
-		}
-		if !p.forward(client) {
-			client.Close()
-		}
-	}
-}
-
-func (p *lossyProxy) forward(client net.Conn) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed {
-		return false
-	}
-	server, err := net.Dial("tcp", p.server)
-	if err != nil {
-		return false
-	}
-	p.conns = append(p.conns, client, server)
-	p.wg.Go(func() { copyFiltered(server, client, p.filterRequest) })
-	p.wg.Go(func() { copyFiltered(client, server, p.filterReply) })
-	return true
-}
-
-func copyFiltered(to, from net.Conn, filter func([]byte) []byte) {
-	defer to.Close()
-	defer from.Close()
-	buf := make([]byte, 64<<10)
-	for {
-		n, err := from.Read(buf)
-		if n > 0 {
-			if _, err := to.Write(filter(buf[:n])); err != nil {
-				return
-			}
-		}
-		if err != nil {
-			return
-		}
-	}
-}
-
-func (p *lossyProxy) filterRequest(b []byte) []byte {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.dropping = p.dropping || !p.disarmed && bytes.Contains(b, p.trigger)
-	return b
-}
-
-func (p *lossyProxy) filterReply(b []byte) []byte {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.dropping {
-		return nil
-	}
-	return b
-}
-
-// cutConnections closes all connections.
-func (p *lossyProxy) cutConnections() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, c := range p.conns {
-		c.Close()
-	}
-	p.conns, p.dropping, p.disarmed, p.closed = nil, false, true, true
-}
-
-func (p *lossyProxy) allowConnections() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = false
-}
-
-// dial connects through the proxy as the ledger's user.
-func (p *lossyProxy) dial(x *testnode.ExternalServer) *nats.Conn {
+// dialThrough connects through the proxy as the ledger's user.
+func dialThrough(p *testkit.Proxy, x *testnode.ExternalServer) *nats.Conn {
 	x.Helper()
 	keys, err := home.LoadServiceKeys(x.KeyFile)
 	if err != nil {
 		x.Fatal(err)
 	}
-	conn, err := natsserver.Dial(x.Context(), "nats://"+p.listener.Addr().String(), natsserver.Ledger, keys[natsserver.Ledger], testnode.NewLogger())
+	conn, err := natsserver.Dial(x.Context(), "nats://"+p.Address, natsserver.Ledger, keys[natsserver.Ledger], testnode.NewLogger())
 	if err != nil {
 		x.Fatal(err)
 	}
@@ -151,16 +39,17 @@ func TestEffectIsSentOnceAfterDisconnectDuringClaim(t *testing.T) {
 	t.Parallel()
 	d := newPeerServer(t)
 	o := newRemoteDispatcher(d.x, d.id)
-	f := newLossyProxy(t, d.x.Server.Addr().String(), wire.NodeSubject(d.id, wire.NodeClaim))
+	f := testkit.StartProxy(t, d.x.Server.Addr().String(), 0)
+	f.Arm(testkit.DropReplies, wire.NodeSubject(d.id, wire.NodeClaim))
 	// This short timeout is meant for the requests that the proxy loses. If a slow machine makes
 	// another request time out, the test takes longer but has the same outcome, because the
 	// dispatcher keeps watching the log for its claim and keeps retrying to report the result.
-	o.conn.Conn, o.conn.timeout = f.dial(d.x), 500*time.Millisecond
+	o.conn.Conn, o.conn.timeout = dialThrough(f, d.x), 500*time.Millisecond
 	e := d.admit("cut").ID
 	o.start(t)
 	testnode.Eventually(t, "the claim is in the log", func() bool { return d.State().Effect(e).Claim != nil })
-	f.cutConnections()
-	f.allowConnections()
+	f.Cut()
+	f.Restore()
 	testnode.Eventually(t, "it settles", func() bool { return d.State().Effect(e).Settled != nil })
 	if got := d.State().Effect(e); got.Settled.Outcome != events.OutcomeSucceeded || got.Claim.Dispatcher != o.self {
 		t.Fatalf("%+v %+v", got.Settled, got.Claim)
@@ -188,15 +77,15 @@ func TestPeerRequestsAreNotBuffered(t *testing.T) {
 	d := newPeerServer(t)
 	// Admit the effect first, because the remote created below does not follow the log.
 	e := d.admit("c")
-	f := newLossyProxy(t, d.x.Server.Addr().String(), "no word")
-	conn := f.dial(d.x)
+	f := testkit.StartProxy(t, d.x.Server.Addr().String(), 0)
+	conn := dialThrough(f, d.x)
 	remote := peer.NewRemote(peer.Config{Timeout: 2 * time.Second, Logger: testnode.NewLogger()}, conn, d.Log, d.State())
 	d.awaitServing(remote)
-	f.cutConnections()
+	f.Cut()
 	testnode.Eventually(t, "the connection is lost", conn.IsReconnecting)
 	_, err := remote.Do(t.Context(), events.SystemActor, newClaimCommand(e, "n"))
 	testnode.WantRefusal(t, err, wire.CommitUnknown)
-	f.allowConnections()
+	f.Restore()
 	d.awaitServing(remote) // a buffered claim would have been sent before this request
 	if n := testnode.CountEvents(testnode.ReadAll(t, d.Log), events.TypeDispatched, ""); n != 0 {
 		t.Fatalf("%d claims were sent after the reconnect", n)

@@ -295,9 +295,9 @@ func (f *testDeployment) runFaultRound(pause, frozen time.Duration) {
 	f.logStep("the leader, node %d, is frozen", i)
 	f.injectOutage(func() {
 		f.interruptNode(i, func() {
-			signal(f.nodes[i], f, syscall.SIGSTOP)
+			signal(f, f.nodes[i], syscall.SIGSTOP)
 			time.Sleep(frozen)
-			signal(f.nodes[i], f, syscall.SIGCONT)
+			signal(f, f.nodes[i], syscall.SIGCONT)
 		})
 	})
 	time.Sleep(pause)

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
@@ -155,9 +156,7 @@ func newProgramLedger(b *testing.B) *programLedger {
 	tiertest.System(b)
 	program := os.Getenv("EFFECTD_BENCH_PROGRAM")
 	if program == "" {
-		var err error
-		program, err = testnode.BuildEffectdOnce()
-		testnode.Must(b, err)
+		program = testkit.Effectd(b)
 	}
 	b.ReportMetric(0, "ns/op")
 	return &programLedger{Fixture: &testnode.Fixture{TB: b, Dir: filepath.Join(b.TempDir(), "data")}, b: b,

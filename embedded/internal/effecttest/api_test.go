@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -232,8 +233,8 @@ func TestHTTPRequestsFailWhenLeaderIsDisconnected(t *testing.T) {
 	token, _ := leader.IssueToken("producer")
 	leader.Stop()
 	x := leader.SwitchToExternalServer()
-	link := testnode.NewTCPProxy(t, x.Server.Addr().String(), 0)
-	leader.Opts.NATSURL, leader.Opts.API, leader.Opts.FailoverTimeout = "nats://"+link.Address(), "127.0.0.1:0", 0
+	link := testkit.StartProxy(t, x.Server.Addr().String(), 0)
+	leader.Opts.NATSURL, leader.Opts.API, leader.Opts.FailoverTimeout = "nats://"+link.Address, "127.0.0.1:0", 0
 	leader.Start()
 	t.Cleanup(leader.Stop)
 	standby := x.Join(leader)

@@ -42,7 +42,7 @@ func TestEffectIsNotSentIfSecretChangesAfterPermit(t *testing.T) {
 	}
 	s.CheckSends(t, 0)
 	testnode.WantSettled(t, r.Submit("r", "again"), events.OutcomeSucceeded)
-	if got := s.Headers[0].Get("Authorization"); got != "Bearer second" {
+	if got := s.Sends()[0].Header.Get("Authorization"); got != "Bearer second" {
 		t.Fatalf("sent %q", got)
 	}
 

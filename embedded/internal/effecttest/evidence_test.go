@@ -20,12 +20,6 @@ func respondWith(status int, body string) http.HandlerFunc {
 	}
 }
 
-func setQueryHandler(s *testnode.Service, f http.HandlerFunc) {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	s.Query = f
-}
-
 // eventTypes returns the types of an effect's events, in order.
 func eventTypes(r *testnode.Fixture, id events.EffectID) string {
 	r.Helper()
@@ -59,9 +53,9 @@ func TestSuccessRequiresProviderRef(t *testing.T) {
 	}
 	r.CheckBudget(5, 0, 5)
 	// This response does not prove whether the charge exists.
-	setQueryHandler(s, respondWith(200, `{"items":[{"id":0,"amount":5}]}`))
+	s.SetQueryHandler(respondWith(200, `{"items":[{"id":0,"amount":5}]}`))
 	testnode.WantUnknown(t, reconcile(r, e.EffectID), events.ReasonUnclassified)
-	setQueryHandler(s, respondWith(200, `{"items":[{"id":4711,"amount":5}]}`))
+	s.SetQueryHandler(respondWith(200, `{"items":[{"id":4711,"amount":5}]}`))
 	if e = reconcile(r, e.EffectID); e.ProviderRef != "4711" {
 		t.Fatal(testnode.FormatEffect(e))
 	}
@@ -79,12 +73,12 @@ func TestAcceptedEffectCanCompleteWithFailure(t *testing.T) {
 			"    - {when: response.json.state == 'pending', outcome: succeeded, means: accepted}\n")
 	first, second := r.Submit("r", "1"), r.Submit("r", "2")
 	testnode.WantSettled(t, first, events.OutcomeSucceeded)
-	setQueryHandler(s, respondWith(200, `{"state":"pending"}`))
+	s.SetQueryHandler(respondWith(200, `{"state":"pending"}`))
 	e := reconcile(r, first.EffectID)
 	if e.Completion != nil || len(e.Attempts) != 1 || e.Attempts[0].Result != events.AttemptInconclusive || e.Attempts[0].Unanswered {
 		t.Fatal(testnode.FormatEffect(e))
 	}
-	setQueryHandler(s, respondWith(200, `{"state":"failed","cost":7}`))
+	s.SetQueryHandler(respondWith(200, `{"state":"failed","cost":7}`))
 	e = reconcile(r, first.EffectID)
 	testnode.WantSettled(t, e, events.OutcomeSucceeded)
 	if c := e.Completion; c == nil || c.Outcome != events.OutcomeFailed || c.Cost["usd_cents"] != 2 || c.At.IsZero() || c.Evidence.Status != 200 {
@@ -172,7 +166,7 @@ func TestUnansweredQueriesDoNotCount(t *testing.T) {
 	s.SetHandler(testnode.DropConnection)
 	r := testnode.Start(t, s)
 	e := r.Submit("r", "c")
-	setQueryHandler(s, respondWith(401, `{"error":"no such token"}`))
+	s.SetQueryHandler(respondWith(401, `{"error":"no such token"}`))
 	for range 10 {
 		e = reconcile(r, e.EffectID)
 		last := e.Attempts[len(e.Attempts)-1]

@@ -99,9 +99,7 @@ func TestEachNotificationIsSentOnce(t *testing.T) {
 	r.Restart()
 	receiver.setRejecting(false)
 	testnode.Eventually(t, "the notification arrives after the restart", func() bool { return receiver.count("approval", string(waits)) == 1 })
-	s.Mu.Lock()
-	s.Handler = func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
-	s.Mu.Unlock()
+	s.SetHandler(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	for _, causal := range []string{"lost-1", "lost-2", "lost-3"} {
 		lost := submit(causal, 1000)
 		testnode.Eventually(t, "the unknown effect is notified", func() bool { return receiver.count("unknown", string(lost)) == 1 })

@@ -71,12 +71,7 @@ func TestNotFoundIsConclusiveOnlyIfDeclared(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := testnode.NewService(t)
-			s.SetHandler(func(w http.ResponseWriter, r *http.Request) {
-				s.Mu.Lock()
-				delete(s.Requests, r.Header.Get("Idempotency-Key"))
-				s.Mu.Unlock()
-				testnode.DropConnection(w, r)
-			})
+			s.SetHandler(s.DropCharge)
 			r := testnode.Start(t, s, "reconcile:\n", "reconcile:\n"+c.declared)
 			e := r.Submit("r", "c")
 			testnode.WantUnknown(t, e, events.ReasonResponseLost)
@@ -108,9 +103,7 @@ func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 		testnode.WantUnknown(t, reconcile(r, e.EffectID), events.ReasonResponseLost)
 	}
 	r.CheckBudget(5, 0, 5)
-	s.Mu.Lock()
-	s.Query = nil
-	s.Mu.Unlock()
+	s.SetQueryHandler(nil)
 	testnode.WantSettled(t, reconcile(r, e.EffectID), events.OutcomeSucceeded)
 	s.CheckSends(t, 1)
 }
@@ -119,12 +112,7 @@ func TestInconclusiveNotFoundNeverSettles(t *testing.T) {
 func TestNotFoundSettlesAfterWindow(t *testing.T) {
 	t.Parallel()
 	s := testnode.NewService(t)
-	s.SetHandler(func(w http.ResponseWriter, r *http.Request) {
-		s.Mu.Lock()
-		delete(s.Requests, r.Header.Get("Idempotency-Key"))
-		s.Mu.Unlock()
-		testnode.DropConnection(w, r)
-	})
+	s.SetHandler(s.DropCharge)
 	r := testnode.New(t, s, "reconcile:\n", testnode.ConclusiveNotFoundEdit+"  settling_window: 1h\n")
 	skip := testnode.UseSkippingClock(&r.Opts)
 	r.Start()
@@ -284,7 +272,7 @@ adapter: {headers: {Authorization: "Bearer ${secret.TEST_CHARGE_TOKEN}"}, `)
 		r.WriteFile("secrets/TEST_CHARGE_TOKEN", "very-secret-value\n")
 		e = r.Submit("r", "with")
 		testnode.WantSettled(t, e, events.OutcomeSucceeded)
-		if got := s.Headers[0].Get("Authorization"); got != "Bearer very-secret-value" {
+		if got := s.Sends()[0].Header.Get("Authorization"); got != "Bearer very-secret-value" {
 			t.Fatalf("sent %q", got)
 		}
 		r.CheckBudget(0, 5, 0)

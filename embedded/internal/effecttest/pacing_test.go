@@ -123,7 +123,7 @@ func TestPaymentsWaitForServiceToRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restored := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(s.Serve)}}
+	restored := &httptest.Server{Listener: listener, Config: &http.Server{Handler: s.Config.Handler}}
 	restored.Start()
 	defer restored.Close()
 	wait()
@@ -159,10 +159,10 @@ func TestPaymentsAreSentOnceDuringSecretRotation(t *testing.T) {
 	waitBefore()
 	waitAfter()
 	s.CheckSends(t, 2*half)
-	for _, h := range s.Headers {
-		account := map[string]string{"Bearer old-secret": "old", "Bearer new-secret": "new"}[h.Get("Authorization")]
-		if body := h.Get("Test-Body"); body != fmt.Sprintf(`{"account":%q,"amount":5}`, account) {
-			t.Errorf("%s was sent with %q", body, h.Get("Authorization"))
+	for _, send := range s.Sends() {
+		account := map[string]string{"Bearer old-secret": "old", "Bearer new-secret": "new"}[send.Header.Get("Authorization")]
+		if send.Body != fmt.Sprintf(`{"account":%q,"amount":5}`, account) {
+			t.Errorf("%s was sent with %q", send.Body, send.Header.Get("Authorization"))
 		}
 	}
 
@@ -173,8 +173,8 @@ func TestPaymentsAreSentOnceDuringSecretRotation(t *testing.T) {
 		t.Fatalf("effect = %s, want it retryable with the reason credential_changed", testnode.FormatEffect(e))
 	}
 	testnode.WantSettled(t, submitWithRetryFlag(r, "late"), events.OutcomeSucceeded)
-	checkSendCountForKey(s, t, late.IdempotencyKey, 1)
-	if got := s.Headers[2*half].Get("Authorization"); got != "Bearer new-secret" {
+	checkSendCountForKey(t, s, late.IdempotencyKey, 1)
+	if got := s.Sends()[2*half].Header.Get("Authorization"); got != "Bearer new-secret" {
 		t.Errorf("the retry was sent with %q", got)
 	}
 	r.Verify(testnode.ReadAll(t, r.AttachLog()))

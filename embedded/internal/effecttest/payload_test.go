@@ -281,7 +281,7 @@ func TestNewLeaderDecryptsPayloads(t *testing.T) {
 		t.Fatal(err)
 	}
 	testnode.WantSettled(t, settled, events.OutcomeSucceeded)
-	checkSendCountForKey(s, t, e.IdempotencyKey, 2)
+	checkSendCountForKey(t, s, e.IdempotencyKey, 2)
 }
 
 // A payload is deleted automatically once its effect has been in a terminal state for the duration

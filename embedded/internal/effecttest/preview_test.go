@@ -30,7 +30,7 @@ const previewPolicy = testnode.LargeChargePolicy + `permit (principal, action ==
 func newPreviewFixture(t *testing.T, policy string, read http.HandlerFunc) (*testnode.Service, *testnode.Fixture) {
 	t.Helper()
 	s := testnode.NewService(t)
-	s.Query = read
+	s.SetQueryHandler(read)
 	r := testnode.New(t, s, "outcomes:\n", strings.ReplaceAll(previewEdit, "URL", s.URL))
 	r.WriteFile("secrets/TOKEN", "very-secret")
 	r.WriteFile("policy.cedar", policy)

@@ -24,11 +24,9 @@ func resubmit(r *testnode.Fixture, id events.EffectID) (wire.Effect, error) {
 
 // checkSendCountForKey checks that the service has received exactly `want` requests with the given
 // idempotency key.
-func checkSendCountForKey(s *testnode.Service, t testing.TB, key events.IdempotencyKey, want int) {
+func checkSendCountForKey(t testing.TB, s *testnode.Service, key events.IdempotencyKey, want int) {
 	t.Helper()
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	if n := s.Requests[string(key)]; n != want {
+	if n := s.RequestCount(key); n != want {
 		t.Fatalf("%d sends of the key, want %d", n, want)
 	}
 }
@@ -59,9 +57,9 @@ func TestResubmitWithSameKeySettlesEffect(t *testing.T) {
 		t.Fatal(testnode.FormatEffect(settled))
 	}
 	r.CheckBudget(0, 5, 0)
-	checkSendCountForKey(s, t, e.IdempotencyKey, 3)
-	for i := range s.Headers {
-		if s.Headers[i].Get("Idempotency-Key") != string(e.IdempotencyKey) {
+	checkSendCountForKey(t, s, e.IdempotencyKey, 3)
+	for _, send := range s.Sends() {
+		if send.Key != string(e.IdempotencyKey) {
 			t.Fatal("a request had a different key")
 		}
 	}
@@ -120,7 +118,7 @@ func TestUnsafeResubmitIsRefused(t *testing.T) {
 			}
 			_, err := resubmit(r, e.EffectID)
 			testnode.WantRefusal(t, err, c.code)
-			checkSendCountForKey(s, t, e.IdempotencyKey, 1)
+			checkSendCountForKey(t, s, e.IdempotencyKey, 1)
 			if after := r.GetEffect(e.EffectID); len(after.Attempts) != 0 {
 				t.Fatalf("effect = %s, want no attempts", testnode.FormatEffect(after))
 			}
@@ -153,9 +151,9 @@ func TestKillDuringResubmissionIsInconclusive(t *testing.T) {
 	if after.State != wire.StateUnknown || after.Attempts[0].Result != events.AttemptInconclusive {
 		t.Fatalf("effect = %s, want unknown with an inconclusive attempt", testnode.FormatEffect(after))
 	}
-	checkSendCountForKey(s, t, e.IdempotencyKey, 2)
+	checkSendCountForKey(t, s, e.IdempotencyKey, 2)
 	testnode.WantSettled(t, reconcile(r, e.EffectID), events.OutcomeSucceeded)
-	checkSendCountForKey(s, t, e.IdempotencyKey, 2)
+	checkSendCountForKey(t, s, e.IdempotencyKey, 2)
 }
 
 // An effect that runs a program can also be resubmitted with the same idempotency key, if its

@@ -56,7 +56,7 @@ func TestRetriesReuseFirstIdempotencyKey(t *testing.T) {
 	if repeat := r.Submit("r", "c"); repeat.EffectID != first.EffectID || !repeat.Repeat {
 		t.Fatalf("without the retry flag: effect = %s, want a repeat of the first attempt", testnode.FormatEffect(repeat))
 	}
-	checkSendCountForKey(s, t, first.IdempotencyKey, 1)
+	checkSendCountForKey(t, s, first.IdempotencyKey, 1)
 
 	if second := submitWithRetryFlag(r, "c"); second.RetryNumber != 2 || second.CausalID != "c#2" || !second.Retryable {
 		t.Fatalf("second attempt = %s, want the retryable attempt c#2", testnode.FormatEffect(second))
@@ -70,7 +70,7 @@ func TestRetriesReuseFirstIdempotencyKey(t *testing.T) {
 	if e := r.GetEffect(first.EffectID); e.Retryable || e.LatestAttempt != third.EffectID {
 		t.Fatalf("first attempt = %s, want it not retryable and linked to the third", testnode.FormatEffect(e))
 	}
-	checkSendCountForKey(s, t, first.IdempotencyKey, 3)
+	checkSendCountForKey(t, s, first.IdempotencyKey, 3)
 	r.CheckBudget(0, 5, 0)
 	r.Stop()
 	r.Verify(r.ReadStoredLog())
@@ -108,17 +108,17 @@ func TestRetryAfterRestoreDoesNotChargeTwice(t *testing.T) {
 	first := r.Submit("r", "c")
 	afterFirst := backUp()
 	testnode.WantSettled(t, submitWithRetryFlag(r, "c"), events.OutcomeSucceeded)
-	checkSendCountForKey(s, t, first.IdempotencyKey, 2)
+	checkSendCountForKey(t, s, first.IdempotencyKey, 2)
 
 	restore(afterFirst)
 	if e := submitWithRetryFlag(r, "c"); e.EffectID != first.EffectID || !e.Repeat || e.Retryable {
 		t.Fatal(testnode.FormatEffect(e))
 	}
-	checkSendCountForKey(s, t, first.IdempotencyKey, 2)
+	checkSendCountForKey(t, s, first.IdempotencyKey, 2)
 
 	restore(beforeStep)
 	testnode.WantSettled(t, submitWithRetryFlag(r, "c"), events.OutcomeSucceeded)
-	checkSendCountForKey(s, t, first.IdempotencyKey, 3)
+	checkSendCountForKey(t, s, first.IdempotencyKey, 3)
 	if total := s.TotalCharged(); total != 5 {
 		t.Errorf("the service charged %d, want 5", total)
 	}

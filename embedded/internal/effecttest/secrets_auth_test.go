@@ -68,7 +68,7 @@ func echoCredentials(status int) http.HandlerFunc {
 		w.WriteHeader(status)
 		_, _ = w.Write(events.CanonicalOf(map[string]string{
 			"marker": echoedMarker, "authorization": r.Header.Get("Authorization"), "error": all, "error_description": all,
-			"base64": base64.StdEncoding.EncodeToString([]byte(all)), "url": url.QueryEscape(all), "body": r.Header.Get("Test-Body"),
+			"base64": base64.StdEncoding.EncodeToString([]byte(all)), "url": url.QueryEscape(all), "body": testnode.PeekBody(r),
 		}))
 	}
 }
@@ -124,7 +124,7 @@ func TestCredentialsNeverLeak(t *testing.T) {
 			for _, operation := range []string{"plain", "protected"} {
 				h.sendEffectsWithEachOutcome(s, operation)
 			}
-			if sent := fmt.Sprint(s.Headers); !strings.Contains(sent, c.proof) || !strings.Contains(sent, secretText) {
+			if sent := fmt.Sprint(s.Sends()); !strings.Contains(sent, c.proof) || !strings.Contains(sent, secretText) {
 				t.Fatalf("the service did not receive the credential and the protected field: %s", sent)
 			}
 			h.recordReply(h.UserClient("operator").List(t.Context(), wire.ListRequest{}))
@@ -168,7 +168,7 @@ func (lr *leakFixture) recordEffect(e wire.Effect) {
 // each effect.
 func (lr *leakFixture) sendEffectsWithEachOutcome(s *testnode.Service, operation string) {
 	lr.Helper()
-	setQueryHandler(s, echoCredentials(http.StatusCreated))
+	s.SetQueryHandler(echoCredentials(http.StatusCreated))
 	for _, status := range []int{http.StatusCreated, http.StatusPaymentRequired, http.StatusUnauthorized} {
 		s.SetHandler(echoCredentials(status))
 		e := lr.submitAuthEffect(operation, fmt.Sprint(status))

@@ -134,7 +134,7 @@ func (lr *leakFixture) submit(operation, causal string, want wire.State, outcome
 func echoHandler(status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
-		fmt.Fprintf(w, "heard %s and %s", r.Header.Get("Authorization"), r.Header.Get("Test-Body"))
+		fmt.Fprintf(w, "heard %s and %s", r.Header.Get("Authorization"), testnode.PeekBody(r))
 	}
 }
 
@@ -185,9 +185,7 @@ func TestSecretsNeverLeak(t *testing.T) {
 	h.submit("hush", "unclassified", wire.StateUnknown, "")
 	s.SetHandler(testnode.DropConnection)
 	asked, again := h.submit("hush", "lost-asked", wire.StateUnknown, ""), h.submit("hush", "lost-again", wire.StateUnknown, "")
-	s.Mu.Lock()
-	s.Query = echoHandler(http.StatusCreated)
-	s.Mu.Unlock()
+	s.SetQueryHandler(echoHandler(http.StatusCreated))
 	s.SetHandler(echoHandler(http.StatusCreated))
 	for id, method := range map[events.EffectID]events.Method{asked.EffectID: events.MethodQuery, again.EffectID: events.MethodResubmitSameKey} {
 		e, err := operator.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: id, Method: method})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
@@ -17,25 +18,19 @@ import (
 var throttlingEdits = slices.Concat(testnode.ProtectedPayloadEdits,
 	[]string{"reconcile:", "  - {when: response.status == 429, outcome: no_effect, retry: true}\nkeep_trying: true\nexpires: 1h\nreconcile:"})
 
-// A gatedService records the body of each send. It holds the first one until it is opened, and answers it with 429.
+// A gatedService holds the first send until it is opened, and answers it with 429.
 type gatedService struct {
 	*testnode.Service
-	arrived chan struct{}
-	open    func()
-
-	bodiesMu sync.Mutex
-	bodies   []string
+	arrived    chan struct{}
+	open       func()
+	hasArrived atomic.Bool
 }
 
 func newGatedService(t *testing.T) *gatedService {
 	gate := make(chan struct{})
 	s := &gatedService{Service: testnode.NewService(t), arrived: make(chan struct{}), open: sync.OnceFunc(func() { close(gate) })}
 	s.SetHandler(func(w http.ResponseWriter, r *http.Request) {
-		s.bodiesMu.Lock()
-		s.bodies = append(s.bodies, r.Header.Get("Test-Body"))
-		isFirst := len(s.bodies) == 1
-		s.bodiesMu.Unlock()
-		if !isFirst {
+		if s.hasArrived.Swap(true) {
 			s.RespondOK(w, r)
 			return
 		}
@@ -53,9 +48,11 @@ func (s *gatedService) wantAmounts(t *testing.T, amounts ...int) {
 	for _, amount := range amounts {
 		want = append(want, fmt.Sprintf(`{"account":"a-1","amount":%d}`, amount))
 	}
-	s.bodiesMu.Lock()
-	defer s.bodiesMu.Unlock()
-	if got := slices.Sorted(slices.Values(s.bodies)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+	var bodies []string
+	for _, send := range s.Sends() {
+		bodies = append(bodies, send.Body)
+	}
+	if got := slices.Sorted(slices.Values(bodies)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("sends = %v, want the amounts %v", got, amounts)
 	}
 }

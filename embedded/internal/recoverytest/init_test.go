@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded"
@@ -16,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -131,30 +131,12 @@ func TestInitRefusesAnotherLedgersStream(t *testing.T) {
 // permissions.
 func TestInitRefusesUnauthenticatedServer(t *testing.T) {
 	t.Parallel()
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	x := &testnode.ExternalServer{TB: t, Server: srv}
-	t.Cleanup(x.Stop)
-	srv.Start()
-	if !srv.ReadyForConnections(testnode.WaitTimeout) {
-		t.Fatal("the server is not ready")
-	}
-	_, err = embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(t.TempDir(), "data"), NATSURL: srv.ClientURL(), Logger: testnode.NewLogger()})
+	srv := testkit.StartNATS(t, &server.Options{JetStream: true, StoreDir: t.TempDir()})
+	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(t.TempDir(), "data"), NATSURL: srv.ClientURL(), Logger: testnode.NewLogger()})
 	if !errors.Is(err, embedded.ErrServer) {
 		t.Fatal(err)
 	}
-	conn, err := nats.Connect(srv.ClientURL(), nats.Timeout(testnode.WaitTimeout))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
-	js, err := jetstream.New(conn)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := js.Stream(t.Context(), wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
+	if _, err := srv.ConnectJetStream().Stream(t.Context(), wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		t.Errorf("the stream: %v", err)
 	}
 }

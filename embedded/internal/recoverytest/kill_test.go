@@ -3,7 +3,6 @@ package recoverytest
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"path/filepath"
@@ -261,9 +260,7 @@ func compareWithService(t testing.TB, o *client.Client, s *testnode.Service, kno
 	if len(twice) > 0 {
 		t.Fatalf("sent twice: %v", twice)
 	}
-	s.Mu.Lock()
-	served := maps.Clone(s.Requests)
-	s.Mu.Unlock()
+	served := s.CountByKey()
 	for id, admitted := range known.effects {
 		e, err := o.Get(t.Context(), wire.GetRequest{EffectID: id})
 		if err != nil {

@@ -142,7 +142,7 @@ func newSimWorld(t *testing.T, rng *rand.Rand, seen *situations, layout simLayou
 	w.story = append(w.story, fmt.Sprintf("%+v", layout))
 	s := testnode.NewService(t)
 	s.SetHandler(func(rw http.ResponseWriter, r *http.Request) {
-		_, account, _ := strings.Cut(r.Header.Get("Test-Body"), `"account":"a-`)
+		_, account, _ := strings.Cut(testnode.PeekBody(r), `"account":"a-`)
 		account, _, _ = strings.Cut(account, `"`)
 		w.mu.Lock()
 		if w.sends[account]++; w.sends[account] == 1 {

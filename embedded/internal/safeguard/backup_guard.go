@@ -106,7 +106,8 @@ func (b *Backup) DelayProblems() []monitor.Problem {
 		age.Truncate(time.Second).String() + " ago; " + b.describeDelay()}}
 }
 
-// Failure returns how long the updates have been failing, and why. It returns nil if the last one succeeded.
+// Failure returns how long the updates have been failing, and why. The error is nil if the last
+// update succeeded.
 func (b *Backup) Failure() (time.Duration, error) {
 	if f := b.failure.Load(); f != nil {
 		return time.Since(f.since), f.err

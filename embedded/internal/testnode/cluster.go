@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -28,7 +28,7 @@ import (
 type Cluster struct {
 	testing.TB
 	Members [3]*ClusterServer
-	proxies [3][3]*tcpProxy // indexed by source, then destination
+	proxies [3][3]*testkit.Proxy // indexed by source, then destination
 	KeyFile string
 }
 
@@ -39,19 +39,6 @@ type ClusterServer struct {
 	Cmd          *exec.Cmd
 	exited       chan struct{}
 }
-
-// stockServerBinary returns the path of an unmodified nats-server binary, which it builds on first
-// use.
-var stockServerBinary = sync.OnceValues(func() (string, error) {
-	if err := createBinDir(); err != nil {
-		return "", err
-	}
-	file := filepath.Join(binDir, "nats-server")
-	if out, err := exec.Command("go", "build", "-o", file, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build: %w\n%s", err, out)
-	}
-	return file, nil
-})
 
 // NewCluster starts a cluster of three servers, and configures them to accept the keys of the
 // partially initialized ledger in h. EFFECTD_BENCH_ROUND_TRIP adds a delay between the servers.
@@ -76,8 +63,8 @@ func NewCluster(t testing.TB, h *home.Home, stores [3]string) *Cluster {
 		var routes []string
 		for j, other := range c.Members {
 			if i != j {
-				c.proxies[i][j] = NewTCPProxy(t, fmt.Sprintf("127.0.0.1:%d", other.peer), roundTrip/2)
-				routes = append(routes, fmt.Sprintf("nats-route://%s", c.proxies[i][j].Address()))
+				c.proxies[i][j] = testkit.StartProxy(t, fmt.Sprintf("127.0.0.1:%d", other.peer), roundTrip/2)
+				routes = append(routes, fmt.Sprintf("nats-route://%s", c.proxies[i][j].Address))
 			}
 		}
 		text, err := h.ServerConfig(c.KeyFile, cmp.Or(stores[i], t.TempDir()))
@@ -102,12 +89,8 @@ func NewCluster(t testing.TB, h *home.Home, stores [3]string) *Cluster {
 
 func (c *Cluster) Start(i int) {
 	c.Helper()
-	file, err := stockServerBinary()
-	if err != nil {
-		c.Fatal(err)
-	}
 	m := c.Members[i]
-	m.Cmd, m.exited = exec.Command(file, "-c", m.Config), make(chan struct{})
+	m.Cmd, m.exited = exec.Command(testkit.NATSBinary(c), "-c", m.Config), make(chan struct{})
 	if testing.Verbose() {
 		m.Cmd.Stderr = io.Discard
 	}
@@ -147,12 +130,12 @@ func (c *Cluster) URLs(i int) string {
 }
 
 // Partition disconnects server i from the other two.
-func (c *Cluster) Partition(i int) { c.forEachProxy(i, (*tcpProxy).Cut) }
+func (c *Cluster) Partition(i int) { c.forEachProxy(i, (*testkit.Proxy).Cut) }
 
 // Heal ends a partition by reconnecting server i to the other two servers.
-func (c *Cluster) Heal(i int) { c.forEachProxy(i, (*tcpProxy).Restore) }
+func (c *Cluster) Heal(i int) { c.forEachProxy(i, (*testkit.Proxy).Restore) }
 
-func (c *Cluster) forEachProxy(i int, do func(*tcpProxy)) {
+func (c *Cluster) forEachProxy(i int, do func(*testkit.Proxy)) {
 	for j := range c.Members {
 		if i != j {
 			do(c.proxies[i][j])

@@ -19,13 +19,14 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit"
 )
 
 // An ExternalServer is a standalone NATS server that uses the configuration that effectd generates.
 type ExternalServer struct {
 	testing.TB
 	Options *server.Options
-	Server  *server.Server
+	Server  *testkit.NATS
 	KeyFile string
 }
 
@@ -58,33 +59,16 @@ func NewExternalServer(t testing.TB, h *home.Home, store string, edits ...func(s
 	if err := x.Options.ProcessConfigString(text); err != nil {
 		t.Fatal(err)
 	}
-	x.Options.Host, x.Options.Port = "127.0.0.1", porttest.Free(t)
-	x.Options.NoSigs, x.Options.NoLog, x.Options.AuthTimeout, x.Options.DisableShortFirstPing = true, true, WaitTimeout.Seconds(), true
-	t.Cleanup(x.Stop)
-	x.Start()
+	x.Options.Port = porttest.Free(t)
+	x.Options.AuthTimeout, x.Options.DisableShortFirstPing = WaitTimeout.Seconds(), true
+	x.Server = testkit.StartNATS(t, x.Options)
 	return x
 }
 
-// Start starts the server. A restarted server listens on the same port as before.
-func (es *ExternalServer) Start() {
-	es.Helper()
-	var err error
-	if es.Server, err = server.NewServer(es.Options.Clone()); err != nil {
-		es.Fatal(err)
-	}
-	es.Server.Start()
-	if !es.Server.ReadyForConnections(WaitTimeout) {
-		es.Fatal("the server is not ready")
-	}
-}
+// Start restarts the server on the same port.
+func (es *ExternalServer) Start() { es.Server.Restart() }
 
-func (es *ExternalServer) Stop() {
-	if es.Server != nil {
-		es.Server.Shutdown()
-		es.Server.WaitForShutdown()
-		es.Server = nil
-	}
-}
+func (es *ExternalServer) Stop() { es.Server.Stop() }
 
 // Connect connects to JetStream as the ledger's user.
 func (es *ExternalServer) Connect() jetstream.JetStream {

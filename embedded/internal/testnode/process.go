@@ -3,12 +3,9 @@ package testnode
 import (
 	"bufio"
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,18 +16,15 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
-
-// binDir is the directory that contains the built binaries. It is empty until a test needs a
-// binary.
-var binDir string
 
 // Main runs the tests of a package, and fails if they leak goroutines. Call it from TestMain.
 func Main(m *testing.M) {
 	cleanup := tiertest.Tune()
 	code := m.Run()
-	os.RemoveAll(binDir)
+	testkit.RemoveBinaries()
 	cleanup()
 	if code == 0 {
 		if err := FindLeaks(
@@ -62,26 +56,6 @@ func FindLeaks(ignored ...goleak.Option) (err error) {
 	}
 }
 
-// BuildEffectdOnce builds effectd once and returns its path.
-var BuildEffectdOnce = sync.OnceValues(func() (string, error) {
-	if err := createBinDir(); err != nil {
-		return "", err
-	}
-	file := filepath.Join(binDir, "effectd")
-	if out, err := exec.Command("go", "build", "-o", file, "../../../cmd/effectd").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build: %w\n%s", err, out)
-	}
-	return file, nil
-})
-
-var createBinDir = sync.OnceValue(func() (err error) {
-	if tiertest.Pick(true, false, false) {
-		return errors.New("a test that runs the program must call tiertest.System first")
-	}
-	binDir, err = os.MkdirTemp("", "embedded-test-")
-	return err
-})
-
 // A Process is one run of "effectd serve".
 type Process struct {
 	*exec.Cmd
@@ -95,11 +69,7 @@ type Process struct {
 // ready.
 func (r *Fixture) Launch(args ...string) *Process {
 	r.Helper()
-	file, err := BuildEffectdOnce()
-	if err != nil {
-		r.Fatal(err)
-	}
-	return r.LaunchCommand(append([]string{file, "serve", "--data", r.Dir, "--listen", "127.0.0.1:0", "--json"}, args...))
+	return r.LaunchCommand(append([]string{testkit.Effectd(r), "serve", "--data", r.Dir, "--listen", "127.0.0.1:0", "--json"}, args...))
 }
 
 func (r *Fixture) LaunchCommand(argv []string) *Process {
@@ -179,11 +149,7 @@ func (p *Process) ConnectAsUser(t testing.TB, r *Fixture, who string) *client.Cl
 // RunEffectd runs an effectd command to completion.
 func (r *Fixture) RunEffectd(args ...string) (out string, code int) {
 	r.Helper()
-	file, err := BuildEffectdOnce()
-	if err != nil {
-		r.Fatal(err)
-	}
-	cmd := exec.CommandContext(r.Context(), file, args...)
+	cmd := exec.CommandContext(r.Context(), testkit.Effectd(r), args...)
 	b, _ := cmd.CombinedOutput()
 	return string(b), cmd.ProcessState.ExitCode()
 }

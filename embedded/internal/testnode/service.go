@@ -1,55 +1,57 @@
 package testnode
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"sync"
 	"testing"
 
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 )
 
-// A Service is a test HTTP server that records its requests. It charges once per
-// idempotency key, regardless of the response that it sends.
+// A Service is a payment service. It charges once per idempotency key, regardless of the response
+// that it sends.
 type Service struct {
-	*httptest.Server
-	Mu       sync.Mutex
-	Requests map[string]int   // number of requests for each idempotency key
-	amounts  map[string]int64 // amount charged for each idempotency key
-	Headers  []http.Header    // request headers of the sends, in order
-	Handler  http.HandlerFunc // writes the response to a charge; if nil, RespondOK is used
-	Query    http.HandlerFunc // handles reconciliation queries; if nil, lookUp is used
+	*testkit.Service
+	mu      sync.Mutex
+	amounts map[string]int64 // amount charged for each idempotency key
+	handler http.HandlerFunc // writes the response to a charge; if nil, RespondOK is used
+	query   http.HandlerFunc // handles reconciliation queries; if nil, they find every charge
 }
 
+// NewService starts a service, which runs until the test ends.
 func NewService(t testing.TB) *Service {
-	s := &Service{Requests: map[string]int{}, amounts: map[string]int64{}}
-	s.Server = httptest.NewServer(http.HandlerFunc(s.Serve))
-	t.Cleanup(s.Close)
+	s := &Service{amounts: map[string]int64{}}
+	s.Service = testkit.StartService(t, s.serve)
 	return s
 }
 
-func (s *Service) Serve(w http.ResponseWriter, r *http.Request) {
+// PeekBody returns the body of a request, and leaves it readable.
+func PeekBody(r *http.Request) string {
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return string(body)
+}
+
+func (s *Service) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
 		s.serveQuery(w, r)
 		return
 	}
 	key := r.Header.Get("Idempotency-Key")
-	body, _ := io.ReadAll(r.Body)
 	var charge struct {
 		Amount int64 `json:"amount"`
 	}
-	_ = json.Unmarshal(body, &charge)
-	r.Header.Set("Test-Body", string(body)) // pass the body on to the response handler
-	s.Mu.Lock()
-	s.Requests[key]++
+	_ = json.Unmarshal([]byte(PeekBody(r)), &charge)
+	s.mu.Lock()
 	s.amounts[key] = charge.Amount
-	s.Headers = append(s.Headers, r.Header.Clone())
-	answer := s.Handler
-	s.Mu.Unlock()
+	answer := s.handler
+	s.mu.Unlock()
 	if answer == nil {
 		answer = s.RespondOK
 	}
@@ -59,17 +61,17 @@ func (s *Service) Serve(w http.ResponseWriter, r *http.Request) {
 // RespondOK writes a response that reports a successful charge.
 func (s *Service) RespondOK(w http.ResponseWriter, r *http.Request) {
 	key := r.Header.Get("Idempotency-Key")
-	s.Mu.Lock()
+	s.mu.Lock()
 	amount := s.amounts[key]
-	s.Mu.Unlock()
+	s.mu.Unlock()
 	w.WriteHeader(http.StatusCreated)
 	fmt.Fprintf(w, `{"id":"ch_%s","amount":%d}`, key, amount)
 }
 
 func (s *Service) serveQuery(w http.ResponseWriter, r *http.Request) {
-	s.Mu.Lock()
-	query := s.Query
-	s.Mu.Unlock()
+	s.mu.Lock()
+	query := s.query
+	s.mu.Unlock()
 	if query != nil {
 		query(w, r)
 		return
@@ -81,9 +83,9 @@ func (s *Service) serveQuery(w http.ResponseWriter, r *http.Request) {
 // receives a value each time a query arrives.
 func (s *Service) MakeQueriesHang() (observed chan struct{}) {
 	observed = make(chan struct{}, 64)
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	s.Query = func(_ http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.query = func(_ http.ResponseWriter, r *http.Request) {
 		observed <- struct{}{}
 		<-r.Context().Done()
 	}
@@ -92,16 +94,16 @@ func (s *Service) MakeQueriesHang() (observed chan struct{}) {
 
 // HideCharges makes the service respond "not found" to every query.
 func (s *Service) HideCharges() {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	s.Query = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"items":[]}`) }
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.query = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"items":[]}`) }
 }
 
 // lookUpCharge responds to a reconciliation query.
 func (s *Service) lookUpCharge(w http.ResponseWriter, key string) {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	if s.Requests[key] == 0 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, isCharged := s.amounts[key]; !isCharged {
 		fmt.Fprint(w, `{"items":[]}`)
 		return
 	}
@@ -110,9 +112,24 @@ func (s *Service) lookUpCharge(w http.ResponseWriter, key string) {
 
 // SetHandler sets the handler that responds to subsequent charges. If f is nil, they succeed.
 func (s *Service) SetHandler(f http.HandlerFunc) {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	s.Handler = f
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handler = f
+}
+
+// SetQueryHandler sets the handler of subsequent queries. If f is nil, they find every charge.
+func (s *Service) SetQueryHandler(f http.HandlerFunc) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.query = f
+}
+
+// DropCharge is a handler that neither charges nor responds.
+func (s *Service) DropCharge(w http.ResponseWriter, r *http.Request) {
+	s.mu.Lock()
+	delete(s.amounts, r.Header.Get("Idempotency-Key"))
+	s.mu.Unlock()
+	DropConnection(w, r)
 }
 
 // DropConnection closes the connection without a response.
@@ -137,11 +154,18 @@ func (s *Service) HoldResponses() (arrived chan string, unblock chan struct{}) {
 	return arrived, unblock
 }
 
+// CountByKey returns the number of sends with each idempotency key.
+func (s *Service) CountByKey() map[string]int {
+	counts := map[string]int{}
+	for _, send := range s.Sends() {
+		counts[send.Key]++
+	}
+	return counts
+}
+
 // SendStats returns the number of sends, and the keys that were sent more than once.
 func (s *Service) SendStats() (n int, twice []string) {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	for key, count := range s.Requests {
+	for key, count := range s.CountByKey() {
 		n += count
 		if count > 1 {
 			twice = append(twice, key)
@@ -152,8 +176,8 @@ func (s *Service) SendStats() (n int, twice []string) {
 
 // TotalCharged returns the total amount that was charged.
 func (s *Service) TotalCharged() (total int64) {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, amount := range s.amounts {
 		total += amount
 	}
@@ -172,7 +196,5 @@ func (s *Service) CheckSends(t testing.TB, want int) {
 // RequestCount returns the number of requests that the service has received with the given
 // idempotency key.
 func (s *Service) RequestCount(key events.IdempotencyKey) int {
-	s.Mu.Lock()
-	defer s.Mu.Unlock()
-	return s.Requests[string(key)]
+	return s.CountKey(string(key))
 }
