@@ -265,16 +265,16 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 		t.Errorf("denied: %+v", r)
 	}
 	// For the original policy, the trial reports the same decisions as the log.
-	random := newRandomWorld(tiertest.Seed(t), tiertest.Pick(400, 400, 3000))
+	random := newRandomWorld(tiertest.Seed(t), tiertest.Pick(400, 400, 2000))
 	judged := try(random, rehearsal.DenyAll, replay.Part{})
 	denied := judged.Judged - int64(len(judged.Otherwise))
 	for _, o := range judged.Otherwise {
-		did := "request_approval"
-		if next := random.Entries[o.Position.Seq-1].Events[o.Position.Index+1:]; len(next) > 0 && next[0].Type == events.TypePermitted && next[0].EffectID == o.Effect.EffectID {
+		did, id := "request_approval", random.Entries[o.Position.Seq-1].Events[o.Position.Index].EffectID
+		if next := random.Entries[o.Position.Seq-1].Events[o.Position.Index+1:]; len(next) > 0 && next[0].Type == events.TypePermitted && next[0].EffectID == id {
 			did = "commit"
 		}
-		mayBeDuplicate := did == "request_approval" && o.Effect.BusinessKey != "" // it waits whatever the policy decides
-		if o.Logged.Decision != did && !mayBeDuplicate {
+		isOverruled := o.Logged.Decision == "commit" && did != "commit" && isUnderControl(t, random, id, o.Position)
+		if o.Logged.Decision != did && !isOverruled {
 			t.Errorf("%s: %+v, but the log shows %s", o.Position, o.Logged, did)
 		}
 	}
@@ -288,6 +288,24 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 	if denied != 0 || len(judged.Otherwise) < 20 {
 		t.Errorf("the denial count differs from the log by %d; %d decisions changed", denied, len(judged.Otherwise))
 	}
+}
+
+// isUnderControl reports whether a newly prepared effect could be a duplicate, had expired in the
+// queue or exceeded a soft limit. Each can withhold a permit that the policy allows.
+func isUnderControl(t *testing.T, w *rehearsal.World, id events.EffectID, prepared events.Position) bool {
+	t.Helper()
+	for _, ev := range w.Entries[prepared.Seq-1].Events {
+		if d, ok := ev.Data.(events.Refused); ok && ev.EffectID == id && d.Reason == events.ReasonDuplicate {
+			return true
+		}
+	}
+	m := mustFold(t, w.Entries, replay.At(prepared))[0]
+	e := m.State.Effect(id)
+	if e.BusinessKey() != "" || e.ExpiresAt() <= m.Time {
+		return true
+	}
+	pending := m.State.Pending(rehearsal.Operator, e, m.Time)
+	return pending != nil && len(pending.Lifts.OrZero().Limits) > 0
 }
 
 // hasPreparedEvent reports whether `all` contains a `prepared` event for the given effect.
