@@ -32,11 +32,11 @@ func startPostgres(t *testing.T) *postgres {
 
 func startDebianPostgres(t *testing.T) *postgres {
 	t.Helper()
-	found := must(filepath.Glob("/usr/lib/postgresql/*/bin"))(t)
+	found := must(filepath.Glob("/usr/lib/postgresql/*/bin/initdb"))(t)
 	if len(found) == 0 {
 		t.Skip("PostgreSQL is not installed: run .ci/tools")
 	}
-	return startPostgresFrom(t, found[0])
+	return startPostgresFrom(t, filepath.Dir(found[0]))
 }
 
 func startPostgresFrom(t *testing.T, bin string) *postgres {
