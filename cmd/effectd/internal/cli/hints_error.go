@@ -34,7 +34,7 @@ var adviceByCode = map[wire.Code]HintTemplate{
 		"effectd user list",
 	wire.SelfApproval: "ask another approver to approve or deny the effect",
 	wire.UnknownEffect: "list the effects that you are allowed to see: effectd list; a request that is still in the queue has no effect yet, " +
-		"but can be sent later, and a denied one is in effectd denials",
+		"but can be sent later, and effectd denials lists the denials that were kept",
 	wire.UnknownTask: "if the task exists, ask an operator to make you one of its holders; otherwise, an operator can " +
 		"open it: effectd task open TASK --holder TENANT/NAME",
 	wire.UnknownOperation: "list the operations with effectd operation list; to load a file that was added to " +
