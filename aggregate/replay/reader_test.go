@@ -129,7 +129,7 @@ func TestDiffsDoNotDependOnTheStart(t *testing.T) {
 	w := newRandomWorld(tiertest.Seed(t), 400)
 	all := selectAll(t, w, replay.Filter{Changes: true})
 	for _, item := range all {
-		if item.Event.Type == events.TypeTaskAmended && len(item.Diff) == 0 {
+		if item.Event.Type == events.TypeTaskAmended && len(item.Diff) == 0 && !keepsTerms(t, w, item) {
 			t.Errorf("the amendment at %s has no diff", item.Position)
 		}
 	}
@@ -370,4 +370,23 @@ func TestComparisonMissesNoChangeOfTheLedger(t *testing.T) {
 			t.Errorf("entry %d (%s) makes no difference, want one", e.Seq, e.Events[0].Type)
 		}
 	}
+}
+
+// keepsTerms reports whether an amendment only reorders a task's limits, or grants it to the same names again.
+func keepsTerms(t *testing.T, w *rehearsal.World, item replay.Item) bool {
+	t.Helper()
+	d := item.Event.Data.(events.TaskAmended)
+	old := mustFold(t, w.Entries, replay.Behind(item.Position.Seq-1))[0].State.Task(item.Event.Tenant, item.Event.TaskID)
+	if slices.Equal(d.Holders, old.Holders) {
+		d.Holders = nil
+	}
+	if d.Limits != nil && len(*d.Limits) == len(old.Limits) {
+		for _, l := range old.Limits {
+			if !slices.Contains(*d.Limits, l.TaskLimit) {
+				return false
+			}
+		}
+		d.Limits = nil
+	}
+	return len(d.Budgets)+len(d.Exposure)+len(d.Holders) == 0 && d.Limits == nil && d.ExpiresAt == 0 && d.Zone == nil
 }
