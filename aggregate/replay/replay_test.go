@@ -273,6 +273,9 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 		if next := random.Entries[o.Position.Seq-1].Events[o.Position.Index+1:]; len(next) > 0 && next[0].Type == events.TypePermitted && next[0].EffectID == id {
 			did = "commit"
 		}
+		if o.Effect.EffectID != id {
+			t.Errorf("%s: the trial shows the effect %s, want %s, which it judged", o.Position, o.Effect.EffectID, id)
+		}
 		isOverruled := o.Logged.Decision == "commit" && did != "commit" && isUnderControl(t, random, id, o.Position)
 		if o.Logged.Decision != did && !isOverruled {
 			t.Errorf("%s: %+v, but the log shows %s", o.Position, o.Logged, did)
