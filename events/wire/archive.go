@@ -43,3 +43,7 @@ type Archive struct {
 	// Damaged is set if the reason is a missing or altered file, which a copy of the archive can replace.
 	Damaged bool `json:"damaged,omitzero"`
 }
+
+// CauseArchive is the cause of an [Error] if the archive cannot be read or written. It stops
+// no node, so it is never the cause in a verdict.
+const CauseArchive Cause = "archive"

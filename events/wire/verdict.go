@@ -19,9 +19,6 @@ const (
 	CauseNewer          Cause = "newer"           // a newer version of effectd has written the log
 )
 
-// CauseArchive is the cause of an [Error] if the archive cannot be read or written. It does not stop a node.
-const CauseArchive Cause = "archive"
-
 // A Finding is one current problem of the ledger or of a node.
 type Finding struct {
 	// ID identifies the kind of problem. Several findings can have the same ID.
