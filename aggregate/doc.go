@@ -87,7 +87,8 @@
 //	    (Since log format 3.)
 //	A14 While a pause covers an effect, the effect is not claimed or resubmitted, and is prepared only
 //	    as the ledger's retry or in place of an open attempt. (Since log format 3.) The pause of a task or
-//	    an operation also lets a queued `keep_trying` request be decided. (Since log format 8.)
+//	    an operation also lets a queued `keep_trying` request be decided, and any pause lets a superseded
+//	    attempt be replaced directly. (Since log format 8.)
 //	A15 When an approved effect is permitted, admitted or claimed, it has as many distinct
 //	    approvers from each group as the policy and the lifted controls require at that
 //	    moment. (Since log format 3.)

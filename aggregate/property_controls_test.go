@@ -80,12 +80,14 @@ type controlsChecker struct {
 	prepared map[events.EffectID]events.Prepared
 	sending  map[events.EffectID]bool
 	signers  map[events.EffectID]map[string]bool // by user identity
+	stopped  map[events.EffectID]bool            // by a correction that could not be applied
 	previous *events.Event
 }
 
 func newControlsChecker(seen map[string]int) *controlsChecker {
 	return &controlsChecker{seen: seen, pauses: map[[4]string]bool{}, unknowns: map[events.Tenant]int{}, parents: map[events.TaskID]events.TaskID{},
-		prepared: map[events.EffectID]events.Prepared{}, sending: map[events.EffectID]bool{}, signers: map[events.EffectID]map[string]bool{}}
+		prepared: map[events.EffectID]events.Prepared{}, sending: map[events.EffectID]bool{}, signers: map[events.EffectID]map[string]bool{},
+		stopped: map[events.EffectID]bool{}}
 }
 
 var approvalsAnnotation = regexp.MustCompile(`@approvals\("(\d)"\)`)
@@ -122,7 +124,7 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		}
 	case events.Prepared:
 		c.prepared[ev.EffectID], c.signers[ev.EffectID] = d, map[string]bool{}
-		// A pause only holds the ledger's retry, and the attempt that takes the place of a waiting one.
+		// A pause only holds the ledger's retry, and the attempt that takes the place of a waiting or superseded one.
 		if r := d.Binding.Retry; r == nil || !c.makesRoomFor(r) {
 			c.checkNotPaused(t, ev)
 		}
@@ -152,7 +154,10 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		if c.unknowns[ev.Tenant] >= 2 { // Expect a pause even if the ledger has not recorded one.
 			c.pauses[[4]string{string(ev.Tenant), "charge"}] = true
 		}
+	case events.Refused:
+		c.stopped[ev.EffectID] = d.Reason == events.ReasonSuperseded
 	case events.Settled:
+		c.stopped[ev.EffectID] = d.Reason == events.ReasonSuperseded
 		if c.sending[ev.EffectID] && ev.Operation == "charge" {
 			c.unknowns[ev.Tenant] = 0
 		}
@@ -160,7 +165,7 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	}
 }
 
-// makesRoomFor reports whether the previous event has ended an attempt in favor of the one with the given link.
+// makesRoomFor reports whether an attempt has ended in favor of the one with the given link.
 func (c *controlsChecker) makesRoomFor(r *events.Retry) bool {
 	var reason events.Reason
 	switch d := c.previous.Data.(type) {
@@ -171,6 +176,8 @@ func (c *controlsChecker) makesRoomFor(r *events.Retry) bool {
 	default:
 	}
 	switch {
+	case r.Replaces && c.stopped[r.Previous]:
+		return true
 	case c.previous.EffectID != r.Previous:
 		return false
 	case r.Replaces:
@@ -197,7 +204,7 @@ func (c *controlsChecker) checkNotPaused(t rapid.TB, ev *events.Event) {
 	}
 	for _, s := range scopes {
 		if c.pauses[s] {
-			t.Fatalf("%s of %s follows the pause %q", ev.Type, ev.EffectID, s)
+			t.Fatalf("%s of %s follows the pause %q; its link is %+v", ev.Type, ev.EffectID, s, c.prepared[ev.EffectID].Binding.Retry)
 		}
 	}
 }
