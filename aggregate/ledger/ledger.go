@@ -171,7 +171,7 @@ func (l *Ledger) Distrust(reason string) {
 	l.adoptMu.Lock()
 	l.wakeWaiters()
 	l.adoptMu.Unlock()
-	if refusal.Cause == wire.CauseNewer {
+	if refusal.DueTo == wire.CauseNewer {
 		l.cfg.Logger.Error("this version of effectd is too old for the ledger, so this node has stopped writing to the log "+
 			"and sending effects; start the newer version", "reason", reason)
 		return

@@ -75,7 +75,7 @@ func Unread(seq uint64, err error) *Distrust {
 // unavailable rather than untrusted.
 func Refusal(reason string) *wire.Error {
 	if SaysNewer(reason) {
-		return &wire.Error{Code: wire.LedgerUnavailable, Message: reason, Cause: wire.CauseNewer}
+		return &wire.Error{Code: wire.LedgerUnavailable, Message: reason, DueTo: wire.CauseNewer}
 	}
 	return wire.NewError(wire.LedgerUntrusted, reason)
 }
@@ -85,9 +85,9 @@ func UnavailableRefusal(err error) *wire.Error {
 	refusal := wire.NewError(wire.LedgerUnavailable, err.Error())
 	switch {
 	case errors.Is(err, ErrArchive):
-		refusal.Cause = wire.CauseArchive
+		refusal.DueTo = wire.CauseArchive
 	case errors.Is(err, events.ErrNewer):
-		refusal.Cause = wire.CauseNewer
+		refusal.DueTo = wire.CauseNewer
 	}
 	return refusal
 }

@@ -257,8 +257,8 @@ type Error struct {
 	Mismatch *Mismatch `json:"mismatch,omitzero"`
 	// NotReplaced is the open attempt that the refused request was meant to replace. It can still be sent.
 	NotReplaced events.EffectID `json:"not_replaced,omitzero"`
-	// Cause is set on a [LedgerUnavailable] error that is due to [CauseArchive] or [CauseNewer].
-	Cause Cause `json:"cause,omitzero"`
+	// DueTo is [CauseArchive] or [CauseNewer] if that is the cause of a [LedgerUnavailable] error.
+	DueTo Cause `json:"due_to,omitzero"`
 }
 
 func (e *Error) Error() string {

@@ -100,7 +100,7 @@ func (r *Remote) Distrust(reason string) {
 	if !r.fatalErr.CompareAndSwap(nil, refusal) {
 		return
 	}
-	if refusal.Cause == wire.CauseNewer {
+	if refusal.DueTo == wire.CauseNewer {
 		r.cfg.Logger.Error("this version of effectd is too old for the ledger, so this node has stopped claiming effects; "+
 			"start the newer version", "reason", reason)
 		return

@@ -81,7 +81,7 @@ func toArchiveRefusal(err error) *wire.Error {
 	if errors.As(err, &refusal) {
 		return refusal
 	}
-	return &wire.Error{Code: wire.LedgerUnavailable, Message: Stopped + ": " + err.Error(), Cause: wire.CauseArchive}
+	return &wire.Error{Code: wire.LedgerUnavailable, Message: Stopped + ": " + err.Error(), DueTo: wire.CauseArchive}
 }
 
 // ServeStatus handles an `archive.status` request.

@@ -618,7 +618,7 @@ export interface Error {
   shortfall?: Shortfall;
   mismatch?: Mismatch;
   not_replaced?: string;
-  cause?: string;
+  due_to?: string;
 }
 
 export interface ErrorReply {

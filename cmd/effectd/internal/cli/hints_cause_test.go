@@ -11,8 +11,8 @@ import (
 func TestHintFollowsCauseOrOlderText(t *testing.T) {
 	t.Parallel()
 	for refusal, want := range map[*wire.Error]string{
-		{Cause: wire.CauseArchive}:                                  "#archiving",
-		{Cause: wire.CauseNewer}:                                    clierr.StartNewer,
+		{DueTo: wire.CauseArchive}:                                  "#archiving",
+		{DueTo: wire.CauseNewer}:                                    clierr.StartNewer,
 		{Message: "cannot read the archive: why"}:                   "#archiving",
 		{Message: "archiving has stopped: why"}:                     "#archiving",
 		{Message: "entry 3: written by a newer version of effectd"}: clierr.StartNewer,

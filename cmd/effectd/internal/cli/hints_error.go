@@ -193,7 +193,7 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 	case errors.Is(err, home.ErrUsersInConfig):
 		return `see "Users in a configuration directory" in docs/operations/users.md`
 	}
-	cause := cmp.Or(refusal.Cause, causeOfOlderError(refusal.Message))
+	cause := cmp.Or(refusal.DueTo, causeOfOlderError(refusal.Message))
 	if cause == wire.CauseArchive {
 		return "fix the cause and run the command again; see docs/operations/capacity.md#archiving"
 	}
