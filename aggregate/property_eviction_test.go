@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -75,7 +76,7 @@ func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 			}
 			before, known := [2]*aggregate.State{plain.State, evicting.State}, len(plain.Entries)
 			commands, want := plain.Step()
-			if _, got := evicting.Step(); !reflect.DeepEqual(got, want) {
+			if _, got := evicting.Step(); !slices.EqualFunc(got, want, isSameDecision) {
 				t.Fatalf("run %d, step %d: %+v\ngave %+v\nwant %+v", run, step, commands, got, want)
 			}
 			for _, entry := range plain.Entries[known:] {
@@ -106,6 +107,14 @@ func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 			t.Errorf("nothing was %s while it was evicted; there were %v", want, seen)
 		}
 	}
+}
+
+// isSameDecision compares a collected step as it is stored, because only a record in memory has the time of its last change.
+func isSameDecision(a, b aggregate.Decision) bool {
+	if a.Collected != nil && b.Collected != nil && slices.Equal(events.CanonicalOf(a.Collected), events.CanonicalOf(b.Collected)) {
+		a.Collected = b.Collected
+	}
+	return reflect.DeepEqual(a, b)
 }
 
 // countEvictedSubjects counts what an entry does to the evicted backlog of s.
