@@ -58,6 +58,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.admitted, e.admittedAt, e.terms, e.predatesUpgrade = w.nextMoment(), at, w.termsOf(e), w.isInFormat3()
 		w.noteKeyTaken(e)
 	case events.Dispatched:
+		e.isResourceTest = d.ResourceTest
 		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
 		e.wasPausedAtClaim = w.hasPauseFor(e.step)
 		w.checkHold(e, at)

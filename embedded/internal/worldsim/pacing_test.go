@@ -83,6 +83,7 @@ func (w *world) noteResult(e *effect, isFailure bool) {
 	_, holdAfter := w.rules.pacingOf(e)
 	switch h := w.holdOf(int(e.version)); {
 	case e.step.invoice.isRefund():
+	case isFailure && e.isResourceTest && h.failures < holdAfter: // a vendor that is known to fail does not hold the others
 	case isFailure && holdAfter > 0:
 		h.failures++
 		h.vendors = append(h.vendors, e.step.invoice.vendor)

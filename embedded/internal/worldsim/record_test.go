@@ -132,6 +132,8 @@ type effect struct {
 	// The ledger cannot protect money that an operator has declared unspent.
 	lowestStated *int64 // the lowest cost that an operator has stated, if any
 	isWrittenOff bool   // an operator has declared that the invoice is unpaid
+
+	isResourceTest bool // its claim was the test of a vendor whose sends had failed
 }
 
 func (e *effect) String() string { return string(e.name) }
