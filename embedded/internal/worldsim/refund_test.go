@@ -132,6 +132,12 @@ func (w *world) checkLeavingRefund(d *departure) {
 	if p.lowestStated != nil || p.predatesUpgrade {
 		return
 	}
+	// A replacement shares its key with an attempt that the service denied having performed. Without a
+	// stated cost, nothing shows which of the two a success belongs to.
+	denied := filter(p.step.charges, func(c *charge) bool { return c.effect != p && c.effect.key == p.key && c.effect.isProvenUnsent })
+	if len(denied) > 0 && !w.traits.contract.statesCost {
+		return
+	}
 	if len(filter(p.step.charges, func(c *charge) bool { return !c.paidAt.IsZero() && c.amount >= inv.amount })) == 0 {
 		w.violate("X8", "%v left with %d, but the service never took that much for %v: %v", d, inv.amount, p, p.step.charges)
 	}
