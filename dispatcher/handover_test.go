@@ -113,3 +113,17 @@ func TestBacklogKeepsItsConcurrency(t *testing.T) {
 		})
 	}
 }
+
+// Only ended attempts are dropped for a version with more slots.
+func TestWaitingBacklogSurvivesAVersionWithMoreSlots(t *testing.T) {
+	runWithPacedHarness(t, "concurrency: 2", func(t *testing.T, p *pacedHarness) {
+		p.failBetween(0, 0, 0, 2*time.Second)
+		p.submitNotes("old", 6)
+		p.do(events.SystemActor, aggregate.RegisterOperation{Contract: rehearsal.Contract(pacedNoteContract(3, "concurrency: 6"))})
+		p.submitNotes("new", 6)
+		p.startDispatcher()
+		if requests, _ := p.sleepAndGetRequests(15 * time.Second); len(requests) != 12 {
+			t.Errorf("%d requests, want 12", len(requests))
+		}
+	})
+}
