@@ -1,8 +1,10 @@
 package rehearsal
 
 import (
+	"crypto/ed25519"
 	"encoding/base64"
 	"fmt"
+	"sync"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -144,9 +146,7 @@ func Users() []events.User {
 
 // Key returns a principal's key pair, which is derived deterministically from the principal's name.
 func Key(c aggregate.Caller) nkeys.KeyPair {
-	var raw [32]byte
-	copy(raw[:], c.Actor())
-	seed, err := nkeys.EncodeSeed(nkeys.PrefixByteUser, raw[:])
+	seed, err := nkeys.EncodeSeed(nkeys.PrefixByteUser, seedOf(c))
 	if err != nil {
 		panic(err)
 	}
@@ -157,13 +157,28 @@ func Key(c aggregate.Caller) nkeys.KeyPair {
 	return pair
 }
 
+func seedOf(c aggregate.Caller) []byte {
+	seed := make([]byte, ed25519.SeedSize)
+	copy(seed, c.Actor())
+	return seed
+}
+
+// A signer is the expanded form of a key pair, which an [nkeys.KeyPair] derives again for each use.
+type signer struct {
+	private ed25519.PrivateKey
+	public  string
+}
+
+var signers sync.Map // by actor
+
 // sign returns a principal's base64-encoded signature of text, and the principal's public key.
 func sign(c aggregate.Caller, text string) (signature, public string) {
-	pair := Key(c)
-	raw, err := pair.Sign([]byte(text))
-	if err != nil {
-		panic(err)
+	known, _ := signers.Load(c.Actor())
+	s, isKnown := known.(signer)
+	if !isKnown {
+		s.private = ed25519.NewKeyFromSeed(seedOf(c))
+		s.public, _ = Key(c).PublicKey()
+		signers.Store(c.Actor(), s)
 	}
-	public, _ = pair.PublicKey()
-	return base64.StdEncoding.EncodeToString(raw), public
+	return base64.StdEncoding.EncodeToString(ed25519.Sign(s.private, []byte(text))), s.public
 }
