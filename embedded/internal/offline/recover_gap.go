@@ -1,14 +1,20 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sort"
 
+	"golang.org/x/mod/sumdb/tlog"
+
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/projector"
+	"github.com/effectd/effectd/projector/tree"
 )
 
 // findGapStart returns the time of the last entry that the recovered log shares with every history
@@ -46,10 +52,16 @@ func (rec *recovery) findPartingFromMarks(ctx context.Context) events.Instant {
 		if c.Time != 0 { // an entry that is later than the mark's does not precede it
 			shared = rec.findLastEntry(ctx, shared, func(s *events.Stored) bool { return s.Time <= c.Time })
 		}
+		if c.Time > ledgerTime(rec.audit.State().Head()) { // its clock was ahead, so its time proves nothing
+			shared = min(shared, rec.lastEntrySeenBy(c.Mark))
+		}
 		// A copy of the other history also shows a fork after which both histories were written.
 		if digest := rec.digestsOf(ctx, c.Mark); digest != nil {
 			shared = rec.findLastEntry(ctx, shared, func(s *events.Stored) bool { return digest(s.Seq) == s.SHA256 })
 		}
+	}
+	if len(rec.compared.Conflicts) > 0 {
+		shared = rec.findPartingFromTree(ctx, shared)
 	}
 	if shared == rec.last {
 		return rec.time
@@ -58,6 +70,56 @@ func (rec *recovery) findPartingFromMarks(ctx context.Context) events.Instant {
 		return s.Time
 	}
 	return rec.firstTime
+}
+
+// lastEntrySeenBy returns the last entry that precedes a node's own mark, whatever any clock says. A
+// node does not open a log that conflicts with its marks, and only a new leader continues a log that
+// was rolled back.
+func (rec *recovery) lastEntrySeenBy(m marks.Mark) uint64 {
+	if !slices.Contains([]marks.Kind{marks.Anchor, marks.Projection, marks.Directory}, m.Kind) {
+		return rec.last
+	}
+	node, seen := nodeID(cmp.Or(m.Node, rec.node.dir.Name())), rec.last
+	for _, o := range slices.Backward(rec.openings) {
+		if o.node == node {
+			return seen
+		}
+		if !o.isStandby {
+			seen = o.seq - 1
+		}
+	}
+	return seen
+}
+
+// An opening is an entry in which a node has opened the ledger.
+type opening struct {
+	seq       uint64
+	node      string
+	isStandby bool
+}
+
+// findPartingFromTree returns the entry before the first that differs in this node's Merkle tree, or
+// `end` if the tree shows no difference up to there.
+func (rec *recovery) findPartingFromTree(ctx context.Context, end uint64) uint64 {
+	d := rec.node.dir
+	t, err := tree.Open(d.Home.TreeDir(), projector.Options{Logger: d.Options.Logger})
+	if err != nil {
+		return end
+	}
+	defer t.Close() //nolint:errcheck // the tree was only read
+	compared := min(end, t.Tip())
+	shared := rec.findLastEntry(ctx, compared, func(s *events.Stored) bool {
+		leaf, err := t.Leaf(events.Position{Seq: s.Seq})
+		if err != nil {
+			return false
+		}
+		hashes, err := t.ReadHashes([]int64{tlog.StoredHashIndex(0, leaf)})
+		return err == nil && hashes[0] == tlog.RecordHash(checkpoint.Bodies(s)[0])
+	})
+	if shared == compared {
+		return end
+	}
+	return shared
 }
 
 // findLastEntry returns the last entry up to `end` that matches, or 0. Every entry before a matching

@@ -52,6 +52,7 @@ type evidence struct {
 	gapAt, openedAt events.Instant
 	firstTime       events.Instant // of the log's first entry
 	gaps            []loggedGap
+	openings        []opening
 	projected       aggregate.Head // of this node's projection; empty if that is lost
 }
 
@@ -122,7 +123,7 @@ func (rec *recovery) readServerMarks(ctx context.Context, js jetstream.JetStream
 func (rec *recovery) observe(s *events.Stored) {
 	if s.Seq == 1 {
 		rec.digests, rec.claimed, rec.gapAt = map[uint64]events.Digest{}, map[events.EffectID]bool{}, 0
-		rec.firstTime, rec.gaps = s.Time, nil
+		rec.firstTime, rec.gaps, rec.openings = s.Time, nil, nil
 	}
 	rec.hasRestoredEntry = rec.hasRestoredEntry || s.SHA256 == rec.node.dir.Config.RestoredEntry().SHA256
 	if slices.ContainsFunc(rec.marks, func(m marks.Mark) bool { return m.Seq == s.Seq }) {
@@ -132,6 +133,7 @@ func (rec *recovery) observe(s *events.Stored) {
 		switch d := s.Events[i].Data.(type) {
 		case events.LedgerOpened:
 			rec.openedAt = s.Time
+			rec.openings = append(rec.openings, opening{seq: s.Seq, node: nodeID(d.Node), isStandby: d.Standby})
 		case events.LedgerRecovered:
 			if d.HistoryMissing {
 				rec.gaps = append(rec.gaps, loggedGap{recorded: s.Time, since: cmp.Or(d.Since, rec.time), store: d.NewFingerprint})

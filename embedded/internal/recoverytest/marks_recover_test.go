@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
@@ -15,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // newScriptedWorld returns a stopped deployment that has sent one request.
@@ -168,6 +170,47 @@ func TestGapBeginsAtTheFork(t *testing.T) {
 	toSecond()
 	toFirstBackup()
 	o.follow(n, o.wantDistrust(n, "--fork keep"))
+}
+
+// A stale node writes to a rolled-back stream. One of the two clocks is wrong, so by their times, its
+// entries seem to precede those that were lost.
+func TestGapBeginsAtTheForkDespiteWrongClock(t *testing.T) {
+	tiertest.System(t)
+	for _, c := range []struct {
+		name    string
+		ahead   time.Duration
+		hasTree bool
+	}{
+		{"the mark is in the future", 4 * time.Hour, false},
+		{"the Merkle tree differs", 0, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			o := newScriptedWorld(t, simLayout{isExternal: true})
+			leader, stale := o.nodes[0], o.nodes[1]
+			fork := testnode.FoldAndCheck(t, o.readLog(leader)).Head().Time
+			toFork := o.takeSnapshot(o.stream, leader.backup)
+			// Writing the stale history first gives it the earlier times, as a clock that is behind would.
+			o.start(stale)
+			o.stopAll()
+			toStale := o.takeSnapshot(o.stream, leader.backup)
+			toFork()
+			testnode.UseWrongClock(&leader.Opts, c.ahead)
+			o.start(leader)
+			o.sendNew()
+			_, err := leader.UserClient("auditor").Consistency(t.Context(), wire.ConsistencyRequest{}) // waits for the tree
+			testnode.Must(t, err)
+			o.stopAll()
+			testnode.UseWrongClock(&leader.Opts, 0)
+			toStale()
+			if !c.hasTree {
+				testnode.Must(t, os.RemoveAll(leader.OpenHome().TreeDir()))
+			}
+			o.runRecover(leader, []string{"--accept-loss"})
+			if from := testnode.FoldAndCheck(t, o.readLog(leader)).Head().Gap.From; from != fork {
+				t.Errorf("the gap begins at %s, want the fork at %s", from.Time(), fork.Time())
+			}
+		})
+	}
 }
 
 // After a rollback across a confirmation, the log knows the node by another name, and the archive is
