@@ -10,15 +10,20 @@ import (
 // candidates returns the next effect of each lane that may start one, in the order of the lanes' turns. It sets the
 // timer to fire when the earliest delay expires. The result is valid until the next call.
 func (sch *scheduler) candidates(q *operationQueue) []*taskEntry {
+	// A hold can move the next effect of another lane, so all are observed before any lane is read.
+	for _, n := range q.lanes {
+		if n.isPaced && !n.isConnecting() {
+			n.observeHold(sch.now())
+		}
+	}
 	q.candidates = q.candidates[:0]
 	for _, n := range q.lanes {
-		if isConnecting := n.backoff > 0 && n.running > 0; isConnecting {
+		if n.isConnecting() {
 			continue
 		}
 		var now time.Time
 		if n.isPaced {
 			now = sch.now()
-			n.observeHold(now)
 		}
 		e := sch.peek(q, n, now)
 		if len(n.delayed) > 0 {

@@ -38,6 +38,8 @@ func (n *lane) isIdle() bool {
 	return n.running == 0 && n.waiting.isEmpty() && len(n.aside) == 0 && len(n.delayed) == 0
 }
 
+func (n *lane) isConnecting() bool { return n.backoff > 0 && n.running > 0 }
+
 // push adds an effect, which waits apart from the others until its own delay has passed.
 func (n *lane) push(e *taskEntry) {
 	if e.notBefore.IsZero() || e.queue.isResumed(e) {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
@@ -329,19 +330,67 @@ func TestTasksTakeTurns(t *testing.T) {
 // Every effect is eventually sent, despite failures, revocations and changes of pacing (invariant D21).
 func TestNoEffectIsLeftAside(t *testing.T) {
 	t.Parallel()
+	checkNothingIsLeft(t, tiertest.Pick(150, 600, 10000), false)
+}
+
+// A node starts while two versions are held for the same resource. The second hold must not move the effect that
+// the first version has already offered.
+func TestTwoHeldVersionsProbeWithTheSameResource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newBacklogModel(defaultRangeLimits)
+		defer m.sch.stop()
+		m.sch.pacingOf = func(_ events.OperationName, version int64) pacing {
+			return pacing{settings{isPaced: true, waitsForService: true, serviceID: serviceID(version)},
+				hold{isInForce: true, logged: aggregate.Hold{Resources: []string{"r"}}}}
+		}
+		m.sch.add(dispatchTask{id: "old", operation: "o", slots: 2, resource: "r", route: route{version: 1}},
+			dispatchTask{id: "new", operation: "o", slots: 2, resource: "r", route: route{version: 2}})
+		if len(m.started) != 2 || m.started[0].id == m.started[1].id {
+			t.Errorf("started %v, want one probe of each version", m.started)
+		}
+	})
+}
+
+func TestNoEffectIsLeftAsideByHolds(t *testing.T) {
+	t.Parallel()
+	checkNothingIsLeft(t, tiertest.Pick(150, 600, 3000), true)
+}
+
+func randomHold(random *rand.Rand) hold {
+	if random.IntN(2) == 0 {
+		return hold{}
+	}
+	logged := aggregate.Hold{Since: events.InstantOf(time.Now()), Resources: []string{fmt.Sprint(random.IntN(4))}}
+	logged.Untried.ProbeAt = events.Instant(random.IntN(2))
+	return hold{isInForce: true, probeAt: time.Now(), logged: logged}
+}
+
+// checkNothingIsLeft disturbs a scheduler with two versions, and then lets its backlog succeed.
+func checkNothingIsLeft(t *testing.T, runs int, hasHolds bool) {
 	first := tiertest.Seed(t)
-	for i := range uint64(tiertest.Pick(150, 600, 10000)) {
+	for i := range uint64(runs) {
 		synctest.Test(t, func(t *testing.T) {
 			m, random := newBacklogModel(rangeLimits{loaded: 4, page: 3, reads: math.MaxInt}), rand.New(rand.NewPCG(first, i))
 			current := settings{isPaced: true, waitsForService: true, holdAfter: 2}
-			m.sch.pacingOf = func(events.OperationName, int64) pacing { return pacing{settings: current} }
+			var holds [2]hold
+			m.sch.pacingOf = func(_ events.OperationName, version int64) pacing {
+				p := pacing{current, holds[version]}
+				if hasHolds {
+					p.serviceID = serviceID(version)
+				}
+				return p
+			}
 			for n := range 300 {
+				if hasHolds && random.IntN(10) == 0 {
+					holds[random.IntN(2)] = randomHold(random)
+				}
 				m.disturb(random, n, &current)
 				m.sleep(0)
 				synctest.Wait()
 			}
 			for n := 300; n < 900; n++ {
 				if len(m.running) > 0 {
+					holds[m.running[0].route.version] = hold{}
 					m.finish(0, sendResult{Result: successResult(), claim: events.Position{Seq: uint64(n)}})
 				} else {
 					m.sleep(time.Minute)
