@@ -1,6 +1,7 @@
 package worldsim
 
 import (
+	"fmt"
 	"maps"
 	"runtime/debug"
 	"slices"
@@ -30,7 +31,8 @@ func TestTheBooksMatchTheWorld(t *testing.T) {
 	counts, commands := map[situation]int{}, map[string]bool{}
 	for i := range size {
 		for _, plot := range plotsOf(first + i) {
-			r := simulate(t, first+i, plot)
+			var r result
+			t.Run(fmt.Sprint(first+i), func(t *testing.T) { r = simulate(t, first+i, plot) }) // names the seed of a panic
 			if len(r.violations) > 0 || t.Failed() {
 				t.Fatalf("the run:\n%s\n\nEFFECTD_TEST_SEED=%d violates these invariants, want none:\n%s", strings.Join(r.story, "\n"), first+i, strings.Join(r.violations, "\n"))
 			}
