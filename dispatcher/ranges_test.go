@@ -35,6 +35,9 @@ func newBacklogModel(limits rangeLimits) *backlogModel {
 		m.mostLoaded = max(m.mostLoaded, len(m.sch.known))
 	})
 	m.sch.limits = limits
+	m.sch.hasEnded = func(t dispatchTask) bool {
+		return !slices.ContainsFunc(m.admitted, func(x dispatchTask) bool { return x.id == t.id })
+	}
 	m.sch.readRange = func(group string, first, last events.Position, f func(dispatchTask) bool) error {
 		for _, t := range m.admitted {
 			if t.group == group && !t.admission.Less(first) && !last.Less(t.admission) && !f(t) {

@@ -351,7 +351,44 @@ func TestTwoHeldVersionsProbeWithTheSameResource(t *testing.T) {
 	})
 }
 
-func TestNoEffectIsLeftAsideByHolds(t *testing.T) {
+// An ended attempt is dropped without a slot, while the other effects of its resource wait for its turn.
+func TestDroppedAttemptPassesOnTheTurnOfItsResource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newBacklogModel(defaultRangeLimits)
+		defer m.sch.stop()
+		m.sch.pacingOf = func(events.OperationName, int64) pacing {
+			return pacing{settings: settings{isPaced: true, waitsForService: true, perResource: resourceLimits{isSet: true, interval: time.Second}}}
+		}
+		m.sch.hasEnded = func(t dispatchTask) bool { return t.id == "ended" }
+		var admission events.Position
+		add := func(id events.EffectID, resource string, slots int) {
+			admission.Seq++
+			m.sch.add(dispatchTask{id: id, operation: "o", resource: resource, slots: slots, route: route{version: int64(slots)}, admission: admission})
+		}
+		add("first", "r", 1)
+		m.sch.reserve(m.running[0], numStages-1) // it is sent, so its resource has to wait
+		add("ended", "r", 1)
+		add("waiting", "r", 1)
+		m.finish(0, sendResult{Result: successResult()})
+		add("slow", "s", 1)
+		m.sleep(time.Minute)
+		synctest.Wait()
+		add("newer", "n", 2)
+		for len(m.running) > 0 {
+			m.finish(0, sendResult{Result: successResult()})
+		}
+		var started []events.EffectID
+		for _, task := range m.started {
+			started = append(started, task.id)
+		}
+		if want := []events.EffectID{"first", "slow", "waiting", "newer"}; !slices.Equal(started, want) {
+			t.Errorf("started %v, want %v", started, want)
+		}
+	})
+}
+
+// The versions have their own holds and numbers of slots.
+func TestNoEffectIsLeftAsideByAnotherVersion(t *testing.T) {
 	t.Parallel()
 	checkNothingIsLeft(t, tiertest.Pick(150, 600, 3000), true)
 }
@@ -366,25 +403,28 @@ func randomHold(random *rand.Rand) hold {
 }
 
 // checkNothingIsLeft disturbs a scheduler with two versions, and then lets its backlog succeed.
-func checkNothingIsLeft(t *testing.T, runs int, hasHolds bool) {
+func checkNothingIsLeft(t *testing.T, runs int, areVersionsApart bool) {
 	first := tiertest.Seed(t)
 	for i := range uint64(runs) {
 		synctest.Test(t, func(t *testing.T) {
 			m, random := newBacklogModel(rangeLimits{loaded: 4, page: 3, reads: math.MaxInt}), rand.New(rand.NewPCG(first, i))
 			current := settings{isPaced: true, waitsForService: true, holdAfter: 2}
-			var holds [2]hold
+			holds, slots := [2]hold{}, [2]int{3, 3}
+			if areVersionsApart {
+				slots[0] = 2
+			}
 			m.sch.pacingOf = func(_ events.OperationName, version int64) pacing {
 				p := pacing{current, holds[version]}
-				if hasHolds {
+				if areVersionsApart {
 					p.serviceID = serviceID(version)
 				}
 				return p
 			}
 			for n := range 300 {
-				if hasHolds && random.IntN(10) == 0 {
+				if areVersionsApart && random.IntN(10) == 0 {
 					holds[random.IntN(2)] = randomHold(random)
 				}
-				m.disturb(random, n, &current)
+				m.disturb(random, n, &current, slots)
 				m.sleep(0)
 				synctest.Wait()
 			}
@@ -406,13 +446,13 @@ func checkNothingIsLeft(t *testing.T, runs int, hasHolds bool) {
 }
 
 // disturb makes the nth random move.
-func (m *backlogModel) disturb(random *rand.Rand, n int, current *settings) {
+func (m *backlogModel) disturb(random *rand.Rand, n int, current *settings, slots [2]int) {
 	position := events.Position{Seq: uint64(n + 1)}
 	switch move := random.IntN(20); {
 	case move < 9:
-		t := dispatchTask{id: events.EffectID(fmt.Sprint(n)), operation: "o", slots: 3, admission: position,
+		t := dispatchTask{id: events.EffectID(fmt.Sprint(n)), operation: "o", admission: position,
 			task: events.TaskID(fmt.Sprint(random.IntN(3))), route: route{version: random.Int64N(2)}, resource: fmt.Sprint(random.IntN(4))}
-		t.group = fmt.Sprint(t.task, t.route)
+		t.group, t.slots = fmt.Sprint(t.task, t.route), slots[t.route.version]
 		m.admitted = append(m.admitted, t)
 		m.sch.add(t)
 	case move == 9:

@@ -414,6 +414,7 @@ func (sch *scheduler) assignFreeSlots(l *operationQueue) {
 		if blocksOthers && sch.hasEnded(e.dispatchTask) {
 			e.lane.pop()
 			sch.forget(e)
+			e.lane.review(e.resourceKey()) // its other entries may have been waiting for this one's turn
 			continue
 		}
 		if (!canStart || !l.turnWasLast) && sch.grantTurn(l) {
