@@ -1,0 +1,5 @@
+package words
+
+import "github.com/effectd/effectd/events/tiertest"
+
+func init() { tiertest.Rapid(100) }
