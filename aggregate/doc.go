@@ -53,8 +53,8 @@
 //
 // # Invariants
 //
-// The package maintains the following invariants, which are checked by [State.Check] and again by
-// `effectd verify`:
+// The package maintains the following invariants. [State.Check] checks A1, A5, A6 and part of A11,
+// and `effectd verify` audits the log independently. The number A13 is unused.
 //
 //	A1  For every task and unit, reserved + spent ≤ max, except for overruns that are
 //	    recorded in the log.

@@ -42,6 +42,9 @@
 // At startup, [Start] verifies the stream's configuration, the anchor, the projection's position
 // and every entry after that position. If any of these checks fails, the node serves only reads.
 //
+// The files part_*_test.go test single components. The tests of a whole node are in
+// internal/effecttest, internal/clustertest and internal/recoverytest.
+//
 // The package maintains the following invariants:
 //
 //	M1  A lock ensures that only one process uses a data directory at a time.
