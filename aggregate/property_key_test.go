@@ -29,7 +29,7 @@ type keyChecker struct {
 type trackedBill struct {
 	business    string   // empty if the effect has no key
 	work        string   // the same, also for an effect without a key
-	keys        []string // as the owner would record them
+	keys        []string // the business key and then the idempotency keys, as the owner would record them
 	version     int64
 	preparedAt  int
 	createdAt   events.Instant
@@ -137,7 +137,10 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		}
 		k.bills[ev.EffectID] = &trackedBill{business: fmt.Sprint(ev.Tenant, " ", normalized(payload.Account)), version: d.Binding.OperationVersion, preparedAt: k.clock, createdAt: ev.Time,
 			maxCost: d.Binding.MaxCost["usd_cents"], waitsUntil: d.Binding.ExpiresAt,
-			keys: []string{string(d.Binding.IdempotencyKey), "account/" + normalized(payload.Account)}}
+			keys: []string{"account/" + normalized(payload.Account), string(d.Binding.IdempotencyKey)}}
+		if r := d.Binding.Retry; r != nil && k.bills[r.Previous] != nil { // an idempotency key stands for its whole step
+			k.bills[ev.EffectID].keys = append(k.bills[ev.EffectID].keys, k.bills[r.Previous].keys[1:]...)
+		}
 		k.bills[ev.EffectID].work = k.bills[ev.EffectID].business
 		if k.kind(d.Binding.OperationVersion) == billHasNoKey {
 			k.bills[ev.EffectID].business = ""

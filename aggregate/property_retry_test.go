@@ -31,6 +31,8 @@ type sendChecker struct {
 	known map[events.EffectID]bool
 	// `allowed` lists the operations that an operator has allowed since the last restore.
 	allowed []events.OperationName
+	// `reissued` lists the steps of those operations that an operator has reissued since then.
+	reissued []stepIdentity
 
 	// the number of claimed retries, and of claimed steps that had been lost in a restore
 	retries, resent int
@@ -58,6 +60,9 @@ func (s *sendChecker) checkEntries(t *rapid.T, entries []events.Stored) {
 			switch d := ev.Data.(type) {
 			case events.Prepared:
 				s.prepared[ev.EffectID], s.known[ev.EffectID] = d, true
+				if r := d.Binding.Retry; r != nil && r.Reissues && slices.Contains(s.allowed, d.Binding.Operation) {
+					s.reissued = append(s.reissued, s.identifyStep(ev.EffectID))
+				}
 			case events.Dispatched:
 				s.checkClaim(t, ev.EffectID)
 			case events.Completed:
@@ -89,8 +94,8 @@ func (s *sendChecker) markPossiblyExecuted(id events.EffectID) {
 }
 
 // checkClaim checks that no other attempt of the step may have taken effect. The only exception is
-// a step that was lost completely in a restore, because the service deduplicates that step by its
-// idempotency key, or else an operator has accepted the risk.
+// an attempt that was lost in a restore, if its whole step was lost or an operator has reissued it. The
+// service deduplicates it by its idempotency key, or else an operator has accepted the risk.
 func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.identifyStep(id)] {
@@ -102,7 +107,8 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 		if lost.Retry != nil {
 			first = lost.Retry.FirstEffectID
 		}
-		if s.known[first] {
+		isRiskAccepted := !s.known[other] && slices.Contains(s.reissued, s.identifyStep(id))
+		if s.known[first] && !isRiskAccepted {
 			t.Fatalf("%s is claimed although attempt %s of its step may have happened", id, other)
 		}
 		if keyChanges(&b) != keyChanges(&lost) {
@@ -140,7 +146,7 @@ func keyChanges(b *events.Binding) int {
 // forgetLostEffects forgets the effects that are no longer in the log.
 func (s *sendChecker) forgetLostEffects(log []events.Stored) {
 	clear(s.known)
-	s.allowed = nil
+	s.allowed, s.reissued = nil, nil
 	for _, entry := range log {
 		for _, ev := range entry.Events {
 			s.known[ev.EffectID] = true
