@@ -67,6 +67,26 @@ func (c *cluster) await(what string, isTrue func() bool) {
 	}
 }
 
+// awaitLeaders waits until each running server knows the leader of each of its Raft groups. The queue
+// can be in service earlier, but such a server answers API requests with an error.
+func (c *cluster) awaitLeaders() {
+	c.Helper()
+	for _, s := range c.servers {
+		c.await("a server that knows its leaders", func() bool { return !s.Running() || knowsLeaders(s.Server) })
+	}
+}
+
+func knowsLeaders(s *server.Server) bool {
+	for _, account := range []string{server.DEFAULT_SYSTEM_ACCOUNT, server.DEFAULT_GLOBAL_ACCOUNT} {
+		for _, group := range (*s.Raftz(&server.RaftzOptions{AccountFilter: account}))[account] {
+			if group.Leader == "" {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // stopQueue publishes the request that stops the queue's replicas.
 func (c *cluster) stopQueue() {
 	c.check(c.js.Conn().PublishMsg(&nats.Msg{Subject: wire.RequestPrefix + "main.a", Header: nats.Header{jetstream.ExpectedLastMsgIDHeader: {"stale"}}}))

@@ -112,6 +112,7 @@ func (c *cluster) repair(r *Repairer) {
 func (c *cluster) wantRepaired(want []string) {
 	c.Helper()
 	c.awaitQueue("a queue in service", isInService)
+	c.awaitLeaders()
 	ack, err := c.js.Publish(c.Context(), wire.RequestPrefix+"main.a", nil)
 	c.check(err)
 	c.remove(ack.Sequence)
