@@ -29,6 +29,8 @@ type sendChecker struct {
 	spent map[events.EffectID]bool
 	// `known` is the set of effects that appear in the current log.
 	known map[events.EffectID]bool
+	// `doubtLost` has the attempts that were ever contradicted. It is true if a restore has lost the doubt.
+	doubtLost map[events.EffectID]bool
 	// `allowed` lists the operations that an operator has allowed since the last restore.
 	allowed []events.OperationName
 	// `reissued` lists the steps of those operations that an operator has reissued since then.
@@ -42,7 +44,7 @@ type sendChecker struct {
 
 func newSendChecker() *sendChecker {
 	return &sendChecker{prepared: map[events.EffectID]events.Prepared{}, possible: map[stepIdentity]map[events.EffectID]bool{}, known: map[events.EffectID]bool{},
-		spent: map[events.EffectID]bool{}}
+		spent: map[events.EffectID]bool{}, doubtLost: map[events.EffectID]bool{}}
 }
 
 func (s *sendChecker) identifyStep(id events.EffectID) stepIdentity {
@@ -78,6 +80,7 @@ func (s *sendChecker) checkEntries(t *rapid.T, entries []events.Stored) {
 				s.allowed = append(s.allowed, d.Confirmed.Allowed...)
 			case events.Contradicted:
 				s.spent[ev.EffectID] = s.spent[ev.EffectID] && !d.PutsInDoubt()
+				s.doubtLost[ev.EffectID] = s.doubtLost[ev.EffectID] && !d.PutsInDoubt()
 				s.markPossiblyExecuted(ev.EffectID)
 			default:
 			}
@@ -94,8 +97,8 @@ func (s *sendChecker) markPossiblyExecuted(id events.EffectID) {
 }
 
 // checkClaim checks that no other attempt of the step may have taken effect. The only exception is
-// an attempt that was lost in a restore, if its whole step was lost or an operator has reissued it. The
-// service deduplicates it by its idempotency key, or else an operator has accepted the risk.
+// evidence that a restore has lost, if the whole step was lost or an operator has reissued it. The
+// service deduplicates the step by its idempotency key, or else an operator has accepted the risk.
 func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.identifyStep(id)] {
@@ -107,7 +110,8 @@ func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 		if lost.Retry != nil {
 			first = lost.Retry.FirstEffectID
 		}
-		isRiskAccepted := !s.known[other] && slices.Contains(s.reissued, s.identifyStep(id))
+		isEvidenceLost := !s.known[other] || s.doubtLost[other]
+		isRiskAccepted := isEvidenceLost && slices.Contains(s.reissued, s.identifyStep(id))
 		if s.known[first] && !isRiskAccepted {
 			t.Fatalf("%s is claimed although attempt %s of its step may have happened", id, other)
 		}
@@ -147,9 +151,15 @@ func keyChanges(b *events.Binding) int {
 func (s *sendChecker) forgetLostEffects(log []events.Stored) {
 	clear(s.known)
 	s.allowed, s.reissued = nil, nil
+	for id := range s.doubtLost {
+		s.doubtLost[id] = true
+	}
 	for _, entry := range log {
 		for _, ev := range entry.Events {
 			s.known[ev.EffectID] = true
+			if d, ok := ev.Data.(events.Contradicted); ok && d.PutsInDoubt() {
+				s.doubtLost[ev.EffectID] = false
+			}
 		}
 	}
 }
