@@ -172,7 +172,16 @@ func (p projection) State() *aggregate.State { return cmp.Or(p.stuckAt.Load(), p
 
 func (projection) Snapshot() aggregate.Snapshot { return nil }
 
+// AwaitPosition polls only while the projection is stuck, because polling would be most of a simulation's work.
 func (p projection) AwaitPosition(ctx context.Context, at events.Position) error {
+	for advanced := p.Advanced(); p.Remote.State().Seq() < at.Seq; advanced = p.Advanced() {
+		select {
+		case <-advanced:
+			wait.For(ctx, time.Millisecond) // a projection lags behind the log
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	wait.Until(ctx, time.Hour, time.Millisecond, func() bool { return p.State().Seq() >= at.Seq })
 	return ctx.Err()
 }
