@@ -229,7 +229,12 @@ func (c *Contract) Validate(p Payload) error {
 // that is already in the log, because the effectd version that accepted the payload may have had a
 // different limit.
 func (c *Contract) ValidateLogged(p Payload) error {
-	return c.validate(p, math.MaxInt64, math.MaxInt)
+	err := c.validate(p, math.MaxInt64, math.MaxInt)
+	// JSON Schema defines no result for an endless loop, and versions before log format 3 took the library's.
+	if err != nil && c.graph.loopsOn(p.value) && c.graph.root.Validate(p.value) == nil {
+		return nil
+	}
+	return err
 }
 
 // maxViolations is the maximum number of violations that are considered when choosing which one to

@@ -3,6 +3,7 @@ package operation
 import (
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -165,6 +166,13 @@ func (g *schemaGraph) validate(value any, steps int64, depth int) *schemaResult 
 		return nil
 	}
 	return f
+}
+
+// loopsOn reports whether a subschema applies itself to the same part of value again. It has no step limit.
+func (g *schemaGraph) loopsOn(value any) bool {
+	x := &validation{graph: g, left: math.MaxInt64, depthLeft: math.MaxInt}
+	x.apply(g.root, &instance{value: value}, &dynamicScope{})
+	return x.cycles > 0
 }
 
 // spendSteps deducts the steps for work that is about to be done, and reports whether the total is

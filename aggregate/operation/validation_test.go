@@ -195,12 +195,14 @@ func (g schemaGenerator) randomSchemaResource(nests bool) map[string]any {
 }
 
 // Our validator must accept exactly the same values as the schema library's validator, because the
-// payloads in older logs were validated by the library.
+// payloads in older logs were validated by the library. TestLoggedPayloadMayHavePassedEitherValidator
+// covers the one exception.
 func TestValidationAgreesWithLibrary(t *testing.T) {
 	g := schemaGenerator{rand.New(rand.NewPCG(tiertest.Seed(t), 2))}
 	verdicts := map[bool]int{}
 	for range tiertest.Pick(300, 1000, 40_000) {
-		text := events.CanonicalOf(g.randomSchemaResource(g.IntN(2) == 0))
+		nests := g.IntN(2) == 0
+		text := events.CanonicalOf(g.randomSchemaResource(nests))
 		var doc any
 		if err := json.Unmarshal(text, &doc); err != nil {
 			t.Fatal(err)
@@ -217,13 +219,34 @@ func TestValidationAgreesWithLibrary(t *testing.T) {
 				continue
 			}
 			want := graph.root.Validate(value)
-			if verdicts[want == nil]++; got.isValid() != (want == nil) {
+			if got.isValid() == (want == nil) {
+				verdicts[want == nil]++
+			} else if !nests || !graph.loopsOn(value) {
 				t.Fatalf("schema %s\nvalue in %s\nvalid: %v; library: %v", text, p.raw, got.isValid(), want)
 			}
 		}
 	}
 	if verdicts[true] < 500 || verdicts[false] < 500 {
 		t.Errorf("too few verdicts of one kind: %v", verdicts)
+	}
+}
+
+// The two validators leave an endless loop through two schema resources at different places.
+func TestLoggedPayloadMayHavePassedEitherValidator(t *testing.T) {
+	const loop = `"$defs": {"a": {"$dynamicAnchor": "node", "not": {"$ref": "#/$defs/b"}},
+  "b": {"$id": "urn:inner", "$dynamicRef": "#node", "$defs": {"c": {"$dynamicAnchor": "node"}}}}`
+	for _, entry := range []string{`"$ref": "#node"`, `"not": {"$ref": "#node"}`} {
+		c := mustCompile(t, contractWithInputSchema(`{"maximum": 5, `+entry+`, `+loop+`}`))
+		p := mustPayload(t, `1`)
+		if ours, library := c.Validate(p), c.graph.root.Validate(p.value); (ours == nil) == (library == nil) {
+			t.Fatalf("%s: ours: %v; library: %v; want one refusal", entry, ours, library)
+		}
+		if err := c.ValidateLogged(p); err != nil {
+			t.Errorf("%s: ValidateLogged(1) = %v, want nil", entry, err)
+		}
+		if c.ValidateLogged(mustPayload(t, `6`)) == nil {
+			t.Errorf("%s: ValidateLogged(6) = nil, want a violation", entry)
+		}
 	}
 }
 
