@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -84,8 +85,12 @@ func TestWaitFollowsLedgerRetries(t *testing.T) {
 	submit := w.newPrepareCommand(producer, "charge", "root", "r1", true).(aggregate.Prepare)
 	first := w.mustExecute(submit)[0].EffectID
 	p, q := newPopulatedProjection(t, w)
+	var now atomic.Int64 // the goroutine that waits must not read w.at
+	now.Store(int64(w.at))
+	p.opts.Now = func() events.Instant { return events.Instant(now.Load()) }
 	execute := func(c aggregate.Command) events.EffectID {
 		w.mustExecute(c)
+		now.Store(int64(w.at))
 		mustApply(t, p, w.entries[len(w.entries)-1])
 		return w.state.LatestAttempt("main", "r1", *submit.Request.CausalID)
 	}
