@@ -15,8 +15,9 @@ import (
 
 // When a revocation races with a claim, the one that reaches the log first wins. The effect's final
 // state must be consistent with what the service received (specification section 11).
+//
+// The test runs alone, because each of 512 concurrent commands must be decided within the ledger's deadline.
 func TestRevocationRacesClaim(t *testing.T) {
-	t.Parallel()
 	rounds := tiertest.Pick(96, 1000, 1000)
 	s := testnode.NewService(t)
 	r := testnode.Start(t, s)
