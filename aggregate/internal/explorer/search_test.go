@@ -223,7 +223,8 @@ func (s *search) run() {
 	for level := []*world{start}; len(level) > 0; {
 		var nextLevel []*world
 		recent := map[fingerprint]*world{}
-		for _, w := range level {
+		for i, w := range level {
+			level[i] = nil // a level can take gigabytes
 			for _, next := range w.successors() {
 				switch f := next.fingerprint(); {
 				case !seen[f]:
