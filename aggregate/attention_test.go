@@ -212,7 +212,7 @@ func TestRequestThatThePolicyDeniesIsDecided(t *testing.T) {
 	denied := w.Do(invoiceRequest(9, "")).EffectID
 	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 	w.wantCause(denied, aggregate.Wait{}, "")
-	w.wantNotReissued(denied, "denied")
+	w.wantNotReissued(denied, "denied by the policy, and has no business key")
 }
 
 func TestRetryThatALaterPolicyDeniesIsNoDeadEnd(t *testing.T) {

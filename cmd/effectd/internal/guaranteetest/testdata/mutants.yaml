@@ -1148,9 +1148,9 @@ withdrawn step is reissued:
 
 denied request is reissued:
   guarantee: An operator reissues only a step
-  file: aggregate/reissue.go
-  old: " && !e.wasDeniedOutright() {"
-  new: " {"
+  file: aggregate/policydenial.go
+  old: "return e.loggedReason() == events.ReasonPolicyDenied && e.Permit == nil && !e.IsUndecided"
+  new: "return false"
   test: aggregate.TestRequestThatThePolicyDeniesIsDecided
 
 reissue changes the resource:
