@@ -65,10 +65,10 @@ func (a *Audit) attemptsUpTo(e *effectRecord) iter.Seq[*effectRecord] {
 	}
 }
 
-// isKeyUndone reports whether an attempt with e's idempotency key was undone.
+// isKeyUndone reports whether e, or a disputed attempt with its idempotency key, was undone.
 func (a *Audit) isKeyUndone(e *effectRecord) bool {
 	for _, d := range a.doubtsOf(e) {
-		if d.KeyChanges == e.link().KeyChanges && d.Undone {
+		if d.KeyChanges == e.link().KeyChanges && d.Disputed && d.Undone {
 			return true
 		}
 	}

@@ -175,3 +175,20 @@ func TestAuditDetectsForgeriesAroundAReplacement(t *testing.T) {
 		}},
 	})
 }
+
+// An earlier attempt that was never in doubt has not used up the idempotency key, even if it counts as undone.
+func TestReleaseOfAnUndisputedAttemptKeepsTheIdempotencyKey(t *testing.T) {
+	p := newPayouts(t, 4, uniqueInvoice)
+	first := p.throttle()
+	p.correct(first, 1, cents(0), true)
+	second := p.do(rehearsal.Retry(p.State.Effect(first), "t"))
+	p.upgradeLog()
+	p.correct(first, 2, cents(0), true)
+	third := p.State.Effect(p.replace(second, "b"))
+	if changes := third.Prepared.Binding.Retry.KeyChanges; changes != 0 {
+		t.Errorf("the key changed %d times, want 0", changes)
+	}
+	if f := runAudit(p.Entries).First; f != nil {
+		t.Errorf("finding %+v, want none", *f)
+	}
+}
