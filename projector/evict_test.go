@@ -29,10 +29,36 @@ func openEvictingProjection(t *testing.T, files vfs.FS) *Projection {
 	return p
 }
 
+// newLedgerWithVariedEffects draws random logs until one has a match for each filter of [TestEvictionPreservesState].
+func newLedgerWithVariedEffects(t *testing.T) *simulatedLedger {
+	for seed := 6 * tiertest.Seed(t); ; seed++ {
+		w := newSimulatedLedger(t).growLog(400, seed)
+		var hasSuccess, hasRefusal, hasChargeInRun bool
+		w.state.EachEffect(func(e *aggregate.Effect) bool {
+			if e.Actor() != producer.Actor() {
+				return true
+			}
+			if e.Settled != nil && e.Settled.Outcome == events.OutcomeSucceeded {
+				hasSuccess = true
+			}
+			if e.Refused != nil {
+				hasRefusal = true
+			}
+			if e.Prepared.Binding.Operation == "charge" && e.Prepared.Context.RunID == "r1" {
+				hasChargeInRun = true
+			}
+			return true
+		})
+		if hasSuccess && hasRefusal && hasChargeInRun {
+			return w
+		}
+	}
+}
+
 // Evicting records does not change the rows, the state or any reply (invariant P2). The test checks
 // this while entries are being applied, after a restart and after the store is repaired.
 func TestEvictionPreservesState(t *testing.T) {
-	w := newSimulatedLedger(t).growLog(400, 6*tiertest.Seed(t))
+	w := newLedgerWithVariedEffects(t)
 	files := vfs.NewMem()
 	p := openEvictingProjection(t, files)
 	defer func() { _ = p.Close() }()
