@@ -56,6 +56,17 @@ func (s *State) HasOutlivedTask(at events.Instant) (found bool) {
 		}
 		return !found
 	})
+	return found || s.hasOutlivedTaskBeforeAdmission(at)
+}
+
+// hasOutlivedTaskBeforeAdmission covers the effects that are in no cohort yet. They are never evicted.
+func (s *State) hasOutlivedTaskBeforeAdmission(at events.Instant) (found bool) {
+	s.open.Scan(func(_ string, id events.EffectID) bool {
+		if e := s.Effect(id); e.isBeforeAdmission() && at < e.ExpiresAt() {
+			found = s.taskEndReason(s.taskWithAncestors(e.Tenant, e.TaskID()), at) == events.ReasonExpired
+		}
+		return !found
+	})
 	return found
 }
 

@@ -75,6 +75,9 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 				w.Step()
 			}
 			if w.Pick(8) == 0 || step == 399 {
+				if w.State.HasOutlivedTask(w.At) { // the count includes such steps once the sweeper has ended them
+					w.Do(aggregate.Sweep{Limit: w.State.EffectCount(), Recheck: true})
+				}
 				mustApply(t, p, w.Entries[p.State().Seq():]...)
 				checkNotDone(t, w.World, p, seen)
 				checkConcerns(t, w.World, p)

@@ -117,6 +117,27 @@ func TestSweepEndsEffectWhoseTaskExpiresEarly(t *testing.T) {
 	})
 }
 
+func TestSweepEndsRequestWhoseTaskExpiresBeforeApproval(t *testing.T) {
+	runWithSweep(t, func(t *testing.T, f *sweepFixture) {
+		o, err := f.Do(t.Context(), rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, "wire", `{"account":"a","amount":5}`, "run", "1"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		shorten := aggregate.AmendTask{Caller: rehearsal.Operator, Request: wire.TaskAmendRequest{TaskID: "t"}, ExpiresAt: o.At.Add(10 * time.Second)}
+		if o, err := f.Do(t.Context(), rehearsal.Operator.Actor(), shorten); err != nil || o.Refusal != nil {
+			t.Fatalf("error = %v, refusal = %v; want neither", err, o.Refusal)
+		}
+		time.Sleep(9 * time.Second)
+		if got := f.State().Effect(o.EffectID).State; got != wire.StatePrepared {
+			t.Fatalf("state before the task expires = %s, want prepared", got)
+		}
+		time.Sleep(time.Second + 2*wait.IdleInterval)
+		if got := f.State().Effect(o.EffectID).Refused; got == nil || got.Reason != events.ReasonExpired {
+			t.Errorf("refusal = %+v, want the reason expired", got)
+		}
+	})
+}
+
 // Go's timers stop while a laptop is suspended, but ledger time does not.
 func TestSleepingSweepNoticesSuspension(t *testing.T) {
 	runWithSweep(t, func(t *testing.T, f *sweepFixture) {
