@@ -1,6 +1,10 @@
 package worldsim
 
-import "github.com/effectd/effectd/aggregate"
+import (
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+)
 
 // This file checks invariant X16.
 
@@ -27,3 +31,8 @@ func (w *world) reportSend() {
 }
 
 func (s *step) wasSentElsewhere() bool { return s.isReported || s.invoice.isReported }
+
+// hasReportedStep reports whether the owner has recorded the idempotency key of any step of an invoice.
+func (w *world) hasReportedStep(inv *invoice) bool {
+	return slices.ContainsFunc(w.steps, func(s *step) bool { return s.isReported && s.invoice == inv })
+}

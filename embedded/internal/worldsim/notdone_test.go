@@ -109,7 +109,7 @@ func (w *world) isCalledOff(e *effect) bool {
 // duplicates no earlier effect and no later effect has taken its key.
 func (w *world) isResponsible(e *effect) answer {
 	result := yes
-	if slices.ContainsFunc(w.steps, func(s *step) bool { return s.isReported && s.invoice == e.step.invoice }) {
+	if w.hasReportedStep(e.step.invoice) {
 		result = open // a repeat of that step reveals the invoice as paid
 	}
 	if slices.ContainsFunc(w.effects, func(other *effect) bool { return other.mayHaveAdoptedKey && other.step.invoice == e.step.invoice }) {

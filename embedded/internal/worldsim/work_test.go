@@ -148,6 +148,8 @@ func (w *world) isPayable(s *step) bool {
 	switch e := s.latest(); {
 	case e.reason == events.ReasonPolicyDenied, e.reason == events.ReasonDuplicate, w.isDeniedSince(e):
 		return false
+	case w.hasReportedStep(s.invoice): // the invoice is paid, and a repeat of that step reveals its business key
+		return false
 	case e.prepared < w.rules.gapDeclared: // the missing history may have paid the invoice
 		return false
 	case slices.ContainsFunc(s.attempts, w.isRevisedWithoutKey):
