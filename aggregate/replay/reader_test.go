@@ -153,7 +153,18 @@ func TestDiffsDoNotDependOnTheStart(t *testing.T) {
 
 func TestChangesHaveOperatorsActionsAndNoOtherEventsOfEffects(t *testing.T) {
 	t.Parallel()
-	w := &rehearsal.Walker{World: rehearsal.New(), Pick: rand.New(rand.NewPCG(3*tiertest.Seed(t), 4)).IntN}
+	seed, actions := 3*tiertest.Seed(t), 0
+	for n := range tiertest.Pick[uint64](1, 1, 8) { // a single fresh seed may give operators little to do
+		actions += checkChangesOfWalk(t, seed+n)
+	}
+	if actions < 5 {
+		t.Errorf("the logs have %d actions of operators, want at least 5", actions)
+	}
+}
+
+// checkChangesOfWalk returns the number of operators' actions that it has checked.
+func checkChangesOfWalk(t *testing.T, seed uint64) int {
+	w := &rehearsal.Walker{World: rehearsal.New(), Pick: rand.New(rand.NewPCG(seed, 4)).IntN}
 	for range tiertest.Pick(600, 600, 6000) {
 		w.Step()
 	}
@@ -180,9 +191,7 @@ func TestChangesHaveOperatorsActionsAndNoOtherEventsOfEffects(t *testing.T) {
 			t.Errorf("%s by %s (%s) is a change = %v, want %v", ev.Type, ev.Actor, item.Summary, !want, want)
 		}
 	}
-	if actions < 5 {
-		t.Errorf("the log has %d actions of operators, want at least 5", actions)
-	}
+	return actions
 }
 
 func TestTaskFilterFindsEventsOfCollectedEffects(t *testing.T) {
