@@ -31,8 +31,9 @@ func openEvictingProjection(t *testing.T, files vfs.FS) *Projection {
 
 // newLedgerWithVariedEffects draws random logs until one has a match for each filter of [TestEvictionPreservesState].
 func newLedgerWithVariedEffects(t *testing.T) *simulatedLedger {
-	for seed := 6 * tiertest.Seed(t); ; seed++ {
-		w := newSimulatedLedger(t).growLog(400, seed)
+	seed := 6 * tiertest.Seed(t)
+	for n := range uint64(100) {
+		w := newSimulatedLedger(t).growLog(400, seed+n)
 		var hasSuccess, hasRefusal, hasChargeInRun bool
 		w.state.EachEffect(func(e *aggregate.Effect) bool {
 			if e.Actor() != producer.Actor() {
@@ -53,6 +54,8 @@ func newLedgerWithVariedEffects(t *testing.T) *simulatedLedger {
 			return w
 		}
 	}
+	t.Fatal("no random log matches every filter, want one")
+	return nil
 }
 
 // Evicting records does not change the rows, the state or any reply (invariant P2). The test checks
