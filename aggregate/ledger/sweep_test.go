@@ -96,16 +96,21 @@ func TestSleepingSweepMeetsDeadline(t *testing.T) {
 	})
 }
 
+func (f *sweepFixture) shortenTask(t *testing.T, until events.Instant) {
+	t.Helper()
+	shorten := aggregate.AmendTask{Caller: rehearsal.Operator, Request: wire.TaskAmendRequest{TaskID: "t"}, ExpiresAt: until}
+	if o, err := f.Do(t.Context(), rehearsal.Operator.Actor(), shorten); err != nil || o.Refusal != nil {
+		t.Fatalf("error = %v, refusal = %v; want neither", err, o.Refusal)
+	}
+}
+
 func TestSweepEndsEffectWhoseTaskExpiresEarly(t *testing.T) {
 	runWithSweep(t, func(t *testing.T, f *sweepFixture) {
 		o, err := f.Do(t.Context(), rehearsal.Producer.Actor(), rehearsal.Submit(rehearsal.Producer, "note", `{"account":"a"}`, "run", "1"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		shorten := aggregate.AmendTask{Caller: rehearsal.Operator, Request: wire.TaskAmendRequest{TaskID: "t"}, ExpiresAt: o.At.Add(10 * time.Second)}
-		if o, err := f.Do(t.Context(), rehearsal.Operator.Actor(), shorten); err != nil || o.Refusal != nil {
-			t.Fatalf("error = %v, refusal = %v; want neither", err, o.Refusal)
-		}
+		f.shortenTask(t, o.At.Add(10*time.Second))
 		time.Sleep(9 * time.Second)
 		if got := f.State().Effect(o.EffectID).State; got != wire.StateAdmitted {
 			t.Fatalf("state before the task expires = %s, want admitted", got)
@@ -123,10 +128,7 @@ func TestSweepEndsRequestWhoseTaskExpiresBeforeApproval(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shorten := aggregate.AmendTask{Caller: rehearsal.Operator, Request: wire.TaskAmendRequest{TaskID: "t"}, ExpiresAt: o.At.Add(10 * time.Second)}
-		if o, err := f.Do(t.Context(), rehearsal.Operator.Actor(), shorten); err != nil || o.Refusal != nil {
-			t.Fatalf("error = %v, refusal = %v; want neither", err, o.Refusal)
-		}
+		f.shortenTask(t, o.At.Add(10*time.Second))
 		time.Sleep(9 * time.Second)
 		if got := f.State().Effect(o.EffectID).State; got != wire.StatePrepared {
 			t.Fatalf("state before the task expires = %s, want prepared", got)
