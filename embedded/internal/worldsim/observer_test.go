@@ -77,6 +77,8 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		}
 		e.wasClaimed, e.isInFlight = true, false // after a gap, another copy may have claimed it
 		w.noteKeyTaken(e)
+	case events.ReconcileStarted:
+		e.wasResubmitted = e.wasResubmitted || d.Method == events.MethodResubmitSameKey
 	case events.Refused:
 		w.noteEnd(e, d.Reason, at)
 		w.countIf(d.Reason == events.ReasonExpired && !e.wasPermitted, approvalExpired)
@@ -85,6 +87,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		w.noteEnd(e, d.Reason, at)
 		e.outcome, e.isUnfinishedJob, e.isInterrupted = d.Outcome, d.Means == events.MeansAccepted, e.isInterrupted || d.Retry
 		e.isProvenUnsent = d.Outcome == events.OutcomeNoEffect && d.Reason != events.ReasonOperatorEstablished
+		e.isSettledInDoubt = e.wasResubmitted && d.Late && d.AttemptID == ""
 		w.checkOutcome(e)
 		if e.hadWrongClock && d.Evidence.Status == http.StatusNotFound {
 			w.violate("X17", "%v was concluded to be absent, want it to stay unknown", e)

@@ -121,6 +121,8 @@ type effect struct {
 	hasOutwaitedService bool // it was admitted and unsent when a long outage ended
 	isInFlight          bool // claimed, and without a result
 	isInterrupted       bool // it expired or can be retried, so the request itself is still good
+	wasResubmitted      bool // even if the resubmission never left
+	isSettledInDoubt    bool // by a late result of the original send, which says nothing about a resubmission
 	isUnfinishedJob     bool
 	isRevised           bool // contradicted or corrected
 	isKeyReleased       bool // by a correction, with no new evidence since

@@ -143,7 +143,7 @@ func (w *world) dismiss(e *effect) {
 	}
 	e.isDismissed = true
 	w.countIf(w.isCollected(e), collectedDismissed)
-	if w.hasAmpleRoom && w.isStillGood(e) {
+	if w.hasAmpleRoom && w.isStillGood(e) && !e.isSettledInDoubt {
 		w.violate("X20", "%v (%s) had to be given up, want a remedy that pays it", e, e.reason)
 	}
 }

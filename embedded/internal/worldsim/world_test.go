@@ -40,7 +40,7 @@
 //	X19 Every requested invoice that the service has not paid is underway, was refused by somebody,
 //	    or needs attention. Paid work needs none.
 //	X20 Without any producer, an operator who follows the remedies clears every item, and has to
-//	    give up no request that is still good.
+//	    give up no request that is still good, unless a resubmission has left its step in doubt.
 //	X21 A producer's function starts again for a key only after it has ended, and it, an operator or
 //	    the service has stated that nothing was done. A secret wins at most one attempt.
 //	X22 Every unpaid key was refused or needs attention, and the next call pays it once that is resolved.
