@@ -19,23 +19,24 @@ func TestCombinedControlsHoldUnderRandomCommands(t *testing.T) {
 	base, keys, controls, nearLimit := tiertest.Seed(t), map[string]int{}, map[string]int{}, 0
 	for n := range tiertest.Pick[uint64](3, 20, 1000) {
 		w := rehearsal.Walker{World: rehearsal.New().AddControls(), Controls: true, Calm: true, Pick: rand.New(rand.NewPCG(base, n)).IntN}
-		stored := map[aggregate.Key]string{}
+		stored, queued := map[aggregate.Key]string{}, queuedEffects{}
 		storeRecords(w.State, recordKeys(w.State), stored)
 		for range 500 {
 			known := len(w.Entries)
 			// When history is missing, a real node first marks the effects that another copy may
 			// have sent as unknown, so do not submit a bill until that has been done.
 			if w.Pick(2) == 0 && len(w.State.Astray(1)) == 0 {
-				w.Do(w.Billing())
+				bill := []aggregate.Command{w.Billing()}
+				queued.add(bill, w.Batch(bill...))
 			} else {
-				runRandomStep(t, &w, stored)
+				queued.add(runRandomStep(t, &w, stored))
 			}
 			if len(w.Entries) > known {
 				storeRecords(w.State, w.Touched, stored)
 			}
 		}
 		newKeyChecker(keys).checkEntries(t, w.Entries)
-		newControlsChecker(controls).checkEntries(t, w.Entries)
+		newControlsChecker(controls, queued).checkEntries(t, w.Entries)
 		limits := limitOracle{tasks: map[events.TaskID]*oracleTask{}, effects: map[events.EffectID]*oracleEffect{}}
 		for _, entry := range w.Entries {
 			for i := range entry.Events {

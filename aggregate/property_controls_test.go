@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,14 +28,14 @@ func TestPauseAndQuorumInvariantsHold(t *testing.T) {
 		wired := w.Do(rehearsal.Submit(rehearsal.Producer, "wire", `{"account":"a","amount":1}`, "quorum", "first")).EffectID
 		w.Do(w.Approve(rehearsal.Ann, wired))
 		w.Do(w.Approve(rehearsal.Ben, wired))
-		oldest, stored := len(w.Entries), map[aggregate.Key]string{}
+		oldest, stored, queued := len(w.Entries), map[aggregate.Key]string{}, queuedEffects{}
 		storeRecords(w.State, recordKeys(w.State), stored)
 		for range 300 {
 			known := len(w.Entries)
 			switch w.Pick(100) {
 			case 0:
 				// Check all entries, including those that the restore is about to discard.
-				newControlsChecker(seen).checkEntries(t, w.Entries)
+				newControlsChecker(seen, queued).checkEntries(t, w.Entries)
 				w.Restore(max(oldest, known-w.Pick(20)))
 				oldest, stored = len(w.Entries), map[aggregate.Key]string{}
 				storeRecords(w.State, recordKeys(w.State), stored)
@@ -51,13 +52,13 @@ func TestPauseAndQuorumInvariantsHold(t *testing.T) {
 				w.State = w.State.Branch()
 				w.State.Evict(newMemSnapshot(w.State, stored), 1)
 			default:
-				w.Step()
+				queued.add(w.Step())
 			}
 			if len(w.Entries) > known {
 				storeRecords(w.State, w.Touched, stored)
 			}
 		}
-		newControlsChecker(seen).checkEntries(t, w.Entries)
+		newControlsChecker(seen, queued).checkEntries(t, w.Entries)
 		checkAuditAndDigest(t, w.World)
 	})
 	for _, name := range []string{"claim outside of a pause", "resume", "automatic pause", "claim with several approvers"} {
@@ -67,7 +68,21 @@ func TestPauseAndQuorumInvariantsHold(t *testing.T) {
 	}
 }
 
-// controlsChecker checks the invariants for pauses (A14) and quorums (A15) using only the log. It
+// queuedEffects has the effects that queued requests have created. The log does not record that.
+type queuedEffects map[events.EffectID]bool
+
+func (q queuedEffects) add(commands []aggregate.Command, decisions []aggregate.Decision) {
+	for i, command := range commands {
+		request, isRequest := command.(aggregate.Prepare)
+		for _, ev := range decisions[i].Events {
+			if _, isPrepared := ev.Data.(events.Prepared); isPrepared {
+				q[ev.EffectID] = isRequest && request.Queued != 0
+			}
+		}
+	}
+}
+
+// controlsChecker checks the invariants for pauses (A14) and quorums (A15) in a log. It
 // shares no code with the ledger's rules or with the audit, so it recognizes the policies in
 // [rehearsal.Quorums] by matching their text.
 type controlsChecker struct {
@@ -82,12 +97,15 @@ type controlsChecker struct {
 	signers  map[events.EffectID]map[string]bool // by user identity
 	stopped  map[events.EffectID]bool            // by a correction that could not be applied
 	previous *events.Event
+
+	queued      queuedEffects
+	keepsTrying map[events.Digest]bool // by contract
 }
 
-func newControlsChecker(seen map[string]int) *controlsChecker {
+func newControlsChecker(seen map[string]int, queued queuedEffects) *controlsChecker {
 	return &controlsChecker{seen: seen, pauses: map[[4]string]bool{}, unknowns: map[events.Tenant]int{}, parents: map[events.TaskID]events.TaskID{},
 		prepared: map[events.EffectID]events.Prepared{}, sending: map[events.EffectID]bool{}, signers: map[events.EffectID]map[string]bool{},
-		stopped: map[events.EffectID]bool{}}
+		stopped: map[events.EffectID]bool{}, queued: queued, keepsTrying: map[events.Digest]bool{}}
 }
 
 var approvalsAnnotation = regexp.MustCompile(`@approvals\("(\d)"\)`)
@@ -112,6 +130,8 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		if m := approvalsAnnotation.FindStringSubmatch(d.Policy); m != nil {
 			c.finance, _ = strconv.Atoi(m[1])
 		}
+	case events.OperationRegistered:
+		c.keepsTrying[d.Digest] = strings.Contains(d.Contract, "keep_trying: true")
 	case events.TaskOpened:
 		c.parents[ev.TaskID] = d.Parent
 	case events.Paused:
@@ -198,15 +218,25 @@ func (c *controlsChecker) recordSigner(ev *events.Event) {
 
 func (c *controlsChecker) checkNotPaused(t rapid.TB, ev *events.Event) {
 	tenant := string(ev.Tenant)
-	scopes := [][4]string{{tenant}, {tenant, string(ev.Operation)}, {tenant, "", "", string(c.prepared[ev.EffectID].Context.Principal)}}
-	for task := ev.TaskID; task != ""; task = c.parents[task] {
-		scopes = append(scopes, [4]string{tenant, "", string(task)})
+	scopes := [][4]string{{tenant}, {tenant, "", "", string(c.prepared[ev.EffectID].Context.Principal)}}
+	if !c.passesNarrowPauses(ev) {
+		scopes = append(scopes, [4]string{tenant, string(ev.Operation)})
+		for task := ev.TaskID; task != ""; task = c.parents[task] {
+			scopes = append(scopes, [4]string{tenant, "", string(task)})
+		}
 	}
 	for _, s := range scopes {
 		if c.pauses[s] {
 			t.Fatalf("%s of %s follows the pause %q; its link is %+v", ev.Type, ev.EffectID, s, c.prepared[ev.EffectID].Binding.Retry)
 		}
 	}
+}
+
+// passesNarrowPauses reports whether ev prepares a queued keep_trying request, which the pause of a
+// task or an operation only holds.
+func (c *controlsChecker) passesNarrowPauses(ev *events.Event) bool {
+	d, isPrepared := ev.Data.(events.Prepared)
+	return isPrepared && c.queued[ev.EffectID] && c.keepsTrying[d.Binding.OperationDigest]
 }
 
 func (c *controlsChecker) checkQuorums(t rapid.TB, ev *events.Event) {

@@ -61,7 +61,8 @@ func TestLimitsHoldUnderRandomCommands(t *testing.T) {
 }
 
 // runRandomStep performs one step of a random walk, which appends at most one entry to the log.
-func runRandomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) {
+// If it calls [rehearsal.Walker.Step], it returns the results.
+func runRandomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]string) ([]aggregate.Command, []aggregate.Decision) {
 	switch pick := w.Pick(200); {
 	case len(w.State.Astray(1)) > 0:
 		w.Do(aggregate.LoseTrack{Limit: 3})
@@ -83,8 +84,9 @@ func runRandomStep(t *testing.T, w *rehearsal.Walker, stored map[aggregate.Key]s
 	case pick < 30:
 		w.Do(w.Amending())
 	default:
-		w.Step()
+		return w.Step()
 	}
+	return nil, nil
 }
 
 // limitOracle checks limits using only the log. Unlike the ledger, which keeps counters in time
