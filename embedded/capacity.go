@@ -46,6 +46,7 @@ type capacityMonitor struct {
 	payloads   *sealed.Store
 	spool      *spool.Spool
 	problems   *monitor.Problems
+	backoff    reopenBackoff // used only by measureLoop
 
 	diskFree atomic.Int64 // free disk space in bytes, or 0 before the first measurement
 	logFree  atomic.Pointer[ledger.Capacity]
@@ -58,14 +59,6 @@ type logSize struct{ used, capacity int64 }
 
 // measureInterval is how often the free space on the disk and in the log is measured.
 const measureInterval = time.Second
-
-// ErrStore is never returned, because a node whose store cannot be written reopens the store
-// automatically once disk space is available. Earlier versions exited with this error instead.
-var ErrStore = errors.New("the disk was full or a disk error occurred; free some space and restart the node")
-
-// minFreeToReopen is the free disk space that the embedded server needs to reopen its store. If the
-// configured disk reserve is smaller, the reserve is used instead.
-const minFreeToReopen = 32 << 20
 
 // measureLoop periodically refreshes the values returned by [capacityMonitor.fullReason] and
 // [capacityMonitor.logCapacity], and reopens a failed store once the disk is writable again. It
@@ -82,20 +75,6 @@ func (c *capacityMonitor) measureLoop(ctx context.Context, places, lock []watche
 		}
 		c.reopenStore(ctx)
 	}
-}
-
-// reopenStore restarts the embedded server after a storage failure, once disk space is available
-// again. This is necessary because the server does not recover on its own. Sends that are in flight
-// continue during the restart, and their results are buffered in the spool.
-func (c *capacityMonitor) reopenStore(ctx context.Context) {
-	if c.server == nil || !c.server.Stuck() || c.freeDisk() < min(minFreeToReopen, int64(c.config.DiskReserve)) || !c.isWritable() {
-		return
-	}
-	if err := c.server.Reopen(ctx); err != nil {
-		c.logger.Error("cannot reopen the store yet", "error", err)
-		return
-	}
-	c.logger.Warn("reopened the store after a full disk or a disk error; the log is accepting entries again")
 }
 
 func (c *capacityMonitor) measureOnce(ctx context.Context) {
@@ -177,9 +156,7 @@ func (c *capacityMonitor) logCapacity() ledger.Capacity {
 // if they can.
 func (c *capacityMonitor) claimsBlockedReason() string {
 	if c.server != nil && c.server.Stuck() {
-		return fmt.Sprintf("the disk was full or a disk error occurred; the node will not write to the log or send effects "+
-			"until at least %d MiB of space is available in %s",
-			min(minFreeToReopen, int64(c.config.DiskReserve))>>20, c.home.Dir())
+		return c.storeFailureReason()
 	}
 	if why := c.health.anchorError.Load(); why != nil && *why != "" {
 		return "no effects are being sent, because the anchor cannot be written: " + *why

@@ -74,6 +74,13 @@ func fillDisk(t testing.TB, dir string) (freeSpace func()) {
 	}
 }
 
+// awaitSends waits for more sends than can have been in flight.
+func (l *loadGenerator) awaitSends(when string) {
+	l.Helper()
+	before, _ := l.service.SendStats()
+	testnode.Eventually(l, "it works "+when, func() bool { n, _ := l.service.SendStats(); return n > before+2*numProducers })
+}
+
 // If a busy node's disk fills up completely, no acknowledged effect is lost and no effect is sent
 // twice. Once space has been freed, the node resumes work, whether or not it was restarted in the
 // meantime (specification section 18).
@@ -82,15 +89,10 @@ func TestNodeRecoversFromFullDisk(t *testing.T) {
 	t.Parallel()
 	disk := mountSmallDisk(t, 192)
 	l := newLoadGenerator(t, filepath.Join(disk, "data"), 1, "disk_reserve: 1MiB\n")
-	awaitSends := func(when string) {
-		t.Helper()
-		before, _ := l.service.SendStats()
-		testnode.Eventually(t, "it works "+when, func() bool { n, _ := l.service.SendStats(); return n > before+2*numProducers })
-	}
 	for _, kill := range []bool{false, true} {
 		p := l.Serve()
 		end := l.attach(l.Fixture, p)
-		awaitSends("at first")
+		l.awaitSends("at first")
 		operator := p.ConnectAsUser(t, l.Fixture, "operator")
 		if s, err := operator.Status(t.Context()); err != nil || len(s.Troubles) > 0 {
 			t.Fatalf("troubles = %v, %v; want none", s.Troubles, err)
@@ -106,7 +108,7 @@ func TestNodeRecoversFromFullDisk(t *testing.T) {
 			// The node restarts its NATS server at some point after this, so a new connection could
 			// be refused. The producers keep their client, which reconnects.
 			freeSpace()
-			awaitSends("again")
+			l.awaitSends("again")
 		}
 		p.Kill()
 		end()
@@ -161,7 +163,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	testnode.Eventually(t, "every result is spooled", func() bool { return countSpooledResults(r) == sends-late })
 	const wantMessage = "the node will not write to the log or send effects"
 	for _, command := range []string{"doctor", "ledger status"} {
-		if out, code := r.RunEffectd(append(strings.Fields(command), "--data", r.Dir)...); code != 1 || !strings.Contains(out, wantMessage) {
+		if out, code := r.RunEffectd(append(strings.Fields(command), "--data", r.Dir)...); code != 1 || !strings.Contains(out, wantMessage+" until at least 32 MiB") {
 			t.Errorf("effectd %s does not see the full disk: exit code %d\n%s", command, code, out)
 		}
 	}

@@ -1,0 +1,71 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// ErrStore is never returned, because a node whose store cannot be written reopens the store
+// automatically once disk space is available. Earlier versions exited with this error instead.
+var ErrStore = errors.New("the disk was full or a disk error occurred; free some space and restart the node")
+
+// minFreeToReopen is the free disk space that the embedded server needs to reopen its store. If the
+// configured disk reserve is smaller, the reserve is used instead.
+const minFreeToReopen = 32 << 20
+
+const maxReopenDelay = 5 * time.Minute
+
+// A reopenBackoff spaces the restarts of a server whose store keeps failing. Each restart disconnects
+// every client. It also costs memory for a day, because nats-server does not stop the timer of the API's
+// response threshold, which refers to the stopped server.
+type reopenBackoff struct {
+	last  time.Time
+	delay time.Duration
+}
+
+func (b *reopenBackoff) isDue(now time.Time) bool { return now.Sub(b.last) >= b.delay }
+
+// record notes a restart. The delay grows by a tenth, so it prolongs an outage by about a tenth at most.
+func (b *reopenBackoff) record(now time.Time) {
+	if now.Sub(b.last) > 2*maxReopenDelay {
+		b.delay = time.Second
+	} else {
+		b.delay = min(b.delay+b.delay/10, maxReopenDelay)
+	}
+	b.last = now
+}
+
+// reopenStore restarts the embedded server after a storage failure, once disk space is available
+// again. This is necessary because the server does not recover on its own. Sends that are in flight
+// continue during the restart, and their results are buffered in the spool.
+func (c *capacityMonitor) reopenStore(ctx context.Context) {
+	if c.server == nil || !c.server.Stuck() {
+		return
+	}
+	if !c.backoff.isDue(time.Now()) || c.freeDisk() < c.spaceToReopen() || !c.isWritable() {
+		return
+	}
+	if err := c.server.Reopen(ctx); err != nil {
+		// No backoff applies, because a stopped server cannot even answer queries.
+		c.logger.Error("cannot reopen the store yet", "error", err)
+		return
+	}
+	c.logger.Warn("reopened the store after a full disk or a disk error")
+	c.backoff.record(time.Now())
+}
+
+func (c *capacityMonitor) spaceToReopen() int64 {
+	return min(minFreeToReopen, int64(c.config.DiskReserve))
+}
+
+// storeFailureReason describes a failed store. It asks for space only if space is lacking.
+func (c *capacityMonitor) storeFailureReason() string {
+	const failure = "the disk was full or a disk error occurred; the node will not write to the log or send effects"
+	if c.freeDisk() < c.spaceToReopen() {
+		return fmt.Sprintf("%s until at least %d MiB of space is available in %s", failure, c.spaceToReopen()>>20, c.home.Dir())
+	}
+	return fmt.Sprintf("%s until it has reopened the store in %s, which it retries automatically; "+
+		"if this persists, fix the write error in the node's output", failure, c.home.Dir())
+}
