@@ -27,7 +27,7 @@ type reopenBackoff struct {
 
 func (b *reopenBackoff) isDue(now time.Time) bool { return now.Sub(b.last) >= b.delay }
 
-// record notes a restart. The delay grows by a tenth, so it prolongs an outage by about a tenth at most.
+// record notes a restart. The delay is about a tenth of the time since the failures began.
 func (b *reopenBackoff) record(now time.Time) {
 	if now.Sub(b.last) > 2*maxReopenDelay {
 		b.delay = time.Second
@@ -60,12 +60,13 @@ func (c *capacityMonitor) spaceToReopen() int64 {
 	return min(minFreeToReopen, int64(c.config.DiskReserve))
 }
 
-// storeFailureReason describes a failed store. It asks for space only if space is lacking.
+// storeFailureReason describes a failed store. It asks for space only if space is lacking. The log
+// may still accept entries, because the failed stream can be the feed or the queue.
 func (c *capacityMonitor) storeFailureReason() string {
-	const failure = "the disk was full or a disk error occurred; the node will not write to the log or send effects"
+	const failure = "the disk was full or a disk error occurred; requests may fail, and the node will not send effects"
 	if c.freeDisk() < c.spaceToReopen() {
 		return fmt.Sprintf("%s until at least %d MiB of space is available in %s", failure, c.spaceToReopen()>>20, c.home.Dir())
 	}
-	return fmt.Sprintf("%s until it has reopened the store in %s, which it retries automatically; "+
-		"if this persists, fix the write error in the node's output", failure, c.home.Dir())
+	return fmt.Sprintf("%s until it has reopened the store in %s; the node's output has the error; "+
+		"if this persists after you have fixed the cause, stop the node and start it again", failure, c.home.Dir())
 }

@@ -161,7 +161,7 @@ func TestResponsesSurviveFullDisk(t *testing.T) {
 	freeSpace := fillDisk(t, disk)
 	close(full)
 	testnode.Eventually(t, "every result is spooled", func() bool { return countSpooledResults(r) == sends-late })
-	const wantMessage = "the node will not write to the log or send effects"
+	const wantMessage = "the node will not send effects"
 	for _, command := range []string{"doctor", "ledger status"} {
 		if out, code := r.RunEffectd(append(strings.Fields(command), "--data", r.Dir)...); code != 1 || !strings.Contains(out, wantMessage+" until at least 32 MiB") {
 			t.Errorf("effectd %s does not see the full disk: exit code %d\n%s", command, code, out)

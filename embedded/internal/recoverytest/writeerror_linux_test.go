@@ -39,7 +39,7 @@ func TestNodeRecoversFromLastingWriteError(t *testing.T) {
 		defer cancel()
 		s, err := operator.Status(ctx)
 		troubles = strings.Join(s.Troubles, "\n")
-		return err == nil && strings.Contains(troubles, "the node will not write to the log")
+		return err == nil && strings.Contains(troubles, "the node will not send effects")
 	})
 	if want := "until it has reopened the store"; !strings.Contains(troubles, want) {
 		t.Errorf("troubles = %q, want %q", troubles, want)
