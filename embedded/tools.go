@@ -288,6 +288,10 @@ var ErrAccountLimits = offline.ErrAccountLimits
 // AccountRemedy is the hint that is shown with [ErrAccountLimits].
 const AccountRemedy = offline.AccountRemedy
 
+// ErrNoRoom is returned when a recovery exceeds a size limit or the disk. The error names the setting
+// and the size, and the call can be repeated.
+var ErrNoRoom = offline.ErrNoRoom
+
 // ErrRestoreUnfinished is returned when [Restore] fails after it has written the keys and the
 // configuration files. Calling Restore again resumes the work.
 var ErrRestoreUnfinished = offline.ErrRestoreUnfinished

@@ -257,6 +257,9 @@ type Recovered struct {
 	AlreadySent int `json:"already_sent,omitzero"`
 	// MissingKey is the file of the payload key, if the ledger needs that key and no keyring supplied it.
 	MissingKey string `json:"missing_key,omitzero"`
+	// MissingPayloads lists the effects whose protected payloads were still kept at the log's last
+	// entry, and are neither in the store nor in the backup.
+	MissingPayloads []events.EffectID `json:"missing_payloads,omitzero"`
 }
 
 // A ServerReport is the result of [CheckServers].

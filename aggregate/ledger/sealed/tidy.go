@@ -16,10 +16,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// minOrphanAge is the age after which an unreferenced payload is safe to remove, because its
-// request has long since completed or been abandoned.
-const minOrphanAge = time.Hour
-
 // defaultTidyBatch is the number of payloads that [Store.Tidy] examines at a time, which bounds its memory.
 const defaultTidyBatch = 10_000
 
@@ -107,7 +103,7 @@ func (s *Store) removeUnneeded(ctx context.Context, at *streamAndKey, refs map[s
 	state.EachSealed(refs, func(e *aggregate.Effect) {
 		ref := e.Prepared.PayloadRef
 		refs[ref] = true
-		needed[ref] = needed[ref] || !e.State.Terminal() || e.Polling != nil || e.UpdatedAt.Add(keep) > instant || state.AwaitsOperatorRetry(e, instant)
+		needed[ref] = needed[ref] || NeedsPayload(state, e, keep, instant)
 	})
 	if err := state.Unread(); err != nil {
 		return 0, err
@@ -121,8 +117,7 @@ func (s *Store) removeUnneeded(ctx context.Context, at *streamAndKey, refs map[s
 		if err != nil {
 			return gone, err
 		}
-		isRecent := events.InstantOf(m.Time).Add(minOrphanAge) > state.Head().Clock.WallTime(instant)
-		if !over && isRecent {
+		if !over && IsRecentOrphan(state, events.InstantOf(m.Time), instant) {
 			continue
 		}
 		removed, err := s.orphans.remove(ref, func() error { return at.stream.SecureDeleteMsg(ctx, m.Sequence) })

@@ -138,7 +138,11 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 	isBegun := notes.Restore != nil && notes.Restore.Store == store
 	if head.Fingerprint == store && !isBegun && (isLive || !rec.isDisputed()) && (!rec.acceptLoss || rec.hasRecordedLoss(isLive)) {
 		rec.historyMissing = false // the log needs nothing, and only this node's files change
-		if err = rec.createAuxStreams(ctx, js, replicas, true); err == nil && !rec.isLeftToRepair {
+		err = rec.createAuxStreams(ctx, js, replicas, true)
+		if err == nil {
+			err = rec.restorePayloads(ctx, js, isLive)
+		}
+		if err == nil && !rec.isLeftToRepair {
 			err = rec.recoverQueue(ctx, js, true)
 		}
 		if err == nil {
@@ -168,6 +172,9 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 		return end, nil, fmt.Errorf("recover: %w", err)
 	}
 	if err := rec.createAuxStreams(ctx, js, replicas, false); err != nil {
+		return end, nil, err
+	}
+	if err := rec.restorePayloads(ctx, js, false); err != nil {
 		return end, nil, err
 	}
 	rec.isStoreBehind = restore.Refilled

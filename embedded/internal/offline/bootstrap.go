@@ -225,10 +225,14 @@ func (b *bootstrapAttempt) restore(ctx context.Context, end backupstore.End) err
 	if err == nil {
 		b.Logger.Warn("restored the ledger from its backup; if it replaces the original, review it, and run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning,
 			"ledger", r.LedgerID, "backup", b.backup, "last_good", r.LastGood)
+		if missing := r.MissingPayloads; len(missing) > 0 {
+			b.Logger.Warn("the backup lacks protected payloads, so their effects cannot be sent, and their results cannot be read",
+				"count", len(missing), "first_effects", missing[:min(len(missing), 10)])
+		}
 		return nil
 	}
 	err = fmt.Errorf("restore from %s: %w", b.backup, err)
-	if errors.Is(err, backupstore.ErrUnreachable) || errors.Is(err, ErrRestoreUnfinished) && b.server != nil {
+	if errors.Is(err, backupstore.ErrUnreachable) || errors.Is(err, ErrRestoreUnfinished) && b.server != nil && !errors.Is(err, ErrNoRoom) {
 		return err
 	}
 	return finalError{err}

@@ -60,6 +60,8 @@ type Recovered struct {
 	trust.Verdict
 	AlreadySent int    `json:"already_sent,omitzero"`
 	MissingKey  string `json:"missing_key,omitzero"`
+
+	MissingPayloads []events.EffectID `json:"missing_payloads,omitzero"`
 }
 
 // Recover implements embedded.Recover.
@@ -174,6 +176,10 @@ type recovery struct {
 	// These fields describe the sends in a forked backup that the recovery gives up.
 	otherSends int
 	otherKeys  fork.KeysByOperation
+
+	payloadHistory  payloadHistory
+	payloads        *payloadChoice // nil until the payloads have been chosen
+	missingPayloads []events.EffectID
 }
 
 // run copies the entries from source into the new store, and then appends an entry that records the
@@ -219,6 +225,9 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := rec.concludeAlone(); err != nil {
 		return m, err
 	}
+	if err := rec.restorePayloads(ctx, js, false); err != nil {
+		return m, err
+	}
 	if err := rec.recoverQueue(ctx, js, rec.migrated != nil); err != nil {
 		return m, err
 	}
@@ -257,7 +266,7 @@ func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStrea
 		}
 	}
 	slices.Sort(rec.recreated)
-	return rec.restorePayloadStream(ctx, js)
+	return nil
 }
 
 // add audits the next entry, and appends it to the new store.
@@ -270,6 +279,7 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 	}
 	rec.observe(&s)
 	rec.audit.Entry(s)
+	rec.payloadHistory.observe(&s, rec.audit.State())
 	if err := rec.audit.Unread(); err != nil {
 		return err
 	}
@@ -443,5 +453,5 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 func (rec *recovery) result(m anchor.Mark) Recovered {
 	restored, _ := rec.node.dir.Home.Restoration() // the recovery has just read it
 	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
-		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), BackupWithheld: restored != nil}
+		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), MissingPayloads: rec.missingPayloads, BackupWithheld: restored != nil}
 }

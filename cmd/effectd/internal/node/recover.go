@@ -76,6 +76,7 @@ func (c *RecoverCmd) Run(e *cli.Env) error {
 		return err
 	}
 	e.Show(done, func(p *cli.Page) { printRecovered(p, &done, c) })
+	noteMissingPayloads(e, done.MissingPayloads)
 	return nil
 }
 
@@ -90,6 +91,8 @@ func (c *RecoverCmd) nextStep(err error) string {
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):
 		return "fix the cause, then run the same command again to resume"
+	case errors.Is(err, embedded.ErrNoRoom):
+		return "nothing was replaced; make room, then run the same command again"
 	case errors.Is(err, embedded.ErrForked):
 		return unchanged + "if another copy of the ledger has taken the backup, pass --fork keep or --fork retire instead of a source; " +
 			`see "Another copy has taken the backup" in docs/operations/recovery.md`
@@ -219,6 +222,7 @@ func (c *RecoverCmd) formatNodeFlags(data string) string {
 func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 	p.Field("ledger", r.LedgerID)
 	p.Field("last good", r.LastGood.String())
+	printMissingPayloads(p, r.MissingPayloads)
 	p.Field("new store", string(r.Store))
 	if by.Fork != "" {
 		p.Field("previous store", r.Damaged)
@@ -301,4 +305,27 @@ func isCopiedDirectory(data string) bool {
 func describeMissingKey(file string) string {
 	return "The payload key is missing, so protected payloads and kept responses are unavailable. Restore " + file +
 		", or set EFFECTD_ROOT_KEY if the backup has a keyring. Then run effectd recover with --export and the backup."
+}
+
+func printMissingPayloads(p *cli.Page, effects []events.EffectID) {
+	if len(effects) > 0 {
+		p.Field("missing payloads", words.Number(int64(len(effects))))
+	}
+}
+
+func noteMissingPayloads(e *cli.Env, effects []events.EffectID) {
+	const maxNamed = 10
+	if len(effects) == 0 {
+		return
+	}
+	var named []string
+	for _, id := range effects[:min(len(effects), maxNamed)] {
+		named = append(named, string(id))
+	}
+	if len(effects) > maxNamed {
+		named = append(named, "and others")
+	}
+	e.Note("warning: the backup lacks %s that the ledger still kept at its last entry, and may have erased since. These effects "+
+		"cannot be retried without a new request, and their results cannot be read: %s",
+		words.Count(len(effects), "protected payload", "protected payloads"), strings.Join(named, ", "))
 }

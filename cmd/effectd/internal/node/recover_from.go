@@ -89,12 +89,15 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again", display.ShellWord(c.Data))
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, "use a cluster, or set \"replicas: 1\" in the restored effectd.yaml if one replica is enough; then run the same command again")
+	case errors.Is(err, embedded.ErrNoRoom):
+		return clierr.Hint(err, "make room, then run the same command again")
 	case errors.Is(err, embedded.ErrRestoreUnfinished):
 		return clierr.Hint(err, "fix the cause, then run the same command again")
 	case err != nil:
 		return err
 	}
 	e.Show(r, func(p *cli.Page) { c.printRestored(p, &r) })
+	noteMissingPayloads(e, r.MissingPayloads)
 	return nil
 }
 
@@ -103,6 +106,7 @@ const takeBackupWarning = "Warning: " + home.TakeBackupWarning + ". Leave that f
 func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
 	p.Field("ledger", r.LedgerID)
 	p.Field("last good", r.LastGood.String())
+	printMissingPayloads(p, r.MissingPayloads)
 	if r.Damage != "" {
 		p.Line("Warning: " + r.Damage + ". Everything else was restored.")
 	}
