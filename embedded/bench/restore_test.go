@@ -1,0 +1,156 @@
+package bench
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/effectd/effectd/embedded/child"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+var (
+	restoredEffects = flag.Int("effects", 200_000, "the number of small effects in BenchmarkRestore")
+	keptBackups     = flag.String("backups", "", "a `directory` in which BenchmarkRestore keeps its backups for later runs")
+)
+
+// A restoreLoad is one row of [BenchmarkRestore].
+type restoreLoad struct {
+	name, payload                string
+	effects, inFlight, memoBytes int
+}
+
+// BenchmarkRestore lets the old binary write a backup, and restores it with both binaries in every
+// iteration. It reports the medians of the new build's ratios to the old one.
+func BenchmarkRestore(b *testing.B) {
+	if *oldProgram == "" || *newProgram == "" {
+		b.Skip("needs -old and -new")
+	}
+	b.Setenv("EFFECTD_ROOT_KEY", "the root key of a benchmark's scratch ledger")
+	for _, load := range []restoreLoad{
+		{"small", "plain", *restoredEffects, 256, 30},
+		{"lone", "plain", *restoredEffects / 100, 1, 30},
+		{"40kB-plain", "plain", 9600, 32, 40_000},
+		{"40kB-protected", "protected", 9600, 32, 40_000},
+	} {
+		b.Run(load.name, func(b *testing.B) {
+			backup := filepath.Join(cmp.Or(*keptBackups, b.TempDir()), fmt.Sprint(load.name, "-", load.effects))
+			if _, err := os.Stat(backup); err != nil {
+				load.writeBackup(b, backup)
+			}
+			before, after := &restoringBuild{program: *oldProgram}, &restoringBuild{program: *newProgram}
+			for first, second := before, after; b.Loop(); first, second = second, first {
+				var pair errgroup.Group
+				if !*together {
+					pair.SetLimit(1)
+				}
+				for _, build := range []*restoringBuild{first, second} {
+					pair.Go(func() error { return build.restore(b, backup, load.effects) })
+				}
+				stopOn(b, pair.Wait())
+			}
+			b.ReportMetric(0, "ns/op")
+			reportRatios(b, "rate", "effects/s", before.rates, after.rates)
+			reportRatios(b, "cpu", "µs/effect", before.cpu, after.cpu)
+			reportRatios(b, "memory", "MiB", before.peaks, after.peaks)
+		})
+	}
+}
+
+// writeBackup runs the load on the old binary. The directory appears only once it is complete.
+func (l restoreLoad) writeBackup(b *testing.B, backup string) {
+	unfinished := backup + ".new"
+	stopOn(b, os.RemoveAll(unfinished))
+	g := &growthRun{GrowthOptions: GrowthOptions{Program: *oldProgram}, data: filepath.Join(b.TempDir(), "data"),
+		settings: fmt.Sprintf("backup: %q\nbackup_every: 1s\n", unfinished), contract: contract}
+	if l.payload == "protected" {
+		g.contract += "payload: protected\n"
+	}
+	create := exec.CommandContext(b.Context(), g.Program, "init", "--data", g.data)
+	create.Env = child.Environ()
+	if output, err := create.CombinedOutput(); err != nil {
+		b.Fatalf("%s init: %v: %s", g.Program, err, output)
+	}
+	defer g.close()
+	stopOn(b, g.serve(b.Context()))
+	clients, err := g.dial()
+	stopOn(b, err)
+	defer closeAll(clients)
+	var workers errgroup.Group
+	for worker := range l.inFlight {
+		workers.Go(func() error {
+			requests := workload{name: l.name, wait: wire.WaitTerminal}
+			for n := 0; n*l.inFlight+worker < l.effects; n++ {
+				request := requests.newRequest(worker, n)
+				request.Payload = events.Raw(fmt.Sprintf(`{"account":"acct-7f3a91","amount":%d,"memo":%q}`, chargeAmount, randomMemo(l.memoBytes)))
+				if _, err := clients[worker%len(clients)].Submit(b.Context(), request); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	stopOn(b, workers.Wait())
+	stopOn(b, g.node.Stop(b.Context()))
+	stopOn(b, os.Rename(unfinished, backup))
+}
+
+func randomMemo(size int) string {
+	var text strings.Builder
+	for text.Len() < size {
+		text.WriteString(rand.Text())
+	}
+	return text.String()[:size]
+}
+
+// A restoringBuild is a binary under test, with its measurements from each restore.
+type restoringBuild struct {
+	program           string
+	rates, cpu, peaks []float64
+}
+
+func (r *restoringBuild) restore(b *testing.B, backup string, effects int) error {
+	data := filepath.Join(b.TempDir(), "data")
+	defer os.RemoveAll(data)
+	var output bytes.Buffer
+	cmd := exec.CommandContext(b.Context(), r.program, "recover", "--data", data, "--from", backup, "--accept-loss")
+	cmd.Env, cmd.Stdout, cmd.Stderr = child.Environ(), &output, &output
+	began := time.Now()
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	peak := make(chan int64)
+	go func() { peak <- watchPeakMemory(cmd.Process.Pid) }()
+	err := cmd.Wait()
+	r.rates = append(r.rates, float64(effects)/time.Since(began).Seconds())
+	r.peaks = append(r.peaks, float64(<-peak>>20))
+	if err != nil {
+		return fmt.Errorf("%s recover: %w: %s", r.program, err, &output)
+	}
+	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	r.cpu = append(r.cpu, float64(cpu.Microseconds())/float64(effects))
+	return nil
+}
+
+// watchPeakMemory returns a process's peak resident bytes once it has exited, on Linux. The figure
+// from wait(2) would include the memory of this process at the fork.
+func watchPeakMemory(pid int) int64 {
+	for peakKiB := int64(0); ; time.Sleep(20 * time.Millisecond) {
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		_, rest, _ := strings.Cut(string(status), "VmHWM:")
+		if _, err := fmt.Sscan(rest, &peakKiB); err != nil {
+			return peakKiB << 10
+		}
+	}
+}
