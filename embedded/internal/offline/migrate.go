@@ -89,6 +89,9 @@ func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former
 			return "", err
 		}
 	}
+	if err := n.checkStoreMigrationFits(dirs); err != nil {
+		return "", err
+	}
 	old, err := n.openLog(ctx)
 	if err != nil {
 		return "", err

@@ -77,7 +77,7 @@ func (m *streamMigration) run(ctx context.Context, mark anchor.Mark) error {
 	case err != nil:
 		return fmt.Errorf("stream %s: %w", wire.LogStream, err)
 	case stream.CachedInfo().Config.DenyPurge:
-		if err := m.copyAndDeleteStream(ctx, stream.CachedInfo().Config, mark); err != nil {
+		if err := m.copyAndDeleteStream(ctx, stream.CachedInfo(), mark); err != nil {
 			return err
 		}
 	default:
@@ -103,11 +103,14 @@ func (m *streamMigration) attach(ctx context.Context) (*eventlog.Stream, error) 
 
 // copyAndDeleteStream copies the old stream to the data directory, and then deletes it. If the copy
 // fails, it leaves the ledger as it was.
-func (m *streamMigration) copyAndDeleteStream(ctx context.Context, config jetstream.StreamConfig, mark anchor.Mark) error {
-	d := m.node.dir
+func (m *streamMigration) copyAndDeleteStream(ctx context.Context, info *jetstream.StreamInfo, mark anchor.Mark) error {
+	d, config := m.node.dir, info.Config
 	self := leadership.Identity{LedgerID: d.Home.LedgerID(), Node: d.Name(), Incarnation: events.Incarnation(site.NewID()), Program: site.Program}
 	if found, _ := leadership.HasLeader(ctx, leadership.NATS(m.node.connections.Ledger), self, leadership.Timers{}); found {
 		return errors.New("one of this ledger's nodes is still running; stop all nodes first")
+	}
+	if err := MeasureStreamMigration(int64(info.State.Bytes)).check(d.Home.Dir()); err != nil {
+		return err
 	}
 	if len(config.Subjects) == 1 && config.Subjects[0] == fencedSubject {
 		if !site.PathExists(m.plan) {
