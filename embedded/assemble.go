@@ -38,6 +38,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n := &Node{dir: d, logger: d.Options.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(site.NewID())}
 	n.monitor = monitor.New(n.healthSnapshot)
+	n.loadEnds()
 	n.ledger = leadership.NewAuthority(d.Options.Private.Clock, newDecisionObserver(d.Options, n.monitor))
 	if err := n.connect(ctx); err != nil {
 		return nil, err
@@ -93,7 +94,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 		EachHeldResource: n.sending.effects.EachHeldResource}
 	if n.connections.IsShared() {
 		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
-			self: n.self.Incarnation, own: n.buildReport, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
+			self: n.self.Incarnation, own: n.buildReport, credentials: &n.monitor.Credentials, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
 			reports: map[events.Incarnation]nodeReport{}}
 	}
 	n.member = n.newMember(ctx, distrust)

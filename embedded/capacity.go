@@ -244,10 +244,13 @@ func sumHoldingsByPrincipal(s *aggregate.State, tenant events.Tenant) []wire.Hol
 // payloadGCInterval is the longest time between two scans for unneeded protected payloads.
 const payloadGCInterval = 10 * time.Minute
 
+func (c *capacityMonitor) payloadScanInterval() time.Duration {
+	return min(payloadGCInterval, max(time.Second, time.Duration(c.config.PayloadKeep)/2))
+}
+
 // collectPayloads periodically deletes unneeded protected payloads and exceptions until ctx is canceled.
 func (c *capacityMonitor) collectPayloads(ctx context.Context) {
-	every := min(payloadGCInterval, max(time.Second, time.Duration(c.config.PayloadKeep)/2))
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(c.payloadScanInterval())
 	defer tick.Stop()
 	for {
 		select {

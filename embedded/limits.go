@@ -119,7 +119,8 @@ type auxStats struct {
 	behind uint64        // events that are not in the feed yet
 	late   time.Duration // how long the oldest unpublished event has been waiting
 
-	consumers []monitor.AuditConsumer
+	consumers     []monitor.AuditConsumer
+	oldestPayload time.Time
 }
 
 // auxInterval is how often the auxiliary streams are measured.
@@ -164,6 +165,7 @@ func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStre
 	}
 	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil {
 		i := s.CachedInfo()
+		b.oldestPayload = i.State.FirstTime
 		b.limits = append(b.limits, newLimit("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "new effects with a protected payload are refused"))
 	}
 	if s, err := js.Stream(ctx, wire.RequestStream); err == nil {

@@ -43,7 +43,7 @@ func (w writerLog) Append(ctx context.Context, s events.Stored) error {
 // projectedLog wraps the log to count the entries that the projection reads, and to write a log
 // line for each new alarm.
 type projectedLog struct {
-	*eventlog.Stream
+	credentialLog
 	monitor *monitor.Monitor // nil if metrics are off
 	logger  *slog.Logger
 	// opened is the time at which the node opened its store. Older entries are being replayed.
@@ -54,7 +54,7 @@ type projectedLog struct {
 
 // Tail implements [eventlog.Log].
 func (p projectedLog) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
-	return p.Stream.Tail(ctx, from, prev, func(e events.Stored) error {
+	return p.credentialLog.Tail(ctx, from, prev, func(e events.Stored) error {
 		err := fn(e)
 		if err == nil && p.monitor != nil {
 			p.monitor.Entry(&e)
@@ -187,6 +187,7 @@ func (n *Node) healthSnapshot() monitor.View {
 	if cert := n.certificate(); cert != nil {
 		v.Certificate = cert.Current.Load().NotAfter
 	}
+	n.addEnds(&v)
 	v.CountDropped, v.FindAttention, v.CountFailing = n.countDropped, n.findAttentionForHealth, n.held.CountFailing
 	v.Overflows, v.IsQueueOut = n.queue.intake.Overflows(), n.queue.outage.Load() != nil
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)

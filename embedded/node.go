@@ -82,6 +82,7 @@ type Node struct {
 	notifier    *notify.Notifier // nil if no notifications are configured
 	web         []*web.Server
 	tokens      tokenWatch
+	ends        endWatch
 	webCert     atomic.Pointer[site.ServerCert] // nil unless the API or the console uses TLS and the NATS server is external
 
 	formerTokens *formerTokens
@@ -290,6 +291,8 @@ func (n *Node) serve(ctx context.Context) error {
 	if err := n.serveWeb(); err != nil {
 		return err
 	}
+	n.ends.certificates.Store(new(n.readCertificates()))
+	n.spawn(ctx, n.watchEnds)
 	if n.notifier != nil {
 		n.spawn(ctx, n.notifier.Conditions)
 	}

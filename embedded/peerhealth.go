@@ -48,6 +48,8 @@ type nodeReport struct {
 	// LogFormat is the newest format that the node can write. Releases before format 5 omit it.
 	LogFormat int                 `json:"log_format,omitzero"`
 	Replaced  marks.ReplacedNodes `json:"replaced,omitempty"`
+	// TokenUses has the latest uses of the tokens that matter for a warning.
+	TokenUses map[string]events.Instant `json:"token_uses,omitempty"`
 	// Seen contains the time at which each node was last seen running.
 	Seen map[string]events.Instant `json:"seen,omitempty"`
 
@@ -77,6 +79,8 @@ type peerHealth struct {
 	own       func() nodeReport
 	now       func() events.Instant
 	sightings *sightings
+	// credentials receives the other nodes' uses of tokens.
+	credentials *monitor.Credentials
 
 	mu      sync.Mutex
 	reports map[events.Incarnation]nodeReport
@@ -125,6 +129,9 @@ func (p *peerHealth) record(data []byte) (isNew bool) {
 	r.received = time.Now()
 	now := p.now()
 	p.sightings.add(r.Node, now, now)
+	for id, at := range r.TokenUses {
+		p.credentials.RecordUse(id, min(at, now))
+	}
 	for node, at := range r.Seen {
 		p.sightings.add(node, min(at, now), now)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -112,6 +113,7 @@ type findingList struct {
 	Findings []wire.Finding `json:"findings,omitempty"`
 	Troubles []string       `json:"troubles,omitempty"`
 	Warnings []string       `json:"warnings,omitempty"`
+	Ends     []wire.End     `json:"ends,omitempty"`
 }
 
 // describeFindings returns the findings that the reader may see.
@@ -119,7 +121,7 @@ func (n *Node) describeFindings(r monitor.Reader, backlog []wire.Held) (l findin
 	v, others := n.healthSnapshot(), n.peerReports()
 	v.Backlog = backlog
 	own := v.Findings(r)
-	l.Findings = monitor.List(own, n.self.Node)
+	l.Findings, l.Ends = monitor.List(own, n.self.Node), v.Ends(r)
 	if len(others) == 0 {
 		l.Troubles, l.Warnings = monitor.Lines(own, func(f monitor.Finding) bool { return !f.Dedicated })
 		return l
@@ -154,6 +156,7 @@ func (n *Node) serveFindings(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	_ = n.queries.Fresh(ctx) // a log that does not respond is itself a finding
 	reply.findingList = n.describeFindings(monitor.Owner(), n.held.Backlog(r.Context(), monitor.Owner()))
+	reply.Ends = walltime.Convert(n.newestState().Head().Clock, reply.Ends)
 	reply.Pauses = n.newestState().AllPauses()
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(events.CanonicalOf(reply)) // Write fails only if the client has gone.
@@ -169,7 +172,7 @@ func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready() && !n.member.IsLeaving(), ClockStepped: !v.ClockTrusted, Marks: n.marks.OwnMarks()}
 	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.Memory().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
-	r.Equipment = n.equipment.Load()
+	r.Equipment, r.TokenUses = n.equipment.Load(), v.TokenUses()
 	local := v.LocalFindings()
 	r.Findings = monitor.List(local, r.Node)
 	r.Troubles, r.Warnings = monitor.Lines(local, func(monitor.Finding) bool { return true })
@@ -185,7 +188,7 @@ func (n *Node) withFindings(next endpoint.Serve) endpoint.Serve {
 			reader := monitor.ReaderOf(n.newestState(), aggregate.Caller(r.Caller))
 			status.Held = n.held.Backlog(ctx, reader)
 			found, v := n.describeFindings(reader, status.Held), n.marks.Verdict()
-			status.Troubles, status.Warnings, status.Findings = found.Troubles, found.Warnings, found.Findings
+			status.Troubles, status.Warnings, status.Findings, status.Ends = found.Troubles, found.Warnings, found.Findings, found.Ends
 			status.Trusted, status.Cause, status.Reason, status.Remedy = v.MayWrite(), v.Cause, v.Reason, v.Remedy
 			status.Marks = n.markStatuses(ctx, aggregate.Caller(r.Caller))
 			if n.peers != nil {

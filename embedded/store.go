@@ -40,6 +40,7 @@ type store struct {
 	ledger        *leadership.Authority // is notified when the store finds damage
 	monitor       *monitor.Monitor      // nil if metrics are off
 	problems      *monitor.Problems
+	credentials   *monitor.Credentials
 	opened        events.Instant // when the store was opened
 	onEntry       func(*events.Stored)
 
@@ -78,7 +79,7 @@ func (h *storeHealth) sinceLastResponse() time.Duration {
 //
 // If the three are inconsistent, the store records why, and can still serve reads.
 func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, js jetstream.JetStream, authority *leadership.Authority, m *monitor.Monitor) (*store, error) {
-	s := &store{home: d.Home, scrubInterval: time.Duration(d.Config.ScrubEvery), logger: d.Options.Logger, ledger: authority, problems: &m.Problems,
+	s := &store{home: d.Home, scrubInterval: time.Duration(d.Config.ScrubEvery), logger: d.Options.Logger, ledger: authority, problems: &m.Problems, credentials: &m.Credentials,
 		archiveDir: d.Config.Archive.Dir, onEntry: d.Options.OnEntry, opened: events.InstantOf(time.Now())}
 	if !d.Options.NoMetrics {
 		s.monitor = m
@@ -111,7 +112,7 @@ func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, 
 	}
 	// Apply the intact entries to the projection even if the log is untrusted, so that the node can
 	// still serve reads.
-	if err := s.projection.CatchUp(ctx, s.log, func(done, total uint64) { d.Options.Progress("projection", done, total) }); s.isConsistent() {
+	if err := s.projection.CatchUp(ctx, s.credentialLog(), func(done, total uint64) { d.Options.Progress("projection", done, total) }); s.isConsistent() {
 		s.fault = err
 	}
 	if s.isConsistent() && isSuperseded {
@@ -141,10 +142,12 @@ func (s *store) lastSeq(d time.Duration) (uint64, error) {
 	return s.log.Last(ctx)
 }
 
+func (s *store) credentialLog() credentialLog { return credentialLog{s.log, s.credentials} }
+
 // foldLog keeps the projection up to date with the log.
 func (s *store) foldLog(ctx context.Context) {
 	holds := holdreason.Journal{Logger: s.logger}
-	err := s.projection.Run(ctx, projectedLog{s.log, s.monitor, s.logger, s.opened, s.onEntry, func() { holds.Observe(s.projection.State()) }})
+	err := s.projection.Run(ctx, projectedLog{s.credentialLog(), s.monitor, s.logger, s.opened, s.onEntry, func() { holds.Observe(s.projection.State()) }})
 	if ctx.Err() == nil {
 		s.ledger.Fail(err)
 	}
@@ -321,7 +324,7 @@ func (s *store) verifyEntries(ctx context.Context, end uint64, took func(time.Du
 			break
 		}
 		began := time.Now()
-		entries, err := s.log.Read(ctx, seq, 64)
+		entries, err := s.credentialLog().Read(ctx, seq, 64)
 		if err != nil {
 			return err
 		}

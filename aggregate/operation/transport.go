@@ -25,6 +25,16 @@ type TLS struct {
 	CA, Cert, Key string
 }
 
+// ClientCertificates returns the TLS settings of the contract's requests that have a client certificate.
+func (c *Contract) ClientCertificates() (all []TLS) {
+	for _, r := range c.requests() {
+		if t := r.transport; t != nil && t.TLS.Cert != "" && !slices.Contains(all, t.TLS) {
+			all = append(all, t.TLS)
+		}
+	}
+	return all
+}
+
 // Secrets returns the sorted names of all secrets that t uses. It returns nil if t is nil.
 func (t *Transport) Secrets() []string {
 	if t == nil {

@@ -12,7 +12,7 @@ import (
 // among them, because a command that refuses the directory leaves it behind.
 var ledgerFiles = []string{
 	"ledger.json", "init-unfinished", "place.json", "basis.json", "marks.json", "anchor.json", "restored.json", "moved.json",
-	"node.json", "refusals.json", "sightings.json", "needs-backup", "keyring-keys", "effectd.yaml", usersName,
+	"node.json", "refusals.json", "ends.json", "sightings.json", "needs-backup", "keyring-keys", "effectd.yaml", usersName,
 	"keys", "local-keys", "token", "metrics.token", "oauth", "undelivered", "node.log", "console-address",
 	"nats", "projection", "tree", "anchor", "spool",
 }

@@ -665,6 +665,9 @@ type Status struct {
 	Pauses []Pause `json:"pauses,omitempty"`
 	// Held lists the operations that have admitted effects waiting to be sent, with the reasons.
 	Held []Held `json:"held,omitempty"`
+	// Ends lists the three earliest ends of each kind, in the order of their times. Those of
+	// certificates and space describe the node that replied.
+	Ends []End `json:"ends,omitempty"`
 	// Findings lists every current problem, including those that other members report.
 	Findings []Finding `json:"findings,omitzero"`
 	// Troubles lists current failures that do not affect the log's integrity, each with its cause,

@@ -176,15 +176,23 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not been able to write its backup for {{ $value | humanizeDuration }}."
+      # A user, a token, a client certificate, a certificate's chain or the room in a store ends soon. See
+      # docs/operations/monitoring.md#what-ends.
+      # Action: Run `effectd doctor` for the date and the remedy.
+      - alert: EffectdEndsSoon
+        expr: effectd_ends_soon > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Work will stop soon ({{ $labels.kind }}: {{ $value }}). To see when, and what to do, run: effectd doctor"
       # The node's certificate has expired, so TLS connections fail.
-      # Action: Replace the files, and run `effectd policy apply`.
+      # Action: Renew it, and replace the files.
       - alert: EffectdCertificateEnded
         expr: effectd_certificate_expiry_seconds <= 0
         labels: {severity: page}
         annotations:
           summary: "The certificate for {{ $labels.instance }} has expired, so clients cannot connect over TLS."
       # The node's certificate expires within 14 days.
-      # Action: Replace the files, and run `effectd policy apply`.
+      # Action: Renew it, and replace the files.
       - alert: EffectdCertificateEnds
         expr: effectd_certificate_expiry_seconds < 14 * 86400 and effectd_certificate_expiry_seconds > 0
         labels: {severity: ticket}

@@ -117,6 +117,14 @@ func (a *Archiver) batchingDelay() time.Duration {
 	return min(max(time.Duration(a.Settings.Keep)/30, 2*time.Second), time.Hour)
 }
 
+// Turnover returns how long an entry stays in the stream, or 0 if entries are not being archived.
+func (a *Archiver) Turnover() time.Duration {
+	if a.Settings.Dir == "" || a.failure.Load() != nil {
+		return 0
+	}
+	return time.Duration(a.Settings.Keep) + a.batchingDelay()
+}
+
 // Run archives entries when they are due or when an operator requests it, until ctx is canceled.
 func (a *Archiver) Run(ctx context.Context) {
 	defer a.reportResult(nil)

@@ -17,4 +17,6 @@
 //	    even when no other finding explains the cause.
 //	O5  A user's findings reveal nothing about another tenant. A producer's or an executor's findings
 //	    reveal no count, ID or error text of another producer's effects.
+//	O6  Everything that stops work at a foreseeable time is in one list, [View.ends], from which its
+//	    date, its warning and its metrics are derived.
 package monitor

@@ -38,6 +38,8 @@ type Finding struct {
 	brief string
 	// advice is the end of the message, after "; ", if that tells what to do.
 	advice string
+	// endKind is set if the finding announces an end that has no alert of its own.
+	endKind string
 }
 
 func (f *Finding) setMessage(summary, advice string) {
@@ -92,14 +94,14 @@ func Lines(all []Finding, include func(Finding) bool) (troubles, warnings []stri
 
 // List returns the findings of the given node as a status reports them. The result is not nil.
 func List(all []Finding, node string) []wire.Finding {
-	type kind struct{ alert, check string }
+	type kind struct{ alert, check, end string }
 	total, listed := map[kind]int{}, map[kind]int{}
 	for _, f := range all {
-		total[kind{f.Alert, f.Check}]++
+		total[kind{f.Alert, f.Check, f.endKind}]++
 	}
 	list := []wire.Finding{}
 	for _, f := range all {
-		k := kind{f.Alert, f.Check}
+		k := kind{f.Alert, f.Check, f.endKind}
 		if listed[k]++; listed[k] > maxLinesPerKind {
 			continue
 		}
@@ -136,8 +138,6 @@ const (
 	maxFeedDelay    = time.Minute
 	maxUnknownAge   = time.Hour       // how long an effect's outcome can remain unknown
 	maxApprovalWait = 5 * time.Minute // half of an effect's default lifetime
-	// how long before a certificate expires to start warning
-	certRenewalWindow = 14 * 24 * time.Hour
 )
 
 // Findings returns the current problems that the reader may see. Every health report is derived
@@ -151,12 +151,12 @@ func (v *View) specificFindings(r Reader) []Finding {
 	reading := *v
 	reading.State = v.State.Reading() // a record that cannot be read must not affect the node's state
 	return slices.Concat(v.LocalFindings(), reading.ledgerFindings(r), reading.evidenceFindings(r), reading.droppedFindings(r), reading.waitFindings(r), reading.budgetFindings(r),
-		reading.backlogFindings(r), reading.expiryFindings(r), reading.refusalFindings(r), v.consumerFindings(r), v.overflowFindings(r))
+		reading.backlogFindings(r), reading.endFindings(reading.ledgerEnds(r)), reading.refusalFindings(r), v.consumerFindings(r), v.overflowFindings(r))
 }
 
 // LocalFindings returns the problems that only this node can observe. They belong to no tenant.
 func (v *View) LocalFindings() []Finding {
-	all := append(v.nodeFindings(), v.limitFindings(Owner(), func(l Limit) bool { return l.PerNode })...)
+	all := slices.Concat(v.nodeFindings(), v.endFindings(v.nodeEnds()), v.limitFindings(Owner(), func(l Limit) bool { return l.PerNode }))
 	for i := range all {
 		all[i].Local = true
 	}
@@ -257,13 +257,6 @@ func (v *View) nodeFindings() (all []Finding) {
 	if v.BackupLate > 0 {
 		all = append(all, Finding{Alert: "EffectdBackupFails", Warning: true, Message: "the backup has been failing for " + formatDuration(v.BackupLate) + ": " + v.Backup.Error()})
 	}
-	if left := v.Certificate.Sub(v.wallTime(v.Now)); !v.Certificate.IsZero() && left < certRenewalWindow {
-		f := Finding{Alert: "EffectdCertificateEnds", Warning: true, Message: "this node's certificate expires at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
-		if left <= 0 {
-			f = Finding{Alert: "EffectdCertificateEnded", Unready: true, Message: "this node's certificate expired at " + formatTime(v.Certificate) + "; renew it, then run effectd policy apply"}
-		}
-		all = append(all, f)
-	}
 	return all
 }
 
@@ -282,23 +275,26 @@ func (v *View) limitFindings(reader Reader, include func(Limit) bool) (all []Fin
 		switch r := l.Ratio(); {
 		case !include(l):
 		case r >= 1:
-			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdLimitReached", Unready: l.PerNode, Message: l.Consequence + ": " + l.Usage + l.remedy(reader)})
+			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdLimitReached", Unready: l.PerNode, Message: l.Consequence + ": " + l.Usage + v.adviseOnLimit(l, reader)})
 		case r >= nearLimitRatio:
 			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdNearLimit", Warning: true,
-				Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, l.remedy(reader))})
+				Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, v.describeLimitEnd(l)+v.adviseOnLimit(l, reader))})
 		}
 	}
 	return all
 }
 
-// remedy returns advice on how to raise the limit. The advice depends on the limit, because ledger
+// adviseOnLimit returns advice on how to raise a limit. The advice depends on the limit, because ledger
 // limits take effect with `effectd policy apply`, whereas other limits require a restart.
-func (l Limit) remedy(r Reader) string {
+func (v *View) adviseOnLimit(l Limit, r Reader) string {
+	const raise = "; free up space (see effectd ledger usage), or raise the limit in effectd.yaml and run effectd policy apply"
 	switch l.Name {
 	case "prepared_per_principal":
 		return "; " + r.command(l.User.Tenant, "effectd attention") + " shows what fills a full quota; to raise it, edit effectd.yaml and run effectd policy apply"
-	case "effect_records", "live_bytes", "log_bytes":
-		return "; free up space (see effectd ledger usage), or raise the limit in effectd.yaml and run effectd policy apply"
+	case "effect_records", "live_bytes":
+		return raise
+	case "log_bytes":
+		return raise + v.Space.adviseOnArchive()
 	}
 	return "; free up space, or change the limit in effectd.yaml and restart the node"
 }

@@ -193,6 +193,17 @@ func newAlertScenarios() []alertScenario {
 		{alert: "EffectdCertificateEnded", setupView: func(v *monitor.View, wrong bool) {
 			v.Certificate = v.Now.Time().Add(either(wrong, -time.Second, 15*24*time.Hour))
 		}},
+		{alert: "EffectdEndsSoon", age: 27*day + time.Second, setupLog: func(w *monitoredLedger, _ bool) {
+			w.Credentials.RecordUse(w.addToken(rehearsal.Producer, 30*day), w.At.Add(26*day))
+		}},
+		{alert: "EffectdEndsSoon", age: 27*day + time.Second, setupLog: func(w *monitoredLedger, _ bool) { w.setExpiry(rehearsal.Producer, 30*day) }},
+		{alert: "EffectdEndsSoon", setupView: func(v *monitor.View, wrong bool) {
+			end := v.Now.Time().Add(either(wrong, 13*day, 15*day))
+			v.Certificates = []monitor.Certificate{{Kind: monitor.NATSCertificate, NotBefore: end.Add(-365 * day), NotAfter: end}}
+		}},
+		{alert: "EffectdEndsSoon", setupView: func(v *monitor.View, wrong bool) {
+			v.Space.Forecasts = []monitor.Forecast{{Kind: monitor.DiskSpace, Left: either(wrong, 13*day, 15*day), Notice: 14 * day}}
+		}},
 		{alert: "EffectdOperationFails", setupLog: func(w *monitoredLedger, wrong bool) {
 			for n := range 3 {
 				if n < 2 || wrong {
@@ -257,6 +268,7 @@ func TestEveryKindOfFindingIsDisplayed(t *testing.T) {
 		"EffectdApprovalWaits":     {consoleCard: "approvals"},
 		"EffectdBudgetNearlySpent": {consoleCard: "budgets", notification: "budget"},
 		"EffectdTaskExpires":       {notification: "budget"},
+		"EffectdEndsSoon":          {notification: "attention"},
 		"EffectdTaskRefuses":       {notification: "budget"},
 		"EffectdContradicted":      {consoleCard: "contradictions"},
 		"EffectdStepsDropped":      {consoleCard: "dropped"},

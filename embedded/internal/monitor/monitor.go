@@ -23,6 +23,8 @@ type Monitor struct {
 	Tasks    TaskRefusals
 	Queue    QueueExpiries
 
+	Credentials Credentials
+
 	view       func() View
 	registry   *prometheus.Registry
 	settled    *prometheus.CounterVec

@@ -38,7 +38,8 @@ func newMonitoredLedger(t *testing.T) *monitoredLedger {
 
 // view returns the view of a healthy leader.
 func (l *monitoredLedger) view() *monitor.View {
-	return &monitor.View{State: l.State, Now: l.At, ClockTrusted: true, Leads: true, Dispatching: true, TaskRefusals: l.Tasks.Recent(l.At)}
+	return &monitor.View{State: l.State, Now: l.At, ClockTrusted: true, Leads: true, Dispatching: true, TaskRefusals: l.Tasks.Recent(l.At),
+		Credentials: &l.Credentials}
 }
 
 func (l *monitoredLedger) apply(c aggregate.Command) events.EffectID {
@@ -49,6 +50,7 @@ func (l *monitoredLedger) apply(c aggregate.Command) events.EffectID {
 	}
 	for ; l.seen < len(l.Entries); l.seen++ {
 		l.Entry(&l.Entries[l.seen])
+		l.Credentials.Observe(&l.Entries[l.seen])
 	}
 	return d.EffectID
 }

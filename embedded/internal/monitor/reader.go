@@ -52,6 +52,11 @@ func (r Reader) maySeeTask(s *aggregate.State, t *aggregate.Task) bool {
 	return r.isOwner || s.MaySeeTask(*r.Caller(), t)
 }
 
+// maySeeUser reports whether the reader may learn when a user and its tokens expire.
+func (r Reader) maySeeUser(u events.User) bool {
+	return r.oversees(u.Tenant) || r.user.Tenant == u.Tenant && r.user.Principal == u.Principal
+}
+
 // maySeeAll reports whether the reader may read every effect of an operation in a tenant.
 func (r Reader) maySeeAll(s *aggregate.State, t events.Tenant, name events.OperationName) bool {
 	return r.isOwner || r.oversees(t) && !slices.ContainsFunc(s.Operations(), func(o *aggregate.Operation) bool {

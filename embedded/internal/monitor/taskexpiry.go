@@ -33,26 +33,33 @@ func termOf(t *aggregate.Task) time.Duration {
 	return assumedTerm
 }
 
-// expiryFindings reports the root tasks that are in use and expire soon. A child task is left to
-// the producer that opened it.
-func (v *View) expiryFindings(r Reader) (all []Finding) {
+// taskEnds returns the expiries of the open root tasks. A child task is left to the producer that
+// opened it.
+func (v *View) taskEnds(r Reader) (all []end) {
 	v.State.EachOpenTask(v.Now, func(t *aggregate.Task) bool {
-		left := t.ExpiresAt.Sub(v.Now)
-		isSoon := left <= min(max(termOf(t)/10, minExpiryNotice), maxExpiryNotice)
-		if t.Parent != "" || !isSoon || !r.maySeeTask(v.State, t) || !v.isInUse(t) {
-			return true
+		if t.Parent == "" && r.maySeeTask(v.State, t) {
+			all = append(all, end{kind: "task", name: string(t.ID), tenant: t.Tenant, at: t.ExpiresAt, notice: min(max(termOf(t)/10, minExpiryNotice), maxExpiryNotice),
+				describe: func() (string, *Finding) { return v.describeTaskEnd(r, t) }})
 		}
-		name, when := string(t.Tenant)+"/"+string(t.ID), formatTime(v.wallTime(t.ExpiresAt))
-		all = append(all, Finding{Tenant: t.Tenant, Alert: alertTaskExpires, Warning: true,
-			Message: fmt.Sprintf("task %s expires in %s, at %s; its requests are then refused, and it can no longer be extended; "+
-				"an extension does not extend work that is already waiting; close the task if its work is done, or run %s %s --expires %s", t.ID, formatDuration(left), when,
-				r.command(t.Tenant, "effectd task amend"), quoteArgument(t.ID), suggestTerm(t)),
-			Notice: &Notice{On: home.NotifyBudget, Subject: name + " expires " + when, Title: "A task expires soon", Path: "/tasks",
-				Text: "Task " + name + " expires at " + when + ", and its requests are then refused. Extend it before that time. " +
-					"Work that is already waiting keeps its expiry."}})
 		return true
 	})
 	return all
+}
+
+// describeTaskEnd plans a warning only for a task that is in use.
+func (v *View) describeTaskEnd(r Reader, t *aggregate.Task) (string, *Finding) {
+	name, when := string(t.Tenant)+"/"+string(t.ID), formatTime(v.wallTime(t.ExpiresAt))
+	summary := fmt.Sprintf("task %s expires at %s", t.ID, when)
+	if !v.isInUse(t) {
+		return summary, nil
+	}
+	return summary, &Finding{Alert: alertTaskExpires, Warning: true,
+		Message: fmt.Sprintf("task %s expires in %s, at %s; its requests are then refused, and it can no longer be extended; "+
+			"an extension does not extend work that is already waiting; close the task if its work is done, or run %s %s --expires %s", t.ID, formatDuration(t.ExpiresAt.Sub(v.Now)), when,
+			r.command(t.Tenant, "effectd task amend"), quoteArgument(t.ID), suggestTerm(t)),
+		Notice: &Notice{On: home.NotifyBudget, Subject: name + " expires " + when, Title: "A task expires soon", Path: "/tasks",
+			Text: "Task " + name + " expires at " + when + ", and its requests are then refused. Extend it before that time. " +
+				"Work that is already waiting keeps its expiry."}}
 }
 
 // suggestTerm returns a value for --expires that renews a task, and is long enough to end the warning.

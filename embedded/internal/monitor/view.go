@@ -47,6 +47,11 @@ type View struct {
 	Backup      error         // why the backup cannot be written
 	BackupLate  time.Duration // how long the backup has been failing
 	Certificate time.Time     // expiry of the node's certificate; zero if it has none
+	// Certificates has the rest of that certificate's chain, and the client certificates.
+	Certificates []Certificate
+	Credentials  *Credentials // may be nil
+	Space        Space
+	Node         string // this node's name
 	// CountDropped returns the totals of the dropped steps that a user may see, or all of them for nil.
 	// It reads the projection's store, so it is called only for the reports that need it.
 	CountDropped func(*aggregate.Caller) DroppedCount
@@ -128,10 +133,12 @@ var (
 	descPaused            = newDesc("paused", "Number of active pauses. The scope label is one of tenant, operation, task or principal.", "tenant", "scope", "operation")
 	descCertificateExpiry = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires. Not reported if the "+
 		"node does not have a certificate.")
+	descEnd        = newDesc("end_seconds", "Time until the earliest end of each kind, such as the expiry of a token or a full disk.", "kind")
+	descEndsSoon   = newDesc("ends_soon", "Number of warnings about ends, apart from those of tasks and of the served certificate.", "kind")
 	descLedgerInfo = newDesc("ledger_info", "Always 1. The ledger label identifies the ledger that this node belongs to.", "ledger")
 	descProblem    = newDesc("problem", "1 while a health check on this node is failing. To see the cause, run effectd ledger status.", "check", "level")
 	descriptions   = []*prometheus.Desc{descEffects, descOldestUnknownAge, descContradictions, descStepsDropped, descAttention, descApprovalsWaiting, descOldestApprovalAge, descOldestAdmittedAge, descBudget, descTaskLimit, descTasksExpiring, descTasksRefusing, descLimit, descLogBytes, descLogSilentSeconds, descTrusted,
-		descClockTrusted, descDispatching, descSendsHeld, descLeader, descReady, descFeedBehindEvents, descFeedBehindSeconds, descAuditConsumerLag, descBackupFailingSeconds, descFailingSends, descHeldEffects, descPaused, descCertificateExpiry, descProblem, descLedgerInfo}
+		descClockTrusted, descDispatching, descSendsHeld, descLeader, descReady, descFeedBehindEvents, descFeedBehindSeconds, descAuditConsumerLag, descBackupFailingSeconds, descFailingSends, descHeldEffects, descPaused, descCertificateExpiry, descEnd, descEndsSoon, descProblem, descLedgerInfo}
 )
 
 // Describe implements [prometheus.Collector].
@@ -181,7 +188,7 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	for name, ratio := range fullest {
 		gauge(descLimit, ratio, name)
 	}
-	checks, byAlert := map[string]bool{}, map[string]float64{}
+	checks, byAlert, byEnd := map[string]bool{}, map[string]float64{}, map[string]float64{}
 	findings, items := v.Assess(Owner())
 	counts := countItems(items)
 	if v.IsQueueOut { // its requests cannot be counted
@@ -192,6 +199,9 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	for _, f := range findings {
 		byAlert[f.Alert]++
+		if f.endKind != "" {
+			byEnd[f.endKind]++
+		}
 		if f.Check != "" && !checks[f.Check] {
 			checks[f.Check] = true
 			gauge(descProblem, 1, f.Check, map[bool]string{false: "trouble", true: "warning"}[f.Warning])
@@ -199,6 +209,12 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		if f.Failure != nil {
 			gauge(descFailingSends, float64(f.Failure.Sends), string(f.Failure.Operation))
 		}
+	}
+	for kind, n := range byEnd {
+		gauge(descEndsSoon, n, kind)
+	}
+	for kind, left := range v.timeToEarliestEnds() {
+		gauge(descEnd, left.Seconds(), kind)
 	}
 	gauge(descTasksExpiring, byAlert[alertTaskExpires])
 	gauge(descTasksRefusing, byAlert[alertTaskRefuses])

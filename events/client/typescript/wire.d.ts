@@ -605,6 +605,16 @@ export interface EffectReasonRequest {
 export interface EmptyRequest {
 }
 
+export interface End {
+  kind: string;
+  name?: string;
+  tenant?: string;
+  at: string;
+  warns_from?: string;
+  estimated?: boolean;
+  message: string;
+}
+
 export type Ending = "complete" | "abandoned";
 
 export interface Error {
@@ -1373,6 +1383,7 @@ export interface Status {
   units?: Record<string, Currency>;
   pauses?: Pause[];
   held?: Held[];
+  ends?: End[];
   findings?: Finding[];
   troubles?: string[];
   warnings?: string[];

@@ -179,7 +179,7 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		found = append(found, newWarningDiagnosis("backup", "this copied or restored ledger has no backup, because it does not write to the original's",
 			"if it replaces the original, run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning))
 	}
-	found = slices.Concat(found, doc.checkKeyring(h), checkStoppedProjection(h))
+	found = slices.Concat(found, doc.checkKeyring(h), checkStoppedProjection(h), doc.checkSavedEnds(h))
 	o := embedded.Options{Data: doc.Data, Config: cmp.Or(doc.Config, h.LoadedConfigDir()), Anchor: doc.Anchor, Backup: doc.Backup}
 	if !h.Elsewhere() {
 		return append(found, checkStoppedLog(ctx, h, o, contracts)...)

@@ -28,6 +28,7 @@ type findings struct {
 	Warnings []string       `json:"warnings"`
 	Pauses   []wire.Pause   `json:"pauses"`
 	Findings []wire.Finding `json:"findings"`
+	Ends     []wire.End     `json:"ends"`
 }
 
 // A tenant is a tenant of the ledger, and an operator of it whose key is in the data directory.
@@ -66,9 +67,9 @@ func (doc *Doctor) listTenants(h *home.Home) (all []tenant) {
 func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []tenant, first *wire.Status) (found []Diagnosis) {
 	all, err := fetchFindings(ctx, h)
 	if err == nil {
-		return all.diagnose(len(tenants) > 1)
+		return doc.diagnoseAll(all, len(tenants) > 1)
 	}
-	all = findings{first.Troubles, first.Warnings, first.Pauses, first.Findings}
+	all = findings{first.Troubles, first.Warnings, first.Pauses, first.Findings, first.Ends}
 	for _, t := range tenants[min(1, len(tenants)):] {
 		failure := doc.actAsOperator(t, func(l *client.Client) error {
 			s, err := l.Status(ctx)
@@ -78,6 +79,7 @@ func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []ten
 			all.Findings = append(all.Findings, s.Findings...)
 			all.Troubles = append(all.Troubles, slices.DeleteFunc(s.Troubles, isShared)...)
 			all.Warnings = append(all.Warnings, slices.DeleteFunc(s.Warnings, isShared)...)
+			all.Ends = append(all.Ends, slices.DeleteFunc(s.Ends, func(e wire.End) bool { return e.Tenant != t.name })...)
 			all.Pauses = append(all.Pauses, s.Pauses...)
 			return err
 		})
@@ -86,7 +88,7 @@ func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []ten
 				"run effectd ledger status as a user of that tenant"))
 		}
 	}
-	return append(all.diagnose(len(tenants) > 1), found...)
+	return append(doc.diagnoseAll(all, len(tenants) > 1), found...)
 }
 
 // actAsOperator calls f with a connection of the tenant's operator.

@@ -1,0 +1,57 @@
+package doctor
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// diagnoseAll returns a running node's findings, and then the dates that it does not warn about yet.
+// [checkTLS] has the date of the served certificate.
+func (doc *Doctor) diagnoseAll(f findings, hasSeveralTenants bool) []Diagnosis {
+	found := f.diagnose(hasSeveralTenants)
+	for _, e := range f.Ends {
+		if e.Kind != "certificate" && !doc.isAnnounced(e) {
+			found = append(found, newOKDiagnosis("ends", describeEnd(e, hasSeveralTenants)))
+		}
+	}
+	return found
+}
+
+func (doc *Doctor) isAnnounced(e wire.End) bool {
+	return e.WarnsFrom != 0 && e.WarnsFrom <= events.InstantOf(doc.Now())
+}
+
+func describeEnd(e wire.End, hasSeveralTenants bool) string {
+	if hasSeveralTenants && e.Tenant == home.DefaultTenant { // the node names every other tenant
+		return "in tenant " + string(e.Tenant) + ", " + e.Message
+	}
+	return e.Message
+}
+
+// checkSavedEnds lists the dates that a stopped node last recorded. It omits those for space, because a
+// stopped node's stores do not grow.
+func (doc *Doctor) checkSavedEnds(h *home.Home) (found []Diagnosis) {
+	var saved findings
+	text, err := os.ReadFile(filepath.Join(h.Dir(), "ends.json"))
+	if err != nil || json.Unmarshal(text, &saved) != nil {
+		return nil
+	}
+	hasSeveralTenants := len(doc.listTenants(h)) > 1
+	for _, e := range saved.Ends {
+		if e.Kind == "certificate" || e.Estimated {
+			continue
+		}
+		d := newOKDiagnosis("ends", describeEnd(e, hasSeveralTenants)+" (as of the node's last run)")
+		if doc.isAnnounced(e) {
+			d.Verdict, d.Do = Warning, "for the remedy, start the node, and run effectd doctor again"
+		}
+		found = append(found, d)
+	}
+	return found
+}
