@@ -122,6 +122,7 @@ type Dispatcher struct {
 	help      helpGate
 	delivered watermark
 	sends     sync.WaitGroup
+	followUps sync.WaitGroup // the waits for late replies and the replays, which end with the last send
 	workers   workers.Workers
 	active    atomic.Bool
 	intake    context.Context // canceled when the dispatcher must stop claiming effects
@@ -156,6 +157,8 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	stopIntake()
 	d.scheduler.stop()
 	d.drain(cancelSends)
+	cancelSends(nil)
+	d.followUps.Wait()
 	d.workers.Close()
 	if ctx.Err() != nil {
 		return nil

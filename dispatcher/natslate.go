@@ -14,7 +14,7 @@ type lateReply struct {
 }
 
 // awaitLateReply records an executor's reply that arrives after its send has ended. The wait occupies
-// no slot, and ends when the dispatcher is stopped.
+// no slot, and ends with the last send of a stopped dispatcher.
 func (d *Dispatcher) awaitLateReply(e *aggregate.Effect, ready renderedSend, late *lateReply) {
 	shot, ok := ready.Shot.(exchangeShot)
 	if !ok || late == nil {
@@ -22,8 +22,8 @@ func (d *Dispatcher) awaitLateReply(e *aggregate.Effect, ready renderedSend, lat
 	}
 	send := shot.send
 	ready.Shot = nil // it refers to the buffers of the send's connection
-	d.sends.Go(func() {
-		a, ok := late.wait.Await(d.intake)
+	d.followUps.Go(func() {
+		a, ok := late.wait.Await(d.sendCtx)
 		if !ok {
 			return
 		}

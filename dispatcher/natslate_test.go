@@ -113,3 +113,23 @@ func TestLateReplySettlesEffect(t *testing.T) {
 	}
 	h.eventually("only the executor is connected", func() bool { return x.server.NumClients() == 1 })
 }
+
+// A late reply is recorded for as long as a stopped dispatcher waits for another send.
+func TestLateReplyIsRecordedDuringStop(t *testing.T) {
+	x, h := newSlowExecutor(t), newHarness(t, slowExecutorContract)
+	h.cfg.Adapters["nats"], h.cfg.ShutdownBudget = x, time.Hour
+	d, stop := h.startDispatcher()
+	id, reply := x.timeOut(h, "late")
+	d.sends.Add(1) // the other send
+	stopped := make(chan error, 1)
+	go func() { stopped <- stop() }()
+	h.eventually("the scheduler is stopped", d.scheduler.isStopped)
+	reply(`"status":0`)
+	if got := h.awaitSettled(id); got.Outcome != events.OutcomeSucceeded {
+		t.Errorf("outcome = %s, want succeeded", got.Outcome)
+	}
+	d.sends.Done()
+	if err := receive(t, "the dispatcher stops", stopped); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -67,18 +67,13 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 		// a retry would also be refused, so leave the record in the spool for an operator to review
 		return
 	}
-	d.sends.Add(1)
-	go func() {
-		defer d.sends.Done()
-		for d.active.Load() {
-			if !wait.For(d.sendCtx, d.cfg.Retry) {
-				return
-			}
+	d.followUps.Go(func() {
+		for wait.For(d.sendCtx, d.cfg.Retry) {
 			if err := d.replay(d.sendCtx, record); err == nil || errors.Is(err, errUnknownClaim) {
 				return
 			}
 		}
-	}()
+	})
 }
 
 // spoolResult writes a result to the spool and returns the record. If the record is too large, it

@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/peer"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/words"
@@ -37,12 +36,9 @@ import (
 	"github.com/effectd/effectd/projector/feed"
 )
 
-// finalWriteTimeout limits how long a node spends signing its final head or writing its final
-// backup during shutdown.
+// finalWriteTimeout limits how long a node spends on each final write during shutdown: its spooled
+// results, its signed head and its backup.
 const finalWriteTimeout = 3 * time.Second
-
-// stopRecordTimeout limits how long a node waits for the log to record its stop.
-const stopRecordTimeout = time.Second
 
 // A Node is a running effectd node. It wires its components together, and starts and stops them in
 // order. Each component owns its own state.
@@ -87,9 +83,14 @@ type Node struct {
 
 	formerTokens *formerTokens
 
+	working     context.Context // canceled when the node accepts no new work
+	stopWork    context.CancelFunc
+	sendsDone   chan struct{}      // closed when the last send has ended after that
 	stopLeading context.CancelFunc // stops the leader's tasks
 	leadingDone chan struct{}      // closed when the leader's tasks have stopped
-	cancel      context.CancelFunc // stops the dispatcher and everything that follows the log
+	running     context.Context    // canceled to stop everything that follows the log
+	cancel      context.CancelFunc
+	reloading   sync.RWMutex // see [Node.whileOpen]
 	group       errgroup.Group
 	isStopping  atomic.Bool   // the node is stopping or restarting on request
 	writesDone  chan struct{} // closed when the node has appended its last entry
@@ -126,14 +127,16 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 // run starts the node's background tasks, which run until Stop is called.
 func (n *Node) run(ctx context.Context) error {
 	ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	n.running = ctx
+	n.working, n.stopWork = context.WithCancel(ctx)
 	leading, resign := context.WithCancel(ctx)
 	n.stopLeading = resign
-	dispatching := make(chan struct{})
+	n.sendsDone = make(chan struct{})
 	n.writesDone = make(chan struct{})
 	go func() {
 		<-ctx.Done()
 		<-n.leadingDone
-		<-dispatching // stop the dispatcher before the writer (invariant M6)
+		<-n.sendsDone // stop the dispatcher before the writer (invariant M6)
 		n.payloads.Responses().Close()
 		n.recordStop(ctx)
 		n.member.Stop()
@@ -147,11 +150,11 @@ func (n *Node) run(ctx context.Context) error {
 	}()
 	err := n.beginServing(ctx)
 	if err == nil {
-		go func() { defer close(dispatching); n.sending.dispatch(ctx, n.backup.StartGeneration) }()
+		go func() { defer close(n.sendsDone); n.sending.dispatch(n.working, n.backup.StartGeneration) }()
 		go func() { defer close(n.leadingDone); n.member.Run(leading, n.leaderTasks()) }()
 		err = n.rules.Announce()
 	} else {
-		close(dispatching)
+		close(n.sendsDone)
 		close(n.leadingDone)
 	}
 	if err != nil {
@@ -159,29 +162,6 @@ func (n *Node) run(ctx context.Context) error {
 		<-n.done
 	}
 	return err
-}
-
-// recordStop records a clean stop, if the log accepts it in time.
-func (n *Node) recordStop(ctx context.Context) {
-	if !n.isStopping.Load() || n.ledger.Distrusted() != "" || n.ledger.State().Format() < 7 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopRecordTimeout)
-	defer cancel()
-	if err := n.ledger.DoSystem(ctx, aggregate.RecordStop{Dispatcher: n.self}); err != nil {
-		n.logger.Info("the log may not record that this node stopped cleanly", "error", err)
-		return
-	}
-	_ = n.store.projection.AwaitPosition(ctx, n.ledger.State().Head().Last) // so that the final head covers it
-}
-
-// untilLastEntry returns a task that keeps running until the node has appended its last entry.
-func (n *Node) untilLastEntry(task func(context.Context)) func(context.Context) {
-	return func(ctx context.Context) {
-		ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		go func() { <-n.writesDone; cancel() }()
-		task(ctx)
-	}
 }
 
 // beginServing starts serving requests. If the log is trusted, the node first becomes the leader or
@@ -301,7 +281,8 @@ func (n *Node) serve(ctx context.Context) error {
 
 // leaderTasks returns the background tasks that run only while this node is the leader.
 func (n *Node) leaderTasks() []func(context.Context) {
-	tasks := []func(context.Context){n.sending.reconcile, n.sending.retireSharedConsumer, n.queue.run, n.capacity.collectPayloads, n.servePeers}
+	tasks := []func(context.Context){n.untilWorkStops(n.sending.reconcile), n.untilWorkStops(n.queue.run),
+		n.sending.retireSharedConsumer, n.capacity.collectPayloads, n.servePeers}
 	if !n.dir.Options.NoFeed {
 		tasks = append(tasks, n.feed.Run)
 	}
@@ -329,32 +310,9 @@ func (n *Node) leaderTasks() []func(context.Context) {
 // servePeers processes the commands that other nodes forward to the leader. If servePeers fails,
 // those nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
-	if err := peer.Serve(ctx, n.connections.Ledger, n.ledger.Writer(), n.logger); err != nil {
+	if err := peer.Serve(ctx, n.connections.Ledger, peerWriter{n.ledger.Writer(), n.working}, n.logger); err != nil {
 		n.logger.Error("cannot serve requests from other nodes", "error", err)
 	}
-}
-
-// Stop shuts down the node. If the node is the leader, it first hands over to another node. It then
-// stops accepting requests, stops the dispatcher, and finally stops the writer (invariant M6). Stop
-// returns once everything has been written to disk, or when ctx is canceled.
-func (n *Node) Stop(ctx context.Context) error {
-	n.isStopping.Store(true)
-	if n.backup != nil {
-		n.backup.BeginStop()
-	}
-	n.member.HandOver(ctx)
-	n.stopLeading()
-	<-n.leadingDone
-	n.member.Leave()
-	err := n.requests.stop()
-	n.cancel()
-	select {
-	case <-n.done:
-		err = errors.Join(err, n.err)
-	case <-ctx.Done():
-		err = errors.Join(err, context.Cause(ctx))
-	}
-	return errors.Join(err, n.dir.Release(ctx))
 }
 
 // Done returns a channel that is closed when the node has stopped.
@@ -370,7 +328,9 @@ func (n *Node) Err() error { return n.err }
 //
 // If any file is invalid, nothing is loaded. If the ledger accepts only some of the changes, the
 // next reload loads the rest.
-func (n *Node) Reload(ctx context.Context) error {
+func (n *Node) Reload(ctx context.Context) error { return n.whileOpen(ctx, n.reload) }
+
+func (n *Node) reload(ctx context.Context) error {
 	if restarts, err := n.restartIfConfirmed(); restarts || err != nil {
 		return err
 	}
@@ -386,7 +346,9 @@ func (n *Node) Reload(ctx context.Context) error {
 // ApplyRequests applies what commands have queued in the data directory: new keys, tokens, lost
 // passkeys, a confirmed location, and each [home.Request]. Unlike [Node.Reload], it loads no other
 // edits of the configuration files.
-func (n *Node) ApplyRequests(ctx context.Context) error {
+func (n *Node) ApplyRequests(ctx context.Context) error { return n.whileOpen(ctx, n.applyRequests) }
+
+func (n *Node) applyRequests(ctx context.Context) error {
 	restarts, err := n.restartIfConfirmed()
 	if restarts {
 		return nil
@@ -415,8 +377,8 @@ func (n *Node) restartIfConfirmed() (restarts bool, err error) {
 			return false, err
 		}
 	}
-	if restarts = waits || hasTakenBackup(n.dir); restarts {
-		n.isStopping.Store(true)
+	restarts = waits || hasTakenBackup(n.dir)
+	if restarts && !n.isStopping.Swap(true) { // a node that is stopping uses the confirmation at its next start
 		n.restart()
 	}
 	return restarts, nil

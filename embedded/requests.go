@@ -28,7 +28,9 @@ type requestServer struct {
 		Now() (at events.Instant, trusted bool)
 		Distrusted() string
 	}
-	hasTakenOver func() bool // reports whether this node has completed its takeover
+	hasTakenOver   func() bool // reports whether this node has completed its takeover
+	hasStoppedWork func() bool // reports whether this node is stopping, and accepts no new work
+	isStillLeader  func(context.Context) bool
 	// currentState returns the state at the end of the log, which the ledger's state can lag behind.
 	currentState func(context.Context) (*aggregate.State, error)
 	traces       *feed.Traces
@@ -89,12 +91,13 @@ func (rs *requestServer) routes(a handlers) map[wire.Verb]endpoint.Serve {
 		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser)
 	}
 	for verb, serve := range a.proofs {
-		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser)
+		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.refuseNewWork)
 	}
 	for verb, serve := range a.commands {
-		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.withTracing, rs.denials, rs.markCommitUnknown, rs.requireTakeOver)
+		all[verb] = chain(serve, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.refuseNewWork,
+			rs.withTracing, rs.denials, rs.markCommitUnknown, rs.requireTakeOver)
 	}
-	all[wire.LedgerUpgrade] = chain(a.upgrade, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.requireTakeOver)
+	all[wire.LedgerUpgrade] = chain(a.upgrade, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.refuseNewWork, rs.requireTakeOver)
 	return all
 }
 

@@ -125,6 +125,24 @@ func (s *sender) dispatch(ctx context.Context, prepare func(context.Context)) {
 	if err := s.effects.Run(ctx, deliveries); err != nil {
 		s.logger.Error("the dispatcher has stopped", "error", err)
 	}
+	s.flushSpool(ctx)
+}
+
+// flushSpool submits the results that the ledger could not accept, for example during a handover.
+// They would otherwise wait for this node's next start, which may never come.
+func (s *sender) flushSpool(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
+	defer cancel()
+	for s.ledger.Distrusted() == "" {
+		err := s.effects.Replay(ctx)
+		if err == nil {
+			return
+		}
+		if !wait.For(ctx, 100*time.Millisecond) {
+			s.logger.Warn("results remain in the spool, and are recorded when this node starts again", "error", err)
+			return
+		}
+	}
 }
 
 // checkedDeliveries reports damage to the ledger as an error. The dispatcher can pass on only its text.

@@ -169,7 +169,7 @@ func (n *Node) buildReport() nodeReport {
 
 func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
-		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready() && !n.member.IsLeaving(), ClockStepped: !v.ClockTrusted, Marks: n.marks.OwnMarks()}
+		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: !v.ClockTrusted, Marks: n.marks.OwnMarks()}
 	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.Memory().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
 	r.Equipment, r.TokenUses = n.equipment.Load(), v.TokenUses()

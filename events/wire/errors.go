@@ -257,9 +257,14 @@ type Error struct {
 	Mismatch *Mismatch `json:"mismatch,omitzero"`
 	// NotReplaced is the open attempt that the refused request was meant to replace. It can still be sent.
 	NotReplaced events.EffectID `json:"not_replaced,omitzero"`
-	// DueTo is [CauseArchive] or [CauseNewer] if that is the cause of a [LedgerUnavailable] error.
+	// DueTo is [CauseArchive], [CauseNewer] or [CauseStopping] if that is the cause of a
+	// [LedgerUnavailable] error.
 	DueTo Cause `json:"due_to,omitzero"`
 }
+
+// CauseStopping is the cause of an [Error] if a stopping node has refused new work. It is never the
+// cause in a verdict.
+const CauseStopping Cause = "stopping"
 
 func (e *Error) Error() string {
 	if e.Field != "" {

@@ -15,7 +15,7 @@
 // node that replies to each request.
 //
 // To start a Member, call [New], [Member.Start], [Member.Listen], [Member.Join] and [Member.Run],
-// in that order. To stop it, call [Member.HandOver], cancel Run's context, and then call
+// in that order. To stop it, call [Member.Drain], cancel Run's context, and then call
 // [Member.Leave] and [Member.Stop].
 //
 // Invariants:
@@ -37,4 +37,6 @@
 //	    over. A takeover is itself an append, so it succeeds only on a node that can append.
 //	L8  A node that was replaced as in L7 and leads again does not ask to be replaced again until
 //	    it has appended an entry or ten minutes have passed.
+//	L9  While a stopping node finishes its work, it leads only if no other node can. It hands over
+//	    to a node that starts meanwhile, and takes over from one that exits.
 package leadership

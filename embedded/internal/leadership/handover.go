@@ -12,21 +12,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// HandOver transfers leadership to another node if this node is the leader and a standby is
-// available. Call it before stopping the node. From then on, the node accepts no handover.
-func (m *Member) HandOver(ctx context.Context) {
-	m.leaving.Store(true)
-	for _, successor := range m.rankedSuccessors() {
-		if m.handOverTo(ctx, successor) {
-			waitUntil(ctx, m.cfg.Timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
-			return
-		}
-	}
-}
-
-// IsLeaving reports whether [Member.HandOver] has been called.
-func (m *Member) IsLeaving() bool { return m.leaving.Load() }
-
 // HandOverTo asks the given standby to take over, if that standby is available, and reports whether
 // the takeover succeeded. This node keeps running, and steps down even if its projection cannot
 // apply the standby's ledger-opened event.
@@ -53,6 +38,10 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 	if writer == nil || !m.ledger.IsLeader() {
 		return false
 	}
+	term := writer.State().Head().Nodes[m.cfg.Self.Node]
+	if term == m.cededTerm { // This node has not stepped down yet.
+		return false
+	}
 	request := wire.HandOver{From: m.cfg.Self.Incarnation, To: to, Taken: m.roster.Cede(to)}
 	waitUntil(ctx, m.cfg.Timers.DrainTimeout, func() bool { return writer.Asking() == 0 })
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.HandOverTimeout)
@@ -66,6 +55,7 @@ func (m *Member) handOverTo(ctx context.Context, to events.Incarnation) bool {
 		m.roster.CancelCede()
 		return false
 	}
+	m.cededTerm = term
 	return true
 }
 
@@ -80,7 +70,7 @@ func (m *Member) onHandOver(ctx context.Context, msg *nats.Msg) {
 		m.roster.HandingOver(request.From, request.To)
 		return
 	}
-	if m.IsLeaving() {
+	if m.leaving.Load() {
 		return
 	}
 	go func() {

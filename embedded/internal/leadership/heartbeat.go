@@ -100,8 +100,12 @@ func (m *Member) isLeadershipVacant(ctx context.Context) bool {
 func (m *Member) Join() {
 	m.roster.Join()
 	m.joined.Store(true)
+	m.announce() // so that the leader can hand over to this node immediately
+}
+
+// announce sends a heartbeat now. If that fails, the next one includes the same information.
+func (m *Member) announce() {
 	if m.isShared() {
-		// Send a heartbeat now, so that the leader can hand over to this node immediately.
 		_ = m.roster.SendHeartbeat(m.sendHeartbeat)
 	}
 }
@@ -143,7 +147,11 @@ func (m *Member) updateRoster() {
 
 func (m *Member) sendHeartbeat(beat wire.NodeBeat) error {
 	beat.Node = m.cfg.Self.Node
-	return m.cfg.Peers.PublishMsg(&nats.Msg{Subject: m.subject(wire.NodeBeatVerb), Data: events.CanonicalOf(beat)})
+	msg := &nats.Msg{Subject: m.subject(wire.NodeBeatVerb), Data: events.CanonicalOf(beat)}
+	if reason := m.ownUnfitReason(); reason != "" {
+		msg.Header = nats.Header{unfitHeader: {string(reason)}}
+	}
+	return m.cfg.Peers.PublishMsg(msg)
 }
 
 func (m *Member) onHeartbeat(msg *nats.Msg) {
@@ -155,6 +163,7 @@ func (m *Member) onHeartbeat(msg *nats.Msg) {
 		// If two processes have the same name, the one that started first keeps running.
 		m.twin.Store(true)
 	}
+	m.unfit.record(beat.Incarnation, unfitReason(msg.Header.Get(unfitHeader)), m.roster.Successors)
 	m.roster.RecordHeartbeat(beat)
 }
 

@@ -32,7 +32,7 @@ func TestLeavingNodeRefusesHandOver(t *testing.T) {
 		nodes := c.startAll("a", "keyless")
 		time.Sleep(time.Second)
 		c.allowTakeOver(nodes[0], failoverWaitTime)
-		nodes[0].member.HandOver(c.t.Context())
+		nodes[0].drain(0)
 		time.Sleep(time.Second)
 		if nodes[1].member.HandOverTo(c.t.Context(), nodes[0].self.Incarnation) || c.requireSingleLeader() != nodes[1] {
 			c.t.Error("leadership went back to the node that is stopping, want it to stay with the successor")

@@ -25,6 +25,7 @@ type Member struct {
 	ledger  *Authority
 	roster  *roster.Roster
 	appends appendWatch
+	unfit   unfitNodes
 
 	// These fields belong to the goroutine that calls Start, Run or Stop.
 	stopDeciding  func()         // stops the writer or, on a standby, stops following the log
@@ -36,7 +37,8 @@ type Member struct {
 	// takeOvers carries requests for this node to take over. Each value is the leader's handover
 	// request, or nil if the leader did not initiate the takeover.
 	takeOvers   chan *wire.HandOver
-	handingOver chan struct{} // a semaphore that allows one handover at a time
+	handingOver chan struct{}  // a semaphore that allows one handover at a time
+	cededTerm   aggregate.Life // the last term that a handover has ended; guarded by handingOver
 	// term changes whenever this node's time as the leader ends.
 	term atomic.Uint64
 
@@ -45,7 +47,8 @@ type Member struct {
 	vacant      atomic.Bool
 	recorded    atomic.Bool // true once this incarnation has been recorded in the log
 	twin        atomic.Bool // another process is running under this node's name
-	leaving     atomic.Bool // the node is about to stop
+	stopping    atomic.Bool // the node is finishing its work
+	leaving     atomic.Bool // the node has finished its work, and is about to stop
 	leaderHeard atomic.Pointer[time.Time]
 }
 

@@ -82,8 +82,17 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 }
 
 // stop stops the process gracefully.
-func (p *process) stop() {
-	p.member.HandOver(context.Background())
+func (p *process) stop() { p.stopAfter(0) }
+
+// drain lets the process finish work that takes the given time.
+func (p *process) drain(work time.Duration) {
+	finished := make(chan struct{})
+	p.member.Drain(context.Background(), func() { time.AfterFunc(work, func() { close(finished) }) }, finished)
+}
+
+// stopAfter stops the process once it has finished work that takes the given time.
+func (p *process) stopAfter(work time.Duration) {
+	p.drain(work)
 	p.resign()
 	<-p.resigned
 	p.member.Leave()

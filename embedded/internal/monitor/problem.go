@@ -79,7 +79,7 @@ func (p *Problems) Current() (all []Problem) {
 
 func (p Problem) toFinding() Finding {
 	if p.Warning {
-		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
+		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
 	}
 	return Finding{Alert: "EffectdTrouble", Check: p.Check, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
 }

@@ -129,6 +129,8 @@ func (n *subscriber) isFindingReported(v *monitor.View, f monitor.Finding) bool 
 		return hasItems
 	case "approval_waits":
 		return n.isEnabled(home.NotifyApproval)
+	case "stopping": // the owner has asked for it
+		return true
 	case "paused":
 		return n.isEnabled(home.NotifyPause)
 	case receiverCheckName: // it would arrive only when it is no longer true

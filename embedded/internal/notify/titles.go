@@ -42,5 +42,6 @@ var findingTitles = map[string]string{
 	"replicas":          "A replica of the log is offline or behind",
 	"requests":          "Requests keep failing",
 	"restored":          "A restored ledger has no backup",
+	"stopping":          "A node is stopping",
 	"task_refuses":      "A task is refusing requests",
 }

@@ -197,6 +197,9 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 	if cause == wire.CauseArchive {
 		return "fix the cause and run the command again; see docs/operations/capacity.md#archiving"
 	}
+	if cause == wire.CauseStopping {
+		return "repeat the command after the node has restarted, or another node has taken over; it first finishes its sends in flight"
+	}
 	if errors.Is(err, home.ErrLocked) {
 		return "first stop the process that holds the lock; if it is a node, you can check its status with effectd ledger status"
 	}

@@ -230,6 +230,9 @@ func (r referenceTables) addErrors(t *testing.T) {
 		}
 		for _, spec := range block.Specs {
 			constant := spec.(*ast.ValueSpec)
+			if constant.Type.(*ast.Ident).Name != "Code" {
+				continue
+			}
 			code := wire.Code(strings.Trim(constant.Values[0].(*ast.BasicLit).Value, `"`))
 			delete(undocumented, code)
 			doc := splitComment(constant.Names[0].Name, constant.Doc.Text())

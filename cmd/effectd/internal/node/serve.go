@@ -202,7 +202,21 @@ func superviseNode(e *cli.Env, node *embedded.Node, reloads <-chan os.Signal, ma
 			manager.notifyStopping()
 			log.Info("shutting down; send the signal again to exit immediately")
 			e.ExitOnNextSignal()
-			return node.Stop(context.WithoutCancel(ctx))
+			return stopNode(context.WithoutCancel(ctx), node, log, reloads)
+		}
+	}
+}
+
+// stopNode stops the node. It keeps handling reload requests, because they revoke users and tokens.
+func stopNode(ctx context.Context, node *embedded.Node, log *slog.Logger, reloads <-chan os.Signal) error {
+	stopped := make(chan error, 1)
+	go func() { stopped <- node.Stop(ctx) }()
+	for {
+		select {
+		case first := <-reloads:
+			handleSignals(ctx, node, log, first, reloads)
+		case err := <-stopped:
+			return err
 		}
 	}
 }

@@ -390,6 +390,12 @@ test("EFFECTD_NODE_WAIT sets the wait for a missing node", async (t) => {
   }
 });
 
+test("a stopping node leaves no key in doubt", async (t) => {
+  setNodeWait(t, "0");
+  const { call } = await setUp(t, () => ({ refuse: { code: "ledger_unavailable", message: "the node is stopping" }, status: 503 }));
+  await assert.rejects(call("k", never), { name: "Unreachable", message: /the node is stopping\. Call again later/ });
+});
+
 test("EFFECTD_NODE_WAIT also limits connecting", async (t) => {
   setNodeWait(t, "0");
   const call = (connect) => once("pay", 1, {}, never, { connect });

@@ -90,7 +90,10 @@ class Begin {
           if (cause instanceof InvalidRequest && cause.code === "record_too_large") cause.message += describeLargest(request.payload);
           throw cause;
         }
-        mayBeGranted ||= !(cause instanceof Unreachable);
+        const isRefused = cause instanceof Refusal;
+        const isUnprocessed = isRefused ? cause.code === "ledger_unavailable" : cause instanceof Unreachable;
+        this.#isReached ||= isRefused;
+        mayBeGranted ||= !isUnprocessed;
         const end = this.#resendUntil(mayBeGranted);
         if (now() >= end) throw this.#noDecision(/** @type {Error} */ (cause), mayBeGranted);
         await backoff.pause(end);

@@ -1,0 +1,46 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/embedded/payments"
+)
+
+// While a node finishes a send, commands report that it is stopping, and can still pause and revoke.
+func TestCommandsWhileNodeIsStopping(t *testing.T) {
+	t.Parallel()
+	dir, service := newLedgerDir(t), newBlockingService(t, "secret")
+	writeFileInDir(t, dir, "operations/charge.yaml", strings.Replace(payments.Contract(service.URL), "timeout: 30s", "timeout: 5m", 1))
+	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFileInDir(t, dir, "secrets/"+payments.Token, "secret")
+	node, token := serve(t, dir), issueToken(t, dir, "operator")
+	run := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
+	submit := func(step string) cmdResult {
+		return run("submit", "-t", "shop", "-o", "charge", "--run-id", "r", "--step", step, `{"account":"a","amount":1}`)
+	}
+	run("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	submit("sent").want(t, 0)
+	<-service.keys
+
+	node.interrupt()
+	eventually(t, "the node refuses new work", func() bool { return run("task", "open", "other", "-b", "usd_cents=1").code == int(cli.ExitUnreachable) })
+	refused := submit("new").want(t, int(cli.ExitUnreachable))
+	refused.wantStderr(t, "the node is stopping")
+	for _, r := range []cmdResult{refused, run("ledger", "status").want(t, 0), run("doctor")} {
+		if text := r.out + r.err; !strings.Contains(text, "node is stopping") || strings.Contains(text, "effectd serve") {
+			t.Errorf("output = %q, want it to report the stop, and not to suggest a start", text)
+		}
+	}
+	run("pause", "--reason", "test").want(t, 0)
+	run("user", "remove-token", "operator", token.Token).want(t, 0)
+	close(service.open)
+	if code := node.wait(t); code != 0 {
+		t.Errorf("exit code = %d, want 0\n%s", code, node.errs)
+	}
+}

@@ -1,0 +1,42 @@
+package clustertest
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/events"
+)
+
+// A node with a send in flight hands over as it stops, leads again when its successor has exited, and
+// hands over to a node that starts. No result is lost.
+func TestStoppingNodeLeadsWhileNoOtherDoes(t *testing.T) {
+	t.Parallel()
+	s := testnode.NewService(t)
+	x, first, second := testnode.StartLeaderAndStandby(t, s, "concurrency: 32", "concurrency: 32\nrate: 1000/s", "timeout: 60s", "timeout: 5m")
+	first.WriteFile("operations/refund.yaml", testnode.RefundContract)
+	first.Opts.ShutdownBudget = testnode.WaitTimeout
+	first.Restart()
+	x.Promote(first)
+	producer := first.NewClient("producer")
+	call := testnode.RetryAcrossFailover(t, testnode.NewBeginCall(producer, "k"))
+	arrived, unblock := s.HoldResponses()
+	sent := first.SubmitNoWait("r", "sent")
+	testnode.Receive(t, "the send arrives", arrived)
+	s.SetHandler(nil)
+
+	awaitStop := first.BeginStop()
+	testnode.Eventually(t, "the standby takes over", second.Node.Writes)
+	testnode.WantSettled(t, first.Submit("r", "handed-over"), events.OutcomeSucceeded)
+
+	second.Stop()
+	first.AwaitRefusalOfNewWork()
+	testnode.WantSettled(t, testnode.MustCall(t, testnode.NewFinishCall(producer, call)), events.OutcomeSucceeded)
+
+	second.Start()
+	testnode.Eventually(t, "the new node takes over", second.Node.Writes)
+	testnode.WantSettled(t, first.Submit("r", "restarted"), events.OutcomeSucceeded)
+	close(unblock)
+	awaitStop()
+	testnode.WantSettled(t, testnode.AwaitOutcome(t, producer, sent.EffectID), events.OutcomeSucceeded)
+	s.CheckSends(t, 3)
+}

@@ -1,0 +1,61 @@
+package leadership
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+// beginStop stops p in the background, after work that takes the given time.
+func (c *cluster) beginStop(p *process, work time.Duration, stopping *sync.WaitGroup) {
+	c.addTrace("%s stops within %s", p.self.Incarnation, work)
+	c.allowTakeOver(p, time.Hour)
+	delete(c.nodes, p.self.Node)
+	stopping.Go(func() { p.stopAfter(work) })
+}
+
+// However the stops overlap, no request fails until the last node has finished its work, and
+// leadership does not bounce between stopping nodes (invariant L9).
+func TestStoppingNodesServeUntilTheLastHasFinished(t *testing.T) {
+	forEachSchedule(t, tiertest.Pick(4, 40, 1000), func(c *cluster, nodes []string) {
+		var stopping sync.WaitGroup
+		defer stopping.Wait()
+		c.withTraffic(expectSuccess, func() {
+			for i, n := range c.rng.Perm(len(nodes)) {
+				c.beginStop(c.nodes[nodes[n]], time.Duration(len(nodes)-i)*10*time.Second, &stopping)
+				time.Sleep(c.randomDuration(0, 2*time.Second))
+			}
+			time.Sleep(time.Duration(len(nodes)-1) * 10 * time.Second)
+		})
+		if most := 2 * len(nodes); c.takeOvers > most {
+			c.t.Errorf("%d takeovers, want at most %d", c.takeOvers, most)
+		}
+	})
+}
+
+func TestStoppingNodeLeadsOnlyIfNoOtherCan(t *testing.T) {
+	runClusterTest(t, 1, func(c *cluster) {
+		var stopping sync.WaitGroup
+		defer stopping.Wait()
+		nodes := c.startAll("a", "b", "c")
+		c.beginStop(nodes[1], time.Minute, &stopping)
+		time.Sleep(time.Second)
+		c.stop(nodes[0])
+		time.Sleep(time.Second)
+		if c.requireSingleLeader() != nodes[2] || nodes[1].promotions.Load() != 0 {
+			c.t.Fatal("the stopping standby took over, want the other one")
+		}
+		c.kill(nodes[2])
+		time.Sleep(failoverWaitTime)
+		if !nodes[1].authority.IsLeader() {
+			c.t.Fatal("no node leads, want the stopping one")
+		}
+		c.withTraffic(expectSuccess, func() {
+			c.start("a")
+			time.Sleep(time.Second)
+		})
+		c.requireSingleLeader()
+	})
+}
