@@ -50,7 +50,7 @@ func (a apiNode) forward(ctx context.Context, token events.Digest, r endpoint.Re
 }
 
 // sendToLeader sends a request to the leader once. It stops waiting for the reply if another
-// node becomes the leader.
+// node becomes the leader, or this node leaves an isolated server.
 func (a apiNode) sendToLeader(ctx context.Context, token events.Digest, r endpoint.Request) (*nats.Msg, error) {
 	n := a.node
 	var waits struct {
@@ -61,10 +61,10 @@ func (a apiNode) sendToLeader(ctx context.Context, token events.Digest, r endpoi
 	_ = json.Unmarshal(r.Body, &waits)
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout+wire.WaitFor(max(waits.TimeoutMS, waits.DeadlineMS)))
 	defer cancel()
-	leader := n.newestState().Head().Writer().Incarnation
+	leader, moves := n.newestState().Head().Writer().Incarnation, n.connections.Pool.Moves()
 	go func() {
 		for wait.For(ctx, tokenCheckInterval) {
-			if n.newestState().Head().Writer().Incarnation != leader {
+			if n.newestState().Head().Writer().Incarnation != leader || n.connections.Pool.Moves() != moves {
 				// Wait briefly, because the previous leader still replies to its pending requests
 				// after a handover.
 				wait.For(ctx, time.Second)

@@ -147,6 +147,7 @@ func (n *Node) connect(ctx context.Context) (err error) {
 		return err
 	}
 	d.OnRelease(n.connections.Close)
+	n.connections.WatchServers(ctx)
 	if err = n.connections.CheckMaxPayload(site.MinMaxPayload); err != nil {
 		return err
 	}
@@ -181,7 +182,7 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
 		FlushRequests: n.connections.Replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}
 	if n.connections.IsShared() {
-		cfg.Peers, cfg.IsLastChoice = leadership.NATS(n.connections.Ledger), n.isLastChoice
+		cfg.Peers, cfg.IsLastChoice = n.newPeers(), n.isLastChoice
 	}
 	return leadership.New(ctx, cfg, n.ledger, distrust)
 }

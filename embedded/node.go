@@ -262,6 +262,7 @@ func (n *Node) serve(ctx context.Context) error {
 		}
 		n.spawn(ctx, n.member.Heartbeats, n.watchSharedBackup, n.watchEquipment)
 		router = n.member.Router(func(verb wire.Verb) bool { return n.handlers.reads[verb] != nil })
+		router = lateRouter{router, n.connections.Pool.IsInDoubt}
 	}
 	if err := n.requests.serve(ctx, n.connections.Replies, n.handlers, router); err != nil {
 		return err

@@ -11,12 +11,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/serverpool"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -51,6 +54,10 @@ type Connections struct {
 	Replies *nats.Conn
 	// Dispatch opens a dedicated connection for sending one effect to executors.
 	Dispatch func(context.Context, ...nats.Option) (*nats.Conn, error)
+	// Pool chooses the server of all these connections. It is nil if the server is embedded.
+	Pool *serverpool.Pool
+
+	stopWatching func() // nil unless WatchServers was called
 }
 
 // Connect starts the embedded server, or dials the external server.
@@ -97,6 +104,8 @@ func StartEmbedded(ctx context.Context, o Options, store string, cfg home.Config
 	return l, nil
 }
 
+// DialExternal connects to the first of the external servers that works, or to another if only that
+// one reaches the log.
 func DialExternal(ctx context.Context, o Options, t home.TLSConfig) (*Connections, error) {
 	l := &Connections{URL: o.NATSURL, Settings: o.NATS.Or(natsconn.Settings{CA: t.CA})}
 	for _, file := range []*string{&l.Settings.Creds, &l.Settings.CA, &l.Settings.Cert, &l.Settings.Key} {
@@ -125,17 +134,23 @@ func DialExternal(ctx context.Context, o Options, t home.TLSConfig) (*Connection
 			options[s] = append(options[s], creds)
 		}
 	}
-	dial := func(ctx context.Context, s natsserver.Service, more ...nats.Option) (*nats.Conn, error) {
-		return natsserver.Dial(ctx, o.NATSURL, s, keys[s], o.Logger, slices.Concat(options[s], more)...)
+	dialAs := func(s natsserver.Service) serverpool.Dialer {
+		return func(ctx context.Context, urls string, more ...nats.Option) (*nats.Conn, error) {
+			return natsserver.Dial(ctx, urls, s, keys[s], o.Logger, slices.Concat(options[s], more)...)
+		}
 	}
+	l.Pool, err = serverpool.Open(ctx, serverpool.Config{URLs: o.NATSURL, Domain: l.Settings.Domain, DialLedger: dialAs(natsserver.Ledger), Logger: o.Logger})
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrServer, err)
+	}
+	l.Ledger = l.Pool.Ledger()
 	l.Dispatch = func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
-		return dial(ctx, natsserver.Dispatch, opts...)
+		return l.Pool.Dial(ctx, dialAs(natsserver.Dispatch), opts...)
 	}
-	if l.Ledger, err = dial(ctx, natsserver.Ledger); err == nil {
-		l.Feed, err = dial(ctx, natsserver.Ledger)
-	}
+	l.Pool.AwaitLog(ctx, 0)
+	l.Feed, err = l.Pool.DialCompanion(ctx, dialAs(natsserver.Ledger))
 	if err == nil {
-		l.Replies, err = dial(ctx, natsserver.Answer)
+		l.Replies, err = l.Pool.DialCompanion(ctx, dialAs(natsserver.Answer))
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrServer, err), l.Close(ctx))
@@ -144,6 +159,22 @@ func DialExternal(ctx context.Context, o Options, t home.TLSConfig) (*Connection
 		return nil, errors.Join(err, l.Close(ctx))
 	}
 	return l, nil
+}
+
+// electionTime is how long the servers may take to notice that a leader is gone, and to replace it.
+const electionTime = 10 * time.Second
+
+// WatchServers waits out an election, and then keeps the connections on an external server that
+// reaches the log until they are closed.
+func (c *Connections) WatchServers(ctx context.Context) {
+	if c.Pool == nil {
+		return
+	}
+	c.Pool.AwaitLog(ctx, electionTime)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var watching sync.WaitGroup
+	watching.Go(func() { c.Pool.Run(ctx) })
+	c.stopWatching = func() { cancel(); watching.Wait() }
 }
 
 // LetsIn checks that the ledger's NATS server accepts the key in o. It returns [ErrServer] if the
@@ -214,6 +245,9 @@ func parseListenAddress(listen string) (string, int, error) {
 
 // Close closes the connections, and then shuts down the embedded server.
 func (c *Connections) Close(ctx context.Context) error {
+	if c.stopWatching != nil {
+		c.stopWatching()
+	}
 	for _, conn := range []*nats.Conn{c.Replies, c.Feed, c.Ledger} {
 		if conn != nil {
 			conn.Close()

@@ -45,6 +45,11 @@ type ClusterServer struct {
 // A server without an entry in stores gets a temporary directory.
 func NewCluster(t testing.TB, h *home.Home, stores [3]string) *Cluster {
 	t.Helper()
+	return newCluster(t, h, stores, false)
+}
+
+func newCluster(t testing.TB, h *home.Home, stores [3]string, announces bool) *Cluster {
+	t.Helper()
 	c := &Cluster{TB: t}
 	roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("EFFECTD_BENCH_ROUND_TRIP"), "0"))
 	if err != nil {
@@ -71,8 +76,8 @@ func NewCluster(t testing.TB, h *home.Home, stores [3]string) *Cluster {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text += fmt.Sprintf("\nserver_name: s%d\nlisten: \"127.0.0.1:%d\"\ncluster {\n  name: c\n  listen: \"127.0.0.1:%d\"\n  advertise: \"127.0.0.1:%d\"\n  no_advertise: true\n  pool_size: -1\n  routes: [%s]\n}\n",
-			i, m.Client, m.peer, unusedEndpoint, strings.Join(routes, ", "))
+		text += fmt.Sprintf("\nserver_name: s%d\nlisten: \"127.0.0.1:%d\"\ncluster {\n  name: c\n  listen: \"127.0.0.1:%d\"\n  advertise: \"127.0.0.1:%d\"\n  no_advertise: %t\n  pool_size: -1\n  routes: [%s]\n}\n",
+			i, m.Client, m.peer, unusedEndpoint, !announces, strings.Join(routes, ", "))
 		m.Config = filepath.Join(t.TempDir(), "server.conf")
 		if err := os.WriteFile(m.Config, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -131,6 +136,10 @@ func (c *Cluster) URLs(i int) string {
 
 // Partition disconnects server i from the other two.
 func (c *Cluster) Partition(i int) { c.forEachProxy(i, (*testkit.Proxy).Cut) }
+
+// Silence is like Partition, but drops the traffic without closing the routes. The servers notice
+// that only after a minute. It cannot be healed.
+func (c *Cluster) Silence(i int) { c.forEachProxy(i, (*testkit.Proxy).Forget) }
 
 // Heal ends a partition by reconnecting server i to the other two servers.
 func (c *Cluster) Heal(i int) { c.forEachProxy(i, (*testkit.Proxy).Restore) }
@@ -223,6 +232,18 @@ func NewClusterFixture(t testing.TB, s *Service, edits ...string) (*Fixture, *Cl
 // NewClusterFixtureInDirs is like NewClusterFixture, with a store directory for each server.
 func NewClusterFixtureInDirs(t testing.TB, stores [3]string, s *Service, edits ...string) (*Fixture, *Cluster) {
 	t.Helper()
+	return newClusterFixture(t, stores, false, s, edits)
+}
+
+// NewAnnouncingClusterFixture is like NewClusterFixture, but the servers tell their clients about
+// each other.
+func NewAnnouncingClusterFixture(t testing.TB, s *Service) (*Fixture, *Cluster) {
+	t.Helper()
+	return newClusterFixture(t, [3]string{}, true, s, nil)
+}
+
+func newClusterFixture(t testing.TB, stores [3]string, announces bool, s *Service, edits []string) (*Fixture, *Cluster) {
+	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	begin := embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: NewLogger()}
 	if _, err := embedded.Init(t.Context(), begin); !errors.Is(err, embedded.ErrServer) {
@@ -232,7 +253,7 @@ func NewClusterFixtureInDirs(t testing.TB, stores [3]string, s *Service, edits .
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := NewCluster(t, h, stores)
+	c := newCluster(t, h, stores, announces)
 	begin.NATSURL, begin.NKeyFile = c.URLs(0), c.KeyFile
 	Eventually(t, "init succeeds on the cluster", func() bool {
 		_, err = embedded.Init(t.Context(), begin)
