@@ -20,6 +20,7 @@
 //	    queue is decided in order, so the work depends on the changes and not on the backlog.
 //	O8  A new row is not due before its send_at, and the relay never brings it forward.
 //	O9  No session state outlasts a transaction, so the relay works behind a transaction pooler.
+//	O10 The relay uses only a writable server, and leaves it after an error or a failover.
 package main
 
 import (
@@ -29,7 +30,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/effectd/effectd/events/client"
 )
@@ -44,28 +44,31 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	config, err := pgxpool.ParseConfig(*database)
-	if err != nil {
-		log.Fatal(err)
-	}
-	config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // no named statements (invariant O9)
-	pool, err := pgxpool.NewWithConfig(context.Background(), config)
+	config, err := parseConfig(*database)
 	if err != nil {
 		log.Fatal(err)
 	}
 	r := relay{ledger: ledger, recheck: *recheck}
 	for {
+		log.Print(withPrimary(context.Background(), config, r.runRounds))
+		time.Sleep(time.Second)
+	}
+}
+
+// runRounds runs rounds until one fails.
+func (r relay) runRounds(ctx context.Context, conn *pgx.Conn) error {
+	for {
 		var isBusy bool
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-		err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) (err error) {
-			isBusy, err = r.runRound(ctx, tx)
+		round, cancel := context.WithTimeout(ctx, 5*time.Minute)
+		err := pgx.BeginFunc(round, conn, func(tx pgx.Tx) (err error) {
+			isBusy, err = r.runRound(round, tx)
 			return err
 		})
 		cancel()
 		if err != nil {
-			log.Print(err)
-			time.Sleep(time.Second)
-		} else if !isBusy {
+			return err
+		}
+		if !isBusy {
 			time.Sleep(200 * time.Millisecond)
 		}
 	}

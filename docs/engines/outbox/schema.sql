@@ -38,7 +38,25 @@ begin
 end $$;
 drop trigger if exists refuse_edit on outbox;
 create trigger refuse_edit before update of step, task, operation, payload on outbox
-  for each row execute function outbox_refuse_edit();
+  for each row when ((new.step, new.task, new.operation, new.payload) is distinct from
+                     (old.step, old.task, old.operation, old.payload))
+  execute function outbox_refuse_edit();
+
+-- An ORM writes back every column as it read it. That must not undo what the relay has done since.
+create or replace function outbox_refuse_stale() returns trigger language plpgsql as $$
+begin
+  if (new.status, new.reason, new.effect_id, new.entry) is distinct from
+     (old.status, old.reason, old.effect_id, old.entry) then
+    raise 'an update of all columns of step % would overwrite its status, which is %', old.step, old.status
+      using hint = 'Read the row again, or update only the columns that you change.';
+  end if;
+  new.since := old.since;
+  new.due := old.due;
+  return new;
+end $$;
+drop trigger if exists refuse_stale on outbox;
+create trigger refuse_stale before update of step, task, operation, payload on outbox
+  for each row execute function outbox_refuse_stale();
 
 drop trigger if exists refuse_move on outbox;
 create trigger refuse_move before update of send_at on outbox

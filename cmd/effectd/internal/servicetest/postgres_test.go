@@ -41,14 +41,29 @@ func startDebianPostgres(t *testing.T) *postgres {
 
 func startPostgresFrom(t *testing.T, bin string) *postgres {
 	t.Helper()
+	p := newPostgres(t, bin)
+	p.run(p.command("initdb", "-D", "data", "-U", "postgres", "-A", "trust", "--no-sync"))
+	p.start()
+	return p
+}
+
+// startStandby starts a streaming replica.
+func (p *postgres) startStandby() *postgres {
+	p.t.Helper()
+	standby := newPostgres(p.t, p.bin)
+	standby.run(standby.command("pg_basebackup", "-D", "data", "-d", "postgres://postgres@"+p.address, "-R", "-c", "fast", "--no-sync"))
+	standby.start()
+	return standby
+}
+
+func newPostgres(t *testing.T, bin string) *postgres {
+	t.Helper()
 	p := &postgres{t: t, bin: bin, address: freeAddress()}
 	p.dir = must(os.MkdirTemp("", "effectd-postgres-"))(t) // another user cannot enter t.TempDir
 	t.Cleanup(func() { os.RemoveAll(p.dir) })
 	if os.Geteuid() == 0 {
 		check(t, os.Chown(p.dir, nobody, nobody))
 	}
-	p.run(p.command("initdb", "-D", "data", "-U", "postgres", "-A", "trust", "--no-sync"))
-	p.start()
 	return p
 }
 
