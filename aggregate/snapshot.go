@@ -354,11 +354,8 @@ func (s *State) EachSealed(refs map[string]bool, f func(*Effect)) {
 		return true
 	})
 	for ref := range refs {
-		for r := range s.scanRows(KindSealed, ref+"\x00") {
-			id, found := strings.CutPrefix(r.ID, ref+"\x00")
-			if !found {
-				break
-			}
+		for r := range s.scanRowsBetween(KindSealed, ref+"\x00", ref+"\x01") {
+			id := strings.TrimPrefix(r.ID, ref+"\x00")
 			if _, held := s.effects.Get(id); held {
 				continue
 			}
