@@ -15,11 +15,10 @@ var ErrStore = errors.New("the disk was full or a disk error occurred; free some
 // configured disk reserve is smaller, the reserve is used instead.
 const minFreeToReopen = 32 << 20
 
-const maxReopenDelay = 5 * time.Minute
+const maxReopenDelay = 30 * time.Second
 
 // A reopenBackoff spaces the restarts of a server whose store keeps failing. Each restart disconnects
-// every client. It also costs memory for a day, because nats-server does not stop the timer of the API's
-// response threshold, which refers to the stopped server.
+// every client, and the stopped server stays in memory for as long as a request may wait for its reply.
 type reopenBackoff struct {
 	last  time.Time
 	delay time.Duration

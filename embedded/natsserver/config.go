@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -62,6 +63,10 @@ func Config(l Layout) (string, error) {
 	return b.String(), nil
 }
 
+// replyThreshold is how long the server forwards the reply to an API request, which may wait for its
+// effect. It must not be much longer, because its timer keeps a stopped server in memory.
+const replyThreshold = wire.MaxWait + time.Minute
+
 // A serviceExport is a service that the ledger's account exports.
 type serviceExport struct {
 	subject   string
@@ -73,8 +78,7 @@ type serviceExport struct {
 // further restrict which of these services that user can call.
 func exports() []serviceExport {
 	out := []serviceExport{
-		// A reply may be delayed until the effect is terminal.
-		{subject: "effects.api.>", threshold: "24h"},
+		{subject: "effects.api.>", threshold: replyThreshold.String()},
 		{subject: wire.AuthorityPattern},    // lets executors check that they are still authorized
 		{subject: wire.RequestPrefix + ">"}, // the intake stream stores these requests
 		{subject: monitorSubject, stream: true},

@@ -6,8 +6,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A logHook is a log handler that calls a function with each message.
@@ -53,5 +56,17 @@ func TestServicesCannotConnectWhileStreamsAreRestored(t *testing.T) {
 	}
 	if err != nil || attempts.Load() == 0 {
 		t.Fatalf("error %v after %d connection attempts during the restore", err, attempts.Load())
+	}
+}
+
+// The threshold must outlast the longest wait, and its timer keeps a stopped server in memory.
+func TestReplyThresholdJustExceedsTheLongestWait(t *testing.T) {
+	account, err := backendOf(startServer(t)).nats.Load().LookupAccount(LedgerAccount)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := account.ServiceExportResponseThreshold(wire.APIPrefix + ">")
+	if err != nil || got <= wire.MaxWait || got > wire.MaxWait+2*time.Minute {
+		t.Errorf("threshold = %v, %v, want a little more than %v", got, err, wire.MaxWait)
 	}
 }

@@ -36,7 +36,7 @@ var mistakeSeeds = flag.Int("mistakes", 0, "how many seeds TestOperatorsMistakes
 // lead back to a working ledger (invariant M14).
 func TestOperatorsMistakes(t *testing.T) {
 	tiertest.System(t)
-	// A timer in nats-server keeps each stopped server on the heap, and the run starts thousands.
+	// The API's reply threshold keeps a stopped server on the heap for minutes, and the run starts thousands.
 	// Without a limit, the tests' GC setting would multiply that memory by five.
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(4 << 30))
 	first, seeds, seen := tiertest.Seed(t), tiertest.Pick(0, 6, 300), &situations{count: map[string]int{}}
