@@ -2,10 +2,13 @@ package natsserver
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync/atomic"
+	"syscall"
 )
 
 // serverLogger forwards the server's log messages to slog. The server's own logger exits the
@@ -29,7 +32,20 @@ func (l *serverLogger) Errorf(format string, v ...any) {
 	if strings.Contains(format, "Publish Violation") || strings.Contains(format, "Subscription Violation") {
 		level = slog.LevelWarn
 	}
+	if isHealthProbe(format, v) {
+		level = slog.LevelDebug
+	}
 	l.write(level, format, v)
+}
+
+// isHealthProbe reports whether a message is about a peer that disconnected instead of completing a TLS
+// handshake. A client that rejects the handshake sends an alert, which is another error.
+func isHealthProbe(format string, v []any) bool {
+	if !strings.Contains(format, "TLS handshake error") || len(v) == 0 {
+		return false
+	}
+	err, _ := v[0].(error)
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // Tracef discards traces, because they contain payloads.

@@ -5,9 +5,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -120,7 +123,7 @@ func (c *MCPCmd) loadCertificate(who connect.Identity) (*home.Certificate, error
 // serveHTTP serves requests until ctx is canceled, and then gives in-flight requests a grace period
 // to finish.
 func serveHTTP(ctx context.Context, l net.Listener, server *mcp.Server, routes http.Handler) error {
-	web := &http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second}
+	web := &http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(probeFilter{}, "", 0)}
 	all, ctx := errgroup.WithContext(ctx)
 	all.Go(func() error {
 		if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -138,4 +141,17 @@ func serveHTTP(ctx context.Context, l net.Listener, server *mcp.Server, routes h
 		return nil
 	})
 	return all.Wait()
+}
+
+// A probeFilter passes the errors of an HTTP server to the standard logger, except for TCP health probes,
+// which disconnect instead of completing a TLS handshake. net/http provides its errors only as text.
+type probeFilter struct{}
+
+func (probeFilter) Write(line []byte) (int, error) {
+	text := strings.TrimSpace(string(line))
+	hasDisconnected := strings.HasSuffix(text, ": "+io.EOF.Error()) || strings.HasSuffix(text, ": "+syscall.ECONNRESET.Error())
+	if !strings.Contains(text, "TLS handshake error") || !hasDisconnected {
+		log.Print(text)
+	}
+	return len(line), nil
 }
