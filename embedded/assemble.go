@@ -53,7 +53,11 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	bounds, replicas := d.StreamLimits(), n.connections.Replicas(d.Config)
 	denials := intake.NewDenials(ctx, n.js, site.IntakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
 	n.keyring = n.newKeyringKeeper()
-	n.payloads = sealed.New(n.js, site.SealedStoreConfig(bounds, replicas), n.keyring.loadPayloadKey, n.logger)
+	payloads := site.SealedStoreConfig(bounds, replicas)
+	if own := n.connections.Server; own != nil {
+		payloads.Embedded = own
+	}
+	n.payloads = sealed.New(n.js, payloads, n.keyring.loadPayloadKey, n.logger)
 	if err := safeguard.ReplaceLostAnchor(ctx, d, n.connections, n.js); err != nil {
 		return nil, err
 	}

@@ -93,6 +93,11 @@ type Config struct {
 	// PayloadKeep is how long a protected payload is kept after its effect ends.
 	// Values: duration, at least 1ms.
 	PayloadKeep Duration `yaml:"payload_keep"`
+	// PayloadOverwrite is whether an expired payload is overwritten, for which an external server
+	// writes up to 8 MiB. See docs/operations/users.md#overwriting.
+	// Values: boolean.
+	// Default: `true`.
+	PayloadOverwrite *bool `yaml:"payload_overwrite"`
 	// ResponseBytes is the space for kept responses.
 	// Values: size, at least 4 MiB.
 	ResponseBytes Size `yaml:"response_bytes"`
@@ -361,6 +366,7 @@ func (c Config) WithDefaults() Config {
 	setDefault(&c.RequestBytes, 256*mib)
 	setDefault(&c.PayloadBytes, 1*gib)
 	setDefault(&c.PayloadKeep, Duration(720*time.Hour))
+	setDefault(&c.PayloadOverwrite, new(true))
 	setDefault(&c.ResponseBytes, 256*mib)
 	setDefault(&c.ResponseKeep, Duration(168*time.Hour))
 	setDefault(&c.CheckpointEvents, 10_000)

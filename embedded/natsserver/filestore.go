@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/effectd/effectd/events/wire"
 )
 
 // blockCacheExpiry is how long a stream keeps an idle block in its cache. The server's default is
@@ -20,6 +22,15 @@ const blockCacheExpiry = 500 * time.Millisecond
 // of up to 8 MiB, and the writer, the backup, the archiver and the scrub each use different ones.
 const maxBlockBytes = 1 << 20
 
+// erasedBlockBytes replaces [maxBlockBytes] for the streams whose messages are erased, because the
+// server rewrites a message's whole block to erase it. Smaller blocks would slow down a start. A
+// message that exceeds the limit gets a block of its own.
+const erasedBlockBytes = 128 << 10
+
+// maxStoredPerDropped bounds the cost of [Server.DropOldestBlocks]. The server then rewrites the
+// stream's index, which has about 100 bytes for each stored message.
+const maxStoredPerDropped = 1000
+
 var errNoFileStoreSettings = errors.New("cannot access the file store settings in this version of the NATS server")
 
 // BoundCaches reduces the block size and the block cache expiry of all existing streams. It runs
@@ -30,11 +41,19 @@ func (s *Server) BoundCaches() {
 		return
 	}
 	bound := func(c *server.FileStoreConfig) {
-		c.CacheExpire, c.BlockSize = blockCacheExpiry, min(c.BlockSize, maxBlockBytes)
+		c.CacheExpire, c.BlockSize = blockCacheExpiry, min(c.BlockSize, blockLimit(filepath.Base(c.StoreDir)))
 	}
 	if err := forEachFileStore(running, bound); err != nil {
 		s.log.Warn("cannot limit the NATS server's caches; the server will use more memory under load", "reason", err)
 	}
+}
+
+func blockLimit(stream string) uint64 {
+	switch stream {
+	case wire.RequestStream, wire.PayloadStream, wire.ResponseStream:
+		return erasedBlockBytes
+	}
+	return maxBlockBytes
 }
 
 // Compress turns S2 compression on or off for the blocks that a stream fills in the future. It is
@@ -59,19 +78,94 @@ func (s *Server) Compress(stream string, s2 bool) error {
 // denies purges. Deleting them through the API would cost an fsync for each. The stream must not have
 // consumers.
 func (s *Server) PurgeThrough(stream, subject string, seq uint64) error {
-	running := backendOf(s).nats.Load()
-	if running == nil {
-		return server.ErrServerNotRunning
-	}
-	stores, err := listStores(running)
+	store, err := findStore(s, stream)
 	if err != nil {
 		return err
 	}
-	if stores[stream] == nil {
-		return fmt.Errorf("purge %s: the stream does not exist", stream)
-	}
-	_, err = stores[stream].PurgeEx(subject, seq+1, 0)
+	_, err = store.PurgeEx(subject, seq+1, 0)
 	return err
+}
+
+// DropOldestBlocks deletes the files of a stream's oldest blocks, as long as all of their messages
+// are in the range from `first` through `last`. That erases the messages without rewriting a block
+// for each. It returns the sequence number before which all messages are gone, or zero if it has
+// deleted nothing. The stream must not have consumers.
+func (s *Server) DropOldestBlocks(stream string, first, last uint64) (before uint64, _ error) {
+	store, err := findStore(s, stream)
+	if err != nil {
+		return 0, err
+	}
+	blocks, err := listBlocks(store)
+	if err != nil || len(blocks) == 0 || blocks[0].first < first {
+		return 0, err
+	}
+	var stored, dropped uint64
+	for _, b := range blocks {
+		if b.first <= last+1 {
+			before, dropped = b.first, stored
+		}
+		stored += b.messages
+	}
+	if dropped*maxStoredPerDropped < stored {
+		return 0, nil
+	}
+	// A block begins at `before`, so the server leaves no deleted message in a file.
+	if _, err := store.Compact(before); err != nil {
+		return 0, fmt.Errorf("delete the oldest blocks of %s: %w", stream, err)
+	}
+	return before, nil
+}
+
+// A block is one of a stream's files.
+type block struct {
+	first    uint64 // sequence number of the oldest message
+	messages uint64
+}
+
+// listBlocks returns the blocks that have messages, oldest first.
+func listBlocks(store server.StreamStore) (blocks []block, _ error) {
+	isReadable := true
+	found := withLockedField(store, "blks", reflect.Slice, func(all reflect.Value) {
+		for _, b := range all.Seq2() {
+			first, messages := findField(b, "first", "seq"), findField(b, "msgs")
+			isReadable = isReadable && first.CanUint() && messages.CanUint()
+			if isReadable && messages.Uint() > 0 {
+				blocks = append(blocks, block{first.Uint(), messages.Uint()})
+			}
+		}
+	})
+	if !found || !isReadable {
+		return nil, errNoFileStoreSettings
+	}
+	return blocks, nil
+}
+
+// findField follows a path of field names, and returns the zero value if one is missing.
+func findField(v reflect.Value, path ...string) reflect.Value {
+	for _, name := range path {
+		v = reflect.Indirect(v)
+		if v.Kind() != reflect.Struct {
+			return reflect.Value{}
+		}
+		v = v.FieldByName(name)
+	}
+	return v
+}
+
+// findStore returns the store of a file-backed stream.
+func findStore(s *Server, stream string) (server.StreamStore, error) {
+	running := backendOf(s).nats.Load()
+	if running == nil {
+		return nil, server.ErrServerNotRunning
+	}
+	stores, err := listStores(running)
+	if err != nil {
+		return nil, err
+	}
+	if stores[stream] == nil {
+		return nil, fmt.Errorf("the stream %s does not exist", stream)
+	}
+	return stores[stream], nil
 }
 
 // forEachFileStore calls f with the configuration of each file-backed stream, while holding the

@@ -51,6 +51,10 @@ type Responses struct {
 	pendingBytes int
 	closed       bool
 	writers      sync.WaitGroup
+
+	tidyMu sync.Mutex // held during [Responses.Tidy]
+	// expiries has the time at which an exception expires, by the subject of its marker.
+	expiries map[string]events.Instant
 }
 
 // responseSubject returns the subject for an effect's responses. The subject has the same prefix as
@@ -200,6 +204,9 @@ func (r *Responses) ensureStream(ctx context.Context) (jetstream.Stream, error) 
 	if err != nil {
 		return nil, fmt.Errorf("open stream %s: %w", wire.ResponseStream, err)
 	}
+	if c.Embedded != nil {
+		c.Embedded.BoundCaches()
+	}
 	r.stream = stream
 	return stream, nil
 }
@@ -263,9 +270,8 @@ func (r *Responses) read(ctx context.Context, tenant events.Tenant, id events.Ef
 	return kept, nil
 }
 
-// shred overwrites all of an effect's stored responses (invariant S8). It reports whether it found
-// any.
-func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool, err error) {
+// remove deletes all of an effect's stored responses (invariant S8). It reports whether it found any.
+func (r *Responses) remove(ctx context.Context, e *aggregate.Effect, deleteMessage deleter) (found bool, err error) {
 	if err := r.awaitWrites(ctx, e.ID); err != nil {
 		return false, err
 	}
@@ -288,7 +294,7 @@ func (r *Responses) shred(ctx context.Context, e *aggregate.Effect) (found bool,
 			return found, nil
 		}
 		if err == nil && len(m.Data) > 0 {
-			found, err = true, stream.SecureDeleteMsg(ctx, m.Sequence)
+			found, err = true, deleteMessage(stream, ctx, m.Sequence)
 		}
 		if err != nil {
 			return false, fmt.Errorf("shred response: %w", err)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
@@ -15,7 +17,7 @@ import (
 func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
-	found, err := s.responses.shred(ctx, e)
+	found, err := s.responses.remove(ctx, e, jetstream.Stream.SecureDeleteMsg)
 	if found {
 		s.log.Info("a stored response was shredded", "effect_id", e.ID, "by", by, "reason", reason)
 	}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -39,8 +38,9 @@ type Store struct {
 	recent    recentCiphers
 	responses *Responses
 
-	tidyBatch  int
-	tidyCursor atomic.Uint64 // where [Store.Tidy] continues in a large store
+	tidyBatch int
+	tidyMu    sync.Mutex // held during [Store.Tidy]
+	tidied    tidyProgress
 }
 
 type streamAndKey struct {
@@ -53,7 +53,7 @@ type streamAndKey struct {
 // first use. If either step fails, the next call tries again.
 func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.Logger) *Store {
 	s := &Store{js: js, config: c, load: load, log: log, tidyBatch: defaultTidyBatch}
-	s.responses = &Responses{store: s}
+	s.responses = &Responses{store: s, expiries: map[string]events.Instant{}}
 	return s
 }
 

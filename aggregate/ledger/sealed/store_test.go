@@ -40,23 +40,28 @@ type fixture struct {
 	*rehearsal.World
 	t  *testing.T
 	js jetstream.JetStream
+
+	storeDir string
+	task     events.TaskID // of the letters
 }
 
 func newFixture(t *testing.T, c Config) *fixture {
 	t.Helper()
-	srv := testkit.StartNATS(t, &server.Options{JetStream: true, StoreDir: t.TempDir(), MaxPayload: 2 << 20})
+	dir := t.TempDir()
+	srv := testkit.StartNATS(t, &server.Options{JetStream: true, StoreDir: dir, MaxPayload: 2 << 20})
 	js := srv.ConnectJetStream()
 	key := newKey(t)
 	if err := Create(t.Context(), js, c, key); err != nil {
 		t.Fatal(err)
 	}
-	return &fixture{New(js, c, func() (*Key, error) { return key, nil }, slog.New(slog.DiscardHandler)), rehearsal.LetterWorld(), t, js}
+	return &fixture{New(js, c, func() (*Key, error) { return key, nil }, slog.New(slog.DiscardHandler)), rehearsal.LetterWorld(), t, js, dir, "t"}
 }
 
 // storePayload builds a "letter" request and stores its payload. It returns the command without
 // submitting it to the ledger.
 func (f *fixture) storePayload(causal, text string) (aggregate.Prepare, *wire.Error) {
 	cmd := rehearsal.Submit(rehearsal.Producer, "letter", `{"to":"bob","text":"`+text+`"}`, "run", events.CausalID(causal))
+	cmd.Request.TaskID = f.task
 	for range 2 {
 		var refusal *wire.Error
 		if cmd.Sealing, refusal = f.Seal(f.t.Context(), cmd); refusal != nil {

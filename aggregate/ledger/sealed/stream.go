@@ -23,6 +23,21 @@ type Config struct {
 	// ResponseKeep is how long a response is kept if its operation does not set `response_keep`.
 	// The default is 7 days.
 	ResponseKeep time.Duration
+
+	// NoOverwrite makes the store delete expired ciphertext without overwriting it. [Store.Shred]
+	// overwrites regardless.
+	NoOverwrite bool
+	// Embedded, if not nil, is the embedded server that has the streams.
+	Embedded blockStore
+}
+
+// A blockStore gives access to the files of streams, which the JetStream API does not.
+type blockStore interface {
+	// BoundCaches reduces the size of the blocks of all streams.
+	BoundCaches()
+	// DropOldestBlocks deletes the oldest blocks if they have only messages from `first` through
+	// `last`. It returns the sequence number before which all messages are gone, or zero.
+	DropOldestBlocks(stream string, first, last uint64) (before uint64, err error)
 }
 
 // payloadKeyMetadata is the name of the stream metadata entry that holds the public half of the
@@ -45,7 +60,11 @@ func (c Config) Stream(public string) jetstream.StreamConfig {
 
 // Create creates the payload stream. It must be called only by `effectd init`.
 func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error {
-	if _, err := js.CreateStream(ctx, c.Stream(k.public)); err != nil {
+	config := c.Stream(k.public)
+	// Payloads have no message IDs, and a starting server reads all messages within this window. Older
+	// streams have the default of two minutes, so [Config.Stream] must not require the value.
+	config.Duplicates = 100 * time.Millisecond
+	if _, err := js.CreateStream(ctx, config); err != nil {
 		return fmt.Errorf("create %s: %w", wire.PayloadStream, err)
 	}
 	return nil

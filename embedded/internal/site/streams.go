@@ -39,7 +39,8 @@ func IntakeConfig(c home.Config, replicas int) intake.Config {
 
 func SealedStoreConfig(c home.Config, replicas int) sealed.Config {
 	return sealed.Config{Bytes: int64(c.PayloadBytes), Replicas: replicas,
-		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep)}
+		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep),
+		NoOverwrite: c.PayloadOverwrite != nil && !*c.PayloadOverwrite}
 }
 
 // LoadPayloadKey reads the key that is used to encrypt protected payloads.

@@ -45,7 +45,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	if err != nil {
 		return append(found, unchecked("replicas", "the log replicas were not compared: "+err.Error(), ""))
 	}
-	found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas))
+	found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas), describeErasing(ctx, h))
 	var intact []string
 	for _, r := range report.Replicas {
 		switch {

@@ -57,7 +57,8 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Clien
 	}
 	e.Show(x, func(p *cli.Page) {
 		if x.Repeat {
-			p.Line("The payload of " + string(x.EffectID) + " has already been erased.")
+			p.Line("The payload of " + string(x.EffectID) + " has already been erased or deleted, so nothing was overwritten now.")
+			p.Line("If it expired with payload_overwrite: false, its ciphertext may remain in the NATS server's files.")
 			return
 		}
 		p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")

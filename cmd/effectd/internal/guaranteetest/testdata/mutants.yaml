@@ -206,8 +206,8 @@ forecast ignores the pace:
 
 payload of a retry is tidied:
   guarantee: The payload of a step that awaits an operator's retry is kept
-  file: aggregate/ledger/sealed/tidy.go
-  old: "state.AwaitsOperatorRetry(e, instant)"
+  file: aggregate/ledger/sealed/needed.go
+  old: "state.AwaitsOperatorRetry(e, at)"
   new: "false"
   test: aggregate/ledger/sealed.TestTidyKeepsPayloadThatNeedsAttention
 

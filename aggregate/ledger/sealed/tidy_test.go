@@ -1,0 +1,244 @@
+package sealed
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// newPresentFixture returns a fixture whose ledger time is ten minutes ahead of the server's clock, so that
+// no payload looks restored.
+func newPresentFixture(t *testing.T, c Config) *fixture {
+	f := newFixture(t, c)
+	f.At, f.task = events.InstantOf(time.Now().Add(10*time.Minute)), "present"
+	task := f.OpenTask(rehearsal.Operator, f.task, "", events.Amounts{"effects": 1000, "usd_cents": 1000}, rehearsal.Producer)
+	task.ExpiresAt = f.At.Add(time.Hour)
+	f.mustDo(task)
+	return f
+}
+
+func (f *fixture) mustDo(c aggregate.Command) {
+	f.t.Helper()
+	if d := f.Do(c); d.Refusal != nil {
+		f.t.Fatal(d.Refusal)
+	}
+}
+
+func (f *fixture) revoke(e *aggregate.Effect) {
+	f.t.Helper()
+	f.mustDo(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e.ID})
+}
+
+func (f *fixture) readState(context.Context) (*aggregate.State, events.Instant, error) {
+	return f.State, f.At, nil
+}
+
+// wantTidy runs one pass, and checks how many payloads it removes and how many requests it makes at most.
+func (f *fixture) wantTidy(when string, keep time.Duration, want int, maxRequests uint64) {
+	f.t.Helper()
+	before := f.js.Conn().Stats().OutMsgs
+	gone, err := f.Tidy(f.t.Context(), keep, f.readState)
+	if requests := f.js.Conn().Stats().OutMsgs - before; err != nil || gone != want || requests > maxRequests {
+		f.t.Fatalf("%s: removed %d payloads with %d requests (%v), want %d with at most %d", when, gone, requests, err, want, maxRequests)
+	}
+}
+
+func (f *fixture) restart() {
+	f.Store = New(f.js, f.config, f.load, f.log)
+	f.Off(f.t.Context()) // looks up the stream
+}
+
+// isOnDisk reports whether one of the server's files contains the bytes.
+func (f *fixture) isOnDisk(ciphertext []byte) (found bool) {
+	f.t.Helper()
+	err := filepath.WalkDir(f.storeDir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		found = found || bytes.Contains(text, ciphertext)
+		return err
+	})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return found
+}
+
+func TestTidyReadsOnlyWhatHasChanged(t *testing.T) {
+	t.Parallel()
+	const keep, stored, idle = 15 * time.Minute, 40, 3
+	f := newPresentFixture(t, Config{})
+	var open []*aggregate.Effect
+	for i := range stored {
+		open = append(open, f.submitLetter(fmt.Sprint(i)))
+	}
+	f.restart()
+	f.tidyBatch = 10
+	for range stored / 10 {
+		f.wantTidy("after a restart", keep, 0, 10+idle)
+	}
+	f.wantTidy("without changes", keep, 0, idle)
+
+	f.At = f.At.Add(keep)
+	f.wantTidy("as the open effects outlast payload_keep", keep, 0, stored+idle)
+	f.wantTidy("while they stay open", keep, 0, idle)
+	f.revoke(open[7])
+	f.wantTidy("as one ends", keep, 0, idle)
+	f.At = f.At.Add(keep + time.Second)
+	f.wantTidy("as its payload expires", keep, 1, idle+2)
+
+	f.revoke(open[3])
+	f.At = f.At.Add(keep + time.Second)
+	f.restart()
+	f.wantTidy("after another restart", keep, 1, 2*stored)
+	for i, e := range open {
+		if want := i != 3 && i != 7; f.canOpen(e) != want {
+			t.Errorf("payload %d exists = %v, want %v", i, !want, want)
+		}
+	}
+}
+
+// The sweep has already passed the payload when its effect is collected.
+func TestTidyRemovesPayloadOfCollectedEffect(t *testing.T) {
+	t.Parallel()
+	const keep = 1000 * time.Hour
+	f := newPresentFixture(t, Config{})
+	f.revoke(f.submitLetter("ended"))
+	f.At = f.At.Add(100 * time.Hour)
+	f.wantTidy("before the collection", keep, 0, 10)
+	f.mustDo(aggregate.Collect{Limit: 1})
+	f.wantTidy("after the collection", keep, 1, 10)
+}
+
+// A restore stores payloads anew, so their stamps are later than the ends of their effects.
+func TestTidyRemovesRestoredPayloadOnTime(t *testing.T) {
+	t.Parallel()
+	const keep = 24 * time.Hour
+	f := newFixture(t, Config{})
+	f.revoke(f.submitLetter("ended"))
+	for range 2 {
+		f.wantTidy("before the expiry", keep, 0, 10)
+	}
+	f.At = f.At.Add(keep + time.Second)
+	f.wantTidy("after the expiry", keep, 1, 10)
+}
+
+// The cursors of a stream that has been replaced would skip the new stream's payloads.
+func TestTidyStartsOverInReplacedStream(t *testing.T) {
+	t.Parallel()
+	f := newPresentFixture(t, Config{})
+	for _, step := range []string{"before", "after"} {
+		f.revoke(f.submitLetter(step))
+		f.wantTidy(step, 0, 1, 10)
+		key, _ := f.load()
+		if err := f.js.DeleteStream(t.Context(), wire.PayloadStream); err != nil {
+			t.Fatal(err)
+		}
+		if err := Create(t.Context(), f.js, f.config, key); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// recordedDrops is a [blockStore] that deletes nothing.
+type recordedDrops struct{ ranges [][2]uint64 }
+
+func (*recordedDrops) BoundCaches() {}
+
+func (r *recordedDrops) DropOldestBlocks(_ string, first, last uint64) (uint64, error) {
+	r.ranges = append(r.ranges, [2]uint64{first, last})
+	return 0, nil
+}
+
+// Invariant S5. The third payload is needed by its effect, or by a request that is being repeated.
+func TestTidyDropsNoBlockWithNeededPayload(t *testing.T) {
+	t.Parallel()
+	for _, isRepeated := range []bool{false, true} {
+		drops := &recordedDrops{}
+		f := newPresentFixture(t, Config{Embedded: drops})
+		for _, step := range []string{"1", "2", "3", "4"} {
+			if e := f.submitLetter(step); step != "3" || isRepeated {
+				f.revoke(e)
+			}
+		}
+		if isRepeated {
+			f.storePayload("3", "hush")
+		}
+		f.wantTidy("the pass", 0, 3, 20)
+		if got := fmt.Sprint(drops.ranges); got != "[[1 2]]" {
+			t.Errorf("repeated = %v: ranges to drop = %s, want [[1 2]]", isRepeated, got)
+		}
+	}
+}
+
+func TestOnlyExpiredCiphertextCanRemainOnDisk(t *testing.T) {
+	t.Parallel()
+	for _, noOverwrite := range []bool{false, true} {
+		f := newPresentFixture(t, Config{NoOverwrite: noOverwrite, ResponseKeep: time.Second})
+		expired, shredded := f.submitLetter("expired"), f.submitLetter("shredded")
+		f.submitLetter("open") // keeps the block's file
+		call := newUnprotectedEffect("call")
+		call.Prepared.Binding.Adapter.Kind = operation.KindCaller
+		f.storeResponse(call, false, events.OutcomeUnknown, "boom")
+		f.readStoredResponse(call)
+		exception, err := f.responses.getLastMessage(t.Context(), responseSubject(call.Tenant, call.ID))
+		if err != nil {
+			t.Fatal(err)
+		}
+		ciphertexts := map[string][]byte{"expired exception": exception.Data}
+		for name, e := range map[string]*aggregate.Effect{"expired payload": expired, "shredded payload": shredded} {
+			p, err := f.unseal(t.Context(), e)
+			if err != nil {
+				t.Fatal(err)
+			}
+			ciphertexts[name] = p.ciphertext
+			f.revoke(e)
+		}
+
+		if found, err := f.Shred(t.Context(), shredded, "main/operator", ""); !found || err != nil {
+			t.Fatalf("Shred = %v, %v, want true", found, err)
+		}
+		f.wantTidy("the pass", 0, 1, 20)
+		if err := f.responses.Tidy(t.Context(), f.readState); err != nil {
+			t.Fatal(err)
+		}
+		for name, ciphertext := range ciphertexts {
+			if got, want := f.isOnDisk(ciphertext), noOverwrite && name != "shredded payload"; got != want {
+				t.Errorf("NoOverwrite = %v: the %s is on disk = %v, want %v", noOverwrite, name, got, want)
+			}
+		}
+		if found, err := f.Shred(t.Context(), expired, "main/operator", ""); found || err != nil {
+			t.Errorf("Shred of an expired payload = %v, %v, want false", found, err)
+		}
+	}
+}
+
+func TestTidyOfResponsesReadsEachMarkerOnce(t *testing.T) {
+	t.Parallel()
+	f := newPresentFixture(t, Config{ResponseKeep: time.Hour})
+	for i := range 10 {
+		call := newUnprotectedEffect(fmt.Sprint("call-", i))
+		call.Prepared.Binding.Adapter.Kind = operation.KindCaller
+		f.storeResponse(call, false, events.OutcomeUnknown, "boom")
+		f.readStoredResponse(call)
+	}
+	for _, want := range []uint64{12, 2} {
+		before := f.js.Conn().Stats().OutMsgs
+		err := f.responses.Tidy(t.Context(), f.readState)
+		if got := f.js.Conn().Stats().OutMsgs - before; err != nil || got > want {
+			t.Errorf("requests = %d (%v), want at most %d", got, err, want)
+		}
+	}
+}

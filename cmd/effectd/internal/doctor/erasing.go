@@ -1,0 +1,32 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/embedded/home"
+)
+
+// describeErasing states what it costs to erase protected payloads on external servers. It is no
+// warning, because either setting can be the right one.
+func describeErasing(ctx context.Context, h *home.Home) []Diagnosis {
+	cfg, err := h.LoadConfig()
+	if err != nil {
+		return nil // checkConfig reports the error
+	}
+	if h.HoldsFiles() {
+		contracts, _ := datadir.Contracts(ctx, h) // checkOperations reports the error
+		if !slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Payload == operation.PayloadProtected }) {
+			return nil
+		}
+	}
+	const cost = "an external NATS server rewrites a block of up to 8 MiB to overwrite "
+	if *cfg.PayloadOverwrite {
+		return []Diagnosis{newOKDiagnosis("erasing", cost+"each protected payload that expires, is shredded or leaves the queue; "+
+			"with payload_overwrite: false in effectd.yaml, expired ones are deleted without that, and their ciphertext can remain on its disk")}
+	}
+	return []Diagnosis{newOKDiagnosis("erasing", "payload_overwrite is false, so the ciphertext of expired payloads can remain on the servers' disks; "+
+		cost+"each protected payload that is shredded or leaves the queue")}
+}
