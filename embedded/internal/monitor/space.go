@@ -52,7 +52,7 @@ func (v *View) describeSpace(f Forecast) (string, *Finding) {
 	switch f.Kind {
 	case LogSpace:
 		title, summary, consequence = "The log is going to fill", "the log will be full ", refused
-		advice, remedy = "raise limits.log_bytes in effectd.yaml and run effectd policy apply"+v.Space.adviseOnArchive(), "effectd policy apply"
+		advice, remedy = "if the disk has room, raise limits.log_bytes in effectd.yaml and run effectd policy apply"+v.Space.adviseOnArchive(), "effectd policy apply"
 	case PayloadSpace:
 		title, summary, consequence = "The payload store is going to fill", "the payload store will be full ", "; new effects with a protected payload are then refused"
 		advice = "raise payload_bytes or lower payload_keep in effectd.yaml, and restart the node"
