@@ -15,7 +15,7 @@ import (
 func (n *Node) forecastSpace(elapsed time.Duration) monitor.Space {
 	space, stores := monitor.Space{IsArchivable: n.store.isPurgeable}, n.measureStreams()
 	if disk, isKnown := site.MeasureDisk(n.dir.Home.Dir()); isKnown {
-		stores = append(stores, newStore(monitor.DiskSpace, disk.Used, disk.Used+disk.Free-int64(n.dir.Config.DiskReserve), 0))
+		stores = append(stores, newDiskStore(disk, int64(n.dir.Config.DiskReserve)))
 		if !space.IsArchivable {
 			migration, command := n.measureArchiveSpace(disk)
 			stores, space.ArchiveRoom, space.ArchiveCommand = append(stores, migration), migration.Room, command
@@ -32,6 +32,16 @@ func (n *Node) forecastSpace(elapsed time.Duration) monitor.Space {
 
 func newStore(kind string, used, size int64, turnover time.Duration) monitor.Store {
 	return monitor.Store{Kind: kind, Used: used, Room: size - used, LastPart: size / 10, Turnover: turnover}
+}
+
+// minDiskNotice lets a small disk warn before its last tenth, which a single compaction can use up.
+const minDiskNotice = 128 << 20
+
+func newDiskStore(disk site.Disk, reserve int64) monitor.Store {
+	size := disk.Used + disk.Free - reserve
+	s := newStore(monitor.DiskSpace, disk.Used, size, 0)
+	s.LastPart = max(s.LastPart, min(size/4, minDiskNotice))
+	return s
 }
 
 func (n *Node) measureStreams() (all []monitor.Store) {

@@ -23,24 +23,28 @@ type MigrationSpace struct {
 const (
 	// migrationMargin covers the files whose size does not depend on the log.
 	migrationMargin = 4 << 20
-	// These are the sizes of other forms of the log, as divisors of its size.
-	auditDivisor, exportDivisor, s2Divisor = 3, 4, 5
+	// These are the factors by which the log is larger than its compressed forms.
+	exportFactor, s2Factor = 4, 5
 )
+
+// auditBytes estimates the peak size of the records that the audit of a log keeps on disk. With small
+// payloads, it is a little more than half of the log.
+func auditBytes(logBytes int64) int64 { return logBytes / 4 * 3 }
 
 // MeasureStoreMigration estimates the space for an embedded store. The data directory gets a copy of the
 // store. The temporary directory gets one without the feed, and the records of the audit.
 func MeasureStoreMigration(h *home.Home, cfg home.Config) MigrationSpace {
 	store := measureStore(h.NATSDir())
 	if cfg.Compression == home.CompressionS2 {
-		store.log *= s2Divisor
+		store.log *= s2Factor
 	}
-	return MigrationSpace{Data: store.total + migrationMargin, Temp: store.total - store.feed + store.log/auditDivisor + migrationMargin, Files: store.files}
+	return MigrationSpace{Data: store.total + migrationMargin, Temp: store.total - store.feed + auditBytes(store.log) + migrationMargin, Files: store.files}
 }
 
 // MeasureStreamMigration estimates the space for a log on an external server. The data directory gets
 // a compressed export, and the temporary directory the records of the audit.
 func MeasureStreamMigration(logBytes int64) MigrationSpace {
-	return MigrationSpace{Data: logBytes/exportDivisor + migrationMargin, Temp: logBytes/auditDivisor + migrationMargin}
+	return MigrationSpace{Data: logBytes/exportFactor + migrationMargin, Temp: auditBytes(logBytes) + migrationMargin}
 }
 
 type storeSize struct {
