@@ -16,8 +16,9 @@
 //	    name of a log object describes its last entry, and the newest log object sorts first.
 //	B3  A generation is ignored until it has caught up with the log once. The log objects that
 //	    are written before then are marked as partial.
-//	B4  Payloads are written before the log that refers to them. The queue is read before the end
-//	    of the log is chosen, and replaces an earlier queue only after the log has been written.
+//	B4  Payloads are written before the log that refers to them, or the update fails after it has
+//	    written the log. The queue is read before the end of the log is chosen, and replaces an
+//	    earlier queue only after the log has been written.
 //	B5  An object is deleted only after its replacement has been listed. Readers accept objects
 //	    that overlap, so a writer can be killed at any point.
 //	B6  A writer lists the log's objects before and after it writes, and stops if one of them ends
@@ -34,4 +35,9 @@
 //	    stays, and is first marked with the last entry at which it was current.
 //	B12 An update of a long queue writes only its change, until the removed requests outweigh the
 //	    others. A removed request that may have a protected payload is erased by a rewrite.
+//	B13 Appending reads and writes only what is new. All work on older objects is upkeep, which runs
+//	    beside it, and changes only objects that a finished update has covered.
+//	B14 A payload is dropped only if the backup has the stream's newer copy of it, or if the stream
+//	    has none and the payload is not needed. A finished effect's payload is also dropped if it was
+//	    seen to leave an intact stream, because the log does not record every erasure.
 package backupstore

@@ -22,10 +22,10 @@ type index struct {
 	Payloads []string `json:"payloads"`
 }
 
-// writeIndex records the end of the log and the given payload objects, unless they are recorded.
-func (w *Writer) writeIndex(ctx context.Context, last uint64, payloads []objectstore.Object) error {
-	x := index{Seq: last}
-	for _, o := range payloads {
+// writeIndex records the end of the log and the payload objects, unless they are recorded.
+func (k *keeper) writeIndex(ctx context.Context) error {
+	x := index{Seq: k.last}
+	for _, o := range k.payloads.objects {
 		x.Payloads = append(x.Payloads, o.Name)
 	}
 	body, err := json.Marshal(x)
@@ -33,15 +33,15 @@ func (w *Writer) writeIndex(ctx context.Context, last uint64, payloads []objects
 		return err
 	}
 	body = append(body, '\n')
-	prefix := indexPrefixOf(w.generation)
-	listed, err := w.store.listMessages(ctx, prefix)
+	prefix := indexPrefixOf(k.generation)
+	listed, err := k.store.listMessages(ctx, prefix)
 	if err != nil {
 		return err
 	}
-	if w.index.isNewest(listed) && w.index.contains(body) {
-		return w.deleteOlderRevisions(ctx, listed)
+	if k.index.isNewest(listed) && k.index.contains(body) {
+		return k.deleteOlderRevisions(ctx, listed)
 	}
-	w.index, err = w.writeRevision(ctx, prefix, listed, body)
+	k.index, err = k.writeRevision(ctx, prefix, listed, body)
 	return err
 }
 

@@ -48,9 +48,15 @@ type logObject struct {
 	partial bool // see invariant B3
 	size    int64
 	etag    string
+	listed  string // the name, if the object was listed
 }
 
+func (o logObject) isComplete() bool { return !o.partial }
+
 func (o logObject) name() string {
+	if o.listed != "" {
+		return o.listed
+	}
 	suffix := ".jsonl.zst"
 	if o.partial {
 		suffix = ".partial" + suffix

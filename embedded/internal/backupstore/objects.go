@@ -48,12 +48,17 @@ func (s objects) End(ctx context.Context) (End, error) {
 	}
 }
 
-func (s objects) listLog(ctx context.Context, generation events.Instant) (all []logObject, err error) {
-	listed, err := s.bucket.List(ctx, logPrefixOf(generation), "", 0)
+// listLog returns up to `limit` of a generation's newest log objects, or all if the limit is 0.
+func (s objects) listLog(ctx context.Context, generation events.Instant, limit int) (all []logObject, err error) {
+	listed, err := s.bucket.List(ctx, logPrefixOf(generation), "", limit)
 	for _, l := range listed {
 		if o, ok := parseLogObject(l); ok {
+			o.listed = l.Name
 			all = append(all, o)
 		}
+	}
+	if len(listed) == limit && len(all) < limit { // other objects have taken up some of the places
+		return s.listLog(ctx, generation, 0)
 	}
 	return all, unreachable(err)
 }
@@ -119,7 +124,7 @@ type logCursor struct {
 }
 
 func (c *logCursor) list(ctx context.Context) error {
-	all, err := c.store.listLog(ctx, c.end.Generation)
+	all, err := c.store.listLog(ctx, c.end.Generation, 0)
 	c.needed, _ = splitCovered(all)
 	c.ends = map[uint64][]logObject{}
 	for _, o := range all {

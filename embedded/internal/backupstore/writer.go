@@ -31,20 +31,12 @@ type Source interface {
 	// Queue returns how the queue has changed since a cursor.
 	Queue(ctx context.Context, since queuediff.Cursor) (QueueChange, error)
 
-	// PayloadState describes the payload stream. It returns nil if there is none.
-	PayloadState(ctx context.Context) (*StreamState, error)
-	// PayloadSubjects calls `use` with the subject of each payload.
-	PayloadSubjects(ctx context.Context, use func(subject string)) error
-	// Payloads returns the next payloads from a stream sequence number on, or none at the end.
-	Payloads(ctx context.Context, from uint64) ([]archive.Message, error)
-	// Unfinished returns those of the given subjects that an unfinished effect refers to.
-	Unfinished(subjects map[string]bool) (map[string]bool, error)
-}
-
-// A StreamState summarizes a stream.
-type StreamState struct {
-	Created     events.Instant
-	Count, Last uint64
+	PayloadStream
+	// Shredded returns the subjects of the payloads that a stored entry records as shredded.
+	Shredded(entry []byte) []string
+	// Needs returns what the log shows about payloads that the stream lacks, by subject. A payload
+	// is [Required] if its effect has changed after entry `last`.
+	Needs(ctx context.Context, payloads []archive.Message, last uint64) (map[string]Need, error)
 }
 
 // A ForeignEntryError reports that the backup has an entry of this ledger that is not in the
@@ -59,9 +51,23 @@ func (e *ForeignEntryError) Error() string {
 		"that backup, or this log was rolled back", e.Location, e.End.Seq)
 }
 
-// A Writer keeps a backup in object storage up to date. It derives all of its work from listings,
-// and its fields are only caches. A Writer is not safe for concurrent use.
+// A Writer keeps a backup in object storage up to date. It derives all of its work from listings
+// and from the source, and its fields are only caches. [Writer.Append] and [Writer.Upkeep] may run
+// at the same time, but neither is safe for concurrent use.
 type Writer struct {
+	worker
+
+	copied      *PayloadID // the last payload that was copied; nil if it is unknown
+	resumptions int        // how often it had to be looked up
+
+	queue    storedQueue
+	queueErr error // see [Writer.QueueError]
+
+	keeper *keeper // nil until the first upkeep
+}
+
+// shared has what the two workers of a [Writer] have in common.
+type shared struct {
 	store  objects
 	ledger events.LedgerID
 	source Source
@@ -70,26 +76,20 @@ type Writer struct {
 	fullBytes       int64 // an object of this size is not merged with others
 	maxSmallObjects int   // the newest small objects are merged when there are this many
 
+	handover handover
+}
+
+// A worker is one goroutine's view of a generation.
+type worker struct {
+	*shared
 	generation events.Instant
-	log        map[string]logCheck     // by name
-	payloads   map[string]payloadIndex // by name
-	// nextPayload is the stream sequence number at which new payloads are expected, or 0.
-	nextPayload uint64
-	// synced is the payload stream at the last update, if the backup then had exactly its payloads.
-	synced *StreamState
-	// hasUnknownChanges is set if a listing shows changes to the payloads that this writer did not make.
-	hasUnknownChanges bool
-	updates           int
+	log        map[string]logCheck // by name
+	undeleted  error               // a deletion that the store has refused
 
-	// replaced has the payload objects that have left the index, and are not deleted yet.
-	replaced map[string]objectstore.Object
-
-	unrestorable []string // see [Writer.Unrestorable]
-	undeleted    error    // see [Writer.Undeleted]
-
-	index    revision // as last written
-	queue    storedQueue
-	queueErr error // see [Writer.QueueError]
+	// keepsListing is set if the worker needs all log objects. It then lists only the newest ones
+	// again, and takes the others from `listing`, unless that is nil.
+	keepsListing bool
+	listing      []logObject
 }
 
 // NewWriter returns a writer for an s3:// URL. It does not contact the store.
@@ -98,15 +98,15 @@ func NewWriter(location string, ledger events.LedgerID, source Source, logger *s
 	if err != nil {
 		return nil, unreachable(err)
 	}
-	return &Writer{store: objects{b}, ledger: ledger, source: source, logger: logger, fullBytes: 4 << 20, maxSmallObjects: 32,
-		replaced: map[string]objectstore.Object{}}, nil
+	return &Writer{worker: worker{shared: &shared{store: objects{b}, ledger: ledger, source: source, logger: logger,
+		fullBytes: 4 << 20, maxSmallObjects: 32, handover: handover{reserved: map[string]bool{}}}}}, nil
 }
 
-// Write brings a generation of the backup up to date, removes shredded payloads from it, and
-// compacts it. After an error or a crash, the backup has everything that it had before.
-func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
+// Append adds the new payloads and entries to a generation of the backup, and updates its queue.
+// After an error or a crash, the backup has everything that it had before.
+func (w *Writer) Append(ctx context.Context, generation events.Instant) error {
 	if generation != w.generation {
-		clear(w.replaced)
+		w.copied = nil
 	}
 	w.generation, w.undeleted = generation, nil
 	if err := w.checkNewestGeneration(ctx); err != nil {
@@ -115,6 +115,12 @@ func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
 	log, err := w.listOwnLog(ctx)
 	if err != nil {
 		return err
+	}
+	first := uint64(1)
+	if i := slices.IndexFunc(log, logObject.isComplete); i >= 0 {
+		first = log[i].Seq + 1
+	} else {
+		w.copied = nil // the payloads may have been deleted with the log
 	}
 	// See invariant B4 for the order of these steps.
 	queue, err := w.readQueue(ctx)
@@ -125,37 +131,29 @@ func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
 	if err != nil {
 		return err
 	}
-	payloads, err := w.copyPayloads(ctx)
-	if err != nil {
-		return err
-	}
+	stream, payloadErr := w.copyPayloads(ctx)
 	if len(queue.listed) == 0 { // a complete generation always has a queue
 		if err := w.writeQueue(ctx, queue); err != nil {
 			return err
 		}
 	}
-	if log, err = w.copyLog(ctx, log, last); err != nil {
+	if _, err = w.copyLog(ctx, log, first, last); err != nil {
 		return err
 	}
 	if err := w.writeQueue(ctx, queue); err != nil {
 		return err
 	}
-	if err := w.compactPayloads(ctx, payloads, last); err != nil {
-		return err
+	w.handover.publish(progress{appended: generation, last: last, refusal: w.undeleted,
+		stream: stream, arePayloadsBehind: payloadErr != nil, resumptions: w.resumptions})
+	if payloadErr != nil {
+		return fmt.Errorf("%w: %w", ErrPayloadsBehind, payloadErr)
 	}
-	if log, err = w.compactLog(ctx, log); err != nil {
-		return err
-	}
-	if err := w.scrubLog(ctx, log); err != nil {
-		return err
-	}
-	w.unrestorable = w.describeLosses(log)
 	return nil
 }
 
 // checkNewestGeneration returns an error if the backup is another ledger's, or if a restored copy
 // of this ledger has taken it over.
-func (w *Writer) checkNewestGeneration(ctx context.Context) error {
+func (w *worker) checkNewestGeneration(ctx context.Context) error {
 	end, err := w.store.End(ctx)
 	switch {
 	case errors.Is(err, ErrAbsent):
@@ -168,20 +166,20 @@ func (w *Writer) checkNewestGeneration(ctx context.Context) error {
 	return nil
 }
 
-func (w *Writer) foreignError(end End) error {
+func (w *worker) foreignError(end End) error {
 	if end.LedgerID != w.ledger {
 		return fmt.Errorf("%s contains the backup of a different ledger, %s; give each ledger its own prefix", w.store.bucket.URL(""), end.LedgerID)
 	}
 	return &ForeignEntryError{Location: w.store.bucket.URL(""), End: end}
 }
 
-func (w *Writer) put(ctx context.Context, name string, body []byte) error {
+func (w *worker) put(ctx context.Context, name string, body []byte) error {
 	return unreachable(w.store.bucket.Put(ctx, name, body))
 }
 
 // delete deletes an object that has been replaced, unless the store refuses (invariant B10). A lock
 // on older objects ends first, so callers begin with the oldest, and stop at the first refusal.
-func (w *Writer) delete(ctx context.Context, name string) (isDeleted bool, err error) {
+func (w *worker) delete(ctx context.Context, name string) (isDeleted bool, err error) {
 	err = w.store.bucket.Delete(ctx, name)
 	if errors.Is(err, objectstore.ErrRefused) {
 		w.undeleted = err
@@ -190,10 +188,7 @@ func (w *Writer) delete(ctx context.Context, name string) (isDeleted bool, err e
 	return err == nil, unreachable(err)
 }
 
-// Undeleted returns a deletion that the store refused during the last update, or nil.
-func (w *Writer) Undeleted() error { return w.undeleted }
-
-func (w *Writer) unlistedError(name string) error {
+func (w *worker) unlistedError(name string) error {
 	return unreachable(fmt.Errorf("the store accepted %s, but does not list it", w.store.bucket.URL(name)))
 }
 
@@ -201,7 +196,7 @@ func (w *Writer) unlistedError(name string) error {
 // leaves at most one small object between two full ones. Among the newest small objects it skips
 // those that are larger than all later ones together, so that each byte is rewritten only a few
 // times.
-func (w *Writer) nextMerge(sizes []int64) (begin, end int) {
+func (w *worker) nextMerge(sizes []int64) (begin, end int) {
 	for begin < len(sizes) {
 		var total int64
 		for end = begin; end < len(sizes) && sizes[end] < w.fullBytes; end++ {
@@ -247,7 +242,7 @@ func (r revision) isNewest(listed []objectstore.Object) bool {
 func (r revision) contains(body []byte) bool { return strings.HasSuffix(r.name, messageSuffix(body)) }
 
 // writeRevision stores a body under the revision that follows the listed ones, and deletes those.
-func (w *Writer) writeRevision(ctx context.Context, prefix string, listed []objectstore.Object, body []byte) (revision, error) {
+func (w *worker) writeRevision(ctx context.Context, prefix string, listed []objectstore.Object, body []byte) (revision, error) {
 	var number uint64
 	if len(listed) > 0 {
 		digits, _, _ := strings.Cut(listed[len(listed)-1].Name[len(prefix):], "_")
@@ -269,7 +264,7 @@ func (w *Writer) writeRevision(ctx context.Context, prefix string, listed []obje
 }
 
 // deleteOlderRevisions deletes all listed revisions but the last.
-func (w *Writer) deleteOlderRevisions(ctx context.Context, listed []objectstore.Object) error {
+func (w *worker) deleteOlderRevisions(ctx context.Context, listed []objectstore.Object) error {
 	for i := range len(listed) - 1 {
 		if isDeleted, err := w.delete(ctx, listed[i].Name); !isDeleted {
 			return err

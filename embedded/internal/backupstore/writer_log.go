@@ -26,13 +26,37 @@ type logCheck struct {
 // covers the older objects, except for those that overlap.
 const recentObjects = 64
 
+// listLog lists the generation's log objects, newest first. It lists only the newest ones of a large
+// and complete generation.
+func (w *worker) listLog(ctx context.Context) ([]logObject, error) {
+	if w.keepsListing && w.listing == nil {
+		return w.store.listLog(ctx, w.generation, 0)
+	}
+	newest, err := w.store.listLog(ctx, w.generation, 2*recentObjects)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(newest) > 0 && !slices.ContainsFunc(newest, logObject.isComplete):
+		return w.store.listLog(ctx, w.generation, 0)
+	case !w.keepsListing || len(newest) < 2*recentObjects:
+		return newest, nil
+	}
+	oldest := newest[len(newest)-1].name()
+	i := slices.IndexFunc(w.listing, func(o logObject) bool { return o.name() == oldest })
+	if i < 0 {
+		return w.store.listLog(ctx, w.generation, 0)
+	}
+	return append(newest, w.listing[i+1:]...), nil
+}
+
 // listOwnLog lists the generation's log objects, and returns an error if another writer has stored
 // different entries (invariant B6).
-func (w *Writer) listOwnLog(ctx context.Context) ([]logObject, error) {
-	all, err := w.store.listLog(ctx, w.generation)
+func (w *worker) listOwnLog(ctx context.Context) ([]logObject, error) {
+	all, err := w.listLog(ctx)
 	if err != nil {
 		return nil, err
 	}
+	w.listing = all
 	checks := make(map[string]logCheck, len(all))
 	for _, o := range all {
 		c := w.log[o.name()]
@@ -54,7 +78,7 @@ func (w *Writer) listOwnLog(ctx context.Context) ([]logObject, error) {
 	return all, nil
 }
 
-func (w *Writer) checkIsOwn(ctx context.Context, o logObject) error {
+func (w *worker) checkIsOwn(ctx context.Context, o logObject) error {
 	c := w.log[o.name()]
 	if c.isOwn {
 		return nil
@@ -71,11 +95,11 @@ func (w *Writer) checkIsOwn(ctx context.Context, o logObject) error {
 	return nil
 }
 
-// copyLog writes the entries up to `last` that no object has, and returns a new listing.
-func (w *Writer) copyLog(ctx context.Context, all []logObject, last uint64) ([]logObject, error) {
-	isNew := !slices.ContainsFunc(all, func(o logObject) bool { return !o.partial })
+// copyLog writes the entries from `first` to `last` that no object has, and returns a new listing.
+func (w *worker) copyLog(ctx context.Context, all []logObject, first, last uint64) ([]logObject, error) {
+	isNew := !slices.ContainsFunc(all, logObject.isComplete)
 	needed, _ := splitCovered(all)
-	next, newest := uint64(1), ""
+	next, newest := first, ""
 	for _, following := range append(needed, logObject{first: last + 1}) {
 		for end := min(following.first-1, last); next <= end; {
 			o, body, err := w.readEntries(ctx, next, end, 2*w.fullBytes)
@@ -106,7 +130,7 @@ func (w *Writer) copyLog(ctx context.Context, all []logObject, last uint64) ([]l
 
 // canSkipArchived reports whether the archived entries from `next` on may be left out (invariant B9). A
 // new generation with a hole must not hide an older one that can be restored.
-func (w *Writer) canSkipArchived(ctx context.Context, next uint64, isNewGeneration bool) bool {
+func (w *worker) canSkipArchived(ctx context.Context, next uint64, isNewGeneration bool) bool {
 	if next >= w.source.FirstUnarchived() {
 		return false
 	}
@@ -117,16 +141,19 @@ func (w *Writer) canSkipArchived(ctx context.Context, next uint64, isNewGenerati
 	return errors.Is(err, ErrAbsent)
 }
 
-func (w *Writer) listAfterWriting(ctx context.Context, name string) ([]logObject, error) {
-	all, err := w.listOwnLog(ctx)
-	if _, listed := w.log[name]; err == nil && !listed {
-		return nil, w.unlistedError(name)
+func (w *worker) listAfterWriting(ctx context.Context, name string) ([]logObject, error) {
+	for range 2 {
+		all, err := w.listOwnLog(ctx)
+		if _, listed := w.log[name]; err != nil || listed {
+			return all, err
+		}
+		w.listing = nil // the object may be an old one
 	}
-	return all, err
+	return nil, w.unlistedError(name)
 }
 
 // readEntries encodes the log's entries from `first` to `last`, or fewer if they exceed maxBytes.
-func (w *Writer) readEntries(ctx context.Context, first, last uint64, maxBytes int64) (logObject, []byte, error) {
+func (w *worker) readEntries(ctx context.Context, first, last uint64, maxBytes int64) (logObject, []byte, error) {
 	o := logObject{first: first, End: End{LedgerID: w.ledger, Generation: w.generation, Seq: first - 1}}
 	var out lineWriter
 	for o.Seq < last && int64(len(out.frames)) < maxBytes {
@@ -140,6 +167,7 @@ func (w *Writer) readEntries(ctx context.Context, first, last uint64, maxBytes i
 				return o, nil, fmt.Errorf("entry %d does not continue the log's hash chain", o.Seq+1)
 			}
 			o.Seq, o.Time, o.SHA256 = h.Seq, h.Time, events.DigestBytes(body)
+			w.handover.noteShredded(w.source.Shredded(body))
 			if out.add(body); int64(len(out.frames)) >= maxBytes {
 				break
 			}
@@ -153,7 +181,7 @@ func (w *Writer) readEntries(ctx context.Context, first, last uint64, maxBytes i
 	return o, out.flush(), err
 }
 
-func (w *Writer) putLogObject(ctx context.Context, o logObject, body []byte) error {
+func (w *worker) putLogObject(ctx context.Context, o logObject, body []byte) error {
 	err := w.put(ctx, o.name(), body)
 	if err == nil {
 		w.log[o.name()] = logCheck{isOwn: true, isIntact: true}
@@ -163,7 +191,7 @@ func (w *Writer) putLogObject(ctx context.Context, o logObject, body []byte) err
 
 // rewriteLogObject writes the entries from `first` to the end of an object as one object, and
 // returns its name. It reads them from the log, so damage in the old objects is not copied.
-func (w *Writer) rewriteLogObject(ctx context.Context, first uint64, last logObject) (string, error) {
+func (w *worker) rewriteLogObject(ctx context.Context, first uint64, last logObject) (string, error) {
 	if err := w.checkIsOwn(ctx, last); err != nil {
 		return "", err
 	}
@@ -177,10 +205,14 @@ func (w *Writer) rewriteLogObject(ctx context.Context, first uint64, last logObj
 
 // compactLog merges small objects and deletes the objects that others cover (invariant B5). It
 // returns the objects that remain.
-func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, error) {
+func (w *worker) compactLog(ctx context.Context, all []logObject, last uint64) ([]logObject, error) {
 	var readableFrom uint64
 	for {
-		needed, covered := splitCovered(all)
+		newer := 0 // these may not have been listed by their writer yet
+		for newer < len(all) && all[newer].Seq > last {
+			newer++
+		}
+		needed, covered := splitCovered(all[newer:])
 		if len(needed) == 0 || needed[len(needed)-1].partial { // another writer is still catching up
 			return needed, nil
 		}
@@ -211,7 +243,7 @@ func (w *Writer) compactLog(ctx context.Context, all []logObject) ([]logObject, 
 	}
 }
 
-func (w *Writer) deleteCovered(ctx context.Context, covered []logObject) error {
+func (w *worker) deleteCovered(ctx context.Context, covered []logObject) error {
 	slices.SortStableFunc(covered, func(a, b logObject) int { return a.Written.Compare(b.Written) })
 	for _, o := range covered {
 		if err := w.checkIsOwn(ctx, o); errors.Is(err, eventlog.ErrArchive) {
@@ -221,6 +253,9 @@ func (w *Writer) deleteCovered(ctx context.Context, covered []logObject) error {
 		}
 		if isDeleted, err := w.delete(ctx, o.name()); !isDeleted {
 			return err
+		}
+		if len(w.listing) > 2*recentObjects && o.Seq <= w.listing[2*recentObjects-1].Seq {
+			w.listing = nil // listing the newest objects would not reveal this deletion
 		}
 	}
 	return nil

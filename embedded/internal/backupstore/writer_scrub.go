@@ -19,9 +19,9 @@ const (
 	lossCold    loss = "are in cold storage (InvalidObjectState)"
 )
 
-// scrubLog verifies some of the objects that this writer has neither written nor verified, newest
+// scrubLog verifies some of the objects that this worker has neither written nor verified, newest
 // first, and rewrites those that are damaged. The objects that have failed before come last.
-func (w *Writer) scrubLog(ctx context.Context, needed []logObject) error {
+func (w *worker) scrubLog(ctx context.Context, needed []logObject) error {
 	w.probeOldest(ctx, needed)
 	var unchecked, failed []logObject
 	for _, o := range slices.Backward(needed) {
@@ -46,7 +46,7 @@ func (w *Writer) scrubLog(ctx context.Context, needed []logObject) error {
 
 // probeOldest checks whether the oldest intact object has been moved to cold storage, which does not
 // change its ETag. A lifecycle rule reaches that object first.
-func (w *Writer) probeOldest(ctx context.Context, needed []logObject) {
+func (w *worker) probeOldest(ctx context.Context, needed []logObject) {
 	i := slices.IndexFunc(needed, func(o logObject) bool { return w.log[o.name()].isIntact })
 	if i < 0 {
 		return
@@ -59,7 +59,7 @@ func (w *Writer) probeOldest(ctx context.Context, needed []logObject) {
 	}
 }
 
-func (w *Writer) scrubObject(ctx context.Context, o logObject) error {
+func (w *worker) scrubObject(ctx context.Context, o logObject) error {
 	c := w.log[o.name()]
 	switch _, err := w.store.readLogObject(ctx, o); {
 	case err == nil:
@@ -79,11 +79,7 @@ func (w *Writer) scrubObject(ctx context.Context, o logObject) error {
 	return nil
 }
 
-// Unrestorable describes the ranges of entries that the last complete update found to be missing or
-// unreadable, and could not write again (invariant B9).
-func (w *Writer) Unrestorable() []string { return w.unrestorable }
-
-func (w *Writer) describeLosses(needed []logObject) (all []string) {
+func (w *worker) describeLosses(needed []logObject) (all []string) {
 	type span struct {
 		first, last uint64
 		loss        loss

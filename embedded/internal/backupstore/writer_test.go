@@ -2,6 +2,7 @@ package backupstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/queuediff"
@@ -38,12 +40,17 @@ type model struct {
 	unfinished map[string]bool
 	seq        uint64
 
-	subjectListings int
-	lostArchive     uint64 // the last archived entry, while the archive cannot be read
+	created  events.Instant      // of the payload stream
+	retained map[string]bool     // the subjects of finished effects that have not expired
+	shredded map[string][]string // by the text of an entry
+
+	reads       atomic.Int64 // of payloads
+	lostArchive uint64       // the last archived entry, while the archive cannot be read
 }
 
 func (m *model) clone() *model {
-	return &model{m.id, slices.Clone(m.log), slices.Clone(m.payloads), slices.Clone(m.queue), maps.Clone(m.unfinished), m.seq, 0, 0}
+	return &model{id: m.id, log: slices.Clone(m.log), payloads: slices.Clone(m.payloads), queue: slices.Clone(m.queue),
+		unfinished: maps.Clone(m.unfinished), seq: m.seq, created: m.created}
 }
 
 // grow adds an entry and a payload, and replaces the queue.
@@ -54,7 +61,7 @@ func (m *model) grow(text string) {
 	}
 	m.seq++
 	m.log = append(m.log, fmt.Appendf(nil, `{"events":[%q],"ledger_id":%q,"prev":%q,"seq":%d,"time":%q}`, text, m.id, prev, len(m.log)+1, epoch+events.Instant(len(m.log))))
-	m.payloads = append(m.payloads, archive.Message{Seq: m.seq, Subject: fmt.Sprintf("payload.%d.", len(m.log)), Data: []byte("sealed")})
+	m.payloads = append(m.payloads, archive.Message{Seq: m.seq, Time: epoch + events.Instant(len(m.log)), Subject: fmt.Sprintf("payload.%d.", len(m.log)), Data: []byte("sealed")})
 	m.queue = []archive.Message{{Seq: m.seq, Subject: fmt.Sprint("request.", len(m.log))}}
 }
 
@@ -80,22 +87,72 @@ func (m *model) Digest(_ context.Context, seq uint64) (events.Digest, error) {
 func (m *model) Queue(context.Context, queuediff.Cursor) (QueueChange, error) {
 	return QueueChange{Change: queuediff.Change{IsWhole: true, Added: m.queue}}, nil
 }
-func (m *model) Unfinished(map[string]bool) (map[string]bool, error) { return m.unfinished, nil }
-func (m *model) PayloadState(context.Context) (*StreamState, error) {
-	return &StreamState{Count: uint64(len(m.payloads)), Last: m.seq}, nil
-}
 
-func (m *model) PayloadSubjects(_ context.Context, use func(string)) error {
-	m.subjectListings++
-	for _, p := range m.payloads {
-		use(p.Subject)
+func (m *model) Shredded(entry []byte) []string {
+	for text, subjects := range m.shredded {
+		if bytes.Contains(entry, []byte(text)) {
+			return subjects
+		}
 	}
 	return nil
 }
 
-func (m *model) Payloads(_ context.Context, from uint64) ([]archive.Message, error) {
-	rest := slices.DeleteFunc(slices.Clone(m.payloads), func(p archive.Message) bool { return p.Seq < from })
-	return rest[:min(len(rest), 3)], nil
+func (m *model) Needs(context.Context, []archive.Message, uint64) (map[string]Need, error) {
+	needs := map[string]Need{}
+	for subject := range m.retained {
+		needs[subject] = Retained
+	}
+	for subject := range m.unfinished {
+		needs[subject] = Required
+	}
+	return needs, nil
+}
+
+func (m *model) PayloadState(context.Context) (*StreamState, error) {
+	s := &StreamState{Created: m.created, Since: m.created, Count: uint64(len(m.payloads)), First: m.seq + 1, Last: m.seq}
+	if len(m.payloads) > 0 {
+		s.First = m.payloads[0].Seq
+	}
+	s.Deleted = s.Last + 1 - s.First - s.Count
+	return s, nil
+}
+
+func (m *model) findPayload(seq uint64) (int, bool) {
+	return slices.BinarySearchFunc(m.payloads, seq, func(p archive.Message, seq uint64) int { return cmp.Compare(p.Seq, seq) })
+}
+
+func (m *model) NextPayload(_ context.Context, seq uint64) (*archive.Message, error) {
+	m.reads.Add(1)
+	if i, _ := m.findPayload(seq); i < len(m.payloads) {
+		return new(m.payloads[i]), nil
+	}
+	return nil, nil
+}
+
+func (m *model) FindPayload(_ context.Context, subject string) (*archive.Message, error) {
+	m.reads.Add(1)
+	if i := slices.IndexFunc(m.payloads, func(p archive.Message) bool { return p.Subject == subject }); i >= 0 {
+		return new(m.payloads[i]), nil
+	}
+	return nil, nil
+}
+
+func (m *model) DeletedPayloads(ctx context.Context) (deleted []uint64, _ error) {
+	s, _ := m.PayloadState(ctx)
+	for seq := s.First; seq <= s.Last; seq++ {
+		if _, found := m.findPayload(seq); !found {
+			deleted = append(deleted, seq)
+		}
+	}
+	return deleted, nil
+}
+
+// Write is an update with its upkeep.
+func (w *Writer) Write(ctx context.Context, generation events.Instant) error {
+	if err := w.Append(ctx, generation); err != nil {
+		return err
+	}
+	return w.Upkeep(ctx)
 }
 
 func subjectsOf(messages []archive.Message) map[string]bool {
@@ -335,7 +392,7 @@ func TestSecondWriterIsFound(t *testing.T) {
 	if !maps.EqualFunc(before, b.Objects(""), bytes.Equal) {
 		t.Error("a refused update changed the backup")
 	}
-	*m = *next.clone() // a later leader of the same log is not foreign
+	m.log, m.payloads, m.queue, m.seq = slices.Clone(next.log), slices.Clone(next.payloads), next.queue, next.seq // a later leader of the same log is not foreign
 	check(t, w.Write(t.Context(), 0))
 	next.grow("gap")
 	check(t, newWriter(t, b, next).Write(t.Context(), gapTime))
@@ -392,24 +449,6 @@ func TestLossOfTheNewestObjectsIsFound(t *testing.T) {
 		}
 		check(t, w.Write(t.Context(), c.generation))
 		wantBackup(t, b, m)
-	}
-}
-
-func TestSubjectsAreListedOnlyAfterARemoval(t *testing.T) {
-	t.Parallel()
-	b, m, w := newBackup(t, 10)
-	if m.subjectListings != 1 {
-		t.Errorf("the subjects were listed %d times while the stream only grew, want 1", m.subjectListings)
-	}
-	m.grow("the count does not change")
-	m.payloads = slices.Delete(m.payloads, 4, 5)
-	check(t, w.Write(t.Context(), 0))
-	wantBackup(t, b, m)
-	m.grow("later")
-	m.subjectListings = 0
-	check(t, w.Write(t.Context(), 0))
-	if wantBackup(t, b, m); m.subjectListings != 0 {
-		t.Errorf("the subjects were listed %d times in the next update, want 0", m.subjectListings)
 	}
 }
 

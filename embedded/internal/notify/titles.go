@@ -9,6 +9,7 @@ var findingTitles = map[string]string{
 	"backup":            "The backup is late",
 	"backup_fails":      "The backup cannot be updated",
 	"backup_incomplete": "The backup lacks entries, and cannot be restored",
+	"backup_upkeep":     "The backup cannot be checked or pruned",
 	"backup_locked":     "The backup's store refuses to delete replaced objects",
 	"backup_mark":       "The backup cannot be read",
 	"backup_queue":      "The request queue is not being backed up",

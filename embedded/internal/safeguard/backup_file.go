@@ -1,16 +1,14 @@
 package safeguard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
@@ -33,23 +31,52 @@ func (s fileStamp) matches(path string) bool {
 	return s.info != nil && now != nil && os.SameFile(s.info, now) && s.info.Size() == now.Size() && s.info.ModTime().Equal(now.ModTime())
 }
 
-// checkLogFile verifies the exported log at path when this node has not written the file recently.
-// If the file is damaged, checkLogFile rewrites it from the live log. To avoid losing data, it does
-// so only if the live log contains the file's last entry.
-func (b *Backup) checkLogFile(ctx context.Context, path string) error {
+// A trackedFile is a backup file to which the node appends.
+type trackedFile struct {
+	stamp   fileStamp
+	changes int // how often the file was not as the node had left it, including at first
+}
+
+func (f *trackedFile) noteChange() { f.stamp, f.changes = fileStamp{}, f.changes+1 }
+
+// checkFiles is the upkeep of a directory. `update` must bring the backup's log up to date.
+func (b *Backup) checkFiles(ctx context.Context, update func(context.Context) error) error {
+	b.writing.Lock()
+	log, payloads := b.logFile, b.payloadFile
+	isCurrent := payloads.isUnchanged(filepath.Join(b.dir, site.BackupPayloadsFile))
+	b.writing.Unlock()
+	logErr := b.logCheck.run(log.changes, func() error { return b.checkLogFile(ctx) })
+	requestErr := b.requestCheck.run(0, func() error { return b.checkRequestFile(ctx) })
+	if logErr != nil || !isCurrent { // a damaged log does not show what is needed
+		return cmp.Or(logErr, requestErr)
+	}
+	return cmp.Or(b.payloadCheck.run(payloads.changes, func() error { return b.checkPayloadFile(ctx, payloads, update) }), requestErr)
+}
+
+// checkLogEnd returns the last entry of the exported log at path, or an error if the live log does
+// not contain it.
+func (b *Backup) checkLogEnd(ctx context.Context, path string) (uint64, error) {
 	file, err := archive.Append(path)
 	if err != nil {
-		return fmt.Errorf("%w; move the file elsewhere, and the node will write a new one", err)
+		return 0, fmt.Errorf("%w; move the file elsewhere, and the node will write a new one", err)
 	}
 	last := file.Last()
 	if err := file.Close(); err != nil || last.Seq == 0 {
-		return err
+		return 0, err
 	}
 	found, err := eventlog.Seen(ctx, b.log, last.Seq)
 	if errors.Is(err, eventlog.ErrUntrusted) || err == nil && found.SHA256 != last.SHA256 {
-		return b.foreignBackupError()
+		return 0, b.foreignBackupError()
 	}
-	if err != nil {
+	return last.Seq, err
+}
+
+// checkLogFile verifies the hash chain of the exported log, and rewrites a damaged file from the live
+// log. Updates append to the damaged file until the new one has caught up.
+func (b *Backup) checkLogFile(ctx context.Context) error {
+	path := filepath.Join(b.dir, site.BackupLogFile)
+	fresh := path + ".new"
+	if err := os.RemoveAll(fresh); err != nil {
 		return err
 	}
 	line, err := archive.FindBreak(ctx, path)
@@ -57,48 +84,52 @@ func (b *Backup) checkLogFile(ctx context.Context, path string) error {
 		return err
 	}
 	b.logger.Warn("rewriting a damaged backup file", "file", path, "line", line)
-	fresh := path + ".new"
-	if err := os.RemoveAll(fresh); err != nil {
+	old, err := os.Open(path)
+	if err != nil {
 		return err
 	}
-	if err := b.appendLog(ctx, fresh); err != nil {
+	defer old.Close()                       // its space is freed only then, without the lock
+	defer func() { _ = os.Remove(fresh) }() // a finished file has been renamed
+	for range 2 {                           // the second round leaves little to do under the lock
+		last, err := b.readLogEnd(ctx, path)
+		if err == nil {
+			err = b.appendLog(ctx, fresh, last)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	last, err := b.checkOwnLogEnd(ctx, path)
+	if err == nil {
+		err = b.appendLog(ctx, fresh, last)
+	}
+	if err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(fresh, path), atomicfile.Sync(filepath.Dir(path)))
+	if err := os.Rename(fresh, path); err != nil {
+		return err
+	}
+	b.logFile.stamp = newFileStamp(path)
+	return atomicfile.Sync(b.dir)
+}
+
+func (b *Backup) readLogEnd(ctx context.Context, path string) (uint64, error) {
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	return b.checkOwnLogEnd(ctx, path)
+}
+
+// checkOwnLogEnd is like [Backup.checkLogEnd], for a file that must be as the last update has left it.
+func (b *Backup) checkOwnLogEnd(ctx context.Context, path string) (uint64, error) {
+	if !b.logFile.stamp.matches(path) {
+		return 0, fmt.Errorf("%s was changed while it was checked", path)
+	}
+	return b.checkLogEnd(ctx, path)
 }
 
 func (b *Backup) foreignBackupError() error {
 	return fmt.Errorf("backup directory %s either belongs to a different log or contains entries that are missing from this "+
 		"ledger's log", b.dir)
-}
-
-// checkPayloadFile determines where the backup of payloads should resume, both as a file offset and
-// as a stream sequence number. If a line of the file is damaged, it saves a copy of the file and
-// truncates the original just before that line, so that the remaining payloads are read from the
-// stream again.
-func (b *Backup) checkPayloadFile(path string, stream jetstream.StreamState) error {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	var last archive.Message
-	end, err := archive.ReadMessages(path, func(m archive.Message) error { last = m; return nil })
-	if errors.Is(err, archive.ErrDamaged) {
-		// Keep a copy, because the stream may no longer contain the payloads that follow the
-		// damaged line.
-		kept := fmt.Sprintf("%s.damaged-%d", path, time.Now().UnixNano())
-		b.logger.Warn("rewriting a damaged backup file", "file", path, "copy", kept, "error", err)
-		var text []byte
-		if text, err = os.ReadFile(path); err == nil {
-			err = atomicfile.Write(kept, text, 0o600)
-		}
-	}
-	if err == nil {
-		err = f.Truncate(end)
-	}
-	b.payloadEnd, b.payloadSeq = end, last.Seq
-	if stream.LastSeq < last.Seq || stream.Msgs > 0 && events.InstantOf(stream.FirstTime) > last.Time {
-		b.payloadSeq = 0 // a restore has renumbered the stream
-	}
-	return errors.Join(err, f.Close())
 }

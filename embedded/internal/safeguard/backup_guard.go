@@ -1,6 +1,7 @@
 package safeguard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -58,8 +59,8 @@ func (b *Backup) writeGuarded(ctx context.Context) error {
 	if err == nil {
 		err = b.write(ctx)
 	}
-	if err == nil {
-		err = b.guard.afterBackup(ctx)
+	if hasWrittenLog(err) {
+		err = cmp.Or(b.guard.afterBackup(ctx), err)
 	}
 	if err == nil {
 		b.written.Store(new(time.Now()))
@@ -106,24 +107,29 @@ func (b *Backup) DelayProblems() []monitor.Problem {
 		age.Truncate(time.Second).String() + " ago; " + b.describeDelay()}}
 }
 
-// Failure returns how long the updates have been failing, and why. The error is nil if the last
-// update succeeded.
+// Failure returns how long the updates or the upkeep have been failing, and why. The error is nil if
+// both have last succeeded.
 func (b *Backup) Failure() (time.Duration, error) {
-	if f := b.failure.Load(); f != nil {
+	if f := cmp.Or(b.failure.Load(), b.upkeepFailure.Load()); f != nil {
 		return time.Since(f.since), f.err
 	}
 	return 0, nil
 }
 
-// describeDelay explains why the backup is late. It blames the location only if that has failed.
+// describeDelay explains why the backup is late.
 func (b *Backup) describeDelay() string {
 	failure := b.failure.Load()
 	if failure == nil {
 		return "an update has not finished, so either that location or a NATS server is slow or does not respond"
 	}
+	return "the last update failed: " + describeFailure(failure.err)
+}
+
+// describeFailure adds the next step to an error. It blames the location only if that has failed.
+func describeFailure(err error) string {
 	var fileErr *fs.PathError
-	cause := "the last update failed: " + failure.err.Error()
-	switch err := failure.err; {
+	cause := err.Error()
+	switch {
 	case errors.Is(err, backupstore.ErrUnreachable), errors.As(err, &fileErr):
 		return cause + "; check that the backup is reachable and has free space"
 	case errors.Is(err, eventlog.ErrUnavailable), errors.Is(err, errPayloadsUnread):

@@ -7,29 +7,25 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/queuediff"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // An objectBackup writes a node's [Backup] to object storage. All nodes share that backup, so only
 // the leader writes to it. It is the [backupstore.Source] of its writer.
 type objectBackup struct {
+	backupstore.PayloadStream
 	backup   *Backup
 	ledger   *leadership.Authority
 	log      *eventlog.Stream
 	problems *monitor.Problems
-	writer   *backupstore.Writer // nil until the first write
+	writer   atomic.Pointer[backupstore.Writer] // nil until the first write as the leader
 	// ledAtStop is set if the node was the leader when it began to stop. Such a node writes the last
 	// update, because there may be no next leader.
 	ledAtStop atomic.Bool
@@ -50,11 +46,10 @@ func (b *Backup) BeginStop() {
 
 func (o *objectBackup) isWriter() bool { return o.ledger.IsLeader() || o.ledAtStop.Load() }
 
-func (o *objectBackup) write(ctx context.Context) (err error) {
+func (o *objectBackup) write(ctx context.Context) error {
 	if !o.isWriter() {
 		o.backup.updateKeyring(ctx) // only reads which keys the leader has stored
-		o.reportUnrestorable(nil)
-		o.reportUndeleted(nil)
+		o.writer.Store(nil)         // its caches would be outdated when the node leads again
 		o.backup.queue.report(nil)
 		return nil
 	}
@@ -65,16 +60,38 @@ func (o *objectBackup) write(ctx context.Context) (err error) {
 	if head.Gap != nil && !head.Gap.Confirmed {
 		return errors.New("the generation of the log is not known until its gap has been confirmed")
 	}
-	if o.writer == nil {
-		if o.writer, err = backupstore.NewWriter(o.backup.dir, head.LedgerID, o, o.backup.logger); err != nil {
+	if o.writer.Load() == nil {
+		w, err := backupstore.NewWriter(o.backup.dir, head.LedgerID, o, o.backup.logger)
+		if err != nil {
 			return err
 		}
+		o.writer.Store(w)
 	}
 	o.backup.updateKeyring(ctx) // a restore needs the keys of every entry in the backup
-	err = o.writer.Write(ctx, head.Generation())
-	o.reportUnrestorable(o.writer.Unrestorable())
-	o.reportUndeleted(o.writer.Undeleted())
-	o.backup.queue.report(o.writer.QueueError())
+	w := o.writer.Load()
+	err := w.Append(ctx, head.Generation())
+	o.backup.queue.report(w.QueueError())
+	return o.compareForeignEntry(ctx, err)
+}
+
+func (o *objectBackup) upkeep(ctx context.Context) error {
+	w := o.writer.Load()
+	if w == nil {
+		o.reportUnrestorable(nil)
+		o.reportUndeleted(nil)
+		return nil
+	}
+	if !o.isWriter() || o.ledger.Distrusted() != "" {
+		return nil
+	}
+	err := w.Upkeep(ctx)
+	o.reportUnrestorable(w.Unrestorable())
+	o.reportUndeleted(w.Undeleted())
+	return o.compareForeignEntry(ctx, err)
+}
+
+// compareForeignEntry returns a writer's error, or the conflict that it has revealed.
+func (o *objectBackup) compareForeignEntry(ctx context.Context, err error) error {
 	var foreign *backupstore.ForeignEntryError
 	if errors.As(err, &foreign) { // only the comparison decides whether the log is distrusted
 		end := foreign.End
@@ -150,44 +167,16 @@ func (o *objectBackup) Queue(ctx context.Context, since queuediff.Cursor) (backu
 	return o.backup.readQueueChange(ctx, since)
 }
 
-func (o *objectBackup) PayloadState(ctx context.Context) (*backupstore.StreamState, error) {
-	stream, err := o.backup.js.Stream(ctx, wire.PayloadStream)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, wrapPayloadReadError(err)
-	}
-	info := stream.CachedInfo()
-	return &backupstore.StreamState{Created: events.InstantOf(info.Created), Count: info.State.Msgs, Last: info.State.LastSeq}, nil
+func (o *objectBackup) Shredded(entry []byte) []string {
+	return shreddedSubjects(o.backup.state, entry)
 }
 
-func (o *objectBackup) PayloadSubjects(ctx context.Context, use func(subject string)) error {
-	stream, err := o.backup.js.Stream(ctx, wire.PayloadStream)
-	if err != nil {
-		return wrapPayloadReadError(err)
+// Needs judges at the present time, so that expired payloads also leave the backup of an idle ledger.
+func (o *objectBackup) Needs(ctx context.Context, payloads []archive.Message, last uint64) (map[string]backupstore.Need, error) {
+	state := o.ledger.State()
+	at, isTrusted := o.ledger.Now()
+	if !isTrusted {
+		at = state.Head().Time
 	}
-	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(wire.PayloadPrefix+">"))
-	if err != nil {
-		return wrapPayloadReadError(err)
-	}
-	for subject := range info.State.Subjects {
-		use(subject)
-	}
-	return nil
-}
-
-func (o *objectBackup) Payloads(ctx context.Context, from uint64) ([]archive.Message, error) {
-	payloads, err := site.ReadStreamMessages(ctx, o.backup.js, wire.PayloadStream, from)
-	return payloads, wrapPayloadReadError(err)
-}
-
-func (o *objectBackup) Unfinished(subjects map[string]bool) (map[string]bool, error) {
-	state, unfinished := o.ledger.State().Reading(), map[string]bool{}
-	state.EachSealed(subjects, func(e *aggregate.Effect) {
-		if !e.State.Terminal() {
-			unfinished[e.Prepared.PayloadRef] = true
-		}
-	})
-	return unfinished, state.Unread()
+	return o.backup.judge.needs(ctx, state, at, last, payloads)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -51,6 +52,18 @@ func (b *Backup) readQueueChange(ctx context.Context, since queuediff.Cursor) (b
 		c.MustErase = c.MustErase || s.Protects(name)
 	}
 	return c, err
+}
+
+// checkRequestFile makes the next update replace the file of queued requests if it is damaged.
+func (b *Backup) checkRequestFile(ctx context.Context) error {
+	_, err := archive.ReadMessages(filepath.Join(b.dir, site.BackupRequestsFile), func(archive.Message) error { return ctx.Err() })
+	if !errors.Is(err, archive.ErrDamaged) {
+		return err
+	}
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	b.requestStamp = fileStamp{}
+	return nil
 }
 
 // saveRequests updates the file of queued requests. If the queue cannot be read, the file keeps its requests.

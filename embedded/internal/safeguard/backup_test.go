@@ -42,7 +42,7 @@ type backup struct {
 }
 
 func (l stoppedLedger) newBackup(dir string) *backup {
-	return &backup{dir, safeguard.NewUnguardedWriter(dir, l.log, l.js, l.state)}
+	return &backup{dir, safeguard.NewUnguardedWriter(dir, l.log, l.js, l.state, nil)}
 }
 
 // No matter how the backup directory is damaged between two updates, the second update produces a
