@@ -127,8 +127,12 @@ func (s *State) NextCollectable() events.Instant {
 }
 
 // Collectable returns the number of terminal records that are old enough to be collected at the
-// given time.
+// given time, up to [MaxCollectableCount].
 func (s *State) Collectable(at events.Instant) (n int64) { return s.CollectableAt(at)[0] }
+
+// MaxCollectableCount is where a count of the collectable records stops, because it reads a row for
+// each.
+const MaxCollectableCount = 1_000_000
 
 // CollectableAt returns [State.Collectable] for each of the given instants, which must be in
 // ascending order.
@@ -136,7 +140,7 @@ func (s *State) CollectableAt(at ...events.Instant) []int64 {
 	n := make([]int64, len(at))
 	last := dueKey(at[len(at)-1], "")
 	for k := range s.effectsByHorizon() {
-		if k >= last {
+		if k >= last || n[len(n)-1] == MaxCollectableCount {
 			break
 		}
 		horizon := dueKeyTime(k)

@@ -199,3 +199,25 @@ func TestStepsAreFoundAfterEviction(t *testing.T) {
 		}
 	}
 }
+
+// longHistory is a snapshot with more finished records than any count may read.
+type longHistory struct {
+	*memSnapshot
+	rowsRead int
+}
+
+func (h *longHistory) Rows(kind aggregate.Kind, from string, most int) ([]aggregate.Row, error) {
+	if kind != aggregate.KindHorizon || h.rowsRead > 2*aggregate.MaxCollectableCount {
+		return h.memSnapshot.Rows(kind, from, most)
+	}
+	h.rowsRead += most
+	return slices.Repeat([]aggregate.Row{{ID: "\x00\x00\x00\x00\x00\x00\x00\x01effect"}}, most), nil
+}
+
+func TestCountOfCollectableRecordsIsBounded(t *testing.T) {
+	w := rehearsal.New()
+	w.State.Evict(&longHistory{memSnapshot: newMemSnapshot(w.State, nil)}, 0)
+	if got := w.State.Collectable(w.At); got != aggregate.MaxCollectableCount {
+		t.Errorf("collectable records = %d, want %d", got, aggregate.MaxCollectableCount)
+	}
+}

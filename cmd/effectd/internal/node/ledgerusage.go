@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -51,7 +52,14 @@ func printStorageUsage(p *cli.Page, u *wire.UsageReply) {
 	p.Row("CAN BE GARBAGE-COLLECTED BY", "RECORDS")
 	for i, c := range u.Collectable {
 		if i == 0 || c.Records > u.Collectable[i-1].Records {
-			p.Row(display.Time(c.By), words.Number(c.Records))
+			p.Row(display.Time(c.By), formatCollectable(c.Records))
 		}
 	}
+}
+
+func formatCollectable(records int64) string {
+	if records == aggregate.MaxCollectableCount {
+		return "at least " + words.Number(records)
+	}
+	return words.Number(records)
 }
