@@ -10,7 +10,10 @@ import (
 
 // An effectCache has the effects that were last read from one snapshot. A send or a verdict reads its effect
 // many times, and decoding it each time would cost more than the rest of the work.
-type effectCache [512]atomic.Pointer[Effect]
+type effectCache struct {
+	small [512]atomic.Pointer[Effect]
+	large [64]atomic.Pointer[Effect] // those with an extra weight
+}
 
 var effectCacheSeed = maphash.MakeSeed()
 
@@ -28,9 +31,12 @@ func (s *State) readEffect(id events.EffectID) *Effect {
 	if s.snapshot == nil {
 		return nil
 	}
-	slot := &s.decoded[maphash.String(effectCacheSeed, string(id))%uint64(len(s.decoded))]
-	if e := slot.Load(); e != nil && e.ID == id {
-		return e
+	c, hash := s.decoded, maphash.String(effectCacheSeed, string(id))
+	small, large := &c.small[hash%uint64(len(c.small))], &c.large[hash%uint64(len(c.large))]
+	for _, e := range [...]*Effect{small.Load(), large.Load()} {
+		if e != nil && e.ID == id {
+			return e
+		}
 	}
 	// Only the copy escapes, so callers can build the ID on the stack.
 	stored := events.EffectID(strings.Clone(string(id)))
@@ -39,6 +45,10 @@ func (s *State) readEffect(id events.EffectID) *Effect {
 		s.checkNotWaiting(stored)
 		return nil
 	}
-	slot.Store(e)
+	if e.ExtraWeight() > 0 {
+		large.Store(e)
+	} else {
+		small.Store(e)
+	}
 	return e
 }

@@ -235,7 +235,7 @@ func (s *State) markEffect(id events.EffectID, change func(*Effect)) {
 	e := *old
 	change(&e)
 	e.MarkedIn = s.head.Last.Seq
-	s.effects.Set(string(id), &e)
+	s.setEffect(&e)
 	s.touch(KindEffect, string(id))
 }
 
@@ -404,7 +404,7 @@ func (s *State) newReceipt(ev *events.Event, pos events.Position, committed even
 func (s *State) replaceEffect(old, e *Effect, size int) {
 	e.Size += int64(size)
 	s.head.LiveBytes += int64(size)
-	s.effects.Set(string(e.ID), e)
+	s.setEffect(e)
 	s.reindex(old, e)
 	s.updateTotals(old, e)
 	s.updateTally(e, old.terminalStatus(), e.terminalStatus())
@@ -502,7 +502,7 @@ func (s *State) collect(ids []events.EffectID) {
 		s.reindex(e, nil)
 		s.updateTotals(e, nil)
 		if s.snapshot == nil {
-			s.effects.Delete(string(id))
+			s.deleteEffect(id)
 		} else {
 			s.addTombstone(id, e.State, s.head.Last)
 		}

@@ -279,7 +279,7 @@ func (s *State) loadEffect(e *Effect) {
 }
 
 func (s *State) keepInMemory(e *Effect) {
-	s.effects.Set(string(e.ID), e)
+	s.setEffect(e)
 	s.causal.Set(e.causalKey(), e.causalRecord())
 	s.index(nil, e)
 }
@@ -383,6 +383,9 @@ func (s *State) Digest() events.Digest {
 	return events.Digest(hex.EncodeToString(all.Sum(nil)))
 }
 
+// digestBatchBytes ends a batch of large records early, because several batches are in memory at once.
+const digestBatchBytes = 2 << 20
+
 // encodedRecords is a batch of records whose values are concatenated.
 type encodedRecords struct {
 	keys   []Key
@@ -407,7 +410,7 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 		}
 		part.values = append(part.values, b...)
 		part.keys, part.ends = append(part.keys, k), append(part.ends, len(part.values))
-		if len(part.keys) == rowsPerPage {
+		if len(part.keys) == rowsPerPage || len(part.values) >= digestBatchBytes {
 			wanted = yield(part)
 			part = encodedRecords{values: make([]byte, 0, len(part.values)+len(part.values)/8)}
 		}

@@ -41,6 +41,7 @@ type Row struct {
 }
 
 // Resident is the number of finished records that a state keeps in memory before eviction starts.
+// A large effect counts as several; see [Effect.ExtraWeight].
 const Resident = 4096
 
 // Evict frees memory by dropping the finished records that the given snapshot also contains, and the
@@ -49,7 +50,8 @@ const Resident = 4096
 // The snapshot must belong to the same log as the state.
 //
 // Unless `limit` is zero, Evict does nothing until the state has grown by more than that many
-// records since the last eviction, or has more than that many finished effects.
+// records since the last eviction, or has more than that many finished effects. A large effect counts
+// as several records; see [Effect.ExtraWeight].
 func (s *State) Evict(to Snapshot, limit int) {
 	seq, sha256 := to.At()
 	switch {
@@ -63,7 +65,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 		}
 		s.useSnapshot(to)
 	}
-	hasGrown := s.countResidentRecords()-s.floor > limit
+	hasGrown := s.residentWeight()-s.floor > limit
 	// A backlog that drains adds no records. Only a newer snapshot can have more of its results.
 	hasDrained := s.horizons.Len() > limit && seq > s.evicted
 	if limit > 0 && !hasGrown && !hasDrained {
@@ -77,14 +79,14 @@ func (s *State) Evict(to Snapshot, limit int) {
 		}
 	}
 	s.useSnapshot(to)
-	if s.grouped > limit {
+	if s.backlogWeight() > limit {
 		s.evictWaiting(seq)
 	}
 	for _, e := range selectRecords(s.effects, func(e *Effect) bool { return e.isFinished() && max(e.Position.Seq, e.MarkedIn) <= seq }) {
 		if e.Prepared != nil {
 			s.causal.Delete(e.causalKey())
 		}
-		s.effects.Delete(string(e.ID))
+		s.deleteEffect(e.ID)
 	}
 	s.pruneHorizons()
 	for _, c := range selectRecords(s.causal, func(c *Causal) bool { return c.Collected && c.changed <= seq }) {
@@ -112,13 +114,13 @@ func (s *State) Evict(to Snapshot, limit int) {
 	for _, t := range selectRecords(s.tasks, func(t *Task) bool { return (t.Closed != nil || t.ExpiresAt <= s.head.Time) && t.changed <= seq }) {
 		s.tasks.Delete(taskKey(t.Tenant, t.ID))
 	}
-	s.floor, s.evicted = s.countResidentRecords(), seq
+	s.floor, s.evicted = s.residentWeight(), seq
 }
 
 // addTombstone marks an effect as collected, so that lookups do not return the stale record that
 // the snapshot may still contain.
 func (s *State) addTombstone(id events.EffectID, last wire.State, at events.Position) {
-	s.effects.Set(string(id), &Effect{ID: id, State: last, Position: at})
+	s.setEffect(&Effect{ID: id, State: last, Position: at})
 }
 
 // pruneHorizons removes evicted effects from the index of retention horizons. It avoids reading the
@@ -408,7 +410,7 @@ func Restore(from Snapshot, limit int) (*State, error) {
 		}
 	}
 	s.LoadBacklog(limit)
-	s.floor = s.countResidentRecords()
+	s.floor = s.residentWeight()
 	return s, s.Unread()
 }
 
@@ -423,14 +425,18 @@ func (s *State) loadRows(from Snapshot, kind Kind) error {
 	return s.Unread()
 }
 
-// hasAtMostRecords reports whether a snapshot has at most `limit` evictable records.
+// hasAtMostRecords reports whether a snapshot has at most `limit` evictable records, counting a large
+// one as several.
 func hasAtMostRecords(from Snapshot, limit int) (bool, error) {
-	n := 0
+	s, weight := New(), 0
+	s.snapshot = from
 	for _, kind := range evictableKinds {
-		rows, err := from.Rows(kind, "", limit+1-n)
-		if n += len(rows); err != nil || n > limit {
-			return false, err
+		for r := range s.scanRows(kind, "") {
+			weight += 1 + extraWeight(int64(len(r.Value)))
+			if weight > limit {
+				return false, nil
+			}
 		}
 	}
-	return true, nil
+	return s.Unread() == nil, s.Unread()
 }

@@ -60,8 +60,10 @@ type State struct {
 	decodedAt uint64 // the sequence number of the snapshot that `decoded` belongs to
 	readErr   *readFailure
 	memo      *stepMemo // only in a view from [State.Reading]
-	floor     int       // number of records left in memory by the last eviction
+	floor     int       // weight of the records that the last eviction left in memory
 	evicted   uint64    // the snapshot's sequence number at the last eviction
+	// extraWeight is the sum of [Effect.ExtraWeight] over the effects in memory.
+	extraWeight int
 }
 
 // Head contains the ledger's identity and settings, and the state's position in the log.

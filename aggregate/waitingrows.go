@@ -164,23 +164,32 @@ func (s *State) evictWaiting(seq uint64) {
 		if e, _ := s.effects.Get(string(id)); e != nil && max(e.Position.Seq, e.MarkedIn) <= seq {
 			s.index(e, nil)
 			s.causal.Delete(e.causalKey())
-			s.effects.Delete(string(id))
+			s.deleteEffect(id)
 		}
 	}
 }
 
-// LoadBacklog brings the waiting effects back into memory, unless there are more than `limit`. A small backlog
-// is then independent of the snapshot.
+// LoadBacklog brings the waiting effects back into memory, unless there are more than `limit`, counting a
+// large one as several. A small backlog is then independent of the snapshot.
 func (s *State) LoadBacklog(limit int) {
-	if s.grouped > limit {
+	weight := s.backlogWeight()
+	if weight > limit {
 		return
 	}
-	var ids []events.EffectID
+	var found []*Effect
 	for _, id := range s.scanEvicted(waitingByID, "", afterAllKeys) {
-		ids = append(ids, id)
+		e := s.Effect(id)
+		if e == nil {
+			continue
+		}
+		weight += e.ExtraWeight()
+		if weight > limit {
+			return
+		}
+		found = append(found, e)
 	}
-	for _, id := range ids {
-		s.loadForUpdate(id)
+	for _, e := range found {
+		s.keepInMemory(e)
 	}
 	if s.EvictedBacklog() > 0 && s.Unread() == nil {
 		s.reportDamage(errUnlistedBacklog)

@@ -25,27 +25,32 @@ func (p *Projection) ApplyMany(ctx context.Context, entries []events.Stored) err
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	full, err := p.fold(entries)
-	if full {
-		p.drainBacklog()
+	for {
+		applied, full, err := p.fold(entries)
+		if full {
+			p.drainBacklog()
+		}
+		entries = entries[applied:]
+		if err != nil || len(entries) == 0 {
+			return err
+		}
 	}
-	return err
 }
 
-// fold applies the entries and publishes the new state. It reports whether the backlog is full. If
-// so, the caller must store the backlog before calling fold again (invariant P9).
-func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
+// fold applies the first entries and publishes the new state. It reports whether the backlog is full.
+// If so, the caller must store the backlog before calling fold again (invariant P9).
+func (p *Projection) fold(entries []events.Stored) (applied int, full bool, err error) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
 	select {
 	case <-p.done:
-		return false, ErrClosed
+		return 0, false, ErrClosed
 	default:
 	}
 	known := len(p.backlog.changes)
 	followed, err := p.applyEntries(entries)
 	if len(followed) == 0 {
-		return false, err
+		return 0, false, err
 	}
 	if v := p.latest.Load(); v != nil {
 		// Allow twice the usual number of records in memory here, because the states that we reuse
@@ -60,11 +65,12 @@ func (p *Projection) fold(entries []events.Stored) (full bool, err error) {
 	if p.backlog.shouldStore() {
 		signal(p.backlogDue)
 	}
-	return p.backlog.isFull(), err
+	return len(followed), p.backlog.isFull(), err
 }
 
 // applyEntries applies the entries in order and records the trace after each one. It stops at the
-// first entry that is out of order, and returns the entries that it applied.
+// first entry that is out of order, or once large effects have filled the backlog, and returns the
+// entries that it applied.
 func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, error) {
 	savedTrace, savedBacklog := p.trace, p.backlog
 	for i := range entries {
@@ -82,8 +88,11 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 		if err != nil {
 			return entries[:i], err
 		}
-		p.backlog.add(&entries[i], p.trace, touched)
+		p.backlog.add(p.base, &entries[i], p.trace, touched)
 		p.backlog.charged, p.backlog.changes = charged, changes
+		if p.backlog.extraWeight >= 2*storeThresholdEvents {
+			return entries[:i+1], nil
+		}
 	}
 	return entries, nil
 }

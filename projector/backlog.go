@@ -10,7 +10,8 @@ import (
 const (
 	// The backlog is written to the store once it reaches `storeThresholdEvents` events or
 	// `storeThresholdBytes` bytes, or earlier if a read needs the rows. The backlog is considered
-	// full at twice these thresholds.
+	// full at twice these thresholds. The extra weight of its effects counts as events, because a
+	// small event, such as a claim, can bring a large record into memory.
 	//
 	// With higher thresholds, fewer versions of each record are written, but the next read that
 	// needs rows has to wait longer (about 10 ms).
@@ -31,12 +32,15 @@ const (
 	// catchUpEffects ends a window early once it has changed this many effects that are still
 	// retained. Their records take far more memory than their rows, and cannot be evicted until they
 	// are stored. The limit does not apply while the ledger retains at most `fewEffects`, as it always
-	// does with the local profile.
+	// does with the local profile. It always applies to the extra weight of the changed effects.
 	catchUpEffects = aggregate.Resident
 	fewEffects     = 10_000
 	// A batch that contains at least `catchUpWindow/ingestThresholdDivisor` bytes is ingested into
 	// Pebble as sstables instead of being committed normally.
 	ingestThresholdDivisor = 8
+	// So is one whose effects have this much extra weight, because a commit would copy their records
+	// several times.
+	ingestThresholdWeight = storeThresholdEvents / 2
 )
 
 // backlog contains the entries that have been folded but not yet stored.
@@ -52,11 +56,14 @@ type backlog struct {
 	changes []ownedChange // in log order
 	claims  map[events.EffectID]evictedClaim
 	events  int
+	// extraWeight is the sum of [aggregate.Effect.ExtraWeight] over the changed effects.
+	extraWeight int
 	// total size of the entry bodies; the decoded entries take several times more memory
 	bytes int
 }
 
-func (b *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {
+// add adds an entry. s is the state after it.
+func (b *backlog) add(s *aggregate.State, e *events.Stored, t aggregate.Trace, touched []aggregate.Key) {
 	kept := *e
 	kept.Body = nil // the body is not stored
 	b.entries, b.traces = append(b.entries, kept), append(b.traces, t)
@@ -71,16 +78,27 @@ func (b *backlog) add(e *events.Stored, t aggregate.Trace, touched []aggregate.K
 		}
 	}
 	for _, k := range touched {
-		b.touched[k] = struct{}{}
+		if _, isKnown := b.touched[k]; !isKnown {
+			b.touched[k] = struct{}{}
+			b.extraWeight += extraWeight(s, k)
+		}
 	}
 }
 
+// extraWeight returns how many further records a record counts as.
+func extraWeight(s *aggregate.State, k aggregate.Key) int {
+	if k.Kind != aggregate.KindEffect {
+		return 0
+	}
+	return s.Effect(events.EffectID(k.ID)).ExtraWeight()
+}
+
 func (b *backlog) shouldStore() bool {
-	return b.events >= storeThresholdEvents || b.bytes >= storeThresholdBytes
+	return b.events+b.extraWeight >= storeThresholdEvents || b.bytes >= storeThresholdBytes
 }
 
 func (b *backlog) isFull() bool {
-	return b.events >= 2*storeThresholdEvents || b.bytes >= 2*storeThresholdBytes
+	return b.events+b.extraWeight >= 2*storeThresholdEvents || b.bytes >= 2*storeThresholdBytes
 }
 
 // takeBacklog empties the backlog and returns its previous contents, along with the state after the
@@ -125,7 +143,8 @@ func (p *Projection) isWindowFull() bool {
 			effects++
 		}
 	}
-	return p.batch.Len() >= p.window || effects >= p.windowEffects && p.State().EffectCount() > p.fewEffects
+	hasManyEffects := effects >= p.windowEffects && p.State().EffectCount() > p.fewEffects
+	return p.batch.Len() >= p.window || hasManyEffects || p.extraWeight >= p.windowEffects
 }
 
 // store writes all pending changes to db, so that the rows match the published state. If the write

@@ -30,6 +30,7 @@ func (p *Projection) moveBacklogToBatch() (*aggregate.State, error) {
 		p.charges[e.ID] = newCharge(e)
 	}
 	p.gathered += pending.events
+	p.extraWeight += pending.extraWeight
 	for id := range pending.prepared {
 		p.fresh[id] = struct{}{}
 	}
@@ -58,7 +59,7 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 		return err
 	}
 	b, changed := p.batch, p.changed
-	tables := b.Len() >= p.window/ingestThresholdDivisor
+	tables := b.Len() >= p.window/ingestThresholdDivisor || p.extraWeight >= ingestThresholdWeight
 	from, to := p.stored.Reading(), state.Reading()
 	affectsDropped, err := p.writeNotDone(db, b, from, to)
 	if affectsDropped {
@@ -75,9 +76,9 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 		return err
 	}
 	p.unflushed += p.gathered
-	p.unviewed += p.gathered
+	p.unviewed += p.gathered + p.extraWeight
 	p.gathered, p.changed, p.positions, p.charges, p.lastChanges, p.suspects = 0, nil, nil, nil, nil, suspects{}
-	p.claims = nil
+	p.claims, p.extraWeight = nil, 0
 	flush := tables || p.unflushed >= maxUnflushedEvents
 	if flush {
 		p.unflushed = 0

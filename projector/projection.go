@@ -41,6 +41,7 @@ type Options struct {
 	// that the entry touched. It returns nil if that state is not available.
 	Folded func(events.Digest) *aggregate.State
 	// Resident is the number of finished or waiting records to keep in memory (default [aggregate.Resident]).
+	// A large effect counts as several.
 	Resident int
 }
 
@@ -84,6 +85,8 @@ type Projection struct {
 	gathered int                          // number of events in the pending batch
 	changed  map[aggregate.Key]struct{}   // records changed by the batch's events
 	fresh    map[events.EffectID]struct{} // effects created by the batch's events
+	// extraWeight is that of the backlogs in the pending batch.
+	extraWeight int
 	// charges contains the latest charge of each effect that has changed in the pending batch.
 	charges       map[events.EffectID]charge
 	lastChanges   map[events.EffectID]ownedChange // the last change of each effect in the batch
@@ -102,7 +105,7 @@ type Projection struct {
 	// unindexed contains the entries that the index of exposed fields lacks.
 	unindexed     entryRange
 	storeReplaced chan struct{} // signals that `unindexed` may have grown
-	unviewed      int           // number of events stored since the latest view was published
+	unviewed      int           // events and extra weight stored since the latest view was published
 
 	reading sync.RWMutex // held while the store is in use; acquired before the `storing` mutex
 	db      *pebble.DB

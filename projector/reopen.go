@@ -88,7 +88,7 @@ func (p *Projection) swapStore(ctx context.Context, l log, next *Projection) err
 	}
 	p.db, p.views, p.monitor, p.stored, p.backlog = next.db, next.views, next.monitor, next.stored, next.backlog
 	p.batch, p.gathered, p.changed, p.fresh, p.positions, p.unflushed = next.batch, next.gathered, next.changed, next.fresh, next.positions, next.unflushed
-	p.charges, p.lastChanges, p.suspects = next.charges, next.lastChanges, next.suspects
+	p.charges, p.lastChanges, p.suspects, p.extraWeight = next.charges, next.lastChanges, next.suspects, next.extraWeight
 	p.unindexed = next.unindexed
 	signal(p.storeReplaced)
 	p.droppedChanges++

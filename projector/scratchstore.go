@@ -28,6 +28,8 @@ type scratchStore struct {
 	dirty   map[aggregate.Key]struct{}        // records changed since then
 	leads   map[aggregate.Key][]aggregate.Key // their index rows in that write
 	puts    *pebble.Batch                     // uncommitted writes from Put, or nil
+	// dirtyWeight is the number of dirty records, plus their extra weight.
+	dirtyWeight int
 	// storing receives the result of the background write. It is nil if no write is running.
 	storing        chan error
 	writeThreshold int // defaults to scratchRecords
@@ -42,7 +44,8 @@ func newScratchStore(in func() (Directory, error)) *scratchStore {
 func (s *scratchStore) LimitRecords(n int) { s.writeThreshold, s.resident = n, n }
 
 // scratchRecords is the number of changed records that triggers a background write. If twice that
-// many records change while a write is in progress, the replay blocks until the write finishes.
+// many records change while a write is in progress, the replay blocks until the write finishes. A
+// large effect counts as several.
 const scratchRecords = storeThresholdEvents
 
 func (s *scratchStore) Relieve(state *aggregate.State) error {
@@ -52,11 +55,11 @@ func (s *scratchStore) Relieve(state *aggregate.State) error {
 		return err
 	}
 	state.ClearTouched()
-	if len(s.dirty) < s.writeThreshold {
+	if s.dirtyWeight < s.writeThreshold {
 		return nil
 	}
 	if s.storing != nil {
-		if len(s.storing) == 0 && len(s.dirty) < 2*s.writeThreshold {
+		if len(s.storing) == 0 && s.dirtyWeight < 2*s.writeThreshold {
 			return nil
 		}
 		if err := s.waitAndEvict(state); err != nil {
@@ -67,7 +70,7 @@ func (s *scratchStore) Relieve(state *aggregate.State) error {
 		return err
 	}
 	changed, leads := s.dirty, s.leads
-	s.dirty, s.leads = map[aggregate.Key]struct{}{}, map[aggregate.Key][]aggregate.Key{}
+	s.dirty, s.leads, s.dirtyWeight = map[aggregate.Key]struct{}{}, map[aggregate.Key][]aggregate.Key{}, 0
 	s.stored, s.storing = state.Branch(), make(chan error, 1)
 	go func() { s.storing <- s.writeChangedRecords(s.stored, changed, leads) }()
 	return nil
@@ -80,6 +83,7 @@ func (s *scratchStore) markDirty(state *aggregate.State, keys []aggregate.Key) e
 			continue
 		}
 		s.dirty[k] = struct{}{}
+		s.dirtyWeight += 1 + extraWeight(state, k)
 		if leads := s.storedSecondaryKeys(state, k); leads != nil {
 			s.leads[k] = leads
 		}

@@ -47,6 +47,7 @@ func New() *Audit {
 	a.warnings = newRecordCache(store, "warning ", func(*warning) bool { return true })
 	a.freeCalls = newRecordCache(store, "call ", func(*effectRecord) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
+	a.effects.extraWeight, a.freeCalls.extraWeight = (*effectRecord).extraWeight, (*effectRecord).extraWeight
 	a.effects.isPending, a.effects.pending = (*effectRecord).isWaiting, map[string]struct{}{}
 	a.report.Rules = make([]Rule, ruleCount)
 	for i := range a.report.Rules {

@@ -29,7 +29,8 @@ type spillStore struct {
 }
 
 // Keep makes the audit move idle records to a store once more than `resident` of them are in
-// memory. It must be called before the first entry is checked.
+// memory. One with a large payload counts as several. Keep must be called before the first entry is
+// checked.
 func (a *Audit) Keep(in Store, resident int) { a.store.Store, a.store.resident = in, resident }
 
 // Unread returns the first error that occurred while accessing the audit's store, or nil. If there
@@ -66,6 +67,9 @@ type recordCache[T any] struct {
 	isPending func(*T) bool
 	pending   map[string]struct{}
 	idle      []string // candidates for eviction
+	// extraWeight returns how many further records a large one counts as. It is nil if all are small.
+	extraWeight func(*T) int
+	idleExtra   int // the extra weight of the candidates
 	// last is the greatest key that has been evicted. A greater key cannot be in the store, so the
 	// lookup can be skipped. That is the usual case for new effects, because effect IDs increase
 	// monotonically. The shortcut does not apply if an earlier audit has already written to the
@@ -105,8 +109,15 @@ func (r *recordCache[T]) get(name string) *T {
 	}
 	r.inMemory[name] = v
 	delete(r.pending, name)
-	r.idle = append(r.idle, name)
+	r.addCandidate(name, v)
 	return v
+}
+
+func (r *recordCache[T]) addCandidate(name string, v *T) {
+	r.idle = append(r.idle, name)
+	if r.extraWeight != nil {
+		r.idleExtra += r.extraWeight(v)
+	}
 }
 
 // load returns a copy of a stored record, or nil.
@@ -144,14 +155,14 @@ func (r *recordCache[T]) drop(name string) {
 // makes it a candidate for eviction.
 func (r *recordCache[T]) markChanged(name string, v *T) {
 	if r.store.isUsable() && r.isIdle(v) {
-		r.idle = append(r.idle, name)
+		r.addCandidate(name, v)
 	}
 }
 
 // evict moves the idle records to the store if their number exceeds the limit for records in
 // memory.
 func (r *recordCache[T]) evict() {
-	if len(r.idle) <= r.store.resident {
+	if len(r.idle)+r.idleExtra <= r.store.resident {
 		return
 	}
 	for _, name := range r.idle {
@@ -169,7 +180,12 @@ func (r *recordCache[T]) evict() {
 		}
 		r.last = max(r.last, name)
 	}
-	r.idle = r.idle[:0]
+	r.idle, r.idleExtra = r.idle[:0], 0
+}
+
+// extraWeight counts every 2 KiB of a request as a further record.
+func (e *effectRecord) extraWeight() int {
+	return (len(e.Prepared.Payload) + len(e.Prepared.Exposed) + len(e.Prepared.Preview)) / (2 << 10)
 }
 
 // compact removes the event data from a settled or waiting effect's record if the ledger's state also has that

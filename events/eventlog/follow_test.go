@@ -58,3 +58,40 @@ func TestFollowReplacesItsConsumer(t *testing.T) {
 		})
 	}
 }
+
+// A follower that falls behind holds few large entries, and then gets the rest from the same consumer.
+func TestFollowPrefetchesLimitedBytes(t *testing.T) {
+	t.Parallel()
+	const entries, entryBytes = 32, 512 << 10
+	ctx := testContext(t)
+	s := createLog(t, startServer(t, t.TempDir()).ClientURL(), Config{LedgerID: testLedgerID})
+	d := s.Follow("test", 1)
+	defer d.Stop()
+	var name string
+	var delivered uint64
+	awaitConsumer := func(what string, isReady func(waiting int) bool) {
+		await(t, what, func() (found bool) {
+			for c := range s.stream.ListConsumers(ctx).Info() {
+				name, delivered = c.Name, c.Delivered.Stream
+				found = isReady(c.NumWaiting)
+			}
+			return found
+		})
+	}
+	awaitConsumer("a request for entries", func(waiting int) bool { return waiting > 0 })
+	first, list := name, newTestEntries(entries, "a", entryBytes)
+	appendAll(t, s, list)
+	awaitConsumer("the end of the prefetch", func(waiting int) bool { return waiting == 0 || delivered == entries })
+	if want := uint64(prefetchBytes / entryBytes); delivered > want {
+		t.Errorf("prefetched entries = %d, want at most %d", delivered, want)
+	}
+	for i := range list {
+		got, err := d.Next(ctx)
+		wantError(t, err, nil)
+		wantEntries(t, []events.Stored{got.Stored}, list[i:i+1])
+	}
+	awaitConsumer("a consumer", func(int) bool { return true })
+	if name != first {
+		t.Errorf("consumer = %s, want %s", name, first)
+	}
+}

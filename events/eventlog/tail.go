@@ -18,6 +18,9 @@ import (
 
 const (
 	prefetchMessages = 128 // number of messages that a consumer prefetches
+	// prefetchBytes limits each of a consumer's requests, so that large entries are prefetched in
+	// smaller numbers. A consumer would stall at an entry that is larger.
+	prefetchBytes = 2 * maxFetchBytes
 	// heartbeatInterval is the consumer's heartbeat interval. A consumer is dropped after two
 	// missed heartbeats.
 	heartbeatInterval = 500 * time.Millisecond
@@ -203,7 +206,7 @@ func (t *tailer) consumeAndWatch(ctx context.Context, c jetstream.Consumer) (nea
 
 // consume delivers a consumer's entries until it fails or ctx is canceled.
 func (t *tailer) consume(ctx context.Context, c jetstream.Consumer, heartbeat time.Duration) error {
-	messages, err := c.Messages(jetstream.PullMaxMessages(prefetchMessages), jetstream.PullHeartbeat(heartbeat))
+	messages, err := c.Messages(jetstream.PullMaxMessagesWithBytesLimit(prefetchMessages, prefetchBytes), jetstream.PullHeartbeat(heartbeat))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}

@@ -63,6 +63,7 @@ type backlog struct {
 	other       *mailService
 	otherCount  int
 	recipientOf func(number int) string
+	subjectOf   func(number int) string // if nil, all mails have one short subject
 }
 
 func newBacklog(b *testing.B, size int, moreContract string) *backlog {
@@ -70,6 +71,12 @@ func newBacklog(b *testing.B, size int, moreContract string) *backlog {
 	if endings := []string{"drain", "cancel", "expire"}; !slices.Contains(endings, k.ending) {
 		b.Fatalf("EFFECTD_BENCH_END = %q, want one of %v", k.ending, endings)
 	}
+	k.open(moreContract)
+	return k
+}
+
+// open starts the nodes, and opens the tasks.
+func (k *backlog) open(moreContract string) {
 	k.mail, k.other = newMailService(k.measuredLedger, "mail", moreContract), newMailService(k.measuredLedger, "other", "")
 	k.other.start()
 	k.startNodes()
@@ -78,7 +85,6 @@ func newBacklog(b *testing.B, size int, moreContract string) *backlog {
 		k.run("task", "open", task, "--holder", "main/producer", "--budget", "usd_cents=1000000000", "--budget", "effects=1000000000")
 	}
 	k.opened = time.Now()
-	return k
 }
 
 func (k *backlog) measure() {
@@ -123,10 +129,13 @@ func (k *backlog) measure() {
 func (k *backlog) submit(ctx context.Context, name string, number int, wait string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	to := k.recipientOf(number)
+	to, subject := k.recipientOf(number), "Your statement is ready"
+	if k.subjectOf != nil {
+		subject = k.subjectOf(number)
+	}
 	run, step := events.RunID(name), events.CausalID(recipient(number))
 	r := wire.PrepareRequest{TaskID: events.TaskID(name), Operation: events.OperationName(name),
-		Payload:       events.Raw(`{"subject":"Your statement is ready","to":"` + to + `"}`),
+		Payload:       events.Raw(`{"subject":"` + subject + `","to":"` + to + `"}`),
 		SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}
 	if name == "mail" && !k.expiry.IsZero() {
 		r.ExpiresAt = k.expiry.UTC().Format(time.RFC3339)

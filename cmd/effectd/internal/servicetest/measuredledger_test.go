@@ -29,7 +29,8 @@ import (
 type measuredLedger struct {
 	*testing.B
 	program, dir string
-	externalURL  string // empty with the embedded server
+	externalURL  string   // empty with the embedded server
+	env          []string // further variables for every process
 	producer     *client.Client
 	peaks        map[string]float64 // the highest memory figures of all phases
 
@@ -92,6 +93,7 @@ func (l *measuredLedger) startExternalServer() {
 func (l *measuredLedger) command(args ...string) *exec.Cmd {
 	cmd := newServerCommand(l.dir, l.program, args...)
 	cmd.Env = append(cmd.Env, "EFFECTD_DATA="+l.dataDir(0))
+	cmd.Env = append(cmd.Env, l.env...)
 	return cmd
 }
 
@@ -240,16 +242,15 @@ func (l *measuredLedger) reportPeaks() {
 	}
 }
 
-// measureCommand reports the time and the peak memory of a command, in a phase of its own. The
-// figure of wait4 would include the benchmark's memory.
-func (l *measuredLedger) measureCommand(phase string, args ...string) {
+// measureCommand reports the time of a command, in a phase of its own, and returns its peak memory in
+// MiB. The figure of wait4 would include the benchmark's memory.
+func (l *measuredLedger) measureCommand(phase string, args ...string) (peak float64) {
 	l.observe(phase, func() {
 		var stdout, stderr strings.Builder
 		cmd := l.command(args...)
 		cmd.Stdout, cmd.Stderr = &stdout, &stderr
 		began := time.Now()
 		check(l, cmd.Start())
-		var peak float64
 		var err error
 		sampleDuring(func() { err = cmd.Wait() }, func() { peak = max(peak, readMemoryMiB(cmd.Process.Pid, "VmHWM")) })
 		took := time.Since(began)
@@ -261,8 +262,10 @@ func (l *measuredLedger) measureCommand(phase string, args ...string) {
 		}
 		writeFile(l, l.dir, phase+".txt", stdout.String()+stderr.String())
 		l.report(phase+"-s", took.Seconds())
+		l.report(phase+"-command-cpu-s", (cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Seconds())
 		l.report(phase+"-command-MiB", peak)
 	})
+	return peak
 }
 
 // sampleDuring calls sample from another goroutine, 20 times a second until run returns.
@@ -310,18 +313,23 @@ func (l *measuredLedger) diskUsage() map[string]int64 {
 	for part, dir := range map[string]string{"log": filepath.Join(streams, wire.LogStream), "feed": filepath.Join(streams, wire.FeedStream),
 		"projection": filepath.Join(l.dataDir(0), "projection"), "all": l.dir} {
 		must(os.Stat(dir))(l)
-		sizes := map[uint64]int64{} // by inode, because checkpoints are hard links
-		filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
-			if err == nil && info.Mode().IsRegular() { // a compaction can remove a file meanwhile
-				sizes[info.Sys().(*syscall.Stat_t).Ino] = info.Size()
-			}
-			return nil
-		})
-		for _, size := range sizes {
-			usage[part] += size
-		}
+		usage[part] = sizeOfFiles(dir)
 	}
 	return usage
+}
+
+func sizeOfFiles(dir string) (sum int64) {
+	sizes := map[uint64]int64{} // by inode, because checkpoints are hard links
+	filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && info.Mode().IsRegular() { // a compaction can remove a file meanwhile
+			sizes[info.Sys().(*syscall.Stat_t).Ino] = info.Size()
+		}
+		return nil
+	})
+	for _, size := range sizes {
+		sum += size
+	}
+	return sum
 }
 
 func (l *measuredLedger) reportDiskGrowth(phase string, before map[string]int64, effects int) {
