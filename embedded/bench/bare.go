@@ -24,9 +24,10 @@ import (
 // barePipeline is the baseline for the benchmark. It makes the same log and anchor writes as a
 // ledger, but does not apply any of the ledger's rules.
 //
-// It writes each request to the log as one entry with three events. When the consumer delivers that
-// entry, the pipeline records a claim, fsyncs the claim's position to the anchor, records a result,
-// and replies to the request.
+// It writes each request to the log as one entry with three events. Like a node's dispatcher, it
+// follows the log through a consumer without acknowledgements. When that delivers the entry, the
+// pipeline records a claim, fsyncs the claim's position to the anchor, records a result, and replies
+// to the request.
 type barePipeline struct {
 	shape      effectTemplate
 	server     *server
@@ -75,9 +76,7 @@ func (b *barePipeline) open(ctx context.Context, dir string) error {
 	if b.anchor, err = anchor.Open(vfs.Default, filepath.Join(dir, "anchor")); err != nil {
 		return err
 	}
-	if b.deliveries, err = b.log.Deliveries(ctx, "dispatch", 1); err != nil {
-		return err
-	}
+	b.deliveries = b.log.Follow("dispatch", 1)
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	b.stop = stop
 	b.ended.Go(func() { b.runWriter(running) })
@@ -147,7 +146,6 @@ func (b *barePipeline) consume(ctx context.Context) {
 				go b.dispatch(d.Events[i].EffectID)
 			}
 		}
-		_ = d.Ack()
 	}
 }
 
