@@ -10,16 +10,19 @@ import (
 
 // HasSegments reports whether an archive contains any segment or manifest, intact or not.
 func HasSegments(dir string) (bool, error) {
-	var names []string
-	var err error
 	if objectstore.IsURL(dir) {
-		if names, err = listObjects(dir, "0", "", shortPage); err == nil && len(names) == 0 {
+		names, err := listObjects(dir, "0", "", shortPage)
+		if err == nil && len(names) == 0 {
 			names, err = listObjects(dir, rankedPrefix, "", shortPage)
 		}
-	} else {
-		names, err = listNames(dir, "")
+		return len(parseNames(names...)) > 0, err
 	}
-	return len(parseNames(names...)) > 0, err
+	for name, err := range scanDirectory(dir) {
+		if err != nil || len(parseNames(name)) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // Written returns the time at which the manifest's file was written, or 0 if that is unknown.

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/effectd/effectd/events/objectstore"
 )
@@ -35,6 +37,30 @@ func listNames(dir, prefix string) (names []string, err error) {
 		}
 	}
 	return names, err
+}
+
+// scanDirectory yields the names in a directory in no particular order, and then any error.
+func scanDirectory(dir string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0) // opening a pipe would block
+		if err != nil {
+			yield("", err)
+			return
+		}
+		defer f.Close()
+		for err == nil {
+			var names []string
+			names, err = f.Readdirnames(256)
+			for _, name := range names {
+				if !yield(name, nil) {
+					return
+				}
+			}
+		}
+		if !errors.Is(err, io.EOF) {
+			yield("", err)
+		}
+	}
 }
 
 func listObjects(url, prefix, after string, limit int) (names []string, err error) {

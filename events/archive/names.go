@@ -118,18 +118,36 @@ func listFiles(dir string) ([]archiveFile, error) {
 // shortPage is the number of names that are listed when only the first few are of interest.
 const shortPage = 16
 
-// newestManifests yields an archive's manifests, newest first. In object storage, one request finds
-// the first few.
+// findNewestManifests returns the first few manifests that [listFiles] would, or none, without parsing
+// every name. A node needs the newest every few seconds, and an archive gains two files an hour.
+func findNewestManifests(dir string) ([]archiveFile, error) {
+	if objectstore.IsURL(dir) {
+		names, err := listObjects(dir, rankedPrefix, "", shortPage)
+		return parseNames(names...), err
+	}
+	var newest string
+	for name, err := range scanDirectory(dir) {
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains(name, ".g") { // the generations decide the order
+			return nil, nil
+		}
+		isNewer := cmp.Or(cmp.Compare(len(name), len(newest)), cmp.Compare(name, newest)) > 0
+		if isNewer && strings.HasSuffix(name, manifestSuffix) && len(parseNames(name)) > 0 {
+			newest = name
+		}
+	}
+	return parseNames(newest), nil
+}
+
+// newestManifests yields an archive's manifests, newest first.
 func newestManifests(dir string) iter.Seq2[archiveFile, error] {
 	return func(yield func(archiveFile, error) bool) {
-		var files []archiveFile
-		if objectstore.IsURL(dir) {
-			names, err := listObjects(dir, rankedPrefix, "", shortPage)
-			if err != nil {
-				yield(archiveFile{}, err)
-				return
-			}
-			files = parseNames(names...)
+		files, err := findNewestManifests(dir)
+		if err != nil {
+			yield(archiveFile{}, err)
+			return
 		}
 		for _, f := range files {
 			if !yield(f, nil) {
