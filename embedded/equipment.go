@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -79,11 +80,8 @@ func (e *equipment) compare(node string, isLeader bool, others []nodeReport) []m
 func (n *Node) watchEquipment(ctx context.Context) {
 	d := n.dir
 	key, _ := d.Home.CredentialKey(d.Options.NKeyFile) // the node has started with this key
-	secret := func(name string) (string, bool) {
-		value, err := d.Config.Secret(d.Home.SecretsDir(), name)
-		return value, err == nil
-	}
 	for {
+		secret := readEachOnce(func(name string) (string, error) { return d.Config.Secret(d.Home.SecretsDir(), name) })
 		e := equipment{Has: map[string]bool{}, Credentials: map[string]events.Digest{}}
 		for _, o := range n.newestState().Operations() {
 			if !o.Retired {
@@ -94,5 +92,18 @@ func (n *Node) watchEquipment(ctx context.Context) {
 		if !wait.For(ctx, wait.UntilTick(site.HealthInterval)) {
 			return
 		}
+	}
+}
+
+// readEachOnce returns a reader that remembers each secret, because all versions of an operation
+// usually have the same ones.
+func readEachOnce(read func(name string) (string, error)) func(name string) (string, bool) {
+	known := map[string]func() (string, error){}
+	return func(name string) (string, bool) {
+		if known[name] == nil {
+			known[name] = sync.OnceValues(func() (string, error) { return read(name) })
+		}
+		value, err := known[name]()
+		return value, err == nil
 	}
 }
