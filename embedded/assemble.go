@@ -13,12 +13,14 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/internal/checkpointer"
 	"github.com/effectd/effectd/embedded/internal/holdreason"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -88,6 +90,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks,
 		logger: n.logger, keepsFormat: d.Options.Dev != nil}
 	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials, problems: &n.monitor.Problems}
+	n.consumers = provision.Load(d.Home.Dir(), n.logger)
 	n.rules = n.newRuleSyncer()
 	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
 	if n.sending, err = n.newSender(results); err != nil {
@@ -198,6 +201,10 @@ func (n *Node) newRuleSyncer() *rulesync.Syncer {
 		ReloadTLS:        func() error { return n.connections.Cert.Load(d.Config.TLS) },
 		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile,
 		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules}
+	cfg.Consumers = n.consumers
+	cfg.Index = func(ctx context.Context) (replay.Lookup, uint64) {
+		return n.queries.Lookup(ctx), n.store.projection.State().Seq()
+	}
 	if d.Options.Dev != nil { // the assistant loads the files, and an invalid one does not stop the node
 		cfg.KeepRules = true
 	}

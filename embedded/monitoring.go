@@ -181,6 +181,9 @@ func (n *Node) healthSnapshot() monitor.View {
 	if b := n.capacity.aux.Load(); b != nil {
 		v.Feed.Behind, v.FeedLate, v.AuditConsumers = b.behind, b.late, b.consumers
 	}
+	if all := n.recreatedConsumers.Load(); all != nil {
+		v.RecreatedConsumers = *all
+	}
 	if n.backup != nil {
 		v.BackupLate, v.Backup = n.backup.Failure()
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/notify"
+	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/embedded/internal/rulesync"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -82,6 +83,9 @@ type Node struct {
 	webCert     atomic.Pointer[site.ServerCert] // nil unless the API or the console uses TLS and the NATS server is external
 
 	formerTokens *formerTokens
+
+	consumers          *provision.Registry
+	recreatedConsumers atomic.Pointer[[]monitor.RecreatedConsumer] // nil until the first inspection
 
 	working     context.Context // canceled when the node accepts no new work
 	stopWork    context.CancelFunc
@@ -232,7 +236,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 	n.capacity.measureOnce(ctx)
 	places, lock := watchedPaths(n.dir, !n.connections.IsShared()), watchPaths(filepath.Join(n.dir.Home.Dir(), "lock"))
 	n.startProjection(ctx)
-	n.spawn(ctx, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys,
+	n.spawn(ctx, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys, n.watchConsumers,
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.measureLoop(ctx, places, lock) },
 		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })

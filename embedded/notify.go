@@ -13,7 +13,7 @@ func (n *Node) newNotifier() *notify.Notifier {
 		return nil
 	}
 	return notify.New(notify.Config{Receivers: receivers, Units: n.dir.Config.DisplayUnits(), Dir: n.dir.Home.Dir(),
-		JetStream: n.js, State: n.store.projection.State, Now: n.ledger.Instant, View: n.healthSnapshot, Node: n.self.Node, AbsentNodes: n.absentNodes,
+		JetStream: n.js, Consumers: n.consumers, State: n.store.projection.State, Now: n.ledger.Instant, View: n.healthSnapshot, Node: n.self.Node, AbsentNodes: n.absentNodes,
 		Link: func(path string) string {
 			// Prefer the configured console URL, even if another node serves it.
 			at := cmp.Or(n.dir.Config.Console.URL, n.announcer.consoleURL)

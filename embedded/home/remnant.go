@@ -13,7 +13,7 @@ import (
 var ledgerFiles = []string{
 	"ledger.json", "init-unfinished", "place.json", "basis.json", "marks.json", "anchor.json", "restored.json", "moved.json",
 	"node.json", "refusals.json", "ends.json", "sightings.json", "needs-backup", "keyring-keys", "effectd.yaml", usersName,
-	"keys", "local-keys", "token", "metrics.token", "oauth", "undelivered", "node.log", "console-address",
+	"consumers.json", "keys", "local-keys", "token", "metrics.token", "oauth", "undelivered", "node.log", "console-address",
 	"nats", "projection", "tree", "anchor", "spool",
 }
 

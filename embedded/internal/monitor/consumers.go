@@ -94,7 +94,7 @@ func (v *View) consumerFindings(r Reader) (all []Finding) {
 			all = append(all, Finding{Tenant: c.User.Tenant, Alert: "EffectdWarning", Check: consumerCheck, Warning: true, Message: message})
 		}
 	}
-	return all
+	return append(all, v.recreationFindings(r)...)
 }
 
 func (c AuditConsumer) describeProblem() string {

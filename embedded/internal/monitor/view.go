@@ -40,7 +40,8 @@ type View struct {
 	Overflows    []intake.Overflow
 	IsQueueOut   bool // the request queue is out of service
 	// AuditConsumers has the auditors' consumers of the feed and the log.
-	AuditConsumers []AuditConsumer
+	AuditConsumers     []AuditConsumer
+	RecreatedConsumers []RecreatedConsumer
 	// Backlog is the reader's admitted effects that are waiting to be sent. It is set only for a
 	// status, because a standby has to ask the leader for it.
 	Backlog     []wire.Held

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -28,6 +29,7 @@ type Config struct {
 	Dir       string      // directory of the files that record when each condition was last reported
 
 	JetStream jetstream.JetStream
+	Consumers *provision.Registry
 	State     func() *aggregate.State // this node's current state
 	Now       func() events.Instant
 	View      func() monitor.View
@@ -88,8 +90,8 @@ func (n *Notifier) runEach(ctx context.Context, run func(*subscriber, context.Co
 	all.Wait()
 }
 
-// consumerPrefix begins the name of each durable feed consumer that tracks delivered notifications.
-const consumerPrefix = "notify"
+// ConsumerPrefix begins the name of each durable feed consumer that tracks delivered notifications.
+const ConsumerPrefix = "notify"
 
 // triggerEvents returns the types of the events that may trigger a notification.
 func (n *subscriber) triggerEvents() (all []events.Type) {
@@ -183,12 +185,17 @@ func (n *subscriber) reportEffects(ctx context.Context) {
 // limit requires it. A newly created consumer skips the events that were recorded before this node
 // became the leader.
 func (n *subscriber) openConsumer(ctx context.Context, subjects []string) (jetstream.Consumer, error) {
-	cfg := jetstream.ConsumerConfig{Durable: consumerPrefix + n.suffix, FilterSubjects: subjects, DeliverPolicy: jetstream.DeliverNewPolicy,
+	cfg := jetstream.ConsumerConfig{Durable: ConsumerPrefix + n.suffix, FilterSubjects: subjects, DeliverPolicy: jetstream.DeliverNewPolicy,
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxDeliver: -1}
 	if n.suffix != "" {
 		cfg.InactiveThreshold = abandonedAfter
 	}
-	switch existing, err := n.JetStream.Consumer(ctx, wire.FeedStream, consumerPrefix+n.suffix); {
+	feed, err := n.JetStream.Stream(ctx, wire.FeedStream)
+	if err != nil {
+		return nil, err
+	}
+	defer n.Consumers.Save()
+	switch existing, err := feed.Consumer(ctx, cfg.Durable); {
 	case err == nil: // a consumer's start position cannot be changed
 		cfg.DeliverPolicy, cfg.OptStartSeq = existing.CachedInfo().Config.DeliverPolicy, existing.CachedInfo().Config.OptStartSeq
 	case !errors.Is(err, jetstream.ErrConsumerNotFound):
@@ -198,7 +205,7 @@ func (n *subscriber) openConsumer(ctx context.Context, subjects []string) (jetst
 	}
 	for limit := maxAckPending; ; limit /= 2 {
 		cfg.MaxAckPending = limit
-		c, err := n.JetStream.CreateOrUpdateConsumer(ctx, wire.FeedStream, cfg)
+		c, err := n.Consumers.Provide(ctx, feed, cfg)
 		var refused *jetstream.APIError
 		if limit == 1 || !errors.As(err, &refused) || refused.ErrorCode != errAckPendingLimit {
 			return c, err

@@ -20,6 +20,7 @@ var findingTitles = map[string]string{
 	"certificate_ends":  "A node's certificate expires soon",
 	"clock_not_trusted": "A node's clock is not trusted",
 	"configuration":     "A configuration file was not loaded",
+	"consumer_missing":  "The consumer of an auditor or operator is missing",
 	"equipment":         "The nodes differ in an operation's secret, program or directory",
 	"heads":             "The log's heads are not signed with the current key",
 	"keyring":           "The backup's keyring is not up to date",

@@ -41,7 +41,7 @@ func TestEveryFindingOfANodeIsDescribed(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Every node sees these, so their notifications have the whole message.
-	isShared := map[string]bool{"audit_consumer": true, "backlog": true, "blocked": true, "denials_lost": true, "evidence": true, "rules": true}
+	isShared := map[string]bool{"audit_consumer": true, "backlog": true, "blocked": true, "denials_lost": true, "evidence": true, "notify_consumer": true, "rules": true}
 	w := rehearsal.New()
 	sick := monitor.View{State: w.State, Now: w.At, LogSilent: time.Hour, Held: "s3cr3t", BackupLate: time.Hour, Backup: fs.ErrClosed,
 		Certificate: time.Unix(1, 0), Limits: []monitor.Limit{{PerNode: true, Used: 1, Bound: 1}}}

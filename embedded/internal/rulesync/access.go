@@ -72,7 +72,8 @@ func (s *Syncer) FollowUsers(ctx context.Context) {
 	}
 }
 
-// SyncConsumers creates the users' stream consumers. Call it after a stream has been recreated.
+// SyncConsumers creates the users' stream consumers. Call it after a stream has been recreated, or a
+// consumer deleted.
 func (s *Syncer) SyncConsumers(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,16 +8,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/heads"
 )
-
-// ownerMetadataKey is the consumer metadata key that identifies the user who owns the consumer. It
-// ensures that a new user who reuses a name gets a new consumer, instead of resuming where the
-// previous user left off.
-const ownerMetadataKey = "effectd-user"
 
 // syncConsumers creates the durable consumers through which users read streams, because users are
 // not allowed to create consumers themselves. It also deletes the consumers of users who have been
@@ -26,12 +22,13 @@ const ownerMetadataKey = "effectd-user"
 // Auditors get consumers for the log, the feed and the signed heads. Both operators and auditors
 // get a consumer for their tenant's denials.
 func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
-	js := s.cfg.JetStream
+	js, known := s.cfg.JetStream, s.cfg.Consumers
+	defer known.Save()
 	var audits, readers, denials []jetstream.ConsumerConfig // `readers` is for the log and the feed
 	for _, u := range users {
 		var owner map[string]string
 		if s.cfg.Ledger.State().Format() >= 2 {
-			owner = map[string]string{ownerMetadataKey: u.Identity()}
+			owner = map[string]string{provision.OwnerKey: u.Identity()}
 		}
 		if u.Role == events.RoleAuditor {
 			own := jetstream.ConsumerConfig{Durable: natsserver.AuditConsumer(u.Tenant, u.Principal), Metadata: owner}
@@ -45,11 +42,11 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 				FilterSubject: wire.DeniedPrefix + string(u.Tenant) + ".*", Metadata: owner})
 		}
 	}
-	if err := setConsumers(ctx, js, wire.LogStream, natsserver.AuditConsumers, readers); err != nil {
+	if err := setConsumers(ctx, js, known, wire.LogStream, natsserver.AuditConsumers, readers); err != nil {
 		return err
 	}
 	// If the feed is missing, its consumers are created later, along with the feed.
-	if err := setConsumers(ctx, js, wire.FeedStream, natsserver.AuditConsumers, readers); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+	if err := setConsumers(ctx, js, known, wire.FeedStream, natsserver.AuditConsumers, readers); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
 	if !s.cfg.Queue.HasDenials() {
@@ -58,26 +55,10 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	if _, err := heads.Make(ctx, js, s.cfg.Replicas); err != nil {
 		return err
 	}
-	if err := setConsumers(ctx, js, wire.HeadStream, natsserver.AuditConsumers, audits); err != nil {
+	if err := setConsumers(ctx, js, known, wire.HeadStream, natsserver.AuditConsumers, audits); err != nil {
 		return err
 	}
-	return setConsumers(ctx, js, wire.DenialStream, natsserver.DenialConsumers, denials)
-}
-
-// deletePreviousUserConsumer deletes a consumer if it belongs to a previous user with the same
-// name.
-func deletePreviousUserConsumer(ctx context.Context, js jetstream.JetStream, stream string, want jetstream.ConsumerConfig) error {
-	known, err := js.Consumer(ctx, stream, want.Durable)
-	if err == nil {
-		if owner := known.CachedInfo().Config.Metadata[ownerMetadataKey]; owner == "" || owner == want.Metadata[ownerMetadataKey] {
-			return nil
-		}
-		err = js.DeleteConsumer(ctx, stream, want.Durable)
-	}
-	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		return fmt.Errorf("consumer %s on stream %s: %w", want.Durable, stream, err)
-	}
-	return nil
+	return setConsumers(ctx, js, known, wire.DenialStream, natsserver.DenialConsumers, denials)
 }
 
 // By default, a server allows 1,000 consumers per stream, and the nodes use some of those.
@@ -105,29 +86,28 @@ func allowManyConsumers(ctx context.Context, js jetstream.JetStream, stream stri
 
 // setConsumers creates the consumers in `want` on a stream, and deletes any other consumer whose
 // name starts with `prefix`.
-func setConsumers(ctx context.Context, js jetstream.JetStream, stream, prefix string, want []jetstream.ConsumerConfig) error {
+func setConsumers(ctx context.Context, js jetstream.JetStream, known *provision.Registry, stream, prefix string, want []jetstream.ConsumerConfig) error {
 	if len(want) > manyConsumersThreshold {
 		allowManyConsumers(ctx, js, stream)
-	}
-	kept := map[string]bool{}
-	for _, c := range want {
-		c.AckPolicy, c.MaxDeliver, c.MaxAckPending = jetstream.AckExplicitPolicy, -1, 1024
-		if err := deletePreviousUserConsumer(ctx, js, stream, c); err != nil {
-			return err
-		}
-		if _, err := js.CreateOrUpdateConsumer(ctx, stream, c); err != nil {
-			return fmt.Errorf("consumer %s on stream %s: %w", c.Durable, stream, err)
-		}
-		kept[c.Durable] = true
 	}
 	s, err := js.Stream(ctx, stream)
 	if err != nil {
 		return fmt.Errorf("stream %s: %w", stream, err)
 	}
+	kept := map[string]bool{}
+	for _, c := range want {
+		c.AckPolicy, c.MaxDeliver, c.MaxAckPending = jetstream.AckExplicitPolicy, -1, 1024
+		if _, err := known.Provide(ctx, s, c); err != nil {
+			return fmt.Errorf("consumer %s on stream %s: %w", c.Durable, stream, err)
+		}
+		kept[c.Durable] = true
+	}
+	isUnwanted := func(name string) bool { return strings.HasPrefix(name, prefix) && !kept[name] }
+	known.Forget(stream, isUnwanted)
 	names := s.ConsumerNames(ctx)
 	var gone []string
 	for name := range names.Name() {
-		if strings.HasPrefix(name, prefix) && !kept[name] {
+		if isUnwanted(name) {
 			gone = append(gone, name)
 		}
 	}

@@ -2,12 +2,14 @@ package rulesync
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
@@ -24,7 +26,7 @@ func TestConsumersMayExceedServerDefault(t *testing.T) {
 	for i := range want {
 		want[i].Durable = fmt.Sprint("user-", i)
 	}
-	if err := setConsumers(t.Context(), js, "S", "user-", want); err != nil {
+	if err := setConsumers(t.Context(), js, provision.Load(t.TempDir(), slog.Default()), "S", "user-", want); err != nil {
 		t.Fatal(err)
 	}
 }

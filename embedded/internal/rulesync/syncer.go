@@ -12,7 +12,9 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wait"
@@ -27,6 +29,9 @@ type Config struct {
 	Ledger   Ledger
 	Log      Log
 	Queue    Queue
+	// Index finds events without reading the log, in the entries up to `last`.
+	Index     func(context.Context) (_ replay.Lookup, last uint64)
+	Consumers *provision.Registry
 	// Server is the embedded NATS server. If it is nil, the server is external, and other nodes may
 	// share the log.
 	Server    Server
