@@ -173,7 +173,7 @@ func (s *Syncer) findBaseRevisions(ctx context.Context, of *sources) error {
 			f.base = home.Revision{Number: revision}
 		}
 	}
-	err := s.forEachEntry(ctx, func(e *events.Stored) {
+	err := s.forEachRevisionEntry(ctx, func(e *events.Stored) {
 		for _, ev := range e.Events {
 			switch d := ev.Data.(type) {
 			case events.LedgerOpened:
@@ -208,25 +208,6 @@ func (s source) revisionForDigest(digest events.Digest) int64 {
 		return s.revision
 	}
 	return 0
-}
-
-// forEachEntry calls f for each log entry, up to the last one that this node has applied to its
-// state.
-func (s *Syncer) forEachEntry(ctx context.Context, f func(*events.Stored)) error {
-	for next, last := uint64(1), s.cfg.Ledger.State().Seq(); next <= last; {
-		entries, err := s.cfg.Log.Read(ctx, next, int(min(last-next+1, 256)))
-		if err != nil {
-			return err
-		}
-		if len(entries) == 0 {
-			return fmt.Errorf("read the log: entry %d was not returned", next)
-		}
-		for i := range entries {
-			f(&entries[i])
-		}
-		next += uint64(len(entries))
-	}
-	return nil
 }
 
 func formatUserLines(users []events.User) []string {
