@@ -1481,6 +1481,13 @@ long queue overtakes a restored request:
   new: i.run(ctx, nil)
   test: aggregate/ledger/intake.TestWaitingRestoredRequestStopsOnlyItsProducer
 
+lost stream empties the backup:
+  guarantee: A backup drops no payload that a restore needs
+  file: embedded/internal/backupstore/upkeep_payloads.go
+  old: need == Retained && k.payloads.erased[id]
+  new: need == Retained
+  test: embedded/internal/backupstore.TestLostStreamDropsNoNeededPayload
+
 long queue keeps removed requests in its backup:
   guarantee: The backup of a long queue has exactly its requests
   file: embedded/internal/backupstore/queuejournal.go
