@@ -184,7 +184,7 @@ func (n *Node) timers() leadership.Timers {
 
 func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
 	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store, &n.monitor.Appends}, Projection: n.store.projection,
-		Writer: ledger.Config{Read: n.dir.Options.Private.Clock, Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
+		Writer: ledger.Config{Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
 		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending,
 		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
 		FlushRequests: n.connections.Replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}

@@ -169,7 +169,7 @@ func (n *Node) healthSnapshot() monitor.View {
 	at, clock := n.ledger.Now()
 	verdict := n.marks.Verdict()
 	v := monitor.View{State: n.store.projection.State(), Now: at, Units: n.dir.Config.DisplayUnits(), Distrusted: verdict.Reason, Cause: verdict.Cause, Remedy: verdict.Remedy,
-		DataDir: n.dir.Home.Dir(), ClockTrusted: clock, Leads: n.Writes(), Leaderless: n.member.IsLeaderless(),
+		DataDir: n.dir.Home.Dir(), ClockTrusted: clock, Leads: n.Writes(), IsStandby: !n.ledger.HasWriter(), Leaderless: n.member.IsLeaderless(),
 		Held: n.capacity.claimsBlockedReason(), Limits: n.capacity.collectLimitUsage()}
 	if v.Distrusted == "" { // a node that does not trust its log does not poll it
 		v.LogSilent = n.store.health.sinceLastResponse()

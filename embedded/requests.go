@@ -198,7 +198,8 @@ func (rs *requestServer) requireTakeOver(next endpoint.Serve) endpoint.Serve {
 			return next(ctx, r)
 		}
 		if r.Verb == wire.LedgerConfirm {
-			if _, refusal := next(ctx, r); refusal != nil {
+			// The writer of a former leader takes the confirmation, but decides nothing yet.
+			if _, refusal := next(ctx, r); refusal != nil && refusal.Code != wire.LedgerUnavailable {
 				return nil, refusal
 			}
 		}

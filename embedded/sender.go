@@ -68,7 +68,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	s.tools = outside.tools
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
-		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.capacity.claimsBlockedReason, ShutdownBudget: budget,
+		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.claimsBlockedReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store, results)
@@ -79,6 +79,17 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		Asker: outside, Pacer: s.effects, Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store)
 	return s, nil
+}
+
+// claimsBlockedReason returns why this node must not claim effects, or "". The leader's writer checks
+// its clock itself.
+func (n *Node) claimsBlockedReason() string {
+	if !n.ledger.HasWriter() {
+		if _, trusted := n.ledger.Now(); !trusted {
+			return "this standby's clock has jumped"
+		}
+	}
+	return n.capacity.claimsBlockedReason()
 }
 
 // currentFingerprint identifies a contract's secrets. It returns "" while one is missing.

@@ -95,7 +95,7 @@ func (n sharedStanding) Standing() projector.Standing {
 	if v.Feed = n.feed.Status(ctx); v.Feed.Behind == 0 {
 		v.FeedLate = 0
 	}
-	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: v.ClockTrusted, Standby: !n.ledger.HasWriter(), Dispatching: v.Dispatching,
+	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: !v.IsBlockedByClock(), Standby: v.IsStandby, Dispatching: v.Dispatching,
 		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.Status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
 	s.Feed.Reason = v.FeedReason()
 	if !s.Intake.Serving && !s.Standby || n.queue.outage.Load() != nil {
@@ -169,7 +169,7 @@ func (n *Node) buildReport() nodeReport {
 
 func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
-		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: !v.ClockTrusted, Marks: n.marks.OwnMarks()}
+		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: v.IsBlockedByClock(), Marks: n.marks.OwnMarks()}
 	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.Memory().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
 	r.Equipment, r.TokenUses = n.equipment.Load(), v.TokenUses()

@@ -19,6 +19,8 @@ import (
 type Config struct {
 	Writer events.Incarnation // identifies the current run of this node's process
 	Read   func() Reading     // samples the machine's clocks
+	// LastTrusted is an earlier reading. If it is set, a jump since then makes the clock untrusted.
+	LastTrusted Reading
 	// Entropy is the source of randomness for generating IDs. It must be cryptographically secure.
 	Entropy io.Reader
 	// Shared indicates that other processes might also write to the log. If it is set, the writer
@@ -99,6 +101,7 @@ func (l *Ledger) Asking() int64 { return l.pendingCount.Load() }
 // log's entries in order. If the log has newer entries, [Ledger.Run] applies them.
 func New(cfg Config, log appendLog, state *aggregate.State) *Ledger {
 	l := &Ledger{cfg: cfg.withDefaults(), log: log, queue: newQueue(), clock: newClock(cfg.Read, state.Head().Time, state.Head().Clock.Offset())}
+	l.clock.good = cmp.Or(cfg.LastTrusted, l.clock.good)
 	l.canceledRuns = make(chan aggregate.CancelRun, maxCanceledRuns)
 	l.state.Store(state)
 	return l

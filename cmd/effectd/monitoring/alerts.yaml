@@ -24,7 +24,7 @@ groups:
         expr: effectd_clock_trusted == 0
         labels: {severity: page}
         annotations:
-          summary: "The clock of {{ $labels.instance }} has jumped, so writes are blocked."
+          summary: "The clock of {{ $labels.instance }} has jumped, so that node cannot write."
       # The NATS servers do not respond to this node, or a majority is down.
       # Action: Repair the servers. Nothing is lost, and the ledger resumes automatically.
       - alert: EffectdLogSilent

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/testnode"
@@ -140,5 +142,41 @@ func TestStoppingNodeRefusesOnlyNewWork(t *testing.T) {
 	awaitStop()
 	if e := testnode.FoldAndCheck(t, r.ReadStoredLog()).Effect(q.EffectID); e.State != wire.StateSettled {
 		t.Errorf("state = %s, want settled", e.State)
+	}
+}
+
+// onLogLine calls f for each line of a node's log output that contains the text.
+type onLogLine struct {
+	text string
+	f    func()
+}
+
+func (w onLogLine) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), w.text) {
+		w.f()
+	}
+	return len(line), nil
+}
+
+// The last result does not wait in the spool for the node's next start if the ledger refuses it briefly.
+func TestStoppingNodeSubmitsItsSpool(t *testing.T) {
+	t.Parallel()
+	s := testnode.NewService(t)
+	r := testnode.New(t, s)
+	step := testnode.UseSteppingClock(&r.Opts)
+	r.Opts.Logger = slog.New(slog.NewTextHandler(onLogLine{"writing it to the spool", func() { step(-time.Hour) }}, nil))
+	r.Opts.ShutdownBudget = testnode.WaitTimeout
+	r.Start()
+	r.OpenTask("shop", 100)
+	arrived, unblock := s.HoldResponses()
+	e := r.SubmitNoWait("r", "c")
+	testnode.Receive(t, "the send arrives", arrived)
+	awaitStop := r.BeginStop()
+	r.AwaitRefusalOfNewWork()
+	step(time.Hour)
+	close(unblock)
+	awaitStop()
+	if got := testnode.FoldAndCheck(t, r.ReadStoredLog()).Effect(e.EffectID).State; got != wire.StateSettled {
+		t.Errorf("state = %s, want settled", got)
 	}
 }

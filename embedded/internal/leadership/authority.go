@@ -20,8 +20,7 @@ import (
 // Until the Authority has been passed to [New], only `Now`, `Instant`, `Folded` and the `Is` and
 // `Has` methods may be called.
 type Authority struct {
-	read      func() ledger.Reading
-	origin    events.Instant // wall time at which the monotonic clock read zero
+	clock     *clockWatch
 	onDecided Observer
 
 	writer    atomic.Pointer[ledger.Ledger] // nil on a standby
@@ -39,8 +38,7 @@ type Observer func(ctx context.Context, began time.Time, c aggregate.Command, o 
 // NewAuthority returns an authority that samples the machine's clocks with the given function. The
 // observer may be nil.
 func NewAuthority(read func() ledger.Reading, onDecided Observer) *Authority {
-	r := read()
-	a := &Authority{read: read, origin: r.Wall.Add(-r.Mono), onDecided: onDecided}
+	a := &Authority{clock: newClockWatch(read), onDecided: onDecided}
 	a.roleChanged.Store(new(make(chan struct{})))
 	return a
 }
@@ -148,18 +146,18 @@ func (a *Authority) Folded(entry events.Digest) *aggregate.State {
 	return nil
 }
 
-// Now returns the ledger time and reports whether the clock is trusted. A standby never writes
-// timestamps, so it always trusts its clock.
+// Now returns the ledger time and reports whether this node's clock is trusted.
 func (a *Authority) Now() (at events.Instant, trusted bool) {
 	if w := a.Writer(); w != nil {
 		return w.Now()
 	}
+	clock := a.clock.check()
 	if a.remote.Load() == nil { // the node has no role yet
-		return a.read().Wall, true
+		return clock.now.Wall, clock.isTrusted()
 	}
 	head := a.State().Head()
 	offset := head.Clock.Offset()
-	return standbyTime(a.origin, a.read(), head.Time.Add(-offset)).Add(offset), true
+	return standbyTime(clock.origin, clock.now, head.Time.Add(-offset)).Add(offset), clock.isTrusted()
 }
 
 // standbyTime returns the ledger time on a standby, which is never earlier than the last entry's
@@ -175,10 +173,14 @@ func (a *Authority) Instant() events.Instant {
 	return at
 }
 
-// ConfirmClock makes the local writer trust the wall clock.
+// ConfirmClock makes the local writer trust the wall clock. Later writers trust it only if this node is
+// the leader, because the confirmation is not logged otherwise.
 func (a *Authority) ConfirmClock() {
 	if w := a.Writer(); w != nil {
 		w.ConfirmClock()
+	}
+	if a.IsLeader() {
+		a.clock.confirm()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -39,13 +40,15 @@ type cluster struct {
 	pending sync.WaitGroup      // requests in flight
 	// anyTakeOver turns off the check that a healthy leader is not deposed.
 	anyTakeOver bool
+	hasJumps    bool // a clock has jumped
 
-	mu        sync.Mutex
-	trace     []string
-	started   int
-	leader    events.Incarnation // the current leader according to the log
-	takeOvers int
-	lastEntry uint64
+	mu          sync.Mutex
+	trace       []string
+	started     int
+	leader      events.Incarnation // the current leader according to the log
+	takeOvers   int
+	lastEntry   uint64
+	isConfirmed bool // the log has a confirmation of the clock
 	// for each leader, the time until which it can legitimately be replaced
 	replaceBy map[events.Incarnation]time.Time
 	// invited is the process that an operator has told to take over.
@@ -108,6 +111,10 @@ func (c *cluster) checkEntry(entry events.Stored) error {
 			c.onTakeOver()
 		}
 	}
+	c.isConfirmed = c.isConfirmed || slices.ContainsFunc(entry.Events, func(ev events.Event) bool { return ev.Type == events.TypeClockConfirmed })
+	if ahead := entry.Time.Sub(baseLedger().At) - time.Since(c.began); ahead > ledger.MaxClockStep && !c.isConfirmed {
+		c.t.Errorf("%s wrote entry %d with a clock that is %s ahead, want no jump without a confirmation", entry.Writer, entry.Seq, ahead)
+	}
 	if entry.Writer != c.leader {
 		c.t.Errorf("the former leader %s wrote entry %d after %s had taken over", entry.Writer, entry.Seq, c.leader)
 	}
@@ -137,7 +144,7 @@ func (c *cluster) newProcess(node string) (p *process, start func()) {
 	return p, func() {
 		c.addTrace("%s starts", p.self.Incarnation)
 		err := p.start(baseLedger().State, func() ledger.Reading {
-			return ledger.Reading{Wall: origin.Add(time.Since(c.began)), Mono: time.Since(c.began)}
+			return ledger.Reading{Wall: origin.Add(time.Since(c.began) + time.Duration(p.clockError.Load())), Mono: time.Since(c.began)}
 		}, c.timers)
 		if err != nil {
 			panic(err) // A process that failed to start cannot be cleaned up.
@@ -306,6 +313,7 @@ func (c *cluster) shutDown() {
 		switch committed := reader.State().Task(rehearsal.Operator.Tenant, id) != nil; {
 		case code == "" && !committed:
 			c.t.Errorf("%s was acknowledged, but is not in the log", id)
+		case code == wire.ClockUntrusted && c.hasJumps && !committed:
 		case code == wire.LedgerUnavailable && committed:
 			c.t.Errorf("%s was reported as not committed, but is in the log", id)
 		case code != "" && code != wire.LedgerUnavailable && code != wire.CommitUnknown:

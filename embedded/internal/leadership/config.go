@@ -33,7 +33,7 @@ type Config struct {
 	Log        Log
 	Projection Projection
 	// Writer is the configuration for each writer that the member creates. The member fills in its
-	// `Writer`, `Shared`, `AnswerTimeout`, `Snapshot` and `Logger` fields.
+	// `Writer`, `Read`, `LastTrusted`, `Shared`, `AnswerTimeout`, `Snapshot` and `Logger` fields.
 	Writer     ledger.Config
 	Opener     Opener
 	Rules      Rules

@@ -39,7 +39,7 @@ func (m *Member) handOverToAny(ctx context.Context, asked map[events.Incarnation
 	timers, clock := m.cfg.Timers, m.cfg.Clock
 	for _, standby := range m.rankedSuccessors() {
 		isEarly := m.unfit.of(standby) == unfitStopping && !m.leaving.Load()
-		if !m.ledger.IsLeader() || isEarly || clock.Now().Before(asked[standby]) {
+		if !m.ledger.IsLeader() || !m.mayChoose(standby) || isEarly || clock.Now().Before(asked[standby]) {
 			continue
 		}
 		if m.handOverTo(ctx, standby) {

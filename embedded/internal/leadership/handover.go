@@ -17,7 +17,7 @@ import (
 // apply the standby's ledger-opened event.
 func (m *Member) HandOverTo(ctx context.Context, standby events.Incarnation) bool {
 	term := m.term.Load()
-	if !slices.Contains(m.roster.Successors(), standby) || !m.handOverTo(ctx, standby) {
+	if !slices.Contains(m.roster.Successors(), standby) || !m.mayChoose(standby) || !m.handOverTo(ctx, standby) {
 		return false
 	}
 	m.term.CompareAndSwap(term, term+1)
@@ -82,11 +82,12 @@ func (m *Member) onHandOver(ctx context.Context, msg *nats.Msg) {
 	}()
 }
 
-// requestHandOver asks the leader to hand over to this node, and reports whether the leader agreed.
-func (m *Member) requestHandOver(ctx context.Context) bool {
+// requestHandOver asks the given leader, or any if it is empty, to hand over to this node. It reports
+// whether the leader agreed.
+func (m *Member) requestHandOver(ctx context.Context, leader events.Incarnation) bool {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Timers.ProbeTimeout)
 	defer cancel()
-	request := wire.HandOver{From: m.cfg.Self.Incarnation}
+	request := wire.HandOver{From: m.cfg.Self.Incarnation, To: leader}
 	_, err := m.cfg.Peers.RequestWithContext(ctx, m.subject(wire.NodeCede), events.CanonicalOf(request))
 	return err == nil
 }
@@ -95,6 +96,9 @@ func (m *Member) requestHandOver(ctx context.Context) bool {
 func (m *Member) onCede(ctx context.Context, msg *nats.Msg) {
 	request, refusal := wire.Decode[wire.HandOver](msg.Data)
 	if refusal != nil || !m.ledger.IsLeader() || !hasInbox(msg) {
+		return
+	}
+	if request.To != "" && request.To != m.cfg.Self.Incarnation { // It was meant for this node's predecessor.
 		return
 	}
 	// Record the standby as present, because its first heartbeat may not have arrived yet.

@@ -83,9 +83,13 @@ func (m *Member) Heartbeats(ctx context.Context) {
 // probes (invariant L2). Only a "no responders" reply does.
 func (m *Member) checkLeaderVacancy(ctx context.Context) {
 	if !m.isTrusted() {
-		m.vacant.Store(m.isLeadershipVacant(ctx))
-		m.roster.SetVacant(m.vacant.Load())
+		m.setVacant(m.isLeadershipVacant(ctx))
 	}
+}
+
+func (m *Member) setVacant(vacant bool) {
+	m.vacant.Store(vacant)
+	m.roster.SetVacant(vacant)
 }
 
 func (m *Member) isLeadershipVacant(ctx context.Context) bool {

@@ -31,7 +31,7 @@ func (m *Member) rankedSuccessors() []events.Incarnation {
 
 // yieldsToStandby reports whether this node, as a last choice, leaves a takeover to another
 // standby. It does so for a limited time, because that standby may be unable to take over.
-func (m *Member) yieldsToStandby(leader events.Incarnation, silence time.Duration) bool {
-	return silence < 3*m.cfg.Timers.LeaderTimeout && m.isLastChoice(m.cfg.Self.Incarnation) &&
+func (m *Member) yieldsToStandby(leader events.Incarnation, waited time.Duration) bool {
+	return waited < 3*m.cfg.Timers.LeaderTimeout && m.isLastChoice(m.cfg.Self.Incarnation) &&
 		slices.ContainsFunc(m.roster.Successors(), func(node events.Incarnation) bool { return node != leader && !m.isLastChoice(node) })
 }

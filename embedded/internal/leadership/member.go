@@ -32,7 +32,7 @@ type Member struct {
 	stopAnswering func()         // stops replying to probes; nil if the node is not replying
 	firstLog      *fencedLog     // the log used by the initial writer, which [New] creates
 	newestLeader  aggregate.Life // the latest leader seen during a takeover attempt
-	nextRescue    time.Time      // when this node may next try to replace a leader that cannot append
+	nextRescue    time.Time      // when this node may next try to replace a leader that cannot write
 
 	// takeOvers carries requests for this node to take over. Each value is the leader's handover
 	// request, or nil if the leader did not initiate the takeover.
@@ -43,7 +43,7 @@ type Member struct {
 	term atomic.Uint64
 
 	joined atomic.Bool // true once the node is serving requests and sending heartbeats
-	// true if this node distrusts the log and its last probe found no leader
+	// true if this node distrusts the log or waits for its clock, and its last probe found no leader
 	vacant      atomic.Bool
 	recorded    atomic.Bool // true once this incarnation has been recorded in the log
 	twin        atomic.Bool // another process is running under this node's name
@@ -150,6 +150,7 @@ func laterLeader(a, b aggregate.Life) aggregate.Life {
 func (m *Member) newWriter(state *aggregate.State) *fencedLog {
 	cfg := m.cfg.Writer
 	cfg.Writer, cfg.Shared = m.cfg.Self.Incarnation, m.isShared()
+	cfg.Read, cfg.LastTrusted = m.ledger.clock.reading, m.ledger.clock.check().good
 	cfg.Snapshot, cfg.Logger = m.cfg.Projection.Snapshot, m.cfg.Logger
 	if m.isShared() {
 		cfg.AnswerTimeout = m.cfg.Timers.AnswerTimeout
@@ -160,6 +161,7 @@ func (m *Member) newWriter(state *aggregate.State) *fencedLog {
 }
 
 func (m *Member) newRemote(state *aggregate.State) *peer.Remote {
+	m.ledger.clock.skipConfirmations(len(state.Head().Clock))
 	cfg := peer.Config{Snapshot: m.cfg.Projection.Snapshot, Logger: m.cfg.Logger}
 	return peer.NewRemote(cfg, m.cfg.Peers, m.cfg.Log, state)
 }

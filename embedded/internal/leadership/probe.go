@@ -40,6 +40,8 @@ type probeReply struct {
 	leader    wire.AliveReply
 	phase     string
 	isBlocked bool
+	clock     leaderClock
+	qualifies bool // see [Member.compareClocks]
 }
 
 func (r probeReply) isDuplicateNode(self Identity) bool {
@@ -60,7 +62,8 @@ func probe(ctx context.Context, peers Peers, id events.LedgerID, timers Timers, 
 			continue
 		}
 		if leader, refusal := wire.Decode[wire.AliveReply](msg.Data); refusal == nil {
-			return probeReply{leader, msg.Header.Get(phaseHeader), msg.Header.Get(blockedHeader) != ""}, true
+			return probeReply{leader: leader, phase: msg.Header.Get(phaseHeader), isBlocked: msg.Header.Get(blockedHeader) != "",
+				clock: parseClockHeaders(msg.Header)}, true
 		}
 	}
 	return probeReply{}, false
@@ -85,6 +88,7 @@ func (m *Member) findLeader(ctx context.Context) bool {
 // probeLeader probes the leader up to the given number of times and reports whether it replied. If
 // it did, the member's state is updated from the reply.
 func (m *Member) probeLeader(ctx context.Context, attempts int) (probeReply, bool) {
+	before := m.ledger.clock.check()
 	reply, found := probe(ctx, m.cfg.Peers, m.cfg.Self.LedgerID, m.cfg.Timers, attempts)
 	if !found {
 		return reply, false
@@ -93,6 +97,7 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) (probeReply, boo
 		m.twin.Store(true)
 	}
 	m.recordLeaderContact()
+	reply.qualifies = m.compareClocks(before, reply.clock)
 	switch reply.phase {
 	case phaseStarting: // The leader is not receiving requests yet, so do not assign any to it.
 	case phaseServing:
@@ -120,6 +125,9 @@ func (m *Member) startAnsweringProbes() error {
 			header := nats.Header{phaseHeader: {phase}}
 			if m.ledger.IsLeader() && m.appends.isBlocked() {
 				header.Set(blockedHeader, "true")
+			}
+			if m.ledger.IsLeader() {
+				m.addClockHeaders(header)
 			}
 			// Ignore the error, because a standby that does not get a reply sends another probe.
 			_ = m.cfg.Peers.PublishMsg(&nats.Msg{Subject: request.Reply, Header: header, Data: body})

@@ -35,6 +35,7 @@ type process struct {
 	member     *Member
 	projection projection
 	loadTime   time.Duration // how long loading the configuration files takes
+	clockError atomic.Int64  // how far the wall clock is ahead
 	promotions atomic.Int64  // the takeovers that the process has completed as a standby
 
 	cancel   context.CancelFunc
@@ -56,7 +57,7 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 	p.authority = NewAuthority(readClock, nil)
 	p.member = New(ctx, Config{
 		Self: p.self, Peers: p.link, Log: p.link, Clock: p.link, Projection: p.projection, Timers: timers,
-		Writer: ledger.Config{Read: readClock, Entropy: rand.Reader}, Opener: p, Rules: p, Dispatcher: p,
+		Writer: ledger.Config{Entropy: rand.Reader}, Opener: p, Rules: p, Dispatcher: p,
 		IsLastChoice:  func(i events.Incarnation) bool { return strings.HasPrefix(string(i), "keyless") },
 		OnTakeOver:    func(context.Context) { p.promotions.Add(1) },
 		FlushRequests: func(time.Duration) error { p.link.flush(requestSubject); return nil },

@@ -30,7 +30,8 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 	blocked := 0 // the number of probes that found the leader blocked while the log was reachable
 	tick := time.NewTicker(timers.ProbeInterval)
 	defer tick.Stop()
-	isSlow := false // the probes follow the idle heartbeats
+	leaderClockOK := clock.Now() // when the leader last did not report a jump
+	isSlow := false              // the probes follow the idle heartbeats
 	for m.isTrusted() {
 		select {
 		case <-ctx.Done():
@@ -58,6 +59,11 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		}
 		current := laterLeader(leader, m.leader())
 		isFromLeader := reply.leader.Incarnation == leader.Incarnation
+		if !reply.clock.hasJumped {
+			leaderClockOK = clock.Now()
+		} else if reply.qualifies && isFromLeader {
+			m.offerToLead(ctx, leader.Incarnation, clock.Now().Sub(leaderClockOK))
+		}
 		switch {
 		case current != leader:
 			blocked = 0

@@ -34,6 +34,8 @@ type fencedLog struct {
 	self   events.Incarnation
 	// the leader being replaced; if nil, all appends are allowed
 	replaces atomic.Pointer[aggregate.Life]
+	// isPromoting is set while a standby's writer may append only its takeover.
+	isPromoting atomic.Bool
 
 	isLeader func() bool
 	appends  *appendWatch
@@ -53,6 +55,9 @@ func (l *fencedLog) hasUnexpectedLeader() bool {
 func (l *fencedLog) Append(ctx context.Context, entry events.Stored) error {
 	if l.hasUnexpectedLeader() {
 		return fmt.Errorf("%w: %w", eventlog.ErrUnavailable, errTakeOverPreempted)
+	}
+	if l.isPromoting.Load() && entry.Events[0].Type != events.TypeLedgerOpened && l.writer.State().Head().Writer().Incarnation != l.self {
+		return fmt.Errorf("%w: this node has not become the leader yet", eventlog.ErrUnavailable)
 	}
 	if !l.isLeader() { // A takeover is no evidence that the leader makes progress (invariant L8).
 		return l.Log.Append(ctx, entry)
@@ -160,12 +165,18 @@ func (m *Member) completeTakeOver(ctx context.Context) bool {
 // configuration files are not loaded, because they may be older than the rules in the log.
 func (m *Member) becomeLeader(ctx context.Context, t takeOverReason) {
 	log := m.newWriter(m.ledger.State().Branch())
+	log.isPromoting.Store(true)
+	defer log.isPromoting.Store(false)
 	stopWriter := spawn(log.writer.Run)
 	var open aggregate.OpenLedger
 	if t.handOver != nil {
 		open.HandedOverBy = t.handOver.From
 	}
-	if err := m.openLedger(ctx, log, t.silent, open); err != nil {
+	err := m.openLedger(ctx, log, t.silent, open)
+	if t.silent != nil && hasCode(err, wire.ClockUntrusted) {
+		err = m.openOnceClockIsTrusted(ctx, log, t.silent)
+	}
+	if err != nil {
 		m.cfg.Logger.Warn("cannot become the leader; this node remains a standby", "error", err)
 		stopWriter()
 		m.newestLeader = log.writer.State().Head().Writer()
@@ -191,8 +202,13 @@ func (m *Member) TakeOver(ctx context.Context) error {
 	if m.ledger.HasWriter() && (!m.isShared() || !m.ledger.IsLeader()) {
 		return nil // This is the only node, or it is already starting up as the leader.
 	}
+	if !m.ledger.HasWriter() {
+		if err := m.checkClocksForTakeOver(ctx); err != nil {
+			return err
+		}
+	}
 	timeout := m.cfg.Timers.DrainTimeout + m.cfg.Timers.HandOverTimeout
-	if !m.ledger.HasWriter() && m.requestHandOver(ctx) && m.waitUntilLeader(ctx, timeout) {
+	if !m.ledger.HasWriter() && m.requestHandOver(ctx, "") && m.waitUntilLeader(ctx, timeout) {
 		return nil
 	}
 	return m.forceTakeOver(ctx, nil)

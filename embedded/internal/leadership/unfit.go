@@ -15,10 +15,16 @@ const unfitHeader = "Effectd-Unfit"
 // An unfitReason is the value of [unfitHeader].
 type unfitReason string
 
-const unfitStopping unfitReason = "stopping"
+const (
+	unfitClock    unfitReason = "clock"
+	unfitStopping unfitReason = "stopping"
+)
 
 // ownUnfitReason returns why this node should not lead, or "".
 func (m *Member) ownUnfitReason() unfitReason {
+	if _, trusted := m.ledger.Now(); !trusted {
+		return unfitClock
+	}
 	if m.stopping.Load() {
 		return unfitStopping
 	}

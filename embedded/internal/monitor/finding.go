@@ -228,6 +228,9 @@ func (v *View) ExplainsRefusals() bool {
 		slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Unready || p.Check == "projection" })
 }
 
+// IsBlockedByClock reports whether this node's clock stops the ledger, which a standby's does not.
+func (v *View) IsBlockedByClock() bool { return !v.ClockTrusted && !v.IsStandby }
+
 func (v *View) nodeFindings() (all []Finding) {
 	if v.Distrusted != "" {
 		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Dedicated: true, Remedy: v.Remedy,
@@ -235,7 +238,12 @@ func (v *View) nodeFindings() (all []Finding) {
 			Notice: &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Path: "/",
 				Text: "The ledger has stopped writing to the log and sending effects: " + v.Distrusted}})
 	}
-	if !v.ClockTrusted {
+	if !v.ClockTrusted && v.IsStandby {
+		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true,
+			Message: "this standby's clock has jumped, so it cannot take over or send effects; correct the system time, which " +
+				"must agree with the leader's within 5s"})
+	}
+	if v.IsBlockedByClock() {
 		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true, Remedy: "effectd ledger confirm-clock",
 			Message: "the clock is not trusted; correct the system time, or confirm that it is correct by running effectd " +
 				"ledger confirm-clock"})

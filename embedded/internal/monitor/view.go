@@ -27,6 +27,7 @@ type View struct {
 	DataDir      string      // for the commands that the findings advise
 	ClockTrusted bool
 	Leads        bool
+	IsStandby    bool // false on the leader, and on a node that is waiting to become it
 	Leaderless   bool // true if this node is not aware of any leader
 	Dispatching  bool
 	Held         string // why sends are blocked even though the log and clock are trusted

@@ -171,7 +171,7 @@ func (s *Syncer) checkWritable() error {
 	if reason := s.cfg.Ledger.Distrusted(); reason != "" {
 		return wire.NewError(wire.LedgerUntrusted, reason)
 	}
-	if _, trusted := s.cfg.Ledger.Now(); !trusted {
+	if _, trusted := s.cfg.Ledger.Now(); !trusted && s.cfg.Ledger.HasWriter() {
 		return wire.NewError(wire.ClockUntrusted, "the clock is not trusted; wait for it to be corrected, or ask an operator "+
 			"to confirm the clock")
 	}

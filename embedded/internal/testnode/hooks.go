@@ -34,6 +34,16 @@ func UseWrongClock(o *embedded.Options, ahead time.Duration) {
 	}
 }
 
+// UseSteppingClock gives the ledger a wall clock that `step` moves, from the next start on.
+func UseSteppingClock(o *embedded.Options) (step func(time.Duration)) {
+	var stepped atomic.Int64
+	testhook.Private(o).Clock = func() ledger.Reading {
+		r := site.Now()
+		return ledger.Reading{Wall: r.Wall.Add(time.Duration(stepped.Load())), Mono: r.Mono}
+	}
+	return func(d time.Duration) { stepped.Add(int64(d)) }
+}
+
 // SetFinalBackupTimeout sets how long a stopping node may take to update its backup.
 func SetFinalBackupTimeout(o *embedded.Options, d time.Duration) {
 	testhook.Private(o).FinalBackupTimeout = d

@@ -57,7 +57,7 @@ tests:
     alert_rule_test:
       - eval_time: 1m
         alertname: EffectdClockNotTrusted
-        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "The clock of a has jumped, so writes are blocked."}}]
+        exp_alerts: [{exp_labels: {severity: page, job: effectd, instance: a}, exp_annotations: {summary: "The clock of a has jumped, so that node cannot write."}}]
   - name: the feed lags for several minutes
     interval: 15s
     input_series:
