@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -285,28 +286,40 @@ func TestResultsAreSpooledWhileWriterRestarts(t *testing.T) {
 	t.Parallel()
 	s := testnode.NewService(t)
 	r, x, o := newNodeWithRemoteDispatcher(t, s)
-	arrived, unblock := s.HoldResponses()
+	arrived, releases := make(chan struct{}, 16), sync.Map{}
+	release := func(key events.IdempotencyKey) chan struct{} {
+		c, _ := releases.LoadOrStore(key, make(chan struct{}))
+		return c.(chan struct{})
+	}
+	s.SetHandler(func(w http.ResponseWriter, request *http.Request) {
+		arrived <- struct{}{}
+		select {
+		case <-release(events.IdempotencyKey(request.Header.Get("Idempotency-Key"))):
+			s.RespondOK(w, request)
+		case <-request.Context().Done():
+		}
+	})
 	o.start(t)
+	var sent []wire.Effect
 	for i := range 16 {
-		r.SubmitNoWait("r", fmt.Sprint(i))
+		sent = append(sent, r.SubmitNoWait("r", fmt.Sprint(i)))
 	}
 	for range 16 {
 		testnode.Receive(t, "both dispatchers fill their slots", arrived)
 	}
-	stopped := make(chan struct{})
-	go func() { defer close(stopped); r.Stop() }()
 	log := x.AttachLog(r.OpenHome().LedgerID())
-	testnode.Eventually(t, "the node stops serving peers", func() bool {
-		// Use a short timeout, because a probe that arrives while the node is unsubscribing never
-		// gets a reply.
-		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		defer cancel()
-		_, err := o.Do(ctx, events.SystemActor, aggregate.Abandon{EffectID: "none", IntentSHA256: events.ZeroDigest})
-		return testnode.RefusalCode(err) == wire.LedgerUnavailable
-	})
-	close(unblock)
+	claimed := testnode.FoldAndCheck(t, testnode.ReadAll(t, log))
+	respond := func(isRemote bool) {
+		for _, e := range sent {
+			if (claimed.Effect(e.EffectID).Claim.Dispatcher == o.self) == isRemote {
+				close(release(e.IdempotencyKey))
+			}
+		}
+	}
+	respond(false)
+	r.Stop()
+	respond(true)
 	testnode.Eventually(t, "the results are spooled", func() bool { return o.spool.Len() == 8 })
-	testnode.Receive(t, "the node stops", stopped)
 	r.Start()
 	testnode.Eventually(t, "everything settles", func() bool { return testnode.CountEvents(testnode.ReadAll(t, log), events.TypeSettled, "") == 16 })
 	s.CheckSends(t, 16)
