@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -102,7 +103,7 @@ func TestTidyReadsOnlyWhatHasChanged(t *testing.T) {
 	f.revoke(open[3])
 	f.At = f.At.Add(keep + time.Second)
 	f.restart()
-	f.wantTidy("after another restart", keep, 1, 2*stored)
+	f.wantTidy("after another restart", keep, 1, 3*stored)
 	for i, e := range open {
 		if want := i != 3 && i != 7; f.canOpen(e) != want {
 			t.Errorf("payload %d exists = %v, want %v", i, !want, want)
@@ -240,5 +241,27 @@ func TestTidyOfResponsesReadsEachMarkerOnce(t *testing.T) {
 		if got := f.js.Conn().Stats().OutMsgs - before; err != nil || got > want {
 			t.Errorf("requests = %d (%v), want at most %d", got, err, want)
 		}
+	}
+}
+
+// A payload that a batch omitted could be dropped with its block (invariant S5).
+func TestBatchHasEveryPayloadDespiteGaps(t *testing.T) {
+	t.Parallel()
+	f := newPresentFixture(t, Config{})
+	var want, got []uint64
+	for seq := uint64(1); seq <= 30; seq++ {
+		e := f.submitLetter(fmt.Sprint(seq))
+		if seq != 2 && seq != 9 && seq != 10 && seq != 20 && seq != 30 {
+			want = append(want, seq)
+		} else if _, err := f.Shred(t.Context(), e, "main/operator", ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+	batch, err := (&tidyPass{store: f.Store}).readBatch(t.Context(), 1, 100, aggregate.Never)
+	for _, p := range batch {
+		got = append(got, p.seq)
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("batch = %v, %v, want %v", got, err, want)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -23,6 +24,8 @@ const (
 	minSwept     = 64
 	// watchedPerSecond limits the rate at which watched payloads are examined again.
 	watchedPerSecond = 256
+
+	maxConcurrentReads = 32
 )
 
 // tidyProgress lets [Store.Tidy] examine only the payloads that may have become unneeded. The stream is
@@ -180,18 +183,47 @@ func (t *tidyPass) watch(judged []judgedPayload, at events.Instant) {
 }
 
 // readBatch returns consecutive payloads that were stored before a time, beginning at a sequence number.
+// Reading one at a time could not keep up with concurrent producers, so it reads more and more at once
+// for as long as the stream has no gaps.
 func (t *tidyPass) readBatch(ctx context.Context, from uint64, limit int, before events.Instant) (batch []storedPayload, _ error) {
-	for len(batch) < limit {
-		reading, cancel := context.WithTimeout(ctx, apiTimeout)
-		m, err := beside.AtLeader(reading, t.store.js, wire.PayloadStream, beside.Request{Seq: from, NextFor: ">"})
-		cancel()
-		switch {
-		case errors.Is(err, jetstream.ErrMsgNotFound), err == nil && events.InstantOf(m.Time) >= before:
-			return batch, nil
-		case err != nil:
+	for width := 1; len(batch) < limit; {
+		found, err := t.readNext(ctx, from, min(width, limit-len(batch)))
+		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrAway, err)
 		}
-		batch, from = append(batch, storedPayload{m.Subject, m.Sequence, events.InstantOf(m.Time)}), m.Sequence+1
+		width = min(2*width, maxConcurrentReads)
+		for _, p := range found {
+			if p.seq == 0 || p.storedAt >= before {
+				return batch, nil
+			}
+			hasGap := p.seq != from
+			batch, from = append(batch, p), p.seq+1
+			if hasGap {
+				width = 1
+				break
+			}
+		}
 	}
 	return batch, nil
+}
+
+// readNext returns the first payload at or after each of n sequence numbers, or the zero value if there is none.
+func (t *tidyPass) readNext(ctx context.Context, from uint64, n int) ([]storedPayload, error) {
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
+	defer cancel()
+	found := make([]storedPayload, n)
+	var reads errgroup.Group
+	for i := range found {
+		reads.Go(func() error {
+			m, err := beside.AtLeader(ctx, t.store.js, wire.PayloadStream, beside.Request{Seq: from + uint64(i), NextFor: ">"})
+			if errors.Is(err, jetstream.ErrMsgNotFound) {
+				return nil
+			}
+			if err == nil {
+				found[i] = storedPayload{m.Subject, m.Sequence, events.InstantOf(m.Time)}
+			}
+			return err
+		})
+	}
+	return found, reads.Wait()
 }
