@@ -217,6 +217,8 @@ type ClaimEffect struct {
 	DeadlineMS       int64
 	CredentialSHA256 events.Digest
 	Process          *events.Process
+	ResourceTest     bool
+	AfterResultOf    events.EffectID
 }
 
 type Clock []ClockConfirmation
@@ -612,17 +614,21 @@ func (Head) Writer() (last Life)                                                
 func (Head) Succeeded(i events.Incarnation) bool                                    { panic(0) }
 
 type Hold struct {
-	Failed     []events.Position `json:"failed"`
-	Credential events.Digest     `json:"credential,omitzero"`
-	Resources  []string          `json:"resources,omitempty"`
-	Status     int64             `json:"status,omitzero"`
-	Since      events.Instant    `json:"since,omitzero"`
-	ProbeAt    events.Instant    `json:"probe_at,omitzero"`
-	DelayMS    int64             `json:"delay_ms,omitzero"`
-	Probe      events.EffectID   `json:"probe,omitzero"`
+	Failed          []events.Position `json:"failed"`
+	Credential      events.Digest     `json:"credential,omitzero"`
+	Resources       []string          `json:"resources,omitempty"`
+	Status          int64             `json:"status,omitzero"`
+	Tried           []triedResource   `json:"tried,omitempty"`
+	Since           events.Instant    `json:"since,omitzero"`
+	ProbeAt         events.Instant    `json:"probe_at,omitzero"`
+	DelayMS         int64             `json:"delay_ms,omitzero"`
+	Probe           events.EffectID   `json:"probe,omitzero"`
+	ThrottleDelayMS int64             `json:"throttle_delay_ms,omitzero"`
+	Untried         probeSchedule     `json:"untried,omitzero"`
 }
 
 func (Hold) InForce() bool                            { panic(0) }
+func (Hold) IsUntried(resource string) bool           { panic(0) }
 func (Hold) ProbeTime(resource string) events.Instant { panic(0) }
 func HowToUnblock(name events.OperationName) string   { panic(0) }
 
@@ -785,14 +791,15 @@ type NotSent string
 func (NotSent) Error() string { panic(0) }
 
 type OpenLedger struct {
-	LedgerID    events.LedgerID
-	Writer      events.Incarnation
-	Node        string
-	Program     string
-	Limits      events.Limits
-	Fingerprint events.Digest
-	Store       events.Store
-	Upgrade     bool
+	LedgerID     events.LedgerID
+	Writer       events.Incarnation
+	Node         string
+	Program      string
+	Limits       events.Limits
+	Fingerprint  events.Digest
+	Store        events.Store
+	Upgrade      bool
+	HandedOverBy events.Incarnation
 }
 
 type OpenTask struct {
@@ -816,6 +823,7 @@ type Orphaned struct {
 type Pacing struct {
 	Rate            operation.Rate
 	HoldAfter       int64
+	PerResource     *operation.ResourcePacing
 	IsPaced         bool
 	WaitsForService bool
 }
@@ -978,6 +986,7 @@ type Result struct {
 	RetryAfterMS int64           `json:"retry_after_ms,omitzero"`
 }
 
+func (Result) IsThrottled() bool                                                        { panic(0) }
 func (Result) In(format int) Result                                                     { panic(0) }
 func (Result) Kept(c *operation.Contract, p operation.Payload, secrets []string) Result { panic(0) }
 func (Result) Scrubbed(secrets []string) Result                                         { panic(0) }
@@ -1113,23 +1122,19 @@ func (*State) SharedView(c Caller, v *wire.Effect) *wire.Effect           { pani
 func (*State) KeyOfCall(tenant events.Tenant, o events.OperationName, key string) events.IdempotencyKey {
 	panic(0)
 }
-func (*State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wire.Error { panic(0) }
-func (*State) CallCheck(c Caller, e *Effect, at events.Instant) *wire.CallCheck        { panic(0) }
-func (*State) Held() int64                                                             { panic(0) }
-func (*State) HasUncertainSendTime(e *Effect) bool                                     { panic(0) }
+func (*State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wire.Error   { panic(0) }
+func (*State) CallCheck(c Caller, e *Effect, at events.Instant) *wire.CallCheck          { panic(0) }
+func (*State) Held() int64                                                               { panic(0) }
+func (*State) HasUncertainSendTime(e *Effect) bool                                       { panic(0) }
+func (*State) ExplainClosed(reader Caller, e *Effect, v *wire.Effect, at events.Instant) { panic(0) }
 func (*State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern), shared func(CohortConcern)) {
 	panic(0)
 }
 func (*State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
 	panic(0)
 }
-func (*State) CohortKeys(e *Effect) (single string, shared string) { panic(0) }
-func (*State) EachCohort(f func(Cohort) bool)                      { panic(0) }
-func (*State) Members(c Cohort) iter.Seq[*Effect]                  { panic(0) }
-func (*State) FirstMember(c Cohort) (_ *Effect)                    { panic(0) }
-func (*State) BacklogGroups() (all []BacklogGroup)                 { panic(0) }
-func (*State) BacklogGroupOf(e *Effect) string                     { panic(0) }
-func (*State) EachUngrouped(f func(*Effect))                       { panic(0) }
+func (*State) BacklogGroupOf(e *Effect) string { panic(0) }
+func (*State) EachUngrouped(f func(*Effect))   { panic(0) }
 func (*State) BacklogItems(group string, first events.Position, last events.Position) iter.Seq[BacklogItem] {
 	panic(0)
 }
@@ -1207,12 +1212,16 @@ func (*State) Passkeys(u events.User) []events.Passkey                          
 func (*State) SigningPasskeys(u events.User) []events.Passkey                               { panic(0) }
 func (*State) HolderOf(passkey string) (events.User, bool)                                  { panic(0) }
 func (*State) PauseOf(e *Effect) *wire.Pause                                                { panic(0) }
-func (*State) AllPauses() (all []wire.Pause)                                                { panic(0) }
-func (*State) Pauses(tenant events.Tenant) []wire.Pause                                     { panic(0) }
-func (*State) PausesSeenBy(c Caller) []wire.Pause                                           { panic(0) }
-func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)                         { panic(0) }
-func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending                 { panic(0) }
-func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool                          { panic(0) }
+func (*State) PauseOfQueue(c Caller, o events.OperationName, version int64, task events.TaskID) *wire.Pause {
+	panic(0)
+}
+func (*State) OutdatedConcern(e *Effect, at events.Instant) *Concern        { panic(0) }
+func (*State) AllPauses() (all []wire.Pause)                                { panic(0) }
+func (*State) Pauses(tenant events.Tenant) []wire.Pause                     { panic(0) }
+func (*State) PausesSeenBy(c Caller) []wire.Pause                           { panic(0) }
+func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)         { panic(0) }
+func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending { panic(0) }
+func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool          { panic(0) }
 func (*State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant) events.Instant {
 	panic(0)
 }
@@ -1237,7 +1246,7 @@ func (*State) NextToRecheck(from events.EffectID, most int, at events.Instant) (
 func (*State) NextForbidden(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
 	panic(0)
 }
-func (*State) HasBacklogOfEarlierPolicy() (_ bool)                                  { panic(0) }
+func (*State) HasBacklogOfEarlierPolicy() bool                                      { panic(0) }
 func (*State) Touched() []Key                                                       { panic(0) }
 func (*State) ClearTouched()                                                        { panic(0) }
 func (*State) Record(k Key) (value []byte, held bool)                               { panic(0) }
@@ -1268,14 +1277,20 @@ func (*State) EachSealed(refs map[string]bool, f func(*Effect))                 
 func (*State) Observable(who events.User, name events.OperationName, version int64, task events.TaskID) policy.Coverage {
 	panic(0)
 }
-func (*State) Branch() *State                                    { panic(0) }
-func (*State) BranchTouched() *State                             { panic(0) }
-func (*State) Head() Head                                        { panic(0) }
-func (*State) Format() int                                       { panic(0) }
-func (*State) Seq() uint64                                       { panic(0) }
-func (*State) Effect(id events.EffectID) *Effect                 { panic(0) }
-func (*State) Task(tenant events.Tenant, id events.TaskID) *Task { panic(0) }
-func (*State) Run(tenant events.Tenant, id events.RunID) *Run    { panic(0) }
+func (*State) CohortKeys(e *Effect) (single string, shared string) { panic(0) }
+func (*State) EachCohort(f func(Cohort) bool)                      { panic(0) }
+func (*State) Items(c Cohort) iter.Seq[BacklogItem]                { panic(0) }
+func (*State) Members(c Cohort) iter.Seq[*Effect]                  { panic(0) }
+func (*State) FirstMember(c Cohort) (_ *Effect)                    { panic(0) }
+func (*State) BacklogGroups() (all []BacklogGroup)                 { panic(0) }
+func (*State) Branch() *State                                      { panic(0) }
+func (*State) BranchTouched() *State                               { panic(0) }
+func (*State) Head() Head                                          { panic(0) }
+func (*State) Format() int                                         { panic(0) }
+func (*State) Seq() uint64                                         { panic(0) }
+func (*State) Effect(id events.EffectID) *Effect                   { panic(0) }
+func (*State) Task(tenant events.Tenant, id events.TaskID) *Task   { panic(0) }
+func (*State) Run(tenant events.Tenant, id events.RunID) *Run      { panic(0) }
 func (*State) Causal(tenant events.Tenant, run events.RunID, causal events.CausalID) *Causal {
 	panic(0)
 }
@@ -1313,6 +1328,7 @@ func (*State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all [
 func (*State) Token(id string) (events.Token, bool)                                      { panic(0) }
 func (*State) Tokens() []events.Token                                                    { panic(0) }
 func (*State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *wire.Error) { panic(0) }
+func (*State) HasRemovedToken(id string) bool                                            { panic(0) }
 func (*State) IsGuardedToolError(e *Effect) bool                                         { panic(0) }
 func (*State) EachTotal(f func(*Total) bool)                                             { panic(0) }
 func (*State) EachCount(f func(events.OperationName, wire.State, int64) bool)            { panic(0) }
@@ -1451,6 +1467,7 @@ type Wait struct {
 	Since         events.Instant
 	WillExpire    bool
 	HasOldSecrets bool
+	HeldResources interface{ Has(resource string) bool }
 }
 
 type Withdraw struct {
@@ -1485,6 +1502,13 @@ type draft struct {
 
 type keyState string
 
+type probeSchedule struct {
+	ProbeAt         events.Instant  `json:"probe_at"`
+	DelayMS         int64           `json:"delay_ms"`
+	ThrottleDelayMS int64           `json:"throttle_delay_ms,omitzero"`
+	Probe           events.EffectID `json:"probe,omitzero"`
+}
+
 type reliance struct {
 	CausalID events.CausalID `json:"causal_id"`
 	EffectID events.EffectID `json:"effect_id"`
@@ -1495,4 +1519,10 @@ type stop struct {
 	PayloadSHA256 events.Digest  `json:"payload_sha256"`
 	RequestedAt   events.Instant `json:"requested_at"`
 	IsWithdrawn   bool           `json:"withdrawn,omitzero"`
+	TakenBack     events.Digest  `json:"taken_back,omitzero"`
+}
+
+type triedResource struct {
+	Digest  string          `json:"digest"`
+	Counted events.Position `json:"counted,omitzero"`
 }

@@ -53,6 +53,9 @@ type Dispatcher struct {
 func (*Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool)                         { panic(0) }
 func (*Dispatcher) HeldCohort(s *aggregate.State, c aggregate.Cohort) (wire.Held, bool) { panic(0) }
 func (*Dispatcher) Backlog() []wire.Held                                                { panic(0) }
+func (*Dispatcher) EachHeldResource(e *aggregate.Effect, f func(name string, heldBy wire.HeldBy, since events.Instant)) {
+	panic(0)
+}
 func (*Dispatcher) Grant(ctx context.Context, o ledger.Outcome, secret string) (ledger.Outcome, error) {
 	panic(0)
 }
@@ -62,12 +65,15 @@ func (*Dispatcher) Finish(ctx context.Context, c aggregate.FinishCall, errorText
 func (*Dispatcher) Active() bool                                                  { panic(0) }
 func (*Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) error { panic(0) }
 func (*Dispatcher) Replay(ctx context.Context) error                              { panic(0) }
+func (*Dispatcher) ResumeResources(name events.OperationName) bool                { panic(0) }
 func (*Dispatcher) LookAfter(before events.Instant)                               { panic(0) }
 func (*Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadline time.Time) error {
 	panic(0)
 }
-func (*Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract) { panic(0) }
-func (*Dispatcher) Delay(c *operation.Contract, delay time.Duration)     { panic(0) }
+func (*Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract)        { panic(0) }
+func (*Dispatcher) Delay(c *operation.Contract, delay time.Duration)            { panic(0) }
+func (*Dispatcher) TakeResourceTurn(e *aggregate.Effect) (delay time.Duration)  { panic(0) }
+func (*Dispatcher) DelayResource(e *aggregate.Effect, delay time.Duration) bool { panic(0) }
 
 var ErrShutdown error
 

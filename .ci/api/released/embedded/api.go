@@ -77,6 +77,7 @@ type ConfirmedPlace struct {
 
 func EnableArchive(ctx context.Context, opts Options) (Migration, error) { panic(0) }
 
+var ErrAPIListen error
 var ErrAccountLimits error
 var ErrAlreadyRestored error
 var ErrConfirmed error
@@ -261,7 +262,7 @@ type PlaceOptions struct {
 
 func PrepareKeys(data string, config string) (*home.Home, error) { panic(0) }
 
-const Program = "effectd/0.7.0"
+const Program = "effectd/0.8.0"
 
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) { panic(0) }
 func ReadPolicyFor(contracts []*operation.Contract, file string) (*policy.Policy, error)  { panic(0) }
@@ -310,7 +311,7 @@ type Recovered struct {
 	Awaits         string          `json:"awaits,omitzero"`
 	Unread         string          `json:"unread,omitzero"`
 	BackupWithheld bool            `json:"backup_withheld,omitzero"`
-	trust.Verdict
+	Verdict
 	AlreadySent int    `json:"already_sent,omitzero"`
 	MissingKey  string `json:"missing_key,omitzero"`
 }
@@ -367,7 +368,7 @@ func Start(ctx context.Context, opts Options) (*Node, error) { panic(0) }
 
 type Verdict = trust.Verdict
 
-const Version = "0.7.0"
+const Version = "0.8.0"
 
 func VersionWarnings(h *home.Home, contracts []*operation.Contract, registered []*aggregate.Operation) []string {
 	panic(0)

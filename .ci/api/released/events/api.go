@@ -324,6 +324,7 @@ type Dispatched struct {
 	NonceSHA256      Digest     `json:"nonce_sha256"`
 	Process          *Process   `json:"process,omitzero"`
 	Receipt          Receipt    `json:"receipt"`
+	ResourceTest     bool       `json:"resource_test,omitzero"`
 }
 
 func (Dispatched) Type() Type { panic(0) }
@@ -475,6 +476,7 @@ type LedgerKey string
 
 type LedgerOpened struct {
 	Format           int         `json:"format,omitzero"`
+	Handover         bool        `json:"handover,omitzero"`
 	LedgerID         LedgerID    `json:"ledger_id"`
 	Limits           Limits      `json:"limits"`
 	Node             string      `json:"node"`
@@ -580,7 +582,7 @@ const MinRollingWindow time.Duration = 1000000000
 func NewCodec[T any]() Codec[T]          { panic(0) }
 func Newer(body []byte, known int) error { panic(0) }
 
-const NewestLogFormat = 7
+const NewestLogFormat = 8
 
 type NodeStopped struct {
 	Node   string      `json:"node"`

@@ -14,6 +14,8 @@ import (
 	slog "log/slog"
 )
 
+func Check(dir string) (err error) { panic(0) }
+
 const CheckpointDir = "checkpoints"
 
 func CloneScratch(to string, from string) error { panic(0) }
@@ -30,6 +32,7 @@ type ConcernGroup struct {
 	Since     events.Instant
 	ExpiresAt events.Instant
 	Samples   []events.EffectID
+	Resources map[string]int64
 	Waits     map[events.EffectID]aggregate.Wait
 }
 

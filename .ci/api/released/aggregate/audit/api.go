@@ -66,6 +66,7 @@ type Finding struct {
 	Code     Code            `json:"code"`
 	Position events.Position `json:"position"`
 	Message  string          `json:"message"`
+	Newer    bool            `json:"-"`
 }
 
 const ForeignLedger Code = "foreign_ledger"

@@ -80,6 +80,7 @@ func (*Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (O
 }
 func (*Ledger) IsApplyingPolicy() bool                               { panic(0) }
 func (*Ledger) ConfirmPolicyIsApplied(ctx context.Context) bool      { panic(0) }
+func (*Ledger) FinishPolicyCheck(ctx context.Context) error          { panic(0) }
 func (*Ledger) Folded(sum events.Digest) *aggregate.State            { panic(0) }
 func (*Ledger) Sweep(ctx context.Context, every time.Duration) error { panic(0) }
 func (*Ledger) Run(ctx context.Context) error                        { panic(0) }

@@ -73,6 +73,7 @@ type Contract struct {
 	Rate                 Rate
 	WaitsIfUnreachable   bool
 	HoldAfter            int64
+	PerResource          *ResourcePacing
 	KeepTrying           bool
 	PauseAfterUnknown    int64
 	ResponseKeep         time.Duration
@@ -398,6 +399,11 @@ func (*Reconcile) IsPaged() bool           { panic(0) }
 type Reference struct {
 	Field  string
 	Effect events.EffectID
+}
+
+type ResourcePacing struct {
+	Rate        Rate
+	Concurrency int
 }
 
 type Response struct {

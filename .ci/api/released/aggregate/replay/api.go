@@ -73,6 +73,8 @@ func LastPolicy(c Checkpoint) events.Position { panic(0) }
 
 type Lookup func(topic string, after events.Position, before events.Position) (*Record, error)
 
+func (Lookup) TokenUser(token events.Digest) (events.Actor, error) { panic(0) }
+
 type MemoryIndex map[string][]Record
 
 func (MemoryIndex) Add(e *events.Stored) { panic(0) }

@@ -8,6 +8,8 @@ import (
 	time "time"
 )
 
+func AdmitRefusal(e *wire.AdmitError) *wire.Error { panic(0) }
+
 const AfterFailingSends = "the service may already have recovered, but this report remains until a send succeeds or an hour has passed since the last send; once the service is working, use effectd submit --retry for the steps that ended as no_effect, and resolve the unknown effects with effectd reconcile --all"
 
 func Amounts(a events.Amounts) string               { panic(0) }
@@ -22,6 +24,7 @@ func CheckCorrection(x *wire.Effect, r wire.CorrectRequest) (isRepeat bool, refu
 }
 func CheckRetried(x *wire.Effect) *wire.Error { panic(0) }
 
+const ConfirmCallEnded = "settle a call as not done only after confirming that its process and all its children have ended or, in a worker that keeps running, the function and all work that it started"
 const ConfirmEnded = "settle a call as not done only after confirming that its process and all its children have ended"
 
 func Contradiction(c *events.Contradicted) string                       { panic(0) }
@@ -42,6 +45,7 @@ const DuringHold = "one effect at a time is sent to test the service, and the ot
 
 func Event(ev *events.Event) string                      { panic(0) }
 func Evidence(e *events.Evidence) string                 { panic(0) }
+func ExceptionType(text string) string                   { panic(0) }
 func Explanation(item wire.HistoryItem) (lines []string) { panic(0) }
 func Fate(x *wire.Effect) string                         { panic(0) }
 
@@ -80,6 +84,7 @@ func HasEndedLate(x *wire.Effect) bool                   { panic(0) }
 func Hold(by wire.HeldBy) string                         { panic(0) }
 func InferredUnit(code string) events.Unit               { panic(0) }
 func IsFree(cost events.Amounts) bool                    { panic(0) }
+func IsPlaceholder(value string) bool                    { panic(0) }
 func IsSameCost(a events.Amounts, b events.Amounts) bool { panic(0) }
 
 const KeylessWarning = "another step may have done the same work, so check before you request it again"
@@ -100,13 +105,17 @@ func Remedy(r wire.Remedy, target string) string                                
 func RemedyCommand(r wire.Remedy, target string) string                          { panic(0) }
 func RemedyPurpose(r wire.Remedy) string                                         { panic(0) }
 func RemedySentence(r wire.Remedy) string                                        { panic(0) }
+func ResourceHold(name events.OperationName) string                              { panic(0) }
 func Restriction(operations []events.OperationName) string                       { panic(0) }
 func ResumeCommand(s wire.PauseScope) string                                     { panic(0) }
-func Risk(r wire.Risk) string                                                    { panic(0) }
-func Ruling(r *wire.Ruling) string                                               { panic(0) }
-func ShellWord(value string) string                                              { panic(0) }
-func State(x *wire.Effect) string                                                { panic(0) }
-func SupersededAmounts(requested string, corrected string) string                { panic(0) }
+func ResumeWarnings(s wire.PauseScope, operations []events.OperationName, first func(wire.ListRequest) *wire.Effect) (all []string) {
+	panic(0)
+}
+func Risk(r wire.Risk) string                                     { panic(0) }
+func Ruling(r *wire.Ruling) string                                { panic(0) }
+func ShellWord(value string) string                               { panic(0) }
+func State(x *wire.Effect) string                                 { panic(0) }
+func SupersededAmounts(requested string, corrected string) string { panic(0) }
 
 type TextBlock struct {
 	Label string
@@ -130,6 +139,9 @@ func (*ToolCall) Text() string    { panic(0) }
 
 type Units map[events.Unit]Currency
 
+func (Units) AmendmentWarnings(before *wire.Task, r *wire.TaskAmendRequest, list func(wire.ListRequest) (wire.List[wire.Effect], error)) (all []string) {
+	panic(0)
+}
 func (Units) DiffTasks(before events.TaskOpened, after events.TaskOpened) []TextLine { panic(0) }
 func (Units) Event(ev *events.Event) string                                          { panic(0) }
 func (Units) Restate(field string, message string) string                            { panic(0) }

@@ -64,38 +64,39 @@ func CheckRestorable(dir string, external bool) error { panic(0) }
 const CompressionS2 = "s2"
 
 type Config struct {
-	Format           int           `yaml:"format"`
-	Revision         int64         `yaml:"revision"`
-	Node             string        `yaml:"node"`
-	Place            string        `yaml:"place"`
-	ShutdownBudget   Duration      `yaml:"shutdown_budget"`
-	FailoverTimeout  Duration      `yaml:"failover_timeout"`
-	Replicas         int           `yaml:"replicas"`
-	Limits           LimitsConfig  `yaml:"limits"`
-	PermitTTL        Duration      `yaml:"permit_ttl"`
-	DiskReserve      Size          `yaml:"disk_reserve"`
-	Compression      string        `yaml:"compression"`
-	ScrubEvery       Duration      `yaml:"scrub_every"`
-	SpoolBytes       Size          `yaml:"spool_bytes"`
-	FeedBytes        Size          `yaml:"feed_bytes"`
-	FeedAge          Duration      `yaml:"feed_age"`
-	DenialBytes      Size          `yaml:"denial_bytes"`
-	RequestBytes     Size          `yaml:"request_bytes"`
-	PayloadBytes     Size          `yaml:"payload_bytes"`
-	PayloadKeep      Duration      `yaml:"payload_keep"`
-	ResponseBytes    Size          `yaml:"response_bytes"`
-	ResponseKeep     Duration      `yaml:"response_keep"`
-	Backup           string        `yaml:"backup"`
-	BackupEvery      Duration      `yaml:"backup_every"`
-	Archive          ArchiveConfig `yaml:"archive"`
-	CheckpointEvents int64         `yaml:"checkpoint_events"`
-	CheckpointEvery  Duration      `yaml:"checkpoint_every"`
-	TLS              TLSConfig     `yaml:"tls"`
-	Console          ConsoleConfig `yaml:"console"`
-	Units            *UnitsConfig  `yaml:"units"`
-	API              APIConfig     `yaml:"api"`
-	Notify           NotifyConfig  `yaml:"notify"`
-	_                int
+	Format             int           `yaml:"format"`
+	Revision           int64         `yaml:"revision"`
+	Node               string        `yaml:"node"`
+	Place              string        `yaml:"place"`
+	ShutdownBudget     Duration      `yaml:"shutdown_budget"`
+	FailoverTimeout    Duration      `yaml:"failover_timeout"`
+	Replicas           int           `yaml:"replicas"`
+	Limits             LimitsConfig  `yaml:"limits"`
+	PermitTTL          Duration      `yaml:"permit_ttl"`
+	DiskReserve        Size          `yaml:"disk_reserve"`
+	Compression        string        `yaml:"compression"`
+	ScrubEvery         Duration      `yaml:"scrub_every"`
+	SpoolBytes         Size          `yaml:"spool_bytes"`
+	FeedBytes          Size          `yaml:"feed_bytes"`
+	FeedAge            Duration      `yaml:"feed_age"`
+	DenialBytes        Size          `yaml:"denial_bytes"`
+	RequestBytes       Size          `yaml:"request_bytes"`
+	QueuedPerPrincipal int64         `yaml:"queued_per_principal"`
+	PayloadBytes       Size          `yaml:"payload_bytes"`
+	PayloadKeep        Duration      `yaml:"payload_keep"`
+	ResponseBytes      Size          `yaml:"response_bytes"`
+	ResponseKeep       Duration      `yaml:"response_keep"`
+	Backup             string        `yaml:"backup"`
+	BackupEvery        Duration      `yaml:"backup_every"`
+	Archive            ArchiveConfig `yaml:"archive"`
+	CheckpointEvents   int64         `yaml:"checkpoint_events"`
+	CheckpointEvery    Duration      `yaml:"checkpoint_every"`
+	TLS                TLSConfig     `yaml:"tls"`
+	Console            ConsoleConfig `yaml:"console"`
+	Units              *UnitsConfig  `yaml:"units"`
+	API                APIConfig     `yaml:"api"`
+	Notify             NotifyConfig  `yaml:"notify"`
+	_                  int
 }
 
 func (Config) DeclaresProxy() bool                            { panic(0) }
@@ -113,7 +114,7 @@ func (Config) Secret(dir string, name string) (string, error) { panic(0) }
 func (Config) ReservesVariable(name string) bool              { panic(0) }
 func (Config) DisplayUnits() words.Units                      { panic(0) }
 
-const ConfigTemplate = "# effectd configuration. Every key is optional; the commented-out values are the defaults.\n# Changes to limits and permit_ttl take effect when you run effectd policy apply.\n# All other changes require a restart.\n# The format version of this file. If it is newer than effectd supports, unknown keys are ignored.\n# format: 1\n# With effectd serve --watch, the files are applied whenever you raise this number.\n# revision: 0\n# This node's name in the log; effectd appends a unique ID to it. Default: the host name.\n# node: node\n# A name for this directory's location. Set it only if the original directory's machine ID or path\n# changes, and never to start a copy. At a new location, the node writes nothing until you confirm it.\n# place:                           # default: the machine ID and the path\n# Ledger limits, which are recorded in the log.\n# limits:\n#   profile: local                 # or service, which is limited only by log size and disk space\n#   effect_records: 10000          # number of retained effects\n#   live_bytes: 64MiB              # total size of their encoded records\n#   record_bytes: 64KiB            # size of one record, including its envelope\n#   log_bytes: 1GiB                # size of the whole log\n#   prepared_per_principal: 1000   # waiting effects per principal\n#   requests_in_flight: 1024       # concurrent requests per principal\n# The maximum lifetime of a permit. Without it, each operation's expires decides.\n# permit_ttl:                      # default: unlimited\n# How long shutdown waits for in-flight sends to finish.\n# shutdown_budget: 30s\n# How often the whole log is read and checked in the background.\n# scrub_every: 24h\n# A signed log head is published after every checkpoint_events events, and also at the\n# checkpoint_every interval if the log has grown.\n# checkpoint_events: 10000\n# checkpoint_every: 10s\n# A continuous backup of the log, protected payloads and queued requests. Use s3://BUCKET/PREFIX,\n# or a directory on another disk, preferably on another machine.\n# backup:                          # default: none\n# backup_every: 1m\n# Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be\n# able to read it. After you set it, stop all nodes and run effectd archive enable.\n# archive:\n#   dir:                           # default: no archive\n#   keep:                          # how long entries stay in the stream; default: 30d\n# New effects are refused when free disk space falls below this.\n# disk_reserve: 256MiB\n# Space for results that are waiting to be written to the log.\n# spool_bytes: 64MiB\n# Size and age limits for the streams other than the log.\n# feed_bytes: 1GiB\n# feed_age:                        # default: no age limit\n# denial_bytes: 64MiB\n# request_bytes: 256MiB\n# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused\n# How long a protected payload is kept after its effect has ended.\n# payload_keep: 720h\n# How long responses from services are kept, and how much space they can use. You can read them\n# with the \"effectd response\" command.\n# response_keep: 168h\n# response_bytes: 256MiB\n# The public URL of the web console, if it is behind a proxy or has its own host name. Links use this\n# URL, and passkeys work only there.\n# console:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n#   oidc:                          # single sign-on through an OpenID provider\n#     issuer:                      # such as https://accounts.google.com\n#     client_id:\n#     client_secret:               # the name of a secret, or the value itself\n#     required: false              # whether to turn off the other ways to sign in\n#     trust_email: false           # whether to accept an address without email_verified\n# How the console and reports display each unit. You do not need to list the cents of a currency\n# with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.\n# units:                           # such as {yen: {currency: JPY, exponent: 0}}\n# The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a\n# proxy terminates TLS for the node.\n# api:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n# Notifications through a webhook, ntfy or Slack. They never include payloads. To have several\n# receivers, make notify a list.\n# notify:\n#   url:                           # default: no notifications\n#   format: json                   # or ntfy, slack\n#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent, dropped, attention]\n#   min_age:                       # how long an effect waits before you are notified; default: no delay\n#   details: false                 # whether messages show the amount and the resource\n# TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.\n# tls:\n#   cert:                          # the embedded server's certificate chain\n#   key:\n#   ca:                            # roots for an external NATS server; default: the system roots\n# Set this to s2 to compress new log blocks to about a fifth of their size once they are full.\n# Startup after a crash then takes about five times as long.\n# compression: none\n# The minimum number of log replicas on an external NATS server.\n# replicas: 3\n# How long a standby waits for an unresponsive leader before taking over. Raise it if your machines\n# can stall for several seconds, but note that requests then wait longer during a failover. Use the\n# same value on every node.\n# failover_timeout: 2s\n"
+const ConfigTemplate = "# effectd configuration. Every key is optional; the commented-out values are the defaults.\n# Changes to limits and permit_ttl take effect when you run effectd policy apply.\n# All other changes require a restart.\n# The format version of this file. If it is newer than effectd supports, unknown keys are ignored.\n# format: 1\n# With effectd serve --watch, the files are applied whenever you raise this number.\n# revision: 0\n# This node's name in the log; effectd appends a unique ID to it. Default: the host name.\n# node: node\n# A name for this directory's location. Set it only if the original directory's machine ID or path\n# changes, and never to start a copy. At a new location, the node writes nothing until you confirm it.\n# place:                           # default: the machine ID and the path\n# Ledger limits, which are recorded in the log.\n# limits:\n#   profile: local                 # or service, which is limited only by log size and disk space\n#   effect_records: 10000          # number of retained effects\n#   live_bytes: 64MiB              # total size of their encoded records\n#   record_bytes: 64KiB            # size of one record, including its envelope\n#   log_bytes: 1GiB                # size of the whole log\n#   prepared_per_principal: 1000   # waiting effects per principal\n#   requests_in_flight: 1024       # concurrent requests per principal\n# The maximum lifetime of a permit. Without it, each operation's expires decides.\n# permit_ttl:                      # default: unlimited\n# How long shutdown waits for in-flight sends to finish.\n# shutdown_budget: 10m\n# How often the whole log is read and checked in the background.\n# scrub_every: 24h\n# A signed log head is published after every checkpoint_events events, and also at the\n# checkpoint_every interval if the log has grown.\n# checkpoint_events: 10000\n# checkpoint_every: 10s\n# A continuous backup of the log, protected payloads and queued requests. Use s3://BUCKET/PREFIX,\n# or a directory on another disk, preferably on another machine.\n# backup:                          # default: none\n# backup_every: 1m\n# Old entries are moved from the log's stream to this directory or s3:// URL. Every node must be\n# able to read it. After you set it, stop all nodes and run effectd archive enable.\n# archive:\n#   dir:                           # default: no archive\n#   keep:                          # how long entries stay in the stream; default: 30d\n# New effects are refused when free disk space falls below this.\n# disk_reserve: 256MiB\n# Space for results that are waiting to be written to the log.\n# spool_bytes: 64MiB\n# Size and age limits for the streams other than the log.\n# feed_bytes: 1GiB\n# feed_age:                        # default: no age limit\n# denial_bytes: 64MiB\n# request_bytes: 256MiB\n# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused\n# The number of requests that one producer can queue. Lowering it does not affect an existing queue.\n# queued_per_principal:\n# How long a protected payload is kept after its effect has ended.\n# payload_keep: 720h\n# How long responses from services are kept, and how much space they can use. You can read them\n# with the \"effectd response\" command.\n# response_keep: 168h\n# response_bytes: 256MiB\n# The public URL of the web console, if it is behind a proxy or has its own host name. Links use this\n# URL, and passkeys work only there.\n# console:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n#   oidc:                          # single sign-on through an OpenID provider\n#     issuer:                      # such as https://accounts.google.com\n#     client_id:\n#     client_secret:               # the name of a secret, or the value itself\n#     required: false              # whether to turn off the other ways to sign in\n#     trust_email: false           # whether to accept an address without email_verified\n# How the console and reports display each unit. You do not need to list the cents of a currency\n# with two decimal places, such as usd_cents. Any other unlisted unit is displayed as it is stored.\n# units:                           # such as {yen: {currency: JPY, exponent: 0}}\n# The public URL of the HTTP API. If you set it without configuring tls, effectd assumes that a\n# proxy terminates TLS for the node.\n# api:\n#   url:                           # such as https://ledger.example.org; default: the listen address\n# Notifications through a webhook, ntfy or Slack. They never include payloads. To have several\n# receivers, make notify a list.\n# notify:\n#   url:                           # default: no notifications\n#   format: json                   # or ntfy, slack\n#   on: [approval, unknown, refused, distrust, budget, pause, contradicted, unsent, dropped, attention]\n#   min_age:                       # how long an effect waits before you are notified; default: no delay\n#   details: false                 # whether messages show the amount and the resource\n# TLS for client connections. Paths are PEM files relative to this directory, reloaded on SIGHUP.\n# tls:\n#   cert:                          # the embedded server's certificate chain\n#   key:\n#   ca:                            # roots for an external NATS server; default: the system roots\n# Set this to s2 to compress new log blocks to about a fifth of their size once they are full.\n# Startup after a crash then takes about five times as long.\n# compression: none\n# The minimum number of log replicas on an external NATS server.\n# replicas: 3\n# How long a standby waits for an unresponsive leader before taking over. Raise it if your machines\n# can stall for several seconds, but note that requests then wait longer during a failover. Use the\n# same value on every node.\n# failover_timeout: 2s\n"
 
 type Confirmation struct {
 	Allowed        []events.OperationName `json:"allowed,omitzero"`

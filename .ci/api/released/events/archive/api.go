@@ -68,6 +68,13 @@ type Message struct {
 	Data    []byte              `json:"data"`
 }
 
+type MissingFileError struct {
+	Kind string
+	Path string
+}
+
+func (MissingFileError) Error() string                                              { panic(0) }
+func (MissingFileError) Unwrap() error                                              { panic(0) }
 func NewReader(entries uint64, next func() ([]byte, error), release func()) *Reader { panic(0) }
 func NewSegment(dir string, ledger events.LedgerID, newest events.Archived) (*SegmentWriter, error) {
 	panic(0)

@@ -143,6 +143,7 @@ var ErrNeedsApproval error
 var ErrNeedsNATS error
 var ErrNoAnswer error
 var ErrNoIntake error
+var ErrNotConnected error
 var ErrNotFound error
 var ErrNothingDone error
 var ErrOutcomeUnknown error
@@ -268,6 +269,7 @@ func WithCheck[T any](check func(context.Context) (value T, found bool, err erro
 }
 func WithClient(c *Client) OnceOption                                   { panic(0) }
 func WithLogger(l *slog.Logger) OnceOption                              { panic(0) }
+func WithNotConnected() OnceOption                                      { panic(0) }
 func WithSnapshot(e *wire.Effect) OnceOption                            { panic(0) }
 func WithTask(task string) OnceOption                                   { panic(0) }
 func WithTrace(ctx context.Context, traceparent string) context.Context { panic(0) }

@@ -8,7 +8,8 @@ import (
 
 const Day time.Duration = 86400000000000
 
-func Format(d time.Duration) string            { panic(0) }
-func FormatWithoutDays(d time.Duration) string { panic(0) }
-func MinutesWarning(text string) string        { panic(0) }
-func Parse(text string) (time.Duration, error) { panic(0) }
+func Format(d time.Duration) string                                   { panic(0) }
+func FormatWithoutDays(d time.Duration) string                        { panic(0) }
+func MinutesWarning(text string) string                               { panic(0) }
+func MinutesWarningParts(text string) (problem string, advice string) { panic(0) }
+func Parse(text string) (time.Duration, error)                        { panic(0) }

@@ -181,4 +181,5 @@ type Tip struct {
 	SHA256 events.Digest
 }
 
-func Unread(seq uint64, err error) *Distrust { panic(0) }
+func UnavailableRefusal(err error) *wire.Error { panic(0) }
+func Unread(seq uint64, err error) *Distrust   { panic(0) }

@@ -109,6 +109,7 @@ type Archive struct {
 	Removed     uint64          `json:"removed,omitzero"`
 	More        bool            `json:"more,omitzero"`
 	Position    events.Position `json:"position"`
+	Damaged     bool            `json:"damaged,omitzero"`
 }
 
 const ArchiveRun Verb = "archive.run"
@@ -158,6 +159,14 @@ type Attention struct {
 type AttentionCause string
 
 const AttentionCharged AttentionCause = "charged"
+
+type AttentionChoice struct {
+	Text    string `json:"text"`
+	Command string `json:"command,omitzero"`
+	Verb    Verb   `json:"verb,omitzero"`
+	Replace bool   `json:"replace,omitzero"`
+}
+
 const AttentionContradicted AttentionCause = "contradicted"
 const AttentionDenied AttentionCause = "denied"
 const AttentionExpiring AttentionCause = "expiring"
@@ -173,6 +182,9 @@ type AttentionItem struct {
 	Message   string               `json:"message"`
 	Remedy    string               `json:"remedy,omitzero"`
 	Through   events.Instant       `json:"through,omitzero"`
+	Summary   string               `json:"summary,omitzero"`
+	Details   []string             `json:"details,omitempty"`
+	Choices   []AttentionChoice    `json:"choices,omitempty"`
 }
 
 const AttentionNotAdmitted AttentionCause = "not_admitted"
@@ -252,6 +264,7 @@ const CapacityExhausted Code = "capacity_exhausted"
 
 type Cause string
 
+const CauseArchive Cause = "archive"
 const CauseBehind Cause = "behind"
 const CauseCopy Cause = "copy"
 const CauseDamaged Cause = "damaged"
@@ -430,6 +443,7 @@ type Denial struct {
 	Code          Code                 `json:"code"`
 	Field         string               `json:"field,omitzero"`
 	Message       string               `json:"message"`
+	TokenID       string               `json:"token_id,omitzero"`
 	EffectID      events.EffectID      `json:"effect_id,omitzero"`
 	RequestSeq    uint64               `json:"request_seq,omitzero"`
 	RunID         events.RunID         `json:"run_id,omitzero"`
@@ -713,6 +727,7 @@ type Error struct {
 	Shortfall    *events.Shortfall `json:"shortfall,omitzero"`
 	Mismatch     *Mismatch         `json:"mismatch,omitzero"`
 	NotReplaced  events.EffectID   `json:"not_replaced,omitzero"`
+	DueTo        Cause             `json:"due_to,omitzero"`
 }
 
 func (*Error) Error() string { panic(0) }
@@ -789,11 +804,13 @@ func (*FieldFilter) UnmarshalJSON(text []byte) error { panic(0) }
 func FieldText(value events.Raw) string              { panic(0) }
 
 type Finding struct {
-	ID       string   `json:"id"`
-	Severity Severity `json:"severity"`
-	Message  string   `json:"message"`
-	Remedy   string   `json:"remedy,omitzero"`
-	Node     string   `json:"node,omitzero"`
+	ID       string        `json:"id"`
+	Severity Severity      `json:"severity"`
+	Message  string        `json:"message"`
+	Remedy   string        `json:"remedy,omitzero"`
+	Node     string        `json:"node,omitzero"`
+	Tenant   events.Tenant `json:"tenant,omitzero"`
+	Advice   string        `json:"advice,omitzero"`
 }
 
 type FinishRequest struct {
@@ -1068,6 +1085,8 @@ type Mismatch struct {
 	Replaceable   bool            `json:"replaceable,omitzero"`
 	Stopped       bool            `json:"stopped,omitzero"`
 	Reverts       bool            `json:"reverts,omitzero"`
+	Withdrawn     bool            `json:"withdrawn,omitzero"`
+	KeysUsedUp    bool            `json:"keys_used_up,omitzero"`
 }
 
 func NameOf(t events.Tenant, p events.Principal) string { panic(0) }
@@ -1303,6 +1322,7 @@ type Pending struct {
 	ExpiresAt     events.Instant               `json:"expires_at"`
 	Statement     string                       `json:"statement"`
 	DenyStatement string                       `json:"deny_statement"`
+	ShortReason   *string                      `json:"short_reason,omitzero"`
 	Approvals     []events.Actor               `json:"approvals,omitempty"`
 	Needed        int                          `json:"needed,omitzero"`
 	Quorums       []Quorum                     `json:"quorums,omitempty"`
@@ -1754,6 +1774,7 @@ type StepVerdict struct {
 	Superseded *Superseded     `json:"superseded,omitzero"`
 	Remedies   []Remedy        `json:"remedies,omitempty"`
 	Obstacles  []Obstacle      `json:"obstacles,omitempty"`
+	Instead    string          `json:"instead,omitzero"`
 }
 
 func (*StepVerdict) Remedy(verb Verb, replace bool) *Remedy     { panic(0) }

@@ -15,12 +15,13 @@ import (
 )
 
 type Config struct {
-	RequestBytes int64
-	RecordBytes  int64
-	DenialBytes  int64
-	Replicas     int
-	Listener     *nats.Conn
-	Purger       purger
+	RequestBytes       int64
+	RecordBytes        int64
+	DenialBytes        int64
+	Replicas           int
+	QueuedPerPrincipal int64
+	Listener           *nats.Conn
+	Purger             purger
 }
 
 func (Config) RequestStream() jetstream.StreamConfig                     { panic(0) }
@@ -31,10 +32,11 @@ type Denials struct {
 	_ []int
 }
 
-func (*Denials) Off() string                                { panic(0) }
-func (*Denials) Dropped() uint64                            { panic(0) }
-func (*Denials) Noting(serve endpoint.Serve) endpoint.Serve { panic(0) }
-func (*Denials) Run(ctx context.Context)                    { panic(0) }
+func (*Denials) Off() string                                  { panic(0) }
+func (*Denials) Dropped() uint64                              { panic(0) }
+func (*Denials) Noting(serve endpoint.Serve) endpoint.Serve   { panic(0) }
+func (*Denials) Note(r endpoint.Request, refusal *wire.Error) { panic(0) }
+func (*Denials) Run(ctx context.Context)                      { panic(0) }
 func (*Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRequest) (wire.List[wire.Denial], error) {
 	panic(0)
 }
@@ -60,12 +62,16 @@ func (*Intake) FindNewest(ctx context.Context, q Query, withQueue bool) (Newest,
 func (*Intake) OpenDenials(ctx context.Context) (all []*wire.Denial, err error)         { panic(0) }
 func (*Intake) CloseDenial(d *wire.Denial)                                              { panic(0) }
 func (*Intake) TakeDiscarded() (all []*wire.Denial)                                     { panic(0) }
+func (*Intake) Overflows() (all []Overflow)                                             { panic(0) }
 func (*Intake) RunRepairs(ctx context.Context, logFormat func() int, report func(trouble string)) {
 	panic(0)
 }
 func (*Intake) AddRestored(m archive.Message) { panic(0) }
 func (*Intake) ClearRestored()                { panic(0) }
 func (*Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
+	panic(0)
+}
+func (*Intake) RunWithRestored(ctx context.Context, restored []archive.Message, forget func(subject string)) {
 	panic(0)
 }
 func (*Intake) LogStops(ctx context.Context, tenant events.Tenant) error                   { panic(0) }
@@ -81,6 +87,13 @@ func NewDenials(ctx context.Context, js jetstream.JetStream, c Config, now func(
 type Newest struct {
 	IsQueued bool
 	Denial   *wire.Denial
+}
+
+type Overflow struct {
+	Tenant       events.Tenant    `json:"tenant,omitzero"`
+	Principal    events.Principal `json:"principal,omitzero"`
+	IsWholeQueue bool             `json:"whole_queue,omitzero"`
+	At           events.Instant   `json:"at"`
 }
 
 type Query struct {
@@ -103,11 +116,15 @@ func ReadQueue(ctx context.Context, js jetstream.JetStream, from uint64) (all []
 
 type Undecided struct {
 	aggregate.Caller
-	Seq       uint64
-	QueuedAt  events.Instant
-	Operation events.OperationName
-	TaskID    events.TaskID
-	ExpiresAt events.Instant
+	Seq          uint64
+	QueuedAt     events.Instant
+	Operation    events.OperationName
+	TaskID       events.TaskID
+	ExpiresAt    events.Instant
+	Version      int64
+	RunID        events.RunID
+	CausalID     events.CausalID
+	IsCorrection bool
 }
 
 type acceptor interface {

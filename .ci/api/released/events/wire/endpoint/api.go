@@ -48,6 +48,7 @@ type Service struct {
 }
 
 func (*Service) Share(with Shared)                                         { panic(0) }
+func (*Service) OnDrop(f func(Request))                                    { panic(0) }
 func (*Service) Add(verb wire.Verb, serve Serve) error                     { panic(0) }
 func (*Service) Listen(name wire.Verb, subjects string, serve Serve) error { panic(0) }
 func (*Service) Ask(serve Serve, r Request) (any, *wire.Error)             { panic(0) }
