@@ -89,6 +89,14 @@ func TestFormat7StaysReadable(t *testing.T) {
 		events.TypeCallEnded, events.TypeStepReopened, events.TypeNodeStopped, events.TypePayloadShredded)
 }
 
+// TestFormat8StaysReadable checks that a log in format 8 uses only the events and fields that
+// version 0.8.0 understands.
+func TestFormat8StaysReadable(t *testing.T) {
+	checkFormatStaysReadable(t, 8, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived,
+		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed,
+		events.TypeCallEnded, events.TypeStepReopened, events.TypeNodeStopped, events.TypePayloadShredded)
+}
+
 // checkFormatStaysReadable validates random logs in the given format against that format's released
 // schemas. The logs must cover every event type except those in `absent`, which no random command
 // produces.

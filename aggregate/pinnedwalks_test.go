@@ -22,7 +22,7 @@ import (
 )
 
 // newestReleasedFormat is the log format of the newest release.
-const newestReleasedFormat = 7
+const newestReleasedFormat = 8
 
 var recordWalks = flag.Bool("record-walks", false, "write the missing testdata/formatN.walks.json files")
 
@@ -259,6 +259,14 @@ func doRareCommands(w *rehearsal.World) {
 	w.Do(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: unknown, Reason: "accepted"})
 	w.Do(w.Settle(rehearsal.Operator, late, events.OutcomeSucceeded))
 	accept(late)
+	if w.State.Format() >= 8 {
+		spooled := w.Report(unknown, events.OutcomeUnknown, nil)
+		spooled.AuditIncomplete = true
+		w.Do(spooled)
+		w.AddControls()
+		w.Do(w.Approve(rehearsal.Ann, w.Do(submitExtra("wire", `{"account":"a","amount":1}`, "rare", "approved")).EffectID))
+		w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy + extraPolicies})
+	}
 
 	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "extras", ExpiresAt: w.At.Add(100 * time.Hour).String()}))
 	w.Do(aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "rare", Reason: "stop"})
