@@ -158,7 +158,7 @@ func TestPythonOnceInApplications(t *testing.T) {
 func TestPythonOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7} {
+	for _, r := range []release{release6, release7, release8} {
 		t.Run(r.version, r.sharePythonKeys)
 	}
 }

@@ -81,7 +81,7 @@ func TestTypeScriptOnceUnderTestRunners(t *testing.T) {
 func TestTypeScriptOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7} {
+	for _, r := range []release{release6, release7, release8} {
 		t.Run(r.version, r.shareTypeScriptKeys)
 	}
 }
