@@ -47,7 +47,10 @@ var errCannotSetClock = errors.New("the clock of a process cannot be set here")
 
 // startWithClock starts a process whose wall clock can be set. The vDSO is patched before the
 // process executes its first instruction, so no thread can be running the patched code.
-func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
+func startWithClock(cmd *exec.Cmd) (*wallClock, error) { return startWithOffset(cmd, 0) }
+
+// startWithOffset is like [startWithClock], but the clock has an offset from the start.
+func startWithOffset(cmd *exec.Cmd, offset time.Duration) (c *wallClock, err error) {
 	runtime.LockOSThread() // ptrace calls must come from one thread
 	defer runtime.UnlockOSThread()
 	if cmd.SysProcAttr == nil {
@@ -76,6 +79,9 @@ func startWithClock(cmd *exec.Cmd) (c *wallClock, err error) {
 		return nil, err
 	}
 	c.offset = at + int64(len(clockGettimePatch)) - 8
+	if err := c.setOffset(offset); err != nil {
+		return nil, err
+	}
 	return c, syscall.PtraceDetach(pid)
 }
 

@@ -12,13 +12,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/miniotest"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
 
 const s3BucketURL = "https://your-bucket.s3.us-east-1.amazonaws.com"
 
-var s3Secrets = map[string]string{"S3_ACCESS_KEY_ID": "minio-test-user", "S3_SECRET_ACCESS_KEY": "minio-test-password"}
+var s3Secrets = map[string]string{"S3_ACCESS_KEY_ID": miniotest.AccessKey, "S3_SECRET_ACCESS_KEY": miniotest.SecretKey}
 
 // newS3Client returns a client that signs its requests with s3Secrets.
 func newS3Client(t *testing.T, address string) apiClient {
@@ -37,9 +38,7 @@ func newS3Client(t *testing.T, address string) apiClient {
 func startMinIO(t *testing.T, settings ...string) apiClient {
 	address := freeAddress()
 	cmd := newServerCommand(t.TempDir(), installedPath(t, "conda/bin/minio"), "server", "--address", address, "data")
-	cmd.Env = append(cmd.Env, "MINIO_ROOT_USER="+s3Secrets["S3_ACCESS_KEY_ID"], "MINIO_ROOT_PASSWORD="+s3Secrets["S3_SECRET_ACCESS_KEY"],
-		"MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
-		"MINIO_CI_CD=1") // Allow MinIO to run on a small, shared disk.
+	cmd.Env = append(cmd.Env, miniotest.ServerEnv()...)
 	cmd.Env = append(cmd.Env, settings...)
 	store := newS3Client(t, address)
 	startServer(t, cmd, store.newHealthCheck("/"))
