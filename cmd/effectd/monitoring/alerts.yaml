@@ -18,7 +18,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} does not trust its log, so it is not writing entries or sending effects."
-      # The system clock jumped.
+      # The node's system clock jumped. On the leader, that blocks writes.
       # Action: Correct the clock. See docs/operations/troubleshooting.md#the-clock-is-not-trusted.
       - alert: EffectdClockNotTrusted
         expr: effectd_clock_trusted == 0
