@@ -94,6 +94,7 @@ func (r *receiver) send(ctx context.Context, n *Notice) (retryAfter time.Duratio
 		return 0, errors.New("notify.url is not a valid URL")
 	}
 	request.Header = headers
+	request.Close = true // a kept connection would outlast a change of the receiver's address
 	response, err := r.client.Do(request)
 	var failed *url.Error
 	if errors.As(err, &failed) {
