@@ -46,8 +46,8 @@ type Shot interface {
 
 // An Adapter performs effects of one kind, such as HTTP requests or file writes.
 type Adapter interface {
-	// Render builds the request without performing any I/O. An error means that the effect can
-	// never be sent. Error messages never include payload or secret values.
+	// Render builds the request without performing any I/O. An error means that the effect cannot
+	// be sent with these secrets. Error messages never include payload or secret values.
 	Render(s Send) (Shot, error)
 }
 

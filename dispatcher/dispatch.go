@@ -86,6 +86,10 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	if errors.As(err, &missing) && t.waitsForService {
 		return d.awaitSecret(t, missing)
 	}
+	if errors.As(err, new(certificateError)) && t.waitsForService {
+		d.markUnreachable(t, ready, err.Error())
+		return actionRequeue
+	}
 	if err != nil {
 		return d.abandon(ctx, e, err)
 	}

@@ -62,6 +62,9 @@ func (h HTTP) newRequest(call operation.Call) (*httpRequest, error) {
 	if err == nil {
 		r.endpoint, err = h.endpoints.get(call, h.RootCAs)
 	}
+	if err == nil && r.endpoint.chain != nil {
+		err = checkChain(call.Transport.TLS.Cert, r.endpoint.chain, h.Now())
+	}
 	return r, err
 }
 

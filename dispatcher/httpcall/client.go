@@ -37,6 +37,10 @@ type Client struct {
 // concurrency that an operation can have.
 const maxIdleConns = 1024
 
+// maxConnectionAge is how long a connection is used, however busy it is, so that a change in DNS is
+// followed (invariant H9).
+const maxConnectionAge = time.Minute
+
 // originState holds a Client's state for one origin.
 type originState struct {
 	sessions tls.ClientSessionCache
@@ -82,11 +86,12 @@ func (s *originState) takeIdle(opts Options) *connection {
 }
 
 // putIdle adds a connection to the idle pool after a request has completed cleanly. The connection
-// is closed if it is still idle after keepAlive.
+// is closed if it is still idle after keepAlive, or once it is too old.
 func (s *originState) putIdle(conn *connection, now time.Time, keepAlive time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.idle) >= maxIdleConns {
+	keepAlive = min(keepAlive, conn.retiresAt.Sub(now))
+	if len(s.idle) >= maxIdleConns || keepAlive <= 0 {
 		conn.close(true)
 		return
 	}

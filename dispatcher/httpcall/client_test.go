@@ -24,9 +24,11 @@ func optionsWithClient(c *Client) Options {
 	return opts
 }
 
+const testKeepAlive = maxConnectionAge - time.Second
+
 // newKeepAliveClient returns a client that reuses connections, and closes them when the test ends.
 func newKeepAliveClient(t *testing.T) *Client {
-	c := &Client{KeepAlive: time.Hour}
+	c := &Client{KeepAlive: testKeepAlive}
 	t.Cleanup(func() {
 		for _, state := range c.origins {
 			for _, conn := range slices.Clone(state.idle) {
@@ -146,8 +148,8 @@ func TestConnectionIsReusedOnlyWhenSafe(t *testing.T) {
 		whileIdle   func(*net.TCPConn)
 		connections int
 	}{
-		"clean exchange":    {response: okResponse, idle: time.Hour - 1, connections: 1},
-		"idle too long":     {response: okResponse, idle: time.Hour, connections: 2},
+		"clean exchange":    {response: okResponse, idle: testKeepAlive - 1, connections: 1},
+		"idle too long":     {response: okResponse, idle: testKeepAlive, connections: 2},
 		"Connection: close": {response: "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n", connections: 2},
 		"HTTP/1.0":          {response: "HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n", connections: 2},
 		"trailing bytes":    {response: okResponse + "x", connections: 2},
@@ -177,6 +179,48 @@ func TestConnectionIsReusedOnlyWhenSafe(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A busy connection is replaced after a minute, but its last exchange may take longer (invariant H9).
+func TestConnectionIsRetiredAfterAMinute(t *testing.T) {
+	began := time.Now()
+	var elapsed, duringExchange atomic.Int64
+	s := serve(t, func(s *fakeService, c *net.TCPConn) {
+		for s.readRequest(c) != nil {
+			elapsed.Add(duringExchange.Load())
+			_, _ = io.WriteString(c, okResponse)
+		}
+	})
+	opts := Options{Client: newKeepAliveClient(t), Now: func() time.Time { return began.Add(time.Duration(elapsed.Load())) }, Deadline: began.Add(time.Hour)}
+	for probes, step := range []struct {
+		at, takes   time.Duration
+		connections int
+	}{
+		{0, 0, 1}, {30 * time.Second, 0, 1}, {50 * time.Second, 0, 1}, {time.Minute, 0, 2}, {90 * time.Second, time.Minute, 2}, {150 * time.Second, 0, 3},
+	} {
+		elapsed.Store(int64(step.at))
+		duringExchange.Store(int64(step.takes))
+		wantResult(t, doCall(t, newPostCall(s.url()), opts), Answered, "")
+		if got := s.connectionCount() - probes; got != step.connections {
+			t.Fatalf("connections after %v = %d, want %d", step.at, got, step.connections)
+		}
+	}
+}
+
+// The server does not check the certificate again on a connection that it has accepted (invariant H11).
+func simulateCertificateExpiryOnOpenConnection(t *testing.T) string {
+	s, trusting := newTLSStateServer(t, &tls.Config{ClientAuth: tls.RequireAnyClientCert})
+	client, now, cert := newKeepAliveClient(t), time.Now(), s.TLS.Certificates[0]
+	cert.Leaf = &x509.Certificate{NotAfter: now.Add(time.Second), PublicKey: s.Certificate().PublicKey}
+	client.RootCAs, client.Certificate = trusting.RootCAs, &cert
+	opts := Options{Client: client, Now: func() time.Time { return now }, Deadline: now.Add(time.Hour)}
+	assertResponseBody(t, doCall(t, newPostCall(s.URL), opts), "full with certificate")
+	now = now.Add(time.Second)
+	got := doCall(t, newPostCall(s.URL), opts)
+	if want := "the client certificate in tls.cert expired at"; !strings.Contains(got.Detail, want) {
+		t.Errorf("detail = %q, want %q", got.Detail, want)
+	}
+	return documentedOutcome(got)
 }
 
 // simulateCloseOnReusedConnection sends a request on a reused connection, which the service then

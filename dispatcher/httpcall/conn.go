@@ -29,7 +29,7 @@ func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
 	began := opts.Now()
-	conn, err := connect(ctx, to, opts)
+	conn, err := connect(ctx, to, opts, began)
 	if err == nil {
 		err = conn.awaitCertificateAlert(ctx, 2*opts.Now().Sub(began), opts)
 	}
@@ -70,11 +70,16 @@ func (c *Conn) take(to origin, opts Options) *connection {
 }
 
 // connect returns one of the client's idle connections, or opens a new connection.
-func connect(ctx context.Context, to origin, opts Options) (*connection, error) {
+func connect(ctx context.Context, to origin, opts Options, now time.Time) (*connection, error) {
 	if conn := opts.Client.getOriginState(to).takeIdle(opts); conn != nil {
 		return conn, nil
 	}
-	return dial(ctx, to, opts)
+	conn, err := dial(ctx, to, opts)
+	if err == nil {
+		conn.retiresAt = now.Add(maxConnectionAge)
+		conn.idleUntil = conn.retiresAt
+	}
+	return conn, err
 }
 
 // minAlertWait is the minimum time to wait for a server to reject a client certificate.

@@ -48,9 +48,8 @@ type connection struct {
 	// not yet responded to a request on this connection.
 	certificateRequested bool
 
-	// idleUntil is the time after which the connection can no longer be reused. It is zero until
-	// the first request has completed.
-	idleUntil time.Time
+	retiresAt time.Time   // no request begins on the connection from this time on
+	idleUntil time.Time   // the end of the current idle period, which is not later than that
 	expiry    *time.Timer // closes the connection if it stays idle for too long
 }
 
@@ -58,7 +57,7 @@ type connection struct {
 // expired, the peer has not closed the connection, and there is no unread data. As a side effect,
 // it sets the connection's deadline.
 func (c *connection) isUsable(opts Options) bool {
-	if !c.idleUntil.IsZero() && !opts.Now().Before(c.idleUntil) {
+	if !opts.Now().Before(c.idleUntil) {
 		return false
 	}
 	if c.stream.SetDeadline(opts.Deadline) != nil {
@@ -72,15 +71,19 @@ func (c *connection) isUsable(opts Options) bool {
 	return n == 0 && errors.Is(err, os.ErrDeadlineExceeded) && c.stream.SetDeadline(opts.Deadline) == nil
 }
 
-// send writes the request once. It checks the deadline immediately before writing the first byte
-// (invariant H2).
+// send writes the request once. It checks the deadline and the client certificate immediately before
+// writing the first byte (invariants H2 and H11).
 func (c *connection) send(ctx context.Context, wire []byte, opts Options) error {
 	c.writtenBefore = c.tcp.written.Load()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if !opts.Now().Before(opts.Deadline) {
+	now := opts.Now()
+	if !now.Before(opts.Deadline) {
 		return errDeadline
+	}
+	if cert := opts.Client.Certificate; cert != nil && cert.Leaf != nil && !now.Before(cert.Leaf.NotAfter) {
+		return errors.New("the client certificate in tls.cert expired at " + cert.Leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
 	_, err := c.stream.Write(wire)
 	return err

@@ -11,7 +11,7 @@ import (
 
 // Do sends the request at most once and returns an [Answer] that reports only what is known for
 // certain about the result. It returns by the deadline, or soon after ctx is canceled. The package
-// documentation lists its guarantees (invariants H1 to H10).
+// documentation lists its guarantees (invariants H1 to H11).
 func Do(ctx context.Context, call Call, opts Options) Answer { return send(ctx, nil, call, opts) }
 
 // send implements [Do] and [Conn.Do]. It uses the pre-opened connection if one is given and is
@@ -26,14 +26,15 @@ func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	if err != nil {
 		return newNotSentAnswer(err)
 	}
-	if !opts.Now().Before(opts.Deadline) {
+	began := opts.Now()
+	if !began.Before(opts.Deadline) {
 		return newNotSentAnswer(errDeadline)
 	}
 	ctx, cancel := context.WithDeadline(ctx, opts.Deadline)
 	defer cancel()
 	conn := ahead.take(request.origin, opts)
 	if conn == nil {
-		if conn, err = connect(ctx, request.origin, opts); err != nil {
+		if conn, err = connect(ctx, request.origin, opts, began); err != nil {
 			return newNotSentAnswer(err)
 		}
 	}

@@ -30,10 +30,13 @@
 //	H8  [Answer.Detail] describes the error, but never includes values from the request or
 //	    the response.
 //	H9  A connection is reused only if its last exchange was complete, it has no unread
-//	    data, and it has been idle for less than [Client.KeepAlive]. A failure on a reused
-//	    connection proves no more than the same failure on a new connection.
+//	    data, it has been idle for less than [Client.KeepAlive], and it is less than a minute
+//	    old. A failure on a reused connection proves no more than the same failure on a new
+//	    connection.
 //	H10 TLS sessions and idle connections belong to one Client and one origin. A resumed
 //	    session never carries early data.
+//	H11 No request is written once the client's certificate has expired, even on a connection
+//	    or in a session that the server accepted earlier.
 //
 // The following table shows the result in each situation:
 //
@@ -43,6 +46,7 @@
 //	TLS handshake or certificate failure         NotSent             only the handshake was sent
 //	the proxy is unreachable or refuses CONNECT  NotSent             no tunnel was opened
 //	TLS alert about the client certificate       NotSent             see invariant H3
+//	the client certificate has expired           NotSent             see invariant H11
 //	deadline or cancellation before the Write    NotSent             see invariant H2
 //	the Write fails after 0 bytes                NotSent             the peer reset the connection
 //	failure after a partial Write                Lost response_lost  the service may still act on it

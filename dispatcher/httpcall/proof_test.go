@@ -71,6 +71,7 @@ func TestDocumentedOutcomes(t *testing.T) {
 			}
 			return other
 		},
+		"the client certificate has expired": simulateCertificateExpiryOnOpenConnection,
 		"the server aborts the handshake because of the client certificate": func(t *testing.T) string {
 			s, trusting, _ := newClientAuthServer(t, tls.VersionTLS13, tls.RequireAnyClientCert)
 			return documentedOutcome(doCall(t, newPostCall(s.URL), trusting))
