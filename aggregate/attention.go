@@ -27,7 +27,8 @@ type Wait struct {
 	Since  events.Instant // since when its operation has been held without progress
 	// WillExpire is set if the effect's turn comes after its expiry, at the pace that is observed.
 	WillExpire bool
-	// HasOldSecrets is set if the service rejects the secrets of the permit, and they have been replaced.
+	// HasOldSecrets is set if the service rejects the secrets of the permit, and they have been replaced,
+	// or if their client certificate has expired. Waiting helps in neither case.
 	HasOldSecrets bool
 	// HeldResources are the resources of the effect's route whose own waits need attention. It is set for
 	// their effects, and for a stand-in, whose other fields then describe the remaining effects.

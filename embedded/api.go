@@ -88,6 +88,7 @@ func (a apiNode) serveAsTokenUser(ctx context.Context, token events.Digest, r en
 	r.Tenant, r.Principal, r.Subject = user.Tenant, user.Principal, wire.APISubject(user.Tenant, user.Principal, r.Verb)
 	r.TokenID = events.TokenID(token)
 	a.node.monitor.Credentials.RecordUse(r.TokenID, a.node.ledger.Instant())
+	a.node.queue.refusals.producers.TokenUsed(user, r.TokenID)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer a.node.tokens.add(token, cancel, a.isTokenValid)()

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -31,9 +32,13 @@ func newFormerTokens() *formerTokens {
 // NoteRefusal records a denial if the ledger has issued the token. A stranger can therefore neither store
 // anything, nor cast suspicion on a user.
 func (a apiNode) NoteRefusal(ctx context.Context, token events.Digest, r endpoint.Request, refusal *wire.Error) {
-	if a.wasIssued(ctx, token, events.ActorOf(r.Tenant, r.Principal)) {
-		r.TokenID = events.TokenID(token)
-		a.node.queue.denials.Note(r, refusal)
+	if !a.wasIssued(ctx, token, events.ActorOf(r.Tenant, r.Principal)) {
+		return
+	}
+	r.TokenID = events.TokenID(token)
+	a.node.queue.denials.Note(r, refusal)
+	if refusal.Code == wire.Unauthenticated {
+		a.node.noteRefusedProducer(attention.RefusalCause{Tenant: r.Tenant, Principal: r.Principal, Code: refusal.Code, TokenID: r.TokenID})
 	}
 }
 

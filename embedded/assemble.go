@@ -93,12 +93,13 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.consumers = provision.Load(d.Home.Dir(), n.logger)
 	n.rules = n.newRuleSyncer()
 	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
+	n.secret = hideExpiredPrevious(n.secret, n.ledger.State)
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
 	n.held = &holdreason.Annotator{Dispatcher: n.sending.effects, State: n.newestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,
 		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger, Fingerprint: n.sending.currentFingerprint,
-		EachHeldResource: n.sending.effects.EachHeldResource}
+		EachHeldResource: n.sending.effects.EachHeldResource, IsBlocked: n.isBlocked, InvalidCertificate: n.describeInvalidCertificate}
 	if n.connections.IsShared() {
 		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
 			self: n.self.Incarnation, own: n.buildReport, credentials: &n.monitor.Credentials, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
@@ -124,6 +125,9 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.queue.intake = intake.New(ctx, n.js, queue, commands, denials, n.logger)
 	n.queue.indexRestoredRequests()
 	n.loadRefusals()
+	if own := n.connections.Server; own != nil {
+		own.OnExpiredUser(n.noteExpiredUser)
+	}
 	if off := n.queue.intake.Off(); off != "" {
 		n.logger.Warn("the request queue is disabled", "reason", off)
 	}
@@ -133,7 +137,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
 	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: tracer(d.Options),
 		hasStoppedWork: func() bool { return n.working.Err() != nil }, isStillLeader: n.isStillLeader,
-		denials: denials.Noting, dropped: n.denyUnanswerable, replied: newReplyObserver(n.monitor), log: n.logger}
+		denials: denials.Noting, dropped: n.denyUnanswerable, replied: n.observeReply, log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
 	n.formerTokens = newFormerTokens()
 	n.archiver = n.newArchiver()

@@ -26,7 +26,8 @@ func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout t
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.currentFingerprint,
-		Concurrency: monitor.AdviseOnConcurrency, OperationFiles: n.dir.Home.OperationFiles, Units: n.dir.Config.DisplayUnits()}
+		Concurrency: monitor.AdviseOnConcurrency, OperationFiles: n.dir.Home.OperationFiles, Units: n.dir.Config.DisplayUnits(),
+		Refusals: n.allRefusals(), InvalidCertificate: n.describeInvalidCertificate}
 	queueErr := n.addRequests(ctx, &x, timeout/2)
 	report, err := x.Report(ctx, c)
 	return report, errors.Join(queueErr, err)
@@ -91,14 +92,21 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 	if s.Format() < 6 {
 		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; run effectd ledger upgrade")
 	}
+	if n.peers != nil {
+		n.peers.refreshReports(ctx)
+	}
 	outage := n.checkQueue(ctx)
 	report, err := n.findAttention(ctx, &c, attentionTimeout)
-	if err != nil {
+	failure, failedAt := n.checkStore()
+	if err != nil && failure == "" {
 		n.logger.Warn("cannot determine what needs attention", "error", err)
 		return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read everything that may need attention; run effectd ledger status, and retry the request")
 	}
 	reply := report.Reply()
 	reply.MayOmit = n.omissionsOfLog()
+	if failure != "" {
+		reply.Items = slices.Insert(reply.Items, 0, attention.FailedStore(failedAt, failure))
+	}
 	if usage := n.describeStorageAbove(1); usage != "" {
 		reply.Items = append(reply.Items, attention.FullStorage(s.Head().Time, usage))
 	}

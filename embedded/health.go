@@ -44,6 +44,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 			n.monitor.Refusals.Forget()
 		}
 		n.checkHeadSigning()
+		n.checkStore()
 		n.saveRefusals()
 		v := n.healthSnapshot()
 		if v.ExplainsRefusals() {
@@ -113,25 +114,23 @@ func filterAppendFailure(ctx context.Context, err error) error {
 	return nil
 }
 
-// newReplyObserver returns a callback that records each reply in m.
-func newReplyObserver(m *monitor.Monitor) func(context.Context, endpoint.Request, *wire.Error) {
-	return func(ctx context.Context, r endpoint.Request, refusal *wire.Error) {
-		if refusal != nil {
-			m.Refused(refusal.Code)
+// recordReply records a reply in m.
+func recordReply(ctx context.Context, m *monitor.Monitor, r endpoint.Request, refusal *wire.Error) {
+	if refusal != nil {
+		m.Refused(refusal.Code)
+	}
+	switch {
+	case refusal != nil && refusal.Code == wire.CapacityExhausted:
+		var request struct {
+			Operation events.OperationName `json:"operation"`
 		}
-		switch {
-		case refusal != nil && refusal.Code == wire.CapacityExhausted:
-			var request struct {
-				Operation events.OperationName `json:"operation"`
-			}
-			// The error is ignored, because not every request specifies an operation.
-			_ = json.Unmarshal(r.Body, &request)
-			m.Refusals.Full(request.Operation, refusal)
-		case ctx.Err() == nil:
-			// Skip the reply if ctx is canceled, because then the caller has given up or the node
-			// is stopping.
-			m.Refusals.Replied(r.Verb, refusal)
-		}
+		// The error is ignored, because not every request specifies an operation.
+		_ = json.Unmarshal(r.Body, &request)
+		m.Refusals.Full(request.Operation, refusal)
+	case ctx.Err() == nil:
+		// Skip the reply if ctx is canceled, because then the caller has given up or the node
+		// is stopping.
+		m.Refusals.Replied(r.Verb, refusal)
 	}
 }
 

@@ -83,6 +83,7 @@ type Node struct {
 	webCert     atomic.Pointer[site.ServerCert] // nil unless the API or the console uses TLS and the NATS server is external
 
 	formerTokens *formerTokens
+	storeFault   storeFault
 
 	consumers          *provision.Registry
 	recreatedConsumers atomic.Pointer[[]monitor.RecreatedConsumer] // nil until the first inspection

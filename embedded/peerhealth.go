@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -45,6 +46,8 @@ type nodeReport struct {
 	Equipment    *equipment         `json:"equipment,omitzero"`
 	// TaskRefusals are the refusals that the node has decided as the leader.
 	TaskRefusals []monitor.TaskRefusal `json:"task_refusals,omitempty"`
+	// Refusals are the node's refusals of producers that need attention.
+	Refusals []attention.Refusal `json:"refusals,omitempty"`
 	// LogFormat is the newest format that the node can write. Releases before format 5 omit it.
 	LogFormat int                 `json:"log_format,omitzero"`
 	Replaced  marks.ReplacedNodes `json:"replaced,omitempty"`

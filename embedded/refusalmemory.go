@@ -16,15 +16,17 @@ import (
 
 // A refusalMemory keeps across a restart the warnings about refused requests, which the log does not show.
 type refusalMemory struct {
-	saved savedRefusals // what the file contains; only [Node.saveRefusals] uses it after the start
+	saved     savedRefusals // what the file contains; only [Node.saveRefusals] uses it after the start
+	producers attention.Refusals
 
 	mu     sync.Mutex
 	losses []attention.Loss
 }
 
 type savedRefusals struct {
-	Tasks  []monitor.TaskRefusal `json:"tasks,omitempty"`
-	Losses []attention.Loss      `json:"lost_denials,omitempty"`
+	Tasks     []monitor.TaskRefusal `json:"tasks,omitempty"`
+	Losses    []attention.Loss      `json:"lost_denials,omitempty"`
+	Producers []attention.Refusal   `json:"producers,omitempty"`
 }
 
 func (n *Node) refusalsFile() string { return filepath.Join(n.dir.Home.Dir(), "refusals.json") }
@@ -35,13 +37,14 @@ func (n *Node) loadRefusals() {
 	if text, err := os.ReadFile(n.refusalsFile()); err == nil && json.Unmarshal(text, &saved) == nil {
 		n.queue.refusals.saved, n.queue.refusals.losses = saved, saved.Losses
 		n.monitor.Tasks.Restore(saved.Tasks)
+		n.queue.refusals.producers.Restore(saved.Producers)
 	}
 }
 
 // saveRefusals writes the file if the warnings have changed.
 func (n *Node) saveRefusals() {
-	m, now := &n.queue.refusals, savedRefusals{n.monitor.Tasks.Recent(n.ledger.Instant()), n.lostDenials()}
-	if slices.Equal(now.Tasks, m.saved.Tasks) && slices.Equal(now.Losses, m.saved.Losses) {
+	m, now := &n.queue.refusals, savedRefusals{n.monitor.Tasks.Recent(n.ledger.Instant()), n.lostDenials(), n.ownRefusals()}
+	if slices.Equal(now.Tasks, m.saved.Tasks) && slices.Equal(now.Losses, m.saved.Losses) && slices.Equal(now.Producers, m.saved.Producers) {
 		return
 	}
 	m.saved = now

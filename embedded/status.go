@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/events"
@@ -173,6 +174,7 @@ func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
 	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.Memory().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)
 	r.Equipment, r.TokenUses = n.equipment.Load(), v.TokenUses()
+	r.Refusals = attention.LatestRefusals(n.ownRefusals())
 	local := v.LocalFindings()
 	r.Findings = monitor.List(local, r.Node)
 	r.Troubles, r.Warnings = monitor.Lines(local, func(monitor.Finding) bool { return true })

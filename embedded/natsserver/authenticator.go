@@ -21,6 +21,7 @@ type authenticator struct {
 	table      atomic.Pointer[keyTable]
 	loaded     chan struct{} // closed once the user list has been loaded
 	markLoaded func()
+	onExpired  atomic.Pointer[func(events.User)] // see [Server.OnExpiredUser]
 
 	mu       sync.Mutex // serializes table updates
 	accounts map[string]*server.Account
@@ -75,9 +76,13 @@ func (a *authenticator) Check(c server.ClientAuthentication) bool {
 	}
 	var deadline time.Time // zero means no deadline
 	if id.until != 0 {
-		if deadline = id.until.Time(); !time.Now().Before(deadline) {
-			return false
+		deadline = id.until.Time()
+	}
+	if now := time.Now(); !deadline.IsZero() && !now.Before(deadline) {
+		if f := a.onExpired.Load(); f != nil && id.user.Expired(events.InstantOf(now)) {
+			(*f)(id.user)
 		}
+		return false
 	}
 	// Set the permissions in a separate, earlier call. `RegisterUser` does not report an error if
 	// it fails to add the client to the account, and the permissions must apply even then.
@@ -153,6 +158,10 @@ func (a *authenticator) users() (users []events.User) {
 	}
 	return users
 }
+
+// OnExpiredUser registers f to be called when an expired user is refused a connection, after proving that
+// they have their key. f must not block.
+func (s *Server) OnExpiredUser(f func(events.User)) { backendOf(s).authenticator.onExpired.Store(&f) }
 
 // SetUsers replaces the user list. It disconnects the users who were removed or changed, and does
 // not affect other connections. If the list is invalid, it returns all of the errors and changes

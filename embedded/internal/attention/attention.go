@@ -30,6 +30,8 @@ type Sources struct {
 	// Waits tells why admitted effects wait, and Fingerprint with which secrets they would be sent.
 	Waits       func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
 	Fingerprint func(*operation.Contract) events.Digest
+	// InvalidCertificate, if set, tells why a contract's client certificate cannot be used, or returns "".
+	InvalidCertificate func(*operation.Contract) string
 	// Concurrency, if set, tells how a higher `concurrency` would send an operation's backlog in time.
 	Concurrency    func(s *aggregate.State, name events.OperationName, file string, now events.Instant) []wire.AttentionChoice
 	OperationFiles func() (contracts, others []string, err error)
@@ -39,6 +41,8 @@ type Sources struct {
 	Close   func(*wire.Denial)
 	Losses  []Loss
 	Stuck   []Stuck
+	// Refusals are those of all nodes.
+	Refusals []Refusal
 	// LowStorage describes the storage that may have no room for a new effect, or is "".
 	LowStorage string
 }
@@ -48,6 +52,7 @@ type Sources struct {
 type Item struct {
 	wire.AttentionItem
 	Tenant    events.Tenant
+	Producer  events.Principal  // set if the item is about a producer's refusals, and has no operation
 	IsDropped bool              // all of its effects count as dropped steps
 	IsOverdue bool              // some of its requests expired in the queue
 	Samples   []events.EffectID // some of its effects
@@ -71,6 +76,14 @@ func (i *Item) composeMessage() {
 		}
 	}
 	i.Message = joinClauses(append(parts, i.risks...))
+}
+
+// Subject names what the item is about, as the start of a line.
+func (i Item) Subject() string {
+	if i.Producer != "" {
+		return string(i.Cause)
+	}
+	return cmp.Or(string(i.Operation), "no registered operation")
 }
 
 // DescribeAmounts returns the item's amounts and those of its corrections, or "" if it has neither.
@@ -110,7 +123,7 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 	b.fullQuotas = b.findFullQuotas(c)
 	b.addQuotaItems()
 	denied := b.deniedItems()
-	for _, item := range append(b.queuedItems(), denied...) {
+	for _, item := range slices.Concat(b.queuedItems(), denied, b.refusedItems()) {
 		if b.maySeeRequests(c, scope{item.Tenant, item.Operation}) {
 			b.report.Items = append(b.report.Items, item)
 		}
@@ -124,7 +137,8 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 		b.report.Items[i].composeMessage()
 	}
 	slices.SortFunc(b.report.Items, func(a, b Item) int {
-		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))
+		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause),
+			cmp.Compare(a.Producer, b.Producer))
 	})
 	return b.report, cmp.Or(err, s.Unread())
 }

@@ -102,7 +102,10 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	if in.operation != "" {
 		dismiss += formatFlag("operation", string(in.operation))
 	}
-	item.Choices = []choice{{Text: next, Command: command}, {Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss}, {Text: "list the requests", Command: item.Remedy}}
+	causes, remedies := b.explainDenials(denials)
+	item.Details = append(item.Details, causes...)
+	item.Choices = append(remedies, choice{Text: next, Command: command}, choice{Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss},
+		choice{Text: "list the requests", Command: item.Remedy})
 	return item
 }
 

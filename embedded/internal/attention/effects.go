@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
@@ -62,6 +61,7 @@ func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}
+	b.addCertificate(&item, samples)
 	return item
 }
 
@@ -174,7 +174,7 @@ func (b *builder) describeExpiry(g projector.ConcernGroup) string {
 	if g.ExpiresAt == 0 {
 		return ""
 	}
-	return "the first expires at " + b.state.Head().Clock.WallTime(g.ExpiresAt).Time().UTC().Format(time.RFC3339)
+	return "the first expires at " + formatTime(b.state.Head().Clock.WallTime(g.ExpiresAt))
 }
 
 // The results of a request that a correction has stopped.

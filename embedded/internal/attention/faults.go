@@ -7,7 +7,10 @@ import (
 
 // This file has the items for faults of the node, whose work cannot be counted.
 
-const causeCapacity = wire.AttentionCause(wire.CapacityExhausted)
+const (
+	causeCapacity                        = wire.AttentionCause(wire.CapacityExhausted)
+	causeStoreFailed wire.AttentionCause = "store_failed"
+)
 
 var (
 	seeUsage  = choice{Text: "see what uses the ledger's capacity", Command: "effectd ledger usage"}
@@ -22,6 +25,11 @@ func FullStorage(since events.Instant, usage string) wire.AttentionItem {
 // FullQueue returns the item for a queue that has no room for a new request.
 func FullQueue(since events.Instant, usage string) wire.AttentionItem {
 	return describeFault(causeCapacity, since, "the queue is full, and refuses new requests", usage, seeStatus)
+}
+
+// FailedStore returns the item for a store that cannot record sends.
+func FailedStore(since events.Instant, failure string) wire.AttentionItem {
+	return describeFault(causeStoreFailed, since, "the store is failing, so admitted effects are not sent, and other items may be missing", failure, seeStatus)
 }
 
 // QueueOutage returns the item for a queue that is out of service. The detail and the repair may be empty.

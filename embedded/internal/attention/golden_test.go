@@ -125,7 +125,11 @@ func stageRequestItems(t *testing.T) []wire.AttentionItem {
 	x := Sources{Denials: []*wire.Denial{{Tenant: "main", Operation: "bill", Code: wire.BindingMismatch, Time: w.At}},
 		Stuck: []Stuck{{Undecided: intake.Undecided{Caller: rehearsal.Producer, QueuedAt: w.At, Operation: "bill"},
 			Behind: &wire.Pause{PauseScope: wire.PauseScope{Operation: "charge"}}}}}
-	return append(w.report(x, &rehearsal.Operator).Reply().Items, FullStorage(w.At, "5 of 5 effect_records are in use"),
+	for _, c := range []RefusalCause{{Code: wire.Unauthenticated, TokenID: "0123456789abcdef"}, {Code: wire.UnknownOperation, Operation: "refund"}} {
+		c.Tenant, c.Principal = rehearsal.Producer.Tenant, rehearsal.Producer.Principal
+		x.Refusals = append(x.Refusals, Refusal{RefusalCause: c, Count: 70, Since: w.At, At: w.At})
+	}
+	return append(w.report(x, &rehearsal.Operator).Reply().Items, FailedStore(w.At, "the disk was full"), FullStorage(w.At, "5 of 5 effect_records are in use"),
 		QueueOutage(w.At, "the stream "+wire.RequestStream+" is missing", "", choice{}))
 }
 

@@ -19,7 +19,7 @@ func SelectTenant(tenant events.Tenant, command string) string {
 	}
 	role, nameEnd := events.RoleOperator, 2
 	switch args[1] {
-	case "policy": // the owner needs no user
+	case "policy", "user": // the owner needs no user
 		return command
 	case "pending", "approve":
 		role = events.RoleApprover

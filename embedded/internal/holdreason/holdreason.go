@@ -60,7 +60,27 @@ type Annotator struct {
 	Logger           *slog.Logger
 	// Fingerprint identifies the current secrets of a contract. It returns "" if one is missing.
 	Fingerprint func(*operation.Contract) events.Digest
+	// InvalidCertificate, if set, tells why a contract's client certificate cannot be used, or returns "".
+	InvalidCertificate func(*operation.Contract) string
+	// IsBlocked, if set, reports whether a fault keeps this node from sending at all.
+	IsBlocked func() bool
 }
+
+// paceFilter returns a function that drops the reasons `rate` and `concurrency` while the node is blocked. The
+// scheduler still reports them, but the effects would not be sent without them either.
+func (h *Annotator) paceFilter() func(wire.Held, bool) (wire.Held, bool) {
+	isBlocked := h.isBlocked()
+	return func(held wire.Held, ok bool) (wire.Held, bool) {
+		if isBlocked && isPace(held.HeldBy) {
+			return wire.Held{}, false
+		}
+		return held, ok
+	}
+}
+
+func (h *Annotator) isBlocked() bool { return h.IsBlocked != nil && h.IsBlocked() }
+
+func isPace(by wire.HeldBy) bool { return by == wire.HeldByRate || by == wire.HeldByConcurrency }
 
 // Annotate is middleware that adds the reasons why effects are waiting to any reply that contains
 // an effect or a list of effects.
@@ -160,8 +180,9 @@ func (h *Annotator) lookUpReasons(ctx context.Context, request heldEffectsQuery)
 
 func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}, Resources: map[events.EffectID]resourceWaits{}}
+	filter := h.paceFilter()
 	for _, id := range request.Effects {
-		if held, ok := h.Dispatcher.HeldBy(id); ok {
+		if held, ok := filter(h.Dispatcher.HeldBy(id)); ok {
 			reply.Effects[id] = held
 		}
 		if request.Resources && h.EachHeldResource != nil {
@@ -175,7 +196,7 @@ func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 		}
 		waits := map[route]resourceWaits{}
 		eachAdmitted(s, r, func(c aggregate.Cohort, isPaused bool) {
-			held, ok := h.Dispatcher.HeldCohort(s, c)
+			held, ok := filter(h.Dispatcher.HeldCohort(s, c))
 			switch {
 			case !c.IsSingle() && !isPaused && h.EachHeldResource != nil:
 				key := routeOf(c.Effect)

@@ -42,7 +42,7 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 		routes, isLate := load()
 		shared := routes[routeOf(e)]
 		w, from := shared.Wait, s.SendableFrom(e)
-		isMoving := w.HeldBy == wire.HeldByRate || w.HeldBy == wire.HeldByConcurrency
+		isMoving := isPace(w.HeldBy)
 		isBrief := now.Sub(w.Since) < aggregate.AttentionGrace
 		switch {
 		case w.HasOldSecrets:
@@ -90,7 +90,10 @@ func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now even
 			reported = ""
 		}
 		w := routeWait{Wait: waitOf(s, e, reported, inFlight[r.operation] > 0, now)}
-		w.HasOldSecrets = h.hasOldSecrets(s, r)
+		if isPace(w.HeldBy) && h.isBlocked() {
+			w.HeldBy = ""
+		}
+		w.HasOldSecrets = h.hasOldSecrets(s, r) || w.HeldBy == wire.HeldByUnreachable && h.hasInvalidCertificate(s, r)
 		// A long outage explains every wait. A brief one must not hide a resource that has failed for longer.
 		isOutage := isServiceWait(w.HeldBy) && now.Sub(w.Since) >= aggregate.AttentionGrace
 		if lasting := resources.lasting(now); len(lasting) > 0 && !isOutage && !w.HasOldSecrets {
@@ -108,6 +111,11 @@ func (h *Annotator) hasOldSecrets(s *aggregate.State, r route) bool {
 	}
 	current := h.Fingerprint(op.Contract)
 	return current != "" && current != r.credential
+}
+
+func (h *Annotator) hasInvalidCertificate(s *aggregate.State, r route) bool {
+	op := s.Operation(r.operation, r.version)
+	return op != nil && h.InvalidCertificate != nil && h.InvalidCertificate(op.Contract) != ""
 }
 
 // waitOf returns the wait of the route whose oldest effect is e. A route counts as moving only if the

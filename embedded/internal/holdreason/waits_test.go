@@ -105,6 +105,31 @@ func TestWaitCountsFromLatestProgress(t *testing.T) {
 	b.want("unreachable:3")
 }
 
+func TestPaceIsNotBlamedWhileTheNodeCannotSend(t *testing.T) {
+	b := newBacklog(t, 3, "rate: 1/h\nexpires: 24h")
+	b.send(0, 200)
+	h, isBlocked := b.annotator(), false
+	h.IsBlocked = func() bool { return isBlocked }
+	for _, c := range []struct {
+		isBlocked      bool
+		reported, want wire.HeldBy
+	}{
+		{false, wire.HeldByRate, wire.HeldByRate}, {true, wire.HeldByRate, ""}, {true, wire.HeldByConcurrency, ""},
+		{true, wire.HeldByUnreachable, wire.HeldByUnreachable},
+	} {
+		isBlocked, b.heldBy = c.isBlocked, c.reported
+		e := b.State.Effect(b.waiting[0])
+		var inStatus wire.HeldBy
+		for _, held := range h.Backlog(t.Context(), monitor.Owner()) {
+			inStatus = held.HeldBy
+		}
+		got := []wire.HeldBy{inStatus, h.withReason(t.Context(), b.State.View(e, b.At)).HeldBy, h.Waits(t.Context(), b.State, b.At)(e).HeldBy}
+		if !slices.Equal(got, []wire.HeldBy{c.want, c.want, c.want}) {
+			t.Errorf("%+v: the reasons in the status, the effect and attention = %q, want %q", c, got, c.want)
+		}
+	}
+}
+
 func TestDelayAndPauseAreNoStall(t *testing.T) {
 	b := newBacklog(t, 1, "keep_trying: true\nexpires: 1h")
 	scope := wire.PauseScope{Operation: "note"}

@@ -89,7 +89,7 @@ func (r Reader) seeAttention(t events.Tenant) string {
 }
 
 func (v *View) describeItem(r Reader, item attention.Item) string {
-	about := cmp.Or(string(item.Operation), "no registered operation")
+	about := item.Subject()
 	if amounts := item.DescribeAmounts(v.Units); amounts != "" {
 		about += " (" + amounts + ")"
 	}

@@ -54,7 +54,7 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 			notice.Amount = n.Units.FormatCost(item.Amounts)
 			notice.Text += "\nAmount: " + amounts
 		}
-		c := condition{notice: notice, key: fmt.Sprintf("item %s %s %s", item.Tenant, item.Cause, item.Operation), every: attentionInterval}
+		c := condition{notice: notice, key: fmt.Sprintf("item %s %s %s", item.Tenant, item.Cause, cmp.Or(string(item.Operation), string(item.Producer))), every: attentionInterval}
 		if slices.Contains(outageCauses, item.Cause) {
 			c.outage = outageKeyPrefix + string(item.Operation)
 		}
@@ -65,7 +65,7 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 
 func describeItem(item attention.Item) string {
 	item = item.ForOwner()
-	return fmt.Sprintf("%s: %s. Run: %s", cmp.Or(item.Operation, "no registered operation"), item.Message, item.Remedy)
+	return fmt.Sprintf("%s: %s. Run: %s", item.Subject(), item.Message, item.Remedy)
 }
 
 // isItemReported reports whether another of the receiver's kinds is known to report all of an item.

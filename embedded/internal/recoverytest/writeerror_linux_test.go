@@ -44,6 +44,12 @@ func TestNodeRecoversFromLastingWriteError(t *testing.T) {
 	if want := "until it has reopened the store"; !strings.Contains(troubles, want) {
 		t.Errorf("troubles = %q, want %q", troubles, want)
 	}
+	testnode.Eventually(t, "the failed store needs attention", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		a, err := operator.Attention(ctx)
+		return err == nil && len(a.Items) > 0 && a.Items[0].Cause == "store_failed"
+	})
 	time.Sleep(outage)
 	limitFileSize(unix.RLIM_INFINITY)
 	l.awaitSends("again")

@@ -189,4 +189,11 @@ var hintForRequests = map[wire.AttentionCause]string{
 	wire.AttentionQueued: "a queued request has no effect until it is decided; to see why the queue waits, run: effectd attention",
 
 	wire.AttentionCause(wire.QuotaExceeded): "to see which effects fill the quota, and how to free it, run: effectd attention",
+
+	wire.AttentionCause(wire.Forbidden):        hintForRefusals,
+	wire.AttentionCause(wire.Unauthenticated):  hintForRefusals,
+	wire.AttentionCause(wire.UnknownOperation): hintForRefusals,
 }
+
+const hintForRefusals = "only its producer can repeat a refused request, and the item ends with its cause, or after an hour without refusals; " +
+	"to see the remedy, run: effectd attention"

@@ -2,6 +2,7 @@ package servicetest
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
@@ -95,6 +97,55 @@ func TestNginxMutualTLS(t *testing.T) {
 	if e := n.submit("no-certificate", cardPayload).wantSummary("no_effect"); e.Evidence.Status != 400 || g.cards.chargeCount() != 2 {
 		t.Errorf("%d charges: %s", g.cards.chargeCount(), e.text)
 	}
+}
+
+// nginx would answer 400 to the expired certificate. The old certificate is kept as the previous value, as for
+// any other secret.
+func TestNothingIsSentToNginxWithAnExpiredCertificate(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	g := newGateway(t)
+	g.start(t, "")
+	expired := issueCertificate(t, &g.pki.ca, x509.Certificate{Subject: g.pki.client.cert.Subject, NotAfter: time.Now().Add(-time.Minute)})
+	secrets, contract := g.secrets(), g.buildContract(t, g.address, "")
+	secrets["CERT"], secrets["KEY"] = expired.certPEM, expired.keyPEM
+	n := startNode(t, secrets, contract,
+		editContract(t, contract, "name: card-payment", "name: renewing\ncredential_identity: shop"),
+		editContract(t, contract, "name: card-payment", "name: impatient", "keep_trying: true\n", ""))
+	const fault = "the client certificate in secret CERT expired at"
+
+	ended := n.submit("impatient", cardPayload).wantSummary("no_effect")
+	if ended.Reason != events.ReasonUnsendable || !strings.Contains(ended.Evidence.Detail, fault) {
+		t.Errorf("effect = %s, want it unsendable, with %q", ended.text, fault)
+	}
+	bound := n.submitStep("bound", "card-payment", cardPayload).wantSummary("admitted")
+	renewing := n.submitStep("renewing", "renewing", cardPayload).wantSummary("admitted")
+	var items string
+	eventually(t, "three items that name the certificate", func() bool {
+		items = n.run("attention", "--json").stdout
+		return strings.Count(items, `"details":["`+fault) == 3
+	})
+	remedies := []string{"retry --operation card-payment", "retry --operation impatient --cause unsendable"}
+	for _, remedy := range remedies {
+		if !strings.Contains(items, `"remedy":"effectd `+remedy+`"`) {
+			t.Errorf("items = %s, want the remedy %q", items, remedy)
+		}
+	}
+	if status := n.run("ledger", "status").stdout; !strings.Contains(status, "may expire: "+fault) {
+		t.Errorf("status = %s, want a warning with %q", status, fault)
+	}
+
+	n.setSecret("CERT.previous", expired.certPEM)
+	n.setSecret("KEY.previous", expired.keyPEM)
+	n.setSecret("KEY", g.pki.client.keyPEM)
+	n.setSecret("CERT", g.pki.client.certPEM)
+	n.awaitSummary(renewing, "completed")
+	n.awaitSummary(bound, "no_effect")
+	for _, remedy := range remedies {
+		n.mustRun(append(strings.Fields(remedy), "--yes")...)
+	}
+	eventually(t, "three charges", func() bool { return g.cards.chargeCount() == 3 })
+	n.mustRun("attention")
 }
 
 // When the contract declares the service's rate limit, each of 100 concurrently submitted payments

@@ -1,6 +1,7 @@
 package servicetest
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -39,7 +40,7 @@ func newPKI(t *testing.T) pki {
 // issueCertificate signs a certificate. If issuer is nil, the certificate is self-signed.
 func issueCertificate(t *testing.T, issuer *identity, template x509.Certificate) identity {
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
-	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), cmp.Or(template.NotAfter, time.Now().Add(24*time.Hour))
 	if issuer == nil {
 		issuer = &identity{cert: &template, key: key}
 	}
