@@ -20,6 +20,7 @@ type announcer struct {
 	state       func() *aggregate.State
 	hasWriter   func() bool
 	keyring     *keyringKeeper
+	certificate func() *site.ServerCert
 
 	// The console URLs are set before node.json is first written. Both are empty if the node does
 	// not serve the console.
@@ -55,10 +56,6 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 			info.NKeyFile = file
 		}
 	}
-	if a.connections.Cert != nil {
-		own := a.connections.Cert.Current.Load()
-		info.TLSCert, info.TLSName = own.PEM(), own.Name
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.info = &info
@@ -78,7 +75,30 @@ func (a *announcer) publishVerdict(v trust.Verdict) {
 	a.dir.Options.Logger.Warn("the node does not write", "cause", v.Cause, "reason", v.Reason)
 }
 
+// publishCertificate adds a renewed certificate to node.json, because local commands trust only that one.
+func (a *announcer) publishCertificate() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.info == nil {
+		return
+	}
+	if err := a.write(); err != nil {
+		a.dir.Options.Logger.Error("cannot add the renewed certificate to node.json, so commands need --tls-ca until the next reload", "error", err)
+	}
+}
+
 func (a *announcer) write() error {
+	switch cert := a.certificate(); {
+	case cert == nil:
+	case a.info.External:
+		a.info.WebCert = cert.Current.Load().PEM()
+	default:
+		own := cert.Current.Load()
+		a.info.TLSCert, a.info.TLSName = own.PEM(), own.Name
+		if next := cert.Next.Load(); next != nil {
+			a.info.TLSCert += next.PEM()
+		}
+	}
 	a.info.Cause, a.info.Reason, a.info.Remedy = a.verdict.Cause, a.verdict.Reason, a.verdict.Remedy
 	return a.dir.WriteNodeFile(*a.info)
 }

@@ -69,7 +69,8 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	if n.keys = n.newKeyFollower(); n.store.isConsistent() {
 		n.keys.fetch(ctx)
 	}
-	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring}
+	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring,
+		certificate: n.certificate}
 	if n.marks, err = n.newMarkGuard(); err != nil {
 		return nil, err
 	}

@@ -278,7 +278,7 @@ func (n *Node) serve(ctx context.Context) error {
 		return err
 	}
 	n.ends.certificates.Store(new(n.readCertificates()))
-	n.spawn(ctx, n.watchEnds)
+	n.spawn(ctx, n.watchEnds, n.followCertificate)
 	if n.notifier != nil {
 		n.spawn(ctx, n.notifier.Conditions)
 	}

@@ -13,7 +13,7 @@ import (
 // directory.
 type TLSConfig struct {
 	// Cert is the certificate of the embedded server and the HTTP listeners, with its chain. It is
-	// reloaded on SIGHUP. Without it, TLS is off. See docs/operations/running.md#tls.
+	// reloaded when its file changes. Without it, TLS is off. See docs/operations/running.md#tls.
 	// Values: PEM file.
 	Cert string `yaml:"cert"`
 	// Key is the certificate's private key. Set both `cert` and `key`, or neither.

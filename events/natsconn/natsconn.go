@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -75,13 +76,24 @@ func JetStream(nc *nats.Conn, domain string) (js jetstream.JetStream, err error)
 
 // TLSOption returns a NATS option that adds CA, Cert and Key to the TLS configuration set by
 // earlier options. If any of the three is set, the option also makes TLS mandatory. The option
-// returns an error if a file cannot be loaded.
+// returns an error if a file cannot be loaded. While a renewal has replaced only one of Cert and Key,
+// it keeps presenting the previous certificate.
 func (s Settings) TLSOption() nats.Option {
+	var previous atomic.Pointer[tls.Certificate]
+	load := func() (tls.Certificate, error) {
+		c, err := s.loadCertificate()
+		if err == nil {
+			previous.Store(&c)
+		} else if p := previous.Load(); p != nil {
+			return *p, nil
+		}
+		return c, err
+	}
 	return func(o *nats.Options) (err error) {
 		if s.CA == "" && s.Cert == "" && s.Key == "" {
 			return nil
 		}
-		if o.TLSConfig, err = s.TLS(o.TLSConfig); err != nil {
+		if o.TLSConfig, err = s.configure(o.TLSConfig, load); err != nil {
 			return err
 		}
 		o.Secure = true
@@ -89,7 +101,7 @@ func (s Settings) TLSOption() nats.Option {
 			o.RootCAsCB = s.loadRootCAs
 		}
 		if s.Cert != "" {
-			o.TLSConfig.GetClientCertificate, o.TLSCertCB = nil, s.loadCertificate
+			o.TLSConfig.GetClientCertificate, o.TLSCertCB = nil, load
 		}
 		return nil
 	}
@@ -98,6 +110,10 @@ func (s Settings) TLSOption() nats.Option {
 // TLS returns a copy of base with CA, Cert and Key applied. base may be nil. The client certificate
 // is reloaded for each handshake, but the root CAs are loaded only once.
 func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
+	return s.configure(base, s.loadCertificate)
+}
+
+func (s Settings) configure(base *tls.Config, load func() (tls.Certificate, error)) (c *tls.Config, err error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
@@ -111,7 +127,7 @@ func (s Settings) TLS(base *tls.Config) (c *tls.Config, err error) {
 		}
 	}
 	if s.Cert != "" {
-		if _, err := s.loadCertificate(); err != nil {
+		if _, err := load(); err != nil {
 			return nil, err
 		}
 		c.GetClientCertificate = s.ClientCertificate

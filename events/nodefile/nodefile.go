@@ -55,6 +55,8 @@ type Info struct {
 	// Tokens lists the bearer tokens of all users.
 	Tokens []events.Token `json:"tokens,omitempty"`
 	APIURL string         `json:"api_url,omitzero"` // base URL of the HTTP API
+	// WebCert is the certificate of the HTTP listeners, as PEM, if the NATS server is external.
+	WebCert string `json:"web_cert,omitzero"`
 	// The following fields are set only if the node connects to an external NATS server. Creds,
 	// ClientCert and ClientKey are file paths.
 	Creds      string `json:"nats_creds,omitzero"` // if set, users need a credentials file too

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -118,6 +119,24 @@ func TestReloadPicksUpRenewedCertificate(t *testing.T) {
 	}
 	if s, err := before.Status(t.Context()); err != nil || s.PolicyRevision != 1 {
 		t.Errorf("%+v %v", s, err)
+	}
+}
+
+// Local commands trust only the certificate in node.json, so that must follow the renewal too.
+func TestRenewedCertificateIsServedWithoutASignal(t *testing.T) {
+	t.Parallel()
+	ca := certtest.New(t)
+	r := startTLSNode(t, testnode.NewService(t), ca)
+	ca.Issue(t, r.Dir, "renewed.test", time.Now().Add(time.Hour))
+	var node nodefile.Info
+	testnode.Eventually(t, "node.json has the renewed certificate", func() bool {
+		node, _ = nodefile.Read(r.Dir)
+		return node.TLSName == "renewed.test"
+	})
+	trust, err := node.TLS()
+	testnode.Must(t, err)
+	if _, err := dialWithOptions(r, "auditor", nats.Secure(trust)); err != nil {
+		t.Errorf("connect with the renewed certificate: error = %v, want none", err)
 	}
 }
 

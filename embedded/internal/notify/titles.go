@@ -18,6 +18,7 @@ var findingTitles = map[string]string{
 	"capacity":          "Requests were refused because the ledger is full",
 	"certificate_ended": "A node's certificate has expired",
 	"certificate_ends":  "A node's certificate expires soon",
+	"certificate_files": "A node cannot load its renewed certificate",
 	"clock_not_trusted": "A node's clock is not trusted",
 	"configuration":     "A configuration file was not loaded",
 	"consumer_missing":  "The consumer of an auditor or operator is missing",

@@ -2,7 +2,6 @@ package site
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -12,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -257,41 +255,6 @@ func (c *Connections) Close(ctx context.Context) error {
 		return nil
 	}
 	return c.Server.Shutdown(ctx)
-}
-
-// A ServerCert holds the certificate of the embedded server. A nil *ServerCert means no TLS.
-type ServerCert struct {
-	Current atomic.Pointer[home.Certificate]
-}
-
-func LoadServerCert(t home.TLSConfig) (*ServerCert, error) {
-	if t.Cert == "" {
-		return nil, nil
-	}
-	l := &ServerCert{}
-	return l, l.Load(t)
-}
-
-// Load reloads the certificate. If that fails, the previous certificate stays in use.
-func (sc *ServerCert) Load(t home.TLSConfig) error {
-	if sc == nil {
-		return nil
-	}
-	c, err := t.LoadCertificate()
-	if err == nil {
-		sc.Current.Store(c)
-	}
-	return err
-}
-
-// Config returns a TLS configuration that serves each new connection with the current certificate.
-func (sc *ServerCert) Config() *tls.Config {
-	if sc == nil {
-		return nil
-	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return &sc.Current.Load().Certificate, nil
-	}}
 }
 
 // Exposed reports whether other machines can connect to natsURL without TLS, so that requests and

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -63,13 +64,14 @@ func (c *MCPCmd) serve(e *cli.Env, server *mcp.Server, who connect.Identity) err
 		for _, ip := range certificate.Leaf.IPAddresses {
 			hosts = append(hosts, ip.String())
 		}
+		var current atomic.Pointer[home.Certificate]
+		current.Store(certificate)
 		secure = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			// Reload the certificate, because it may have been renewed.
-			now, err := c.loadCertificate(who)
-			if err != nil {
-				return nil, err
+			// The certificate may have been renewed. Until both files are complete, the previous one is served.
+			if renewed, err := c.loadCertificate(who); err == nil {
+				current.Store(renewed)
 			}
-			return &now.Certificate, nil
+			return &current.Load().Certificate, nil
 		}}
 	}
 	token := ""

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"strings"
 
@@ -202,6 +203,11 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 	}
 	if errors.Is(err, home.ErrLocked) {
 		return "first stop the process that holds the lock; if it is a node, you can check its status with effectd ledger status"
+	}
+	var invalid x509.CertificateInvalidError
+	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
+		return "the server's certificate has expired, or is not valid yet; if this machine's clock is right, renew the certificate " +
+			"(a node serves it as soon as both files in its \"tls\" setting are replaced)"
 	}
 	var untrusted *tls.CertificateVerificationError
 	if errors.As(err, &untrusted) {

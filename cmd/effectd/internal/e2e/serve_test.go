@@ -325,6 +325,20 @@ func TestCommandsConnectOverTLS(t *testing.T) {
 	if r := do("doctor").want(t, 1); !strings.Contains(r.out, "renewed.test has expired") {
 		t.Error(r.out)
 	}
+	// The node serves the expired certificate only on request, and keeps it while the next one lacks its key.
+	do("policy", "apply")
+	eventually(t, "the node serves the expired certificate", func() bool { here, _ := nodefile.Read(dir); return here.TLSName == "renewed.test" })
+	next := t.TempDir()
+	ca.Issue(t, next, "renewed.test", time.Now().Add(30*24*time.Hour))
+	if err := os.Rename(filepath.Join(next, "server.pem"), filepath.Join(dir, "server.pem")); err != nil {
+		t.Fatal(err)
+	}
+	if r := do("doctor").want(t, 4); !strings.Contains(r.out, "the certificate that it serves has expired") || strings.Contains(r.out, "--tls-ca") {
+		t.Errorf("doctor prints %s, want the expiry of the served certificate, and no --tls-ca", r.out)
+	}
+	if r := do("ledger", "status"); !strings.Contains(r.err, "renew the certificate") || strings.Contains(r.err, "--tls-ca") {
+		t.Errorf("the status prints %s, want advice to renew, and no --tls-ca", r.err)
+	}
 	ca.Issue(t, dir, "renewed.test", time.Now().Add(30*24*time.Hour))
 	do("policy", "apply").want(t, 0)
 	// works even though the new certificate has a different host name
