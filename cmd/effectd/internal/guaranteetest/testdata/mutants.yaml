@@ -165,8 +165,8 @@ tasks take no turns:
 missing secret ends effects:
   guarantee: A missing secret holds the effects that wait for their service
   file: dispatcher/dispatch.go
-  old: "&& t.waitsForService"
-  new: "&& false"
+  old: "&missing) && t.waitsForService"
+  new: "&missing) && false"
   test: dispatcher.TestMissingSecretHoldsEffects
 
 missing secret unbinds permits:
@@ -386,7 +386,7 @@ pinned schema is ignored:
 deadline is not checked after dialing:
   guarantee: The claim's deadline is checked just before the send
   file: dispatcher/httpcall/connection.go
-  old: if !opts.Now().Before(opts.Deadline) {
+  old: if !now.Before(opts.Deadline) {
   new: if false {
   test: dispatcher/httpcall.TestNothingIsSentIfDeadlinePassesAfterDial
 
