@@ -50,7 +50,14 @@ func (m *Member) compareClocks(before clockState, leader leaderClock) (qualifies
 	agrees := func(s clockState) bool {
 		return s.now.Wall.Add(logged.Offset()).Sub(leader.at).Abs() <= ledger.MaxClockStep
 	}
-	if leader.at == 0 || !agrees(before) || !agrees(after) {
+	if leader.at == 0 {
+		return false
+	}
+	if leaderWall := leader.at.Add(-logged.Offset()); before.now.Wall.Sub(leaderWall) > ledger.MaxClockStep {
+		// A takeover would move the ledger time forward, even if this clock has never jumped.
+		m.ledger.clock.expect(ledger.Reading{Wall: leaderWall, Mono: before.now.Mono})
+	}
+	if !agrees(before) || !agrees(after) {
 		return false
 	}
 	if !leader.hasJumped {

@@ -139,6 +139,23 @@ func TestJumpOfAClock(t *testing.T) {
 	}
 }
 
+// A standby cannot see a jump from before its start, but it can see that the leader's time is behind its own.
+func TestStandbyThatStartsAheadWaitsForACorrection(t *testing.T) {
+	runClusterTest(t, 1, func(c *cluster) {
+		leader := c.startAll("a")[0]
+		standby, start := c.newProcess("b")
+		c.stepClocks(time.Hour, standby)
+		start()
+		c.requireLeader(leader)
+		c.requireClockTrust(standby, false)
+		c.kill(leader)
+		time.Sleep(failoverWaitTime)
+		c.requireNoWrites()
+		c.stepClocks(-time.Hour, standby)
+		c.requireLeader(standby)
+	})
+}
+
 // While one node at a time has a wrong clock, every request gets a reply, and another node leads.
 func TestClusterOutlastsJumpsOfOneClock(t *testing.T) {
 	forEachSchedule(t, tiertest.Pick(4, 40, 1000), func(c *cluster, nodes []string) {

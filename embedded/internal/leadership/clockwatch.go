@@ -60,6 +60,13 @@ func (w *clockWatch) confirm() {
 	w.state.hasJumped = false
 }
 
+// expect makes the node trust only a clock that continues from the given reading.
+func (w *clockWatch) expect(r ledger.Reading) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.state.trust(r)
+}
+
 // skipConfirmations notes the confirmations that the log has when the node becomes a standby.
 func (w *clockWatch) skipConfirmations(n int) {
 	w.mu.Lock()

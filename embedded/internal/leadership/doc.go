@@ -40,7 +40,8 @@
 //	L9  While a stopping node finishes its work, it leads only if no other node can. It hands over
 //	    to a node that starts meanwhile, and takes over from one that exits.
 //	L10 A node watches its clock from its start, in every role, and writes nothing while the clock is
-//	    not trusted. A standby trusts it again when it agrees with a leader's trusted clock.
+//	    not trusted. A standby also distrusts a clock that is ahead of the leader's time, and trusts it
+//	    again when it agrees with a leader's trusted clock.
 //	L11 A leader that distrusts its clock hands over only to a standby that has seen no jump, and
 //	    that agrees with the ledger time.
 package leadership

@@ -239,8 +239,8 @@ func (v *View) nodeFindings() (all []Finding) {
 				Text: "The ledger has stopped writing to the log and sending effects: " + v.Distrusted}})
 	}
 	if !v.ClockTrusted && v.IsStandby {
-		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true,
-			Message: "this standby's clock has jumped, so it cannot take over or send effects; correct the system time, which " +
+		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: v.Leaderless,
+			Message: "this standby's clock has jumped, or is ahead of the leader's, so it cannot take over or send effects; correct the system time, which " +
 				"must agree with the leader's within 5s"})
 	}
 	if v.IsBlockedByClock() {
