@@ -138,6 +138,8 @@ type Config struct {
 	restored bool // see [Config.IsRestored]
 
 	namedLimits    LimitsConfig // the limits in the file, without defaults
+	namedPermitTTL Duration
+	defaultLimits  events.Limits // see [Config.WithDefaultLimits]
 	withheldBackup string
 	restoredEntry  RestoredEntry
 }
@@ -162,7 +164,7 @@ type LimitsConfig struct {
 	RecordBytes Size `yaml:"record_bytes"`
 	// LogBytes is the size of the log's stream, which does not include archived entries.
 	// Values: size, at least 1 MiB.
-	// Default: `1GiB`; `init` writes half of the free disk space.
+	// Default: `1GiB`; half of the free disk space in a new ledger on the embedded server.
 	LogBytes Size `yaml:"log_bytes"`
 	// PreparedPerPrincipal is the number of waiting effects per principal.
 	// Values: integer, 1 to 100,000,000.
@@ -203,6 +205,9 @@ func (h *Home) LoadConfig() (Config, error) {
 		c.Archive.Dir, err = filepath.Abs(c.Archive.Dir)
 	}
 	if err == nil {
+		err = h.applyDefaultLimits(&c)
+	}
+	if err == nil {
 		err = h.withhold(&c)
 	}
 	return c, err
@@ -234,7 +239,7 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 	if err := c.Validate(); err != nil {
 		return Config{}, fmt.Errorf("%s: %w", file, err)
 	}
-	c.namedLimits = c.Limits
+	c.namedLimits, c.namedPermitTTL = c.Limits, c.PermitTTL
 	c.limited = c.Limits != LimitsConfig{} || c.PermitTTL != 0
 	c.sized = cmp.Or(c.FeedBytes, c.DenialBytes, c.RequestBytes, c.PayloadBytes, c.ResponseBytes) != 0 || c.FeedAge != 0
 	return c.WithDefaults(), nil
@@ -246,8 +251,9 @@ func (c Config) NamesLimits() bool { return c.limited }
 
 // WithDefaultProfile returns the settings of a file as if it named the profile, unless it names one.
 func (c Config) WithDefaultProfile(profile string) Config {
-	c.Limits = c.namedLimits
-	c.Limits.Profile = cmp.Or(c.Limits.Profile, profile)
+	limits := c.namedLimits
+	limits.Profile = cmp.Or(limits.Profile, profile)
+	c.Limits = c.completeLimits(limits).Limits
 	return c.WithDefaults()
 }
 

@@ -14,7 +14,7 @@ var ledgerFiles = []string{
 	"ledger.json", "init-unfinished", "place.json", "basis.json", "marks.json", "anchor.json", "restored.json", "moved.json",
 	"node.json", "refusals.json", "ends.json", "sightings.json", "needs-backup", "keyring-keys", "effectd.yaml", usersName,
 	"consumers.json", "keys", "local-keys", "token", "metrics.token", "oauth", "undelivered", "node.log", "console-address",
-	"nats", "projection", "tree", "anchor", "spool",
+	"nats", "projection", "tree", "anchor", "spool", "default-limits.json",
 }
 
 // FindRemnant returns the path of a file that shows that dir has had a ledger, or "" if there is none.

@@ -71,6 +71,11 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 		if err := addServiceProfile(h); err != nil {
 			b.Logger.Warn("the ledger gets the profile \"local\", for 10,000 effects by default; set limits.profile to \"service\"", "file", h.ConfigFile(), "error", err)
 		}
+		if b.server == nil {
+			if err := sizeLogForDisk(h); err != nil {
+				return err
+			}
+		}
 		opts := b.Options
 		opts.Listen, opts.Logger = "127.0.0.1:0", slog.New(slog.DiscardHandler) // an empty store is no reason to warn
 		if err := initLedger(ctx, opts, h, text); err != nil {
@@ -110,6 +115,20 @@ func addServiceProfile(h *home.Home) error {
 		}
 	}
 	return errors.New("the file's layout cannot be edited")
+}
+
+// sizeLogForDisk gives a new ledger the log_bytes of init, unless the owner's effectd.yaml names another
+// size or profile.
+func sizeLogForDisk(h *home.Home) error {
+	c, err := h.LoadConfig()
+	if err != nil || c.WithDefaultProfile(home.ProfileService).Limits.Profile != home.ProfileService {
+		return err
+	}
+	generated, err := home.ParseConfig(h.ConfigFile(), []byte(home.ServiceSettings(site.FreeDiskSpace(h.Dir()))))
+	if err != nil {
+		return err
+	}
+	return h.SetDefaultLimits(c, events.Limits{LogBytes: int64(generated.Limits.LogBytes)})
 }
 
 // yield withdraws the directory's claim if err reports another one, so that a later attempt of

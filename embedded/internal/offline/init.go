@@ -94,12 +94,20 @@ func newLedgerFiles(data, profile string, isExternal bool) home.InitOptions {
 	if profile == home.ProfileService {
 		free := int64(0)
 		if !isExternal {
-			free = site.FreeDiskSpace(filepath.Dir(filepath.Clean(data)))
+			free = site.FreeDiskSpace(findExistingDir(data))
 		}
 		o.Settings = home.ServiceSettings(free)
 	}
 	o.Settings = withNewQueueShare(o.Settings)
 	return o
+}
+
+// findExistingDir returns a directory, which may be a mount point, or else its nearest ancestor that exists.
+func findExistingDir(dir string) string {
+	for !site.PathExists(dir) && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+	return dir
 }
 
 // PrepareKeys implements embedded.PrepareKeys.

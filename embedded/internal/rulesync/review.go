@@ -19,8 +19,9 @@ import (
 type Review struct {
 	Differences []Difference
 
-	home  *home.Home
-	state *aggregate.State
+	home     *home.Home
+	state    *aggregate.State
+	settings home.Config
 	// matching records the revisions of the files that match the log.
 	matching []func(*home.Basis)
 	// revision is the revision in effectd.yaml. If byRevision is true, it decides which side holds.
@@ -39,7 +40,10 @@ type Difference struct {
 	// loaded unless it is outdated.
 	ByRevision bool
 
-	digest  events.Digest // identifies the content among the earlier revisions
+	digest events.Digest // identifies the content among the earlier revisions
+	// ownDigest is like digest, for limits that are not completed from the log. It is empty for other files.
+	ownDigest events.Digest
+
 	useLog  func() error
 	useFile func() error // nil if the next start loads the file anyway
 }
@@ -58,14 +62,15 @@ func ReviewFiles(h *home.Home, state *aggregate.State, eachEntry func(func(*even
 	applied := state.Head().ConfigRevision
 	r.revision, r.byRevision = settings.Revision, h.CheckUnwatched() != nil || applied > 0 && settings.Revision != applied
 	r.comparePolicy()
-	r.compareLimits(settings)
+	r.settings = settings
+	r.compareLimits()
 	if err := errors.Join(r.compareUsers(), r.compareOperations()); err != nil {
 		return nil, err
 	}
 	for i := range r.Differences {
 		// A user list in the data directory is not part of the revision.
 		if d := &r.Differences[i]; r.byRevision && !d.Outdated && (d.File != h.UsersFile() || h.HasUsersInConfig()) {
-			d.ByRevision, d.Outdated, d.digest = true, !acceptsRevision(state, r.revision), ""
+			d.ByRevision, d.Outdated, d.digest, d.ownDigest = true, !acceptsRevision(state, r.revision), "", ""
 		}
 	}
 	if !slices.ContainsFunc(r.Differences, func(d Difference) bool { return d.digest != "" && !d.Outdated }) {
@@ -73,7 +78,7 @@ func ReviewFiles(h *home.Home, state *aggregate.State, eachEntry func(func(*even
 	}
 	match := func(file string, digest events.Digest) {
 		for i := range r.Differences {
-			if d := &r.Differences[i]; d.File == file && d.digest == digest {
+			if d := &r.Differences[i]; d.File == file && (d.digest == digest || d.ownDigest == digest) {
 				d.Outdated = true
 			}
 		}
@@ -97,10 +102,14 @@ func ReviewFiles(h *home.Home, state *aggregate.State, eachEntry func(func(*even
 
 // Resolve makes the log's rules hold against the outdated files. The other files that differ are
 // loaded at the next start if useFiles is true, and are treated as outdated if it is false. A file
-// that is loaded by revision is loaded in either case.
+// that is loaded by revision is loaded in either case. Limits that effectd.yaml omits keep the log's
+// values from then on.
 func (r *Review) Resolve(useFiles bool) error {
 	if !r.home.HoldsRules() {
 		return nil
+	}
+	if err := r.home.SetDefaultLimits(r.settings, r.state.Head().Limits); err != nil {
+		return err
 	}
 	err := r.home.Rebase(func(b *home.Basis) {
 		b.Config, b.Withheld = r.home.ConfigName(), nil
@@ -240,16 +249,15 @@ func (r *Review) comparePolicy() {
 	}
 }
 
-func (r *Review) compareLimits(settings home.Config) {
+func (r *Review) compareLimits() {
 	head := r.state.Head()
-	limits := proposedLimits(r.home, head, settings)
+	limits := proposedLimits(r.home, head, r.settings.WithDefaultLimits(head.Limits))
 	v := versioned{base: func(b *home.Basis) *home.Revision { return &b.Limits }, revision: max(head.LimitsRevision, 1), digest: events.DigestOf(limits)}
 	if v.digest == events.DigestOf(head.Limits) {
 		r.add(v, nil)
 		return
 	}
-	// A file that sets no limits, or a missing file, does not propose the defaults.
-	r.add(v, &Difference{File: r.home.ConfigFile(), digest: v.digest, Outdated: !settings.NamesLimits(),
+	r.add(v, &Difference{File: r.home.ConfigFile(), digest: v.digest, ownDigest: events.DigestOf(proposedLimits(r.home, head, r.settings)),
 		Change: diffLines(formatLimitLines(head.Limits), formatLimitLines(limits))})
 }
 
